@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use holdfast_core::{LIMIT_MAX, Limit, Metadata, Owner, Permits, Run, Share, Terms, TermsError, Ttl, Wait};
+use holdfast_core::{
+    HoldOptions, HoldOptionsError, LIMIT_MAX, Limit, Metadata, Owner, Permits, Run, Share, Ttl, Wait,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
@@ -134,11 +136,12 @@ pub(crate) const TOKEN: FieldKind = FieldKind::Text("16 to 128 letters, digits, 
 pub(crate) const TTL: FieldKind = FieldKind::Millis { min: Ttl::MIN_MS as u64, max: Ttl::MAX_MS as u64 };
 pub(crate) const LIMIT: FieldKind = FieldKind::Count { min: 1, max: LIMIT_MAX as u64 };
 pub(crate) const WAIT: FieldKind = FieldKind::Millis { min: 0, max: Wait::MAX_MS as u64 };
-pub(crate) const DELAY: FieldKind = FieldKind::Millis { min: 0, max: Terms::DELAY_MS_MAX };
-pub(crate) const MIN_HOLD: FieldKind = FieldKind::Millis { min: 0, max: Terms::MIN_HOLD_MS_MAX };
+pub(crate) const DELAY: FieldKind = FieldKind::Millis { min: 0, max: HoldOptions::DELAY_MS_MAX };
+pub(crate) const MIN_HOLD: FieldKind = FieldKind::Millis { min: 0, max: HoldOptions::MIN_HOLD_MS_MAX };
 pub(crate) const MAX_HOLD: FieldKind =
-    FieldKind::Millis { min: Terms::MAX_HOLD_MS_MIN, max: Terms::MAX_HOLD_MS_MAX };
-const PERIOD: FieldKind = FieldKind::Millis { min: Terms::PERIOD_MS_MIN, max: Terms::PERIOD_MS_MAX };
+    FieldKind::Millis { min: HoldOptions::MAX_HOLD_MS_MIN, max: HoldOptions::MAX_HOLD_MS_MAX };
+const PERIOD: FieldKind =
+    FieldKind::Millis { min: HoldOptions::PERIOD_MS_MIN, max: HoldOptions::PERIOD_MS_MAX };
 pub(crate) const ONCE: FieldKind = FieldKind::Nested(
     "the period, as {\"period_ms\":3600000}",
     &[Field { name: "period_ms", presence: Presence::Required, kind: PERIOD }],
@@ -224,15 +227,15 @@ impl AcquireRequest {
     }
 
     /// What it asks for beside the TTL, checked.
-    pub fn terms(&self) -> Result<Terms, InvalidArgument> {
+    pub fn terms(&self) -> Result<HoldOptions, InvalidArgument> {
         let (delay_ms, min_hold_ms) = (self.delay_ms.unwrap_or(0), self.min_hold_ms.unwrap_or(0));
         let period_ms = self.once.map(|once| once.period_ms);
-        Terms::new(delay_ms, min_hold_ms, self.max_hold_ms, period_ms).map_err(|error| match error {
-            TermsError::Delay(_) => InvalidArgument::new("delay_ms", error),
-            TermsError::MinHold(_) => InvalidArgument::new("min_hold_ms", error),
-            TermsError::MaxHold(_) => InvalidArgument::new("max_hold_ms", error),
-            TermsError::Period(_) => InvalidArgument::new("once.period_ms", error),
-            TermsError::MinBeyondMax { given, max } => {
+        HoldOptions::new(delay_ms, min_hold_ms, self.max_hold_ms, period_ms).map_err(|error| match error {
+            HoldOptionsError::Delay(_) => InvalidArgument::new("delay_ms", error),
+            HoldOptionsError::MinHold(_) => InvalidArgument::new("min_hold_ms", error),
+            HoldOptionsError::MaxHold(_) => InvalidArgument::new("max_hold_ms", error),
+            HoldOptionsError::Period(_) => InvalidArgument::new("once.period_ms", error),
+            HoldOptionsError::MinBeyondMax { given, max } => {
                 let what = format!("must be at most `max_hold_ms`, {max} milliseconds, got {given}");
                 InvalidArgument::new("min_hold_ms", what)
             }

@@ -25,7 +25,7 @@ pub struct Terms {
 impl Terms {
     pub(crate) fn once(&self) -> Option<Once> {
         let period = |interval| match whole_ms(interval) {
-            interval_ms @ ..=holdfast_core::Terms::PERIOD_MS_MAX if interval_ms > 0 => {
+            interval_ms @ ..=holdfast_core::HoldOptions::PERIOD_MS_MAX if interval_ms > 0 => {
                 whole_ms(schedule_period(interval))
             }
             refused_ms => refused_ms, // With the number that was given.

@@ -5,8 +5,8 @@
 use divan::Bencher;
 use divan::counter::ItemsCount;
 use holdfast_core::{
-    Acquire, AttemptKey, ClusterTime, EncodedOp, Group, GroupEncoder, Home, LockName, LockTable, Metadata,
-    NodeId, Op, Owner, SnapshotReader, Ttl, Wait,
+    Acquire, AttemptKey, Batch, BatchEncoder, ClusterTime, EncodedOp, LockName, LockTable, Metadata, NodeId,
+    Op, Origin, Owner, SnapshotReader, Ttl, Wait,
 };
 
 const LOCKS: u64 = 100_000;
@@ -34,7 +34,7 @@ fn attempt(lock: LockName, number: u64, wait_ms: u64) -> Op {
         ttl: Ttl::default(),
         wait: Wait::from_ms(wait_ms).expect("in range"),
         metadata: Metadata::default(),
-        home: Home { node: NodeId(number % 3 + 1), boot: 1, call: 7 },
+        origin: Origin { node: NodeId(number % 3 + 1), boot: 1, call: 7 },
     })
 }
 
@@ -42,8 +42,8 @@ fn release(lock: LockName, number: u64) -> Op {
     Op::Release { lock, key: key(number) }
 }
 
-fn group(now: u64, ops: Vec<Op>) -> Group {
-    Group { now: ClusterTime(now), ops }
+fn group(now: u64, ops: Vec<Op>) -> Batch {
+    Batch { now: ClusterTime(now), ops }
 }
 
 /// A table with [`LOCKS`] held locks, whose attempts have the numbers below [`LOCKS`].
@@ -211,12 +211,12 @@ fn digest(bencher: Bencher) {
 /// Decoding a group of 128 acquires.
 #[divan::bench]
 fn group_decode(bencher: Bencher) {
-    let mut encoder = GroupEncoder::new(ClusterTime(1));
+    let mut encoder = BatchEncoder::new(ClusterTime(1));
     for n in 0..GROUP_LEN {
         encoder.push(&EncodedOp::new(&attempt(name(n), n, 0)));
     }
     let bytes = encoder.finish();
-    bencher.counter(ItemsCount::new(GROUP_LEN)).bench_local(|| Group::decode(&bytes));
+    bencher.counter(ItemsCount::new(GROUP_LEN)).bench_local(|| Batch::decode(&bytes));
 }
 
 /// The entry in which 100,000 leases are over, in steps, as a node applies it.

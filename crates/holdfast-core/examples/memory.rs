@@ -11,7 +11,7 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use holdfast_core::{
-    Acquire, AttemptKey, ClusterTime, Group, Home, LockName, LockTable, Metadata, NodeId, Op, Owner,
+    Acquire, AttemptKey, Batch, ClusterTime, LockName, LockTable, Metadata, NodeId, Op, Origin, Owner,
     SnapshotReader, Ttl, Wait,
 };
 
@@ -66,12 +66,12 @@ fn acquire(lock: &str, number: usize, salt: u8, owner_len: usize, wait_ms: u64) 
         ttl: Ttl::default(),
         wait: Wait::from_ms(wait_ms).expect("in range"),
         metadata: Metadata::default(),
-        home: Home { node: NodeId(1), boot: 1, call: 1 },
+        origin: Origin { node: NodeId(1), boot: 1, call: 1 },
     })
 }
 
 fn apply(table: &mut LockTable, now: u64, op: Op) {
-    let applied = table.apply(&Group { now: ClusterTime(now), ops: vec![op] });
+    let applied = table.apply(&Batch { now: ClusterTime(now), ops: vec![op] });
     assert!(applied.outcomes[0].is_ok());
 }
 

@@ -3,16 +3,16 @@
 use crate::command::Acquire;
 use crate::ending::Cause;
 use crate::hold::{Hold, HoldExtras};
-use crate::homes::Homes;
-use crate::ids::{AttemptKey, Home};
+use crate::ids::{AttemptKey, Origin};
 use crate::lease::{Asked, Lease};
 use crate::lock::{Lock, QUEUE_LEN_MAX, Ticket, Waiter, Waiting};
 use crate::name::{LockName, Metadata, Owner};
+use crate::origins::Origins;
 use crate::outcome::{Answer, Outcome, Rejection};
 use crate::planted::{Bug, planted};
 use crate::share::{Limit, Share};
 use crate::table::{Arrival, LockTable};
-use crate::terms::Terms;
+use crate::terms::HoldOptions;
 use crate::time::Ttl;
 use crate::waits::Party;
 
@@ -22,7 +22,7 @@ impl LockTable {
         attempt: &Acquire,
         share: Share,
         asked: Asked,
-        terms: Option<Terms>,
+        terms: Option<HoldOptions>,
     ) -> Outcome {
         let lock = self.locks.get(&attempt.lock);
         if let Some(hold) = lock.and_then(|lock| lock.hold(&attempt.key)) {
@@ -70,9 +70,9 @@ impl LockTable {
         if planted(Bug::RepeatedAcquireGrantsAnew) {
             self.grant_anew(&attempt.lock, &attempt.key);
         }
-        let is_same_call = |hold: &Hold| hold.home() == Some(attempt.home);
+        let is_same_call = |hold: &Hold| hold.origin() == Some(attempt.origin);
         let hold = self.locks.get(&attempt.lock).and_then(|lock| lock.hold(&attempt.key));
-        let told = hold.is_some_and(is_same_call).then_some(attempt.home);
+        let told = hold.is_some_and(is_same_call).then_some(attempt.origin);
         Ok(self.extend(&attempt.lock, &attempt.key, None, told))
     }
 
@@ -84,14 +84,14 @@ impl LockTable {
             .and_then(|lock| lock.waiter_mut(ticket))
             .expect("the caller has seen the waiter");
         let former = std::mem::replace(&mut waiter.waiting.until, until);
-        waiter.homes.add(attempt.home);
+        waiter.origins.add(attempt.origin);
         let asked = waiter.asked;
         if planted(Bug::SessionExtendedByWaiter) {
             self.extend_session_of(asked);
         }
         self.timers.clear(former, ticket);
         self.timers.set(until, ticket, &attempt.lock);
-        self.arrive(attempt.key, attempt.home);
+        self.arrive(attempt.key, attempt.origin);
         self.answer_waiter(attempt, ticket)
     }
 
@@ -100,7 +100,7 @@ impl LockTable {
         attempt: &Acquire,
         share: Share,
         asked: Asked,
-        terms: Option<Terms>,
+        terms: Option<HoldOptions>,
     ) -> Outcome {
         let fence = self.next_fence().ok_or(Rejection::FencesExhausted)?;
         let lease = Lease::begin(asked, self.now);
@@ -113,7 +113,7 @@ impl LockTable {
             asked_ttl: self.term(lease).ttl,
             granted_at: self.now,
             share,
-            told: Some(attempt.home).into(),
+            told: Some(attempt.origin).into(),
             extras: HoldExtras {
                 metadata: attempt.metadata.clone(),
                 on_terms: Hold::on(terms),
@@ -131,7 +131,7 @@ impl LockTable {
         attempt: &Acquire,
         share: Share,
         asked: Asked,
-        terms: Option<Terms>,
+        terms: Option<HoldOptions>,
     ) -> Outcome {
         let lock = self.locks.get(&attempt.lock).expect("a busy lock has a record");
         if attempt.wait.ms() == 0 {
@@ -149,20 +149,20 @@ impl LockTable {
             asked,
             waiting: Waiting { since: self.now, until: self.now.after(attempt.wait.ms()) },
             share,
-            homes: Homes::of(attempt.home),
+            origins: Origins::of(attempt.origin),
             metadata: attempt.metadata.clone(),
             terms: terms.map(Box::new),
         };
         self.note_queued(&attempt.lock, &waiter);
         self.put_back(&attempt.lock, waiter);
-        self.arrive(attempt.key, attempt.home);
+        self.arrive(attempt.key, attempt.origin);
         self.answer_waiter(attempt, ticket)
     }
 
     /// A call has joined its attempt, which waits. It is as good as its node's word that it lives.
-    pub(crate) fn arrive(&mut self, key: AttemptKey, home: Home) {
-        self.arrivals.push(Arrival { key, home, events_before: self.events.len() });
-        if self.nodes.vouch(home.node, home.boot, self.now) {
+    pub(crate) fn arrive(&mut self, key: AttemptKey, origin: Origin) {
+        self.arrivals.push(Arrival { key, origin, events_before: self.events.len() });
+        if self.nodes.vouch(origin.node, origin.boot, self.now) {
             self.revive_stalled();
         }
     }
@@ -172,7 +172,7 @@ impl LockTable {
         self.settle(&attempt.lock);
         let record = self.lock_mut(&attempt.lock).expect("somebody holds the lock or waits for it");
         if let Some(hold) = record.hold_mut(&attempt.key) {
-            hold.note_told(hold.home()); // This call tells of it.
+            hold.note_told(hold.origin()); // This call tells of it.
             let hold = hold.clone();
             return Ok(Answer::Granted(self.grant_of(&hold)));
         }
@@ -217,7 +217,7 @@ impl LockTable {
         lock: &LockName,
         key: &AttemptKey,
         ttl: Option<Ttl>,
-        told: Option<Home>,
+        told: Option<Origin>,
     ) -> Answer {
         let now = self.now;
         let hold =

@@ -3,14 +3,14 @@
 use crate::command::AcquireMany;
 use crate::ending::{Cause, Ending};
 use crate::hold::Hold;
-use crate::homes::Homes;
 use crate::lease::{Asked, Lease};
 use crate::lock::{QUEUE_LEN_MAX, Waiter, Waiting};
 use crate::many::Many;
 use crate::name::Metadata;
+use crate::origins::Origins;
 use crate::outcome::{Answer, Outcome, Rejection};
 use crate::seldom::Seldom;
-use crate::several::{Item, Place, Several};
+use crate::several::{Item, LockList, Place};
 use crate::table::LockTable;
 use crate::waits::Party;
 
@@ -67,7 +67,7 @@ impl LockTable {
                 asked_ttl: attempt.ttl,
                 granted_at: self.now,
                 share: item.share,
-                told: (at == 0).then_some(attempt.home).into(),
+                told: (at == 0).then_some(attempt.origin).into(),
                 extras: Seldom::default(),
             };
             self.admit(&item.place.lock, hold, false, None);
@@ -96,7 +96,7 @@ impl LockTable {
                 asked: Asked::Ttl(attempt.ttl),
                 waiting: Waiting { since: self.now, until: self.now.after(attempt.wait.ms()) },
                 share: item.share,
-                homes: Homes::of(attempt.home),
+                origins: Origins::of(attempt.origin),
                 metadata: Metadata::default(),
                 terms: None,
             };
@@ -104,7 +104,7 @@ impl LockTable {
             self.put_back(&item.place.lock, waiter);
             self.file(&item.place.lock);
         }
-        self.arrive(attempt.items.first().place.key, attempt.home);
+        self.arrive(attempt.items.first().place.key, attempt.origin);
         self.answer_many_waiter(attempt)
     }
 
@@ -124,10 +124,10 @@ impl LockTable {
             return Err(Rejection::TokenConflict);
         }
         let first = &many.places[0];
-        let is_same_call = self.hold(first).is_some_and(|hold| hold.home() == Some(attempt.home));
+        let is_same_call = self.hold(first).is_some_and(|hold| hold.origin() == Some(attempt.origin));
         self.extend_all(&many.places, None);
         if is_same_call {
-            self.hold_mut(first).note_told(Some(attempt.home));
+            self.hold_mut(first).note_told(Some(attempt.origin));
         }
         self.granted_many(&places_of(&attempt.items))
     }
@@ -148,7 +148,7 @@ impl LockTable {
         let until = self.now.after(attempt.wait.ms());
         for place in &many.places {
             let waiter = self.waiter_mut(place);
-            waiter.homes.add(attempt.home);
+            waiter.origins.add(attempt.origin);
             let former = std::mem::replace(&mut waiter.waiting.until, until);
             let ticket = waiter.ticket;
             if self.many.has_timer_at(&place.key) {
@@ -156,7 +156,7 @@ impl LockTable {
                 self.timers.set(until, ticket, &place.lock);
             }
         }
-        self.arrive(attempt.items.first().place.key, attempt.home);
+        self.arrive(attempt.items.first().place.key, attempt.origin);
         self.answer_many_waiter(attempt)
     }
 
@@ -167,7 +167,7 @@ impl LockTable {
         self.settle(&first.lock);
         if self.hold(first).is_some() {
             let hold = self.hold_mut(first);
-            hold.note_told(hold.home()); // This call tells of it.
+            hold.note_told(hold.origin()); // This call tells of it.
             return self.granted_many(&places);
         }
         if attempt.wait.ms() == 0 {
@@ -194,6 +194,6 @@ impl LockTable {
     }
 }
 
-fn places_of(items: &Several<Item>) -> Vec<Place> {
+fn places_of(items: &LockList<Item>) -> Vec<Place> {
     items.iter().map(|item| item.place.clone()).collect()
 }

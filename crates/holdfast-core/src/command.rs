@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::event::Intervention;
-use crate::ids::{AttemptKey, ClusterId, Fence, Home, NodeId, SessionId, SessionKey, StorageId};
+use crate::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};
 use crate::name::{LockName, Metadata, Owner};
-use crate::several::{Item, Place, Several};
+use crate::several::{Item, LockList, Place};
 use crate::share::{Limit, Share};
-use crate::terms::Terms;
+use crate::terms::HoldOptions;
 use crate::time::{ClusterTime, Ttl, Wait};
 use crate::version::ClusterVersion;
 
@@ -39,7 +39,7 @@ pub enum Op {
         /// The attempt.
         key: AttemptKey,
         /// The call; if a newer call owns the attempt by now, nothing is done.
-        home: Home,
+        origin: Origin,
     },
     /// Nobody has claimed this grant from the queue: the attempt goes back to its place, and its node counts as absent.
     ///
@@ -52,7 +52,7 @@ pub enum Op {
         fence: Fence,
     },
     /// This node is alive, and so are the clients that wait at it.
-    Vouch {
+    NodeHeartbeat {
         /// The node.
         node: NodeId,
         /// Which start of it.
@@ -104,7 +104,7 @@ pub enum Op {
         /// The attempt at many that holds them.
         key: AttemptKey,
         /// Which of them; none: all that it holds.
-        named: Option<Several<Place>>,
+        named: Option<LockList<Place>>,
         /// A new TTL; none keeps those in force.
         ttl: Option<Ttl>,
     },
@@ -113,7 +113,7 @@ pub enum Op {
         /// The attempt at many.
         key: AttemptKey,
         /// Which of them; none: all that it holds or waits for.
-        named: Option<Several<Place>>,
+        named: Option<LockList<Place>>,
     },
     /// Like [`Op::AcquireShare`], for as long as the session lives: the attempt's own TTL counts for nothing.
     AcquireInSession(Acquire, Share, SessionRef),
@@ -154,7 +154,7 @@ pub enum Op {
         unix_ms: u64,
     },
     /// Like [`Op::AcquireShare`] or [`Op::AcquireInSession`], on terms.
-    AcquireOnTerms(Box<AcquireOnTerms>),
+    AcquireWithOptions(Box<AcquireWithOptions>),
     /// Like [`Op::Release`], and the holder has done what it took the lock for.
     ReleaseDone {
         /// The lock.
@@ -186,7 +186,7 @@ const LAST_KIND: u32 = 26;
 
 /// An attempt that asks for more than a TTL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AcquireOnTerms {
+pub struct AcquireWithOptions {
     /// In a session its TTL counts for nothing.
     pub acquire: Acquire,
     /// How much of the lock.
@@ -194,7 +194,7 @@ pub struct AcquireOnTerms {
     /// What keeps the hold, if not a lease of its own.
     pub session: Option<SessionRef>,
     /// What it asks for.
-    pub terms: Terms,
+    pub terms: HoldOptions,
 }
 
 /// A session, named by somebody who shows that it is his.
@@ -222,7 +222,7 @@ pub struct Acquire {
     /// The holder's own.
     pub metadata: Metadata,
     /// Where the client is connected.
-    pub home: Home,
+    pub origin: Origin,
 }
 
 /// One attempt to acquire many locks, all or none.
@@ -233,7 +233,7 @@ pub struct AcquireMany {
     /// Which attempt; repeating it is safe. Another key than those it has at its locks.
     pub key: AttemptKey,
     /// The locks.
-    pub items: Several<Item>,
+    pub items: LockList<Item>,
     /// Public label.
     pub owner: Owner,
     /// Of the leases.
@@ -241,7 +241,7 @@ pub struct AcquireMany {
     /// How long to wait in the queues, from the moment the leader took the request.
     pub wait: Wait,
     /// Where the client is connected.
-    pub home: Home,
+    pub origin: Origin,
 }
 
 /// An operation in its encoding: made once where it arrives, copied into the log as it is.
@@ -274,7 +274,7 @@ impl EncodedOp {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// Written by a version of the program that this one does not know.
-    #[error("the log entry has format {0}, this program reads up to {known}", known = Group::FORMAT)]
+    #[error("the log entry has format {0}, this program reads up to {known}", known = Batch::FORMAT)]
     Format(u8),
     /// A command that only a later version of the program knows.
     #[error("the log entry has a command of kind {0}, this program knows those up to {LAST_KIND}")]
@@ -296,19 +296,19 @@ impl DecodeError {
 
 /// One entry of the replicated log: what to do, and when the leader took it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Group {
+pub struct Batch {
     /// The leader's cluster time. Replicas never read a clock of their own.
     pub now: ClusterTime,
     /// In this order.
     pub ops: Vec<Op>,
 }
 
-impl Group {
+impl Batch {
     /// First byte of the encoding.
     pub const FORMAT: u8 = 1;
     const HEADER_LEN: usize = 9;
 
-    /// Reads what a [`GroupEncoder`] wrote.
+    /// Reads what a [`BatchEncoder`] wrote.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let (format, rest) = bytes.split_first().ok_or(DecodeError::Malformed)?;
         if *format != Self::FORMAT {
@@ -327,16 +327,16 @@ impl Group {
 
 /// Builds the encoding of a group from operations that are encoded already.
 #[derive(Debug)]
-pub struct GroupEncoder {
+pub struct BatchEncoder {
     bytes: Vec<u8>,
     len: usize,
 }
 
-impl GroupEncoder {
+impl BatchEncoder {
     /// An empty group: a tick.
     pub fn new(now: ClusterTime) -> Self {
-        let mut bytes = Vec::with_capacity(Group::HEADER_LEN);
-        bytes.push(Group::FORMAT);
+        let mut bytes = Vec::with_capacity(Batch::HEADER_LEN);
+        bytes.push(Batch::FORMAT);
         bytes.extend_from_slice(&now.0.to_le_bytes());
         Self { bytes, len: 0 }
     }
@@ -378,31 +378,31 @@ mod tests {
 
     #[test]
     fn a_group_reads_back_as_it_was_written() {
-        let ops = vec![renew("a"), Op::Vouch { node: NodeId(3), boot: 2 }, renew("b")];
-        let mut encoder = GroupEncoder::new(ClusterTime(42));
+        let ops = vec![renew("a"), Op::NodeHeartbeat { node: NodeId(3), boot: 2 }, renew("b")];
+        let mut encoder = BatchEncoder::new(ClusterTime(42));
         for op in &ops {
             encoder.push(&EncodedOp::new(op));
         }
         let bytes = encoder.finish();
-        assert_eq!(Group::decode(&bytes), Ok(Group { now: ClusterTime(42), ops }));
+        assert_eq!(Batch::decode(&bytes), Ok(Batch { now: ClusterTime(42), ops }));
     }
 
     #[test]
     fn an_unknown_format_and_a_cut_entry_are_told_apart() {
-        let mut encoder = GroupEncoder::new(ClusterTime(1));
+        let mut encoder = BatchEncoder::new(ClusterTime(1));
         encoder.push(&EncodedOp::new(&renew("a")));
         let mut bytes = encoder.finish();
-        assert_eq!(Group::decode(&bytes[..bytes.len() - 1]), Err(DecodeError::Malformed));
-        assert_eq!(Group::decode(&bytes[..4]), Err(DecodeError::Malformed));
+        assert_eq!(Batch::decode(&bytes[..bytes.len() - 1]), Err(DecodeError::Malformed));
+        assert_eq!(Batch::decode(&bytes[..4]), Err(DecodeError::Malformed));
         bytes[0] = 9;
-        assert_eq!(Group::decode(&bytes), Err(DecodeError::Format(9)));
+        assert_eq!(Batch::decode(&bytes), Err(DecodeError::Format(9)));
     }
 
     #[test]
     fn a_command_of_a_later_version_is_named_and_not_taken_for_damage() {
-        let mut bytes = GroupEncoder::new(ClusterTime(1)).finish();
+        let mut bytes = BatchEncoder::new(ClusterTime(1)).finish();
         bytes.extend(postcard::to_stdvec(&(LAST_KIND + 1, "whatever it says")).unwrap());
-        assert_eq!(Group::decode(&bytes), Err(DecodeError::Kind(LAST_KIND + 1)));
+        assert_eq!(Batch::decode(&bytes), Err(DecodeError::Kind(LAST_KIND + 1)));
         let last = postcard::to_stdvec(&LAST_KIND).unwrap();
         let is_known = EncodedOp(last).decode();
         assert_ne!(is_known, Err(DecodeError::Kind(LAST_KIND)));
@@ -411,7 +411,7 @@ mod tests {
     /// The bytes of the first format, for ever: a log written by it must stay readable.
     #[test]
     fn the_first_format_has_not_changed() {
-        let mut encoder = GroupEncoder::new(ClusterTime(0x0102));
+        let mut encoder = BatchEncoder::new(ClusterTime(0x0102));
         encoder.push(&EncodedOp::new(&Op::Acquire(Acquire {
             lock: LockName::new("db").unwrap(),
             key: AttemptKey([1; 16]),
@@ -419,7 +419,7 @@ mod tests {
             ttl: Ttl::from_ms(1_000).unwrap(),
             wait: Wait::NONE,
             metadata: Metadata::default(),
-            home: Home { node: NodeId(1), boot: 2, call: 3 },
+            origin: Origin { node: NodeId(1), boot: 2, call: 3 },
         })));
         encoder.push(&EncodedOp::new(&Op::Unclaim { lock: LockName::new("db").unwrap(), fence: Fence(5) }));
         let mut expected = vec![1, 2, 1, 0, 0, 0, 0, 0, 0];

@@ -1,7 +1,7 @@
 //! What the holder of a lock can do while others campaign for it: say something else, and choose its successor.
 
 use crate::ending::Cause;
-use crate::event::Happening;
+use crate::event::EventKind;
 use crate::hold::Hold;
 use crate::ids::{AttemptKey, Fence};
 use crate::lock::{Lock, Ticket, Waiter};
@@ -30,7 +30,7 @@ impl LockTable {
         let hold = hold.clone();
         let grant = self.grant_of(&hold);
         if is_news {
-            let what = Happening::Changed { fence: grant.fence, metadata: metadata.clone() };
+            let what = EventKind::Changed { fence: grant.fence, metadata: metadata.clone() };
             self.note_changed(name, (hold.owner, *key, hold.share), what);
         }
         Ok(Answer::Granted(grant))

@@ -13,7 +13,7 @@ use crate::planted::{Bug, planted};
 use crate::time::ClusterTime;
 
 /// How long an ending is remembered, in milliseconds of cluster time.
-pub const ENDING_KEPT_MS: u64 = 75_000;
+pub const TOMBSTONE_TTL_MS: u64 = 75_000;
 /// About how many endings one entry forgets at most, so that the first entry after a long pause does not pay for all of
 /// them. Twice as many as a group can add: memory does not grow under load.
 const FORGOTTEN_AT_ONCE: usize = 1_024;
@@ -147,7 +147,7 @@ pub(crate) trait Dated {
     fn at(&self) -> ClusterTime;
 
     fn is_remembered(&self, now: ClusterTime) -> bool {
-        let kept_ms = if planted(Bug::TokenForgottenTooEarly) { 400 } else { ENDING_KEPT_MS };
+        let kept_ms = if planted(Bug::TokenForgottenTooEarly) { 400 } else { TOMBSTONE_TTL_MS };
         self.at().after(kept_ms) > now
     }
 }
@@ -169,7 +169,7 @@ impl Endings {
     }
 }
 
-/// What has ended in the last [`ENDING_KEPT_MS`].
+/// What has ended in the last [`TOMBSTONE_TTL_MS`].
 #[derive(Clone, Debug)]
 pub(crate) struct Remembered<K: Ord, V> {
     by_key: OrdMap<K, V>,
@@ -202,7 +202,7 @@ impl<K: Copy + Ord, V: Clone + Dated> Remembered<K, V> {
         let (mut forgotten, mut last) = (0, None);
         while let Some((at, key)) = self.order.front().copied() {
             let enough = forgotten >= FORGOTTEN_AT_ONCE && last != Some(at);
-            if enough || at.after(ENDING_KEPT_MS) > now {
+            if enough || at.after(TOMBSTONE_TTL_MS) > now {
                 return;
             }
             self.order.pop_front();

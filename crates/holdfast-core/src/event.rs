@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::ending::Cause;
-use crate::ids::{AttemptKey, Fence, Home};
+use crate::ids::{AttemptKey, Fence, Origin};
 use crate::name::{LockName, Metadata, Owner, Reason};
 use crate::share::Share;
 use crate::time::{ClusterTime, Ttl};
@@ -25,11 +25,11 @@ pub struct Event {
     pub key: AttemptKey,
     /// Where the client of an attempt that has just queued up or got the lock is connected; none if it may be several
     /// places.
-    pub home: Option<Home>,
+    pub origin: Option<Origin>,
     /// How much of the lock it holds, held or waits for.
     pub share: Share,
     /// What happened to it.
-    pub what: Happening,
+    pub what: EventKind,
     /// Of an operator's doing.
     pub by: Option<Arc<Intervention>>,
 }
@@ -38,11 +38,11 @@ impl Event {
     /// What it is called among those who watch.
     pub fn kind(&self) -> &'static str {
         match &self.what {
-            Happening::Queued => "queued",
-            Happening::Left(_) => "left",
-            Happening::Acquired { .. } => "acquired",
-            Happening::Changed { .. } => "changed",
-            Happening::Ended { cause, .. } => match cause {
+            EventKind::Queued => "queued",
+            EventKind::Left(_) => "left",
+            EventKind::Acquired { .. } => "acquired",
+            EventKind::Changed { .. } => "changed",
+            EventKind::Ended { cause, .. } => match cause {
                 Cause::Expired | Cause::SessionExpired => "expired",
                 Cause::Forced => "forced",
                 Cause::HandedOver => "handed_over",
@@ -54,16 +54,16 @@ impl Event {
     /// Why something ended; none where nothing did.
     pub fn cause(&self) -> Option<Cause> {
         match &self.what {
-            Happening::Left(cause) | Happening::Ended { cause, .. } => Some(*cause),
-            Happening::Queued | Happening::Acquired { .. } | Happening::Changed { .. } => None,
+            EventKind::Left(cause) | EventKind::Ended { cause, .. } => Some(*cause),
+            EventKind::Queued | EventKind::Acquired { .. } | EventKind::Changed { .. } => None,
         }
     }
 
     /// How long a new hold had waited; none where there is none, or it did not wait.
     pub fn waited_ms(&self) -> Option<u64> {
         match self.what {
-            Happening::Acquired { waited_ms, .. } => waited_ms,
-            Happening::Queued | Happening::Left(_) | Happening::Ended { .. } | Happening::Changed { .. } => {
+            EventKind::Acquired { waited_ms, .. } => waited_ms,
+            EventKind::Queued | EventKind::Left(_) | EventKind::Ended { .. } | EventKind::Changed { .. } => {
                 None
             }
         }
@@ -72,15 +72,15 @@ impl Event {
     /// Of the hold that it is about; none where it is about a wait.
     pub fn fence(&self) -> Option<Fence> {
         match &self.what {
-            Happening::Acquired { fence, .. }
-            | Happening::Ended { fence, .. }
-            | Happening::Changed { fence, .. } => Some(*fence),
-            Happening::Queued | Happening::Left(_) => None,
+            EventKind::Acquired { fence, .. }
+            | EventKind::Ended { fence, .. }
+            | EventKind::Changed { fence, .. } => Some(*fence),
+            EventKind::Queued | EventKind::Left(_) => None,
         }
     }
 }
 
-impl Happening {
+impl EventKind {
     /// How many more hold the lock now, and how many more wait for it.
     pub fn change(&self) -> Change {
         let (holders, waiters) = match self {
@@ -116,7 +116,7 @@ pub struct Intervention {
 
 /// What can happen to an attempt. The order of the variants is the encoding: append, never insert or reorder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Happening {
+pub enum EventKind {
     /// It took its place in the queue.
     Queued,
     /// It left the queue without a grant.

@@ -2,7 +2,7 @@
 
 use imbl::Vector;
 
-use crate::event::{Event, Happening};
+use crate::event::{Event, EventKind};
 use crate::ids::Fence;
 use crate::name::LockName;
 use crate::planted::{Bug, planted};
@@ -29,7 +29,7 @@ impl EventHistory {
     fn push(&mut self, event: &Event) {
         self.seq = event.seq;
         // Where its client was connected, nobody will ask any more.
-        self.kept.push_back(Event { home: None, ..event.clone() });
+        self.kept.push_back(Event { origin: None, ..event.clone() });
         if self.kept.len() > EVENTS_KEPT {
             self.kept.pop_front();
         }
@@ -88,7 +88,7 @@ impl EventHistory {
     pub fn highest_fence(&self, lock: &LockName) -> Option<Fence> {
         // Fences of a lock go up: whoever was granted it last had the highest.
         self.of_lock(lock).find_map(|event| match event.what {
-            Happening::Acquired { fence, .. } => Some(fence),
+            EventKind::Acquired { fence, .. } => Some(fence),
             _ => None,
         })
     }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::ending::{Cause, ENDING_KEPT_MS};
-use crate::event::{Event, Happening, Intervention};
+use crate::ending::{Cause, TOMBSTONE_TTL_MS};
+use crate::event::{Event, EventKind, Intervention};
 use crate::hold::Hold;
 use crate::ids::Fence;
 use crate::name::{LockName, Owner};
@@ -36,7 +36,7 @@ impl LockTable {
         let tickets: Vec<_> =
             waiters.filter(|waiter| waiter.owner == *owner).map(|waiter| waiter.ticket).collect();
         if tickets.is_empty() {
-            let is_theirs = |what: &Happening| *what == Happening::Left(Cause::Forced);
+            let is_theirs = |what: &EventKind| *what == EventKind::Left(Cause::Forced);
             return match self.was_forced(name, is_theirs, Some((owner, by))) {
                 true => Ok(Answer::Left { count: 0 }),
                 false => Err(Rejection::NoSuchWaiter),
@@ -56,10 +56,10 @@ impl LockTable {
     fn was_forced(
         &self,
         name: &LockName,
-        is_it: impl Fn(&Happening) -> bool,
+        is_it: impl Fn(&EventKind) -> bool,
         of: Option<(&Owner, &Intervention)>,
     ) -> bool {
-        let is_recent = |event: &&Event| event.at.after(ENDING_KEPT_MS) > self.now;
+        let is_recent = |event: &&Event| event.at.after(TOMBSTONE_TTL_MS) > self.now;
         let is_of = |event: &Event| {
             of.is_none_or(|(owner, by)| event.owner == *owner && event.by.as_deref() == Some(by))
         };
@@ -77,10 +77,10 @@ impl LockTable {
     }
 }
 
-fn is_forced(what: &Happening) -> bool {
-    matches!(what, Happening::Ended { cause: Cause::Forced, .. } | Happening::Left(Cause::Forced))
+fn is_forced(what: &EventKind) -> bool {
+    matches!(what, EventKind::Ended { cause: Cause::Forced, .. } | EventKind::Left(Cause::Forced))
 }
 
-fn is_forced_end(what: &Happening, of: Fence) -> bool {
-    matches!(what, Happening::Ended { cause: Cause::Forced, fence, .. } if *fence == of)
+fn is_forced_end(what: &EventKind, of: Fence) -> bool {
+    matches!(what, EventKind::Ended { cause: Cause::Forced, fence, .. } if *fence == of)
 }

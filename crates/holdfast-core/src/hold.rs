@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::homes::{Homes, SoleHome};
-use crate::ids::{AttemptKey, Fence, Home};
+use crate::ids::{AttemptKey, Fence, Origin};
 use crate::lease::{Asked, Lease, Term};
 use crate::lock::{Ticket, Waiting};
 use crate::name::{Metadata, Owner};
+use crate::origins::{Origins, SoleOrigin};
 use crate::outcome::{Grant, HolderSummary};
 use crate::seldom::{Extras, Seldom};
 use crate::share::Share;
@@ -28,7 +28,7 @@ pub(crate) struct Hold {
     pub(crate) share: Share,
     /// The only call that can have been told of the grant: if its client has gone before, the grant is given up. None
     /// while it is unclaimed, and once there may be several.
-    pub(crate) told: SoleHome,
+    pub(crate) told: SoleOrigin,
     pub(crate) extras: Seldom<HoldExtras>,
 }
 
@@ -55,21 +55,21 @@ impl Extras for HoldExtras {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Unclaimed {
     pub(crate) waiting: Waiting,
-    pub(crate) homes: Homes,
+    pub(crate) origins: Origins,
 }
 
 impl Hold {
     /// Where the attempt's client is connected, if there can be only one.
-    pub(crate) fn home(&self) -> Option<Home> {
+    pub(crate) fn origin(&self) -> Option<Origin> {
         let unclaimed = self.extras.unclaimed.as_ref();
-        unclaimed.map_or(self.told.get(), |unclaimed| unclaimed.homes.sole())
+        unclaimed.map_or(self.told.get(), |unclaimed| unclaimed.origins.sole())
     }
 
     /// The client of a call has gone. True if nobody can have been told of the grant, nor will be.
-    pub(crate) fn is_given_up_by(&mut self, home: Home) -> bool {
+    pub(crate) fn is_given_up_by(&mut self, origin: Origin) -> bool {
         match self.unclaimed_mut() {
-            Some(unclaimed) => unclaimed.homes.remove(home),
-            None => self.told.get() == Some(home),
+            Some(unclaimed) => unclaimed.origins.remove(origin),
+            None => self.told.get() == Some(origin),
         }
     }
 
@@ -84,7 +84,7 @@ impl Hold {
     }
 
     /// Somebody was told of the grant. `told`: see [`Self::told`].
-    pub(crate) fn note_told(&mut self, told: Option<Home>) {
+    pub(crate) fn note_told(&mut self, told: Option<Origin>) {
         self.told = told.into();
         self.take_unclaimed();
     }
@@ -151,7 +151,7 @@ struct HoldFormat {
     granted_at: ClusterTime,
     unclaimed: Option<Unclaimed>,
     share: Share,
-    told: Option<Home>,
+    told: Option<Origin>,
     metadata: Metadata,
     asked_metadata: Option<Metadata>,
     on_terms: Option<Box<OnTerms>>,

@@ -13,18 +13,18 @@ pub(crate) enum Holders {
     Nobody,
     One(Hold),
     /// Two at least.
-    Several(Vec<Hold>),
+    LockList(Vec<Hold>),
 }
 
 impl Holders {
     pub(crate) fn push(&mut self, hold: Hold) {
         *self = match std::mem::take(self) {
             Self::Nobody => Self::One(hold),
-            Self::One(first) => Self::Several(vec![first, hold]),
-            Self::Several(mut holds) => {
+            Self::One(first) => Self::LockList(vec![first, hold]),
+            Self::LockList(mut holds) => {
                 holds.reserve_exact(1); // No room is kept for more.
                 holds.push(hold);
-                Self::Several(holds)
+                Self::LockList(holds)
             }
         }
     }
@@ -35,7 +35,7 @@ impl Holders {
         match std::mem::take(self) {
             Self::Nobody => None,
             Self::One(hold) => Some(hold),
-            Self::Several(mut holds) => {
+            Self::LockList(mut holds) => {
                 let hold = holds.remove(at);
                 *self = holds.into();
                 Some(hold)
@@ -51,7 +51,7 @@ impl Deref for Holders {
         match self {
             Self::Nobody => &[],
             Self::One(hold) => std::slice::from_ref(hold),
-            Self::Several(holds) => holds,
+            Self::LockList(holds) => holds,
         }
     }
 }
@@ -61,7 +61,7 @@ impl DerefMut for Holders {
         match self {
             Self::Nobody => &mut [],
             Self::One(hold) => std::slice::from_mut(hold),
-            Self::Several(holds) => holds,
+            Self::LockList(holds) => holds,
         }
     }
 }
@@ -70,7 +70,7 @@ impl From<Vec<Hold>> for Holders {
     fn from(mut holds: Vec<Hold>) -> Self {
         match holds.len() {
             0 | 1 => holds.pop().map_or(Self::Nobody, Self::One),
-            _ => Self::Several(holds),
+            _ => Self::LockList(holds),
         }
     }
 }

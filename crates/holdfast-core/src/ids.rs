@@ -68,7 +68,7 @@ impl fmt::Display for NodeId {
 
 /// Where a client of an attempt is connected: which call at which start of which node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Home {
+pub struct Origin {
     /// The node.
     pub node: NodeId,
     /// How often the node had been started, this start included.

@@ -1,6 +1,6 @@
 //! An entry by whose time very much is due: applied in steps, so that others can run between them.
 
-use crate::command::Group;
+use crate::command::Batch;
 use crate::table::{Applied, LockTable};
 use crate::time::ClusterTime;
 
@@ -18,7 +18,7 @@ pub struct AppliedInSteps {
 impl LockTable {
     /// Begins to apply an entry to a copy, if a step's deadlines are over by its time and a copy costs little beside them;
     /// none otherwise, and then [`LockTable::apply`] is quick enough. `step_len` is at least one.
-    pub fn apply_in_steps(&self, group: &Group, step_len: usize) -> Option<AppliedInSteps> {
+    pub fn apply_in_steps(&self, group: &Batch, step_len: usize) -> Option<AppliedInSteps> {
         let many = step_len.max(self.timers.len() / COPIED_FOR_ONE_ENDED);
         if !self.timers.are_due(group.now.max(self.now), many) {
             return None;
@@ -36,7 +36,7 @@ impl AppliedInSteps {
     }
 
     /// The table after the entry, and what that came to: the same as with [`LockTable::apply`].
-    pub fn finish(mut self, group: &Group) -> (LockTable, Applied) {
+    pub fn finish(mut self, group: &Batch) -> (LockTable, Applied) {
         let applied = self.table.finish(group, self.before);
         (self.table, applied)
     }

@@ -11,7 +11,7 @@ use crate::lock::Lock;
 use crate::name::{LockName, Owner};
 use crate::outcome::Rejection;
 use crate::table::LockTable;
-use crate::terms::Terms;
+use crate::terms::HoldOptions;
 use crate::time::ClusterTime;
 
 /// Something of it is there, or the lock has none.
@@ -157,7 +157,7 @@ impl LockTable {
         }
         let lock = self.lock_entry(name);
         lock.keep(|kept| kept.done = Some(done));
-        let is_one = |terms: &Terms| terms.period_ms().is_some();
+        let is_one = |terms: &HoldOptions| terms.period_ms().is_some();
         let waiting = lock.waiters().filter(|waiter| waiter.terms.as_deref().is_some_and(is_one));
         let told: Vec<_> = waiting.map(|waiter| waiter.ticket).collect();
         former.map(|former| self.kept.periods.remove(&(former, name.clone())));
@@ -169,7 +169,11 @@ impl LockTable {
     }
 
     /// Whether an attempt on these terms has nothing to do: what an attempt is told then.
-    pub(crate) fn check_not_done(&self, name: &LockName, terms: Option<&Terms>) -> Result<(), Rejection> {
+    pub(crate) fn check_not_done(
+        &self,
+        name: &LockName,
+        terms: Option<&HoldOptions>,
+    ) -> Result<(), Rejection> {
         match self.already_done(name).filter(|_| terms.is_some_and(|terms| terms.period_ms().is_some())) {
             Some(rejection) => Err(rejection),
             None => Ok(()),

@@ -6,16 +6,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::hold::Hold;
 use crate::holders::Holders;
-use crate::homes::Homes;
 use crate::ids::AttemptKey;
 use crate::kept::Kept;
 use crate::lease::Asked;
 use crate::name::{Metadata, Owner};
+use crate::origins::Origins;
 use crate::outcome::Rejection;
 use crate::planted::{Bug, planted};
 use crate::seldom::{Extras, Seldom};
 use crate::share::Share;
-use crate::terms::Terms;
+use crate::terms::HoldOptions;
 use crate::time::ClusterTime;
 
 /// Most attempts that can wait for one lock.
@@ -42,9 +42,9 @@ pub(crate) struct Waiter {
     pub(crate) asked: Asked,
     pub(crate) waiting: Waiting,
     pub(crate) share: Share,
-    pub(crate) homes: Homes,
+    pub(crate) origins: Origins,
     pub(crate) metadata: Metadata,
-    pub(crate) terms: Option<Box<Terms>>,
+    pub(crate) terms: Option<Box<HoldOptions>>,
 }
 
 /// A lock that somebody holds or waits for, or that keeps something. A lock that nobody wants has no record.

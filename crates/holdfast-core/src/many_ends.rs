@@ -2,13 +2,13 @@
 
 use crate::ending::{Cause, Ending};
 use crate::hold::{Hold, Unclaimed};
-use crate::ids::{AttemptKey, Home};
+use crate::ids::{AttemptKey, Origin};
 use crate::lock::Waiter;
 use crate::many::Many;
 use crate::name::LockName;
 use crate::outcome::{Answer, Outcome, Rejection};
 use crate::planted::{Bug, planted};
-use crate::several::{Place, Several};
+use crate::several::{LockList, Place};
 use crate::table::LockTable;
 use crate::time::Ttl;
 
@@ -17,7 +17,7 @@ impl LockTable {
     pub(crate) fn renew_many(
         &mut self,
         key: &AttemptKey,
-        named: Option<&Several<Place>>,
+        named: Option<&LockList<Place>>,
         ttl: Option<Ttl>,
     ) -> Outcome {
         let places = match self.concerned(key, named) {
@@ -42,7 +42,7 @@ impl LockTable {
     }
 
     /// Frees the locks, or takes the attempt out of all queues.
-    pub(crate) fn release_many(&mut self, key: &AttemptKey, named: Option<&Several<Place>>) -> Outcome {
+    pub(crate) fn release_many(&mut self, key: &AttemptKey, named: Option<&LockList<Place>>) -> Outcome {
         let Some(places) = self.concerned(key, named) else {
             self.released_before(key)?;
             return Ok(Answer::ReleasedMany { fences: Vec::new() });
@@ -71,7 +71,7 @@ impl LockTable {
         }
     }
 
-    fn concerned(&self, key: &AttemptKey, named: Option<&Several<Place>>) -> Option<Vec<Place>> {
+    fn concerned(&self, key: &AttemptKey, named: Option<&LockList<Place>>) -> Option<Vec<Place>> {
         match named {
             Some(places) => Some(places.iter().cloned().collect()),
             None => self.places_of_many(key).map(<[Place]>::to_vec),
@@ -79,17 +79,17 @@ impl LockTable {
     }
 
     /// The client of a call has gone: see [`LockTable::abandon`].
-    pub(crate) fn abandon_many(&mut self, many: &Many, home: Home) {
+    pub(crate) fn abandon_many(&mut self, many: &Many, origin: Origin) {
         let first = &many.places[0];
         if self.hold(first).is_some() {
-            if self.hold_mut(first).is_given_up_by(home) {
+            if self.hold_mut(first).is_given_up_by(origin) {
                 for Place { lock, key } in &many.places {
                     self.give_up(lock, key, Cause::Abandoned);
                 }
             }
             return;
         }
-        let is_last = |place: &Place| self.waiter_mut(place).homes.remove(home);
+        let is_last = |place: &Place| self.waiter_mut(place).origins.remove(origin);
         if many.places.iter().map(is_last).fold(false, |is_last, too| is_last | too) {
             self.leave(first, Cause::Abandoned);
             self.settle(&first.lock);
@@ -101,11 +101,11 @@ impl LockTable {
 
     /// Takes back grants that nobody was told of; the attempt keeps its places and its wait.
     pub(crate) fn unclaim_many(&mut self, many: &Many) {
-        let Some(Unclaimed { waiting, homes }) = self.hold_mut(&many.places[0]).take_unclaimed() else {
+        let Some(Unclaimed { waiting, origins }) = self.hold_mut(&many.places[0]).take_unclaimed() else {
             return;
         };
-        for home in homes.iter() {
-            self.nodes.mark_absent(home, self.now);
+        for origin in origins.iter() {
+            self.nodes.mark_absent(origin, self.now);
         }
         for place in &many.places {
             self.back_to_queue(&place.lock, &place.key, |hold| Waiter {
@@ -115,7 +115,7 @@ impl LockTable {
                 asked: hold.asked(),
                 waiting,
                 share: hold.share,
-                homes: homes.clone(),
+                origins: origins.clone(),
                 metadata: hold.extras.metadata.clone(),
                 terms: None, // One of several is held without any.
             });

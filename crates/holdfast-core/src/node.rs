@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{Home, NodeId, StorageId};
+use crate::ids::{NodeId, Origin, StorageId};
 use crate::time::ClusterTime;
 
 /// How long a node's word for its waiters holds, in milliseconds.
-pub const VOUCH_MS: u64 = 2_000;
+pub const NODE_HEARTBEAT_MS: u64 = 2_000;
 
 /// One node, as the rules know it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,20 +33,20 @@ impl Nodes {
         }
         let was_absent = known.boot != boot || known.present_until <= now;
         known.boot = boot;
-        known.present_until = now.after(VOUCH_MS);
+        known.present_until = now.after(NODE_HEARTBEAT_MS);
         was_absent
     }
 
     /// This start of the node does not answer: its word counts no more.
-    pub(crate) fn mark_absent(&mut self, home: Home, now: ClusterTime) {
-        if let Some(known) = self.0.get_mut(&home.node).filter(|known| known.boot == home.boot) {
+    pub(crate) fn mark_absent(&mut self, origin: Origin, now: ClusterTime) {
+        if let Some(known) = self.0.get_mut(&origin.node).filter(|known| known.boot == origin.boot) {
             known.present_until = known.present_until.min(now);
         }
     }
 
     /// Whether a client that is connected there counts as present.
-    pub(crate) fn is_present(&self, home: Home, now: ClusterTime) -> bool {
-        self.0.get(&home.node).is_some_and(|node| node.boot == home.boot && node.present_until > now)
+    pub(crate) fn is_present(&self, origin: Origin, now: ClusterTime) -> bool {
+        self.0.get(&origin.node).is_some_and(|node| node.boot == origin.boot && node.present_until > now)
     }
 
     /// Whether a node's word has run out after `before` and by `now`.

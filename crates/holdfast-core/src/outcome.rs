@@ -76,7 +76,7 @@ pub enum Answer {
         count: u64,
     },
     /// The attempt is over, or will be.
-    ReleasedOnTerms {
+    ReleasedWithOptions {
         /// Of its hold.
         fence: Fence,
         /// When its least hold is over and others can have the lock, in milliseconds; 0: already.

@@ -6,11 +6,11 @@
 use crate::ending::{Cause, Ending};
 use crate::event_history::EventHistory;
 use crate::hold::Hold;
-use crate::homes::SoleHome;
 use crate::ids::{AttemptKey, SessionId};
 use crate::lease::{Asked, Lease, Term};
 use crate::lock::{Lock, Waiter};
 use crate::name::{LockName, Owner};
+use crate::origins::SoleOrigin;
 use crate::seldom::Seldom;
 use crate::share::{Permits, Share};
 use crate::table::LockTable;
@@ -279,7 +279,7 @@ impl LockTable {
             lease: Lease::begin(Asked::Ttl(Ttl::default()), self.now),
             asked_ttl: Ttl::default(),
             granted_at: self.now,
-            told: SoleHome::NONE,
+            told: SoleOrigin::NONE,
             share: Share::Exclusive,
             extras: Seldom::default(),
         };

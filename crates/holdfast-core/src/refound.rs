@@ -11,14 +11,14 @@
 
 use triomphe::Arc;
 
-use crate::command::{Group, Op};
+use crate::command::{Batch, Op};
 use crate::event::Intervention;
-use crate::homes::{Homes, SoleHome};
 use crate::ids::{ClusterId, Fence, NodeId, StorageId};
 use crate::lease::Term;
 use crate::lock::Lock;
 use crate::name::LockName;
 use crate::node::Nodes;
+use crate::origins::{Origins, SoleOrigin};
 use crate::planted::{Bug, planted};
 use crate::table::LockTable;
 
@@ -42,7 +42,7 @@ pub enum Holds {
 
 /// What a new cluster begins with, beside the state of the old one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refounding {
+pub struct Reseed {
     /// Its identity.
     pub cluster: ClusterId,
     /// Until when the state is that of the old cluster, by the clock on the wall, in milliseconds since 1970.
@@ -93,7 +93,7 @@ impl LockTable {
     ///
     /// # Errors
     /// If the fences would not suffice. Nothing is changed then.
-    pub fn refound(&mut self, refounding: &Refounding) -> Result<(), FencesUsedUp> {
+    pub fn reseed(&mut self, refounding: &Reseed) -> Result<(), FencesUsedUp> {
         if self.fence > Fence::MAX.0 - 2 * JUMP {
             return Err(FencesUsedUp(Fence(self.fence)));
         }
@@ -118,7 +118,7 @@ impl LockTable {
     }
 
     /// The first leader of a new cluster tells what time it is, before anything else happens in it.
-    pub(crate) fn reopen(&mut self, group: &Group) {
+    pub(crate) fn reopen(&mut self, group: &Batch) {
         let told = group.ops.iter().find_map(|op| match op {
             Op::Reopen { unix_ms } => Some(*unix_ms),
             _ => None,
@@ -156,9 +156,9 @@ impl LockTable {
         let Self { locks, timers, fence: last_fence, now, .. } = self;
         let lock = Arc::make_mut(locks.get_mut(name).expect("it was there a moment ago"));
         for hold in lock.holders.iter_mut() {
-            hold.told = SoleHome::NONE;
+            hold.told = SoleOrigin::NONE;
             if let Some(unclaimed) = hold.unclaimed_mut() {
-                unclaimed.homes = Homes::none();
+                unclaimed.origins = Origins::none();
             }
             if hold.fence > last_known && *last_fence < Fence::MAX.0 {
                 *last_fence += 1;
@@ -174,7 +174,7 @@ impl LockTable {
             former.into_iter().for_each(|at| timers.clear(at, hold.ticket));
             hold.own_deadline().into_iter().for_each(|at| timers.set(at, hold.ticket, name));
         }
-        lock.waiters_mut().for_each(|waiter| waiter.homes = Homes::none());
+        lock.waiters_mut().for_each(|waiter| waiter.origins = Origins::none());
     }
 
     fn begin_sessions_anew(&mut self) {

@@ -2,7 +2,7 @@
 
 use crate::ending::Cause;
 use crate::hold::{Hold, Unclaimed};
-use crate::ids::{AttemptKey, Fence, Home};
+use crate::ids::{AttemptKey, Fence, Origin};
 use crate::lock::Waiter;
 use crate::name::LockName;
 use crate::outcome::{Answer, Outcome, Rejection};
@@ -34,7 +34,7 @@ impl LockTable {
     pub(crate) fn let_go(&mut self, lock: &LockName, key: &AttemptKey) -> Option<Option<Fence>> {
         self.give_up(lock, key, Cause::Released).or_else(|| {
             match self.release_on_terms(lock, key, Run::Open)? {
-                Answer::ReleasedOnTerms { fence, .. } => Some(Some(fence)),
+                Answer::ReleasedWithOptions { fence, .. } => Some(Some(fence)),
                 Answer::Released { fence } => Some(fence),
                 _ => None,
             }
@@ -42,18 +42,18 @@ impl LockTable {
     }
 
     /// The client of a call has gone. The attempt keeps what it has as long as another of its calls may need it.
-    pub(crate) fn abandon(&mut self, lock: &LockName, key: &AttemptKey, home: Home) -> Outcome {
+    pub(crate) fn abandon(&mut self, lock: &LockName, key: &AttemptKey, origin: Origin) -> Outcome {
         if let Some(many) = self.many.of(key).cloned() {
-            self.abandon_many(&many, home);
+            self.abandon_many(&many, origin);
             return Ok(Answer::Done);
         }
         let ticket = self.waits.ticket(key);
         let Some(record) = self.lock_mut(lock) else { return Ok(Answer::Done) };
         let is_given_up = match record.hold_mut(key) {
-            Some(hold) => hold.is_given_up_by(home),
+            Some(hold) => hold.is_given_up_by(origin),
             None => ticket
                 .and_then(|ticket| record.waiter_mut(ticket))
-                .is_some_and(|waiter| waiter.homes.remove(home)),
+                .is_some_and(|waiter| waiter.origins.remove(origin)),
         };
         if is_given_up || planted(Bug::AnyCallAbandons) {
             self.give_up(lock, key, Cause::Abandoned);
@@ -113,9 +113,9 @@ impl LockTable {
     fn unclaim_one(&mut self, lock: &LockName, key: &AttemptKey) {
         let record = self.lock_mut(lock).expect("the caller has seen the hold");
         let mut hold = record.holders.remove(|hold| hold.key == *key).expect("the caller has seen the hold");
-        let Unclaimed { waiting, homes } = hold.take_unclaimed().expect("only such a hold was taken out");
-        for home in homes.iter() {
-            self.nodes.mark_absent(home, self.now);
+        let Unclaimed { waiting, origins } = hold.take_unclaimed().expect("only such a hold was taken out");
+        for origin in origins.iter() {
+            self.nodes.mark_absent(origin, self.now);
         }
         let waiter = Waiter {
             ticket: hold.ticket,
@@ -124,7 +124,7 @@ impl LockTable {
             asked: hold.asked(),
             waiting,
             share: hold.share,
-            homes,
+            origins,
             metadata: hold.extras.metadata.clone(),
             terms: hold.terms().map(Box::new),
         };

@@ -11,7 +11,7 @@ pub const MANY_MAX: usize = 64;
 
 /// Why a list is none that one attempt can take.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SeveralError {
+pub enum LockListError {
     /// None at all, or more than [`MANY_MAX`].
     #[error("must name between 1 and {MANY_MAX} locks, got {0}")]
     Len(usize),
@@ -60,20 +60,20 @@ impl OfLock for Place {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Vec<T>", into = "Vec<T>")]
 #[serde(bound(serialize = "T: Clone + Serialize", deserialize = "T: OfLock + Deserialize<'de>"))]
-pub struct Several<T>(Vec<T>);
+pub struct LockList<T>(Vec<T>);
 
-impl<T: OfLock> Several<T> {
+impl<T: OfLock> LockList<T> {
     /// Checks number and names.
     ///
     /// # Errors
     /// Too few, too many, or one of them twice.
-    pub fn new(list: Vec<T>) -> Result<Self, SeveralError> {
+    pub fn new(list: Vec<T>) -> Result<Self, LockListError> {
         if !(1..=MANY_MAX).contains(&list.len()) {
-            return Err(SeveralError::Len(list.len()));
+            return Err(LockListError::Len(list.len()));
         }
         let is_repeated = |at: &usize| list[..*at].iter().any(|other| other.lock() == list[*at].lock());
         match (0..list.len()).find(is_repeated) {
-            Some(at) => Err(SeveralError::Twice(at)),
+            Some(at) => Err(LockListError::Twice(at)),
             None => Ok(Self(list)),
         }
     }
@@ -89,16 +89,16 @@ impl<T: OfLock> Several<T> {
     }
 }
 
-impl<T: OfLock> TryFrom<Vec<T>> for Several<T> {
-    type Error = SeveralError;
+impl<T: OfLock> TryFrom<Vec<T>> for LockList<T> {
+    type Error = LockListError;
 
-    fn try_from(list: Vec<T>) -> Result<Self, SeveralError> {
+    fn try_from(list: Vec<T>) -> Result<Self, LockListError> {
         Self::new(list)
     }
 }
 
-impl<T> From<Several<T>> for Vec<T> {
-    fn from(several: Several<T>) -> Self {
+impl<T> From<LockList<T>> for Vec<T> {
+    fn from(several: LockList<T>) -> Self {
         several.0
     }
 }
@@ -107,16 +107,16 @@ impl<T> From<Several<T>> for Vec<T> {
 mod tests {
     use super::*;
 
-    fn places(names: impl IntoIterator<Item = String>) -> Result<Several<Place>, SeveralError> {
+    fn places(names: impl IntoIterator<Item = String>) -> Result<LockList<Place>, LockListError> {
         let place = |name: String| Place { lock: LockName::new(&name).unwrap(), key: AttemptKey([0; 16]) };
-        Several::new(names.into_iter().map(place).collect())
+        LockList::new(names.into_iter().map(place).collect())
     }
 
     #[test]
     fn a_list_has_1_to_64_different_locks() {
-        assert_eq!(places([]), Err(SeveralError::Len(0)));
-        assert_eq!(places((0..65).map(|n| n.to_string())), Err(SeveralError::Len(65)));
-        assert_eq!(places(["a", "b", "a", "b"].map(String::from)), Err(SeveralError::Twice(2)));
+        assert_eq!(places([]), Err(LockListError::Len(0)));
+        assert_eq!(places((0..65).map(|n| n.to_string())), Err(LockListError::Len(65)));
+        assert_eq!(places(["a", "b", "a", "b"].map(String::from)), Err(LockListError::Twice(2)));
         assert!(places((0..64).map(|n| n.to_string())).is_ok());
     }
 }

@@ -5,19 +5,19 @@ use std::collections::{BTreeSet, VecDeque};
 use imbl::OrdMap;
 use triomphe::Arc;
 
-use crate::command::{Group, Op};
+use crate::command::{Batch, Op};
 use crate::ending::{Cause, Ending, Endings};
-use crate::event::{Event, Happening};
+use crate::event::{Event, EventKind};
 use crate::event_history::EventHistory;
 use crate::hold::{Hold, HoldExtras, Unclaimed};
-use crate::homes::SoleHome;
-use crate::ids::{AttemptKey, ClusterId, Fence, Home, NodeId, StorageId};
+use crate::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, StorageId};
 use crate::kept::KeptUntil;
 use crate::lease::{Asked, Lease};
 use crate::lock::{Lock, Ticket, Waiter};
 use crate::many::ManyBook;
 use crate::name::{LockName, Owner};
 use crate::node::Nodes;
+use crate::origins::SoleOrigin;
 use crate::outcome::{Answer, Outcome, Rejection};
 use crate::planted::{Bug, planted};
 use crate::session::Sessions;
@@ -91,7 +91,7 @@ pub struct Arrival {
     /// The attempt; of one at many locks, its part at the first of them.
     pub key: AttemptKey,
     /// The call.
-    pub home: Home,
+    pub origin: Origin,
     /// How many of the entry's events are older.
     pub events_before: usize,
 }
@@ -100,13 +100,13 @@ impl LockTable {
     /// Applies one committed entry.
     ///
     /// Time first, then the operations: a lease that is over at `group.now` cannot take part in them.
-    pub fn apply(&mut self, group: &Group) -> Applied {
+    pub fn apply(&mut self, group: &Batch) -> Applied {
         let before = self.begin(group);
         self.finish(group, before)
     }
 
     /// Time goes on. Returns what it was before.
-    pub(crate) fn begin(&mut self, group: &Group) -> ClusterTime {
+    pub(crate) fn begin(&mut self, group: &Batch) -> ClusterTime {
         if self.reopens_since.is_some() {
             self.reopen(group);
         }
@@ -117,7 +117,7 @@ impl LockTable {
     }
 
     /// Everything else, what is left of what is due first.
-    pub(crate) fn finish(&mut self, group: &Group, before: ClusterTime) -> Applied {
+    pub(crate) fn finish(&mut self, group: &Batch, before: ClusterTime) -> Applied {
         self.end_due(usize::MAX);
         if !self.open.is_empty() && self.nodes.has_one_lapsed(before, self.now) {
             self.settle_open();
@@ -143,9 +143,9 @@ impl LockTable {
             Op::HandOver { lock, key, to } => self.hand_over(lock, key, to),
             Op::Renew { lock, key, ttl } => self.renew(lock, key, *ttl),
             Op::Release { lock, key } => self.release(lock, key, Run::Open),
-            Op::Abandon { lock, key, home } => self.abandon(lock, key, *home),
+            Op::Abandon { lock, key, origin } => self.abandon(lock, key, *origin),
             Op::Unclaim { lock, fence } => self.unclaim(lock, *fence),
-            Op::Vouch { node, boot } => {
+            Op::NodeHeartbeat { node, boot } => {
                 self.vouch(*node, *boot);
                 Ok(Answer::Done)
             }
@@ -163,7 +163,7 @@ impl LockTable {
                 self.wall_clock.note(self.now, *unix_ms);
                 Ok(Answer::Done)
             }
-            Op::AcquireOnTerms(attempt) => self.acquire_on_terms(attempt),
+            Op::AcquireWithOptions(attempt) => self.acquire_on_terms(attempt),
             Op::ReleaseDone { lock, key } => self.release(lock, key, Run::Done),
             Op::Reopen { .. } => Ok(Answer::Done),
             Op::RaiseVersion { to } => self.raise_version(*to),
@@ -229,10 +229,10 @@ impl LockTable {
     }
 
     /// The calls of which one may still claim this grant from the queue; none once one has.
-    pub fn unclaimed_calls(&self, lock: &LockName, fence: Fence) -> impl Iterator<Item = Home> {
+    pub fn unclaimed_calls(&self, lock: &LockName, fence: Fence) -> impl Iterator<Item = Origin> {
         let hold = self.locks.get(lock).and_then(|lock| lock.holders.iter().find(|hold| hold.fence == fence));
         let unclaimed = hold.and_then(|hold| hold.extras.unclaimed.as_ref());
-        unclaimed.into_iter().flat_map(|unclaimed| unclaimed.homes.iter())
+        unclaimed.into_iter().flat_map(|unclaimed| unclaimed.origins.iter())
     }
 
     /// How many permits a lock has, while somebody uses it so.
@@ -389,8 +389,8 @@ impl LockTable {
     ///
     /// Of a session that is over, and will be ended before this entry is, nobody is.
     pub(crate) fn is_there(&self, waiter: &Waiter) -> bool {
-        let mut homes = waiter.homes.iter();
-        let is_present = homes.any(|home| self.nodes.is_present(home, self.now));
+        let mut origins = waiter.origins.iter();
+        let is_present = origins.any(|origin| self.nodes.is_present(origin, self.now));
         (is_present || planted(Bug::GoneWaitersNeverSkipped)) && !self.is_overdue(waiter.asked)
     }
 
@@ -425,9 +425,10 @@ impl LockTable {
             asked_ttl: self.term(lease).ttl,
             granted_at: self.now,
             share: waiter.share,
-            told: SoleHome::NONE,
+            told: SoleOrigin::NONE,
             extras: HoldExtras {
-                unclaimed: is_told_of.then_some(Unclaimed { waiting: waiter.waiting, homes: waiter.homes }),
+                unclaimed: is_told_of
+                    .then_some(Unclaimed { waiting: waiter.waiting, origins: waiter.origins }),
                 metadata: waiter.metadata,
                 asked_metadata: None,
                 on_terms: Hold::on(waiter.terms.as_deref().copied()),
@@ -453,7 +454,7 @@ impl LockTable {
         Arc::make_mut(self.locks.entry(name.clone()).or_default())
     }
 
-    /// Gives a lock that has room to a new hold, and tells of it. `waited_ms`: see [`Happening::Acquired`].
+    /// Gives a lock that has room to a new hold, and tells of it. `waited_ms`: see [`EventKind::Acquired`].
     pub(crate) fn admit(
         &mut self,
         name: &LockName,
@@ -467,7 +468,7 @@ impl LockTable {
         self.set_deadline(hold.own_deadline(), hold.ticket, name);
         self.sessions.add_hold(hold.lease.session(), hold.ticket, name);
         let term = self.term_of(&hold);
-        let what = Happening::Acquired {
+        let what = EventKind::Acquired {
             fence: hold.fence,
             ttl: term.ttl,
             expires_in_ms: term.left_ms(self.now),
@@ -476,7 +477,7 @@ impl LockTable {
             max_left_ms: hold.max_left_ms(self.now),
             waited_ms,
         };
-        let event = self.event(name, (hold.owner.clone(), hold.key, hold.share), hold.home(), what);
+        let event = self.event(name, (hold.owner.clone(), hold.key, hold.share), hold.origin(), what);
         self.events.push(event);
         let lock = self.lock_entry(name);
         lock.note_limit_of(hold.share);
@@ -526,7 +527,7 @@ impl LockTable {
             self.endings.remember(hold.key, ending.clone());
             self.drop_place(&mut hold, ending);
         }
-        let what = Happening::Ended { fence: hold.fence, cause, held_ms };
+        let what = EventKind::Ended { fence: hold.fence, cause, held_ms };
         let event = self.event(name, (hold.owner, hold.key, hold.share), None, what);
         self.events.push(event);
     }
@@ -539,7 +540,7 @@ impl LockTable {
             self.endings.remember(waiter.key, ending);
         }
         let who = (waiter.owner, waiter.key, waiter.share);
-        let event = self.event(name, who, None, Happening::Left(cause));
+        let event = self.event(name, who, None, EventKind::Left(cause));
         self.events.push(event);
         self.leave_with(&waiter.key, cause);
     }
@@ -552,14 +553,14 @@ impl LockTable {
     }
 
     pub(crate) fn note_queued(&mut self, name: &LockName, waiter: &Waiter) {
-        let home = waiter.homes.sole();
+        let origin = waiter.origins.sole();
         let who = (waiter.owner.clone(), waiter.key, waiter.share);
-        let event = self.event(name, who, home, Happening::Queued);
+        let event = self.event(name, who, origin, EventKind::Queued);
         self.events.push(event);
     }
 
     /// Tells that a holder says something else about itself.
-    pub(crate) fn note_changed(&mut self, name: &LockName, who: (Owner, AttemptKey, Share), what: Happening) {
+    pub(crate) fn note_changed(&mut self, name: &LockName, who: (Owner, AttemptKey, Share), what: EventKind) {
         let event = self.event(name, who, None, what);
         self.events.push(event);
     }
@@ -568,11 +569,11 @@ impl LockTable {
         &mut self,
         lock: &LockName,
         (owner, key, share): (Owner, AttemptKey, Share),
-        home: Option<Home>,
-        what: Happening,
+        origin: Option<Origin>,
+        what: EventKind,
     ) -> Event {
         self.seq += 1;
-        Event { seq: self.seq, at: self.now, lock: lock.clone(), owner, key, home, share, what, by: None }
+        Event { seq: self.seq, at: self.now, lock: lock.clone(), owner, key, origin, share, what, by: None }
     }
 }
 

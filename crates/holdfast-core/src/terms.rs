@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::AcquireOnTerms;
+use crate::command::AcquireWithOptions;
 use crate::ending::Cause;
 use crate::hold::Hold;
 use crate::ids::{AttemptKey, Fence};
@@ -16,9 +16,9 @@ use crate::planted::{Bug, planted};
 use crate::table::LockTable;
 use crate::time::{ClusterTime, RangeError, Ttl, in_range_long};
 
-/// Terms that no attempt can ask for.
+/// HoldOptions that no attempt can ask for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TermsError {
+pub enum HoldOptionsError {
     /// Of the delay.
     #[error("{0}")]
     Delay(RangeError),
@@ -44,14 +44,14 @@ pub enum TermsError {
 /// What an attempt asks for beside its TTL. The default asks for nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "(u64, u64, Option<u64>, Option<u64>)", into = "(u64, u64, Option<u64>, Option<u64>)")]
-pub struct Terms {
+pub struct HoldOptions {
     delay_ms: u64,
     min_hold_ms: u64,
     max_hold_ms: Option<u64>,
     period_ms: Option<u64>,
 }
 
-impl Terms {
+impl HoldOptions {
     /// Longest delay, in milliseconds: five minutes.
     pub const DELAY_MS_MAX: u64 = 5 * 60 * 1000;
     /// Longest least hold, in milliseconds: as the longest TTL.
@@ -68,23 +68,25 @@ impl Terms {
     /// Checks the ranges. 0 is no delay, and no least hold.
     ///
     /// # Errors
-    /// The first span that is out of its range, or [`TermsError::MinBeyondMax`].
+    /// The first span that is out of its range, or [`HoldOptionsError::MinBeyondMax`].
     pub fn new(
         delay_ms: u64,
         min_hold_ms: u64,
         max_hold_ms: Option<u64>,
         period_ms: Option<u64>,
-    ) -> Result<Self, TermsError> {
-        in_range_long(delay_ms, 0, Self::DELAY_MS_MAX).map_err(TermsError::Delay)?;
-        in_range_long(min_hold_ms, 0, Self::MIN_HOLD_MS_MAX).map_err(TermsError::MinHold)?;
+    ) -> Result<Self, HoldOptionsError> {
+        in_range_long(delay_ms, 0, Self::DELAY_MS_MAX).map_err(HoldOptionsError::Delay)?;
+        in_range_long(min_hold_ms, 0, Self::MIN_HOLD_MS_MAX).map_err(HoldOptionsError::MinHold)?;
         if let Some(max) = max_hold_ms {
-            in_range_long(max, Self::MAX_HOLD_MS_MIN, Self::MAX_HOLD_MS_MAX).map_err(TermsError::MaxHold)?;
+            in_range_long(max, Self::MAX_HOLD_MS_MIN, Self::MAX_HOLD_MS_MAX)
+                .map_err(HoldOptionsError::MaxHold)?;
             if min_hold_ms > max {
-                return Err(TermsError::MinBeyondMax { given: min_hold_ms, max });
+                return Err(HoldOptionsError::MinBeyondMax { given: min_hold_ms, max });
             }
         }
         if let Some(period) = period_ms {
-            in_range_long(period, Self::PERIOD_MS_MIN, Self::PERIOD_MS_MAX).map_err(TermsError::Period)?;
+            in_range_long(period, Self::PERIOD_MS_MIN, Self::PERIOD_MS_MAX)
+                .map_err(HoldOptionsError::Period)?;
         }
         Ok(Self { delay_ms, min_hold_ms, max_hold_ms, period_ms })
     }
@@ -117,16 +119,16 @@ impl Terms {
 
 type Spans = (u64, u64, Option<u64>, Option<u64>);
 
-impl TryFrom<Spans> for Terms {
-    type Error = TermsError;
+impl TryFrom<Spans> for HoldOptions {
+    type Error = HoldOptionsError;
 
-    fn try_from((delay_ms, min_hold_ms, max_hold_ms, period_ms): Spans) -> Result<Self, TermsError> {
+    fn try_from((delay_ms, min_hold_ms, max_hold_ms, period_ms): Spans) -> Result<Self, HoldOptionsError> {
         Self::new(delay_ms, min_hold_ms, max_hold_ms, period_ms)
     }
 }
 
-impl From<Terms> for Spans {
-    fn from(terms: Terms) -> Self {
+impl From<HoldOptions> for Spans {
+    fn from(terms: HoldOptions) -> Self {
         (terms.delay_ms, terms.min_hold_ms, terms.max_hold_ms, terms.period_ms)
     }
 }
@@ -134,7 +136,7 @@ impl From<Terms> for Spans {
 /// The terms of a hold, and what has come of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OnTerms {
-    pub(crate) terms: Terms,
+    pub(crate) terms: HoldOptions,
     /// It was released before its least hold: it stays until then, and nobody can do anything with it any more.
     is_releasing: bool,
 }
@@ -150,11 +152,11 @@ pub enum Run {
 
 impl Hold {
     /// As a hold, or a place in a queue, keeps them: nothing where nothing is asked for.
-    pub(crate) fn on(terms: Option<Terms>) -> Option<Box<OnTerms>> {
+    pub(crate) fn on(terms: Option<HoldOptions>) -> Option<Box<OnTerms>> {
         terms.map(|terms| Box::new(OnTerms { terms, is_releasing: false }))
     }
 
-    pub(crate) fn terms(&self) -> Option<Terms> {
+    pub(crate) fn terms(&self) -> Option<HoldOptions> {
         self.extras.on_terms.as_ref().map(|on| on.terms)
     }
 
@@ -189,8 +191,8 @@ impl Hold {
 }
 
 impl LockTable {
-    pub(crate) fn acquire_on_terms(&mut self, attempt: &AcquireOnTerms) -> Outcome {
-        let AcquireOnTerms { acquire, share, session, terms } = attempt;
+    pub(crate) fn acquire_on_terms(&mut self, attempt: &AcquireWithOptions) -> Outcome {
+        let AcquireWithOptions { acquire, share, session, terms } = attempt;
         let asked = match session {
             Some(session) => {
                 self.check_session(session)?;
@@ -271,7 +273,7 @@ impl LockTable {
         let is_done = fence.is_some_and(|fence| self.is_done_by(name, fence));
         match fence {
             Some(fence) if is_done || effective_in_ms > 0 => {
-                Answer::ReleasedOnTerms { fence, effective_in_ms, is_done }
+                Answer::ReleasedWithOptions { fence, effective_in_ms, is_done }
             }
             _ => Answer::Released { fence },
         }
@@ -284,15 +286,18 @@ mod tests {
 
     #[test]
     fn terms_outside_their_ranges_are_refused() {
-        let day = Terms::MIN_HOLD_MS_MAX;
-        assert_eq!(Terms::new(300_000, day, Some(day), Some(1_000)).unwrap().min_hold_ms(), day);
-        assert!(matches!(Terms::new(300_001, 0, None, None), Err(TermsError::Delay(_))));
-        assert!(matches!(Terms::new(0, day + 1, None, None), Err(TermsError::MinHold(_))));
-        assert!(matches!(Terms::new(0, 0, Some(99), None), Err(TermsError::MaxHold(_))));
-        assert!(matches!(Terms::new(0, 0, None, Some(0)), Err(TermsError::Period(_))));
-        assert!(matches!(Terms::new(0, 0, None, Some(31_622_400_001)), Err(TermsError::Period(_))));
-        let beyond = TermsError::MinBeyondMax { given: 201, max: 200 };
-        assert_eq!(Terms::new(0, 201, Some(200), None), Err(beyond));
-        assert!(Terms::new(0, 0, None, None).unwrap().is_plain());
+        let day = HoldOptions::MIN_HOLD_MS_MAX;
+        assert_eq!(HoldOptions::new(300_000, day, Some(day), Some(1_000)).unwrap().min_hold_ms(), day);
+        assert!(matches!(HoldOptions::new(300_001, 0, None, None), Err(HoldOptionsError::Delay(_))));
+        assert!(matches!(HoldOptions::new(0, day + 1, None, None), Err(HoldOptionsError::MinHold(_))));
+        assert!(matches!(HoldOptions::new(0, 0, Some(99), None), Err(HoldOptionsError::MaxHold(_))));
+        assert!(matches!(HoldOptions::new(0, 0, None, Some(0)), Err(HoldOptionsError::Period(_))));
+        assert!(matches!(
+            HoldOptions::new(0, 0, None, Some(31_622_400_001)),
+            Err(HoldOptionsError::Period(_))
+        ));
+        let beyond = HoldOptionsError::MinBeyondMax { given: 201, max: 200 };
+        assert_eq!(HoldOptions::new(0, 201, Some(200), None), Err(beyond));
+        assert!(HoldOptions::new(0, 0, None, None).unwrap().is_plain());
     }
 }

@@ -95,7 +95,7 @@ impl Op {
             | Self::Release { .. }
             | Self::Abandon { .. }
             | Self::Unclaim { .. }
-            | Self::Vouch { .. }
+            | Self::NodeHeartbeat { .. }
             | Self::Register { .. }
             | Self::Found { .. }
             | Self::AcquireShare(..)
@@ -112,7 +112,7 @@ impl Op {
             | Self::ForceRelease { .. }
             | Self::ForceLeave { .. }
             | Self::TellWallClock { .. }
-            | Self::AcquireOnTerms(_)
+            | Self::AcquireWithOptions(_)
             | Self::ReleaseDone { .. }
             | Self::RaiseVersion { .. }
             | Self::Reopen { .. } => ClusterVersion::FIRST,

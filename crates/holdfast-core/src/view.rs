@@ -5,7 +5,7 @@ use std::ops::Bound;
 use serde::{Deserialize, Serialize};
 
 use crate::ending::Cause;
-use crate::event::Happening;
+use crate::event::EventKind;
 use crate::ids::{AttemptKey, Fence, SessionId};
 use crate::lock::Lock;
 use crate::name::{LockName, Metadata, Owner};
@@ -262,7 +262,7 @@ impl LockTable {
     fn look_up_past_wait(&self, name: &LockName, key: &AttemptKey, now: ClusterTime) -> Lookup {
         let last = self.history.of_lock(name).find(|event| event.key == *key);
         match last.map(|event| (&event.what, event.at)) {
-            Some((Happening::Left(cause), at)) => {
+            Some((EventKind::Left(cause), at)) => {
                 Lookup::Ended { cause: *cause, fence: None, ago_ms: now.since(at) }
             }
             _ => Lookup::Unknown,

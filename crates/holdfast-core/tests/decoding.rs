@@ -11,10 +11,10 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireOnTerms, AttemptKey, ClusterId, ClusterTime, ClusterVersion, DecodeError,
-    EncodedOp, Fence, Group, GroupEncoder, Home, Item, LockName, LockTable, Metadata, NodeId, Op, Owner,
-    Place, SessionId, SessionKey, SessionRef, Several, Share, SnapshotError, SnapshotReader, StorageId,
-    Terms, Ttl, Wait,
+    Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, BatchEncoder, ClusterId, ClusterTime,
+    ClusterVersion, DecodeError, EncodedOp, Fence, HoldOptions, Item, LockList, LockName, LockTable,
+    Metadata, NodeId, Op, Origin, Owner, Place, SessionId, SessionKey, SessionRef, Share, SnapshotError,
+    SnapshotReader, StorageId, Ttl, Wait,
 };
 use proptest::prelude::*;
 
@@ -66,8 +66,8 @@ fn encoded(bytes: &[u8]) -> EncodedOp {
     postcard::from_bytes(&postcard::to_stdvec(bytes).unwrap()).unwrap()
 }
 
-fn home() -> Home {
-    Home { node: NodeId(3), boot: 2, call: 77 }
+fn origin() -> Origin {
+    Origin { node: NodeId(3), boot: 2, call: 77 }
 }
 
 fn attempt(name: &str, number: u8, wait_ms: u64) -> Op {
@@ -78,7 +78,7 @@ fn attempt(name: &str, number: u8, wait_ms: u64) -> Op {
         ttl: Ttl::default(),
         wait: Wait::from_ms(wait_ms).unwrap(),
         metadata: Metadata::new("{\"a\":1}").unwrap(),
-        home: home(),
+        origin: origin(),
     })
 }
 
@@ -94,16 +94,16 @@ fn many(names: &[&str], number: u8, wait_ms: u64) -> Op {
     let items = places(names, number).into_iter().map(|place| Item { place, share: Share::Exclusive });
     Op::AcquireMany(AcquireMany {
         key: AttemptKey([number - 1; 16]),
-        items: Several::new(items.collect()).unwrap(),
+        items: LockList::new(items.collect()).unwrap(),
         owner: Owner::new("worker").unwrap(),
         ttl: Ttl::default(),
         wait: Wait::from_ms(wait_ms).unwrap(),
-        home: home(),
+        origin: origin(),
     })
 }
 
 fn one_of_each() -> Vec<Op> {
-    let named = Several::new(places(&["first", "second"], 21)).unwrap();
+    let named = LockList::new(places(&["first", "second"], 21)).unwrap();
     let (lock, key) = (LockName::new("db").unwrap(), AttemptKey([1; 16]));
     let session = SessionRef { id: SessionId(1), key: SessionKey([4; 16]) };
     let ended = SessionRef { id: SessionId(2), key: SessionKey([5; 16]) };
@@ -118,9 +118,9 @@ fn one_of_each() -> Vec<Op> {
     };
     let on_terms = |name: &str, number, session| match attempt(name, number, 60_000) {
         Op::Acquire(acquire) => {
-            let terms = Terms::new(200_000, 60_000, Some(70_000), Some(80_000)).unwrap();
+            let terms = HoldOptions::new(200_000, 60_000, Some(70_000), Some(80_000)).unwrap();
             let share = Share::Shared;
-            Op::AcquireOnTerms(Box::new(AcquireOnTerms { acquire, share, session, terms }))
+            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, terms }))
         }
         _ => unreachable!("an attempt is an acquire"),
     };
@@ -135,9 +135,9 @@ fn one_of_each() -> Vec<Op> {
         attempt("web", 3, 0),
         in_session("db", 5),
         Op::Renew { lock: lock.clone(), key, ttl: Some(Ttl::from_ms(86_400_000).unwrap()) },
-        Op::Abandon { lock: lock.clone(), key: AttemptKey([9; 16]), home: home() },
+        Op::Abandon { lock: lock.clone(), key: AttemptKey([9; 16]), origin: origin() },
         Op::Unclaim { lock: LockName::new("web").unwrap(), fence: Fence::MAX },
-        Op::Vouch { node: NodeId(u64::MAX), boot: u32::MAX },
+        Op::NodeHeartbeat { node: NodeId(u64::MAX), boot: u32::MAX },
         Op::Register { node: NodeId(3), storage: StorageId(u128::MAX) },
         Op::Found { cluster: ClusterId(u128::MAX) },
         Op::Release { lock: LockName::new("web").unwrap(), key: AttemptKey([3; 16]) },
@@ -156,14 +156,14 @@ fn one_of_each() -> Vec<Op> {
 }
 
 fn group_bytes() -> Vec<u8> {
-    let mut encoder = GroupEncoder::new(ClusterTime(u64::MAX - 1));
+    let mut encoder = BatchEncoder::new(ClusterTime(u64::MAX - 1));
     one_of_each().iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
     encoder.finish()
 }
 
 fn snapshot_bytes() -> Vec<u8> {
     let mut table = LockTable::default();
-    table.apply(&Group { now: ClusterTime(5), ops: one_of_each() });
+    table.apply(&Batch { now: ClusterTime(5), ops: one_of_each() });
     let mut view = table.snapshot();
     std::iter::from_fn(|| view.next_piece()).flatten().collect()
 }
@@ -197,19 +197,19 @@ proptest! {
 
     #[test]
     fn any_bytes_are_a_group_or_none(mut bytes in prop::collection::vec(any::<u8>(), 0..400)) {
-        drop(within_reason(bytes.len(), || Group::decode(&bytes)));
+        drop(within_reason(bytes.len(), || Batch::decode(&bytes)));
         if let Some(format) = bytes.first_mut() {
-            *format = Group::FORMAT;
+            *format = Batch::FORMAT;
         }
-        drop(within_reason(bytes.len(), || Group::decode(&bytes)));
+        drop(within_reason(bytes.len(), || Batch::decode(&bytes)));
     }
 
     #[test]
     fn a_damaged_group_is_refused_or_means_something_that_can_be_written_again(bytes in damaged(group_bytes())) {
-        if let Ok(group) = within_reason(bytes.len(), || Group::decode(&bytes)) {
-            let mut encoder = GroupEncoder::new(group.now);
+        if let Ok(group) = within_reason(bytes.len(), || Batch::decode(&bytes)) {
+            let mut encoder = BatchEncoder::new(group.now);
             group.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
-            prop_assert_eq!(Group::decode(&encoder.finish()), Ok(group));
+            prop_assert_eq!(Batch::decode(&encoder.finish()), Ok(group));
         }
     }
 
@@ -227,10 +227,10 @@ proptest! {
         let mut bytes = postcard::to_stdvec(&op).unwrap();
         bytes.extend(&tail);
         let sent = encoded(&bytes);
-        let mut encoder = GroupEncoder::new(ClusterTime(1));
+        let mut encoder = BatchEncoder::new(ClusterTime(1));
         encoder.push(&sent);
         match sent.decode() {
-            Ok(decoded) => prop_assert_eq!(Group::decode(&encoder.finish()).unwrap().ops, [decoded]),
+            Ok(decoded) => prop_assert_eq!(Batch::decode(&encoder.finish()).unwrap().ops, [decoded]),
             Err(_) => prop_assert!(!tail.is_empty()),
         }
     }
@@ -247,7 +247,7 @@ proptest! {
     fn a_damaged_snapshot_is_refused_or_means_something(bytes in damaged(snapshot_bytes()), piece_len in 1..100_usize) {
         if let Ok(mut table) = within_reason(bytes.len(), || read_snapshot(&bytes, piece_len)) {
             for now in [10, 1_000, 100_000, u64::MAX] {
-                table.apply(&Group { now: ClusterTime(now), ops: one_of_each() });
+                table.apply(&Batch { now: ClusterTime(now), ops: one_of_each() });
             }
             table.digest();
         }

@@ -8,10 +8,10 @@
 use std::fmt::Write;
 
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireOnTerms, AttemptKey, ClusterId, ClusterTime, ClusterVersion, EncodedOp,
-    Fence, Group, GroupEncoder, Home, Intervention, Item, LockName, LockTable, Metadata, NodeId, Op, Owner,
-    Place, Reason, SessionId, SessionKey, SessionRef, Several, Share, SnapshotReader, Standing, StorageId,
-    Terms, Ttl, Wait,
+    Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, BatchEncoder, ClusterId, ClusterTime,
+    ClusterVersion, EncodedOp, Fence, HoldOptions, Intervention, Item, LockList, LockName, LockTable,
+    Metadata, NodeId, Op, Origin, Owner, Place, Reason, SessionId, SessionKey, SessionRef, Share,
+    SnapshotReader, Standing, StorageId, Ttl, Wait,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-1.log");
@@ -21,10 +21,10 @@ const MEANING: &str = include_str!("fixtures/format-1.txt");
 const DIGEST: u64 = 0x5b07_d542_c0f6_a2b2;
 
 /// A short history with something of everything: all operations, and all kinds of state.
-fn history() -> Vec<Group> {
+fn history() -> Vec<Batch> {
     let name = |text: &str| LockName::new(text).unwrap();
     let key = |n: u8| AttemptKey([n; 16]);
-    let home = |node: u64, call: u32| Home { node: NodeId(node), boot: 1, call };
+    let origin = |node: u64, call: u32| Origin { node: NodeId(node), boot: 1, call };
     let acquire = |lock: &str, n: u8, owner: &str, ttl_ms: u64, wait_ms: u64, json: &str| {
         Op::Acquire(Acquire {
             lock: name(lock),
@@ -33,7 +33,7 @@ fn history() -> Vec<Group> {
             ttl: Ttl::from_ms(ttl_ms).unwrap(),
             wait: Wait::from_ms(wait_ms).unwrap(),
             metadata: Metadata::new(json).unwrap(),
-            home: home(u64::from(n % 3) + 1, n.into()),
+            origin: origin(u64::from(n % 3) + 1, n.into()),
         })
     };
     let places = |locks: [&str; 2], n: u8| -> Vec<_> {
@@ -43,14 +43,14 @@ fn history() -> Vec<Group> {
         let items = places(locks, n).into_iter().map(|place| Item { place, share: Share::Shared });
         Op::AcquireMany(AcquireMany {
             key: key(n - 1),
-            items: Several::new(items.collect()).unwrap(),
+            items: LockList::new(items.collect()).unwrap(),
             owner: Owner::new(owner).unwrap(),
             ttl: Ttl::from_ms(80_000_000).unwrap(),
             wait: Wait::from_ms(wait_ms).unwrap(),
-            home: home(u64::from(n % 3) + 1, n.into()),
+            origin: origin(u64::from(n % 3) + 1, n.into()),
         })
     };
-    let named = Some(Several::new(places(["many b", "many a"], 31)).unwrap());
+    let named = Some(LockList::new(places(["many b", "many a"], 31)).unwrap());
     let session = |id: u64, n: u8| SessionRef { id: SessionId(id), key: SessionKey([n; 16]) };
     let open = |n: u8, owner: &str, ttl_ms: u64| Op::OpenSession {
         key: SessionKey([n; 16]),
@@ -65,8 +65,8 @@ fn history() -> Vec<Group> {
         |reason: &str| Intervention { by: Owner::new("uma").unwrap(), reason: Reason::new(reason).unwrap() };
     let on_terms = |spans: (u64, u64, Option<u64>, Option<u64>), acquire: Op| match acquire {
         Op::Acquire(acquire) => {
-            let terms = Terms::try_from(spans).unwrap();
-            Op::AcquireOnTerms(Box::new(AcquireOnTerms {
+            let terms = HoldOptions::try_from(spans).unwrap();
+            Op::AcquireWithOptions(Box::new(AcquireWithOptions {
                 acquire,
                 share: Share::Exclusive,
                 session: None,
@@ -75,7 +75,7 @@ fn history() -> Vec<Group> {
         }
         other => panic!("no acquire: {other:?}"),
     };
-    let at = |now: u64, ops: Vec<Op>| Group { now: ClusterTime(now), ops };
+    let at = |now: u64, ops: Vec<Op>| Batch { now: ClusterTime(now), ops };
     vec![
         at(0, vec![Op::Found { cluster: ClusterId(0x0123_4567_89ab_cdef) }]),
         at(
@@ -112,7 +112,7 @@ fn history() -> Vec<Group> {
                     ttl: Some(Ttl::from_ms(90_000).unwrap()),
                 },
                 Op::Release { lock: name("empty again"), key: key(6) },
-                Op::Abandon { lock: name("abandoned"), key: key(7), home: home(2, 7) },
+                Op::Abandon { lock: name("abandoned"), key: key(7), origin: origin(2, 7) },
                 Op::Release { lock: name("taken back"), key: key(12) },
                 Op::Release { lock: name("invoices/2024/ä"), key: key(3) },
             ],
@@ -120,12 +120,15 @@ fn history() -> Vec<Group> {
         at(1_300, vec![Op::Unclaim { lock: name("taken back"), fence: Fence(8) }]),
         at(
             4_000,
-            vec![Op::Vouch { node: NodeId(1), boot: 2 }, Op::Release { lock: name("stalled"), key: key(8) }],
+            vec![
+                Op::NodeHeartbeat { node: NodeId(1), boot: 2 },
+                Op::Release { lock: name("stalled"), key: key(8) },
+            ],
         ),
         at(
             4_500,
             vec![
-                Op::Vouch { node: NodeId(2), boot: 1 },
+                Op::NodeHeartbeat { node: NodeId(2), boot: 1 },
                 acquire_many(["many a", "many b"], 21, "mia", 0),
                 acquire_many(["many b", "warehouse"], 31, "noah", 90_000),
                 acquire_many(["many a", "many c"], 41, "olga", 0),
@@ -133,7 +136,7 @@ fn history() -> Vec<Group> {
                 Op::RenewMany { key: key(30), named, ttl: None },
                 Op::ReleaseMany {
                     key: key(40),
-                    named: Some(Several::new(places(["many a", "many c"], 41)).unwrap()),
+                    named: Some(LockList::new(places(["many a", "many c"], 41)).unwrap()),
                 },
             ],
         ),
@@ -194,10 +197,10 @@ fn history() -> Vec<Group> {
     ]
 }
 
-fn written(groups: &[Group]) -> Vec<u8> {
+fn written(groups: &[Batch]) -> Vec<u8> {
     let mut log = Vec::new();
     for group in groups {
-        let mut encoder = GroupEncoder::new(group.now);
+        let mut encoder = BatchEncoder::new(group.now);
         group.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
         let bytes = encoder.finish();
         log.extend((bytes.len() as u32).to_le_bytes());
@@ -206,17 +209,17 @@ fn written(groups: &[Group]) -> Vec<u8> {
     log
 }
 
-fn read(mut log: &[u8]) -> Vec<Group> {
+fn read(mut log: &[u8]) -> Vec<Batch> {
     let mut groups = Vec::new();
     while let Some((len, rest)) = log.split_first_chunk::<4>() {
         let (bytes, tail) = rest.split_at(u32::from_le_bytes(*len) as usize);
-        groups.push(Group::decode(bytes).unwrap());
+        groups.push(Batch::decode(bytes).unwrap());
         log = tail;
     }
     groups
 }
 
-fn table_of(groups: &[Group]) -> LockTable {
+fn table_of(groups: &[Batch]) -> LockTable {
     let mut table = LockTable::default();
     groups.iter().for_each(|group| drop(table.apply(group)));
     table
@@ -287,7 +290,7 @@ fn meaning(table: &LockTable) -> String {
         Op::Acquire(attempt) | Op::AcquireInSession(attempt, ..) => {
             vec![(attempt.lock, attempt.key, attempt.owner)]
         }
-        Op::AcquireOnTerms(attempt) => {
+        Op::AcquireWithOptions(attempt) => {
             vec![(attempt.acquire.lock, attempt.acquire.key, attempt.acquire.owner)]
         }
         Op::AcquireMany(attempt) => {
@@ -332,8 +335,8 @@ fn the_future_of_the_snapshot_is_the_future_of_the_log() {
     let (mut replayed, mut restored) = (table_of(&read(LOG)), restored());
     // Every wait, and the last lease of a day.
     for now in (5_500..700_000).step_by(500).chain([86_500_000]) {
-        let ops = vec![Op::Vouch { node: NodeId(3), boot: 1 }];
-        let group = Group { now: ClusterTime(now), ops };
+        let ops = vec![Op::NodeHeartbeat { node: NodeId(3), boot: 1 }];
+        let group = Batch { now: ClusterTime(now), ops };
         assert_eq!(restored.apply(&group).events, replayed.apply(&group).events);
     }
     assert_eq!(restored.digest(), replayed.digest());

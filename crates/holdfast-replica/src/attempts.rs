@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireOnTerms, Answer, AttemptKey, Cause, Grant, Home, Item, LockName, LockTable,
-    ManyGrant, NodeId as CoreNodeId, Op, Place, Rejection, Several, Share, Standing, Wait,
+    Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, Cause, Grant, Item, LockList, LockName,
+    LockTable, ManyGrant, NodeId as CoreNodeId, Op, Origin, Place, Rejection, Share, Standing, Wait,
 };
 use openraft_rt::{Instant as _, Select2};
 
@@ -58,7 +58,7 @@ struct Call<R: Runtime> {
     inner: Arc<Inner<R>>,
     lock: LockName,
     key: AttemptKey,
-    home: Home,
+    origin: Origin,
     is_registered: bool,
     is_armed: bool,
 }
@@ -72,10 +72,14 @@ impl<R: Runtime> Undelivered for Call<R> {
 impl<R: Runtime> Drop for Call<R> {
     fn drop(&mut self) {
         if self.is_registered {
-            self.inner.effects.waiters.deregister(&self.key, self.home.call);
+            self.inner.effects.waiters.deregister(&self.key, self.origin.call);
         }
         if self.is_armed {
-            self.inner.run_errand(Op::Abandon { lock: self.lock.clone(), key: self.key, home: self.home });
+            self.inner.run_errand(Op::Abandon {
+                lock: self.lock.clone(),
+                key: self.key,
+                origin: self.origin,
+            });
         }
     }
 }
@@ -98,10 +102,10 @@ impl<R: Runtime> Call<R> {
     /// Of an attempt at many locks it is the first that is spoken of.
     fn begin(inner: Arc<Inner<R>>, Place { lock, key }: Place, wait: Wait) -> (Self, Option<Notices>) {
         let call = inner.next_call.fetch_add(1, Ordering::Relaxed);
-        let home = Home { node: CoreNodeId(inner.node_id), boot: inner.boot, call };
+        let origin = Origin { node: CoreNodeId(inner.node_id), boot: inner.boot, call };
         let waits = wait.ms() > 0;
         let told = waits.then(|| inner.effects.waiters.register(key, lock.clone(), call));
-        (Self { inner, lock, key, home, is_registered: waits, is_armed: true }, told)
+        (Self { inner, lock, key, origin, is_registered: waits, is_armed: true }, told)
     }
 
     /// Whether others wait for the lock already, as far as this node knows.
@@ -166,12 +170,12 @@ pub(crate) async fn acquire<R: Runtime>(
         ttl: attempt.ttl,
         wait: attempt.wait,
         metadata: attempt.metadata,
-        home: call.home,
+        origin: call.origin,
     };
     let (share, session, terms) = (attempt.share, attempt.session, attempt.terms);
     let op = match (session, share) {
         _ if !terms.is_plain() => {
-            Op::AcquireOnTerms(Box::new(AcquireOnTerms { acquire, share, session, terms }))
+            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, terms }))
         }
         (Some(session), share) => Op::AcquireInSession(acquire, share, session),
         (None, Share::Exclusive) => Op::Acquire(acquire),
@@ -198,7 +202,7 @@ pub(crate) async fn acquire_many<R: Runtime>(
     let items = attempt.items.clone();
     let (call, told) = Call::begin(inner.clone(), items.first().place.clone(), attempt.wait);
     let ManyAttempt { key, items: asked, owner, ttl, wait } = attempt;
-    let op = Op::AcquireMany(AcquireMany { key, items: asked, owner, ttl, wait, home: call.home });
+    let op = Op::AcquireMany(AcquireMany { key, items: asked, owner, ttl, wait, origin: call.origin });
     let (acquired, delivery) = follow(call, &op, wait, told).await?;
     let acquired = match acquired {
         Acquired::Granted(Answer::GrantedMany(grant)) => Acquired::Granted(grant),
@@ -216,7 +220,7 @@ pub(crate) async fn acquire_many<R: Runtime>(
 }
 
 /// A grant from the queue is told by its first lock: this is the whole of it, unless some of it has ended meanwhile.
-fn all_of(table: &LockTable, items: &Several<Item>, first: &Grant) -> Acquired<ManyGrant> {
+fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> Acquired<ManyGrant> {
     let mut fences = Vec::new();
     for Item { place, .. } in items.iter() {
         match table.standing(&place.lock, &place.key) {
@@ -232,7 +236,7 @@ fn all_of(table: &LockTable, items: &Several<Item>, first: &Grant) -> Acquired<M
 }
 
 /// It waited for more permits of one of the locks than there are now.
-fn changed_limit(table: &LockTable, items: &Several<Item>) -> Rejection {
+fn changed_limit(table: &LockTable, items: &LockList<Item>) -> Rejection {
     let limit = |item: &Item| table.limit_of(&item.place.lock);
     let changed = items.iter().find(|item| item.share.limit() != limit(item)).unwrap_or(items.first());
     let why = Rejection::LimitConflict { limit: limit(changed) };
@@ -293,7 +297,7 @@ async fn attend<R: Runtime>(
     match (outcome??, told) {
         (answer @ (Answer::Granted(_) | Answer::GrantedMany(_)), told) => {
             if told.is_some() {
-                call.inner.effects.waiters.note_told(call.home.call);
+                call.inner.effects.waiters.note_told(call.origin.call);
             }
             Ok(Acquired::Granted(answer))
         }

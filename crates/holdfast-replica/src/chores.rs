@@ -93,7 +93,7 @@ impl<R: Runtime> Inner<R> {
 
     /// Speaks for the clients that wait here, all of them at once.
     pub(crate) async fn vouch(&self, closing: Closing) {
-        let vouch = Op::Vouch { node: CoreNodeId(self.node_id), boot: self.boot };
+        let vouch = Op::NodeHeartbeat { node: CoreNodeId(self.node_id), boot: self.boot };
         while pause::<R>(&closing, VOUCH_EVERY).await {
             if self.effects.waiters.len() > 0 {
                 let _ = self.proposals.propose(&vouch, VOUCH_EVERY * 2).await; // The next one follows anyway.

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 
-use holdfast_core::{Event, Fence, Happening, Home, LockName, LockTable, NodeId};
+use holdfast_core::{Event, EventKind, Fence, LockName, LockTable, NodeId, Origin};
 
 /// A grant that was made while some leader led in `term`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ impl Claims {
     /// alive. Those of a former start have gone with it. Gives the node that is to claim it, if another one is.
     pub(crate) fn note(&self, term: u64, event: &Event, table: &LockTable) -> Option<NodeId> {
         match event.what {
-            Happening::Acquired { fence, from_queue, .. } if !self.is_here(event.home) => {
+            EventKind::Acquired { fence, from_queue, .. } if !self.is_here(event.origin) => {
                 let grant = table.claimed_by(&event.key, fence);
                 let mut unclaimed = self.lock();
                 // Of many that are granted at once the first alone is told of as one from the queue.
@@ -49,21 +49,21 @@ impl Claims {
                     let lock = event.lock.clone();
                     unclaimed.insert(fence, Unclaimed { lock, grant, term, is_revoked: false });
                 }
-                event.home.map(|home| home.node).filter(|node| is_unclaimed && *node != self.node)
+                event.origin.map(|origin| origin.node).filter(|node| is_unclaimed && *node != self.node)
             }
-            Happening::Ended { fence, .. } => {
+            EventKind::Ended { fence, .. } => {
                 self.lock().remove(&fence);
                 None
             }
-            Happening::Acquired { .. }
-            | Happening::Queued
-            | Happening::Left(_)
-            | Happening::Changed { .. } => None,
+            EventKind::Acquired { .. }
+            | EventKind::Queued
+            | EventKind::Left(_)
+            | EventKind::Changed { .. } => None,
         }
     }
 
-    fn is_here(&self, home: Option<Home>) -> bool {
-        home.is_some_and(|home| home.node == self.node && home.boot == self.boot)
+    fn is_here(&self, origin: Option<Origin>) -> bool {
+        origin.is_some_and(|origin| origin.node == self.node && origin.boot == self.boot)
     }
 
     /// The waiter's node asks. False if the grant is being taken back.
@@ -114,8 +114,8 @@ impl Claims {
 #[cfg(test)]
 mod tests {
     use holdfast_core::{
-        AcquireMany, AttemptKey, Cause, ClusterTime, Group, Intervention, Item, Metadata, Op, Owner, Place,
-        Reason, Several, Share, Ttl, Wait,
+        AcquireMany, AttemptKey, Batch, Cause, ClusterTime, Intervention, Item, LockList, Metadata, Op,
+        Owner, Place, Reason, Share, Ttl, Wait,
     };
 
     use super::*;
@@ -129,8 +129,8 @@ mod tests {
             lock: LockName::new("db").unwrap(),
             owner: Owner::default(),
             key: AttemptKey([1; 16]),
-            home: Some(Home { node: NodeId(node), boot: 1, call: 1 }),
-            what: Happening::Acquired {
+            origin: Some(Origin { node: NodeId(node), boot: 1, call: 1 }),
+            what: EventKind::Acquired {
                 expires_in_ms: Ttl::default().ms(),
                 fence: Fence(fence),
                 ttl: Ttl::default(),
@@ -191,7 +191,7 @@ mod tests {
         claims.note(3, &granted(7, 1), &LockTable::default());
         claims.note(3, &granted(8, 2), &LockTable::default());
         let mut ended = granted(8, 2);
-        ended.what = Happening::Ended { fence: Fence(8), cause: Cause::Released, held_ms: 1 };
+        ended.what = EventKind::Ended { fence: Fence(8), cause: Cause::Released, held_ms: 1 };
         claims.note(3, &ended, &LockTable::default());
         assert_eq!(claims.open_in(3), BTreeSet::new());
     }
@@ -203,21 +203,21 @@ mod tests {
             place: Place { lock: LockName::new(name).unwrap(), key: key(number) },
             share: Share::Exclusive,
         };
-        let home = |call| Home { node: NodeId(2), boot: 1, call };
+        let origin = |call| Origin { node: NodeId(2), boot: 1, call };
         let many = |number: u8| {
             Op::AcquireMany(AcquireMany {
                 key: key(number),
-                items: Several::new(vec![item("a", number + 1), item("b", number + 2)]).unwrap(),
+                items: LockList::new(vec![item("a", number + 1), item("b", number + 2)]).unwrap(),
                 owner: Owner::default(),
                 ttl: Ttl::default(),
                 wait: Wait::from_ms(60_000).unwrap(),
-                home: home(number.into()),
+                origin: origin(number.into()),
             })
         };
         let free = Op::ReleaseMany { key: key(10), named: None };
-        let ops = vec![Op::Vouch { node: NodeId(2), boot: 1 }, many(10), many(20), free];
+        let ops = vec![Op::NodeHeartbeat { node: NodeId(2), boot: 1 }, many(10), many(20), free];
         let mut table = LockTable::default();
-        let events = table.apply(&Group { now: ClusterTime(10), ops }).events;
+        let events = table.apply(&Batch { now: ClusterTime(10), ops }).events;
         (table, events)
     }
 
@@ -247,7 +247,7 @@ mod tests {
         let claims = claims_of(&table, &events);
         let by = Intervention { by: Owner::default(), reason: Reason::new("it hangs").unwrap() };
         let force = Op::ForceRelease { lock: LockName::new("a").unwrap(), fence: Fence(3), by };
-        let forced = table.apply(&Group { now: ClusterTime(11), ops: vec![force] }).events;
+        let forced = table.apply(&Batch { now: ClusterTime(11), ops: vec![force] }).events;
         for event in &forced {
             claims.note(3, event, &table);
         }
@@ -255,7 +255,7 @@ mod tests {
         let (lock, fence) = claims.revoke(Fence(3), 3).unwrap();
         assert_eq!((lock.as_str(), fence), ("b", Fence(4)));
         let unclaim = Op::Unclaim { lock, fence };
-        let outcomes = table.apply(&Group { now: ClusterTime(12), ops: vec![unclaim] }).outcomes;
+        let outcomes = table.apply(&Batch { now: ClusterTime(12), ops: vec![unclaim] }).outcomes;
         assert!(outcomes[0].is_ok(), "{outcomes:?}");
     }
 }

@@ -14,9 +14,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use holdfast_core::{
-    Acquire, Answer, AttemptKey, ClusterId, ClusterTime, ClusterVersion, EncodedOp, Fence, Group,
-    GroupEncoder, Home, LockName, LockTable, Metadata, NodeId as CoreNodeId, Op, Owner, Rejection, StorageId,
-    Ttl, VersionRange, Wait,
+    Acquire, Answer, AttemptKey, Batch, BatchEncoder, ClusterId, ClusterTime, ClusterVersion, EncodedOp,
+    Fence, LockName, LockTable, Metadata, NodeId as CoreNodeId, Op, Origin, Owner, Rejection, StorageId, Ttl,
+    VersionRange, Wait,
 };
 use openraft::impls::BasicNode;
 use openraft::raft::{
@@ -28,9 +28,9 @@ use openraft_rt_tokio::TokioRuntime;
 use crate::consensus::codec;
 use crate::consensus::log_store::durable;
 use crate::consensus::network::{ChunkCall, ChunkReply};
-use crate::consensus::types::{Entry, GroupBytes, SnapshotMeta, StoredMembership, Types, VoteOf};
+use crate::consensus::types::{BatchBytes, Entry, SnapshotMeta, StoredMembership, Types, VoteOf};
 use crate::disk::{DiskStats, MemoryDisk, run};
-use crate::groups::LockGroups;
+use crate::groups::MetricPrefixes;
 use crate::handle::{Consistency, Housekeeping, Timing};
 use crate::identity::Identity;
 use crate::log::{Log, LogLimits, LogPoint};
@@ -80,27 +80,27 @@ fn acquire(lock: &str, number: u8, wait_ms: u64) -> Op {
         ttl: Ttl::from_ms(86_400_000).unwrap(),
         wait: Wait::from_ms(wait_ms).unwrap(),
         metadata: Metadata::new("{\"a\":1}").unwrap(),
-        home: Home { node: CoreNodeId(1), boot: 1, call: u32::from(number) },
+        origin: Origin { node: CoreNodeId(1), boot: 1, call: u32::from(number) },
     })
 }
 
-fn first_group() -> Group {
+fn first_group() -> Batch {
     let ops = vec![
         Op::Found { cluster: ClusterId(CLUSTER) },
         Op::Register { node: CoreNodeId(1), storage: StorageId(STORAGE) },
         acquire("before the snapshot", 1, 0),
     ];
-    Group { now: ClusterTime(1_000), ops }
+    Batch { now: ClusterTime(1_000), ops }
 }
 
-fn second_group() -> Group {
-    Group { now: ClusterTime(2_000), ops: vec![acquire("behind the snapshot", 2, 0)] }
+fn second_group() -> Batch {
+    Batch { now: ClusterTime(2_000), ops: vec![acquire("behind the snapshot", 2, 0)] }
 }
 
-fn bytes_of(group: &Group) -> GroupBytes {
-    let mut encoder = GroupEncoder::new(group.now);
+fn bytes_of(group: &Batch) -> BatchBytes {
+    let mut encoder = BatchEncoder::new(group.now);
     group.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
-    GroupBytes(encoder.finish().into())
+    BatchBytes(encoder.finish().into())
 }
 
 fn membership() -> Membership<u64, BasicNode> {
@@ -108,7 +108,7 @@ fn membership() -> Membership<u64, BasicNode> {
     Membership::new(vec![BTreeSet::from([1])], nodes).unwrap()
 }
 
-fn entry(index: u64, payload: EntryPayload<GroupBytes, u64, BasicNode>) -> Entry<R> {
+fn entry(index: u64, payload: EntryPayload<BatchBytes, u64, BasicNode>) -> Entry<R> {
     Entry::<R> { log_id: codec::new_log_id::<R>(if index == 0 { 0 } else { 1 }, index), payload }
 }
 
@@ -231,7 +231,7 @@ pub(crate) async fn start(disk: &Arc<MemoryDisk>, speaks: VersionRange) -> Repli
         on_applied: None,
         client_url: "http://node-1".into(),
         version: "test".into(),
-        lock_groups: Arc::new(LockGroups::default()),
+        lock_groups: Arc::new(MetricPrefixes::default()),
         wall_clock: || 0,
     };
     Replica::start(parts).await.unwrap()
@@ -330,9 +330,9 @@ async fn files_of_a_later_format_are_told_apart_from_damaged_ones() {
 async fn a_command_of_a_later_version_in_the_log_is_never_passed_over() {
     let disk = folder_of_the_first_day(|_, _| {}).await;
     let (log, _) = Log::open(disk.clone(), STORAGE).await.unwrap();
-    let mut group = GroupEncoder::new(ClusterTime(3_000)).finish();
+    let mut group = BatchEncoder::new(ClusterTime(3_000)).finish();
     group.extend([99, 1, 2, 3]);
-    let unknown = entry(5, EntryPayload::Normal(GroupBytes(group.into())));
+    let unknown = entry(5, EntryPayload::Normal(BatchBytes(group.into())));
     durable(|done| log.append(vec![codec::encode_entry::<R>(&unknown)], done)).await.unwrap();
     drop(log);
     let refused = open(&disk, range(1, 1)).await.err().unwrap();

@@ -10,18 +10,18 @@ pub const OTHER: &str = "other";
 
 /// Prefixes, and the group [`OTHER`] for what none of them fits.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LockGroups {
+pub struct MetricPrefixes {
     /// The longest first, [`OTHER`] last.
     names: Vec<Box<str>>,
 }
 
-impl Default for LockGroups {
+impl Default for MetricPrefixes {
     fn default() -> Self {
         Self { names: vec![OTHER.into()] }
     }
 }
 
-impl LockGroups {
+impl MetricPrefixes {
     /// # Errors
     /// What is wrong with the list, for people.
     pub fn new<'a>(prefixes: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
@@ -41,7 +41,7 @@ impl LockGroups {
         Ok(Self { names })
     }
 
-    /// The group of a lock, as its place among [`LockGroups::names`].
+    /// The group of a lock, as its place among [`MetricPrefixes::names`].
     pub fn of(&self, lock: &str) -> usize {
         let other = self.names.len() - 1;
         self.names[..other].iter().position(|prefix| lock.starts_with(&**prefix)).unwrap_or(other)
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn a_lock_belongs_to_the_longest_prefix_that_fits() {
-        let groups = LockGroups::new(["jobs/", "jobs/nightly/", "invoices/", "j"]).unwrap();
+        let groups = MetricPrefixes::new(["jobs/", "jobs/nightly/", "invoices/", "j"]).unwrap();
         let names: Vec<_> = groups.names().collect();
         let group = |lock| names[groups.of(lock)];
         assert_eq!(group("jobs/nightly/backup"), "jobs/nightly/");
@@ -81,19 +81,19 @@ mod tests {
         assert_eq!(group("jobs/"), "jobs/");
         assert_eq!(group("job"), "j");
         assert_eq!(group("invoices"), OTHER);
-        assert_eq!(LockGroups::default().of("jobs/"), 0);
+        assert_eq!(MetricPrefixes::default().of("jobs/"), 0);
     }
 
     #[test]
     fn a_list_that_cannot_be_used_is_refused_with_its_limit() {
-        let refused = |prefixes: &[&str]| LockGroups::new(prefixes.iter().copied()).unwrap_err();
+        let refused = |prefixes: &[&str]| MetricPrefixes::new(prefixes.iter().copied()).unwrap_err();
         let many: Vec<_> = (0..=PREFIXES_MAX).map(|n| format!("{n}/")).collect();
         let many: Vec<_> = many.iter().map(String::as_str).collect();
         assert!(refused(&many).contains("at most 32"), "{}", refused(&many));
-        assert!(LockGroups::new(many[1..].iter().copied()).is_ok());
+        assert!(MetricPrefixes::new(many[1..].iter().copied()).is_ok());
         assert!(refused(&[""]).contains("1 to 128 bytes"));
         assert!(refused(&[&"x".repeat(PREFIX_LEN_MAX + 1)]).contains("1 to 128 bytes"));
-        assert!(LockGroups::new([&*"x".repeat(PREFIX_LEN_MAX)]).is_ok());
+        assert!(MetricPrefixes::new([&*"x".repeat(PREFIX_LEN_MAX)]).is_ok());
         assert!(refused(&["a", "b", "a"]).contains("`a` twice"));
         assert!(refused(&["a\n"]).contains("control characters"));
         assert!(refused(&["other"]).contains("no prefix fits"));

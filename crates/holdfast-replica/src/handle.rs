@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::{
-    AttemptKey, ClusterVersion, Event, Fence, Grant, Group, Item, LockName, LockTable, Metadata, Outcome,
-    Owner, Rejection, SessionRef, Several, Share, Terms, Ttl, VersionRange, Wait,
+    AttemptKey, Batch, ClusterVersion, Event, Fence, Grant, HoldOptions, Item, LockList, LockName, LockTable,
+    Metadata, Outcome, Owner, Rejection, SessionRef, Share, Ttl, VersionRange, Wait,
 };
 
 use crate::measures::Measured;
@@ -263,7 +263,7 @@ pub struct Attempt {
     /// How much of the lock.
     pub share: Share,
     /// What it asks for beside the TTL.
-    pub terms: Terms,
+    pub terms: HoldOptions,
 }
 
 /// An attempt that was released.
@@ -283,7 +283,7 @@ pub struct ManyAttempt {
     /// Which attempt.
     pub key: AttemptKey,
     /// The locks.
-    pub items: Several<Item>,
+    pub items: LockList<Item>,
     /// Public label.
     pub owner: Owner,
     /// Of the leases.
@@ -346,7 +346,7 @@ pub enum StateChange<'a> {
         /// Term of the entry.
         term: u64,
         /// The entry's commands; none for what openraft itself put into the log.
-        group: Option<&'a Group>,
+        group: Option<&'a Batch>,
         /// What each came to.
         outcomes: &'a [Outcome],
         /// What happened.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-use holdfast_core::{Cause, Event, Happening, LockTable};
+use holdfast_core::{Cause, Event, EventKind, LockTable};
 
-use crate::groups::LockGroups;
+use crate::groups::MetricPrefixes;
 use crate::histogram::{Distribution, Histogram, Parts};
 
 /// Upper bounds of the buckets for times, in milliseconds.
@@ -16,7 +16,7 @@ const BOUNDS_MS: [u64; 13] =
 /// Counting is a search among the prefixes and a few additions: no lock, no allocation, no map.
 #[derive(Debug)]
 pub(crate) struct LockCounters {
-    groups: Arc<LockGroups>,
+    groups: Arc<MetricPrefixes>,
     /// In the order of the groups.
     numbers: Vec<GroupCounters>,
     /// What has happened up to this entry was counted before this node started.
@@ -71,7 +71,7 @@ pub struct GroupNumbers {
 
 impl LockCounters {
     /// `counted_to`: index of the last entry that is in the log at the start.
-    pub(crate) fn new(groups: Arc<LockGroups>, counted_to: u64) -> Self {
+    pub(crate) fn new(groups: Arc<MetricPrefixes>, counted_to: u64) -> Self {
         let numbers = groups.names().map(|_| GroupCounters::default()).collect();
         Self { groups, numbers, counted_to }
     }
@@ -100,7 +100,7 @@ impl LockCounters {
         }
     }
 
-    pub(crate) fn groups(&self) -> &Arc<LockGroups> {
+    pub(crate) fn groups(&self) -> &Arc<MetricPrefixes> {
         &self.groups
     }
 
@@ -125,20 +125,20 @@ impl LockCounters {
 }
 
 impl GroupCounters {
-    fn count(&self, what: &Happening) {
+    fn count(&self, what: &EventKind) {
         match what {
-            Happening::Acquired { waited_ms, .. } => {
+            EventKind::Acquired { waited_ms, .. } => {
                 self.grants.fetch_add(1, Ordering::Relaxed);
                 waited_ms.iter().for_each(|ms| self.waited.count(*ms));
             }
-            Happening::Ended { cause, held_ms, .. } => {
+            EventKind::Ended { cause, held_ms, .. } => {
                 self.endings[*cause as usize].fetch_add(1, Ordering::Relaxed);
                 self.held.count(*held_ms);
             }
-            Happening::Left(cause) => {
+            EventKind::Left(cause) => {
                 self.left[*cause as usize].fetch_add(1, Ordering::Relaxed);
             }
-            Happening::Queued | Happening::Changed { .. } => {}
+            EventKind::Queued | EventKind::Changed { .. } => {}
         }
     }
 
@@ -164,7 +164,7 @@ impl GroupCounters {
 #[cfg(test)]
 mod tests {
     use holdfast_core::{
-        Acquire, AttemptKey, ClusterTime, Fence, Group, Home, LockName, Metadata, NodeId, Op, Owner, Ttl,
+        Acquire, AttemptKey, Batch, ClusterTime, Fence, LockName, Metadata, NodeId, Op, Origin, Owner, Ttl,
         Wait,
     };
     use proptest::prelude::*;
@@ -173,8 +173,8 @@ mod tests {
 
     const LOCKS: [&str; 4] = ["jobs/1", "jobs/2", "invoices/1", "else"];
 
-    fn groups() -> Arc<LockGroups> {
-        Arc::new(LockGroups::new(["jobs/", "invoices/"]).unwrap())
+    fn groups() -> Arc<MetricPrefixes> {
+        Arc::new(MetricPrefixes::new(["jobs/", "invoices/"]).unwrap())
     }
 
     /// Of attempt `n`, at the lock that it is at.
@@ -186,7 +186,7 @@ mod tests {
             ttl: Ttl::from_ms(1_000).unwrap(),
             wait: Wait::from_ms(wait_ms).unwrap(),
             metadata: Metadata::default(),
-            home: home(n),
+            origin: origin(n),
         })
     }
 
@@ -194,17 +194,17 @@ mod tests {
         LockName::new(LOCKS[usize::from(n) % LOCKS.len()]).unwrap()
     }
 
-    fn home(n: u8) -> Home {
-        Home { node: NodeId(1), boot: 1, call: n.into() }
+    fn origin(n: u8) -> Origin {
+        Origin { node: NodeId(1), boot: 1, call: n.into() }
     }
 
     fn op() -> impl Strategy<Value = Op> {
         prop_oneof![
             4 => (1..20_u8, prop_oneof![Just(0), Just(700), Just(60_000)]).prop_map(|(n, wait)| acquire(n, wait)),
             2 => (1..20_u8).prop_map(|n| Op::Release { lock: lock_of(n), key: AttemptKey([n; 16]) }),
-            1 => (1..20_u8).prop_map(|n| Op::Abandon { lock: lock_of(n), key: AttemptKey([n; 16]), home: home(n) }),
+            1 => (1..20_u8).prop_map(|n| Op::Abandon { lock: lock_of(n), key: AttemptKey([n; 16]), origin: origin(n) }),
             1 => (1..4_u8, 1..60_u64).prop_map(|(n, fence)| Op::Unclaim { lock: lock_of(n), fence: Fence(fence) }),
-            1 => Just(Op::Vouch { node: NodeId(1), boot: 1 }),
+            1 => Just(Op::NodeHeartbeat { node: NodeId(1), boot: 1 }),
         ]
     }
 
@@ -218,7 +218,7 @@ mod tests {
             let mut now = 0;
             for (index, (later, op)) in (1..).zip(script) {
                 now += later;
-                let applied = table.apply(&Group { now: ClusterTime(now), ops: vec![op] });
+                let applied = table.apply(&Batch { now: ClusterTime(now), ops: vec![op] });
                 applied.events.iter().for_each(|event| counters.count(index, event));
                 let anew = LockCounters::new(groups(), 0);
                 anew.recount(&table);
@@ -243,7 +243,7 @@ mod tests {
             acquire(5, 0),
         ];
         for (index, op) in (1..).zip(ops) {
-            let applied = table.apply(&Group { now: ClusterTime(10), ops: vec![op] });
+            let applied = table.apply(&Batch { now: ClusterTime(10), ops: vec![op] });
             applied.events.iter().for_each(|event| counters.count(index, event));
         }
         let numbers = counters.read();

@@ -12,7 +12,7 @@ use crate::backup::finish_recovery;
 use crate::directory::Directory;
 use crate::disk::{FolderDisk, OpenFolderError};
 use crate::events::EventStream;
-use crate::groups::LockGroups;
+use crate::groups::MetricPrefixes;
 use crate::handle::Housekeeping;
 pub use crate::handle::{OpenError, Timing};
 use crate::members::{SeatWish, Stay};
@@ -60,7 +60,7 @@ pub struct NodeOptions {
     /// The cluster versions that it speaks: what this program does, unless a test wants something else.
     pub speaks: VersionRange,
     /// What locks are counted by.
-    pub lock_groups: LockGroups,
+    pub lock_groups: MetricPrefixes,
 }
 
 /// Where the cluster of a node with an empty folder comes from.

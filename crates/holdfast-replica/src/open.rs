@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use holdfast_core::{
-    ClusterId, ClusterVersion, DecodeError, Group, NodeId as CoreNodeId, Op, Rejection, StorageId,
+    Batch, ClusterId, ClusterVersion, DecodeError, NodeId as CoreNodeId, Op, Rejection, StorageId,
     VersionRange,
 };
 use openraft_rt::Select2;
@@ -27,7 +27,7 @@ use crate::consensus::{Raft, codec};
 use crate::directory::LeadersLogs;
 use crate::disk::DiskStats;
 use crate::effects::Effects;
-use crate::groups::LockGroups;
+use crate::groups::MetricPrefixes;
 use crate::handle::{CALL_TIMEOUT, Housekeeping, OnApplied, OpenError, Timing};
 use crate::identity::{Identity, IdentityError};
 use crate::leadership::Leadership;
@@ -165,7 +165,7 @@ impl OpenFolder {
 }
 
 /// Shows every group of the log, in order, until one is refused.
-fn look_through(log: &Log, mut look: impl FnMut(&Group) -> Result<(), OpenError>) -> Result<(), OpenError> {
+fn look_through(log: &Log, mut look: impl FnMut(&Batch) -> Result<(), OpenError>) -> Result<(), OpenError> {
     let end = log.last().map_or(0, |last| last.index + 1);
     let mut next = log.first_index();
     while next < end {
@@ -174,7 +174,7 @@ fn look_through(log: &Log, mut look: impl FnMut(&Group) -> Result<(), OpenError>
         next = last.index + 1;
         for record in &records {
             let Some(bytes) = codec::group_of(record) else { continue };
-            look(&Group::decode(&bytes).map_err(|error| bad_entry(record.index, error))?)?;
+            look(&Batch::decode(&bytes).map_err(|error| bad_entry(record.index, error))?)?;
         }
     }
     Ok(())
@@ -289,7 +289,7 @@ pub struct ReplicaParts {
     /// Version of the program.
     pub version: String,
     /// What locks are counted by.
-    pub lock_groups: Arc<LockGroups>,
+    pub lock_groups: Arc<MetricPrefixes>,
     /// This node's clock on the wall, in milliseconds since 1970. Only people are shown what it says.
     pub wall_clock: fn() -> u64,
 }

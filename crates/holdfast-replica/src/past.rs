@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_core::{
-    Cause, ClusterTime, Event, EventHistory, Fence, Happening, Intervention, LockName, Owner, Share,
+    Cause, ClusterTime, Event, EventHistory, EventKind, Fence, Intervention, LockName, Owner, Share,
 };
 use serde::{Deserialize, Serialize};
 
@@ -55,7 +55,7 @@ pub struct PastHold {
 impl PastHold {
     /// None if the event is no end of a hold.
     fn of(event: &Event, unix_ms: Option<u64>) -> Option<Self> {
-        let Happening::Ended { fence, cause, held_ms } = &event.what else { return None };
+        let EventKind::Ended { fence, cause, held_ms } = &event.what else { return None };
         Some(Self {
             seq: event.seq,
             lock: event.lock.clone(),

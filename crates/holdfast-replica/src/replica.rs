@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
-    Answer, AttemptKey, ClusterTime, Fence, Grant, Intervention, Limit, LockName, LockTable, ManyGrant,
-    Metadata, Op, Outcome, Owner, Place, Rejection, Run, SessionGrant, SessionKey, SessionRef, Several,
+    Answer, AttemptKey, ClusterTime, Fence, Grant, Intervention, Limit, LockList, LockName, LockTable,
+    ManyGrant, Metadata, Op, Outcome, Owner, Place, Rejection, Run, SessionGrant, SessionKey, SessionRef,
     SnapshotView, Standing, StorageId, Ttl, VersionRange,
 };
 use openraft::rt::WatchReceiver;
@@ -263,7 +263,7 @@ impl<R: Runtime> Replica<R> {
     async fn release_by(&self, op: Op) -> Result<Released, CallFailure> {
         match self.0.propose(op).await?? {
             Answer::Released { fence } => Ok(Released { fence, effective_in_ms: 0, is_done: false }),
-            Answer::ReleasedOnTerms { fence, effective_in_ms, is_done } => {
+            Answer::ReleasedWithOptions { fence, effective_in_ms, is_done } => {
                 Ok(Released { fence: Some(fence), effective_in_ms, is_done })
             }
             answer => unreachable!("a release is not answered with {answer:?}"),
@@ -303,7 +303,7 @@ impl<R: Runtime> Replica<R> {
     pub async fn renew_many(
         &self,
         key: AttemptKey,
-        named: Option<Several<Place>>,
+        named: Option<LockList<Place>>,
         ttl: Option<Ttl>,
     ) -> Result<ManyGrant, CallFailure> {
         match self.0.propose(Op::RenewMany { key, named, ttl }).await?? {
@@ -317,7 +317,7 @@ impl<R: Runtime> Replica<R> {
     pub async fn release_many(
         &self,
         key: AttemptKey,
-        named: Option<Several<Place>>,
+        named: Option<LockList<Place>>,
     ) -> Result<Vec<(LockName, Option<Fence>)>, CallFailure> {
         match self.0.propose(Op::ReleaseMany { key, named }).await?? {
             Answer::ReleasedMany { fences } => Ok(fences),

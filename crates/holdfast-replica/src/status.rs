@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
-use crate::groups::LockGroups;
+use crate::groups::MetricPrefixes;
 use crate::handle::{ClusterHealth, ClusterStatus, HealthStatus, Member, NodeStatus, Role};
 use crate::leadership::{Leader, elected};
 use crate::lock_counters::GroupNumbers;
@@ -143,7 +143,7 @@ impl<R: Runtime> Replica<R> {
     }
 
     /// What locks are counted by.
-    pub fn lock_groups(&self) -> &Arc<LockGroups> {
+    pub fn lock_groups(&self) -> &Arc<MetricPrefixes> {
         self.0.effects.counters.groups()
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_core::{ClusterVersion, Group, Op, VersionRange};
+use holdfast_core::{Batch, ClusterVersion, Op, VersionRange};
 use openraft::rt::WatchReceiver;
 
 use crate::chores::pause;
@@ -32,7 +32,7 @@ pub(crate) fn not_spoken(what: &str, found: ClusterVersion, speaks: VersionRange
 }
 
 /// The versions that the entry raises the cluster to.
-pub(crate) fn raised_by(group: &Group) -> impl Iterator<Item = ClusterVersion> {
+pub(crate) fn raised_by(group: &Batch) -> impl Iterator<Item = ClusterVersion> {
     group.ops.iter().filter_map(|op| match op {
         Op::RaiseVersion { to } => Some(*to),
         _ => None,

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use futures_channel::mpsc as unbounded;
 use holdfast_core::{
-    Arrival, AttemptKey, Cause, Event, Grant, Happening, Home, LockName, LockTable, NodeId, Op, Standing,
+    Arrival, AttemptKey, Cause, Event, EventKind, Grant, LockName, LockTable, NodeId, Op, Origin, Standing,
 };
 use tokio::sync::mpsc;
 
@@ -106,12 +106,12 @@ impl Waiters {
 
     /// The call's acquire was applied: its attempt waits.
     fn note_arrival(&self, arrival: &Arrival) {
-        if !self.is_mine(arrival.home) {
+        if !self.is_mine(arrival.origin) {
             return;
         }
         let mut calls = self.lock();
         let of_key = calls.get_mut(&arrival.key).into_iter().flatten();
-        of_key.filter(|call| call.number == arrival.home.call).for_each(|call| call.has_arrived = true);
+        of_key.filter(|call| call.number == arrival.origin.call).for_each(|call| call.has_arrived = true);
     }
 
     pub(crate) fn deregister(&self, key: &AttemptKey, number: u32) {
@@ -151,21 +151,21 @@ impl Waiters {
                 let _ = call.tell.unbounded_send(Box::new(notice.clone())); // A call that has ended deregisters itself.
             }
         }
-        if let Happening::Acquired { fence, from_queue: true, .. } = event.what {
-            let mine = table.unclaimed_calls(&event.lock, fence).filter(|home| self.is_mine(*home));
-            for home in mine.filter(|home| !of_key.iter().any(|call| call.number == home.call)) {
-                self.give_up(event, home);
+        if let EventKind::Acquired { fence, from_queue: true, .. } = event.what {
+            let mine = table.unclaimed_calls(&event.lock, fence).filter(|origin| self.is_mine(*origin));
+            for origin in mine.filter(|origin| !of_key.iter().any(|call| call.number == origin.call)) {
+                self.give_up(event, origin);
             }
         }
     }
 
-    fn is_mine(&self, home: Home) -> bool {
-        home.node == self.node && home.boot == self.boot
+    fn is_mine(&self, origin: Origin) -> bool {
+        origin.node == self.node && origin.boot == self.boot
     }
 
-    fn give_up(&self, event: &Event, home: Home) {
-        if !self.is_told(home.call) {
-            let abandon = Op::Abandon { lock: event.lock.clone(), key: event.key, home };
+    fn give_up(&self, event: &Event, origin: Origin) {
+        if !self.is_told(origin.call) {
+            let abandon = Op::Abandon { lock: event.lock.clone(), key: event.key, origin };
             let _ = self.errands.send(abandon); // Closed only at shutdown.
         }
     }
@@ -196,10 +196,10 @@ impl Waiters {
 
 fn notice_of(at: Position, event: &Event) -> Option<Notice> {
     match &event.what {
-        Happening::Queued | Happening::Changed { .. } => None,
-        Happening::Left(cause) => Some(Notice::Left(*cause)),
-        Happening::Ended { cause, .. } => Some(Notice::Ended(*cause)),
-        Happening::Acquired { fence, ttl, expires_in_ms, metadata, from_queue, max_left_ms, .. } => {
+        EventKind::Queued | EventKind::Changed { .. } => None,
+        EventKind::Left(cause) => Some(Notice::Left(*cause)),
+        EventKind::Ended { cause, .. } => Some(Notice::Ended(*cause)),
+        EventKind::Acquired { fence, ttl, expires_in_ms, metadata, from_queue, max_left_ms, .. } => {
             Some(Notice::Acquired {
                 grant: Grant {
                     fence: *fence,
@@ -218,22 +218,22 @@ fn notice_of(at: Position, event: &Event) -> Option<Notice> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::{Acquire, ClusterTime, Group, Metadata, Owner, Ttl, Wait};
+    use holdfast_core::{Acquire, Batch, ClusterTime, Metadata, Owner, Ttl, Wait};
 
     use super::*;
 
     const HOLDER: AttemptKey = AttemptKey([1; 16]);
     const WAITER: AttemptKey = AttemptKey([2; 16]);
 
-    fn home(node: u64, call: u32) -> Home {
-        Home { node: NodeId(node), boot: 1, call }
+    fn origin(node: u64, call: u32) -> Origin {
+        Origin { node: NodeId(node), boot: 1, call }
     }
 
     fn lock() -> LockName {
         LockName::new("db").unwrap()
     }
 
-    fn acquire(key: AttemptKey, home: Home) -> Op {
+    fn acquire(key: AttemptKey, origin: Origin) -> Op {
         Op::Acquire(Acquire {
             lock: lock(),
             key,
@@ -241,7 +241,7 @@ mod tests {
             ttl: Ttl::default(),
             wait: Wait::from_ms(60_000).unwrap(),
             metadata: Metadata::default(),
-            home,
+            origin,
         })
     }
 
@@ -249,14 +249,14 @@ mod tests {
     fn granted_to_one_who_asked_twice() -> (LockTable, Event) {
         let mut table = LockTable::default();
         let ops = [
-            Op::Vouch { node: NodeId(1), boot: 1 },
-            Op::Vouch { node: NodeId(2), boot: 1 },
-            acquire(HOLDER, home(1, 1)),
-            acquire(WAITER, home(1, 7)),
-            acquire(WAITER, home(2, 9)),
+            Op::NodeHeartbeat { node: NodeId(1), boot: 1 },
+            Op::NodeHeartbeat { node: NodeId(2), boot: 1 },
+            acquire(HOLDER, origin(1, 1)),
+            acquire(WAITER, origin(1, 7)),
+            acquire(WAITER, origin(2, 9)),
             Op::Release { lock: lock(), key: HOLDER },
         ];
-        let mut applied = table.apply(&Group { now: ClusterTime(10), ops: ops.into() });
+        let mut applied = table.apply(&Batch { now: ClusterTime(10), ops: ops.into() });
         (table, applied.events.pop().unwrap())
     }
 
@@ -274,12 +274,12 @@ mod tests {
 
     #[test]
     fn a_node_gives_up_its_own_call_of_a_grant_whose_client_has_gone_though_another_node_has_one_too() {
-        assert_eq!(told(None, false), [Op::Abandon { lock: lock(), key: WAITER, home: home(2, 9) }]);
+        assert_eq!(told(None, false), [Op::Abandon { lock: lock(), key: WAITER, origin: origin(2, 9) }]);
     }
 
     #[test]
     fn a_call_of_a_grant_is_given_up_though_a_newer_one_of_the_attempt_waits_here() {
-        assert_eq!(told(Some(12), false), [Op::Abandon { lock: lock(), key: WAITER, home: home(2, 9) }]);
+        assert_eq!(told(Some(12), false), [Op::Abandon { lock: lock(), key: WAITER, origin: origin(2, 9) }]);
     }
 
     /// What the second call of an attempt hears whose first one was given up in the entry in which it arrives, or before.
@@ -287,11 +287,11 @@ mod tests {
         let (errands, _run) = mpsc::unbounded_channel();
         let waiters = Waiters::new(NodeId(1), 1, errands);
         let mut table = LockTable::default();
-        let first = vec![acquire(HOLDER, home(1, 1)), acquire(WAITER, home(1, 7))];
-        table.apply(&Group { now: ClusterTime(10), ops: first });
+        let first = vec![acquire(HOLDER, origin(1, 1)), acquire(WAITER, origin(1, 7))];
+        table.apply(&Batch { now: ClusterTime(10), ops: first });
         let mut told = waiters.register(WAITER, lock(), 8);
         for (index, ops) in (2..).zip(entries) {
-            let applied = table.apply(&Group { now: ClusterTime(10), ops });
+            let applied = table.apply(&Batch { now: ClusterTime(10), ops });
             waiters.tell_all(Position { term: 1, index }, &applied.events, &table);
         }
         std::iter::from_fn(|| told.try_recv().ok()).map(|notice| *notice).collect()
@@ -299,8 +299,8 @@ mod tests {
 
     #[test]
     fn a_call_hears_nothing_of_what_happened_to_its_attempt_before_it_came() {
-        let gives_up = || Op::Abandon { lock: lock(), key: WAITER, home: home(1, 7) };
-        let asks_again = || acquire(WAITER, home(1, 8));
+        let gives_up = || Op::Abandon { lock: lock(), key: WAITER, origin: origin(1, 7) };
+        let asks_again = || acquire(WAITER, origin(1, 8));
         let free = || Op::Release { lock: lock(), key: HOLDER };
         for entries in [
             vec![vec![gives_up()], vec![asks_again()], vec![free()]],
@@ -315,7 +315,7 @@ mod tests {
     #[test]
     fn a_call_hears_that_its_own_wait_is_over() {
         let wait_is_over = Op::Release { lock: lock(), key: WAITER };
-        let heard = heard_by_one_who_asks_again(vec![vec![acquire(WAITER, home(1, 8)), wait_is_over]]);
+        let heard = heard_by_one_who_asks_again(vec![vec![acquire(WAITER, origin(1, 8)), wait_is_over]]);
         assert!(matches!(heard[..], [Notice::Left(Cause::Released)]), "{heard:?}");
     }
 

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use holdfast_replica::groups::LockGroups;
+use holdfast_replica::groups::MetricPrefixes;
 use holdfast_replica::handle::Timing;
 use holdfast_replica::members::Stay;
 
@@ -90,7 +90,7 @@ pub struct ServeConfig {
     /// Where traces are sent; none: there are none.
     pub traces: Option<TraceConfig>,
     /// What locks are counted by.
-    pub lock_groups: LockGroups,
+    pub lock_groups: MetricPrefixes,
     /// Which backups it takes by itself, if any.
     pub backups: Option<BackupPlan>,
     /// After so long without a request a client's connection is closed.

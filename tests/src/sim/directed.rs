@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::{Cause, Happening, Rejection};
+use holdfast_core::{Cause, EventKind, Rejection};
 use holdfast_replica::handle::{Acquired, CallFailure, Unanswered};
 
 use super::executor::{self, MS};
@@ -75,7 +75,7 @@ fn a_discarded_entry_is_never_told_as_not_done_and_has_one_effect() {
     let grants = |stage: &Stage| {
         let journal = stage.world.journal.lock();
         let acquired = |(_, event): &(_, &holdfast_core::Event)| {
-            event.key == key(1) && matches!(event.what, Happening::Acquired { .. })
+            event.key == key(1) && matches!(event.what, EventKind::Acquired { .. })
         };
         journal.events().filter(acquired).count()
     };
@@ -174,7 +174,7 @@ fn sixteen_planned_hand_overs_delay_an_expiry_by_less_than_they_may() {
         let journal = stage.world.journal.lock();
         let mut events = journal.events();
         let is_over = |event: &holdfast_core::Event| {
-            matches!(event.what, Happening::Ended { cause: Cause::Expired, .. })
+            matches!(event.what, EventKind::Ended { cause: Cause::Expired, .. })
         };
         events.find(|(_, event)| is_over(event)).map(|(entry, _)| entry.first_at)
     };

@@ -3,7 +3,7 @@
 //! A run uses each lock in one way. A further way of holding is a variant of [`Holding`] that [`Holding::draw`] draws; what
 //! its attempts ask for is said here, what its clients do with what they hold in `clients`.
 
-use holdfast_core::{Permits, Share, Terms};
+use holdfast_core::{HoldOptions, Permits, Share};
 
 use super::executor::{below, one_in};
 
@@ -62,15 +62,15 @@ impl Holding {
     }
 
     /// What one attempt in four asks for beside its TTL. Elections take no terms.
-    pub(crate) fn terms(self) -> Terms {
+    pub(crate) fn terms(self) -> HoldOptions {
         if self == Self::Election || !one_in(4) {
-            return Terms::default();
+            return HoldOptions::default();
         }
         let delay_ms = [0, 600, 2_000][usize::try_from(below(3)).expect("few")];
         let max_hold_ms = [None, Some(600), Some(1_500)][usize::try_from(below(3)).expect("few")];
         let period_ms = one_in(2).then_some(3_000);
         let min_hold_ms = [0, 200, 600][usize::try_from(below(3)).expect("few")];
-        Terms::new(delay_ms, min_hold_ms, max_hold_ms, period_ms).expect("within the limits")
+        HoldOptions::new(delay_ms, min_hold_ms, max_hold_ms, period_ms).expect("within the limits")
     }
 
     /// The limit that an operator sets, if one is about.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use holdfast_core::{Event, Group, Happening, LockTable, Op, Outcome, Share};
+use holdfast_core::{Batch, Event, EventKind, LockTable, Op, Outcome, Share};
 use holdfast_replica::handle::{OnApplied, StateChange};
 use holdfast_replica::world::NodeId;
 
@@ -101,7 +101,7 @@ impl Journal {
         &mut self,
         node: NodeId,
         (index, term): (u64, u64),
-        group: Option<&Group>,
+        group: Option<&Batch>,
         outcomes: &[Outcome],
         events: &[Event],
         table: &LockTable,
@@ -170,7 +170,7 @@ impl Journal {
 
 fn tell(node: NodeId, entry: &Entry) {
     for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
-        if !matches!(op, Op::Vouch { .. }) {
+        if !matches!(op, Op::NodeHeartbeat { .. }) {
             executor::tell(|| {
                 format!(
                     "log {} (term {}, {} ms, first at node {node}): {} => {}",
@@ -200,7 +200,7 @@ fn show_op(op: &Op) -> String {
             show_share(op),
             acquire.ttl.ms(),
             acquire.wait.ms(),
-            acquire.home.node
+            acquire.origin.node
         ),
         Op::Renew { lock, key, .. } => format!("renew {} {key:?}", lock.as_str()),
         Op::Release { lock, key } => format!("release {} {key:?}", lock.as_str()),
@@ -208,7 +208,7 @@ fn show_op(op: &Op) -> String {
         Op::Unclaim { lock, fence } => format!("unclaim {} fence {fence}", lock.as_str()),
         Op::Proclaim { lock, key, .. } => format!("proclaim {} {key:?}", lock.as_str()),
         Op::HandOver { lock, key, to } => format!("hand over {} {key:?} to {to}", lock.as_str()),
-        Op::Vouch { .. }
+        Op::NodeHeartbeat { .. }
         | Op::Register { .. }
         | Op::Found { .. }
         | Op::SetLimit { .. }
@@ -222,7 +222,7 @@ fn show_op(op: &Op) -> String {
         | Op::ForceLeave { .. }
         | Op::TellWallClock { .. }
         | Op::Reopen { .. }
-        | Op::AcquireOnTerms(_)
+        | Op::AcquireWithOptions(_)
         | Op::ReleaseDone { .. }
         | Op::RaiseVersion { .. } => format!("{op:?}"),
     }
@@ -246,12 +246,12 @@ fn show_outcome(outcome: &Outcome) -> String {
     }
 }
 
-fn show_happening(what: &Happening) -> String {
+fn show_happening(what: &EventKind) -> String {
     match what {
-        Happening::Acquired { fence, from_queue, .. } => {
+        EventKind::Acquired { fence, from_queue, .. } => {
             format!("acquired fence {fence}{}", if *from_queue { " from the queue" } else { "" })
         }
-        Happening::Ended { fence, cause, .. } => format!("ended fence {fence}: {cause:?}"),
-        Happening::Queued | Happening::Left(_) | Happening::Changed { .. } => format!("{what:?}"),
+        EventKind::Ended { fence, cause, .. } => format!("ended fence {fence}: {cause:?}"),
+        EventKind::Queued | EventKind::Left(_) | EventKind::Changed { .. } => format!("{what:?}"),
     }
 }

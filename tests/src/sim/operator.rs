@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use holdfast_core::{AttemptKey, LockName, Metadata, Owner, Share, Terms, Ttl, Wait};
+use holdfast_core::{AttemptKey, HoldOptions, LockName, Metadata, Owner, Share, Ttl, Wait};
 use holdfast_replica::handle::{Acquired, Attempt};
 use holdfast_replica::world::NodeId;
 
@@ -268,7 +268,7 @@ impl Operator {
             metadata: Metadata::default(),
             session: None,
             share: Share::Exclusive,
-            terms: Terms::default(),
+            terms: HoldOptions::default(),
         };
         let (grants, asked) = (self.grants.clone(), executor::now());
         executor::spawn_on(node, async move {

@@ -5,7 +5,7 @@ mod watching;
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{Answer, AttemptKey, Cause, Event, Happening, LockName, Op, Share};
+use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, LockName, Op, Share};
 
 use super::invariants::asked::{Wanted, wanted};
 use super::invariants::shares::{Shares, Users};
@@ -28,15 +28,15 @@ pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
         note_renewals(entry, &deadlines);
         for event in &entry.events {
             match &event.what {
-                Happening::Queued => drop(queued_in.insert(event.key, entry.term)),
-                Happening::Acquired { from_queue, ttl, .. } => {
+                EventKind::Queued => drop(queued_in.insert(event.key, entry.term)),
+                EventKind::Acquired { from_queue, ttl, .. } => {
                     deadlines.insert(event.key, entry.cluster_ms + ttl.ms());
                     if *from_queue && queued_in.get(&event.key).is_some_and(|term| *term < entry.term) {
                         saw("a grant from the queue after a failover");
                     }
                 }
-                Happening::Ended { cause: Cause::Unclaimed, .. } => saw("a claim revoked"),
-                Happening::Ended { .. } | Happening::Left(_) | Happening::Changed { .. } => {}
+                EventKind::Ended { cause: Cause::Unclaimed, .. } => saw("a claim revoked"),
+                EventKind::Ended { .. } | EventKind::Left(_) | EventKind::Changed { .. } => {}
             }
         }
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
@@ -105,10 +105,10 @@ fn holds_others_up(users: &Users) -> Option<AttemptKey> {
 
 fn note_event(event: &Event, shares: &Shares<'_>, held_up: &BTreeMap<&LockName, AttemptKey>) {
     match event.what {
-        Happening::Acquired { from_queue: true, .. } if held_up.get(&event.lock) == Some(&event.key) => {
+        EventKind::Acquired { from_queue: true, .. } if held_up.get(&event.lock) == Some(&event.key) => {
             saw("a large request was served while small ones waited behind it");
         }
-        Happening::Queued if shares.share_of(&event.key) == Share::Shared => {
+        EventKind::Queued if shares.share_of(&event.key) == Share::Shared => {
             let Some(users) = shares.of(&event.lock) else { return };
             let is_read = users.holders.first().is_some_and(|(.., share)| *share == Share::Shared);
             if is_read && users.waiting.iter().any(|(_, share)| *share == Share::Exclusive) {

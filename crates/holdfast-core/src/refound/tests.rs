@@ -4,13 +4,13 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::command::{Acquire, SessionRef};
-use crate::ids::{AttemptKey, Home, NodeId, SessionId, SessionKey, StorageId};
+use crate::ids::{AttemptKey, NodeId, Origin, SessionId, SessionKey, StorageId};
 use crate::name::{Metadata, Owner};
 use crate::share::{Permits, Share};
 use crate::snapshot::SnapshotReader;
-use crate::terms::Terms;
+use crate::terms::HoldOptions;
 use crate::time::{ClusterTime, Ttl, Wait};
-use crate::{AcquireOnTerms, Reason};
+use crate::{AcquireWithOptions, Reason};
 
 const LOCKS: [&str; 3] = ["a", "b", "c"];
 const TTLS: [u64; 4] = [100, 400, 5_000, 80_000];
@@ -45,7 +45,7 @@ fn op(step: &Step, sessions: &[SessionId]) -> Op {
         ttl,
         wait: Wait::from_ms(if step.ttl == 0 { 0 } else { 3_000 }).expect("within its limits"),
         metadata: Metadata::default(),
-        home: Home { node: NodeId(step.node), boot: 1, call: step.who.into() },
+        origin: Origin { node: NodeId(step.node), boot: 1, call: step.who.into() },
     };
     let session = |id: &SessionId| SessionRef { id: *id, key: session_key };
     match (step.what, sessions.first()) {
@@ -55,13 +55,13 @@ fn op(step: &Step, sessions: &[SessionId]) -> Op {
         (5, Some(id)) => Op::AcquireInSession(acquire, Share::Exclusive, session(id)),
         (6, _) => Op::OpenSession { key: session_key, owner, ttl },
         (7, _) => {
-            let terms = Terms::new(700, 0, Some(2_000), Some(9_000)).expect("within their limits");
+            let terms = HoldOptions::new(700, 0, Some(2_000), Some(9_000)).expect("within their limits");
             let share = Share::Exclusive;
-            Op::AcquireOnTerms(Box::new(AcquireOnTerms { acquire, share, session: None, terms }))
+            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session: None, terms }))
         }
         (8, _) => Op::ReleaseDone { lock, key },
         (9, _) => Op::Release { lock, key },
-        _ => Op::Vouch { node: NodeId(step.node), boot: 1 },
+        _ => Op::NodeHeartbeat { node: NodeId(step.node), boot: 1 },
     }
 }
 
@@ -69,19 +69,19 @@ fn lived(steps: &[Step]) -> LockTable {
     let mut table = LockTable::default();
     let storage = StorageId(7);
     let born = vec![Op::Found { cluster: ClusterId(1) }, Op::Register { node: NodeId(1), storage }];
-    table.apply(&Group { now: ClusterTime(0), ops: born });
+    table.apply(&Batch { now: ClusterTime(0), ops: born });
     for step in steps {
         let sessions: Vec<_> = table.sessions.live().keys().copied().collect();
         let now = table.now.after(step.after_ms);
-        table.apply(&Group { now, ops: vec![op(step, &sessions)] });
+        table.apply(&Batch { now, ops: vec![op(step, &sessions)] });
     }
     table
 }
 
-fn refounded(table: &LockTable, holds: Holds, last_known_fence: Option<Fence>) -> LockTable {
+fn reseeded(table: &LockTable, holds: Holds, last_known_fence: Option<Fence>) -> LockTable {
     let mut table = through_bytes(table);
-    let refounding = Refounding { cluster: ClusterId(2), since_unix_ms: 5_000, last_known_fence, holds };
-    table.refound(&refounding).expect("there are fences enough");
+    let refounding = Reseed { cluster: ClusterId(2), since_unix_ms: 5_000, last_known_fence, holds };
+    table.reseed(&refounding).expect("there are fences enough");
     table
 }
 
@@ -106,10 +106,10 @@ fn undone(mut new: LockTable, old: &LockTable) -> LockTable {
         let lock = Arc::make_mut(new.locks.get_mut(name).expect("no lock is lost"));
         for (new, old) in lock.holders.iter_mut().zip(old.holders.iter()) {
             (new.lease, new.told) = (old.lease, old.told);
-            let homes = old.extras.unclaimed.as_ref().map(|unclaimed| unclaimed.homes.clone());
-            new.unclaimed_mut().into_iter().zip(homes).for_each(|(new, homes)| new.homes = homes);
+            let origins = old.extras.unclaimed.as_ref().map(|unclaimed| unclaimed.origins.clone());
+            new.unclaimed_mut().into_iter().zip(origins).for_each(|(new, origins)| new.origins = origins);
         }
-        lock.waiters_mut().zip(old.waiters()).for_each(|(new, old)| new.homes = old.homes.clone());
+        lock.waiters_mut().zip(old.waiters()).for_each(|(new, old)| new.origins = old.origins.clone());
     }
     for (id, old) in old.sessions.live() {
         new.sessions.get_mut(*id).expect("no session is lost").term = old.term;
@@ -123,7 +123,7 @@ proptest! {
     #[test]
     fn a_new_cluster_has_the_state_of_the_old_one_but_for_what_is_said(steps in steps()) {
         let old = lived(&steps);
-        let new = refounded(&old, Holds::Kept, None);
+        let new = reseeded(&old, Holds::Kept, None);
         prop_assert_eq!(undone(new.clone(), &old).digest(), old.digest());
         prop_assert_eq!(new.counts(), old.counts());
         for (_, lock) in &new.locks {
@@ -145,7 +145,7 @@ proptest! {
         let (by, reason) = (Owner::new("op").expect("short"), Reason::new("why").expect("short"));
         let holds = if drops { Holds::Ended(Intervention { by, reason }) } else { Holds::Kept };
         let old = lived(&steps);
-        let mut new = refounded(&old, holds, Some(Fence(known)));
+        let mut new = reseeded(&old, holds, Some(Fence(known)));
         let mut other = through_bytes(&new);
         let first_seq = new.seq + 4_000 * FENCES_PER_MS;
         prop_assert_eq!((new.next_due(), new.counts()), (other.next_due(), other.counts()));
@@ -155,7 +155,7 @@ proptest! {
         let mut later: Vec<_> = steps.iter().rev().map(|step| op(step, &[])).collect();
         later.push(Op::Reopen { unix_ms: 9_000 });
         for now in [new.now, new.now.after(250), new.now.after(90_000)] {
-            let group = Group { now, ops: later.clone() };
+            let group = Batch { now, ops: later.clone() };
             let (one, two) = (new.apply(&group), other.apply(&group));
             prop_assert_eq!(one.outcomes, two.outcomes);
             prop_assert_eq!(one.events, two.events);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::{
-    Answer, Applied, AttemptKey, Cause, ClusterTime, Fence, Group, Happening, LockName, LockTable, Op,
+    Answer, Applied, AttemptKey, Batch, Cause, ClusterTime, EventKind, Fence, LockName, LockTable, Op,
     Outcome, Share,
 };
 
@@ -32,7 +32,7 @@ type Fence0 = u64;
 impl Invariants {
     pub(crate) fn check(
         &mut self,
-        group: &Group,
+        group: &Batch,
         applied: &Applied,
         table: &LockTable,
     ) -> Result<(), String> {
@@ -69,7 +69,7 @@ impl Invariants {
     }
 
     /// Those who hold a lock fit beside each other, and nobody who is present waits for a free one.
-    fn check_locks(&mut self, group: &Group, table: &LockTable) -> Result<(), String> {
+    fn check_locks(&mut self, group: &Batch, table: &LockTable) -> Result<(), String> {
         let is_free = |name: LockName| {
             let view = table.view(&name, table.now());
             view.holders.is_empty() && view.delay_ms.is_none()
@@ -109,7 +109,7 @@ impl Invariants {
     /// One holder at a time, fences that only go up, and no lease that is over too early.
     fn follow(&mut self, event: &holdfast_core::Event, now: ClusterTime) -> Result<(), String> {
         match &event.what {
-            Happening::Acquired { fence, expires_in_ms, .. } => {
+            EventKind::Acquired { fence, expires_in_ms, .. } => {
                 if fence.0 <= self.fence {
                     return Err(format!("fence {fence} after {}", self.fence));
                 }
@@ -121,11 +121,11 @@ impl Invariants {
                 self.holds.insert(*fence, (event.lock.clone(), told));
                 Ok(())
             }
-            Happening::Ended { cause, .. } if !cause.ends_holds() => {
+            EventKind::Ended { cause, .. } if !cause.ends_holds() => {
                 Err(format!("a hold ended by {cause:?}"))
             }
-            Happening::Left(cause) if !cause.ends_waits() => Err(format!("a wait ended by {cause:?}")),
-            Happening::Ended { fence, cause, .. } => match self.holds.remove(fence) {
+            EventKind::Left(cause) if !cause.ends_waits() => Err(format!("a wait ended by {cause:?}")),
+            EventKind::Ended { fence, cause, .. } => match self.holds.remove(fence) {
                 Some((lock, told)) if lock == event.lock => match cause {
                     Cause::Expired if told.deadline > now => {
                         Err(format!("{fence} was over before its deadline"))
@@ -134,15 +134,15 @@ impl Invariants {
                 },
                 _ => Err(format!("{fence} has ended and did not hold {}", event.lock)),
             },
-            Happening::Queued | Happening::Left(_) | Happening::Changed { .. } => Ok(()),
+            EventKind::Queued | EventKind::Left(_) | EventKind::Changed { .. } => Ok(()),
         }
     }
 
     /// Renewals are no events: their answers tell the new deadline.
-    fn follow_answers(&mut self, group: &Group, applied: &Applied, table: &LockTable) {
+    fn follow_answers(&mut self, group: &Batch, applied: &Applied, table: &LockTable) {
         let now = table.now();
         for (op, outcome) in group.ops.iter().zip(&applied.outcomes) {
-            if let Op::AcquireOnTerms(attempt) = op {
+            if let Op::AcquireWithOptions(attempt) = op {
                 self.follow_grant(&attempt.acquire.key, outcome, now);
             }
             let (Op::Acquire(holdfast_core::Acquire { key, .. })

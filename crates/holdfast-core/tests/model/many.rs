@@ -1,7 +1,7 @@
 //! The model's attempts at many locks: an attempt at each of them, and what they have in common.
 
 use holdfast_core::{
-    Acquire, AcquireMany, Answer, AttemptKey, Cause, Fence, Happening, Item, LockName, ManyGrant, Metadata,
+    Acquire, AcquireMany, Answer, AttemptKey, Cause, EventKind, Fence, Item, LockName, ManyGrant, Metadata,
     Outcome, Place, Rejection, Ttl,
 };
 
@@ -85,26 +85,26 @@ impl Naive {
                 self.limits.push((place.lock.clone(), limit));
             }
             self.numbers += 1;
-            let homes =
-                if busy.is_some() || place == &new.items.first().place { vec![new.home] } else { vec![] };
+            let origins =
+                if busy.is_some() || place == &new.items.first().place { vec![new.origin] } else { vec![] };
             self.attempts.push(Attempt {
                 number: self.numbers,
                 asked: single(new, place),
                 share: *share,
                 many: Some(new.key),
                 session: None,
-                terms: holdfast_core::Terms::default(),
-                homes,
+                terms: holdfast_core::HoldOptions::default(),
+                origins,
                 state: State::Waits { since: self.now, until: self.now + new.wait.ms() },
             });
             let at = self.attempts.len() - 1;
             match busy {
                 None => self.grant(at, false, None),
-                Some(_) => self.tell(at, Happening::Queued),
+                Some(_) => self.tell(at, EventKind::Queued),
             }
         }
         if busy.is_some() {
-            self.vouch(new.home.node, new.home.boot);
+            self.vouch(new.origin.node, new.origin.boot);
         }
         self.answer_many(new)
     }
@@ -122,18 +122,18 @@ impl Naive {
         }
         for part in known {
             let attempt = &mut self.attempts[*part];
-            if !attempt.homes.contains(&new.home) {
-                attempt.homes.push(new.home);
+            if !attempt.origins.contains(&new.origin) {
+                attempt.origins.push(new.origin);
             }
-            if attempt.homes.len() > 8 {
-                attempt.homes.remove(0);
+            if attempt.origins.len() > 8 {
+                attempt.origins.remove(0);
             }
             if let State::Waits { until, .. } = &mut attempt.state {
                 *until = self.now + new.wait.ms();
             }
         }
         let lock = self.attempts[known[0]].asked.lock.clone();
-        self.vouch(new.home.node, new.home.boot);
+        self.vouch(new.origin.node, new.origin.boot);
         self.hand_over(&lock);
         self.answer_many(new)
     }
@@ -170,12 +170,12 @@ impl Naive {
         let parts = self.live_parts(&new.key);
         let first = parts[0];
         if self.attempts[first].holds() {
-            let is_only_call = self.attempts[first].homes == [new.home];
+            let is_only_call = self.attempts[first].origins == [new.origin];
             for part in &parts {
                 self.renew_at(*part, None);
             }
             if is_only_call {
-                self.attempts[first].homes.push(new.home);
+                self.attempts[first].origins.push(new.origin);
             }
             let places: Vec<_> = new.items.iter().map(|item| item.place.clone()).collect();
             return Ok(self.granted_many(&places));
@@ -312,7 +312,7 @@ fn single(new: &AcquireMany, place: &Place) -> Acquire {
         ttl: new.ttl,
         wait: new.wait,
         metadata: Metadata::default(),
-        home: new.home,
+        origin: new.origin,
     }
 }
 

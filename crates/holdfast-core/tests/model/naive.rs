@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use holdfast_core::{
-    Acquire, Answer, AttemptKey, Cause, ClusterId, ClusterTime, ClusterVersion, Event, Fence, Grant, Group,
-    Happening, HolderSummary, Home, Intervention, LockName, Metadata, NodeId, Op, Outcome, Owner, Rejection,
-    SessionId, Share, StorageId, Terms, Ttl,
+    Acquire, Answer, AttemptKey, Batch, Cause, ClusterId, ClusterTime, ClusterVersion, Event, EventKind,
+    Fence, Grant, HoldOptions, HolderSummary, Intervention, LockName, Metadata, NodeId, Op, Origin, Outcome,
+    Owner, Rejection, SessionId, Share, StorageId, Ttl,
 };
 
 use crate::cycles::Party;
@@ -52,10 +52,10 @@ pub(crate) struct Attempt {
     pub(crate) many: Option<AttemptKey>,
     /// What keeps it, if its lease is not its own.
     pub(crate) session: Option<SessionId>,
-    pub(crate) terms: Terms,
+    pub(crate) terms: HoldOptions,
     /// Where its clients may be: all that asked while it waited, the one that was told when it holds, none if there may
     /// be several of those.
-    pub(super) homes: Vec<Home>,
+    pub(super) origins: Vec<Origin>,
     pub(crate) state: State,
 }
 
@@ -91,7 +91,7 @@ pub(crate) struct Naive {
 }
 
 impl Naive {
-    pub(crate) fn apply(&mut self, group: &Group) -> (Vec<Outcome>, Vec<Event>) {
+    pub(crate) fn apply(&mut self, group: &Batch) -> (Vec<Outcome>, Vec<Event>) {
         self.now = self.now.max(group.now.0);
         while self.end_first_due() {}
         // Somebody may have become absent meanwhile.
@@ -102,11 +102,11 @@ impl Naive {
 
     fn run(&mut self, op: &Op) -> Outcome {
         match op {
-            Op::Acquire(attempt) => self.acquire(attempt, Share::Exclusive, None, Terms::default()),
-            Op::AcquireShare(attempt, share) => self.acquire(attempt, *share, None, Terms::default()),
+            Op::Acquire(attempt) => self.acquire(attempt, Share::Exclusive, None, HoldOptions::default()),
+            Op::AcquireShare(attempt, share) => self.acquire(attempt, *share, None, HoldOptions::default()),
             Op::AcquireInSession(attempt, share, session) => {
                 self.check_session(session)?;
-                self.acquire(attempt, *share, Some(session.id), Terms::default())
+                self.acquire(attempt, *share, Some(session.id), HoldOptions::default())
             }
             Op::OpenSession { key, owner, ttl } => self.open_session(*key, owner, *ttl),
             Op::RenewSession(session) => self.renew_session(session),
@@ -116,8 +116,8 @@ impl Naive {
             Op::HandOver { lock, key, to } => self.hand_over_to(lock, key, to),
             Op::Renew { key, ttl, .. } => self.renew(key, *ttl),
             Op::Release { key, .. } => self.release(key, false),
-            Op::Abandon { key, home, .. } => {
-                self.abandon(key, *home);
+            Op::Abandon { key, origin, .. } => {
+                self.abandon(key, *origin);
                 Ok(Answer::Done)
             }
             Op::AcquireMany(new) => self.acquire_many(new),
@@ -139,13 +139,13 @@ impl Naive {
             }
             #[cfg(feature = "next-version")]
             Op::Mark => Ok(Answer::Done),
-            Op::AcquireOnTerms(new) => {
+            Op::AcquireWithOptions(new) => {
                 new.session.map_or(Ok(()), |session| self.check_session(&session))?;
                 self.acquire(&new.acquire, new.share, new.session.map(|session| session.id), new.terms)
             }
             Op::ReleaseDone { key, .. } => self.release(key, true),
             Op::Unclaim { lock, fence } => self.unclaim(lock, *fence),
-            Op::Vouch { node, boot } => {
+            Op::NodeHeartbeat { node, boot } => {
                 self.vouch(*node, *boot);
                 Ok(Answer::Done)
             }
@@ -180,7 +180,7 @@ impl Naive {
                     return Ok(Answer::Released { fence: Some(*fence) });
                 }
                 let is_again = |event: &Event| {
-                    let is_end = matches!(event.what, Happening::Ended { cause: Cause::Forced, fence: ended, .. } if ended == *fence);
+                    let is_end = matches!(event.what, EventKind::Ended { cause: Cause::Forced, fence: ended, .. } if ended == *fence);
                     is_end && event.lock == *lock && event.at.0 + KEPT_MS > self.now
                 };
                 match self.history.iter().any(is_again) {
@@ -192,7 +192,7 @@ impl Naive {
                 let theirs = self.waiters(lock).filter(|(_, waiter)| waiter.asked.owner == *owner);
                 let keys: Vec<_> = theirs.map(|(_, waiter)| waiter.asked.key).collect();
                 let is_again = |event: &Event| {
-                    event.what == Happening::Left(Cause::Forced)
+                    event.what == EventKind::Left(Cause::Forced)
                         && (&event.lock, &event.owner, event.by.as_deref()) == (lock, owner, Some(by))
                         && event.at.0 + KEPT_MS > self.now
                 };
@@ -218,14 +218,14 @@ impl Naive {
         }
     }
 
-    fn abandon(&mut self, key: &AttemptKey, home: Home) {
+    fn abandon(&mut self, key: &AttemptKey, origin: Origin) {
         let Some(at) = self.find_live(key) else { return };
         let at = self.first_of(at);
-        if self.attempts[at].homes.contains(&home) {
+        if self.attempts[at].origins.contains(&origin) {
             for part in self.parts_of(at) {
-                self.attempts[part].homes.retain(|known| *known != home);
+                self.attempts[part].origins.retain(|known| *known != origin);
             }
-            if self.attempts[at].homes.is_empty() {
+            if self.attempts[at].origins.is_empty() {
                 self.end_all(at, Cause::Abandoned);
             } else if self.attempts[at].deadline().is_some() && !self.attempts[at].holds() {
                 // It may be there no more.
@@ -258,7 +258,13 @@ impl Naive {
         true
     }
 
-    fn acquire(&mut self, new: &Acquire, share: Share, session: Option<SessionId>, terms: Terms) -> Outcome {
+    fn acquire(
+        &mut self,
+        new: &Acquire,
+        share: Share,
+        session: Option<SessionId>,
+        terms: HoldOptions,
+    ) -> Outcome {
         self.attempts.retain(|attempt| attempt.asked.key != new.key || attempt.is_known(self.now));
         let Some(at) = self.find(&new.key) else { return self.acquire_anew(new, share, session, terms) };
         if self.attempts[at].is_releasing() {
@@ -287,14 +293,14 @@ impl Naive {
             return Err(Rejection::TokenConflict);
         }
         if let State::Waits { until, .. } = &mut known.state {
-            if !known.homes.contains(&new.home) {
-                known.homes.push(new.home);
+            if !known.origins.contains(&new.origin) {
+                known.origins.push(new.origin);
             }
-            if known.homes.len() > HOMES {
-                known.homes.remove(0);
+            if known.origins.len() > HOMES {
+                known.origins.remove(0);
             }
             *until = self.now + new.wait.ms();
-            self.vouch(new.home.node, new.home.boot);
+            self.vouch(new.origin.node, new.origin.boot);
             self.hand_over(&new.lock);
         }
         self.answer(new)
@@ -305,7 +311,7 @@ impl Naive {
         new: &Acquire,
         share: Share,
         session: Option<SessionId>,
-        terms: Terms,
+        terms: HoldOptions,
     ) -> Outcome {
         if let Some(done) = self.done_of(&new.lock).filter(|_| terms.period_ms().is_some()) {
             return Err(done.told(self.now));
@@ -327,15 +333,15 @@ impl Naive {
         }
         self.numbers += 1;
         let state = State::Waits { since: self.now, until: self.now + new.wait.ms() };
-        let homes = vec![new.home];
+        let origins = vec![new.origin];
         let (number, asked) = (self.numbers, new.clone());
-        self.attempts.push(Attempt { number, asked, share, many: None, session, terms, homes, state });
+        self.attempts.push(Attempt { number, asked, share, many: None, session, terms, origins, state });
         let at = self.attempts.len() - 1;
         if is_free {
             self.grant(at, false, None);
         } else {
-            self.tell(at, Happening::Queued);
-            self.vouch(new.home.node, new.home.boot);
+            self.tell(at, EventKind::Queued);
+            self.vouch(new.origin.node, new.origin.boot);
         }
         self.answer(new)
     }
@@ -345,10 +351,10 @@ impl Naive {
         let at = self.find_live(&new.key).unwrap();
         if self.attempts[at].holds() {
             // A grant of many is given up as a whole: a call for one of them has been told of it for good.
-            let is_only_call = self.attempts[at].homes == [new.home] && self.attempts[at].many.is_none();
+            let is_only_call = self.attempts[at].origins == [new.origin] && self.attempts[at].many.is_none();
             let answer = self.renew_at(at, None);
             if is_only_call {
-                self.attempts[at].homes.push(new.home);
+                self.attempts[at].origins.push(new.origin);
             }
             return Ok(answer);
         }
@@ -390,7 +396,7 @@ impl Naive {
     /// Whoever did something about the hold, or another one of the same attempt, knows of its grant.
     pub(super) fn note_claimed(&mut self, at: usize) {
         for part in self.parts_of(at) {
-            self.attempts[part].homes.clear();
+            self.attempts[part].origins.clear();
             if let State::Holds(hold) = &mut self.attempts[part].state {
                 hold.back_to = None;
             }
@@ -403,13 +409,13 @@ impl Naive {
             return self.renew(key, None);
         };
         let attempt = &mut self.attempts[at];
-        attempt.homes.clear();
+        attempt.origins.clear();
         let State::Holds(hold) = &mut attempt.state else { panic!("it holds") };
         hold.back_to = None;
         if hold.metadata != *metadata {
             hold.metadata = metadata.clone();
             let fence = Fence(hold.fence);
-            self.tell(at, Happening::Changed { fence, metadata: metadata.clone() });
+            self.tell(at, EventKind::Changed { fence, metadata: metadata.clone() });
         }
         Ok(Answer::Granted(self.attempts[at].grant(self.now)))
     }
@@ -467,20 +473,22 @@ impl Naive {
         let at = found.ok_or(Rejection::NotHolder)?;
         let State::Holds(hold) = self.attempts[at].state.clone() else { panic!("it was a hold") };
         let (since, until) = hold.back_to.unwrap();
-        for home in &self.attempts[at].homes {
-            for node in self.nodes.iter_mut().filter(|node| node.id == home.node && node.boot == home.boot) {
+        for origin in &self.attempts[at].origins {
+            for node in
+                self.nodes.iter_mut().filter(|node| node.id == origin.node && node.boot == origin.boot)
+            {
                 node.vouched_until = node.vouched_until.min(self.now);
             }
         }
         let parts = self.parts_of(at);
         let mut locks = vec![lock.clone()];
-        let homes = self.attempts[at].homes.clone();
+        let origins = self.attempts[at].origins.clone();
         for part in &parts {
             let State::Holds(hold) = self.attempts[*part].state.clone() else { panic!("it was a hold") };
             let (fence, held_ms) = (Fence(hold.fence), self.now - hold.granted_at);
-            self.tell(*part, Happening::Ended { fence, cause: Cause::Unclaimed, held_ms });
+            self.tell(*part, EventKind::Ended { fence, cause: Cause::Unclaimed, held_ms });
             self.attempts[*part].state = State::Waits { since, until };
-            self.attempts[*part].homes = homes.clone();
+            self.attempts[*part].origins = origins.clone();
             locks.push(self.attempts[*part].asked.lock.clone());
         }
         let wants_too_much = parts
@@ -563,7 +571,7 @@ impl Naive {
             Some(rest) if cause == Cause::Forced => {
                 let first = self.first_of(rest);
                 if was_first {
-                    self.attempts[first].homes = ended.homes;
+                    self.attempts[first].origins = ended.origins;
                 }
                 let State::Holds(rest) = &mut self.attempts[first].state else { panic!("it is a hold") };
                 rest.back_to = if was_first { hold.back_to } else { rest.back_to };
@@ -587,12 +595,12 @@ impl Naive {
         let fence = match &self.attempts[at].state {
             State::Holds(hold) => {
                 let (fence, held_ms) = (Fence(hold.fence), self.now - hold.granted_at);
-                self.tell(at, Happening::Ended { fence, cause, held_ms });
+                self.tell(at, EventKind::Ended { fence, cause, held_ms });
                 self.note_delay(&lock, self.attempts[at].terms, cause);
                 Some(fence)
             }
             _ => {
-                self.tell(at, Happening::Left(cause));
+                self.tell(at, EventKind::Left(cause));
                 None
             }
         };
@@ -621,7 +629,7 @@ impl Naive {
                 }
                 for (nth, part) in parts.iter().enumerate() {
                     if nth > 0 {
-                        self.attempts[*part].homes.clear(); // The first one is claimed for all.
+                        self.attempts[*part].origins.clear(); // The first one is claimed for all.
                     }
                     self.grant_waiter(*part, nth == 0);
                     if self.attempts[*part].many.is_some() {
@@ -705,16 +713,16 @@ impl Naive {
         let max_left_ms = terms.max_hold_ms();
         self.tell(
             at,
-            Happening::Acquired { fence, ttl, expires_in_ms, metadata, from_queue, max_left_ms, waited_ms },
+            EventKind::Acquired { fence, ttl, expires_in_ms, metadata, from_queue, max_left_ms, waited_ms },
         );
     }
 
-    pub(super) fn tell(&mut self, at: usize, what: Happening) {
+    pub(super) fn tell(&mut self, at: usize, what: EventKind) {
         self.seq += 1;
         let Acquire { lock, owner, key, .. } = self.attempts[at].asked.clone();
-        let is_beginning = matches!(what, Happening::Queued | Happening::Acquired { .. });
-        let home = match self.attempts[at].homes[..] {
-            [home] if is_beginning => Some(home),
+        let is_beginning = matches!(what, EventKind::Queued | EventKind::Acquired { .. });
+        let origin = match self.attempts[at].origins[..] {
+            [origin] if is_beginning => Some(origin),
             _ => None,
         };
         let (at_ms, share) = (ClusterTime(self.now), self.attempts[at].share);
@@ -724,13 +732,13 @@ impl Naive {
             lock,
             owner,
             key,
-            home,
+            origin,
             share,
             what,
             by: self.operator.clone(),
         };
         self.events.push(event.clone());
-        self.history.push(Event { home: None, ..event });
+        self.history.push(Event { origin: None, ..event });
     }
 
     pub(crate) fn held(&self, lock: &LockName) -> Rejection {
@@ -767,10 +775,10 @@ impl Naive {
         let session = attempt.session.and_then(|session| self.session(session));
         let is_over = session.is_some_and(|session| session.deadline <= self.now);
         !is_over
-            && attempt.homes.iter().any(|home| {
+            && attempt.origins.iter().any(|origin| {
                 let mut nodes = self.nodes.iter();
                 nodes.any(|node| {
-                    node.id == home.node && node.boot == home.boot && node.vouched_until > self.now
+                    node.id == origin.node && node.boot == origin.boot && node.vouched_until > self.now
                 })
             })
     }
@@ -812,8 +820,8 @@ impl Naive {
         self.find(key).map(|at| &self.attempts[at])
     }
 
-    pub(crate) fn home_of(&self, key: &AttemptKey) -> Option<Home> {
-        self.find(key).and_then(|at| self.attempts[at].homes.last().copied())
+    pub(crate) fn origin_of(&self, key: &AttemptKey) -> Option<Origin> {
+        self.find(key).and_then(|at| self.attempts[at].origins.last().copied())
     }
 
     /// In the order of their grants.

@@ -2,7 +2,7 @@
 //! with a snapshot.
 
 use holdfast_core::{
-    Applied, ClusterVersion, EncodedOp, Group, GroupEncoder, LockTable, SnapshotReader, VersionRange,
+    Applied, Batch, BatchEncoder, ClusterVersion, EncodedOp, LockTable, SnapshotReader, VersionRange,
 };
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;
@@ -38,7 +38,7 @@ pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-fn apply_in_steps(table: &mut LockTable, group: &Group) -> Applied {
+fn apply_in_steps(table: &mut LockTable, group: &Batch) -> Applied {
     let Some(mut steps) = table.apply_in_steps(group, 1) else { return table.apply(group) };
     while steps.step() {}
     let (after, applied) = steps.finish(group);
@@ -47,15 +47,15 @@ fn apply_in_steps(table: &mut LockTable, group: &Group) -> Applied {
 }
 
 /// What a follower reads from the log.
-fn through_bytes(group: &Group) -> Result<Group, TestCaseError> {
-    let mut encoder = GroupEncoder::new(group.now);
+fn through_bytes(group: &Batch) -> Result<Batch, TestCaseError> {
+    let mut encoder = BatchEncoder::new(group.now);
     for op in &group.ops {
         let encoded = EncodedOp::new(op);
         let decoded = encoded.decode();
         prop_assert_eq!(decoded.as_ref(), Ok(op));
         encoder.push(&encoded);
     }
-    let decoded = Group::decode(&encoder.finish());
+    let decoded = Batch::decode(&encoder.finish());
     prop_assert_eq!(decoded.as_ref(), Ok(group));
     Ok(group.clone())
 }

@@ -1,14 +1,14 @@
 //! Random scripts: what people, nodes and the leader do, and when.
 //!
-//! Deadlines, homes and fences are named by what they are ("the next deadline"), not by number: so a script means
+//! Deadlines, origins and fences are named by what they are ("the next deadline"), not by number: so a script means
 //! something after any step of it was taken out.
 
 use std::fmt;
 
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireOnTerms, AttemptKey, ClusterId, ClusterTime, ClusterVersion, Fence, Group,
-    Home, Intervention, Item, Limit, LockName, Metadata, NodeId, Op, Owner, Permits, Place, Reason,
-    SessionId, SessionKey, SessionRef, Several, Share, StorageId, Terms, Ttl, Wait,
+    Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, ClusterId, ClusterTime, ClusterVersion,
+    Fence, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, NodeId, Op, Origin, Owner,
+    Permits, Place, Reason, SessionId, SessionKey, SessionRef, Share, StorageId, Ttl, Wait,
 };
 use proptest::prelude::*;
 
@@ -59,7 +59,7 @@ pub(crate) enum Deed {
         session: Option<Shown>,
         on_terms: bool,
         wait: usize,
-        home: Home,
+        origin: Origin,
         odd: usize,
     },
     Renew {
@@ -73,14 +73,14 @@ pub(crate) enum Deed {
     /// None: by the attempt's newest call.
     Abandon {
         who: Who,
-        home: Option<Home>,
+        origin: Option<Origin>,
     },
     /// `back` 0 is the lock's grant in force, n the n-th last grant of all.
     Unclaim {
         lock: usize,
         back: u64,
     },
-    Vouch {
+    NodeHeartbeat {
         node: u64,
         boot: u32,
     },
@@ -108,7 +108,7 @@ pub(crate) enum Deed {
     AcquireMany {
         whos: Whos,
         wait: usize,
-        home: Home,
+        origin: Origin,
         odd: usize,
     },
     /// `named`: the locks, else all that the attempt holds.
@@ -166,22 +166,22 @@ impl Whos {
         self.each().map(|who| Place { lock: who.lock(), key: who.key() }).collect()
     }
 
-    fn named(&self, named: bool) -> Option<Several<Place>> {
-        named.then(|| Several::new(self.places()).unwrap())
+    fn named(&self, named: bool) -> Option<LockList<Place>> {
+        named.then(|| LockList::new(self.places()).unwrap())
     }
 
-    fn acquire(&self, wait: usize, home: Home, odd: usize) -> AcquireMany {
+    fn acquire(&self, wait: usize, origin: Origin, odd: usize) -> AcquireMany {
         let item = |who: Who| Item {
             place: Place { lock: who.lock(), key: who.key() },
             share: if odd == 4 { permits(2, 1) } else { who.share() },
         };
         AcquireMany {
             key: self.key(),
-            items: Several::new(self.each().map(item).collect()).unwrap(),
+            items: LockList::new(self.each().map(item).collect()).unwrap(),
             owner: Owner::new(if odd == 1 { "mallory" } else { PEOPLE[self.person] }).unwrap(),
             ttl: Ttl::from_ms(if odd == 2 { 777 } else { TTLS[self.person % TTLS.len()] }).unwrap(),
             wait: Wait::from_ms(WAITS[wait]).unwrap(),
-            home,
+            origin,
         }
     }
 }
@@ -219,13 +219,13 @@ pub(crate) struct Script {
 
 impl Step {
     /// The log entry that the step is, where the model has got to.
-    pub(crate) fn group(&self, naive: &Naive) -> Group {
+    pub(crate) fn group(&self, naive: &Naive) -> Batch {
         let now = match self.when {
             When::After(ms) => naive.now + ms,
             When::Deadline(beside) => naive.next_due().unwrap_or(naive.now).saturating_add_signed(beside),
             When::Before(ms) => naive.now.saturating_sub(ms),
         };
-        Group { now: ClusterTime(now), ops: self.deeds.iter().map(|deed| deed.op(naive)).collect() }
+        Batch { now: ClusterTime(now), ops: self.deeds.iter().map(|deed| deed.op(naive)).collect() }
     }
 }
 
@@ -248,10 +248,10 @@ impl Who {
     }
 
     /// Each person's own at each lock.
-    fn terms(self, odd: usize) -> Terms {
+    fn terms(self, odd: usize) -> HoldOptions {
         let at = 2 * self.lock + self.person + usize::from(odd == 5);
         let (delay_ms, min_hold_ms, max_hold_ms, period_ms) = TERMS[at % TERMS.len()];
-        Terms::new(delay_ms, min_hold_ms, max_hold_ms, period_ms).unwrap()
+        HoldOptions::new(delay_ms, min_hold_ms, max_hold_ms, period_ms).unwrap()
     }
 
     fn ttl(self) -> u64 {
@@ -295,7 +295,7 @@ pub(crate) fn all_attempts() -> impl Iterator<Item = (LockName, AttemptKey)> {
 impl Deed {
     fn op(&self, naive: &Naive) -> Op {
         match self {
-            Self::Acquire { who, session, on_terms, wait, home, odd } => {
+            Self::Acquire { who, session, on_terms, wait, origin, odd } => {
                 let metadata = VALUES[usize::from(*odd == 3)];
                 let acquire = Acquire {
                     lock: who.lock(),
@@ -304,13 +304,18 @@ impl Deed {
                     ttl: Ttl::from_ms(if *odd == 2 { 777 } else { who.ttl() }).unwrap(),
                     wait: Wait::from_ms(WAITS[*wait]).unwrap(),
                     metadata: Metadata::new(metadata).unwrap(),
-                    home: *home,
+                    origin: *origin,
                 };
                 let share = if *odd == 4 { permits(2, 1) } else { who.share() };
                 if *on_terms {
                     let session = session.map(|shown| shown.session(naive));
                     let terms = who.terms(*odd);
-                    return Op::AcquireOnTerms(Box::new(AcquireOnTerms { acquire, share, session, terms }));
+                    return Op::AcquireWithOptions(Box::new(AcquireWithOptions {
+                        acquire,
+                        share,
+                        session,
+                        terms,
+                    }));
                 }
                 match (session, share) {
                     (Some(shown), share) => Op::AcquireInSession(acquire, share, shown.session(naive)),
@@ -325,10 +330,10 @@ impl Deed {
             },
             Self::Release { who, done: false } => Op::Release { lock: who.lock(), key: who.key() },
             Self::Release { who, done: true } => Op::ReleaseDone { lock: who.lock(), key: who.key() },
-            Self::Abandon { who, home } => {
-                let home = home.or_else(|| naive.home_of(&who.key()));
-                let home = home.unwrap_or(Home { node: NodeId(1), boot: 1, call: 1 });
-                Op::Abandon { lock: who.lock(), key: who.key(), home }
+            Self::Abandon { who, origin } => {
+                let origin = origin.or_else(|| naive.origin_of(&who.key()));
+                let origin = origin.unwrap_or(Origin { node: NodeId(1), boot: 1, call: 1 });
+                Op::Abandon { lock: who.lock(), key: who.key(), origin }
             }
             Self::Unclaim { lock, back } => {
                 Op::Unclaim { lock: lock_name(*lock), fence: recent(naive, *lock, *back) }
@@ -344,7 +349,7 @@ impl Deed {
             },
             Self::TellWallClock { unix_ms } => Op::TellWallClock { unix_ms: *unix_ms },
             Self::RaiseVersion { to } => Op::RaiseVersion { to: ClusterVersion(*to) },
-            Self::Vouch { node, boot } => Op::Vouch { node: NodeId(*node), boot: *boot },
+            Self::NodeHeartbeat { node, boot } => Op::NodeHeartbeat { node: NodeId(*node), boot: *boot },
             Self::Register { node, storage } => {
                 Op::Register { node: NodeId(*node), storage: StorageId(*storage) }
             }
@@ -360,7 +365,9 @@ impl Deed {
             Self::HandOver { who, to } => {
                 Op::HandOver { lock: who.lock(), key: who.key(), to: Owner::new(owner(*to)).unwrap() }
             }
-            Self::AcquireMany { whos, wait, home, odd } => Op::AcquireMany(whos.acquire(*wait, *home, *odd)),
+            Self::AcquireMany { whos, wait, origin, odd } => {
+                Op::AcquireMany(whos.acquire(*wait, *origin, *odd))
+            }
             Self::RenewMany { whos, named, ttl } => Op::RenewMany {
                 key: whos.key(),
                 named: whos.named(*named),
@@ -380,10 +387,10 @@ impl Deed {
     }
 }
 
-/// Mostly the first start of a node, and few calls: so that homes meet.
-fn homes() -> impl Strategy<Value = Home> {
+/// Mostly the first start of a node, and few calls: so that origins meet.
+fn origins() -> impl Strategy<Value = Origin> {
     let boots = prop_oneof![6 => Just(1_u32), 3 => Just(2), 1 => Just(3)];
-    (1..=3_u64, boots, 1..=2_u32).prop_map(|(node, boot, call)| Home { node: NodeId(node), boot, call })
+    (1..=3_u64, boots, 1..=2_u32).prop_map(|(node, boot, call)| Origin { node: NodeId(node), boot, call })
 }
 
 fn whos() -> impl Strategy<Value = Who> {
@@ -409,29 +416,29 @@ fn shown() -> impl Strategy<Value = Shown> {
 
 fn deeds() -> impl Strategy<Value = Deed> {
     let odd = prop_oneof![12 => Just(0_usize), 1 => 1..=5_usize];
-    let home = prop_oneof![3 => Just(None), 1 => homes().prop_map(Some)];
+    let origin = prop_oneof![3 => Just(None), 1 => origins().prop_map(Some)];
     let back = prop_oneof![3 => Just(0_u64), 1 => 1..=4_u64];
     let forced_back = prop_oneof![3 => Just(0_u64), 1 => 1..=4_u64];
     let odd_many = prop_oneof![20 => Just(0_usize), 1 => 1..=4_usize];
     prop_oneof![
-        16 => (whos(), proptest::option::weighted(0.4, shown()), proptest::bool::weighted(0.4), 0..WAITS.len(), homes(), odd)
-            .prop_map(|(who, session, on_terms, wait, home, odd)| Deed::Acquire { who, session, on_terms, wait, home, odd }),
+        16 => (whos(), proptest::option::weighted(0.4, shown()), proptest::bool::weighted(0.4), 0..WAITS.len(), origins(), odd)
+            .prop_map(|(who, session, on_terms, wait, origin, odd)| Deed::Acquire { who, session, on_terms, wait, origin, odd }),
         4 => (0..2_usize, proptest::bool::weighted(0.1))
             .prop_map(|(person, odd)| Deed::OpenSession { person, odd }),
         2 => shown().prop_map(Deed::RenewSession),
         2 => shown().prop_map(Deed::EndSession),
         3 => (whos(), proptest::option::of(0..TTLS.len())).prop_map(|(who, ttl)| Deed::Renew { who, ttl }),
         8 => (whos(), any::<bool>()).prop_map(|(who, done)| Deed::Release { who, done }),
-        2 => (whos(), home).prop_map(|(who, home)| Deed::Abandon { who, home }),
+        2 => (whos(), origin).prop_map(|(who, origin)| Deed::Abandon { who, origin }),
         3 => (0..LOCKS.len(), back).prop_map(|(lock, back)| Deed::Unclaim { lock, back }),
-        4 => homes().prop_map(|home| Deed::Vouch { node: home.node.0, boot: home.boot }),
+        4 => origins().prop_map(|origin| Deed::NodeHeartbeat { node: origin.node.0, boot: origin.boot }),
         1 => (1..=3_u64, 1..=2_u128).prop_map(|(node, storage)| Deed::Register { node, storage }),
         1 => (1..=2_u128).prop_map(|cluster| Deed::Found { cluster }),
         1 => (0..LOCKS.len(), 1..=5_u64).prop_map(|(lock, limit)| Deed::SetLimit { lock, limit }),
         2 => (whos(), 0..VALUES.len()).prop_map(|(who, value)| Deed::Proclaim { who, value }),
         3 => (whos(), 0..=PEOPLE.len()).prop_map(|(who, to)| Deed::HandOver { who, to }),
-        6 => (many_whos(), 0..WAITS.len(), homes(), odd_many)
-            .prop_map(|(whos, wait, home, odd)| Deed::AcquireMany { whos, wait, home, odd }),
+        6 => (many_whos(), 0..WAITS.len(), origins(), odd_many)
+            .prop_map(|(whos, wait, origin, odd)| Deed::AcquireMany { whos, wait, origin, odd }),
         2 => (many_whos(), any::<bool>(), proptest::option::of(0..TTLS.len()))
             .prop_map(|(whos, named, ttl)| Deed::RenewMany { whos, named, ttl }),
         3 => (many_whos(), any::<bool>()).prop_map(|(whos, named)| Deed::ReleaseMany { whos, named }),
@@ -500,9 +507,10 @@ fn all_or(named: bool) -> &'static str {
 impl fmt::Display for Deed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = |who: &Who| format!("{} {}", PEOPLE[who.person], LOCKS[who.lock]);
-        let place = |home: &Home| format!("node {} start {} call {}", home.node, home.boot, home.call);
+        let place =
+            |origin: &Origin| format!("node {} start {} call {}", origin.node, origin.boot, origin.call);
         match self {
-            Self::Acquire { who, session, on_terms, wait, home, odd } => {
+            Self::Acquire { who, session, on_terms, wait, origin, odd } => {
                 let terms = on_terms.then(|| format!(" on {:?}", who.terms(*odd))).unwrap_or_default();
                 let odds = [
                     "",
@@ -519,28 +527,28 @@ impl fmt::Display for Deed {
                     f,
                     "{} acquire ttl {ttl} wait {wait}{session}{terms} at {}{odd}",
                     subject(who),
-                    place(home)
+                    place(origin)
                 )
             }
             Self::Renew { who, ttl: None } => write!(f, "{} renew", subject(who)),
             Self::Renew { who, ttl: Some(ttl) } => write!(f, "{} renew ttl {}", subject(who), TTLS[*ttl]),
             Self::Release { who, done: false } => write!(f, "{} release", subject(who)),
             Self::Release { who, done: true } => write!(f, "{} release, done", subject(who)),
-            Self::Abandon { who, home: None } => write!(f, "{} hangs up", subject(who)),
-            Self::Abandon { who, home: Some(home) } => {
-                write!(f, "{} hangs up at {}", subject(who), place(home))
+            Self::Abandon { who, origin: None } => write!(f, "{} hangs up", subject(who)),
+            Self::Abandon { who, origin: Some(origin) } => {
+                write!(f, "{} hangs up at {}", subject(who), place(origin))
             }
             Self::Unclaim { lock, back: 0 } => write!(f, "unclaim the grant of {}", LOCKS[*lock]),
             Self::Unclaim { lock, back } => write!(f, "unclaim the {back}-last grant on {}", LOCKS[*lock]),
-            Self::Vouch { node, boot } => write!(f, "node {node} start {boot} vouches"),
+            Self::NodeHeartbeat { node, boot } => write!(f, "node {node} start {boot} vouches"),
             Self::Register { node, storage } => write!(f, "node {node} registers folder {storage}"),
             Self::Found { cluster } => write!(f, "found cluster {cluster}"),
             Self::SetLimit { lock, limit } => write!(f, "the limit of {} is {limit}", LOCKS[*lock]),
             Self::Proclaim { who, value } => write!(f, "{} proclaim {}", subject(who), VALUES[*value]),
             Self::HandOver { who, to } => write!(f, "{} hand over to {}", subject(who), owner(*to)),
-            Self::AcquireMany { whos, wait, home, odd } => {
+            Self::AcquireMany { whos, wait, origin, odd } => {
                 let odd = ["", ", other owner", ", other TTL", "", ", other share"][*odd];
-                write!(f, "{whos} acquire wait {} at {}{odd}", WAITS[*wait], place(home))
+                write!(f, "{whos} acquire wait {} at {}{odd}", WAITS[*wait], place(origin))
             }
             Self::RenewMany { whos, named, ttl } => {
                 write!(f, "{whos} renew {} ttl {:?}", all_or(*named), ttl.map(|ttl| TTLS[ttl]))

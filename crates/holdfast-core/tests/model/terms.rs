@@ -1,6 +1,6 @@
 //! What the naive model knows of terms: delays and completed runs, each written down beside the attempts until it is over.
 
-use holdfast_core::{Answer, Cause, Fence, LockName, Outcome, Owner, Rejection, Terms};
+use holdfast_core::{Answer, Cause, Fence, HoldOptions, LockName, Outcome, Owner, Rejection};
 
 use crate::naive::{Attempt, Naive, State};
 
@@ -36,7 +36,7 @@ pub(crate) trait Asked {
     fn cut(&self, granted_at: u64, deadline: u64) -> u64;
 }
 
-impl Asked for Terms {
+impl Asked for HoldOptions {
     fn cut(&self, granted_at: u64, deadline: u64) -> u64 {
         self.max_hold_ms().map_or(deadline, |max| deadline.min(granted_at + max))
     }
@@ -76,7 +76,7 @@ impl Naive {
         true
     }
 
-    pub(super) fn note_delay(&mut self, lock: &LockName, terms: Terms, cause: Cause) {
+    pub(super) fn note_delay(&mut self, lock: &LockName, terms: HoldOptions, cause: Cause) {
         if [Cause::Expired, Cause::SessionExpired, Cause::Forced].contains(&cause) && terms.delay_ms() > 0 {
             self.delays.push(Delay { lock: lock.clone(), until: self.now + terms.delay_ms() });
         }
@@ -95,7 +95,7 @@ impl Naive {
             self.end(at, Cause::Released);
         } else if !hold.is_releasing {
             let attempt = &mut self.attempts[at];
-            attempt.homes.clear();
+            attempt.origins.clear();
             attempt.session = None;
             let State::Holds(hold) = &mut attempt.state else { panic!("it holds") };
             (hold.deadline, hold.is_releasing, hold.back_to) = (least, true, None);
@@ -108,7 +108,7 @@ impl Naive {
         let is_done = self.done_of(lock).is_some_and(|done| Some(Fence(done.fence)) == fence);
         match fence {
             Some(fence) if is_done || effective_in_ms > 0 => {
-                Answer::ReleasedOnTerms { fence, effective_in_ms, is_done }
+                Answer::ReleasedWithOptions { fence, effective_in_ms, is_done }
             }
             _ => Answer::Released { fence },
         }

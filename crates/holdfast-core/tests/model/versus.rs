@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use holdfast_core::{
-    ClusterTime, Happening, HolderView, LockName, LockTable, LockView, Lookup, NodeId, Op, Outcome,
+    ClusterTime, EventKind, HolderView, LockName, LockTable, LockView, Lookup, NodeId, Op, Outcome,
     Rejection, SessionDetail, SessionView, Standing, WaiterView,
 };
 use proptest::test_runner::TestCaseError;
@@ -36,7 +36,7 @@ fn without_cycle(outcome: &Outcome, op: &Op) -> Result<Outcome, TestCaseError> {
         Op::Acquire(acquire) | Op::AcquireShare(acquire, _) | Op::AcquireInSession(acquire, ..) => {
             acquire.lock == *name
         }
-        Op::AcquireOnTerms(attempt) => attempt.acquire.lock == *name,
+        Op::AcquireWithOptions(attempt) => attempt.acquire.lock == *name,
         Op::AcquireMany(acquire) => acquire.items.iter().any(|item| item.place.lock == *name),
         _ => false,
     };
@@ -133,7 +133,7 @@ fn lookup(naive: &Naive, lock: &LockName, key: &holdfast_core::AttemptKey) -> Lo
 fn past_wait(naive: &Naive, lock: &LockName, key: &holdfast_core::AttemptKey) -> Lookup {
     let last = naive.history.iter().rfind(|event| event.lock == *lock && event.key == *key);
     match last.map(|event| (&event.what, event.at)) {
-        Some((Happening::Left(cause), at)) => {
+        Some((EventKind::Left(cause), at)) => {
             Lookup::Ended { cause: *cause, fence: None, ago_ms: naive.now - at.0 }
         }
         _ => Lookup::Unknown,

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::{
-    Acquire, AcquireOnTerms, AttemptKey, Fence, Home, Intervention, Limit, LockName, Metadata, NodeId, Op,
-    Owner, Permits, Reason, SessionId, SessionKey, SessionRef, Share, Terms, Ttl, Wait,
+    Acquire, AcquireWithOptions, AttemptKey, Fence, HoldOptions, Intervention, Limit, LockName, Metadata,
+    NodeId, Op, Origin, Owner, Permits, Reason, SessionId, SessionKey, SessionRef, Share, Ttl, Wait,
 };
 
 /// Somebody who uses locks, through one node unless it is said otherwise.
@@ -26,7 +26,7 @@ enum What {
     Acquire { ttl_ms: u64, wait_ms: u64, metadata: Option<String> },
     Renew { ttl_ms: Option<u64> },
     Release { done: bool },
-    Abandon { call: Option<Home> },
+    Abandon { call: Option<Origin> },
     Proclaim { json: String },
     HandOver { to: String },
 }
@@ -113,9 +113,9 @@ impl Deed {
     }
 
     /// The call whose client hung up, if it is not the last one.
-    pub(crate) fn call(mut self, home: Home) -> Self {
+    pub(crate) fn call(mut self, origin: Origin) -> Self {
         let What::Abandon { call } = &mut self.what else { panic!("only an abandon names a call") };
-        *call = Some(home);
+        *call = Some(origin);
         self
     }
 
@@ -190,8 +190,8 @@ impl Deed {
         key_of(&self.lock, &self.token)
     }
 
-    /// The command, made by the call `home`; `last_homes` tells where each attempt's last call came from.
-    pub(crate) fn op(&self, home: Home, last_homes: &BTreeMap<AttemptKey, Home>) -> Op {
+    /// The command, made by the call `origin`; `last_origins` tells where each attempt's last call came from.
+    pub(crate) fn op(&self, origin: Origin, last_origins: &BTreeMap<AttemptKey, Origin>) -> Op {
         let (lock, key) = (LockName::new(&self.lock).unwrap(), self.key());
         match &self.what {
             What::Acquire { ttl_ms, wait_ms, metadata } => {
@@ -203,14 +203,17 @@ impl Deed {
                     ttl: Ttl::from_ms(*ttl_ms).unwrap(),
                     wait: Wait::from_ms(*wait_ms).unwrap(),
                     metadata: metadata.unwrap_or_default(),
-                    home,
+                    origin,
                 };
                 let (terms, session, share) =
-                    (Terms::try_from(self.terms).unwrap(), self.session, self.share);
+                    (HoldOptions::try_from(self.terms).unwrap(), self.session, self.share);
                 match (session, share) {
-                    _ if !terms.is_plain() => {
-                        Op::AcquireOnTerms(Box::new(AcquireOnTerms { acquire, share, session, terms }))
-                    }
+                    _ if !terms.is_plain() => Op::AcquireWithOptions(Box::new(AcquireWithOptions {
+                        acquire,
+                        share,
+                        session,
+                        terms,
+                    })),
                     (Some(session), share) => Op::AcquireInSession(acquire, share, session),
                     (None, Share::Exclusive) => Op::Acquire(acquire),
                     (None, share) => Op::AcquireShare(acquire, share),
@@ -224,8 +227,12 @@ impl Deed {
             What::Proclaim { json } => Op::Proclaim { lock, key, metadata: Metadata::new(json).unwrap() },
             What::HandOver { to } => Op::HandOver { lock, key, to: Owner::new(to).unwrap() },
             What::Abandon { call } => {
-                let home = call.or_else(|| last_homes.get(&key).copied());
-                Op::Abandon { lock, key, home: home.expect("only an attempt that was made can be abandoned") }
+                let origin = call.or_else(|| last_origins.get(&key).copied());
+                Op::Abandon {
+                    lock,
+                    key,
+                    origin: origin.expect("only an attempt that was made can be abandoned"),
+                }
             }
         }
     }

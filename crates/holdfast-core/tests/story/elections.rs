@@ -1,6 +1,6 @@
 //! Leaders that say who they are, and choose their successor.
 
-use holdfast_core::{Answer, Cause, Happening, Rejection, Standing};
+use holdfast_core::{Answer, Cause, EventKind, Rejection, Standing};
 
 use crate::deed::{
     ALICE, BOB, CAROL, DAVE, Deed, Person, abandon, acquire, hand_over, proclaim, release, renew, unclaim,
@@ -30,7 +30,7 @@ fn a_leader_proclaims_a_new_value_and_watchers_are_told_once() {
     let grant = story.grants(100, proclaim(ALICE, "job", "\"http://a/\""));
     assert_eq!((grant.metadata.as_json(), grant.expires_in_ms), ("\"http://a/\"", 599_900));
     let (_, event) = story.so_far().0.last().unwrap().clone();
-    assert_eq!(event.what, Happening::Changed { fence: grant.fence, metadata: grant.metadata.clone() });
+    assert_eq!(event.what, EventKind::Changed { fence: grant.fence, metadata: grant.metadata.clone() });
     let seq = story.table.seq();
     assert_eq!(story.grants(200, proclaim(ALICE, "job", "\"http://a/\"")).metadata, grant.metadata);
     assert_eq!((story.table.seq(), value(&story)), (seq, "\"http://a/\"".into()));

@@ -1,18 +1,18 @@
 //! What watchers are told.
 
-use holdfast_core::{Cause, Fence, Happening, Metadata, Ttl};
+use holdfast_core::{Cause, EventKind, Fence, Metadata, Ttl};
 
 use crate::deed::{ALICE, BOB, CAROL, abandon, acquire, release, renew, unclaim};
 use crate::story::Story;
 
 /// Everything that happened to one person's attempts.
-fn told(story: &Story, owner: &str) -> Vec<Happening> {
+fn told(story: &Story, owner: &str) -> Vec<EventKind> {
     let events = story.so_far().0.iter();
     events.filter(|(_, event)| event.owner.as_str() == owner).map(|(_, event)| event.what.clone()).collect()
 }
 
-fn acquired(fence: u64, waited_ms: Option<u64>) -> Happening {
-    Happening::Acquired {
+fn acquired(fence: u64, waited_ms: Option<u64>) -> EventKind {
+    EventKind::Acquired {
         fence: Fence(fence),
         ttl: Ttl::default(),
         expires_in_ms: Ttl::default().ms(),
@@ -23,8 +23,8 @@ fn acquired(fence: u64, waited_ms: Option<u64>) -> Happening {
     }
 }
 
-fn ended(fence: u64, cause: Cause, held_ms: u64) -> Happening {
-    Happening::Ended { fence: Fence(fence), cause, held_ms }
+fn ended(fence: u64, cause: Cause, held_ms: u64) -> EventKind {
+    EventKind::Ended { fence: Fence(fence), cause, held_ms }
 }
 
 #[test]
@@ -49,8 +49,8 @@ fn a_wait_is_told_from_its_beginning_to_its_grant_or_its_end() {
     story.queues(0, acquire(CAROL, "db").wait_ms(500));
     story.tick(500);
     story.releases(600, release(ALICE, "db"));
-    assert_eq!(told(&story, "bob"), [Happening::Queued, acquired(2, Some(600))]);
-    assert_eq!(told(&story, "carol"), [Happening::Queued, Happening::Left(Cause::WaitTimeout)]);
+    assert_eq!(told(&story, "bob"), [EventKind::Queued, acquired(2, Some(600))]);
+    assert_eq!(told(&story, "carol"), [EventKind::Queued, EventKind::Left(Cause::WaitTimeout)]);
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn an_unclaimed_grant_is_told_and_the_attempt_does_not_queue_again() {
     story.leader_does(300, unclaim("db", Fence(2))).unwrap();
     assert_eq!(
         told(&story, "bob"),
-        [Happening::Queued, acquired(2, Some(100)), ended(2, Cause::Unclaimed, 200)]
+        [EventKind::Queued, acquired(2, Some(100)), ended(2, Cause::Unclaimed, 200)]
     );
 }
 
@@ -103,6 +103,6 @@ fn a_grant_names_the_attempt_and_its_call_if_there_is_only_one() {
         let only_call = (calls == 1).then(|| story.last_call_of(&attempt));
         story.releases(2, release(ALICE, "db"));
         let (_, grant) = story.so_far().0.last().unwrap();
-        assert_eq!((grant.key, grant.home), (attempt.key(), only_call));
+        assert_eq!((grant.key, grant.origin), (attempt.key(), only_call));
     }
 }

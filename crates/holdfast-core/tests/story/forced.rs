@@ -1,7 +1,7 @@
 //! What an operator does to those who hold a lock or wait for it.
 
 use holdfast_core::{
-    Answer, Cause, Fence, Happening, Intervention, LockName, Lookup, Op, Outcome, Owner, Reason, Rejection,
+    Answer, Cause, EventKind, Fence, Intervention, LockName, Lookup, Op, Outcome, Owner, Reason, Rejection,
     Standing,
 };
 
@@ -32,7 +32,7 @@ fn a_hold_that_was_forced_is_over_for_its_owner_and_the_next_has_the_lock() {
     assert_eq!(story.refuses(30, release(ALICE, "db")), Rejection::LeaseForced);
     assert_eq!(story.refuses(30, acquire(ALICE, "db")), Rejection::LeaseForced);
     let event = story.so_far().0.iter().find(|(_, event)| event.by.is_some()).unwrap().1.clone();
-    assert_eq!(event.what, Happening::Ended { fence: old, cause: Cause::Forced, held_ms: 20 });
+    assert_eq!(event.what, EventKind::Ended { fence: old, cause: Cause::Forced, held_ms: 20 });
     assert_eq!(*event.by.unwrap(), by("it hangs"));
 }
 

@@ -1,6 +1,6 @@
 //! What came of it: events, asked by the people they concern.
 
-use holdfast_core::{Cause, Event, Fence, Happening};
+use holdfast_core::{Cause, Event, EventKind, Fence};
 
 use crate::deed::Person;
 
@@ -18,7 +18,7 @@ pub(crate) struct GrantEvent {
 impl Happened {
     /// Who was granted which lock, in order.
     pub(crate) fn grants(&self) -> Vec<(&str, &str)> {
-        let granted = |event: &Event| matches!(event.what, Happening::Acquired { .. });
+        let granted = |event: &Event| matches!(event.what, EventKind::Acquired { .. });
         self.0
             .iter()
             .filter(|(_, event)| granted(event))
@@ -29,7 +29,7 @@ impl Happened {
     /// The only grant to this person.
     pub(crate) fn grant_to(&self, who: Person) -> GrantEvent {
         let mut grants = self.of(who).filter_map(|(at_ms, event)| match event.what {
-            Happening::Acquired { fence, .. } => Some(GrantEvent { at_ms: *at_ms, fence }),
+            EventKind::Acquired { fence, .. } => Some(GrantEvent { at_ms: *at_ms, fence }),
             _ => None,
         });
         let grant = grants.next().unwrap_or_else(|| panic!("{} was granted nothing", who.name));
@@ -41,7 +41,7 @@ impl Happened {
     pub(crate) fn endings_of(&self, who: Person) -> Vec<(u64, Fence, Cause)> {
         self.of(who)
             .filter_map(|(at_ms, event)| match event.what {
-                Happening::Ended { fence, cause, .. } => Some((*at_ms, fence, cause)),
+                EventKind::Ended { fence, cause, .. } => Some((*at_ms, fence, cause)),
                 _ => None,
             })
             .collect()
@@ -51,7 +51,7 @@ impl Happened {
     pub(crate) fn leavings_of(&self, who: Person) -> Vec<(u64, Cause)> {
         self.of(who)
             .filter_map(|(at_ms, event)| match event.what {
-                Happening::Left(cause) => Some((*at_ms, cause)),
+                EventKind::Left(cause) => Some((*at_ms, cause)),
                 _ => None,
             })
             .collect()

@@ -1,7 +1,7 @@
 //! What people do to many locks at once.
 
 use holdfast_core::{
-    AcquireMany, AttemptKey, Home, Item, LockName, Op, Owner, Permits, Place, Several, Share, Ttl, Wait,
+    AcquireMany, AttemptKey, Item, LockList, LockName, Op, Origin, Owner, Permits, Place, Share, Ttl, Wait,
 };
 
 use crate::deed::{Person, key_of};
@@ -97,23 +97,23 @@ impl ManyDeed {
         self.locks.iter().map(place).collect()
     }
 
-    /// The command, made by the call `home`.
-    pub(crate) fn op(&self, home: Home) -> Op {
+    /// The command, made by the call `origin`.
+    pub(crate) fn op(&self, origin: Origin) -> Op {
         // No lock has such a name.
         let key = key_of("\n", self.who.name);
         let ttl = self.ttl_ms.map(|ms| Ttl::from_ms(ms).unwrap());
-        let named = (!self.locks.is_empty()).then(|| Several::new(self.places()).unwrap());
+        let named = (!self.locks.is_empty()).then(|| LockList::new(self.places()).unwrap());
         match &self.what {
             What::Acquire { wait_ms, shares } => {
                 let items = self.places().into_iter().zip(shares);
                 let items = items.map(|(place, share)| Item { place, share: *share }).collect();
                 Op::AcquireMany(AcquireMany {
                     key,
-                    items: Several::new(items).unwrap(),
+                    items: LockList::new(items).unwrap(),
                     owner: Owner::new(self.who.name).unwrap(),
                     ttl: ttl.unwrap_or_default(),
                     wait: Wait::from_ms(*wait_ms).unwrap(),
-                    home,
+                    origin,
                 })
             }
             What::Renew => Op::RenewMany { key, named, ttl },

@@ -23,7 +23,7 @@ fn done_by(story: &mut Story, at_ms: u64, rejection: Rejection) -> (String, u64,
 fn a_completed_run_is_told_to_whoever_asks_within_its_period_and_not_after() {
     let mut story = Story::default();
     let fence = story.grants(1_000, run(ALICE)).fence;
-    let done = Answer::ReleasedOnTerms { fence, effective_in_ms: 0, is_done: true };
+    let done = Answer::ReleasedWithOptions { fence, effective_in_ms: 0, is_done: true };
     assert_eq!(story.does(61_000, &release(ALICE, "nightly").done()), Ok(done.clone()));
     assert_eq!(story.holder("nightly"), None);
     let told = story.refuses(121_000, run(BOB));
@@ -91,7 +91,7 @@ fn with_a_least_hold_it_is_done_from_the_release_on() {
     let fence = story.grants(0, run(ALICE).min_hold_ms(60_000)).fence;
     story.queues(0, run(BOB).wait_ms(600_000));
     story.queues(0, acquire(CAROL, "nightly").wait_ms(600_000));
-    let done = Answer::ReleasedOnTerms { fence, effective_in_ms: 55_000, is_done: true };
+    let done = Answer::ReleasedWithOptions { fence, effective_in_ms: 55_000, is_done: true };
     assert_eq!(story.does(5_000, &release(ALICE, "nightly").done()), Ok(done));
     assert_eq!(story.so_far().leavings_of(BOB), [(5_000, Cause::AlreadyDone)]);
     let told = story.refuses(6_000, run(DAVE));
@@ -106,7 +106,7 @@ fn a_second_release_changes_nothing_of_what_the_first_one_said() {
     story.grants(0, run(ALICE).min_hold_ms(60_000));
     story.does(5_000, &release(ALICE, "nightly")).unwrap();
     let again = story.does(6_000, &release(ALICE, "nightly").done());
-    assert!(matches!(again, Ok(Answer::ReleasedOnTerms { is_done: false, .. })), "{again:?}");
+    assert!(matches!(again, Ok(Answer::ReleasedWithOptions { is_done: false, .. })), "{again:?}");
 }
 
 /// A grant from the queue that nobody claims goes back to its place; there its run may have been made meanwhile.

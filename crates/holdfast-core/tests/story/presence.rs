@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{Answer, Cause, Fence, Home, NodeId, Op, Rejection, VOUCH_MS};
+use holdfast_core::{Answer, Cause, Fence, NODE_HEARTBEAT_MS, NodeId, Op, Origin, Rejection};
 
 use crate::deed::{ALICE, BOB, CAROL, DAVE, abandon, acquire, release, renew, unclaim};
 use crate::story::Story;
 
 fn vouch(node: u64, boot: u32) -> Op {
-    Op::Vouch { node: NodeId(node), boot }
+    Op::NodeHeartbeat { node: NodeId(node), boot }
 }
 
 /// Alice holds `db`; Bob at node 2 and then Carol at node 3 wait for it, for a minute.
@@ -39,9 +39,9 @@ fn two_hundred_dead_waiters_cost_as_little_as_one() {
     }
     story.queues(0, acquire(CAROL, "db").wait_ms(600_000));
     story.kill(2);
-    story.tick(VOUCH_MS);
-    story.releases(VOUCH_MS, release(ALICE, "db"));
-    assert_eq!(story.so_far().grant_to(CAROL).at_ms, VOUCH_MS);
+    story.tick(NODE_HEARTBEAT_MS);
+    story.releases(NODE_HEARTBEAT_MS, release(ALICE, "db"));
+    assert_eq!(story.so_far().grant_to(CAROL).at_ms, NODE_HEARTBEAT_MS);
     assert_eq!(story.table.last_fence(), 2);
 }
 
@@ -253,7 +253,8 @@ fn a_grant_from_the_queue_stays_while_one_call_of_its_attempt_is_there() {
 fn only_a_call_of_the_attempt_gives_it_up() {
     let mut story = bob_and_carol_wait();
     let call = story.last_call_of(&acquire(ALICE, "db"));
-    for other in [Home { call: 99, ..call }, Home { boot: 9, ..call }, Home { node: NodeId(2), ..call }] {
+    for other in [Origin { call: 99, ..call }, Origin { boot: 9, ..call }, Origin { node: NodeId(2), ..call }]
+    {
         story.abandons(500, abandon(ALICE, "db").call(other));
     }
     assert_eq!(story.holder("db").as_deref(), Some("alice"));

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::{
-    Answer, ClusterId, ClusterTime, FENCES_PER_MS, Fence, FencesUsedUp, Group, Holds, Home, Intervention,
-    JUMP, LockName, LockTable, NodeId, Op, Outcome, Owner, Reason, Refounding, Rejection, StorageId,
+    Answer, Batch, ClusterId, ClusterTime, FENCES_PER_MS, Fence, FencesUsedUp, Holds, Intervention, JUMP,
+    LockName, LockTable, NodeId, Op, Origin, Outcome, Owner, Reason, Rejection, Reseed, StorageId,
 };
 
 use crate::deed::{ALICE, BOB, CAROL, Deed, acquire, open_session, release, renew, renew_session};
@@ -19,21 +19,21 @@ struct Anew {
 impl Anew {
     fn of(story: &Story, holds: Holds, last_known_fence: Option<Fence>) -> Self {
         let mut table = story.table.clone();
-        let refounding = Refounding { cluster: ClusterId(2), since_unix_ms: 1_000, last_known_fence, holds };
-        table.refound(&refounding).unwrap();
+        let refounding = Reseed { cluster: ClusterId(2), since_unix_ms: 1_000, last_known_fence, holds };
+        table.reseed(&refounding).unwrap();
         Self { table, calls: 0 }
     }
 
     /// So long after the last entry.
     fn does(&mut self, after_ms: u64, deed: &Deed) -> Outcome {
         self.calls += 1;
-        let op = deed.op(Home { node: deed.node(), boot: 9, call: self.calls }, &BTreeMap::new());
+        let op = deed.op(Origin { node: deed.node(), boot: 9, call: self.calls }, &BTreeMap::new());
         self.apply(after_ms, vec![op]).remove(0)
     }
 
     fn apply(&mut self, after_ms: u64, ops: Vec<Op>) -> Vec<Outcome> {
         let now = ClusterTime(self.table.now().0 + after_ms);
-        self.table.apply(&Group { now, ops }).outcomes
+        self.table.apply(&Batch { now, ops }).outcomes
     }
 
     fn fence_of(&mut self, after_ms: u64, deed: &Deed) -> u64 {
@@ -52,9 +52,9 @@ fn fences_jump_once_at_the_restore_and_once_more_for_the_time_that_has_passed() 
         let mut anew = Anew::of(&story, Holds::Kept, None);
         assert_eq!(anew.table.reopens_since(), Some(1_000));
         // Its place in the group does not matter.
-        let home = Home { node: NodeId(1), boot: 1, call: 1 };
+        let origin = Origin { node: NodeId(1), boot: 1, call: 1 };
         let outcomes =
-            anew.apply(0, vec![acquire(BOB, "new").op(home, &BTreeMap::new()), Op::Reopen { unix_ms }]);
+            anew.apply(0, vec![acquire(BOB, "new").op(origin, &BTreeMap::new()), Op::Reopen { unix_ms }]);
         let Ok(Answer::Granted(grant)) = &outcomes[0] else { panic!("not granted: {outcomes:?}") };
         assert_eq!(anew.table.reopens_since(), None);
         // Later ones change nothing.
@@ -77,10 +77,9 @@ const TODAY_MS: u64 = 1_798_070_400_000;
 fn first_fence_of_a_successor(table: &LockTable, unix_ms: u64) -> (LockTable, u64) {
     let mut table = table.clone();
     let holds = Holds::Kept;
-    let refounding =
-        Refounding { cluster: ClusterId(2), since_unix_ms: unix_ms, last_known_fence: None, holds };
-    table.refound(&refounding).unwrap();
-    table.apply(&Group { now: table.now(), ops: vec![Op::Reopen { unix_ms: unix_ms + 1_000 }] });
+    let refounding = Reseed { cluster: ClusterId(2), since_unix_ms: unix_ms, last_known_fence: None, holds };
+    table.reseed(&refounding).unwrap();
+    table.apply(&Batch { now: table.now(), ops: vec![Op::Reopen { unix_ms: unix_ms + 1_000 }] });
     let fence = table.last_fence() + 1;
     (table, fence)
 }
@@ -115,15 +114,15 @@ fn a_cluster_without_fences_for_a_jump_is_not_made() {
     story.grants(0, acquire(ALICE, "db"));
     let mut table = story.table.clone();
     let refounding =
-        Refounding { cluster: ClusterId(2), since_unix_ms: 0, last_known_fence: None, holds: Holds::Kept };
+        Reseed { cluster: ClusterId(2), since_unix_ms: 0, last_known_fence: None, holds: Holds::Kept };
     let mut times = 0;
     while table.last_fence() < Fence::MAX.0 - 2 * JUMP {
-        table.refound(&refounding).unwrap();
-        table.apply(&Group { now: ClusterTime(0), ops: vec![Op::Reopen { unix_ms: u64::MAX }] });
+        table.reseed(&refounding).unwrap();
+        table.apply(&Batch { now: ClusterTime(0), ops: vec![Op::Reopen { unix_ms: u64::MAX }] });
         times += 1;
     }
     let digest = table.digest();
-    assert_eq!(table.refound(&refounding), Err(FencesUsedUp(Fence(table.last_fence()))));
+    assert_eq!(table.reseed(&refounding), Err(FencesUsedUp(Fence(table.last_fence()))));
     assert_eq!(table.digest(), digest);
     assert!(times >= 30, "{times}");
 }
@@ -153,12 +152,12 @@ fn a_place_in_the_queue_is_kept_and_nobody_waits_for_who_is_not_back() {
     story.queues(0, acquire(CAROL, "db").wait_ms(60_000));
     let mut anew = Anew::of(&story, Holds::Kept, None);
     // Their nodes have the same ids in the new cluster, and the calls may have the same numbers: they are others.
-    let vouches = (1..=3).map(|node| Op::Vouch { node: NodeId(node), boot: 1 }).collect();
+    let vouches = (1..=3).map(|node| Op::NodeHeartbeat { node: NodeId(node), boot: 1 }).collect();
     anew.apply(0, vouches);
     anew.does(0, &release(ALICE, "db")).unwrap();
     let name = LockName::new("db").unwrap();
     assert!(anew.table.view(&name, anew.table.now()).holders.is_empty());
-    let vouches = (1..=3).map(|node| Op::Vouch { node: NodeId(node), boot: 9 }).collect();
+    let vouches = (1..=3).map(|node| Op::NodeHeartbeat { node: NodeId(node), boot: 9 }).collect();
     anew.apply(0, vouches);
     let carols = anew.fence_of(0, &acquire(CAROL, "db").wait_ms(60_000));
     assert!(carols > JUMP);

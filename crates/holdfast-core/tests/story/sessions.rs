@@ -1,7 +1,7 @@
 //! One keep-alive for many locks.
 
 use holdfast_core::{
-    Answer, Cause, ENDING_KEPT_MS, Op, Rejection, SESSION_LEN_MAX, SessionId, SessionRef, Standing,
+    Answer, Cause, Op, Rejection, SESSION_LEN_MAX, SessionId, SessionRef, Standing, TOMBSTONE_TTL_MS,
 };
 
 use crate::deed::{
@@ -112,15 +112,15 @@ fn the_same_token_finds_the_same_session_and_sets_its_time_again() {
     assert_ne!(story.keeps(900, open_session(BOB, 1_000)).id, first.id);
     // It is over at 1,900.
     assert_eq!(story.leader_does(1_900, open_session(ALICE, 1_000)), Err(Rejection::SessionExpired));
-    let anew = story.keeps(1_900 + ENDING_KEPT_MS, open_session(ALICE, 1_000));
+    let anew = story.keeps(1_900 + TOMBSTONE_TTL_MS, open_session(ALICE, 1_000));
     assert_ne!(anew.id, first.id);
-    assert_eq!(story.keeps(1_901 + ENDING_KEPT_MS, open_session(ALICE, 1_000)).id, anew.id);
+    assert_eq!(story.keeps(1_901 + TOMBSTONE_TTL_MS, open_session(ALICE, 1_000)).id, anew.id);
 }
 
 #[test]
 fn a_session_that_is_over_is_never_revived_and_known_for_as_long_as_an_attempt_is() {
     let (mut story, id) = alice_keeps_three();
-    let until = 1_000 + ENDING_KEPT_MS;
+    let until = 1_000 + TOMBSTONE_TTL_MS;
     for at_ms in [1_000, until - 1] {
         assert_eq!(story.leader_does(at_ms, renew_session(ALICE, id)), Err(Rejection::SessionExpired));
         assert_eq!(story.leader_does(at_ms, end_session(ALICE, id)), Err(Rejection::SessionExpired));

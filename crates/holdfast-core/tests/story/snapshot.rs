@@ -1,8 +1,8 @@
 //! The table written out and read back.
 
 use holdfast_core::{
-    ClusterId, ClusterVersion, ENDING_KEPT_MS, LockTable, NodeId, Op, Rejection, SnapshotError,
-    SnapshotReader, StorageId, VersionRange,
+    ClusterId, ClusterVersion, LockTable, NodeId, Op, Rejection, SnapshotError, SnapshotReader, StorageId,
+    TOMBSTONE_TTL_MS, VersionRange,
 };
 
 use crate::deed::{
@@ -185,7 +185,7 @@ fn endings_that_are_forgotten_take_no_room() {
     let full = pieces(&story.table).concat().len();
     // A few entries later: one entry does not drop them all.
     for _ in 0..3 {
-        story.leap(3_000 + ENDING_KEPT_MS);
+        story.leap(3_000 + TOMBSTONE_TTL_MS);
     }
     assert!(pieces(&story.table).concat().len() < full - 3_000 * 16);
 }
@@ -217,7 +217,7 @@ fn a_snapshot_is_one_moment_however_long_it_takes_to_write() {
 fn a_digest_tells_tables_apart_that_differ_in_one_thing() {
     let mut digests = vec![LockTable::default().digest()];
     let mut story = Story::default();
-    story.leader_does(1, Op::Vouch { node: NodeId(1), boot: 1 }).unwrap();
+    story.leader_does(1, Op::NodeHeartbeat { node: NodeId(1), boot: 1 }).unwrap();
     digests.push(story.table.digest());
     story.grants(1, acquire(ALICE, "db"));
     digests.push(story.table.digest());

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::{
-    Answer, AttemptKey, ClusterTime, EncodedOp, Fence, Grant, Group, GroupEncoder, Home, LockName, LockTable,
-    LockView, NodeId, Op, Outcome, Rejection, SessionDetail, SessionGrant, SessionId, Standing,
+    Answer, AttemptKey, Batch, BatchEncoder, ClusterTime, EncodedOp, Fence, Grant, LockName, LockTable,
+    LockView, NodeId, Op, Origin, Outcome, Rejection, SessionDetail, SessionGrant, SessionId, Standing,
 };
 
 use crate::deed::Deed;
@@ -25,7 +25,7 @@ pub(crate) struct Story {
     living: BTreeMap<NodeId, u32>,
     starts: BTreeMap<NodeId, u32>,
     calls: u32,
-    last_homes: BTreeMap<AttemptKey, Home>,
+    last_origins: BTreeMap<AttemptKey, Origin>,
     happened: Happened,
 }
 
@@ -38,7 +38,7 @@ impl Default for Story {
             living: nodes.clone(),
             starts: nodes,
             calls: 0,
-            last_homes: BTreeMap::new(),
+            last_origins: BTreeMap::new(),
             happened: Happened::default(),
         }
     }
@@ -57,11 +57,11 @@ impl Story {
         self.pass_until(at_ms);
         self.calls += 1;
         let node = NodeId(deed.node());
-        let home = Home { node, boot: self.starts[&node], call: self.calls };
+        let origin = Origin { node, boot: self.starts[&node], call: self.calls };
         if deed.is_acquire() {
-            self.last_homes.extend(deed.keys().into_iter().map(|key| (key, home)));
+            self.last_origins.extend(deed.keys().into_iter().map(|key| (key, origin)));
         }
-        self.entry(at_ms, vec![deed.op(home)]).remove(0)
+        self.entry(at_ms, vec![deed.op(origin)]).remove(0)
     }
 
     /// Several people do something in the same entry.
@@ -182,8 +182,8 @@ impl Story {
     }
 
     /// The call that the last command was made by.
-    pub(crate) fn last_call_of(&self, deed: &Deed) -> Home {
-        self.last_homes[&deed.key()]
+    pub(crate) fn last_call_of(&self, deed: &Deed) -> Origin {
+        self.last_origins[&deed.key()]
     }
 
     /// The lock as readers see it now.
@@ -221,10 +221,10 @@ impl Story {
     fn op(&mut self, deed: &Deed) -> Op {
         self.calls += 1;
         let boot = self.starts[&deed.node()];
-        let home = Home { node: deed.node(), boot, call: self.calls };
-        let op = deed.op(home, &self.last_homes);
+        let origin = Origin { node: deed.node(), boot, call: self.calls };
+        let op = deed.op(origin, &self.last_origins);
         if deed.is_acquire() {
-            self.last_homes.insert(deed.key(), home);
+            self.last_origins.insert(deed.key(), origin);
         }
         op
     }
@@ -235,17 +235,20 @@ impl Story {
             let due = self.table.next_due().map_or(at_ms, |due| due.0);
             let (_, waiting) = self.table.counts();
             let vouch = if waiting > 0 { self.now_ms + VOUCH_EVERY_MS } else { at_ms };
-            let vouches =
-                self.living.iter().map(|(node, boot)| Op::Vouch { node: *node, boot: *boot }).collect();
+            let vouches = self
+                .living
+                .iter()
+                .map(|(node, boot)| Op::NodeHeartbeat { node: *node, boot: *boot })
+                .collect();
             self.entry(at_ms.min(due).min(vouch), vouches);
         }
     }
 
     fn entry(&mut self, now_ms: u64, ops: Vec<Op>) -> Vec<Outcome> {
         self.now_ms = self.now_ms.max(now_ms);
-        let mut encoder = GroupEncoder::new(ClusterTime(now_ms));
+        let mut encoder = BatchEncoder::new(ClusterTime(now_ms));
         ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
-        let group = Group::decode(&encoder.finish()).unwrap();
+        let group = Batch::decode(&encoder.finish()).unwrap();
         assert_eq!(group.ops, ops);
         let seq = self.table.seq();
         let applied = self.table.apply(&group);

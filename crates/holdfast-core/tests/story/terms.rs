@@ -6,7 +6,7 @@ use crate::deed::{ALICE, BOB, CAROL, DAVE, acquire, hand_over, open_session, pro
 use crate::story::Story;
 
 fn later(fence: Fence, effective_in_ms: u64) -> Answer {
-    Answer::ReleasedOnTerms { fence, effective_in_ms, is_done: false }
+    Answer::ReleasedWithOptions { fence, effective_in_ms, is_done: false }
 }
 
 #[test]

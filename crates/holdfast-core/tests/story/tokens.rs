@@ -1,6 +1,6 @@
 //! One token, one attempt: every call can be repeated, and nobody else's hold is touched.
 
-use holdfast_core::{Cause, ENDING_KEPT_MS, Rejection, Standing};
+use holdfast_core::{Cause, Rejection, Standing, TOMBSTONE_TTL_MS};
 
 use crate::deed::{ALICE, BOB, CAROL, Deed, abandon, acquire, release, renew};
 use crate::story::Story;
@@ -62,7 +62,7 @@ fn an_ending_is_remembered_for_more_than_a_minute_and_then_forgotten() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000));
     story.tick(1_000);
-    let last = 1_000 + ENDING_KEPT_MS - 1;
+    let last = 1_000 + TOMBSTONE_TTL_MS - 1;
     assert!(last > 61_000);
     assert_eq!(story.refuses(last, renew(ALICE, "db")), Rejection::LeaseExpired);
     assert_eq!(story.standing(&acquire(ALICE, "db"), "db"), Standing::Ended(Cause::Expired));
@@ -79,12 +79,12 @@ fn ten_thousand_old_endings_are_forgotten_in_the_same_moment() {
     for n in 0..10_000 {
         story.do_together(n / 100, &[attempt(n), release(ALICE, "db").token(&format!("attempt {n}"))]);
     }
-    assert_eq!(story.refuses(ENDING_KEPT_MS + 98, attempt(9_999)), Rejection::LeaseReleased);
+    assert_eq!(story.refuses(TOMBSTONE_TTL_MS + 98, attempt(9_999)), Rejection::LeaseReleased);
     for n in [0, 5_000, 9_999] {
-        story.leap(ENDING_KEPT_MS + 99);
+        story.leap(TOMBSTONE_TTL_MS + 99);
         assert_eq!(story.standing(&attempt(n), "db"), Standing::Unknown);
     }
-    story.grants(ENDING_KEPT_MS + 99, attempt(9_999));
+    story.grants(TOMBSTONE_TTL_MS + 99, attempt(9_999));
 }
 
 /// An attempt that was told that its wait is over is done: the same token again is a new attempt, at the end.

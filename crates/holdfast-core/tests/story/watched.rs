@@ -1,6 +1,6 @@
 //! What is kept of what happened, for those who come late.
 
-use holdfast_core::{EVENTS_KEPT, Event, Fence, Group, LockName, Op, SnapshotReader};
+use holdfast_core::{Batch, EVENTS_KEPT, Event, Fence, LockName, Op, SnapshotReader};
 
 use crate::deed::{ALICE, BOB, acquire, release};
 use crate::story::Story;
@@ -91,6 +91,6 @@ fn what_the_clock_on_the_wall_showed_is_told_with_a_past_moment() {
     story.leader_does(1_000, Op::TellWallClock { unix_ms: 1_700_000_000_000 }).unwrap();
     story.tick(5_000);
     assert_eq!(story.table.wall_clock(holdfast_core::ClusterTime(4_000)), Some(1_700_000_003_000));
-    let group = Group { now: story.table.now(), ops: Vec::new() };
+    let group = Batch { now: story.table.now(), ops: Vec::new() };
     assert_eq!(story.table.apply(&group).events, []);
 }

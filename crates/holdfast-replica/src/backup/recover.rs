@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use holdfast_core::{
-    ClusterId, Fence, FencesUsedUp, Group, Holds, LockTable, NodeId as CoreNodeId, Refounding, VersionRange,
+    Batch, ClusterId, Fence, FencesUsedUp, Holds, LockTable, NodeId as CoreNodeId, Reseed, VersionRange,
 };
 use openraft_rt_tokio::TokioRuntime;
 
@@ -211,7 +211,7 @@ impl Recovery {
         let last_known_fence = Some(self.last_known_fence);
         let since_unix_ms = self.findings.as_of_unix_ms.unwrap_or(0).max(wall_clock());
         let holds = Holds::Kept;
-        self.table.refound(&Refounding { cluster, since_unix_ms, last_known_fence, holds })?;
+        self.table.reseed(&Reseed { cluster, since_unix_ms, last_known_fence, holds })?;
         let io = |source| RecoverError::Io { folder: self.folder.clone(), source };
         let (term, last) = self.last;
         let node_id = self.findings.node_id;
@@ -337,7 +337,7 @@ impl Past {
 
     fn apply(&mut self, record: &crate::log::LogRecord) -> Result<(), RecoverError> {
         if let Some(bytes) = codec::group_of(record) {
-            let group = Group::decode(&bytes).map_err(damaged)?;
+            let group = Batch::decode(&bytes).map_err(damaged)?;
             self.table.apply(&group);
         }
         if let Some(members) = codec::members_in(record).map_err(damaged)? {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use holdfast_core::{
-    ClusterId, Fence, FencesUsedUp, Holds, Intervention, LockTable, Owner, Reason, Refounding, SnapshotReader,
+    ClusterId, Fence, FencesUsedUp, Holds, Intervention, LockTable, Owner, Reason, Reseed, SnapshotReader,
 };
 use openraft_rt_tokio::TokioRuntime;
 use sha2::{Digest as _, Sha256};
@@ -145,7 +145,7 @@ pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> 
     let (backup, len, mut table) = read(&file)?;
     let cluster = cluster_of(&backup, &members, holds);
     let since_unix_ms = backup.taken_unix_ms;
-    table.refound(&Refounding { cluster, since_unix_ms, last_known_fence: None, holds: holds.as_holds() })?;
+    table.reseed(&Reseed { cluster, since_unix_ms, last_known_fence: None, holds: holds.as_holds() })?;
     let founding = Founding {
         node_id,
         storage_id: random_u128::<TokioRuntime>(),

@@ -9,7 +9,7 @@ use openraft::vote::RaftLeaderId;
 use openraft::{EntryPayload, Membership, alias};
 use serde::{Deserialize, Serialize};
 
-use crate::consensus::types::{Entry, GroupBytes, LogId, SnapshotMeta, StoredMembership, Types, VoteOf};
+use crate::consensus::types::{BatchBytes, Entry, LogId, SnapshotMeta, StoredMembership, Types, VoteOf};
 use crate::log::{LogPoint, LogRecord};
 use crate::world::{NodeId, Runtime};
 
@@ -146,7 +146,7 @@ pub(crate) fn decode_entry<R: Runtime>(record: &LogRecord) -> io::Result<Entry<R
     let body = record.payload.slice(1..);
     let payload = match *tag {
         BLANK => EntryPayload::Blank,
-        GROUP => EntryPayload::Normal(GroupBytes(body)),
+        GROUP => EntryPayload::Normal(BatchBytes(body)),
         MEMBERSHIP => {
             let record = postcard::from_bytes(&body).map_err(|_| malformed("membership"))?;
             EntryPayload::Membership(membership_of(record)?)

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::{Stream, TryStreamExt};
 use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{Applied, ClusterTime, Group, LockTable, VersionRange};
+use holdfast_core::{Applied, Batch, ClusterTime, LockTable, VersionRange};
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
 use openraft_rt::Instant as _;
@@ -126,13 +126,13 @@ impl<R: Runtime> Machine<R> {
     /// What only a planted bug does: leases end here, and nowhere else.
     pub(crate) fn expire_alone(&self, now: ClusterTime) {
         let mut state = self.lock();
-        let Applied { events, .. } = state.table.apply(&Group { now, ops: Vec::new() });
+        let Applied { events, .. } = state.table.apply(&Batch { now, ops: Vec::new() });
         self.effects.applied(state.position(), &state.table, events);
     }
 
     /// The commands of an entry. What this program does not understand is never passed over: the node stops.
-    fn read_group(&self, index: u64, bytes: &[u8]) -> io::Result<Group> {
-        let why = match Group::decode(bytes) {
+    fn read_group(&self, index: u64, bytes: &[u8]) -> io::Result<Batch> {
+        let why = match Batch::decode(bytes) {
             Ok(group) => {
                 let unspoken = raised_by(&group).find(|to| *to > self.speaks.newest);
                 let Some(to) = unspoken else { return Ok(group) };
@@ -152,7 +152,7 @@ impl<R: Runtime> Machine<R> {
     /// The table after an entry by whose time very many leases are over; none if it is quickly applied.
     ///
     /// A leader that did nothing else for a third of a second would be taken for dead.
-    async fn apply_in_steps(&self, group: &Group) -> Option<(LockTable, Applied)> {
+    async fn apply_in_steps(&self, group: &Batch) -> Option<(LockTable, Applied)> {
         let mut steps = self.lock().table.apply_in_steps(group, self.ended_at_once)?;
         while steps.step() {
             tokio::task::yield_now().await; // Which also looks whether anything has come from peers.
@@ -165,7 +165,7 @@ impl<R: Runtime> Machine<R> {
         &self,
         log_id: LogId<R>,
         payload: EntryPayload<
-            crate::consensus::types::GroupBytes,
+            crate::consensus::types::BatchBytes,
             crate::world::NodeId,
             openraft::impls::BasicNode,
         >,
@@ -290,7 +290,7 @@ async fn let_woken_run() {
 mod tests {
     use bytes::Bytes;
     use holdfast_core::{
-        Acquire, AttemptKey, ClusterVersion, EncodedOp, GroupEncoder, Home, LockName, Metadata, NodeId, Op,
+        Acquire, AttemptKey, BatchEncoder, ClusterVersion, EncodedOp, LockName, Metadata, NodeId, Op, Origin,
         Owner, Ttl, Wait,
     };
     use openraft_rt_tokio::TokioRuntime;
@@ -298,7 +298,7 @@ mod tests {
 
     use super::*;
     use crate::claims::Claims;
-    use crate::consensus::types::GroupBytes;
+    use crate::consensus::types::BatchBytes;
     use crate::disk::MemoryDisk;
     use crate::lock_counters::LockCounters;
     use crate::snapshot_files::SnapshotFiles;
@@ -322,8 +322,8 @@ mod tests {
         Machine::open(snapshots, Arc::new(effects), None, speaks, ended_at_once, failure).await.unwrap()
     }
 
-    async fn apply(machine: &Machine<TokioRuntime>, index: u64, group: GroupEncoder) -> io::Result<Outcomes> {
-        let payload = EntryPayload::Normal(GroupBytes(Bytes::from(group.finish())));
+    async fn apply(machine: &Machine<TokioRuntime>, index: u64, group: BatchEncoder) -> io::Result<Outcomes> {
+        let payload = EntryPayload::Normal(BatchBytes(Bytes::from(group.finish())));
         machine.apply_entry(codec::new_log_id::<TokioRuntime>(1, index), payload).await
     }
 
@@ -332,7 +332,7 @@ mod tests {
     async fn stops_before(group: Vec<u8>) -> String {
         let failure = Watched::new(None);
         let machine = machine(FIRST_ONLY, 1, failure.clone()).await;
-        let payload = EntryPayload::Normal(GroupBytes(Bytes::from(group)));
+        let payload = EntryPayload::Normal(BatchBytes(Bytes::from(group)));
         let error = machine.apply_entry(codec::new_log_id::<TokioRuntime>(1, 7), payload).await.unwrap_err();
         assert_eq!(failure.get(), Some(error.to_string()), "the node is told to stop");
         assert_eq!(machine.look(|state| state.last_applied), None);
@@ -344,13 +344,13 @@ mod tests {
         const LEASES: u64 = 1_000;
         const AT_ONCE: u64 = 10;
         let machine = machine(VersionRange::HERE, AT_ONCE as usize, Watched::new(None)).await;
-        let mut acquires = GroupEncoder::new(ClusterTime(1));
+        let mut acquires = BatchEncoder::new(ClusterTime(1));
         for number in 0..LEASES {
             acquires.push(&EncodedOp::new(&acquire(number)));
         }
         apply(&machine, 1, acquires).await.unwrap();
         let held = || machine.look(|state| (state.position().index, state.table.counts().0));
-        let end = apply(&machine, 2, GroupEncoder::new(ClusterTime(1).after(Ttl::default().ms())));
+        let end = apply(&machine, 2, BatchEncoder::new(ClusterTime(1).after(Ttl::default().ms())));
         let mut end = std::pin::pin!(end);
         let mut turns = 0;
         while futures_util::poll!(end.as_mut()).is_pending() {
@@ -369,13 +369,13 @@ mod tests {
             ttl: Ttl::default(),
             wait: Wait::default(),
             metadata: Metadata::default(),
-            home: Home { node: NodeId(1), boot: 1, call: 1 },
+            origin: Origin { node: NodeId(1), boot: 1, call: 1 },
         })
     }
 
     #[tokio::test]
     async fn a_node_stops_before_an_entry_that_raises_the_cluster_to_what_it_does_not_speak() {
-        let mut encoder = GroupEncoder::new(ClusterTime(1));
+        let mut encoder = BatchEncoder::new(ClusterTime(1));
         encoder.push(&EncodedOp::new(&Op::RaiseVersion { to: ClusterVersion(2) }));
         let why = stops_before(encoder.finish()).await;
         assert_eq!(
@@ -388,7 +388,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_stops_before_a_command_that_it_does_not_know() {
-        let mut group = GroupEncoder::new(ClusterTime(1)).finish();
+        let mut group = BatchEncoder::new(ClusterTime(1)).finish();
         group.extend([99, 1]);
         let why = stops_before(group).await;
         assert!(why.contains("a command of kind 99") && why.contains("Start the program"), "{why}");

@@ -18,7 +18,7 @@ use crate::world::{NodeId, Runtime};
 pub(crate) struct Types<R>(PhantomData<fn() -> R>);
 
 impl<R: Runtime> RaftTypeConfig for Types<R> {
-    type D = GroupBytes;
+    type D = BatchBytes;
     type R = Outcomes;
     type NodeId = NodeId;
     type Node = BasicNode;
@@ -48,40 +48,40 @@ pub(crate) type SnapshotMeta<R> = openraft::alias::SnapshotMetaOf<Types<R>>;
 
 /// A group of commands, encoded once.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct GroupBytes(pub(crate) Bytes);
+pub(crate) struct BatchBytes(pub(crate) Bytes);
 
 /// Without the bytes: there are hashes of tokens in them, and openraft writes what it has to do into the log.
-impl fmt::Debug for GroupBytes {
+impl fmt::Debug for BatchBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-impl fmt::Display for GroupBytes {
+impl fmt::Display for BatchBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.0.len())
     }
 }
 
-impl Serialize for GroupBytes {
+impl Serialize for BatchBytes {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(&self.0)
     }
 }
 
-impl<'de> Deserialize<'de> for GroupBytes {
+impl<'de> Deserialize<'de> for BatchBytes {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct BytesVisitor;
 
         impl serde::de::Visitor<'_> for BytesVisitor {
-            type Value = GroupBytes;
+            type Value = BatchBytes;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("bytes")
             }
 
-            fn visit_bytes<E: serde::de::Error>(self, bytes: &[u8]) -> Result<GroupBytes, E> {
-                Ok(GroupBytes(Bytes::copy_from_slice(bytes)))
+            fn visit_bytes<E: serde::de::Error>(self, bytes: &[u8]) -> Result<BatchBytes, E> {
+                Ok(BatchBytes(Bytes::copy_from_slice(bytes)))
             }
         }
 

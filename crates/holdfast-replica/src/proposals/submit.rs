@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{EncodedOp, GroupEncoder, Op, Outcome};
+use holdfast_core::{BatchEncoder, EncodedOp, Op, Outcome};
 use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
@@ -13,7 +13,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::driver::Paths;
 use super::{Pending, within_deadlines};
-use crate::consensus::types::GroupBytes;
+use crate::consensus::types::BatchBytes;
 use crate::consensus::{Types, codec};
 use crate::leadership::Leading;
 use crate::world::Runtime;
@@ -38,7 +38,7 @@ impl<R: Runtime> Paths<R> {
         permit: OwnedSemaphorePermit,
     ) {
         super::note_way(&mut group, None);
-        let mut encoder = GroupEncoder::new(leading.now());
+        let mut encoder = BatchEncoder::new(leading.now());
         for pending in &group {
             encoder.push(&pending.op);
         }
@@ -46,7 +46,7 @@ impl<R: Runtime> Paths<R> {
         if let Some(unix_ms) = leading.reopens_at {
             encoder.push(&EncodedOp::new(&Op::Reopen { unix_ms }));
         }
-        let bytes = GroupBytes(Bytes::from(encoder.finish()));
+        let bytes = BatchBytes(Bytes::from(encoder.finish()));
         let (responder, told) = OneshotResponder::new_pair();
         let write = self.raft.write(bytes).with_leader(codec::led_in::<R>(leading.term)).responder(responder);
         self.stats.groups.fetch_add(1, Ordering::Relaxed);

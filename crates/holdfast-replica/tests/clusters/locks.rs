@@ -14,7 +14,7 @@ pub(crate) async fn hold(node: &NodeReplica, lock: &str) -> u64 {
         wait: Wait::NONE,
         metadata: Metadata::default(),
         session: None,
-        terms: holdfast_core::Terms::default(),
+        terms: holdfast_core::HoldOptions::default(),
         share: Share::Exclusive,
     };
     match node.acquire(attempt).await {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use holdfast_replica::groups::LockGroups;
+use holdfast_replica::groups::MetricPrefixes;
 use holdfast_replica::handle::Timing;
 use holdfast_replica::members::Stay;
 use serde::{Deserialize, Serialize};
@@ -249,9 +249,9 @@ fn duration_ms(key: &'static str, text: Option<String>) -> Result<Option<u64>, C
     Ok(Some(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)))
 }
 
-fn lock_groups(text: Option<String>) -> Result<LockGroups, ConfigError> {
-    let Some(text) = given(text) else { return Ok(LockGroups::default()) };
-    let groups = LockGroups::new(text.split(',').map(str::trim));
+fn lock_groups(text: Option<String>) -> Result<MetricPrefixes, ConfigError> {
+    let Some(text) = given(text) else { return Ok(MetricPrefixes::default()) };
+    let groups = MetricPrefixes::new(text.split(',').map(str::trim));
     groups.map_err(|what| ConfigError::new("metrics_prefixes", what))
 }
 

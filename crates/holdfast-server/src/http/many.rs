@@ -1,7 +1,7 @@
 //! What the calls do that are about many locks at once.
 
 use holdfast_api::{AcquireManyRequest, ErrorCode, ReleaseManyRequest, RenewManyRequest, Token};
-use holdfast_core::{Item, LockName, Place, Rejection, Several, SeveralError, Wait};
+use holdfast_core::{Item, LockList, LockListError, LockName, Place, Rejection, Wait};
 use holdfast_replica::handle::{Acquired, CallFailure, ManyAttempt};
 use hyper::body::Incoming;
 
@@ -110,7 +110,7 @@ fn unnamed(failure: CallFailure, has_names: bool) -> Failure {
     }
 }
 
-fn named(names: Option<Vec<LockName>>, token: &Token) -> Result<Option<Several<Place>>, Failure> {
+fn named(names: Option<Vec<LockName>>, token: &Token) -> Result<Option<LockList<Place>>, Failure> {
     let places = |names: Vec<_>| several(names.into_iter().map(|name| place(name, token)), "names");
     names.map(places).transpose()
 }
@@ -122,11 +122,11 @@ fn place(lock: LockName, token: &Token) -> Place {
 fn several<T: holdfast_core::OfLock>(
     list: impl Iterator<Item = T>,
     field: &'static str,
-) -> Result<Several<T>, Failure> {
-    Ok(Several::new(list.collect()).map_err(|error| match error {
-        SeveralError::Twice(at) => {
+) -> Result<LockList<T>, Failure> {
+    Ok(LockList::new(list.collect()).map_err(|error| match error {
+        LockListError::Twice(at) => {
             holdfast_api::InvalidArgument::new(format!("{field}[{at}]"), "names a lock that was named before")
         }
-        SeveralError::Len(_) => holdfast_api::InvalidArgument::new(field, error),
+        LockListError::Len(_) => holdfast_api::InvalidArgument::new(field, error),
     })?)
 }

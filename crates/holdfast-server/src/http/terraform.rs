@@ -5,7 +5,9 @@
 //! others.
 
 use holdfast_api::{ErrorCode, InvalidArgument, Token};
-use holdfast_core::{HolderView, Intervention, LockName, Metadata, Owner, Reason, Share, Terms, Ttl, Wait};
+use holdfast_core::{
+    HoldOptions, HolderView, Intervention, LockName, Metadata, Owner, Reason, Share, Ttl, Wait,
+};
 use holdfast_replica::handle::{Attempt, Consistency};
 use hyper::body::Incoming;
 use serde_json::{Map, Value, json};
@@ -43,7 +45,7 @@ pub(super) async fn lock(service: &Service, call: &Call, lock: LockName, body: I
         metadata: metadata_of(info)?,
         session: None,
         share: Share::Exclusive,
-        terms: Terms::default(),
+        terms: HoldOptions::default(),
     };
     let asked = service.locks.asked(lock.as_str());
     let taken = take(service, (attempt, token), answers::grant).await;

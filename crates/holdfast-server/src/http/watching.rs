@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use holdfast_api::{EventReset, InvalidArgument, Mode, PastHold, PastHolds};
-use holdfast_core::{Event, Fence, Happening, LockName, LockView, Share};
+use holdfast_core::{Event, EventKind, Fence, LockName, LockView, Share};
 use holdfast_replica::events::Watched;
 use holdfast_replica::node::NodeEventStream;
 use hyper::HeaderMap;
@@ -61,10 +61,10 @@ struct EventBody<'a> {
 
 fn event_body(event: &Event) -> EventBody<'_> {
     let (ttl_ms, held_ms, metadata) = match &event.what {
-        Happening::Acquired { ttl, metadata, .. } => (Some(ttl.ms()), None, Some(metadata)),
-        Happening::Ended { held_ms, .. } => (None, Some(*held_ms), None),
-        Happening::Changed { metadata, .. } => (None, None, Some(metadata)),
-        Happening::Queued | Happening::Left(_) => (None, None, None),
+        EventKind::Acquired { ttl, metadata, .. } => (Some(ttl.ms()), None, Some(metadata)),
+        EventKind::Ended { held_ms, .. } => (None, Some(*held_ms), None),
+        EventKind::Changed { metadata, .. } => (None, None, Some(metadata)),
+        EventKind::Queued | EventKind::Left(_) => (None, None, None),
     };
     EventBody {
         event: event.kind(),

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_api::ErrorCode;
 use holdfast_core::Cause;
-use holdfast_replica::groups::LockGroups;
+use holdfast_replica::groups::MetricPrefixes;
 use holdfast_replica::histogram::{Distribution, Histogram, Parts};
 use holdfast_replica::lock_counters::GroupNumbers;
 use prometheus_client::collector::Collector;
@@ -30,7 +30,7 @@ const fn of_code(code: ErrorCode) -> usize {
 /// What this node's own calls have come to.
 #[derive(Debug)]
 pub(crate) struct LockMetrics {
-    groups: Arc<LockGroups>,
+    groups: Arc<MetricPrefixes>,
     /// In the order of the groups.
     calls: Vec<CallMetrics>,
 }
@@ -42,7 +42,7 @@ struct CallMetrics {
 }
 
 impl LockMetrics {
-    pub(crate) fn new(groups: Arc<LockGroups>) -> Self {
+    pub(crate) fn new(groups: Arc<MetricPrefixes>) -> Self {
         let none = || CallMetrics {
             acquires: std::array::from_fn(|_| AtomicU64::new(0)),
             margin: Histogram::new(Parts::Thousandths, &MARGINS),
@@ -219,7 +219,7 @@ mod tests {
     }
 
     fn metrics() -> LockMetrics {
-        LockMetrics::new(Arc::new(LockGroups::new(["jobs/", "a \"b\""]).unwrap()))
+        LockMetrics::new(Arc::new(MetricPrefixes::new(["jobs/", "a \"b\""]).unwrap()))
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::{AttemptKey, Fence, Item, LockName, ManyGrant, Place as LockPlace, Rejection, Several};
+use holdfast_core::{AttemptKey, Fence, Item, LockList, LockName, ManyGrant, Place as LockPlace, Rejection};
 use holdfast_replica::handle::{Acquired, ManyAttempt};
 
 use super::nested::shuffled;
@@ -37,7 +37,7 @@ impl ManyWish {
         ManyAttempt { key: self.key, items, owner, ttl: first.ttl(), wait: first.wait() }
     }
 
-    fn places(wishes: &[Wish]) -> Several<LockPlace> {
+    fn places(wishes: &[Wish]) -> LockList<LockPlace> {
         several(wishes.iter().map(place).collect())
     }
 }
@@ -46,8 +46,8 @@ fn place(wish: &Wish) -> LockPlace {
     LockPlace { lock: wish.name(), key: wish.attempt }
 }
 
-fn several<T: holdfast_core::OfLock>(list: Vec<T>) -> Several<T> {
-    Several::new(list).expect("a few different locks")
+fn several<T: holdfast_core::OfLock>(list: Vec<T>) -> LockList<T> {
+    LockList::new(list).expect("a few different locks")
 }
 
 impl Client {

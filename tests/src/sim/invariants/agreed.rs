@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{AttemptKey, Cause, Event, Happening, LockName, Op, Rejection};
+use holdfast_core::{AttemptKey, Cause, Event, EventKind, LockName, Op, Rejection};
 
 use super::Violation;
 use super::asked::Asked;
@@ -25,7 +25,7 @@ impl Delays {
 
     /// An ending that the holder did not want begins one, if that had asked for it.
     pub(super) fn take(&mut self, entry: &Entry, event: &Event, asked: &Asked<'_>) {
-        let Happening::Ended { cause: Cause::Expired | Cause::SessionExpired | Cause::Forced, .. } =
+        let EventKind::Ended { cause: Cause::Expired | Cause::SessionExpired | Cause::Forced, .. } =
             event.what
         else {
             return;
@@ -73,7 +73,7 @@ impl Model<'_> {
     fn take(&mut self, entry: &Entry, event: &Event) {
         let (lock, key, now_ms) = (event.lock.as_str(), event.key, entry.cluster_ms);
         match event.what {
-            Happening::Acquired { .. } => {
+            EventKind::Acquired { .. } => {
                 if self.delays.is_running(&event.lock, now_ms) {
                     self.found(entry, format!("{lock} is granted to {key:?} during a delay"));
                 }
@@ -83,7 +83,7 @@ impl Model<'_> {
                 }
                 self.begun.insert(key, (event.lock.clone(), now_ms));
             }
-            Happening::Ended { cause, .. } => {
+            EventKind::Ended { cause, .. } => {
                 self.delays.take(entry, event, &self.asked);
                 if completes(entry, event, cause) && !self.releasing.has(&key) {
                     self.note_done(&key);
@@ -104,10 +104,10 @@ impl Model<'_> {
                     }
                 }
             }
-            Happening::Queued if self.delays.is_running(&event.lock, now_ms) => {
+            EventKind::Queued if self.delays.is_running(&event.lock, now_ms) => {
                 saw("a delay kept a free lock from those who wait");
             }
-            Happening::Queued | Happening::Left(_) | Happening::Changed { .. } => {}
+            EventKind::Queued | EventKind::Left(_) | EventKind::Changed { .. } => {}
         }
     }
 
@@ -123,7 +123,7 @@ impl Model<'_> {
     /// Nobody is told of a delay or a run that is none.
     fn look_at_refusals(&mut self, entry: &Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
-            let Op::AcquireOnTerms(on) = op else { continue };
+            let Op::AcquireWithOptions(on) = op else { continue };
             let lock = &on.acquire.lock;
             match outcome {
                 Err(Rejection::Delayed { delay_ms, .. }) => {
@@ -153,7 +153,7 @@ fn completes(entry: &Entry, event: &Event, cause: Cause) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::{Answer, Terms};
+    use holdfast_core::{Answer, HoldOptions};
 
     use super::super::sample::{
         Asked, Row, acquire_on_terms, acquired, ended, journal, release, release_done, release_done_early,
@@ -163,10 +163,10 @@ mod tests {
 
     /// The first holds, on these terms, and the second asks on them.
     fn found(delay_ms: u64, period_ms: Option<u64>, rows: Vec<Row>) -> String {
-        found_on(Terms::new(delay_ms, 0, None, period_ms).unwrap(), rows)
+        found_on(HoldOptions::new(delay_ms, 0, None, period_ms).unwrap(), rows)
     }
 
-    fn found_on(terms: Terms, rows: Vec<Row>) -> String {
+    fn found_on(terms: HoldOptions, rows: Vec<Row>) -> String {
         let asked: Vec<Asked> =
             [1, 2].map(|number| (acquire_on_terms(number, terms), Ok(Answer::Done))).into();
         let begun = (0, asked, vec![acquired(1, 1, false)]);
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_release_before_the_least_hold_is_over_is_found() {
-        let found = |row: Row| found_on(Terms::new(0, 500, None, None).unwrap(), vec![row]);
+        let found = |row: Row| found_on(HoldOptions::new(0, 500, None, None).unwrap(), vec![row]);
         let let_go =
             |at_ms| (at_ms, vec![(release(1), Ok(Answer::Done))], vec![ended(1, 1, Cause::Released)]);
         assert_eq!(found(let_go(500)), "");
@@ -213,7 +213,7 @@ mod tests {
         let found = |cause| {
             let early = (100, vec![release_early(1, 400)], vec![]);
             let over = (500, vec![], vec![ended(1, 1, cause)]);
-            found_on(Terms::new(0, 500, None, None).unwrap(), vec![early, over])
+            found_on(HoldOptions::new(0, 500, None, None).unwrap(), vec![early, over])
         };
         assert_eq!(found(Cause::Released), "");
         assert_eq!(found(Cause::Forced), "");
@@ -227,19 +227,19 @@ mod tests {
             let over = vec![ended(1, 1, Cause::Released)];
             vec![(100, vec![early], vec![]), (500, vec![release_done_early(1, 1)], over), granted(2_999)]
         };
-        let found = |early| found_on(Terms::new(0, 500, None, Some(3_000)).unwrap(), rows(early));
+        let found = |early| found_on(HoldOptions::new(0, 500, None, Some(3_000)).unwrap(), rows(early));
         assert!(found(release_done_early(1, 400)).contains("was done already"));
         assert_eq!(found(release_early(1, 400)), "");
         // An operator ends the hold right behind it.
         let forced = (100, vec![release_done_early(1, 400)], vec![ended(1, 1, Cause::Forced)]);
         let rows = vec![forced, granted(2_999)];
-        let found = found_on(Terms::new(0, 500, None, Some(3_000)).unwrap(), rows);
+        let found = found_on(HoldOptions::new(0, 500, None, Some(3_000)).unwrap(), rows);
         assert!(found.contains("was done already"), "{found}");
     }
 
     #[test]
     fn a_run_that_is_made_up_is_found() {
-        let terms = Terms::new(0, 0, None, Some(3_000)).unwrap();
+        let terms = HoldOptions::new(0, 0, None, Some(3_000)).unwrap();
         let done = Rejection::AlreadyDone {
             owner: holdfast_core::Owner::default(),
             fence: holdfast_core::Fence(1),

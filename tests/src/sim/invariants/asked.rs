@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{AttemptKey, Home, LockName, Op, Owner, Place, SessionId, Several, Share, Terms};
+use holdfast_core::{
+    AttemptKey, HoldOptions, LockList, LockName, Op, Origin, Owner, Place, SessionId, Share,
+};
 
 use crate::sim::journal::Journal;
 
@@ -13,7 +15,7 @@ pub(crate) struct Wanted<'a> {
     pub(crate) key: AttemptKey,
     pub(crate) share: Share,
     pub(crate) owner: &'a Owner,
-    pub(crate) home: Home,
+    pub(crate) origin: Origin,
     pub(crate) wait_ms: u64,
 }
 
@@ -24,7 +26,7 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Wanted<'_>> {
         Op::AcquireShare(acquire, share) | Op::AcquireInSession(acquire, share, _) => {
             (Some((acquire, *share)), None)
         }
-        Op::AcquireOnTerms(on) => (Some((&on.acquire, on.share)), None),
+        Op::AcquireWithOptions(on) => (Some((&on.acquire, on.share)), None),
         Op::AcquireMany(many) => (None, Some(many)),
         _ => (None, None),
     };
@@ -33,7 +35,7 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Wanted<'_>> {
         key: acquire.key,
         share,
         owner: &acquire.owner,
-        home: acquire.home,
+        origin: acquire.origin,
         wait_ms: acquire.wait.ms(),
     });
     let of_many = many.into_iter().flat_map(|many| {
@@ -42,7 +44,7 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Wanted<'_>> {
             key: item.place.key,
             share: item.share,
             owner: &many.owner,
-            home: many.home,
+            origin: many.origin,
             wait_ms: many.wait.ms(),
         })
     });
@@ -53,7 +55,7 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Wanted<'_>> {
 #[derive(Debug, Default)]
 pub(crate) struct Asked<'a> {
     sessions: BTreeMap<AttemptKey, SessionId>,
-    terms: BTreeMap<AttemptKey, Terms>,
+    terms: BTreeMap<AttemptKey, HoldOptions>,
     /// The places of attempts at many.
     parts: BTreeMap<AttemptKey, Vec<&'a Place>>,
     whole: BTreeMap<AttemptKey, AttemptKey>,
@@ -67,7 +69,7 @@ impl<'a> Asked<'a> {
                 Op::AcquireInSession(acquire, _, session) => {
                     asked.sessions.insert(acquire.key, session.id);
                 }
-                Op::AcquireOnTerms(on) => {
+                Op::AcquireWithOptions(on) => {
                     asked.terms.insert(on.acquire.key, on.terms);
                     asked.sessions.extend(on.session.map(|session| (on.acquire.key, session.id)));
                 }
@@ -88,7 +90,7 @@ impl<'a> Asked<'a> {
     }
 
     /// What an attempt has agreed on beside its TTL.
-    pub(crate) fn terms_of(&self, key: &AttemptKey) -> Terms {
+    pub(crate) fn terms_of(&self, key: &AttemptKey) -> HoldOptions {
         self.terms.get(key).copied().unwrap_or_default()
     }
 
@@ -113,7 +115,7 @@ impl<'a> Asked<'a> {
     }
 
     /// Those that are named, else all.
-    pub(crate) fn parts(&self, whole: &AttemptKey, named: Option<&Several<Place>>) -> Vec<AttemptKey> {
+    pub(crate) fn parts(&self, whole: &AttemptKey, named: Option<&LockList<Place>>) -> Vec<AttemptKey> {
         match named {
             Some(named) => named.iter().map(|place| place.key).collect(),
             None => self.places(whole).iter().map(|place| place.key).collect(),

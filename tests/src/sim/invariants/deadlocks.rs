@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::{
-    AttemptKey, Event, Happening, Home, LockName, Op, Outcome, Owner, Rejection, SessionId, Share,
+    AttemptKey, Event, EventKind, LockName, Op, Origin, Outcome, Owner, Rejection, SessionId, Share,
 };
 
 use super::Violation;
@@ -27,7 +27,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
         let is_refused = |outcome: &Outcome| matches!(outcome, Err(Rejection::Deadlock { .. }));
         let mut ever = entry.outcomes.iter().any(is_refused).then(|| Ever::of(&model));
         for event in &entry.events {
-            if event.what == Happening::Queued {
+            if event.what == EventKind::Queued {
                 model.look_at_wait(entry, event, &unsettled);
                 model.came.insert(event.key, model.came.len());
             }
@@ -74,7 +74,7 @@ struct Model<'a> {
     releasing: Releasing,
     owners: BTreeMap<AttemptKey, &'a Owner>,
     /// Where each attempt was last heard of, unless that call was given up.
-    homes: BTreeMap<AttemptKey, Home>,
+    origins: BTreeMap<AttemptKey, Origin>,
     /// The order of coming: it outlives a grant that is taken back.
     came: BTreeMap<AttemptKey, usize>,
     violations: Vec<Violation>,
@@ -105,8 +105,8 @@ impl<'a> Model<'a> {
     }
 
     fn is_there(&self, key: &AttemptKey, now_ms: u64, unsettled: &Unsettled) -> bool {
-        let home = self.homes.get(key).filter(|_| !unsettled.has(key));
-        home.is_some_and(|home| self.presence.speaks(home, now_ms, unsettled))
+        let origin = self.origins.get(key).filter(|_| !unsettled.has(key));
+        origin.is_some_and(|origin| self.presence.speaks(origin, now_ms, unsettled))
     }
 
     /// A new wait is about to be taken.
@@ -204,11 +204,11 @@ impl<'a> Model<'a> {
 
     fn learn(&mut self, entry: &'a Entry) {
         for op in &entry.ops {
-            self.homes.extend(wanted(op).map(|wanted| (wanted.key, wanted.home)));
-            if let Op::Abandon { key, home, .. } = op {
+            self.origins.extend(wanted(op).map(|wanted| (wanted.key, wanted.origin)));
+            if let Op::Abandon { key, origin, .. } = op {
                 for key in given_up(key, &self.asked) {
-                    if self.homes.get(&key) == Some(home) {
-                        self.homes.remove(&key);
+                    if self.origins.get(&key) == Some(origin) {
+                        self.origins.remove(&key);
                     }
                 }
             }
@@ -242,9 +242,9 @@ impl<'a> Ever<'a> {
 
     fn take(&mut self, model: &Model<'a>, event: &'a Event) {
         let list = match event.what {
-            Happening::Acquired { .. } => &mut self.held,
-            Happening::Queued | Happening::Ended { .. } => &mut self.waited,
-            Happening::Left(_) | Happening::Changed { .. } => return,
+            EventKind::Acquired { .. } => &mut self.held,
+            EventKind::Queued | EventKind::Ended { .. } => &mut self.waited,
+            EventKind::Left(_) | EventKind::Changed { .. } => return,
         };
         list.entry(&event.lock).or_default().extend(model.party(&event.key));
     }

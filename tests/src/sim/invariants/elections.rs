@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::{
-    Answer, AttemptKey, Cause, Event, Happening, Home, LockName, Metadata, Op, Owner, Rejection, Share,
+    Answer, AttemptKey, Cause, Event, EventKind, LockName, Metadata, Op, Origin, Owner, Rejection, Share,
 };
 
 use super::Violation;
@@ -48,7 +48,7 @@ struct Model<'a> {
     presence: Presence,
     owners: BTreeMap<AttemptKey, &'a Owner>,
     /// Where each attempt was last heard of, unless that call was given up.
-    homes: BTreeMap<AttemptKey, Home>,
+    origins: BTreeMap<AttemptKey, Origin>,
     /// The order of coming: it outlives a grant that is taken back.
     came: BTreeMap<AttemptKey, usize>,
     /// What is said by each hold, by its fence.
@@ -74,17 +74,17 @@ impl<'a> Model<'a> {
     }
 
     fn is_there(&self, key: &AttemptKey, now_ms: u64, unsettled: &Unsettled) -> bool {
-        let home = self.homes.get(key).filter(|_| !unsettled.has(key));
-        home.is_some_and(|home| self.presence.speaks(home, now_ms, unsettled))
+        let origin = self.origins.get(key).filter(|_| !unsettled.has(key));
+        origin.is_some_and(|origin| self.presence.speaks(origin, now_ms, unsettled))
     }
 
     /// What comes right after the end of a leader that has handed over.
     fn look_at_successor(&mut self, entry: &Entry, leader: &Event, next: &Event, unsettled: &Unsettled) {
         let lock = leader.lock.as_str();
-        let (Happening::Acquired { fence, .. }, true) = (&next.what, next.lock == leader.lock) else {
+        let (EventKind::Acquired { fence, .. }, true) = (&next.what, next.lock == leader.lock) else {
             return self.found(entry, format!("{lock} is handed over to nobody"));
         };
-        if matches!(leader.what, Happening::Ended { fence: former, .. } if *fence <= former) {
+        if matches!(leader.what, EventKind::Ended { fence: former, .. } if *fence <= former) {
             self.found(entry, format!("{lock} is handed over with fence {fence}, which is no higher"));
         }
         let chosen = entry.ops.iter().filter_map(|op| match op {
@@ -132,10 +132,10 @@ impl<'a> Model<'a> {
 
     fn take(&mut self, entry: &Entry, event: &Event) {
         match &event.what {
-            Happening::Acquired { fence, metadata, .. } => {
+            EventKind::Acquired { fence, metadata, .. } => {
                 self.values.insert(fence.0, metadata.clone());
             }
-            Happening::Changed { fence, metadata } => {
+            EventKind::Changed { fence, metadata } => {
                 let is_it = |(key, held, _): &(AttemptKey, u64, Share)| (*key, *held) == (event.key, fence.0);
                 let holds = self.shares.of(&event.lock).is_some_and(|users| users.holders.iter().any(is_it));
                 let is_said = entry.ops.iter().any(|op| {
@@ -150,8 +150,8 @@ impl<'a> Model<'a> {
                 }
                 self.values.insert(fence.0, metadata.clone());
             }
-            Happening::Queued => drop(self.came.insert(event.key, self.came.len())),
-            Happening::Left(_) | Happening::Ended { .. } => {}
+            EventKind::Queued => drop(self.came.insert(event.key, self.came.len())),
+            EventKind::Left(_) | EventKind::Ended { .. } => {}
         }
     }
 
@@ -163,7 +163,7 @@ impl<'a> Model<'a> {
                 .ops
                 .iter()
                 .any(|op| matches!(op, Op::Proclaim { metadata, .. } if *metadata == grant.metadata));
-            let changes = |event: &Event| matches!(event.what, Happening::Changed { fence, .. } if fence == grant.fence);
+            let changes = |event: &Event| matches!(event.what, EventKind::Changed { fence, .. } if fence == grant.fence);
             let is_changed_here = entry.events.iter().any(changes);
             let is_known = self.values.get(&grant.fence.0).is_none_or(|value| *value == grant.metadata);
             if !is_known && !is_said_here && !is_changed_here {
@@ -175,11 +175,11 @@ impl<'a> Model<'a> {
 
     fn learn(&mut self, entry: &'a Entry) {
         for op in &entry.ops {
-            self.homes.extend(wanted(op).map(|wanted| (wanted.key, wanted.home)));
-            if let Op::Abandon { key, home, .. } = op {
+            self.origins.extend(wanted(op).map(|wanted| (wanted.key, wanted.origin)));
+            if let Op::Abandon { key, origin, .. } = op {
                 for key in given_up(key, &self.asked) {
-                    if self.homes.get(&key) == Some(home) {
-                        self.homes.remove(&key);
+                    if self.origins.get(&key) == Some(origin) {
+                        self.origins.remove(&key);
                     }
                 }
             }
@@ -192,7 +192,7 @@ impl<'a> Model<'a> {
 }
 
 fn is_handed_over(event: &Event) -> bool {
-    matches!(event.what, Happening::Ended { cause: Cause::HandedOver, .. })
+    matches!(event.what, EventKind::Ended { cause: Cause::HandedOver, .. })
 }
 
 fn lock_of(op: &Op) -> Option<&LockName> {

@@ -83,7 +83,7 @@ fn check_watcher(journal: &Journal, watching: &Watching) -> Option<Violation> {
 
 /// Where a client is connected is nobody else's business.
 fn is_same(told: &Event, happened: &Event) -> bool {
-    *told == Event { home: None, ..happened.clone() }
+    *told == Event { origin: None, ..happened.clone() }
 }
 
 #[cfg(test)]
@@ -110,7 +110,7 @@ mod tests {
     fn events(journal: &Journal, seqs: &[u64]) -> Told {
         let event = |seq: &u64| {
             let (_, event) = journal.events().find(|(_, event)| event.seq == *seq).unwrap();
-            Event { home: None, ..event.clone() }
+            Event { origin: None, ..event.clone() }
         };
         Told::Events { events: seqs.iter().map(event).collect(), seq: *seqs.last().unwrap() }
     }
@@ -162,7 +162,7 @@ mod tests {
     fn a_reset_and_an_event_that_never_happened_are_found() {
         let journal = happened();
         assert_eq!(count(&journal, watching("", vec![vec![Told::Reset { seq: 4 }]])), 1);
-        let invented = Event { home: None, ..numbered(1, queued(9)) };
+        let invented = Event { origin: None, ..numbered(1, queued(9)) };
         let told = vec![vec![Told::Events { events: vec![invented], seq: 1 }]];
         assert_eq!(count(&journal, watching("", told)), 1);
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{Answer, AttemptKey, Cause, Happening, Op};
+use holdfast_core::{Answer, AttemptKey, Cause, EventKind, Op};
 
 use super::Violation;
 use super::asked::{Asked, wanted};
@@ -51,13 +51,13 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
         for event in &entry.events {
             match event.what {
                 // A session's own time is looked at where sessions are.
-                Happening::Acquired { ttl, .. } if asked.session_of(&event.key).is_none() => {
+                EventKind::Acquired { ttl, .. } if asked.session_of(&event.key).is_none() => {
                     let max_ms = asked.terms_of(&event.key).max_hold_ms();
                     let latest_ms = max_ms.map_or(u64::MAX, |ms| entry.cluster_ms + ms);
                     leases.insert(event.key, begin(entry, ttl.ms()).until(latest_ms));
                     least.insert(event.key, begin(entry, asked.terms_of(&event.key).min_hold_ms()));
                 }
-                Happening::Ended { fence, cause, .. } => {
+                EventKind::Ended { fence, cause, .. } => {
                     let Some(lease) = leases.remove(&event.key) else { continue };
                     let is_due = cause == Cause::Released && releasing.has(&event.key);
                     if cause != Cause::Expired && !is_due {
@@ -71,10 +71,10 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
                         found(format!("fence {fence} ended {} ms later than promised", late / MS));
                     }
                 }
-                Happening::Acquired { .. }
-                | Happening::Queued
-                | Happening::Left(_)
-                | Happening::Changed { .. } => {}
+                EventKind::Acquired { .. }
+                | EventKind::Queued
+                | EventKind::Left(_)
+                | EventKind::Changed { .. } => {}
             }
         }
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
@@ -163,7 +163,7 @@ fn delay_of_commit(journal: &Journal, entry: &Entry) -> Nanos {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::Terms;
+    use holdfast_core::HoldOptions;
 
     use super::super::sample::{acquire_on_terms, acquired, ended, journal, release_early};
     use super::*;
@@ -198,7 +198,7 @@ mod tests {
     #[test]
     fn a_hold_that_was_given_back_ends_with_its_least_hold_and_not_with_its_lease() {
         let found = |least_ms: u64, over_ms| {
-            let asked = acquire_on_terms(1, Terms::new(0, least_ms, None, None).unwrap());
+            let asked = acquire_on_terms(1, HoldOptions::new(0, least_ms, None, None).unwrap());
             let begun = (0, vec![(asked, Ok(Answer::Done))], vec![acquired(1, 1, false)]);
             let early = (100, vec![release_early(1, least_ms - 100)], vec![]);
             let over = (over_ms, vec![], vec![ended(1, 1, Cause::Released)]);

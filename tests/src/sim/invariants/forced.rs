@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::{Answer, Cause, Event, Happening, LockName, Op, Outcome};
+use holdfast_core::{Answer, Cause, Event, EventKind, LockName, Op, Outcome};
 
 use super::Violation;
 use super::asked::Asked;
@@ -62,7 +62,7 @@ impl Model<'_> {
                 ) => {
                     vec![(&acquire.lock, grant.fence.0)]
                 }
-                (Op::AcquireOnTerms(on), Ok(Answer::Granted(grant))) => {
+                (Op::AcquireWithOptions(on), Ok(Answer::Granted(grant))) => {
                     vec![(&on.acquire.lock, grant.fence.0)]
                 }
                 _ => continue,
@@ -97,7 +97,7 @@ impl Model<'_> {
             self.found(entry, format!("nobody has named what is ended by force: {event:?}"));
         }
         match event.what {
-            Happening::Ended { fence, .. } => {
+            EventKind::Ended { fence, .. } => {
                 saw("a hold ended by force");
                 self.over.insert((event.lock.clone(), fence.0));
             }
@@ -109,17 +109,17 @@ impl Model<'_> {
     fn is_named(&self, entry: &Entry, event: &Event) -> bool {
         let whole = self.asked.whole_of(&event.key);
         let is_it = |op: &Op, event: &Event| match (op, &event.what) {
-            (Op::ForceRelease { lock, fence, .. }, Happening::Ended { fence: ended, .. }) => {
+            (Op::ForceRelease { lock, fence, .. }, EventKind::Ended { fence: ended, .. }) => {
                 *lock == event.lock && fence == ended
             }
-            (Op::ForceLeave { lock, owner, .. }, Happening::Left(_)) => {
+            (Op::ForceLeave { lock, owner, .. }, EventKind::Left(_)) => {
                 *lock == event.lock && *owner == event.owner
             }
             _ => false,
         };
         let same = entry.events.iter().filter(|other| {
             let is_part = whole.is_some() && self.asked.whole_of(&other.key) == whole;
-            other.key == event.key || is_part && matches!(event.what, Happening::Left(_))
+            other.key == event.key || is_part && matches!(event.what, EventKind::Left(_))
         });
         let mut same = same.filter(|other| other.cause() == Some(Cause::Forced));
         same.any(|other| entry.ops.iter().any(|op| is_it(op, other)))
@@ -138,7 +138,7 @@ impl Model<'_> {
                 (Op::ForceRelease { .. }, Err(_)) => saw("a force that came too late was refused"),
                 (Op::ForceLeave { lock, owner, .. }, Ok(Answer::Left { count })) => {
                     let is_it = |event: &&Event| {
-                        event.what == Happening::Left(Cause::Forced)
+                        event.what == EventKind::Left(Cause::Forced)
                             && (&event.lock, &event.owner) == (lock, owner)
                     };
                     let left = entry.events.iter().filter(is_it).count() as u64;

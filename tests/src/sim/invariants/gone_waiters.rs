@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::{AttemptKey, Cause, Event, Happening, Home, NodeId, Op};
+use holdfast_core::{AttemptKey, Cause, Event, EventKind, NodeId, Op, Origin};
 
 use super::Violation;
 use super::asked::{Asked, wanted};
@@ -52,10 +52,10 @@ pub(crate) fn check(journal: &Journal, probes: &[Probe]) -> Vec<Violation> {
 /// How long a grant from the queue lasted whose waiter's node was down when it was made, under one leader that served. None
 /// if it is no such grant.
 fn cost_of_unclaimed(journal: &Journal, asked: &Asked<'_>, granted: &Entry, event: &Event) -> Option<Nanos> {
-    let Happening::Acquired { from_queue: true, .. } = event.what else { return None };
-    let home = event.home?;
+    let EventKind::Acquired { from_queue: true, .. } = event.what else { return None };
+    let origin = event.origin?;
     let is_down = |(node, from, until): &(u64, Nanos, Nanos)| {
-        *node == home.node.0 && (*from..*until).contains(&granted.first_at)
+        *node == origin.node.0 && (*from..*until).contains(&granted.first_at)
     };
     journal.downs.iter().find(|down| is_down(down))?;
     // Its client may have come back elsewhere in the same entry.
@@ -70,7 +70,7 @@ fn cost_of_unclaimed(journal: &Journal, asked: &Asked<'_>, granted: &Entry, even
         }
         excused += entry.first_at.saturating_sub(last).saturating_sub(SILENCE_MAX);
         last = entry.first_at;
-        let is_end = |other: &Event| other.key == event.key && matches!(other.what, Happening::Ended { .. });
+        let is_end = |other: &Event| other.key == event.key && matches!(other.what, EventKind::Ended { .. });
         if entry.events.iter().any(is_end) {
             return Some((entry.first_at - granted.first_at).saturating_sub(excused));
         }
@@ -96,7 +96,7 @@ fn is_about(op: &Op, attempt: &AttemptKey, asked: &Asked<'_>) -> bool {
 /// there: from the first of them until one who is there is let in, or until only others hold the lock.
 fn longest_cost(journal: &Journal, asked: &Asked<'_>, lock: u64, healed: Nanos, until: Nanos) -> Nanos {
     let (lock, boots) = (name(lock), last_boots(journal));
-    let is_gone = |home: Home| boots.get(&home.node).is_some_and(|last| home.boot < *last);
+    let is_gone = |origin: Origin| boots.get(&origin.node).is_some_and(|last| origin.boot < *last);
     let within = |since: Nanos, at: Nanos| at.min(until).saturating_sub(since.max(healed + SETTLING));
     // What an earlier leader granted it may have confirmed as well: only its lease can end that.
     let last_term = journal.entries.values().next_back().map(|entry| entry.term);
@@ -108,7 +108,7 @@ fn longest_cost(journal: &Journal, asked: &Asked<'_>, lock: u64, healed: Nanos, 
     for (entry, event) in journal.events().filter(|(_, event)| event.lock == lock) {
         if asked.whole_of(&event.key).is_some() {
             match event.what {
-                Happening::Queued | Happening::Ended { cause: Cause::Unclaimed, .. } => {
+                EventKind::Queued | EventKind::Ended { cause: Cause::Unclaimed, .. } => {
                     waiting_for_many.insert(event.key)
                 }
                 _ => waiting_for_many.remove(&event.key),
@@ -116,25 +116,25 @@ fn longest_cost(journal: &Journal, asked: &Asked<'_>, lock: u64, healed: Nanos, 
         }
         match event.what {
             // Before the faults were over, the node may have gone later than its waiter's grant came.
-            Happening::Acquired { from_queue: true, fence, .. }
+            EventKind::Acquired { from_queue: true, fence, .. }
                 if entry.first_at > healed
                     && Some(entry.term) == last_term
-                    && event.home.is_some_and(is_gone)
+                    && event.origin.is_some_and(is_gone)
                     && !asks_again(journal, asked, entry, event) =>
             {
                 gone.insert(fence);
                 cost_since.get_or_insert(entry.first_at);
             }
-            Happening::Acquired { fence, .. } => {
+            EventKind::Acquired { fence, .. } => {
                 others.insert(fence);
                 let since = cost_since.take().unwrap_or(entry.first_at);
                 longest = longest.max(within(since, entry.first_at));
             }
-            Happening::Ended { fence, .. } => {
+            EventKind::Ended { fence, .. } => {
                 gone.remove(&fence);
                 others.remove(&fence);
             }
-            Happening::Queued | Happening::Left(_) | Happening::Changed { .. } => {}
+            EventKind::Queued | EventKind::Left(_) | EventKind::Changed { .. } => {}
         }
         if let Some(since) = cost_since {
             longest = longest.max(within(since, entry.first_at));
@@ -157,8 +157,8 @@ fn last_boots(journal: &Journal) -> BTreeMap<NodeId, u32> {
     let mut boots: BTreeMap<NodeId, u32> = BTreeMap::new();
     for op in journal.entries.values().flat_map(|entry| &entry.ops) {
         let spoke = match op {
-            Op::Vouch { node, boot } => Some((*node, *boot)),
-            op => wanted(op).next().map(|wanted| (wanted.home.node, wanted.home.boot)),
+            Op::NodeHeartbeat { node, boot } => Some((*node, *boot)),
+            op => wanted(op).next().map(|wanted| (wanted.origin.node, wanted.origin.boot)),
         };
         if let Some((node, boot)) = spoke {
             let last = boots.entry(node).or_default();
@@ -178,7 +178,7 @@ mod tests {
     /// Two who have gone, one after the other, and then one who is there.
     fn rows(served_ms: u64) -> Journal {
         let at = |ms| 2_000 + ms;
-        let vouch = Op::Vouch { node: NodeId(1), boot: 2 };
+        let vouch = Op::NodeHeartbeat { node: NodeId(1), boot: 2 };
         let mut journal = journal(vec![
             (at(0), vec![(vouch, Ok(Answer::Done))], vec![]),
             (at(100), vec![], vec![acquired(2, 2, true)]),
@@ -189,7 +189,8 @@ mod tests {
         for entry in journal.entries.values_mut() {
             entry.events.iter_mut().for_each(|event| event.lock = name(0));
         }
-        journal.entries.get_mut(&5).unwrap().events[0].home = Some(super::super::sample::home_of_start(2));
+        journal.entries.get_mut(&5).unwrap().events[0].origin =
+            Some(super::super::sample::origin_of_start(2));
         journal
     }
 
@@ -228,7 +229,7 @@ mod tests {
         let mut journal = rows(5_000);
         // Somebody who is there reads all along; a writer waits for him.
         let mut reader = acquired(9, 1, true);
-        (reader.lock, reader.home) = (name(0), Some(super::super::sample::home_of_start(2)));
+        (reader.lock, reader.origin) = (name(0), Some(super::super::sample::origin_of_start(2)));
         journal.entries.get_mut(&1).unwrap().events.push(reader);
         assert_eq!(check(&journal, &[probe]), []);
     }

@@ -1,7 +1,7 @@
 //! Never more grants of a lock at a time than fit beside each other: one alone, several that share it, or as many permits
 //! as its limit says, which all name; fences that only go up; and no ending that nobody asked for.
 
-use holdfast_core::{Answer, AttemptKey, Cause, Event, Fence, Happening, LockName, Op};
+use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, Fence, LockName, Op};
 
 use super::Violation;
 use super::asked::Asked;
@@ -46,7 +46,7 @@ impl<'a> Model<'a> {
     fn take(&mut self, entry: &Entry, event: &'a Event) {
         let lock = event.lock.as_str();
         match event.what {
-            Happening::Acquired { fence, .. } => {
+            EventKind::Acquired { fence, .. } => {
                 if let Some(others) = self.others_in_the_way(event) {
                     self.found(entry, format!("{lock} is granted with fence {fence} while {others}"));
                 }
@@ -56,7 +56,7 @@ impl<'a> Model<'a> {
                 self.highest = self.highest.max(fence.0);
                 self.shares.take(event);
             }
-            Happening::Ended { fence, cause, .. } => {
+            EventKind::Ended { fence, cause, .. } => {
                 if !self.shares.take(event) {
                     self.found(entry, format!("fence {fence} of {lock} ends without having held it"));
                 }
@@ -65,7 +65,7 @@ impl<'a> Model<'a> {
                     self.found(entry, format!("fence {fence} of {lock} is released by somebody else"));
                 }
             }
-            Happening::Queued | Happening::Left(_) | Happening::Changed { .. } => {
+            EventKind::Queued | EventKind::Left(_) | EventKind::Changed { .. } => {
                 self.shares.take(event);
             }
         }
@@ -121,7 +121,7 @@ impl<'a> Model<'a> {
     /// Whether a hold is there behind an entry, or was within it: others may have followed.
     fn is_held(&self, entry: &Entry, lock: &LockName, fence: Fence) -> bool {
         let has_ended = |event: &Event| {
-            let is_it = matches!(event.what, Happening::Ended { fence: ended, .. } if ended == fence);
+            let is_it = matches!(event.what, EventKind::Ended { fence: ended, .. } if ended == fence);
             is_it && event.lock == *lock
         };
         let holds = |users: &Users| users.holders.iter().any(|(_, held, _)| *held == fence.0);

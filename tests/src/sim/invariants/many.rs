@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::{Answer, AttemptKey, Cause, Event, Happening, LockName, Op, Place};
+use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, LockName, Op, Place};
 
 use super::Violation;
 use super::asked::Asked;
@@ -82,7 +82,7 @@ impl Model<'_> {
             self.found(entry, format!("{whole:?} waits for {waiting} of {all} locks, and holds {held}"));
         }
         let granted = |event: &&Event| {
-            matches!(event.what, Happening::Acquired { .. }) && self.asked.whole_of(&event.key) == Some(whole)
+            matches!(event.what, EventKind::Acquired { .. }) && self.asked.whole_of(&event.key) == Some(whole)
         };
         let granted = entry.events.iter().filter(granted).count();
         if !granted.is_multiple_of(all) {
@@ -94,15 +94,15 @@ impl Model<'_> {
     fn look_at_ends(&mut self, entry: &Entry, whole: AttemptKey, keys: &[AttemptKey], before: &[Standing]) {
         let is_apart = self.renewed_apart.contains(&whole);
         // An operator, too, ends the one hold that was named.
-        let ends_all = |what: &Happening, cause: Cause| match (what, cause) {
-            (_, Cause::Released) | (Happening::Ended { .. }, Cause::Forced) => false,
+        let ends_all = |what: &EventKind, cause: Cause| match (what, cause) {
+            (_, Cause::Released) | (EventKind::Ended { .. }, Cause::Forced) => false,
             (_, Cause::Expired) => !is_apart,
             _ => true,
         };
         let cause =
             entry.events.iter().filter(|event| keys.contains(&event.key)).find_map(|event| {
                 match event.what {
-                    Happening::Ended { cause, .. } | Happening::Left(cause)
+                    EventKind::Ended { cause, .. } | EventKind::Left(cause)
                         if ends_all(&event.what, cause) =>
                     {
                         Some(cause)
@@ -156,9 +156,9 @@ impl Model<'_> {
 
 fn standing_after(event: &Event) -> Standing {
     match event.what {
-        Happening::Queued | Happening::Ended { cause: Cause::Unclaimed, .. } => Standing::Waits,
-        Happening::Acquired { fence, .. } | Happening::Changed { fence, .. } => Standing::Holds(fence.0),
-        Happening::Left(_) | Happening::Ended { .. } => Standing::Nothing,
+        EventKind::Queued | EventKind::Ended { cause: Cause::Unclaimed, .. } => Standing::Waits,
+        EventKind::Acquired { fence, .. } | EventKind::Changed { fence, .. } => Standing::Holds(fence.0),
+        EventKind::Left(_) | EventKind::Ended { .. } => Standing::Nothing,
     }
 }
 
@@ -221,7 +221,7 @@ mod tests {
     #[test]
     fn what_was_renewed_by_itself_may_go_on_by_itself() {
         let place = Place { lock: super::super::sample::lock_of(2), key: super::super::sample::key(2) };
-        let named = Some(holdfast_core::Several::new(vec![place]).unwrap());
+        let named = Some(holdfast_core::LockList::new(vec![place]).unwrap());
         let renew = Op::RenewMany { key: super::super::sample::key(9), named, ttl: None };
         let renewed = (500, vec![(renew, Ok(Answer::Done))], vec![]);
         let over = (1_010, vec![], vec![ended_of(1, 1, Cause::Expired)]);

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::{AttemptKey, Cause, Happening, Op, Outcome};
+use holdfast_core::{AttemptKey, Cause, EventKind, Op, Outcome};
 
 use super::Violation;
 use super::asked::{Asked, wanted};
@@ -113,16 +113,16 @@ fn applied(journal: &Journal) -> BTreeMap<AttemptKey, Applied> {
         }
         for event in &entry.events {
             match event.what {
-                Happening::Acquired { fence, .. } => {
+                EventKind::Acquired { fence, .. } => {
                     applied.entry(event.key).or_default().fences.insert(fence.0);
                 }
-                Happening::Ended { fence, cause: Cause::Unclaimed, .. } => {
+                EventKind::Ended { fence, cause: Cause::Unclaimed, .. } => {
                     applied.entry(event.key).or_default().fences.remove(&fence.0);
                 }
-                Happening::Ended { .. }
-                | Happening::Queued
-                | Happening::Left(_)
-                | Happening::Changed { .. } => {}
+                EventKind::Ended { .. }
+                | EventKind::Queued
+                | EventKind::Left(_)
+                | EventKind::Changed { .. } => {}
             }
         }
     }
@@ -136,7 +136,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         Op::Acquire(_)
         | Op::AcquireShare(..)
         | Op::AcquireInSession(..)
-        | Op::AcquireOnTerms(_)
+        | Op::AcquireWithOptions(_)
         | Op::AcquireMany(_) => {
             all(wanted(op).map(|wanted| wanted.key).collect(), Kind::Acquire)
         }
@@ -152,7 +152,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::RenewSession(_)
         | Op::Abandon { .. }
         | Op::Unclaim { .. }
-        | Op::Vouch { .. }
+        | Op::NodeHeartbeat { .. }
         | Op::Register { .. }
         | Op::Found { .. }
         | Op::SetLimit { .. }
@@ -182,7 +182,7 @@ mod tests {
             share: Share::Exclusive,
             deed,
             ttl_ms: 1_000,
-            terms: holdfast_core::Terms::default(),
+            terms: holdfast_core::HoldOptions::default(),
             invoked: 1,
             returned: 2,
             came,

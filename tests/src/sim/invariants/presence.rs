@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{AttemptKey, Home, Op, VOUCH_MS};
+use holdfast_core::{AttemptKey, NODE_HEARTBEAT_MS, Op, Origin};
 
 use super::asked::{Asked, wanted};
 use super::terms::Terms;
@@ -44,12 +44,13 @@ impl Presence {
             for wanted in wanted(op) {
                 keys.push(wanted.key);
                 nodes.extend(
-                    self.is_other_boot(wanted.home.node.0, wanted.home.boot).then_some(wanted.home.node.0),
+                    self.is_other_boot(wanted.origin.node.0, wanted.origin.boot)
+                        .then_some(wanted.origin.node.0),
                 );
             }
             match op {
                 Op::Abandon { key, .. } => keys.extend(given_up(key, asked)),
-                Op::Vouch { node, boot } => {
+                Op::NodeHeartbeat { node, boot } => {
                     nodes.extend(self.is_other_boot(node.0, *boot).then_some(node.0));
                 }
                 _ => {}
@@ -63,19 +64,19 @@ impl Presence {
     }
 
     /// Whether this node's word holds that its waiters are there.
-    pub(super) fn speaks(&self, home: &Home, now_ms: u64, unsettled: &Unsettled) -> bool {
-        let word = self.words.get(&home.node.0);
-        word.is_some_and(|(boot, until)| *boot == home.boot && *until > now_ms)
-            && !unsettled.nodes.contains(&home.node.0)
+    pub(super) fn speaks(&self, origin: &Origin, now_ms: u64, unsettled: &Unsettled) -> bool {
+        let word = self.words.get(&origin.node.0);
+        word.is_some_and(|(boot, until)| *boot == origin.boot && *until > now_ms)
+            && !unsettled.nodes.contains(&origin.node.0)
     }
 
     /// Whose word holds once the entry is applied. `waits`: who waits then.
     pub(super) fn learn(&mut self, entry: &Entry, waits: impl Fn(&AttemptKey) -> bool) {
         self.terms.learn(entry);
-        let until = entry.cluster_ms + VOUCH_MS;
+        let until = entry.cluster_ms + NODE_HEARTBEAT_MS;
         for op in &entry.ops {
             for wanted in wanted(op) {
-                let Home { node, boot, .. } = wanted.home;
+                let Origin { node, boot, .. } = wanted.origin;
                 if self.is_other_boot(node.0, boot) {
                     self.vouch(node.0, boot, 0); // It speaks for the former start no more.
                 }
@@ -85,7 +86,7 @@ impl Presence {
                 }
             }
             match op {
-                Op::Vouch { node, boot } => self.vouch(node.0, *boot, until),
+                Op::NodeHeartbeat { node, boot } => self.vouch(node.0, *boot, until),
                 // Whoever it was: they have to speak again. Their former starts stay over.
                 Op::Unclaim { .. } => self.words.values_mut().for_each(|(_, until)| *until = 0),
                 _ => {}
@@ -113,20 +114,20 @@ pub(super) fn given_up(key: &AttemptKey, asked: &Asked<'_>) -> Vec<AttemptKey> {
 mod tests {
     use holdfast_core::{Answer, Fence, NodeId};
 
-    use super::super::sample::{acquire, home, home_of_start, journal, lock_of};
+    use super::super::sample::{acquire, journal, lock_of, origin, origin_of_start};
     use super::*;
 
     #[test]
     fn a_call_of_a_former_start_vouches_for_nobody_also_after_a_grant_was_taken_back() {
         let done = |op| (op, Ok(Answer::Done));
-        let vouch = || done(Op::Vouch { node: NodeId(1), boot: 2 });
+        let vouch = || done(Op::NodeHeartbeat { node: NodeId(1), boot: 2 });
         let unclaim = done(Op::Unclaim { lock: lock_of(1), fence: Fence(1) });
         let late = done(acquire(1, 1, 1_000, 9_000));
         let rows = [vouch(), unclaim, late, vouch()];
         let entries = journal((0..).zip(rows).map(|(at, op)| (at, vec![op], vec![])).collect()).entries;
         let mut presence = Presence::default();
         let speaks = |presence: &Presence| {
-            [home(1), home_of_start(2)].map(|home| presence.speaks(&home, 10, &Unsettled::default()))
+            [origin(1), origin_of_start(2)].map(|origin| presence.speaks(&origin, 10, &Unsettled::default()))
         };
         let spoken = entries.values().map(|entry| {
             presence.learn(entry, |_| true);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{AttemptKey, Cause, Happening, Home, LockName, Op};
+use holdfast_core::{AttemptKey, Cause, EventKind, LockName, Op, Origin};
 
 use super::Violation;
 use super::agreed::Delays;
@@ -22,14 +22,14 @@ const HOMES_COUNTED: usize = 4;
 struct Waiter {
     key: AttemptKey,
     /// Where it has asked from.
-    homes: Vec<Home>,
+    origins: Vec<Origin>,
     until_ms: u64,
 }
 
 impl Waiter {
     /// An early one of many calls may be forgotten.
-    fn counted_homes(&self) -> &[Home] {
-        &self.homes[self.homes.len().saturating_sub(HOMES_COUNTED)..]
+    fn counted_origins(&self) -> &[Origin] {
+        &self.origins[self.origins.len().saturating_sub(HOMES_COUNTED)..]
     }
 }
 
@@ -75,32 +75,32 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
 
 impl<'a> Model<'a> {
     fn is_there(&self, waiter: &Waiter, now_ms: u64, unsettled: &Unsettled) -> bool {
-        let speaks = |home: &Home| self.presence.speaks(home, now_ms, unsettled);
-        waiter.counted_homes().iter().any(speaks) && !unsettled.has(&waiter.key)
+        let speaks = |origin: &Origin| self.presence.speaks(origin, now_ms, unsettled);
+        waiter.counted_origins().iter().any(speaks) && !unsettled.has(&waiter.key)
     }
 
     fn take(&mut self, entry: &'a Entry, event: &'a holdfast_core::Event, unsettled: &Unsettled) {
         match event.what {
-            Happening::Queued => {
+            EventKind::Queued => {
                 self.places += 1;
                 let until_ms = wait_of(entry, &event.key).map_or(u64::MAX, |ms| entry.cluster_ms + ms);
-                let waiter = Waiter { key: event.key, homes: event.home.into_iter().collect(), until_ms };
+                let waiter = Waiter { key: event.key, origins: event.origin.into_iter().collect(), until_ms };
                 self.queues.entry(&event.lock).or_default().waiting.insert(self.places, waiter);
             }
-            Happening::Changed { .. } => {}
-            Happening::Left(cause) => {
+            EventKind::Changed { .. } => {}
+            EventKind::Left(cause) => {
                 if cause == Cause::Abandoned {
                     self.look_at_abandoned(entry, event);
                 }
                 let queue = self.queues.entry(&event.lock).or_default();
                 queue.waiting.retain(|_, waiter| waiter.key != event.key);
             }
-            Happening::Acquired { from_queue, .. } if from_queue || self.is_waiting_part(event) => {
+            EventKind::Acquired { from_queue, .. } if from_queue || self.is_waiting_part(event) => {
                 self.grant(entry, event, unsettled);
                 self.handed_over = None;
             }
-            Happening::Acquired { .. } => self.look_at_newcomer(entry, event, unsettled),
-            Happening::Ended { cause, .. } => {
+            EventKind::Acquired { .. } => self.look_at_newcomer(entry, event, unsettled),
+            EventKind::Ended { cause, .. } => {
                 if cause == Cause::HandedOver {
                     self.handed_over = Some(&event.lock);
                 }
@@ -152,12 +152,11 @@ impl<'a> Model<'a> {
         let mut waiting = self.queues.get(&event.lock).into_iter().flat_map(|queue| queue.waiting.values());
         let Some(waiter) = waiting.find(|waiter| waiter.key == event.key) else { return };
         let spokesman = self.asked.spokesman_of(&event.key);
-        let is_given_up = |call: &Home| {
-            let is_it =
-                |op: &Op| matches!(op, Op::Abandon { key, home, .. } if (key, home) == (&spokesman, call));
+        let is_given_up = |call: &Origin| {
+            let is_it = |op: &Op| matches!(op, Op::Abandon { key, origin, .. } if (key, origin) == (&spokesman, call));
             entry.ops.iter().any(is_it)
         };
-        if let Some(other) = waiter.counted_homes().iter().find(|home| !is_given_up(home)) {
+        if let Some(other) = waiter.counted_origins().iter().find(|origin| !is_given_up(origin)) {
             let (index, lock, key, node) = (entry.index, event.lock.as_str(), event.key, other.node);
             let what = format!(
                 "entry {index}: {key:?} loses its place in the queue of {lock}, although it waits at node {node}, too"
@@ -264,27 +263,27 @@ impl<'a> Model<'a> {
     fn learn(&mut self, entry: &'a Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             // One that was refused waits nowhere: it may have queued up anew, elsewhere, in the same entry.
-            for Wanted { lock, key, home, wait_ms, .. } in wanted(op).filter(|_| outcome.is_ok()) {
+            for Wanted { lock, key, origin, wait_ms, .. } in wanted(op).filter(|_| outcome.is_ok()) {
                 let Some(queue) = self.queues.get_mut(lock) else { continue };
                 let granted = queue.granted.iter_mut().map(|(_, waiter)| waiter);
                 let mut waiters = queue.waiting.values_mut().chain(granted);
                 if let Some(waiter) = waiters.find(|waiter| waiter.key == key) {
-                    if waiter.homes.last().is_some_and(|last| last.node != home.node) {
+                    if waiter.origins.last().is_some_and(|last| last.node != origin.node) {
                         saw("a waiter came back through another node");
                     }
-                    if !waiter.homes.contains(&home) {
-                        waiter.homes.push(home);
+                    if !waiter.origins.contains(&origin) {
+                        waiter.origins.push(origin);
                     }
                     waiter.until_ms = entry.cluster_ms + wait_ms;
                 }
             }
-            if let Op::Abandon { key, home, .. } = op {
+            if let Op::Abandon { key, origin, .. } = op {
                 let keys = given_up(key, &self.asked);
                 for queue in self.queues.values_mut() {
                     let granted = queue.granted.iter_mut().map(|(_, waiter)| waiter);
                     let waiters = queue.waiting.values_mut().chain(granted);
                     for waiter in waiters.filter(|waiter| keys.contains(&waiter.key)) {
-                        waiter.homes.retain(|known| known != home);
+                        waiter.origins.retain(|known| known != origin);
                     }
                 }
             }
@@ -306,7 +305,7 @@ mod tests {
     use holdfast_core::{Answer, Permits, Rejection, Share};
 
     use super::super::sample::{
-        Row, acquire, acquire_share, acquired, ended, home, journal, key, left, queued, release, set_limit,
+        Row, acquire, acquire_share, acquired, ended, journal, key, left, origin, queued, release, set_limit,
     };
     use super::*;
 
@@ -358,7 +357,7 @@ mod tests {
     #[test]
     fn one_who_loses_his_place_with_one_of_two_calls_is_found() {
         let abandon =
-            |node| Op::Abandon { lock: LockName::new("db").unwrap(), key: key(2), home: home(node) };
+            |node| Op::Abandon { lock: LockName::new("db").unwrap(), key: key(2), origin: origin(node) };
         let given_up = |abandons: &[u64]| {
             let ops = abandons.iter().map(|node| (abandon(*node), Ok(Answer::Done))).collect();
             let again = (15, vec![(acquire(2, 2, 1_000, 1_500), Ok(Answer::Done))], vec![]);
@@ -376,7 +375,7 @@ mod tests {
         let anew = (15, vec![refused, again], vec![left(2, Cause::WaitTimeout), queued(2)]);
         let behind = (20, vec![(acquire(3, 2, 1_000, 9_000), Ok(Answer::Done))], vec![queued(3)]);
         // The second node's word holds, the first one's does not any more.
-        let vouch = Op::Vouch { node: holdfast_core::NodeId(2), boot: 1 };
+        let vouch = Op::NodeHeartbeat { node: holdfast_core::NodeId(2), boot: 1 };
         let vouch = (1_900, vec![(vouch, Ok(Answer::Done))], vec![]);
         let rows = [two_wait(9_000)[..2].to_vec(), vec![anew, behind, vouch, granted(2_500, 3)]].concat();
         assert_eq!(found(rows), [""; 0]);

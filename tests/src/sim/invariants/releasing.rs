@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::{Answer, AttemptKey, Cause, Happening, Op};
+use holdfast_core::{Answer, AttemptKey, Cause, EventKind, Op};
 
 use crate::sim::journal::Entry;
 use crate::sim::sometimes::saw;
@@ -22,7 +22,7 @@ impl Releasing {
         let mut new = Vec::new();
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let (Op::Release { key, .. } | Op::ReleaseDone { key, .. }) = op else { continue };
-            if !matches!(outcome, Ok(Answer::ReleasedOnTerms { effective_in_ms: 1.., .. })) {
+            if !matches!(outcome, Ok(Answer::ReleasedWithOptions { effective_in_ms: 1.., .. })) {
                 continue;
             }
             if self.0.insert(*key) {
@@ -38,8 +38,8 @@ impl Releasing {
     pub(super) fn end(&mut self, entry: &Entry) {
         for event in &entry.events {
             match event.what {
-                Happening::Ended { cause: Cause::Unclaimed, .. } => {}
-                Happening::Ended { .. } => drop(self.0.remove(&event.key)),
+                EventKind::Ended { cause: Cause::Unclaimed, .. } => {}
+                EventKind::Ended { .. } => drop(self.0.remove(&event.key)),
                 _ => {}
             }
         }

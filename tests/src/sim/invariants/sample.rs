@@ -1,9 +1,9 @@
 //! Hand-made entries for the invariants' own tests.
 
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireOnTerms, Answer, AttemptKey, Cause, ClusterTime, Event, Fence, Grant,
-    Happening, Home, Intervention, Item, Limit, LockName, Metadata, NodeId, Op, Outcome, Owner, Place,
-    Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Several, Share, Terms, Ttl, Wait,
+    Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, Cause, ClusterTime, Event, EventKind,
+    Fence, Grant, Intervention, Item, Limit, LockList, LockName, Metadata, NodeId, Op, Origin, Outcome,
+    Owner, Place, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Share, Terms, Ttl, Wait,
 };
 
 use crate::sim::executor::MS;
@@ -17,12 +17,12 @@ fn lock() -> LockName {
     LockName::new("db").unwrap()
 }
 
-pub(super) fn home(node: u64) -> Home {
-    Home { node: NodeId(node), boot: 1, call: 1 }
+pub(super) fn origin(node: u64) -> Origin {
+    Origin { node: NodeId(node), boot: 1, call: 1 }
 }
 
-pub(super) fn home_of_start(boot: u32) -> Home {
-    Home { boot, ..home(1) }
+pub(super) fn origin_of_start(boot: u32) -> Origin {
+    Origin { boot, ..origin(1) }
 }
 
 pub(super) fn acquire(number: u8, node: u64, ttl_ms: u64, wait_ms: u64) -> Op {
@@ -37,7 +37,7 @@ fn attempt(number: u8, node: u64, ttl_ms: u64, wait_ms: u64) -> Acquire {
         ttl: Ttl::from_ms(ttl_ms).unwrap(),
         wait: Wait::from_ms(wait_ms).unwrap(),
         metadata: Metadata::default(),
-        home: home(node),
+        origin: origin(node),
     }
 }
 
@@ -60,7 +60,12 @@ pub(super) fn release(number: u8) -> Op {
 
 pub(super) fn acquire_on_terms(number: u8, terms: Terms) -> Op {
     let acquire = attempt(number, 1, 1_000, 9_000);
-    Op::AcquireOnTerms(Box::new(AcquireOnTerms { acquire, share: Share::Exclusive, session: None, terms }))
+    Op::AcquireWithOptions(Box::new(AcquireWithOptions {
+        acquire,
+        share: Share::Exclusive,
+        session: None,
+        terms,
+    }))
 }
 
 pub(super) fn release_done(number: u8) -> Asked {
@@ -69,24 +74,24 @@ pub(super) fn release_done(number: u8) -> Asked {
 
 /// A release that takes effect so much later.
 pub(super) fn release_early(number: u8, effective_in_ms: u64) -> Asked {
-    let early = Answer::ReleasedOnTerms { fence: Fence(1), effective_in_ms, is_done: false };
+    let early = Answer::ReleasedWithOptions { fence: Fence(1), effective_in_ms, is_done: false };
     (release(number), Ok(early))
 }
 
 /// The same, by one who has done what he took the lock for.
 pub(super) fn release_done_early(number: u8, effective_in_ms: u64) -> Asked {
-    let early = Answer::ReleasedOnTerms { fence: Fence(1), effective_in_ms, is_done: true };
+    let early = Answer::ReleasedWithOptions { fence: Fence(1), effective_in_ms, is_done: true };
     (Op::ReleaseDone { lock: lock(), key: key(number) }, Ok(early))
 }
 
-fn event(number: u8, what: Happening) -> Event {
+fn event(number: u8, what: EventKind) -> Event {
     Event {
         seq: 0,
         at: ClusterTime(0),
         lock: lock(),
         owner: Owner::default(),
         key: key(number),
-        home: Some(home(1)),
+        origin: Some(origin(1)),
         share: Share::Exclusive,
         what,
         by: None,
@@ -94,11 +99,11 @@ fn event(number: u8, what: Happening) -> Event {
 }
 
 pub(super) fn queued(number: u8) -> Event {
-    event(number, Happening::Queued)
+    event(number, EventKind::Queued)
 }
 
 pub(super) fn left(number: u8, cause: Cause) -> Event {
-    event(number, Happening::Left(cause))
+    event(number, EventKind::Left(cause))
 }
 
 pub(super) fn done_by(by: Intervention, event: Event) -> Event {
@@ -112,12 +117,12 @@ pub(super) fn acquired(number: u8, fence: u64, from_queue: bool) -> Event {
     let max_left_ms = None;
     event(
         number,
-        Happening::Acquired { fence, ttl, expires_in_ms, metadata, from_queue, max_left_ms, waited_ms },
+        EventKind::Acquired { fence, ttl, expires_in_ms, metadata, from_queue, max_left_ms, waited_ms },
     )
 }
 
 pub(super) fn ended(number: u8, fence: u64, cause: Cause) -> Event {
-    event(number, Happening::Ended { fence: Fence(fence), cause, held_ms: 0 })
+    event(number, EventKind::Ended { fence: Fence(fence), cause, held_ms: 0 })
 }
 
 /// An operation with what came of it.
@@ -161,11 +166,11 @@ pub(super) fn acquire_many(whole: u8, parts: &[u8]) -> Asked {
     };
     let many = AcquireMany {
         key: key(whole),
-        items: Several::new(parts.iter().map(item).collect()).unwrap(),
+        items: LockList::new(parts.iter().map(item).collect()).unwrap(),
         owner: owner(&whole.to_string()),
         ttl: Ttl::from_ms(1_000).unwrap(),
         wait: Wait::from_ms(9_000).unwrap(),
-        home: home(1),
+        origin: origin(1),
     };
     (Op::AcquireMany(many), Ok(Answer::Done))
 }
@@ -240,7 +245,7 @@ pub(super) fn proclaim(number: u8, said: &str, told: &str) -> Asked {
 }
 
 pub(super) fn changed(number: u8, fence: u64, said: &str) -> Event {
-    event(number, Happening::Changed { fence: Fence(fence), metadata: Metadata::new(said).unwrap() })
+    event(number, EventKind::Changed { fence: Fence(fence), metadata: Metadata::new(said).unwrap() })
 }
 
 /// When, what was asked with what came of it, and what happened.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::{Answer, AttemptKey, Cause, Event, Happening, Op, Rejection, SessionId};
+use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, Op, Rejection, SessionId};
 
 use super::Violation;
 use super::asked::Asked;
@@ -76,7 +76,7 @@ impl Model<'_> {
             return;
         };
         match event.what {
-            Happening::Queued | Happening::Acquired { .. } => {
+            EventKind::Queued | EventKind::Acquired { .. } => {
                 let is_over =
                     self.terms.of(session).is_none_or(|lease| lease.deadline_ms <= entry.cluster_ms);
                 // It may have been opened, or renewed, in this entry; but not once it was over.
@@ -84,20 +84,20 @@ impl Model<'_> {
                     let what = format!("{:?} gets something of session {session}, which is over", event.key);
                     self.found(entry, what);
                 }
-                let holds = matches!(event.what, Happening::Acquired { .. });
+                let holds = matches!(event.what, EventKind::Acquired { .. });
                 self.kept.entry(session).or_default().insert(event.key, holds);
             }
-            Happening::Ended { cause: Cause::Unclaimed, .. } => {
+            EventKind::Ended { cause: Cause::Unclaimed, .. } => {
                 self.kept.entry(session).or_default().insert(event.key, false);
             }
-            Happening::Ended { .. } | Happening::Left(_) => {
+            EventKind::Ended { .. } | EventKind::Left(_) => {
                 if cause == Some(Cause::Expired) {
                     self.found(entry, format!("{:?} expires apart from session {session}", event.key));
                 }
                 self.kept.entry(session).or_default().remove(&event.key);
                 self.ending.extend(ends_with_session.then_some(session));
             }
-            Happening::Changed { .. } => {}
+            EventKind::Changed { .. } => {}
         }
     }
 
@@ -122,7 +122,7 @@ impl Model<'_> {
                 (Op::EndSession(_), Ok(Answer::SessionEnded { released })) => {
                     let with_it = |event: &&Event| {
                         let is_hold =
-                            matches!(event.what, Happening::Ended { cause: Cause::SessionEnded, .. });
+                            matches!(event.what, EventKind::Ended { cause: Cause::SessionEnded, .. });
                         is_hold && self.asked.session_of(&event.key) == Some(named)
                     };
                     let ended = entry.events.iter().filter(with_it).count() as u64;
@@ -164,8 +164,8 @@ impl Model<'_> {
 
 fn cause_of(event: &Event) -> Option<Cause> {
     match event.what {
-        Happening::Ended { cause, .. } | Happening::Left(cause) => Some(cause),
-        Happening::Queued | Happening::Acquired { .. } | Happening::Changed { .. } => None,
+        EventKind::Ended { cause, .. } | EventKind::Left(cause) => Some(cause),
+        EventKind::Queued | EventKind::Acquired { .. } | EventKind::Changed { .. } => None,
     }
 }
 

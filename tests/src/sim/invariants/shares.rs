@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::{AttemptKey, Event, Happening, LockName, Op, Share};
+use holdfast_core::{AttemptKey, Event, EventKind, LockName, Op, Share};
 
 use super::asked::{Wanted, wanted};
 use crate::sim::journal::Entry;
@@ -119,14 +119,14 @@ impl<'a> Shares<'a> {
         let share = self.share_of(&event.key);
         let users = self.locks.entry(&event.lock).or_default();
         match event.what {
-            Happening::Queued => users.waiting.push((event.key, share)),
-            Happening::Left(_) => users.waiting.retain(|(key, _)| *key != event.key),
-            Happening::Changed { .. } => {}
-            Happening::Acquired { fence, .. } => {
+            EventKind::Queued => users.waiting.push((event.key, share)),
+            EventKind::Left(_) => users.waiting.retain(|(key, _)| *key != event.key),
+            EventKind::Changed { .. } => {}
+            EventKind::Acquired { fence, .. } => {
                 users.waiting.retain(|(key, _)| *key != event.key);
                 users.holders.push((event.key, fence.0, share));
             }
-            Happening::Ended { fence, cause, .. } => {
+            EventKind::Ended { fence, cause, .. } => {
                 let there = users.holders.len();
                 users.holders.retain(|(key, held, _)| (*key, *held) != (event.key, fence.0));
                 if cause == holdfast_core::Cause::Unclaimed {
@@ -180,9 +180,9 @@ fn limits_set(entry: &Entry, lock: &LockName) -> Vec<Option<u32>> {
 }
 
 fn has_come(event: &Event) -> bool {
-    matches!(event.what, Happening::Queued | Happening::Acquired { from_queue: false, .. })
+    matches!(event.what, EventKind::Queued | EventKind::Acquired { from_queue: false, .. })
 }
 
 fn has_gone(event: &Event, key: &AttemptKey) -> bool {
-    event.key == *key && matches!(event.what, Happening::Left(_) | Happening::Ended { .. })
+    event.key == *key && matches!(event.what, EventKind::Left(_) | EventKind::Ended { .. })
 }

@@ -216,7 +216,7 @@ mod tests {
             share,
             deed: Deed::Acquire { wait_ms: 0 },
             ttl_ms: 1_000,
-            terms: holdfast_core::Terms::default(),
+            terms: holdfast_core::HoldOptions::default(),
             invoked: at_ms * MS,
             returned: (at_ms + 1) * MS,
             came: Came::Granted(fence, 1_000),
@@ -233,7 +233,7 @@ mod tests {
     /// A least hold keeps the lock from others after its release, and the holder hears no more of it.
     #[test]
     fn a_release_that_takes_effect_later_contradicts_nobody() {
-        let terms = holdfast_core::Terms::new(0, 600, None, None).unwrap();
+        let terms = holdfast_core::HoldOptions::new(0, 600, None, None).unwrap();
         let held = Line { terms, ..granted(1, Share::Exclusive, 7, 10) };
         let at = |at_ms: u64, deed, came| Line {
             deed,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{Cause, Event, Happening, LockName, Op, Rejection, SessionId};
+use holdfast_core::{Cause, Event, EventKind, LockName, Op, Rejection, SessionId};
 
 use crate::sim::invariants::asked::Asked;
 use crate::sim::invariants::shares::{Shares, Users};
@@ -48,9 +48,9 @@ fn note_ends_of_sessions(entry: &Entry, asked: &Asked<'_>) {
     let mut ends: BTreeMap<SessionId, (Cause, usize, usize)> = BTreeMap::new();
     for event in &entry.events {
         let (cause, is_hold) = match event.what {
-            Happening::Ended { cause, .. } => (cause, true),
-            Happening::Left(cause) => (cause, false),
-            Happening::Queued | Happening::Acquired { .. } | Happening::Changed { .. } => continue,
+            EventKind::Ended { cause, .. } => (cause, true),
+            EventKind::Left(cause) => (cause, false),
+            EventKind::Queued | EventKind::Acquired { .. } | EventKind::Changed { .. } => continue,
         };
         let session = asked.session_of(&event.key);
         let session = session.filter(|_| matches!(cause, Cause::SessionEnded | Cause::SessionExpired));
@@ -80,20 +80,20 @@ fn note_event(event: &Event, shares: &Shares<'_>, asked: &Asked<'_>) {
     let is_many = asked.whole_of(&event.key).is_some();
     let users = shares.of(&event.lock);
     match event.what {
-        Happening::Acquired { from_queue: true, .. } if is_many => {
+        EventKind::Acquired { from_queue: true, .. } if is_many => {
             saw("many locks granted at once from their queues");
         }
-        Happening::Acquired { from_queue: true, .. } if session.is_some() => {
+        EventKind::Acquired { from_queue: true, .. } if session.is_some() => {
             saw("a grant to a session from the queue");
         }
-        Happening::Ended { cause: Cause::Unclaimed, .. } if is_many => saw("many grants taken back at once"),
-        Happening::Queued if session.is_some() => {
+        EventKind::Ended { cause: Cause::Unclaimed, .. } if is_many => saw("many grants taken back at once"),
+        EventKind::Queued if session.is_some() => {
             let mut holders = users.into_iter().flat_map(|users| &users.holders);
             if holders.any(|(key, ..)| asked.session_of(key) == session) {
                 saw("a session waited for what it held itself");
             }
         }
-        Happening::Changed { .. } if users.is_some_and(|users| !users.waiting.is_empty()) => {
+        EventKind::Changed { .. } if users.is_some_and(|users| !users.waiting.is_empty()) => {
             saw("a value proclaimed while others campaign");
         }
         _ => {}
@@ -101,7 +101,7 @@ fn note_event(event: &Event, shares: &Shares<'_>, asked: &Asked<'_>) {
 }
 
 fn is_handed_over(event: &Event) -> bool {
-    matches!(event.what, Happening::Ended { cause: Cause::HandedOver, .. })
+    matches!(event.what, EventKind::Ended { cause: Cause::HandedOver, .. })
 }
 
 /// Whether somebody else comes before the one who is granted the lock.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_core::{ClusterTime, Group, Op, VersionRange};
+use holdfast_core::{Batch, ClusterTime, Op, VersionRange};
 
 use super::*;
 use crate::disk::MemoryDisk;
@@ -31,7 +31,7 @@ fn founding() -> Founding {
 fn table() -> LockTable {
     let mut table = LockTable::default();
     let ops = vec![Op::Found { cluster: ClusterId(0xfeed) }];
-    table.apply(&Group { now: ClusterTime(0), ops });
+    table.apply(&Batch { now: ClusterTime(0), ops });
     table
 }
 
