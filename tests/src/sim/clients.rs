@@ -17,7 +17,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use holdfast_core::{
-    AttemptKey, LockName, Metadata, Owner, Rejection, Run, SessionKey, SessionRef, Share, Terms, Ttl, Wait,
+    AttemptKey, HoldOptions, LockName, Metadata, Owner, Rejection, Run, SessionKey, SessionRef, Share, Ttl,
+    Wait,
 };
 use holdfast_replica::handle::{Acquired, Attempt, CallFailure, Unanswered};
 use holdfast_replica::replica::Replica;
@@ -55,7 +56,7 @@ struct Wish {
     share: Share,
     /// What is to keep it, if it is to have no lease of its own.
     session: Option<SessionRef>,
-    terms: Terms,
+    terms: HoldOptions,
     /// What it says as a candidate.
     value: Option<u16>,
 }
@@ -80,7 +81,7 @@ impl Wish {
             wait_ms: 0,
             share: Share::Exclusive,
             session: None,
-            terms: Terms::default(),
+            terms: HoldOptions::default(),
             value: None,
         }
     }
@@ -236,7 +237,7 @@ impl Client {
             Holding::Election => (Labelled::Client, Some(self.attempts)),
             Holding::Alone | Holding::ReadersAndWriters | Holding::Permits { .. } => (Labelled::Itself, None),
         };
-        let (session, terms) = (None, Terms::default());
+        let (session, terms) = (None, HoldOptions::default());
         Wish { lock, attempt, labelled, ttl_ms, wait_ms, share, session, terms, value }
     }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use holdfast_client::schedule_period;
 use holdfast_core::{
-    Acquire, AcquireOnTerms, Answer, AttemptKey, ClusterTime, EncodedOp, Group, GroupEncoder, Home, LockName,
-    LockTable, Metadata, NodeId, Op, Outcome, Owner, Share, Terms, Ttl, Wait,
+    Acquire, AcquireWithOptions, Answer, AttemptKey, Batch, BatchEncoder, ClusterTime, EncodedOp,
+    HoldOptions, LockName, LockTable, Metadata, NodeId, Op, Origin, Outcome, Owner, Share, Ttl, Wait,
 };
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -17,14 +17,14 @@ const DAY: u64 = 24 * HOUR;
 const INTERVALS: u64 = 60;
 
 /// What a job asks for beside its TTL, for a period in milliseconds.
-type Ask = fn(u64) -> Terms;
+type Ask = fn(u64) -> HoldOptions;
 
-fn once(period_ms: u64) -> Terms {
-    Terms::new(0, 0, None, Some(period_ms)).unwrap()
+fn once(period_ms: u64) -> HoldOptions {
+    HoldOptions::new(0, 0, None, Some(period_ms)).unwrap()
 }
 
-fn min_hold(period_ms: u64) -> Terms {
-    Terms::new(0, period_ms, None, None).unwrap()
+fn min_hold(period_ms: u64) -> HoldOptions {
+    HoldOptions::new(0, period_ms, None, None).unwrap()
 }
 
 fn period_ms(interval_ms: u64) -> u64 {
@@ -40,13 +40,13 @@ struct Service {
 
 impl Service {
     fn apply(&mut self, at_ms: u64, op: &Op) -> Outcome {
-        let mut encoder = GroupEncoder::new(ClusterTime(at_ms));
+        let mut encoder = BatchEncoder::new(ClusterTime(at_ms));
         encoder.push(&EncodedOp::new(op));
-        self.table.apply(&Group::decode(&encoder.finish()).unwrap()).outcomes.remove(0)
+        self.table.apply(&Batch::decode(&encoder.finish()).unwrap()).outcomes.remove(0)
     }
 
     /// A tick of some machine's schedule: whether the job ran.
-    fn runs(&mut self, at_ms: u64, terms: Terms) -> bool {
+    fn runs(&mut self, at_ms: u64, terms: HoldOptions) -> bool {
         self.jobs += 1;
         let lock = LockName::new("nightly").unwrap();
         let key = AttemptKey(u128::from(self.jobs).to_be_bytes());
@@ -57,11 +57,11 @@ impl Service {
             ttl: Ttl::from_ms(60_000).unwrap(),
             wait: Wait::from_ms(0).unwrap(),
             metadata: Metadata::default(),
-            home: Home { node: NodeId(1), boot: 1, call: self.jobs },
+            origin: Origin { node: NodeId(1), boot: 1, call: self.jobs },
         };
-        let op = AcquireOnTerms { acquire, share: Share::Exclusive, session: None, terms };
+        let op = AcquireWithOptions { acquire, share: Share::Exclusive, session: None, terms };
         let is_granted =
-            matches!(self.apply(at_ms, &Op::AcquireOnTerms(Box::new(op))), Ok(Answer::Granted(_)));
+            matches!(self.apply(at_ms, &Op::AcquireWithOptions(Box::new(op))), Ok(Answer::Granted(_)));
         if is_granted {
             self.apply(at_ms, &Op::ReleaseDone { lock, key }).unwrap();
         }
@@ -70,7 +70,7 @@ impl Service {
 }
 
 /// How many runs each interval has, where each machine's tick of each interval is late by up to `jitter_ms`.
-fn runs(interval_ms: u64, jitter_ms: u64, machines: u64, seed: u64, terms: Terms) -> Vec<u64> {
+fn runs(interval_ms: u64, jitter_ms: u64, machines: u64, seed: u64, terms: HoldOptions) -> Vec<u64> {
     let mut random = StdRng::seed_from_u64(seed);
     let mut ticks = BTreeMap::new();
     for interval in 1..=INTERVALS {

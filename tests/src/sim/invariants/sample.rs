@@ -2,8 +2,8 @@
 
 use holdfast_core::{
     Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, Cause, ClusterTime, Event, EventKind,
-    Fence, Grant, Intervention, Item, Limit, LockList, LockName, Metadata, NodeId, Op, Origin, Outcome,
-    Owner, Place, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Share, Terms, Ttl, Wait,
+    Fence, Grant, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, NodeId, Op, Origin,
+    Outcome, Owner, Place, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Share, Ttl, Wait,
 };
 
 use crate::sim::executor::MS;
@@ -58,7 +58,7 @@ pub(super) fn release(number: u8) -> Op {
     Op::Release { lock: lock(), key: key(number) }
 }
 
-pub(super) fn acquire_on_terms(number: u8, terms: Terms) -> Op {
+pub(super) fn acquire_on_terms(number: u8, terms: HoldOptions) -> Op {
     let acquire = attempt(number, 1, 1_000, 9_000);
     Op::AcquireWithOptions(Box::new(AcquireWithOptions {
         acquire,
