@@ -5,16 +5,18 @@ use std::path::Path;
 use crate::files;
 
 /// What each crate of ours may depend on among ours.
-const ALLOWED: [(&str, &[&str]); 7] = [
+const ALLOWED: [(&str, &[&str]); 8] = [
     ("holdfast-core", &[]),
+    ("holdfast-access", &[]),
     ("holdfast-api", &["holdfast-core"]),
     ("holdfast-replica", &["holdfast-core"]),
-    ("holdfast-server", &["holdfast-api", "holdfast-core", "holdfast-replica"]),
+    ("holdfast-server", &["holdfast-access", "holdfast-api", "holdfast-core", "holdfast-replica"]),
     ("holdfast-client", &["holdfast-api", "holdfast-core"]),
     ("holdfast-history", &[]),
     (
         "holdfast",
         &[
+            "holdfast-access",
             "holdfast-api",
             "holdfast-bench",
             "holdfast-client",

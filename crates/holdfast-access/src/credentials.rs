@@ -1,0 +1,38 @@
+//! What a request shows to prove who makes it.
+
+use crate::key::KeyHash;
+
+/// The proof that a request comes with.
+#[derive(Clone, Copy, Debug)]
+pub enum Credentials<'a> {
+    /// No certificate and no `Authorization` header.
+    None,
+    /// A certificate that the TLS handshake has verified.
+    Certificate(Certificate<'a>),
+    /// An API key.
+    Key(KeyHash),
+    /// An `Authorization` header without an API key, or a certificate that has expired since the handshake.
+    Invalid,
+}
+
+/// What a verified certificate says.
+#[derive(Clone, Copy, Debug)]
+pub struct Certificate<'a> {
+    /// What it was issued for.
+    pub role: Role,
+    /// Its main name.
+    pub name: &'a str,
+    /// All names that `certificates` in the access text can match. The first match decides.
+    pub names: &'a [String],
+}
+
+/// What a certificate was issued for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// A member of the cluster, or a node that wants to join.
+    Node,
+    /// A program or a person whose rights are in the access text.
+    Client,
+    /// A person who may do everything.
+    Operator,
+}

@@ -1,0 +1,73 @@
+//! Compares what two access texts say. Comments, order and layout make no difference.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::policy::{Policy, Quotas};
+
+/// A statement that only one of two texts makes, such as `[billing] hold "jobs/*"`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// Only the old text makes it.
+    Removed(String),
+    /// Only the new text makes it.
+    Added(String),
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Removed(statement) => write!(f, "- {statement}"),
+            Self::Added(statement) => write!(f, "+ {statement}"),
+        }
+    }
+}
+
+/// The changes from `old` to `new`, sorted by caller. `old` is none before the first text.
+pub fn diff(old: Option<&Policy>, new: &Policy) -> Vec<Change> {
+    let (old, new) = (old.map(statements).unwrap_or_default(), statements(new));
+    let change = |statement: &String| match new.contains(statement) {
+        true => Change::Added(statement.clone()),
+        false => Change::Removed(statement.clone()),
+    };
+    old.symmetric_difference(&new).map(change).collect()
+}
+
+fn statements(policy: &Policy) -> BTreeSet<String> {
+    let mut all = BTreeSet::from([format!("enforce = {}", policy.enforce)]);
+    let caller = |index: &usize| &policy.sections[*index].name;
+    all.extend(
+        policy.by_certificate.iter().map(|(name, index)| format!("[{}] certificate {name:?}", caller(index))),
+    );
+    all.extend(policy.by_key.iter().map(|(hash, index)| format!("[{}] key {hash}", caller(index))));
+    for section in &policy.sections {
+        let name = &section.name;
+        for rule in &section.rules {
+            all.insert(format!("[{name}] {} {:?}", rule.right.as_str(), rule.pattern.to_string()));
+        }
+        all.extend(section.admin.map(|_| format!("[{name}] admin")));
+        all.extend(section.metrics.map(|_| format!("[{name}] metrics")));
+        let Quotas { holds, waits, sessions, calls_per_s } = section.quotas;
+        let calls_per_s = calls_per_s.map(u32::from);
+        for (which, limit) in
+            [("holds", holds), ("waits", waits), ("sessions", sessions), ("calls_per_s", calls_per_s)]
+        {
+            all.extend(limit.map(|limit| format!("[{name}] most.{which} = {limit}")));
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parse::parse;
+
+    #[test]
+    fn a_diff_has_changes_of_meaning_only() {
+        let old = parse("[a]\nhold = ['x', 'y']\nread = ['r']\nadmin = true").unwrap();
+        let new = parse("# New\n[a]\nadmin = ['*']\nhold = ['y', 'x', 'z*']\nmost.waits = 2").unwrap();
+        let lines: Vec<_> = diff(Some(&old), &new).iter().map(Change::to_string).collect();
+        assert_eq!(lines, [r#"+ [a] hold "z*""#, "+ [a] most.waits = 2", r#"- [a] read "r""#]);
+    }
+}

@@ -1,0 +1,95 @@
+//! Seeded mutation fuzzing of the access text and the key header. `HOLDFAST_FUZZ_CASES` makes a run longer.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use crate::{ANYBODY, ApiKey, Baseline, Basis, Decision, KeyHash, Need, Right, Rules, Schemes, parse};
+
+const PIECES: [&str; 16] = [
+    "*",
+    "\"",
+    "[",
+    "]",
+    "\n",
+    "\r\n",
+    "\u{feff}",
+    "é",
+    "=",
+    " ",
+    ":",
+    "#",
+    "99999999999",
+    "\\u001b",
+    "hfk_",
+    "\n[anybody]\n",
+];
+
+fn mutations(valid: &str) -> impl Iterator<Item = Vec<u8>> {
+    let cases = std::env::var("HOLDFAST_FUZZ_CASES").map_or(3_000, |cases| cases.parse().unwrap());
+    let mut rng = StdRng::seed_from_u64(1);
+    (0..cases).map(move |_: u64| {
+        let mut bytes = valid.as_bytes().to_vec();
+        for _ in 0..rng.random_range(1..4) {
+            let start = rng.random_range(0..=bytes.len());
+            let end = bytes.len().min(start + rng.random_range(0..4));
+            let replacement = match rng.random_range(0..4) {
+                0 => Vec::new(),
+                1 => vec![rng.random()],
+                2 => bytes[rng.random_range(0..=start)..end].to_vec(),
+                _ => PIECES[rng.random_range(0..PIECES.len())].into(),
+            };
+            bytes.splice(start..end, replacement);
+        }
+        bytes
+    })
+}
+
+#[test]
+fn a_damaged_text_is_refused_with_a_line_or_allows_only_what_it_says() {
+    let valid = format!(
+        "enforce = true\n[billing] # Invoices\ncertificates = [\"b\"]\nkeys = [\"{}\"]\nhold = [\"invoices/*\", \"nightly\"]\n\
+         admin = false\nmost = {{ holds = 10, calls_per_s = 5 }}\n\n[anybody]\nmetrics = true\n",
+        ApiKey::from_random([1; 32]).hash()
+    );
+    let (mut allowed, mut refused) = (0, 0);
+    for bytes in mutations(&valid) {
+        let text = String::from_utf8_lossy(&bytes);
+        let lines: Vec<_> = text.split('\n').collect();
+        match parse(&text) {
+            Ok(policy) => {
+                let rules = Rules { baseline: Baseline::Proven, policy: Some(policy) };
+                assert!(!rules.assume(ANYBODY).may(Need::Admin), "{text:?}");
+                let decision = rules.assume("billing").decide(Need::Lock(Right::Hold, "invoices/7/x"));
+                if let Decision::Allowed(Basis::Line(line)) = decision {
+                    assert!(lines[line - 1].contains('*'), "{text:?}");
+                    allowed += 1;
+                }
+            }
+            Err(error) => {
+                assert!((1..=lines.len()).contains(&error.line), "{text:?}");
+                assert!(!error.to_string().contains(char::is_control), "{error:?}");
+                refused += 1;
+            }
+        }
+    }
+    assert!(allowed > 0 && refused > 0);
+}
+
+#[test]
+fn a_damaged_header_proves_a_key_only_if_it_still_has_all_of_it() {
+    let key = ApiKey::from_random(std::array::from_fn(|index| index as u8));
+    let basic = format!("Basic {}", STANDARD.encode(format!("user:{}", key.expose())));
+    for valid in [format!("Bearer {}", key.expose()), basic] {
+        let proves =
+            |header: &Vec<u8>| KeyHash::from_header(header, Schemes::BearerOrBasic) == Some(key.hash());
+        let accepted: Vec<_> = mutations(&valid).filter(proves).collect();
+        assert!(!accepted.is_empty());
+        for header in accepted {
+            let parameter = header.trim_ascii().rsplit(u8::is_ascii_whitespace).next().unwrap();
+            let plain = STANDARD.decode(parameter).unwrap_or(parameter.to_vec());
+            assert!(plain.trim_ascii().ends_with(key.expose().as_bytes()), "{header:?}");
+        }
+    }
+}

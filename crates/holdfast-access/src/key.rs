@@ -1,0 +1,152 @@
+//! API keys, their hashes, and the `Authorization` header that carries them.
+//!
+//! A key has 256 random bits, so one SHA-256 protects it. Only hashes are compared, so the time of a comparison reveals
+//! nothing about a key.
+
+use std::fmt;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use sha2::{Digest, Sha256};
+
+const KEY_PREFIX: &str = "hfk_";
+const HASH_PREFIX: &str = "sha256:";
+const HEADER_LEN_MAX: usize = 1024;
+/// The prefix counts as the start of a key if this many letters and digits follow it.
+const KEY_LIKE_LEN: usize = 32;
+
+/// A new API key. `Debug` does not print it.
+pub struct ApiKey(String);
+
+impl ApiKey {
+    /// The key for these random bytes: `hfk_` and 64 hexadecimal digits.
+    pub fn from_random(bytes: [u8; 32]) -> Self {
+        Self(format!("{KEY_PREFIX}{}", hex(&bytes)))
+    }
+
+    /// The secret.
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+
+    /// What the access text stores.
+    pub fn hash(&self) -> KeyHash {
+        KeyHash::of(self.0.as_bytes())
+    }
+}
+
+impl fmt::Debug for ApiKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ApiKey(..)")
+    }
+}
+
+/// The authentication schemes that a route accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Schemes {
+    /// `Bearer KEY`.
+    Bearer,
+    /// Also `Basic`, with any user name and the key as the password.
+    BearerOrBasic,
+}
+
+/// The SHA-256 of a key, including its prefix. It is written as `sha256:` and 64 hexadecimal digits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct KeyHash([u8; 32]);
+
+impl KeyHash {
+    /// The hash of the key in the value of an `Authorization` header; none if the value has no key.
+    pub fn from_header(value: &[u8], schemes: Schemes) -> Option<Self> {
+        if value.len() > HEADER_LEN_MAX {
+            return None;
+        }
+        let (scheme, parameter) = split_once(value.trim_ascii(), b' ')?;
+        if scheme.eq_ignore_ascii_case(b"bearer") {
+            Self::of_key(parameter)
+        } else if scheme.eq_ignore_ascii_case(b"basic") && schemes == Schemes::BearerOrBasic {
+            let decoded = STANDARD.decode(parameter.trim_ascii()).ok()?;
+            let (_user, password) = split_once(&decoded, b':')?;
+            Self::of_key(password)
+        } else {
+            None
+        }
+    }
+
+    /// Reads the written form.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (prefix, digits) = text.split_at_checked(HASH_PREFIX.len())?;
+        let is_hex = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+        if !prefix.eq_ignore_ascii_case(HASH_PREFIX) || !is_hex {
+            return None;
+        }
+        let mut hash = [0; 32];
+        for (index, byte) in hash.iter_mut().enumerate() {
+            *byte = u8::from_str_radix(&digits[2 * index..][..2], 16).ok()?;
+        }
+        Some(Self(hash))
+    }
+
+    fn of_key(text: &[u8]) -> Option<Self> {
+        let key = text.trim_ascii();
+        key.starts_with(KEY_PREFIX.as_bytes()).then(|| Self::of(key))
+    }
+
+    fn of(key: &[u8]) -> Self {
+        Self(Sha256::digest(key).into())
+    }
+}
+
+impl fmt::Display for KeyHash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{HASH_PREFIX}{}", hex(&self.0))
+    }
+}
+
+/// The offset of the first thing in a text that looks like a key.
+pub(crate) fn find_key(text: &str) -> Option<usize> {
+    text.match_indices(KEY_PREFIX).map(|(offset, _)| offset).find(|offset| {
+        let rest = &text.as_bytes()[offset + KEY_PREFIX.len()..];
+        rest.get(..KEY_LIKE_LEN).is_some_and(|start| start.iter().all(u8::is_ascii_alphanumeric))
+    })
+}
+
+fn split_once(bytes: &[u8], separator: u8) -> Option<(&[u8], &[u8])> {
+    let index = bytes.iter().position(|byte| *byte == separator)?;
+    Some((&bytes[..index], &bytes[index + 1..]))
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hash_is_what_sha256sum_prints_for_the_key() {
+        let key = ApiKey::from_random([0; 32]);
+        let written = "sha256:9dd26fd138fe391518d159cd34f6b31ec9a7339f5ed3835e3582df6f451d1535";
+        assert_eq!(key.hash().to_string(), written);
+        assert_eq!(KeyHash::parse(&written.to_uppercase()), Some(key.hash()));
+        assert!(!format!("{key:?}").contains("000"));
+    }
+
+    #[test]
+    fn basic_carries_a_key_only_where_it_is_accepted() {
+        let key = ApiKey::from_random([7; 32]);
+        let basic = format!("Basic {}", STANDARD.encode(format!("terraform:{}", key.expose())));
+        assert_eq!(KeyHash::from_header(basic.as_bytes(), Schemes::BearerOrBasic), Some(key.hash()));
+        assert_eq!(KeyHash::from_header(basic.as_bytes(), Schemes::Bearer), None);
+    }
+
+    #[test]
+    fn a_header_needs_a_scheme_and_a_key() {
+        let key = ApiKey::from_random([7; 32]);
+        let read = |header: &str| KeyHash::from_header(header.as_bytes(), Schemes::BearerOrBasic);
+        assert_eq!(read(&format!("bEARER  {} ", key.expose())), Some(key.hash()));
+        for header in ["", "Bearer", "Bearer ", "Basic !", key.expose(), &format!("Bearer {}", key.hash())] {
+            assert_eq!(read(header), None, "{header}");
+        }
+    }
+}

@@ -1,0 +1,343 @@
+//! Reads an access text. The `toml` crate parses the syntax; this module checks the fields and keeps their lines.
+
+use std::num::NonZeroU32;
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use crate::key::{KeyHash, find_key};
+use crate::pattern::Pattern;
+use crate::policy::{ANYBODY, Policy, Quotas, Right, Rule, Section};
+
+/// The longest access text, in bytes.
+pub const TEXT_LEN_MAX: usize = 64 * 1024;
+const CALLER_LEN_MAX: usize = 64;
+const QUOTA_MAX: u32 = 1_000_000_000;
+/// How many characters of a name or a value an error repeats.
+const SHOWN_MAX: usize = 80;
+
+const FIELDS: &str = "certificates, keys, read, hold, operate, admin, metrics, most";
+const QUOTAS: &str = "holds, waits, sessions, calls_per_s";
+const PATTERNS: &str = r#"lock names and prefixes that end in *, such as ["nightly", "jobs/*"]"#;
+const CERTIFICATES: &str = r#"whole names of certificates, such as ["billing"]"#;
+const HASHES: &str = "key hashes as `holdfast access key` prints them: sha256: and 64 hexadecimal digits";
+
+/// What is wrong with an access text. It never repeats a key.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {field}: {problem}")]
+pub struct TextError {
+    /// Counted from 1.
+    pub line: usize,
+    /// The path of the field, such as `billing.most.holds`.
+    pub field: String,
+    /// What is wrong, and what is allowed.
+    pub problem: String,
+}
+
+/// Reads an access text.
+///
+/// # Errors
+/// The first mistake in the text.
+pub fn parse(text: &str) -> Result<Policy, TextError> {
+    let source = Source::new(text);
+    if text.len() > TEXT_LEN_MAX {
+        let problem = format!("is too long; at most {TEXT_LEN_MAX} bytes (64 KiB) are allowed");
+        return Err(TextError { line: source.line(TEXT_LEN_MAX), field: "the text".into(), problem });
+    }
+    // This check comes first and includes comments, so a key gets into no error, log entry or backup.
+    if let Some(offset) = find_key(text) {
+        let problem = format!("this line has a key, which is a secret; allowed are {HASHES}");
+        return Err(TextError { line: source.line(offset), field: "keys".into(), problem });
+    }
+    let root = DeTable::parse(text).map_err(|error| source.syntax_error(&error))?;
+    let mut policy = Policy::empty();
+    for (name, field) in source.fields("", root.get_ref()) {
+        match name {
+            "enforce" => policy.enforce = field.flag()?,
+            _ => add_section(&mut policy, name, &field)?,
+        }
+    }
+    Ok(policy)
+}
+
+/// Checks the name of a section.
+///
+/// # Errors
+/// The rule for names.
+pub fn check_caller_name(name: &str) -> Result<(), &'static str> {
+    let is_allowed = |c: char| c.is_alphanumeric() || "-_.@".contains(c);
+    match (1..=CALLER_LEN_MAX).contains(&name.len()) && name.chars().all(is_allowed) {
+        true => Ok(()),
+        false => Err("the name of a caller has 1 to 64 bytes of letters, digits and - _ . @"),
+    }
+}
+
+fn add_section(policy: &mut Policy, name: &str, header: &Field<'_>) -> Result<(), TextError> {
+    let fields = header
+        .table("is unknown here; allowed are `enforce` and one section for each caller, such as [billing]")?;
+    check_caller_name(name).map_err(|rule| header.error(rule))?;
+    let index = policy.sections.len();
+    if name == ANYBODY {
+        policy.anybody = Some(index);
+    } else if name.eq_ignore_ascii_case(ANYBODY) {
+        return Err(header.error("must be written in lower case: [anybody]"));
+    }
+    let mut section = Section { name: name.into(), line: header.line, ..Section::default() };
+    for (key, field) in fields {
+        match key {
+            "certificates" | "keys" if name == ANYBODY => {
+                return Err(field.error(
+                    "is not allowed in [anybody], which needs no proof; give the caller its own section",
+                ));
+            }
+            "certificates" => add_certificates(policy, index, &field)?,
+            "keys" => add_keys(policy, index, &field)?,
+            "read" => section.rules.extend(rules(Right::Read, &field)?),
+            "hold" => section.rules.extend(rules(Right::Hold, &field)?),
+            "operate" => section.rules.extend(rules(Right::Operate, &field)?),
+            "admin" => section.admin = admin(&field)?.then_some(field.line),
+            "metrics" => section.metrics = field.flag()?.then_some(field.line),
+            "most" => section.quotas = quotas(&field)?,
+            "enforce" => {
+                return Err(
+                    field.error("applies to the whole text; it is allowed only above the first section")
+                );
+            }
+            _ => return Err(field.error(format!("is unknown; allowed are {FIELDS}"))),
+        }
+    }
+    policy.sections.push(section);
+    Ok(())
+}
+
+fn add_certificates(policy: &mut Policy, section: usize, field: &Field<'_>) -> Result<(), TextError> {
+    for (name, line) in field.strings(CERTIFICATES)? {
+        if name.is_empty() || name.ends_with('*') || name.contains(char::is_control) {
+            return Err(
+                field.error_at(line, format!("\"{}\" is no name; allowed are {CERTIFICATES}", shown(name)))
+            );
+        }
+        if let Some(other) =
+            policy.by_certificate.insert(name.into(), section).filter(|other| *other != section)
+        {
+            return Err(field.error_at(line, taken(&format!("\"{}\"", shown(name)), &policy.sections[other])));
+        }
+    }
+    Ok(())
+}
+
+fn add_keys(policy: &mut Policy, section: usize, field: &Field<'_>) -> Result<(), TextError> {
+    for (text, line) in field.strings(HASHES)? {
+        let hash = KeyHash::parse(text).ok_or_else(|| {
+            field.error_at(line, format!("has an entry that is no hash; allowed are {HASHES}"))
+        })?;
+        if let Some(other) = policy.by_key.insert(hash, section).filter(|other| *other != section) {
+            return Err(field.error_at(line, taken("this key", &policy.sections[other])));
+        }
+    }
+    Ok(())
+}
+
+fn taken(what: &str, other: &Section) -> String {
+    format!(
+        "{what} already belongs to [{}] of line {}; it is allowed in one section only",
+        other.name, other.line
+    )
+}
+
+fn rules(right: Right, field: &Field<'_>) -> Result<Vec<Rule>, TextError> {
+    let rule = |(text, line)| match Pattern::parse(text) {
+        Ok(pattern) => Ok(Rule { right, pattern, line }),
+        Err(problem) => {
+            Err(field.error_at(line, format!("\"{}\" {problem}; allowed are {PATTERNS}", shown(text))))
+        }
+    };
+    field.strings(PATTERNS)?.into_iter().map(rule).collect()
+}
+
+/// `admin` is a flag, but it may be written like the other rights.
+fn admin(field: &Field<'_>) -> Result<bool, TextError> {
+    match field.value {
+        DeValue::Boolean(flag) => Ok(*flag),
+        DeValue::Array(list) if list.iter().all(|item| item.get_ref().as_str() == Some("*")) => {
+            Ok(!list.is_empty())
+        }
+        _ => Err(field.error(r#"applies to the whole cluster; allowed are true, false and ["*"]"#)),
+    }
+}
+
+fn quotas(most: &Field<'_>) -> Result<Quotas, TextError> {
+    let mut quotas = Quotas::default();
+    for (key, field) in
+        most.table(&format!("must be a table such as {{ holds = 100 }}; allowed in it are {QUOTAS}"))?
+    {
+        match key {
+            "holds" => quotas.holds = Some(field.count(0)?),
+            "waits" => quotas.waits = Some(field.count(0)?),
+            "sessions" => quotas.sessions = Some(field.count(0)?),
+            "calls_per_s" => quotas.calls_per_s = NonZeroU32::new(field.count(1)?),
+            _ => return Err(field.error(format!("is unknown; allowed are {QUOTAS}"))),
+        }
+    }
+    Ok(quotas)
+}
+
+/// A part of the text, shortened and safe to print on a terminal.
+fn shown(text: &str) -> String {
+    text.chars().take(SHOWN_MAX).flat_map(char::escape_debug).collect()
+}
+
+/// The text and the offsets of its line feeds.
+struct Source<'a> {
+    text: &'a str,
+    line_ends: Vec<usize>,
+}
+
+impl<'a> Source<'a> {
+    fn new(text: &'a str) -> Self {
+        Self { text, line_ends: text.match_indices('\n').map(|(offset, _)| offset).collect() }
+    }
+
+    fn line(&self, offset: usize) -> usize {
+        1 + self.line_ends.partition_point(|end| *end < offset)
+    }
+
+    /// The fields of a table, in the order of the text.
+    fn fields(&'a self, parent: &str, table: &'a DeTable<'a>) -> Vec<(&'a str, Field<'a>)> {
+        let mut fields = Vec::new();
+        for (key, value) in table {
+            let name: &str = key.get_ref();
+            let path = format!("{parent}{}", shown(name));
+            fields.push((
+                name,
+                Field { source: self, path, line: self.line(key.span().start), value: value.get_ref() },
+            ));
+        }
+        fields.sort_by_key(|(_, field)| field.line);
+        fields
+    }
+
+    /// The parser knows no field, so the error names the word that the line starts with.
+    fn syntax_error(&self, error: &toml::de::Error) -> TextError {
+        let line = self.line(error.span().map_or(0, |span| span.start));
+        let content =
+            self.text.lines().nth(line - 1).unwrap_or_default().trim_start_matches([' ', '\t', '[']);
+        let word = content.split(['=', ']', ' ']).next().filter(|word| check_caller_name(word).is_ok());
+        TextError {
+            line,
+            field: word.unwrap_or("the text").into(),
+            problem: format!("is not valid TOML: {}", error.message()),
+        }
+    }
+}
+
+/// A value and its place in the text.
+struct Field<'a> {
+    source: &'a Source<'a>,
+    path: String,
+    line: usize,
+    value: &'a DeValue<'a>,
+}
+
+impl<'a> Field<'a> {
+    fn flag(&self) -> Result<bool, TextError> {
+        self.value.as_bool().ok_or_else(|| self.error("must be true or false, without quotes"))
+    }
+
+    fn count(&self, min: u32) -> Result<u32, TextError> {
+        let number = self
+            .value
+            .as_integer()
+            .and_then(|number| u32::from_str_radix(number.as_str(), number.radix()).ok());
+        number.filter(|number| (min..=QUOTA_MAX).contains(number)).ok_or_else(|| {
+            self.error(format!("must be a whole number from {min} to {QUOTA_MAX}; leave it out for no limit"))
+        })
+    }
+
+    /// The strings of a list, each with its line.
+    fn strings(&self, allowed: &str) -> Result<Vec<(&'a str, usize)>, TextError> {
+        let wrong = |line| self.error_at(line, format!("must be a list of {allowed}"));
+        let string = |item: &'a Spanned<DeValue<'a>>| {
+            let line = self.source.line(item.span().start);
+            item.get_ref().as_str().map(|text| (text, line)).ok_or_else(|| wrong(line))
+        };
+        self.value.as_array().ok_or_else(|| wrong(self.line))?.iter().map(string).collect()
+    }
+
+    fn table(&self, problem: &str) -> Result<Vec<(&'a str, Field<'a>)>, TextError> {
+        let table = self.value.as_table().ok_or_else(|| self.error(problem))?;
+        Ok(self.source.fields(&format!("{}.", self.path), table))
+    }
+
+    fn error(&self, problem: impl Into<String>) -> TextError {
+        self.error_at(self.line, problem)
+    }
+
+    fn error_at(&self, line: usize, problem: impl Into<String>) -> TextError {
+        TextError { line, field: self.path.clone(), problem: problem.into() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::key::ApiKey;
+
+    #[test]
+    fn an_error_names_line_field_and_what_is_allowed() {
+        let hash = ApiKey::from_random([1; 32]).hash();
+        let cases = [
+            ("[a]\nholds = []", 2, "a.holds", FIELDS),
+            ("[a]\nhold = 'x'", 2, "a.hold", PATTERNS),
+            ("[a]\nread = [\n'x',\n'a*b']", 4, "a.read", "not at the end"),
+            ("[a]\nread = ['']", 2, "a.read", "is empty"),
+            (&format!("[a]\nread = ['{}']", "x".repeat(513)), 2, "a.read", "512"),
+            ("[a]\noperate = [1]", 2, "a.operate", PATTERNS),
+            ("[a]\nadmin = ['jobs/*']", 2, "a.admin", "whole cluster"),
+            ("[a]\nkeys = ['sha256:12']", 2, "a.keys", HASHES),
+            ("[a]\ncertificates = ['*']", 2, "a.certificates", CERTIFICATES),
+            ("[b]\ncertificates = ['x']\n[a]\ncertificates = ['x']", 4, "a.certificates", "[b] of line 1"),
+            (&format!("[a]\nkeys = ['{hash}']\n[b]\nkeys = ['{hash}']"), 4, "b.keys", "[a] of line 1"),
+            ("[a]\nmost = { holds = -1 }", 2, "a.most.holds", "from 0 to"),
+            ("[a]\nmost = { calls_per_s = 0 }", 2, "a.most.calls_per_s", "from 1 to"),
+            ("[a]\n[a.most]\nlocks = 1", 3, "a.most.locks", QUOTAS),
+            ("[a]\nenforce = false", 2, "a.enforce", "above the first section"),
+            ("enforce = 'false'", 1, "enforce", "true or false"),
+            ("\nhold = ['x']", 2, "hold", "section"),
+            ("[anybody]\nkeys = []", 2, "anybody.keys", "its own section"),
+            ("[Anybody]", 1, "Anybody", "lower case"),
+            ("['a b']", 1, "a b", "letters"),
+            ("[a]\n[a]", 2, "a", "duplicate"),
+            ("[a]\nhold = [jobs]", 2, "hold", "TOML"),
+            (&"#".repeat(TEXT_LEN_MAX + 1), 1, "the text", "65536"),
+        ];
+        for (text, line, field, allowed) in cases {
+            let error = parse(text).unwrap_err();
+            assert_eq!((error.line, error.field.as_str()), (line, field), "{error}");
+            assert!(error.problem.contains(allowed), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_text_saved_on_windows_means_the_same() {
+        let text = "enforce = false\n\n[a] # b\nhold = [\n  'x',\n]\nmost = { holds = 1_000 }\n";
+        assert_eq!(parse(&format!("\u{feff}{}", text.replace('\n', "\r\n"))), parse(text));
+        assert_eq!(parse(text).unwrap().sections[0].quotas.holds, Some(1_000));
+    }
+
+    #[test]
+    fn a_key_in_the_text_is_refused_and_not_repeated() {
+        let key = ApiKey::from_random([0xab; 32]);
+        for line in ["keys = ['KEY']", "# KEY", "KEY = 1", "hold = ['*KEY']", "KEY"] {
+            let error = parse(&format!("[a]\n{}", line.replace("KEY", key.expose()))).unwrap_err();
+            assert!(error.line == 2 && !error.to_string().contains("abab"), "{error}");
+        }
+    }
+
+    #[test]
+    fn deep_nesting_is_an_error_and_no_stack_overflow() {
+        for text in [format!("a = {}", "[".repeat(60_000)), format!("{}a = 1", "a.".repeat(30_000))] {
+            assert!(parse(&text).is_err());
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! Decides whether a caller may do something.
+
+use std::collections::BTreeSet;
+
+use crate::credentials::{Credentials, Role};
+use crate::pattern::Pattern;
+use crate::policy::{ANYBODY, Policy, Right, Section};
+
+/// Everything that a node decides by.
+#[derive(Clone, Debug)]
+pub struct Rules {
+    /// What is allowed while no text is enforced.
+    pub baseline: Baseline,
+    /// None before the first access text.
+    pub policy: Option<Policy>,
+}
+
+/// What a node allows while no access text is enforced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Baseline {
+    /// Everybody may do everything. This is for nodes that serve plain connections.
+    Open,
+    /// Proven callers may hold and read all locks. This is for nodes that serve only TLS.
+    Proven,
+}
+
+/// What a call requires of its caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need<'a> {
+    /// To be named in the text, or to have a right through `[anybody]`.
+    Known,
+    /// To be named in the text, or `metrics = true` in `[anybody]`.
+    Metrics,
+    /// To be proven, even if the text no longer names the certificate: a release must always work.
+    Release,
+    /// This right for this lock.
+    Lock(Right, &'a str),
+    /// This right for all locks that start with this prefix.
+    Prefix(Right, &'a str),
+    /// This right for at least one lock.
+    AnyLock(Right),
+    /// The right `admin`.
+    Admin,
+    /// The certificate of a node, or the right `admin`.
+    Join,
+}
+
+/// The answer to a [`Need`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// The call is served.
+    Allowed(Basis),
+    /// The call is served only because the text says `enforce = false`.
+    WouldRefuse,
+    /// The call is refused.
+    Refused,
+}
+
+/// Why a call is allowed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Basis {
+    /// This line of the access text allows it.
+    Line(usize),
+    /// The certificate allows it, whatever the text says.
+    Certificate,
+    /// There is no text, and the [`Baseline`] allows it.
+    Baseline,
+}
+
+impl Rules {
+    /// Finds the caller that these credentials prove.
+    pub fn identify<'a>(&'a self, credentials: Credentials<'a>) -> Principal<'a> {
+        let policy = self.policy.as_ref();
+        let kind = match credentials {
+            Credentials::None => Kind::Anonymous,
+            Credentials::Invalid => Kind::Invalid,
+            Credentials::Key(hash) => {
+                let section = policy.and_then(|policy| Some(&policy.sections[*policy.by_key.get(&hash)?]));
+                section.map_or(Kind::Invalid, Kind::Listed)
+            }
+            Credentials::Certificate(certificate) => match certificate.role {
+                Role::Operator => Kind::Operator(certificate.name),
+                Role::Node => Kind::Node(certificate.name),
+                Role::Client => {
+                    let section = certificate.names.iter().find_map(|name| self.section_of_certificate(name));
+                    section.map_or(Kind::Unlisted(certificate.name), Kind::Listed)
+                }
+            },
+        };
+        Principal { rules: self, kind }
+    }
+
+    /// The caller whose section has this name, or else a client with a certificate of this name.
+    pub fn assume<'a>(&'a self, name: &'a str) -> Principal<'a> {
+        let mut sections = self.policy.iter().flat_map(|policy| &policy.sections);
+        let section =
+            sections.find(|section| section.name == name).or_else(|| self.section_of_certificate(name));
+        let kind = match name {
+            ANYBODY => Kind::Anonymous,
+            _ => section.map_or(Kind::Unlisted(name), Kind::Listed),
+        };
+        Principal { rules: self, kind }
+    }
+
+    /// Whether there is a text without `enforce = false`.
+    pub fn enforces_text(&self) -> bool {
+        self.policy.as_ref().is_some_and(Policy::is_enforced)
+    }
+
+    fn section_of_certificate(&self, name: &str) -> Option<&Section> {
+        let policy = self.policy.as_ref()?;
+        Some(&policy.sections[*policy.by_certificate.get(name)?])
+    }
+}
+
+/// A caller under certain rules.
+#[derive(Clone, Copy, Debug)]
+pub struct Principal<'a> {
+    rules: &'a Rules,
+    kind: Kind<'a>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Kind<'a> {
+    Anonymous,
+    /// Its credentials prove nothing. It does not get the rights of `[anybody]`, so that a wrong key is noticed.
+    Invalid,
+    Listed(&'a Section),
+    /// It has a client certificate that the text does not name.
+    Unlisted(&'a str),
+    Node(&'a str),
+    Operator(&'a str),
+}
+
+impl<'a> Principal<'a> {
+    /// Decides one need. A text with `enforce = false` refuses nothing that the baseline allows, and allows nothing
+    /// that both refuse.
+    pub fn decide(&self, need: Need<'_>) -> Decision {
+        if self.certificate_allows(need) {
+            return Decision::Allowed(Basis::Certificate);
+        }
+        if let Some(line) = self.line_that_allows(need) {
+            return Decision::Allowed(Basis::Line(line));
+        }
+        if self.rules.enforces_text() || !self.baseline_allows(need) {
+            return Decision::Refused;
+        }
+        match self.rules.policy {
+            Some(_) => Decision::WouldRefuse,
+            None => Decision::Allowed(Basis::Baseline),
+        }
+    }
+
+    /// Whether a call with this need is served.
+    pub fn may(&self, need: Need<'_>) -> bool {
+        self.decide(need) != Decision::Refused
+    }
+
+    /// The proven name.
+    pub fn name(&self) -> Option<&'a str> {
+        match self.kind {
+            Kind::Anonymous | Kind::Invalid => None,
+            Kind::Listed(section) => Some(&section.name),
+            Kind::Unlisted(name) | Kind::Node(name) | Kind::Operator(name) => Some(name),
+        }
+    }
+
+    /// The section whose quotas apply: the caller's own, or else `[anybody]`. Operators have none.
+    pub fn quota_section(&self) -> Option<&'a Section> {
+        match self.kind {
+            Kind::Operator(_) => None,
+            _ => self.sections().next(),
+        }
+    }
+
+    /// The locks for which calls that need this right are served.
+    pub fn patterns(&self, right: Right) -> Vec<Pattern> {
+        if self.may(Need::Prefix(right, "")) {
+            return vec![Pattern::ALL];
+        }
+        let rules = self.sections().flat_map(|section| section.rules_for(right));
+        rules.map(|rule| &rule.pattern).collect::<BTreeSet<_>>().into_iter().cloned().collect()
+    }
+
+    fn certificate_allows(&self, need: Need<'_>) -> bool {
+        match self.kind {
+            Kind::Operator(_) => true,
+            Kind::Node(_) => matches!(need, Need::Known | Need::Metrics | Need::Release | Need::Join),
+            Kind::Unlisted(_) => need == Need::Release,
+            Kind::Anonymous | Kind::Invalid | Kind::Listed(_) => false,
+        }
+    }
+
+    fn line_that_allows(&self, need: Need<'_>) -> Option<usize> {
+        if let (Kind::Listed(section), Need::Known | Need::Metrics | Need::Release) = (self.kind, need) {
+            return Some(section.line);
+        }
+        self.sections().find_map(|section| line_in(section, need))
+    }
+
+    fn baseline_allows(&self, need: Need<'_>) -> bool {
+        let is_for_clients = match need {
+            Need::Known | Need::Metrics | Need::Release => true,
+            Need::Lock(right, _) | Need::Prefix(right, _) | Need::AnyLock(right) => right != Right::Operate,
+            Need::Admin | Need::Join => false,
+        };
+        match self.rules.baseline {
+            Baseline::Open => true,
+            Baseline::Proven => is_for_clients && self.name().is_some(),
+        }
+    }
+
+    /// The caller's own section, then `[anybody]`.
+    fn sections(&self) -> impl Iterator<Item = &'a Section> + use<'a> {
+        let anybody = self.rules.policy.as_ref().and_then(|policy| Some(&policy.sections[policy.anybody?]));
+        let sections = match self.kind {
+            Kind::Invalid => [None, None],
+            Kind::Listed(own) => [Some(own), anybody],
+            Kind::Anonymous | Kind::Unlisted(_) | Kind::Node(_) | Kind::Operator(_) => [None, anybody],
+        };
+        sections.into_iter().flatten()
+    }
+}
+
+/// The first line of a section that meets a need.
+fn line_in(section: &Section, need: Need<'_>) -> Option<usize> {
+    let rule = match need {
+        Need::Admin | Need::Join => return section.admin,
+        Need::Metrics => return section.metrics,
+        Need::Known => return section.rules.first().map(|rule| rule.line).or(section.admin),
+        Need::Release => section.rules_for(Right::Hold).next(),
+        Need::AnyLock(right) => section.rules_for(right).next(),
+        Need::Lock(right, lock) => section.rules_for(right).find(|rule| rule.pattern.matches(lock)),
+        Need::Prefix(right, prefix) => section.rules_for(right).find(|rule| rule.pattern.covers(prefix)),
+    };
+    rule.map(|rule| rule.line)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::credentials::Certificate;
+    use crate::key::ApiKey;
+    use crate::parse::parse;
+
+    const TEXT: &str = "[billing]\ncertificates = ['spiffe://prod/b']\nhold = ['invoices/*',\n'nightly']\n\
+                        operate = ['jobs/*']\n[anybody]\nread = ['public/*']";
+
+    fn rules(baseline: Baseline, text: &str) -> Rules {
+        Rules { baseline, policy: Some(parse(text).unwrap()) }
+    }
+
+    #[test]
+    fn a_decision_names_the_line_that_allows() {
+        let rules = rules(Baseline::Open, TEXT);
+        let decide = |right, lock| rules.assume("billing").decide(Need::Lock(right, lock));
+        for (lock, line) in [("invoices/7", 3), ("nightly", 4), ("jobs/1", 5), ("public/1", 7)] {
+            assert_eq!(decide(Right::Read, lock), Decision::Allowed(Basis::Line(line)));
+        }
+        assert_eq!(decide(Right::Hold, "jobs/1"), Decision::Refused);
+        assert_eq!(decide(Right::Operate, "nightly"), Decision::Refused);
+    }
+
+    #[test]
+    fn a_certificate_gets_a_section_only_through_its_list_of_certificates() {
+        let rules = rules(Baseline::Proven, TEXT);
+        let may_hold = |role, names: &[String]| {
+            let certificate = Certificate { role, name: "billing", names };
+            rules.identify(Credentials::Certificate(certificate)).may(Need::Lock(Right::Hold, "nightly"))
+        };
+        assert!(may_hold(Role::Client, &["b.prod".into(), "spiffe://prod/b".into()]));
+        assert!(!may_hold(Role::Client, &["billing".into()]));
+        assert!(!may_hold(Role::Node, &["spiffe://prod/b".into()]));
+    }
+
+    #[test]
+    fn an_unknown_key_does_not_get_the_rights_of_anybody() {
+        let (rules, need) = (rules(Baseline::Open, TEXT), Need::Lock(Right::Read, "public/1"));
+        assert!(rules.identify(Credentials::None).may(need));
+        assert!(!rules.identify(Credentials::Key(ApiKey::from_random([1; 32]).hash())).may(need));
+    }
+
+    #[test]
+    fn a_text_that_is_not_enforced_does_not_open_a_secured_cluster() {
+        let (text, hold) = (format!("enforce = false\n{TEXT}"), Need::Lock(Right::Hold, "other"));
+        let secured = rules(Baseline::Proven, &text);
+        assert_eq!(secured.assume("billing").decide(hold), Decision::WouldRefuse);
+        assert_eq!(secured.assume("billing").decide(Need::Admin), Decision::Refused);
+        assert_eq!(secured.assume(ANYBODY).decide(hold), Decision::Refused);
+        assert_eq!(rules(Baseline::Open, &text).assume(ANYBODY).decide(Need::Admin), Decision::WouldRefuse);
+    }
+}
