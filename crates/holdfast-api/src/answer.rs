@@ -129,6 +129,10 @@ pub enum LockState {
 pub struct Holder {
     /// Public label.
     pub owner: String,
+    /// The name of the caller, if a certificate or a key proved one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub caller: Option<String>,
     /// The grant's number.
     pub fence: u64,
     /// In force.
@@ -165,6 +169,10 @@ pub struct Holder {
 pub struct Waiter {
     /// Public label.
     pub owner: String,
+    /// The name of the caller, if a certificate or a key proved one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub caller: Option<String>,
     /// Since it took its place.
     pub waiting_ms: u64,
 }

@@ -70,11 +70,21 @@ pub enum ErrorCode {
     BackupInProgress,
     /// It needs a newer version of the cluster than it is at; nothing was done.
     UpgradePending,
+    /// The request has no certificate and no key, or an unknown key; nothing was done.
+    Unauthenticated,
+    /// The caller lacks a right; nothing was done.
+    Forbidden,
+    /// The caller has as many holds, waits or sessions as its quota allows; nothing was done.
+    QuotaFull,
+    /// The caller makes more calls per second than its quota allows; nothing was done.
+    RateLimited,
+    /// The access text is not at the revision that the request replaces; nothing was done.
+    RevisionConflict,
 }
 
 impl ErrorCode {
     /// Every code, for documentation and tests.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 37] = [
         Self::InvalidArgument,
         Self::ForeignOrigin,
         Self::NotFound,
@@ -107,6 +117,11 @@ impl ErrorCode {
         Self::ChangeInProgress,
         Self::BackupInProgress,
         Self::UpgradePending,
+        Self::Unauthenticated,
+        Self::Forbidden,
+        Self::QuotaFull,
+        Self::RateLimited,
+        Self::RevisionConflict,
     ];
 
     /// As it stands in JSON.
@@ -144,6 +159,11 @@ impl ErrorCode {
             Self::ChangeInProgress => "change_in_progress",
             Self::BackupInProgress => "backup_in_progress",
             Self::UpgradePending => "upgrade_pending",
+            Self::Unauthenticated => "unauthenticated",
+            Self::Forbidden => "forbidden",
+            Self::QuotaFull => "quota_full",
+            Self::RateLimited => "rate_limited",
+            Self::RevisionConflict => "revision_conflict",
         }
     }
 
@@ -151,7 +171,8 @@ impl ErrorCode {
     pub fn status(self) -> u16 {
         match self {
             Self::InvalidArgument => 400,
-            Self::ForeignOrigin => 403,
+            Self::Unauthenticated => 401,
+            Self::ForeignOrigin | Self::Forbidden => 403,
             Self::NotFound | Self::SessionNotFound => 404,
             Self::MethodNotAllowed => 405,
             Self::RequestTimeout => 408,
@@ -174,9 +195,12 @@ impl ErrorCode {
             | Self::Unsafe
             | Self::ChangeInProgress
             | Self::BackupInProgress
+            | Self::QuotaFull
+            | Self::RevisionConflict
             | Self::UpgradePending => 409,
             Self::TooLarge => 413,
             Self::UnsupportedMediaType => 415,
+            Self::RateLimited => 429,
             Self::Internal => 500,
             Self::NoLeader | Self::NoSpace => 503,
             Self::UnknownOutcome => 504,
@@ -218,6 +242,11 @@ impl ErrorCode {
             Self::ChangeInProgress => "Another change of the members is under way",
             Self::BackupInProgress => "The node is taking backups already",
             Self::UpgradePending => "The cluster is not at the version that this needs",
+            Self::Unauthenticated => "The caller is not known",
+            Self::Forbidden => "The caller may not do this",
+            Self::QuotaFull => "The quota of the caller is full",
+            Self::RateLimited => "The caller makes too many calls",
+            Self::RevisionConflict => "The access text has changed",
         }
     }
 
@@ -253,6 +282,11 @@ impl ErrorCode {
             | Self::Unsafe
             | Self::ChangeInProgress
             | Self::BackupInProgress
+            | Self::Unauthenticated
+            | Self::Forbidden
+            | Self::QuotaFull
+            | Self::RateLimited
+            | Self::RevisionConflict
             | Self::UpgradePending => true,
         }
     }
@@ -267,6 +301,7 @@ impl ErrorCode {
                 | Self::QueueFull
                 | Self::ChangeInProgress
                 | Self::BackupInProgress
+                | Self::RateLimited
         )
     }
 }

@@ -249,6 +249,10 @@ impl From<Leadership> for Grant {
 pub struct Leader {
     /// Public label.
     pub owner: String,
+    /// The name of the caller, if a certificate or a key proved one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub caller: Option<String>,
     /// The number of its grant: another leader has another one, and a later one a higher one.
     pub fence: u64,
     /// What it says; null if it says nothing.

@@ -1,5 +1,6 @@
 //! JSON on the wire: requests, answers, error codes. Pure: shared by server, client and command line.
 
+mod access;
 mod answer;
 mod body;
 mod code;
@@ -14,6 +15,7 @@ mod steering;
 mod token;
 mod watching;
 
+pub use access::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
 pub use answer::{
     Cluster, ClusterHealth, Digest, Fenced, Grant, GrantMany, Health, HeldBy, Holder, LimitSet, Lock,
     LockList, LockState, Member, Mode, ReadyCheck, ReadyWarning, Released, ReleasedLock, ReleasedMany,

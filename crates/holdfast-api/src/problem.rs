@@ -32,6 +32,7 @@ pub struct Problem {
     #[schema(nullable = false)]
     pub queue_length: Option<u64>,
     /// With `limit_conflict`: the limit in force. Left out if the lock is in use without one.
+    /// With `quota_full` and `rate_limited`: the quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub limit: Option<u32>,
@@ -71,6 +72,38 @@ pub struct Problem {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub warnings: Option<Vec<ReadyWarning>>,
+    /// With `forbidden`, `quota_full` and `rate_limited`: the name of the caller.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub caller: Option<String>,
+    /// With `forbidden`: the missing right: `read`, `hold`, `operate` or `admin`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub right: Option<String>,
+    /// With `forbidden`, for a list or an event stream: the names and prefixes that the caller may read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub readable: Option<Vec<String>>,
+    /// With `quota_full`: `holds`, `waits` or `sessions`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub which: Option<String>,
+    /// With `quota_full`: how many the caller has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub used: Option<u64>,
+    /// With `rate_limited`: the time until this node accepts the next call.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub retry_after_ms: Option<u64>,
+    /// With `revision_conflict`: the current revision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub revision: Option<u64>,
+    /// With `deadlock`: how many locks `cycle` leaves out because the caller may not read them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub hidden: Option<u64>,
 }
 
 impl Problem {
@@ -95,6 +128,14 @@ impl Problem {
             done_ms_ago: None,
             checks: None,
             warnings: None,
+            caller: None,
+            right: None,
+            readable: None,
+            which: None,
+            used: None,
+            retry_after_ms: None,
+            revision: None,
+            hidden: None,
         }
     }
 }

@@ -115,6 +115,10 @@ pub struct SessionInfo {
     pub id: String,
     /// Public label.
     pub owner: String,
+    /// The name of the caller, if a certificate or a key proved one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub caller: Option<String>,
     /// In force.
     pub ttl_ms: u64,
     /// What is left of it.
@@ -123,6 +127,10 @@ pub struct SessionInfo {
     pub holds: Vec<String>,
     /// The locks that it waits for, likewise.
     pub waits: Vec<String>,
+    /// How many locks `holds` and `waits` leave out because the caller may not read them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub hidden: Option<u64>,
     /// The event counter that this is true at.
     pub seq: u64,
     /// True where a stale answer was asked for.
@@ -137,6 +145,10 @@ pub struct SessionSummary {
     pub id: String,
     /// Public label.
     pub owner: String,
+    /// The name of the caller, if a certificate or a key proved one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub caller: Option<String>,
     /// In force.
     pub ttl_ms: u64,
     /// What is left of it.

@@ -18,6 +18,10 @@ pub struct LockEvent {
     pub name: String,
     /// Public label of whom it concerns.
     pub owner: String,
+    /// The name of the caller, if a certificate or a key proved one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub caller: Option<String>,
     /// Of the hold; null for somebody who waits or waited.
     #[schema(required)]
     pub fence: Option<u64>,
@@ -76,6 +80,10 @@ pub struct PastHold {
     pub fence: u64,
     /// Public label of the holder.
     pub owner: String,
+    /// The name of the caller, if a certificate or a key proved one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub caller: Option<String>,
     /// Whether others could hold the lock beside it.
     #[serde(default)]
     pub mode: Mode,

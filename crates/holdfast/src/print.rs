@@ -70,7 +70,7 @@ pub(crate) fn election(election: &Election) -> String {
 }
 
 fn leader_line(leader: &Leader) -> String {
-    let Leader { owner, fence, value, expires_in_ms } = leader;
+    let Leader { owner, fence, value, expires_in_ms, .. } = leader;
     format!("{owner}, fence {fence}, {} left{}", text(*expires_in_ms), metadata_text(value))
 }
 

@@ -197,6 +197,8 @@ pub(crate) fn session_ended(id: SessionId, released: u64) -> Vec<u8> {
 pub(crate) fn session_info(detail: &SessionDetail, consistency: Consistency) -> Vec<u8> {
     let names = |names: &[LockName]| names.iter().map(LockName::to_string).collect();
     bytes(&SessionInfo {
+        caller: None,
+        hidden: None,
         id: detail.session.id.to_string(),
         owner: detail.session.owner.to_string(),
         ttl_ms: detail.session.ttl.ms(),
@@ -211,6 +213,7 @@ pub(crate) fn session_info(detail: &SessionDetail, consistency: Consistency) -> 
 /// A page of sessions, for everybody.
 pub(crate) fn session_list(page: &SessionPage, consistency: Consistency) -> Vec<u8> {
     let summaries = page.sessions.iter().map(|session| SessionSummary {
+        caller: None,
         id: session.id.to_string(),
         owner: session.owner.to_string(),
         ttl_ms: session.ttl.ms(),

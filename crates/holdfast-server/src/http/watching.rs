@@ -196,6 +196,7 @@ fn ending(hold: holdfast_replica::past::PastHold) -> PastHold {
     PastHold {
         fence: hold.fence.0,
         owner: hold.owner.to_string(),
+        caller: None,
         mode: mode_of(hold.share),
         permits: permits_of(hold.share),
         held_ms: hold.held_ms,

@@ -95,6 +95,11 @@ fn can_answer(route: Route, code: ErrorCode) -> bool {
         ErrorCode::Unsafe => of_members,
         ErrorCode::ChangeInProgress => matches!(route, Route::Join | Route::RemoveMember),
         ErrorCode::BackupInProgress => route == Route::Backup,
+        ErrorCode::Unauthenticated
+        | ErrorCode::Forbidden
+        | ErrorCode::QuotaFull
+        | ErrorCode::RateLimited
+        | ErrorCode::RevisionConflict => changes,
     }
 }
 

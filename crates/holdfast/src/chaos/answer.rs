@@ -97,6 +97,11 @@ fn code(code: ErrorCode) -> Option<Code> {
         | ErrorCode::Unsafe
         | ErrorCode::ChangeInProgress
         | ErrorCode::BackupInProgress
+        | ErrorCode::Unauthenticated
+        | ErrorCode::Forbidden
+        | ErrorCode::QuotaFull
+        | ErrorCode::RateLimited
+        | ErrorCode::RevisionConflict
         | ErrorCode::UpgradePending => Some(Code::InvalidArgument),
         ErrorCode::LimitConflict => Some(Code::LimitConflict),
         ErrorCode::NoLimit => Some(Code::NoLimit),

@@ -172,6 +172,7 @@ mod tests {
     fn lock(name: &str, fence: u64, held_ms: u64, waiting: u64) -> Lock {
         let holder = Holder {
             owner: "me".into(),
+            caller: None,
             fence,
             ttl_ms: 60_000,
             expires_in_ms: 60_000,
@@ -183,7 +184,10 @@ mod tests {
             max_left_ms: None,
             releasing: false,
         };
-        let queue = vec![Waiter { owner: "other".into(), waiting_ms: 5 }; usize::try_from(waiting).unwrap()];
+        let queue = vec![
+            Waiter { owner: "other".into(), caller: None, waiting_ms: 5 };
+            usize::try_from(waiting).unwrap()
+        ];
         Lock {
             name: name.into(),
             state: LockState::Held,
