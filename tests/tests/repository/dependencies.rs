@@ -5,14 +5,18 @@ use std::path::Path;
 use crate::files;
 
 /// What each crate of ours may depend on among ours.
-const ALLOWED: [(&str, &[&str]); 8] = [
+const ALLOWED: &[(&str, &[&str])] = &[
     ("holdfast-core", &[]),
     ("holdfast-access", &[]),
     ("holdfast-api", &["holdfast-core"]),
-    ("holdfast-replica", &["holdfast-core"]),
-    ("holdfast-server", &["holdfast-access", "holdfast-api", "holdfast-core", "holdfast-replica"]),
-    ("holdfast-client", &["holdfast-api", "holdfast-core"]),
+    ("holdfast-replica", &["holdfast-core", "holdfast-tls"]),
+    (
+        "holdfast-server",
+        &["holdfast-access", "holdfast-api", "holdfast-core", "holdfast-replica", "holdfast-tls"],
+    ),
+    ("holdfast-client", &["holdfast-api", "holdfast-core", "holdfast-tls"]),
     ("holdfast-history", &[]),
+    ("holdfast-tls", &[]),
     (
         "holdfast",
         &[
@@ -23,6 +27,7 @@ const ALLOWED: [(&str, &[&str]); 8] = [
             "holdfast-core",
             "holdfast-history",
             "holdfast-server",
+            "holdfast-tls",
         ],
     ),
 ];

@@ -1,0 +1,8 @@
+//! A small certificate authority that writes certificate folders.
+
+mod authority;
+mod subject;
+mod write;
+
+pub use authority::{Authority, Issued};
+pub use subject::{InvalidSubject, Subject, Validity};

@@ -1,0 +1,50 @@
+//! Replaces files so that a reader never sees half of one.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::Path;
+
+use tempfile::NamedTempFile;
+
+use crate::files::{CA_KEY, FolderError, TLS_KEY};
+
+/// Writes all files first and renames them afterwards, so a full disk does not separate a key from its certificate.
+pub(super) fn write_files(folder: &Path, files: &[(&str, &[u8])]) -> Result<(), FolderError> {
+    let write = || -> io::Result<()> {
+        fs::create_dir_all(folder)?;
+        let staged = files.iter().map(|(name, bytes)| Ok((name, stage(folder, name, bytes)?)));
+        for (name, file) in staged.collect::<io::Result<Vec<_>>>()? {
+            file.persist(folder.join(name))?;
+        }
+        Ok(())
+    };
+    write().map_err(|error| {
+        FolderError::new(
+            folder,
+            format!("cannot be written: {error}"),
+            "Choose a folder that you may write to",
+        )
+    })
+}
+
+fn stage(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<NamedTempFile> {
+    let mut file = NamedTempFile::new_in(folder)?;
+    file.write_all(bytes)?;
+    let mode = if name == TLS_KEY || name == CA_KEY { 0o600 } else { 0o644 };
+    #[cfg(unix)]
+    set_access(file.as_file(), &folder.join(name), mode)?;
+    file.as_file().sync_all()?;
+    Ok(file)
+}
+
+/// A replaced file keeps its owner and mode: a node must still read a key that root has renewed.
+#[cfg(unix)]
+fn set_access(file: &fs::File, replaced: &Path, mode_if_new: u32) -> io::Result<()> {
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+
+    let Ok(old) = fs::metadata(replaced) else {
+        return file.set_permissions(fs::Permissions::from_mode(mode_if_new));
+    };
+    fchown(file, Some(old.uid()), Some(old.gid()))?;
+    file.set_permissions(old.permissions())
+}
