@@ -1,6 +1,6 @@
 //! Whole replicas in one thread, under a seeded scheduler, with a simulated network, disk and clock.
 //!
-//! The code that runs is the product's own: everything that `holdfast_replica::world` asks of the world is handed in
+//! The code that runs is the product's own: everything that `holdfast_replica::runtime::env` asks of the world is handed in
 //! from here. The same plan gives the same run, byte for byte of its trace.
 
 mod clients;

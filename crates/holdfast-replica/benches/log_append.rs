@@ -19,8 +19,8 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use holdfast_replica::disk::FolderDisk;
-use holdfast_replica::log::{Log, LogRecord};
+use holdfast_replica::storage::disk::FolderDisk;
+use holdfast_replica::storage::log::{Log, LogRecord};
 use raft_log::api::raft_log_writer::RaftLogWriter;
 
 const BATCHES: usize = 500;

@@ -1,61 +1,29 @@
-//! One member of a cluster: consensus, storage, peers, proposals, waiting, reads.
+//! One member of a cluster.
 //!
-//! Its face is [`replica::Replica`], which speaks the language of the rules. [`node::open`] starts one in the real
-//! world; whoever hands in another [`world`] runs the same code in a simulation.
+//! A server calls [`requests::Replica`]. [`start::open()`] starts one on tokio, a data folder and TCP. The simulation runs
+//! the same code with its own implementations of the traits in [`runtime::env`].
+//!
+//! Each layer imports only those after it: `start`, `requests`, `leader`, `propose`, `apply`, `raft`, `storage`,
+//! `network`, `runtime`.
 
-#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "an adapter to the real world")]
-pub mod backup;
-pub mod directory;
-#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "an adapter to the real world")]
-pub mod disk;
-pub mod events;
-pub mod groups;
-pub mod handle;
-pub mod histogram;
-pub mod identity;
-pub mod lineage;
-pub mod lock_counters;
-pub mod log;
-pub mod measures;
-pub mod members;
-#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "an adapter to the real world")]
-pub mod node;
-#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "an adapter to the real world")]
-pub mod node_store;
-pub mod open;
-pub mod past;
-#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "an adapter to the real world")]
-pub mod peers;
-pub mod readiness;
-pub mod replica;
-pub mod snapshot_files;
-pub mod steps;
-pub mod world;
+pub mod apply;
+pub mod leader;
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
+pub mod network;
+mod propose;
+pub mod raft;
+pub mod requests;
+pub mod runtime;
+pub mod start;
+pub mod storage;
 
-mod attempts;
-mod bootstrap;
-mod chores;
-mod claims;
-mod consensus;
-mod effects;
-mod fitness;
-#[cfg(test)]
-#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "a test that starts a node")]
-mod format_1;
-mod handover;
-mod heartbeats;
-mod leadership;
-mod missing_files;
-mod other_clusters;
-mod proposals;
-mod reads;
-mod service;
-mod space;
-mod stalled_followers;
-mod status;
-mod succession;
-mod tasks;
-mod versions;
-mod waiters;
-mod watch;
-mod wire;
+/// Backup, restore and recovery, re-exported from the layers that implement them.
+pub mod backup {
+    pub use crate::network::{SignOfLife, Signs};
+    pub use crate::requests::backup::{BACKUPS_AT_ONCE_MAX, Backup, BackupFailure};
+    pub use crate::start::recover::{Findings, RecoverError, Recovered, Recovery};
+    pub use crate::start::restore::{RestoreError, RestoreOptions, Restored, RestoredHolds, restore};
+    pub use crate::storage::backup::file::{NewFile, check_file};
+    pub use crate::storage::backup::format::{BACKUP_FORMAT, BadBackup, Heading, Summary};
+    pub use crate::storage::backup::stream::Stream;
+}

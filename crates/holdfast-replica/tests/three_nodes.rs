@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use holdfast_core::{AttemptKey, LockName, Metadata, Owner, Rejection, Share, Ttl, VersionRange, Wait};
 use holdfast_replica::backup::{BACKUPS_AT_ONCE_MAX, BackupFailure};
-use holdfast_replica::handle::{Acquired, Attempt, CallFailure, Consistency};
-use holdfast_replica::node::{self, NodeOptions, NodeReplica, Timing};
+use holdfast_replica::requests::{Acquired, Attempt, CallFailure, Consistency};
+use holdfast_replica::runtime::Timing;
+use holdfast_replica::start::{self, NodeOptions, NodeReplica};
 use tokio::task::JoinSet;
 
 struct Cluster {
@@ -28,21 +29,21 @@ async fn cluster(count: u64) -> Cluster {
     for (listener, (id, peer_addr)) in listeners.into_iter().zip(members.clone()) {
         let folder = tempfile::tempdir().unwrap();
         let options = NodeOptions {
-            lock_groups: Default::default(),
+            metric_prefixes: Default::default(),
             node_id: id,
             data_dir: folder.path().join("data"),
             peer_listener: listener,
             peer_addr,
             client_url: format!("http://node-{id}"),
-            origin: holdfast_replica::node::Origin::Form,
-            stay: holdfast_replica::members::Stay::UntilCaughtUp,
+            mode: holdfast_replica::start::StartMode::Form,
+            promotion: holdfast_replica::leader::Promotion::WhenCaughtUp,
             announced: None,
             initial_cluster: members.clone(),
             timing: Timing::default(),
             version: "test".into(),
             speaks: VersionRange::HERE,
         };
-        nodes.push(node::open(options).await.unwrap());
+        nodes.push(start::open(options).await.unwrap());
         folders.push(folder);
     }
     Cluster { nodes, _folders: folders }
@@ -171,7 +172,7 @@ async fn clients_that_were_answered_together_come_back_in_one_group() {
     clients.join_all().await;
     let after = node.status();
     let commands = after.commands_proposed - before.commands_proposed;
-    let groups = after.groups_proposed - before.groups_proposed;
+    let groups = after.batches_proposed - before.batches_proposed;
     assert!(commands >= 400 && commands > 3 * groups, "{commands} commands in {groups} groups");
     node.shutdown().await;
 }

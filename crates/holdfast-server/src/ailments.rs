@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use holdfast_replica::peers::{PeerStats, RefusalReason};
-use holdfast_replica::readiness::Warning;
+use holdfast_replica::network::{PeerStats, RefusalReason};
+use holdfast_replica::requests::Warning;
 
 use crate::http::Service;
 use crate::metrics::{Cut, HttpMetrics};

@@ -10,9 +10,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use holdfast_replica::groups::MetricPrefixes;
-use holdfast_replica::handle::Timing;
-use holdfast_replica::members::Stay;
+use holdfast_replica::apply::MetricPrefixes;
+use holdfast_replica::leader::Promotion;
+use holdfast_replica::runtime::Timing;
 
 pub use self::options::ServeOptions;
 pub use self::traces::TraceConfig;
@@ -78,7 +78,7 @@ pub struct ServeConfig {
     /// Base URLs of members of the cluster to join, if the folder is empty.
     pub join: Vec<String>,
     /// Whether it wants a vote.
-    pub stay: Stay,
+    pub promotion: Promotion,
     /// How quickly a lost leader is noticed.
     pub timing: Timing,
     /// How log lines look.
@@ -90,7 +90,7 @@ pub struct ServeConfig {
     /// Where traces are sent; none: there are none.
     pub traces: Option<TraceConfig>,
     /// What locks are counted by.
-    pub lock_groups: MetricPrefixes,
+    pub metric_prefixes: MetricPrefixes,
     /// Which backups it takes by itself, if any.
     pub backups: Option<BackupPlan>,
     /// After so long without a request a client's connection is closed.

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use holdfast_replica::handle::{Consistency, Timing};
-use holdfast_replica::node::NodeReplica;
+use holdfast_replica::requests::Consistency;
+use holdfast_replica::runtime::Timing;
+use holdfast_replica::start::NodeReplica;
 use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

@@ -9,8 +9,8 @@ mod process;
 
 use std::sync::Arc;
 
-use holdfast_replica::handle::NodeStatus;
-use holdfast_replica::lock_counters::GroupNumbers;
+use holdfast_replica::apply::PrefixMetrics;
+use holdfast_replica::requests::NodeStatus;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
 
@@ -32,7 +32,7 @@ pub(crate) struct Numbers<'a> {
     pub(crate) status: NodeStatus,
     pub(crate) version: &'a str,
     /// Of the whole cluster.
-    pub(crate) groups: Vec<GroupNumbers>,
+    pub(crate) groups: Vec<PrefixMetrics>,
     /// Of this node's own calls.
     pub(crate) locks: &'a Arc<LockMetrics>,
     pub(crate) backups: &'a Arc<BackupNumbers>,

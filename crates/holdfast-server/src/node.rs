@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use holdfast_api::JoinRequest;
 use holdfast_core::VersionRange;
-use holdfast_replica::node::{NodeOptions, NodeReplica, OpenError, Origin, open};
+use holdfast_replica::start::{NodeOptions, NodeReplica, OpenError, StartMode, open};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -116,7 +116,7 @@ impl Node {
                 })
                 .ok()
         });
-        let origin = if config.join.is_empty() { Origin::Form } else { Origin::Join };
+        let mode = if config.join.is_empty() { StartMode::Form } else { StartMode::Join };
         // A task of its own: opening a folder may keep this one busy for seconds.
         let client_listeners = Arc::new(client_listeners);
         let mut meanwhile = JoinSet::new();
@@ -128,13 +128,13 @@ impl Node {
             peer_addr: peer_addr.clone(),
             client_url: client_url.clone(),
             initial_cluster: config.initial_cluster,
-            origin,
-            stay: config.stay,
+            mode,
+            promotion: config.promotion,
             announced,
             timing: config.timing,
             version: version.into(),
             speaks: VersionRange::HERE,
-            lock_groups: config.lock_groups,
+            metric_prefixes: config.metric_prefixes,
         })
         .await?;
         meanwhile.shutdown().await;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use holdfast_replica::backup::{BackupFailure, BadBackup, Heading, NewFile, Summary};
-use holdfast_replica::node::NodeReplica;
+use holdfast_replica::start::NodeReplica;
 use tokio::time::Instant;
 
 use crate::config::BackupPlan;

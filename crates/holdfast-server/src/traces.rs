@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use holdfast_api::ErrorCode;
-use holdfast_replica::steps::{Step, StepKind};
+use holdfast_replica::runtime::request_timing::{Step, StepKind};
 use hyper::HeaderMap;
 use opentelemetry::propagation::{Extractor, TextMapPropagator};
 use opentelemetry::trace::{Span, SpanBuilder, SpanKind, Status, TraceContextExt, Tracer, TracerProvider};

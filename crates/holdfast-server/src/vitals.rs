@@ -25,7 +25,7 @@ impl Vitals {
         if self.service.is_closing() {
             return;
         }
-        let is_turning = self.service.replica().answers().await && self.pulse.felt().await;
+        let is_turning = self.service.replica().is_responsive().await && self.pulse.felt().await;
         if !is_turning && !self.service.is_closing() {
             std::future::pending().await
         }

@@ -20,9 +20,8 @@ use holdfast_core::{
     AttemptKey, HoldOptions, LockName, Metadata, Owner, Rejection, Run, SessionKey, SessionRef, Share, Ttl,
     Wait,
 };
-use holdfast_replica::handle::{Acquired, Attempt, CallFailure, Unanswered};
-use holdfast_replica::replica::Replica;
-use holdfast_replica::world::{AsyncRuntime, NodeId};
+use holdfast_replica::requests::{Acquired, Attempt, CallFailure, Replica, Unanswered};
+use holdfast_replica::runtime::env::{AsyncRuntime, NodeId};
 use tokio::sync::oneshot;
 
 use self::connection::Connection;

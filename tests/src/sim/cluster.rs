@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::{ClusterVersion, VersionRange};
-use holdfast_replica::directory::Directory;
-use holdfast_replica::disk::{DiskStats, MemoryDisk};
-use holdfast_replica::handle::{Housekeeping, Timing};
-use holdfast_replica::log::LogLimits;
-use holdfast_replica::node_store::MemoryNodeStore;
-use holdfast_replica::open::{OpenFolder, ReplicaParts};
-use holdfast_replica::peers::{PeerIdentity, Peering};
-use holdfast_replica::world::NodeId;
+use holdfast_replica::network::Peering;
+use holdfast_replica::runtime::env::NodeId;
+use holdfast_replica::runtime::{Housekeeping, Timing};
+use holdfast_replica::start::{Directory, OpenFolder, ReplicaParts};
+use holdfast_replica::storage::disk::{DiskStats, MemoryDisk};
+use holdfast_replica::storage::log::LogLimits;
+use holdfast_replica::storage::node_store::MemoryNodeStore;
 
 use super::clients::{Client, Failures, Replicas, SimReplica};
 use super::disk::{Condition, SimDisk};
@@ -157,11 +156,11 @@ impl World {
             if folder.trimmed.is_some() {
                 saw("a torn tail trimmed");
             }
-            let identity = Arc::new(PeerIdentity::of(&folder, "simulated"));
+            let identity = Arc::new(folder.peer_identity("simulated"));
             let directory = Directory::<SimRuntime>::new(&folder);
             let peering = Peering::new(identity.clone(), Arc::new(directory.clone()));
             let parts = ReplicaParts {
-                lock_groups: Arc::default(),
+                metric_prefixes: Arc::default(),
                 folder,
                 transport: Arc::new(SimTransport { node, network: network.clone() }),
                 lost_peers: network.lost_peers(node),
@@ -189,7 +188,7 @@ impl World {
                     directory.follow(&replica);
                     network.register(node, peering, replica.service());
                     let followed = replica.clone();
-                    executor::spawn_on(node, async move { identity.follow(&followed).await });
+                    executor::spawn_on(node, async move { followed.update_identity(&identity).await });
                     replicas.lock().expect("one thread").insert(node, replica.clone());
                     let why = replica.failed().await;
                     if !stopping.lock().expect("one thread").contains(&node) {

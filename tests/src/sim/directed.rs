@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_core::{Cause, EventKind, Rejection};
-use holdfast_replica::handle::{Acquired, CallFailure, Unanswered};
+use holdfast_replica::requests::{Acquired, CallFailure, Unanswered};
 
 use super::executor::{self, MS};
 use super::faults::{DiskTrouble, Fault, Who};

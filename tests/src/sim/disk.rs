@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_replica::disk::MemoryDisk;
-use holdfast_replica::world::{Disk, DiskDone, DiskLane, DiskOp};
+use holdfast_replica::runtime::env::{Disk, DiskDone, DiskLane, DiskOp};
+use holdfast_replica::storage::disk::MemoryDisk;
 
 use super::executor::{self, Shared, below, one_in, true_sleep};
 use super::faults::{DiskTrouble, Moment, Place};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use holdfast_core::{Batch, Event, EventKind, LockTable, Op, Outcome, Share};
-use holdfast_replica::handle::{OnApplied, StateChange};
-use holdfast_replica::world::NodeId;
+use holdfast_replica::raft::{OnApplied, StateChange};
+use holdfast_replica::runtime::env::NodeId;
 
 use super::executor::{self, Nanos, now};
 use super::sometimes::saw;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use holdfast_core::{AttemptKey, HoldOptions, HolderSummary, LockName, Owner, Rejection, SessionRef, Share};
-use holdfast_replica::world::NodeId;
+use holdfast_replica::runtime::env::NodeId;
 
 use super::executor::Nanos;
 

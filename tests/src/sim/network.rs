@@ -7,9 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use holdfast_replica::peers::Peering;
-use holdfast_replica::peers::limits::unacknowledged_max;
-use holdfast_replica::world::{
+use holdfast_replica::network::Peering;
+use holdfast_replica::network::limits::unacknowledged_max;
+use holdfast_replica::runtime::env::{
     AsyncRuntime, CallError, CallKind, NodeId, PeerAddress, PeerLane, PeerService, Transport,
 };
 use tokio::sync::broadcast;

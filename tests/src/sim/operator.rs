@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use holdfast_core::{AttemptKey, HoldOptions, LockName, Metadata, Owner, Share, Ttl, Wait};
-use holdfast_replica::handle::{Acquired, Attempt};
-use holdfast_replica::world::NodeId;
+use holdfast_replica::requests::{Acquired, Attempt};
+use holdfast_replica::runtime::env::NodeId;
 
 use super::cluster::World;
 use super::executor::{self, MS, Nanos, below, one_in};

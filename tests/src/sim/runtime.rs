@@ -6,8 +6,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use holdfast_replica::world::AsyncRuntime;
-use holdfast_replica::world::runtime::{Instant, OptionalSend, TokioMpsc, TokioMutex, TokioOneshot};
+use holdfast_replica::runtime::env::AsyncRuntime;
+use holdfast_replica::runtime::env::primitives::{
+    Instant, OptionalSend, TokioMpsc, TokioMutex, TokioOneshot,
+};
 use openraft_rt_sim::SimWatch;
 use rand::rngs::SmallRng;
 

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use holdfast_core::{AttemptKey, Metadata, Owner, Ttl, Wait};
-use holdfast_replica::handle::{Acquired, Attempt, CallFailure};
-use holdfast_replica::world::NodeId;
+use holdfast_replica::requests::{Acquired, Attempt, CallFailure};
+use holdfast_replica::runtime::env::NodeId;
 
 use super::clients::SimReplica;
 use super::cluster::World;
@@ -154,7 +154,7 @@ impl Stage {
             let look = |table: &holdfast_core::LockTable, now| {
                 table.view(&name(0), now).holders.first().map(|holder| holder.fence.0)
             };
-            replica.read(holdfast_replica::handle::Consistency::Linearizable, look).await.unwrap()
+            replica.read(holdfast_replica::requests::Consistency::Linearizable, look).await.unwrap()
         })
     }
 

@@ -1,6 +1,6 @@
 //! How soon somebody else leads when the leader is gone.
 
-use holdfast_replica::handle::Timing;
+use holdfast_replica::runtime::Timing;
 
 use super::executor::{self, MS, Nanos};
 use super::faults::{Fault, Who};

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use holdfast_core::Event;
-use holdfast_replica::events::Watched;
-use holdfast_replica::world::{AsyncRuntime, NodeId};
+use holdfast_replica::requests::WatchUpdate;
+use holdfast_replica::runtime::env::{AsyncRuntime, NodeId};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
 use super::clients::{Replicas, SimReplica};
@@ -111,15 +111,19 @@ impl Watcher {
         }
     }
 
-    async fn hear(&self, hear: &mut UnboundedReceiver<Watched>, patience: Duration) -> Option<Watched> {
+    async fn hear(
+        &self,
+        hear: &mut UnboundedReceiver<WatchUpdate>,
+        patience: Duration,
+    ) -> Option<WatchUpdate> {
         SimRuntime::timeout(patience, Box::pin(hear.recv())).await.ok().flatten()
     }
 
     /// Writes down what it was told; true if the connection was cut in the middle of it.
-    fn note(&self, watched: Watched) -> bool {
+    fn note(&self, watched: WatchUpdate) -> bool {
         let (told, seq, is_cut) = match watched {
-            Watched::Reset { seq, .. } => (Told::Reset { seq }, seq, false),
-            Watched::Events { mut events, mut seq } => {
+            WatchUpdate::Reset { seq, .. } => (Told::Reset { seq }, seq, false),
+            WatchUpdate::Events { mut events, mut seq } => {
                 let is_cut = events.len() > 1 && one_in(4);
                 if is_cut {
                     let kept = 1 + below(events.len() as u64 - 1);
@@ -145,7 +149,7 @@ async fn serve(
     since: u64,
     network: Network,
     watcher: u64,
-    tell: UnboundedSender<Watched>,
+    tell: UnboundedSender<WatchUpdate>,
 ) {
     let told = async {
         let Ok(mut stream) = replica.watch(&prefix, Some(since)).await else { return };

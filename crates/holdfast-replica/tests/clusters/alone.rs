@@ -1,8 +1,8 @@
 //! Nodes that hear of no leader after their start.
 
 use holdfast_core::VersionRange;
-use holdfast_replica::members::{Joiner, Safety};
-use holdfast_replica::node::Origin;
+use holdfast_replica::leader::{Joiner, Safety};
+use holdfast_replica::start::StartMode;
 
 use crate::machines::{Machines, end, eventually, is_ready, stop};
 
@@ -13,12 +13,12 @@ async fn a_learner_that_was_removed_while_it_was_away_is_told_so() {
     let first = machines.start(1, VersionRange::HERE).await.unwrap();
     is_ready(&first).await;
     machines.members.push(joiner);
-    let learner = machines.start_as(2, VersionRange::HERE, Origin::Join).await.unwrap();
+    let learner = machines.start_as(2, VersionRange::HERE, StartMode::Join).await.unwrap();
     first.join(Joiner { node: 2, addr: joiner.1.to_string(), storage: learner.storage() }).await.unwrap();
     is_ready(&learner).await;
     end(learner).await;
     first.remove(2, Safety::Checked).await.unwrap();
-    let learner = machines.start_as(2, VersionRange::HERE, Origin::Join).await.unwrap();
+    let learner = machines.start_as(2, VersionRange::HERE, StartMode::Join).await.unwrap();
     eventually("it knows", async || {
         learner.status().not_ready.filter(|why| why.contains("node 2 was removed from the cluster"))
     })

@@ -1,8 +1,8 @@
 //! Locks that are held while nodes come and go.
 
 use holdfast_core::{AttemptKey, LockName, Metadata, Owner, Share, Ttl, Wait};
-use holdfast_replica::handle::{Acquired, Attempt, Consistency};
-use holdfast_replica::node::NodeReplica;
+use holdfast_replica::requests::{Acquired, Attempt, Consistency};
+use holdfast_replica::start::NodeReplica;
 
 /// Takes a lock for ten minutes; its fence.
 pub(crate) async fn hold(node: &NodeReplica, lock: &str) -> u64 {

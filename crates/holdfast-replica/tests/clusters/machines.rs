@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use holdfast_core::VersionRange;
-use holdfast_replica::members::Stay;
-use holdfast_replica::node::{self, NodeOptions, NodeReplica, OpenError, Origin, Timing};
+use holdfast_replica::leader::Promotion;
+use holdfast_replica::runtime::Timing;
+use holdfast_replica::start::{self, NodeOptions, NodeReplica, OpenError, StartMode};
 
 /// Where nodes live: their folders and addresses outlive them.
 pub(crate) struct Machines {
@@ -27,7 +28,7 @@ impl Machines {
     }
 
     pub(crate) async fn start(&self, id: u64, speaks: VersionRange) -> Result<NodeReplica, OpenError> {
-        self.start_as(id, speaks, Origin::Form).await
+        self.start_as(id, speaks, StartMode::Form).await
     }
 
     /// A node that was stopped just before may have its folder for a moment more.
@@ -35,31 +36,31 @@ impl Machines {
         &self,
         id: u64,
         speaks: VersionRange,
-        origin: Origin,
+        mode: StartMode,
     ) -> Result<NodeReplica, OpenError> {
-        eventually("a folder is free", async || match node::open(self.options(id, speaks, origin)).await {
+        eventually("a folder is free", async || match start::open(self.options(id, speaks, mode)).await {
             Err(OpenError::Folder(why)) if why.contains("in use") => None,
             opened => Some(opened),
         })
         .await
     }
 
-    fn options(&self, id: u64, speaks: VersionRange, origin: Origin) -> NodeOptions {
+    fn options(&self, id: u64, speaks: VersionRange, mode: StartMode) -> NodeOptions {
         let (_, at) = self.members.iter().find(|(member, _)| *member == id).unwrap();
         let first = self.members.iter().map(|(id, at)| (*id, at.to_string()));
-        let (initial_cluster, stay) = match origin {
-            Origin::Form => (first.collect(), Stay::UntilCaughtUp),
-            Origin::Join => (Vec::new(), Stay::Learner),
+        let (initial_cluster, promotion) = match mode {
+            StartMode::Form => (first.collect(), Promotion::WhenCaughtUp),
+            StartMode::Join => (Vec::new(), Promotion::Never),
         };
         NodeOptions {
-            lock_groups: Default::default(),
+            metric_prefixes: Default::default(),
             node_id: id,
             data_dir: self.data_dir(id),
             peer_listener: TcpListener::bind(at).unwrap(),
             peer_addr: at.to_string(),
             client_url: format!("http://node-{id}"),
-            origin,
-            stay,
+            mode,
+            promotion,
             announced: None,
             initial_cluster,
             timing: Timing::default(),

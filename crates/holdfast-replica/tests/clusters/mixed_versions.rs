@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use holdfast_core::{ClusterVersion, VersionRange};
-use holdfast_replica::members::{Joiner, Safety};
-use holdfast_replica::node::{NodeReplica, Origin};
+use holdfast_replica::leader::{Joiner, Safety};
+use holdfast_replica::start::{NodeReplica, StartMode};
 
 use crate::locks::{hold, holder};
 use crate::machines::{Machines, end, eventually, is_ready, stop};
@@ -99,7 +99,7 @@ async fn a_node_without_a_vote_counts_and_one_that_is_too_old_is_not_let_in() {
     let mut first = machines.start(1, OLD).await.unwrap();
     is_ready(&first).await;
     machines.members.push(joiner);
-    let mut learner = machines.start_as(2, OLD, Origin::Join).await.unwrap();
+    let mut learner = machines.start_as(2, OLD, StartMode::Join).await.unwrap();
     let ask =
         |learner: &NodeReplica| Joiner { node: 2, addr: joiner.1.to_string(), storage: learner.storage() };
     first.join(ask(&learner)).await.unwrap();
@@ -116,13 +116,13 @@ async fn a_node_without_a_vote_counts_and_one_that_is_too_old_is_not_let_in() {
     end(learner).await;
     rises(std::slice::from_ref(&first)).await;
     machines.members.push((3, joiner.1));
-    learner = machines.start_as(3, OLD, Origin::Join).await.unwrap();
+    learner = machines.start_as(3, OLD, StartMode::Join).await.unwrap();
     let asked = Joiner { node: 3, ..ask(&learner) };
     let refused = first.join(asked).await.unwrap_err().to_string();
     assert!(refused.contains("the cluster is at version 2, but this program speaks version 1."), "{refused}");
     assert_eq!(first.cluster().await.members.len(), 1);
     end(learner).await;
-    learner = machines.start_as(3, NEW, Origin::Join).await.unwrap();
+    learner = machines.start_as(3, NEW, StartMode::Join).await.unwrap();
     // The leader waits a moment before it calls an address again that has just turned it away.
     let is_let_in = async || first.join(Joiner { node: 3, ..ask(&learner) }).await.ok();
     eventually("the newer program is let in", is_let_in).await;

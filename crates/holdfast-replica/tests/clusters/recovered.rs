@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use holdfast_core::VersionRange;
 use holdfast_replica::backup::Recovery;
-use holdfast_replica::members::Joiner;
-use holdfast_replica::node::Origin;
-use holdfast_replica::node_store::{NodeStore as _, SledNodeStore};
+use holdfast_replica::leader::Joiner;
+use holdfast_replica::start::StartMode;
+use holdfast_replica::storage::node_store::{NodeStore as _, SledNodeStore};
 
 use crate::locks::{hold, holder};
 use crate::machines::{Machines, end, eventually, is_ready, stop};
@@ -50,7 +50,7 @@ async fn a_node_whose_log_has_lost_entries_is_recovered_starts_again_and_lets_ot
     let start = async || {
         let node = machines.start(1, VersionRange::HERE).await?;
         is_ready(&node).await;
-        Ok::<_, holdfast_replica::node::OpenError>(node)
+        Ok::<_, holdfast_replica::start::OpenError>(node)
     };
     let node = start().await.unwrap();
     let fence = hold(&node, "db").await;
@@ -63,9 +63,9 @@ async fn a_node_whose_log_has_lost_entries_is_recovered_starts_again_and_lets_ot
             hold(&node, &format!("later {number}")).await;
         }
         end(node).await;
-        let witness = SledNodeStore::open(&folder).unwrap().witness()?;
-        assert_eq!(witness.is_only_voter, Some(true));
-        (witness.point.index > kept_up_to).then_some(())
+        let high_water_mark = SledNodeStore::open(&folder).unwrap().high_water_mark()?;
+        assert_eq!(high_water_mark.is_only_voter, Some(true));
+        (high_water_mark.point.index > kept_up_to).then_some(())
     })
     .await;
     copy_log(&kept, &folder);
@@ -86,7 +86,7 @@ async fn a_node_whose_log_has_lost_entries_is_recovered_starts_again_and_lets_ot
     assert_eq!(holder(&node, "db").await, Some(fence));
 
     machines.members.push(joiner);
-    let other = machines.start_as(2, VersionRange::HERE, Origin::Join).await.unwrap();
+    let other = machines.start_as(2, VersionRange::HERE, StartMode::Join).await.unwrap();
     node.join(Joiner { node: 2, addr: joiner.1.to_string(), storage: other.storage() }).await.unwrap();
     is_ready(&other).await;
     assert_eq!(holder(&other, "db").await, Some(fence));

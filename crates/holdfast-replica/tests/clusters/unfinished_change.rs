@@ -1,9 +1,9 @@
 //! A change of the members that its leader has left half done.
 
 use holdfast_core::VersionRange;
-use holdfast_replica::handle::Unanswered;
-use holdfast_replica::members::{ChangeFailure, ChangeRefusal, Safety};
-use holdfast_replica::node::NodeReplica;
+use holdfast_replica::leader::{ChangeFailure, ChangeRefusal, Safety};
+use holdfast_replica::requests::Unanswered;
+use holdfast_replica::start::NodeReplica;
 
 use crate::machines::{Machines, end, eventually, is_ready, stop};
 

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use holdfast_replica::peers::TcpTransport;
-use holdfast_replica::peers::limits::{IN_FLIGHT_MAX, body_len_max};
-use holdfast_replica::world::{CallError, CallKind, PeerLane, PeerService, Transport};
+use holdfast_replica::network::TcpTransport;
+use holdfast_replica::network::limits::{IN_FLIGHT_MAX, body_len_max};
+use holdfast_replica::runtime::env::{CallError, CallKind, PeerLane, PeerService, Transport};
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::timeout;
 

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use holdfast_core::ClusterVersion;
-use holdfast_replica::peers::handshake::{Reply, read_greeting};
-use holdfast_replica::peers::limits::QUEUE_LEN_MAX;
-use holdfast_replica::peers::{TcpTransport, serve};
-use holdfast_replica::world::{CallError, CallKind, PeerAddress, PeerLane, Transport};
+use holdfast_replica::network::handshake::{Reply, read_handshake};
+use holdfast_replica::network::limits::QUEUE_LEN_MAX;
+use holdfast_replica::network::{TcpTransport, serve};
+use holdfast_replica::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Transport};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, mpsc};
@@ -169,7 +169,7 @@ async fn a_peer_that_stops_reading_does_not_hold_calls_until_their_timeouts() {
 /// Accepts a connection and everything that it greets with.
 async fn greet_and_read_no_more(listener: &TcpListener) -> TcpStream {
     let (mut stream, _) = listener.accept().await.unwrap();
-    read_greeting(&mut stream).await.unwrap();
+    read_handshake(&mut stream).await.unwrap();
     let reply = Reply::Accepted { version: ClusterVersion::FIRST, hello: identity(1, Some(7)).hello() };
     stream.write_all(&reply.encode()).await.unwrap();
     stream

@@ -3,10 +3,10 @@
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use holdfast_core::{ClusterVersion, VersionRange};
-use holdfast_replica::lineage::{ANCESTORS_MAX, OPENINGS_MAX, Opening as Opened};
-use holdfast_replica::peers::frame::{self, Frame, FrameRole, HEADER_LEN};
-use holdfast_replica::peers::handshake::{Opening, Reply, read_greeting};
-use holdfast_replica::peers::{Hello, Origin};
+use holdfast_replica::network::frame::{self, Frame, FrameRole, HEADER_LEN};
+use holdfast_replica::network::handshake::{Opening, Reply, read_handshake};
+use holdfast_replica::network::limits::{ANCESTORS_MAX, BOOTS_MAX};
+use holdfast_replica::network::{BootRecord as Opened, ClusterAncestry, Hello};
 use proptest::prelude::*;
 
 const BODY_LEN_MAX: usize = 100_000;
@@ -30,26 +30,26 @@ fn hellos() -> impl Strategy<Value = Hello> {
     let said = (any::<Option<u128>>(), any::<u64>(), any::<u128>(), any::<u64>(), versions, "[ -~]{0,64}");
     let opening = any::<(u64, u64)>().prop_map(|(boot, mark)| Opened { boot, mark });
     let ancestors = proptest::collection::vec(any::<u128>(), 0..=ANCESTORS_MAX);
-    let more = (ancestors, proptest::collection::vec(opening, 0..=OPENINGS_MAX), any::<Option<u64>>());
+    let more = (ancestors, proptest::collection::vec(opening, 0..=BOOTS_MAX), any::<Option<u64>>());
     (said, more).prop_map(
         |(
             (cluster, node, storage, boot, [oldest, newest, version], software),
-            (ancestors, openings, last_index),
+            (ancestors, boots, last_index),
         )| {
             let speaks = VersionRange { oldest, newest };
-            Hello { cluster, node, storage, boot, speaks, version, software, ancestors, openings, last_index }
+            Hello { cluster, node, storage, boot, speaks, version, software, ancestors, boots, last_index }
         },
     )
 }
 
-fn origins() -> impl Strategy<Value = Option<Origin>> {
+fn origins() -> impl Strategy<Value = Option<ClusterAncestry>> {
     let ancestors = proptest::collection::vec(any::<u128>(), 0..=ANCESTORS_MAX);
     proptest::option::of(
-        (any::<u128>(), ancestors).prop_map(|(cluster, ancestors)| Origin { cluster, ancestors }),
+        (any::<u128>(), ancestors).prop_map(|(cluster, ancestors)| ClusterAncestry { cluster, ancestors }),
     )
 }
 
-fn openings() -> impl Strategy<Value = Opening> {
+fn boots() -> impl Strategy<Value = Opening> {
     (any::<u8>(), any::<u64>(), any::<u64>(), hellos()).prop_map(|(lane, to, connection, hello)| Opening {
         lane,
         to,
@@ -62,17 +62,17 @@ fn replies() -> impl Strategy<Value = Reply> {
     prop_oneof![
         (any::<u16>(), hellos())
             .prop_map(|(version, hello)| Reply::Accepted { version: ClusterVersion(version), hello }),
-        (1..=u8::MAX, "[ -~]{0,512}", origins()).prop_map(|(code, text, origin)| Reply::Refused {
+        (1..=u8::MAX, "[ -~]{0,512}", origins()).prop_map(|(code, text, ancestry)| Reply::Refused {
             code,
             text,
-            origin
+            ancestry
         }),
     ]
 }
 
 /// The greeting's body; the bytes are all there, so the reading never waits.
 fn body_of(mut message: &[u8]) -> Option<Vec<u8>> {
-    let body = read_greeting(&mut message).now_or_never().expect("a slice is always ready").ok();
+    let body = read_handshake(&mut message).now_or_never().expect("a slice is always ready").ok();
     body.filter(|_| message.is_empty())
 }
 
@@ -125,14 +125,14 @@ proptest! {
     }
 
     #[test]
-    fn greetings_survive_the_wire(opening in openings(), reply in replies()) {
+    fn greetings_survive_the_wire(opening in boots(), reply in replies()) {
         prop_assert_eq!(Opening::decode(&body_of(&opening.encode()).unwrap()), Ok(opening));
         prop_assert_eq!(Reply::decode(&body_of(&reply.encode()).unwrap()), Ok(reply));
     }
 
     #[test]
     fn a_greeting_with_any_changed_byte_is_an_error(
-        opening in openings(),
+        opening in boots(),
         at in any::<prop::sample::Index>(),
         change in 1..=u8::MAX,
     ) {

@@ -2,11 +2,11 @@
 
 use bytes::BytesMut;
 use futures_util::FutureExt;
-use holdfast_replica::peers::frame::{self, Frame, FrameRole};
-use holdfast_replica::peers::handshake::MAGIC;
-use holdfast_replica::peers::limits::UNAUTHENTICATED_MAX;
-use holdfast_replica::peers::{RefusalReason, TcpTransport};
-use holdfast_replica::world::PeerLane;
+use holdfast_replica::network::frame::{self, Frame, FrameRole};
+use holdfast_replica::network::handshake::MAGIC;
+use holdfast_replica::network::limits::UNAUTHENTICATED_MAX;
+use holdfast_replica::network::{RefusalReason, TcpTransport};
+use holdfast_replica::runtime::env::PeerLane;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use holdfast_replica::peers::TcpTransport;
-use holdfast_replica::world::{CallKind, PeerLane, Transport};
+use holdfast_replica::network::TcpTransport;
+use holdfast_replica::runtime::env::{CallKind, PeerLane, Transport};
 use tokio::time::timeout;
 
 use crate::support::{LONG, Listening, SOON, call, peering, serving};

@@ -4,11 +4,11 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use holdfast_core::ClusterVersion;
-use holdfast_replica::peers::handshake::{Opening, Reply};
-use holdfast_replica::peers::{
-    Hello, Origin, PeerDirectory, PeerIdentity, Peering, Refusal, RefusalReason, TcpTransport,
+use holdfast_replica::network::handshake::{Opening, Reply};
+use holdfast_replica::network::{
+    ClusterAncestry, Hello, PeerDirectory, PeerIdentity, Peering, Refusal, RefusalReason, TcpTransport,
 };
-use holdfast_replica::world::{CallError, CallKind, NodeId, PeerLane, Transport};
+use holdfast_replica::runtime::env::{CallError, CallKind, NodeId, PeerLane, Transport};
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 
@@ -244,15 +244,15 @@ async fn whoever_asks_is_told_who_a_node_is_and_gets_nothing_else() {
 
 /// Writes down which other clusters it hears of.
 #[derive(Default)]
-struct Meetings(Mutex<Vec<(NodeId, Origin)>>);
+struct Meetings(Mutex<Vec<(NodeId, ClusterAncestry)>>);
 
 impl PeerDirectory for Meetings {
     fn check(&self, _: &Hello) -> Result<(), Refusal> {
         Ok(())
     }
 
-    fn met(&self, node: NodeId, origin: &Origin) {
-        self.0.lock().unwrap().push((node, origin.clone()));
+    fn on_other_cluster(&self, node: NodeId, ancestry: &ClusterAncestry) {
+        self.0.lock().unwrap().push((node, ancestry.clone()));
     }
 }
 
@@ -266,9 +266,9 @@ async fn nodes_of_two_clusters_that_meet_both_hear_what_the_others_cluster_was_m
     let ((old, at_old), (new, at_new)) = (side(1, 7, &[]), side(2, 8, &[7, 5]));
     let listening = Listening::start_as(1, old, echo()).await;
     assert!(call(&TcpTransport::new(new), &listening.address, "").await.is_err());
-    let new_origin = Origin { cluster: 8, ancestors: vec![7, 5] };
+    let new_origin = ClusterAncestry { cluster: 8, ancestors: vec![7, 5] };
     assert_eq!(*at_old.0.lock().unwrap(), [(2, new_origin)]);
-    assert_eq!(*at_new.0.lock().unwrap(), [(1, Origin { cluster: 7, ancestors: vec![] })]);
+    assert_eq!(*at_new.0.lock().unwrap(), [(1, ClusterAncestry { cluster: 7, ancestors: vec![] })]);
 }
 
 #[tokio::test]

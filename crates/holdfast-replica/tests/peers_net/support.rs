@@ -8,10 +8,12 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use holdfast_core::{ClusterVersion, VersionRange};
-use holdfast_replica::peers::frame::{self, Frame, FrameRole};
-use holdfast_replica::peers::handshake::{Opening, Reply, read_greeting};
-use holdfast_replica::peers::{Hello, PeerIdentity, Peering, RefusalReason, TcpTransport, serve};
-use holdfast_replica::world::{CallError, CallKind, NodeId, PeerAddress, PeerLane, PeerService, Transport};
+use holdfast_replica::network::frame::{self, Frame, FrameRole};
+use holdfast_replica::network::handshake::{Opening, Reply, read_handshake};
+use holdfast_replica::network::{Hello, PeerIdentity, Peering, RefusalReason, TcpTransport, serve};
+use holdfast_replica::runtime::env::{
+    CallError, CallKind, NodeId, PeerAddress, PeerLane, PeerService, Transport,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
@@ -145,7 +147,7 @@ pub fn opening() -> Opening {
 pub async fn greet_raw(to: SocketAddr, bytes: &[u8]) -> (TcpStream, Reply) {
     let mut stream = TcpStream::connect(to).await.unwrap();
     stream.write_all(bytes).await.unwrap();
-    let body = read_greeting(&mut stream).await.unwrap();
+    let body = read_handshake(&mut stream).await.unwrap();
     (stream, Reply::decode(&body).unwrap())
 }
 

@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex};
 
 use holdfast_core::ClusterVersion;
-use holdfast_replica::peers::handshake::Reply;
-use holdfast_replica::peers::{
+use holdfast_replica::network::handshake::Reply;
+use holdfast_replica::network::{
     Hello, PeerDirectory, PeerIdentity, Peering, Refusal, RefusalReason, TcpTransport,
 };
-use holdfast_replica::world::CallError;
+use holdfast_replica::runtime::env::CallError;
 
 use crate::support::{Listening, call, echo, greet_raw, hello, opening, speaks};
 
@@ -23,7 +23,7 @@ fn side(node: u64, ((oldest, newest), version): Side) -> Hello {
 /// Trusts everybody, and writes down what it is told of itself.
 #[derive(Default)]
 struct Listener {
-    turned_away: Mutex<Vec<(Option<RefusalReason>, String)>>,
+    on_refused: Mutex<Vec<(Option<RefusalReason>, String)>>,
     outdated: Mutex<Vec<String>>,
 }
 
@@ -32,8 +32,8 @@ impl PeerDirectory for Listener {
         Ok(())
     }
 
-    fn turned_away(&self, reason: Option<RefusalReason>, text: &str) {
-        self.turned_away.lock().unwrap().push((reason, text.to_owned()));
+    fn on_refused(&self, reason: Option<RefusalReason>, text: &str) {
+        self.on_refused.lock().unwrap().push((reason, text.to_owned()));
     }
 
     fn outdated(&self, text: &str) {
@@ -56,7 +56,7 @@ async fn meet(ours: Side, theirs: Side) -> (Option<(RefusalReason, String)>, Arc
             None
         }
         Err(CallError::NotSent(_)) => {
-            let (reason, text) = at_2.turned_away.lock().unwrap().remove(0);
+            let (reason, text) = at_2.on_refused.lock().unwrap().remove(0);
             Some((reason.expect("a known reason"), text))
         }
         Err(other) => panic!("{other}"),

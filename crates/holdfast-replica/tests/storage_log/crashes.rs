@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_replica::disk::MemoryDisk;
+use holdfast_replica::storage::disk::MemoryDisk;
 use proptest::prelude::*;
 
 use crate::model::{Change, Model, apply, open};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use holdfast_replica::disk::MemoryDisk;
-use holdfast_replica::log::LogError;
-use holdfast_replica::world::{Disk, DiskLane, DiskOp};
+use holdfast_replica::runtime::env::{Disk, DiskLane, DiskOp};
+use holdfast_replica::storage::disk::MemoryDisk;
+use holdfast_replica::storage::log::LogError;
 
 use crate::model::{Change, Model, apply, filled, open, segments, try_open};
 

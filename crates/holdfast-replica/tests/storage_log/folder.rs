@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 use bytes::Bytes;
-use holdfast_replica::disk::FolderDisk;
-use holdfast_replica::log::{Log, LogError};
-use holdfast_replica::world::{Disk, DiskLane};
+use holdfast_replica::runtime::env::{Disk, DiskLane};
+use holdfast_replica::storage::disk::FolderDisk;
+use holdfast_replica::storage::log::{Log, LogError};
 
 use crate::model::{LIMITS, Model, STORAGE, entry};
 

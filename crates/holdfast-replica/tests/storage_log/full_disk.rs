@@ -3,9 +3,9 @@
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use holdfast_replica::disk::MemoryDisk;
-use holdfast_replica::log::Log;
-use holdfast_replica::world::Disk;
+use holdfast_replica::runtime::env::Disk;
+use holdfast_replica::storage::disk::MemoryDisk;
+use holdfast_replica::storage::log::Log;
 
 use crate::model::{Change, Model, apply, open};
 

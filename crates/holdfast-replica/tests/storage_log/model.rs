@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use holdfast_replica::disk::MemoryDisk;
-use holdfast_replica::log::{Log, LogError, LogLimits, LogPoint, LogRecord, OpenReport};
-use holdfast_replica::world::DiskDone;
+use holdfast_replica::runtime::env::DiskDone;
+use holdfast_replica::storage::disk::MemoryDisk;
+use holdfast_replica::storage::log::{Log, LogError, LogLimits, LogPoint, LogRecord, OpenReport};
 
 pub(crate) const STORAGE: u128 = 0x5701;
 
@@ -145,6 +145,6 @@ pub(crate) fn filled() -> (Arc<MemoryDisk>, Model) {
 
 /// Files of the log, oldest first.
 pub(crate) fn segments(disk: &MemoryDisk) -> Vec<String> {
-    use holdfast_replica::world::Disk;
+    use holdfast_replica::runtime::env::Disk;
     disk.list().unwrap()
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_replica::disk::MemoryDisk;
+use holdfast_replica::storage::disk::MemoryDisk;
 
 use crate::model::{Change, Model, apply, filled, open, segments};
 
@@ -80,7 +80,7 @@ fn a_power_cut_at_any_step_of_trimming_a_tail_leaves_a_folder_that_starts() {
     for_each_cut(|steps, kept| {
         let (disk, model) = filled();
         let file = segments(&disk).pop().unwrap();
-        let len = usize::try_from(holdfast_replica::world::Disk::len(&*disk, &file).unwrap()).unwrap();
+        let len = usize::try_from(holdfast_replica::runtime::env::Disk::len(&*disk, &file).unwrap()).unwrap();
         disk.cut(&file, len - 5);
         disk.stop_after(steps);
         let _ = crate::model::try_open(&disk);

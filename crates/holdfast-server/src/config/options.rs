@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use holdfast_replica::groups::MetricPrefixes;
-use holdfast_replica::handle::Timing;
-use holdfast_replica::members::Stay;
+use holdfast_replica::apply::MetricPrefixes;
+use holdfast_replica::leader::Promotion;
+use holdfast_replica::runtime::Timing;
 use serde::{Deserialize, Serialize};
 
 use super::address::{check_host_port, parse_base_url, parse_initial_cluster};
@@ -147,14 +147,14 @@ impl ServeOptions {
             data_dir,
             initial_cluster: initial_cluster(node_id, self.initial_cluster)?,
             join,
-            stay: if self.learner == Some(true) { Stay::Learner } else { Stay::UntilCaughtUp },
+            promotion: if self.learner == Some(true) { Promotion::Never } else { Promotion::WhenCaughtUp },
             timing: timing(self.heartbeat_interval, self.election_timeout, self.election_timeout_max)?,
             log_format: log_format(self.log_format)?,
             log_level: given(self.log_level).unwrap_or_else(|| LOG_LEVEL_DEFAULT.into()),
             slow_request: duration_ms("slow_request", self.slow_request)?
                 .map_or(SLOW_REQUEST_DEFAULT, Duration::from_millis),
             traces: TraceConfig::resolve(self.otlp_endpoint, self.trace_sample_ratio)?,
-            lock_groups: lock_groups(self.metrics_prefixes)?,
+            metric_prefixes: metric_prefixes(self.metrics_prefixes)?,
             backups: backups(self.backup_every, self.backup_dir, self.backup_keep)?,
             idle_timeout: idle_timeout(self.idle_timeout)?,
             page_hosts: page_hosts(self.page_hosts)?,
@@ -249,7 +249,7 @@ fn duration_ms(key: &'static str, text: Option<String>) -> Result<Option<u64>, C
     Ok(Some(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)))
 }
 
-fn lock_groups(text: Option<String>) -> Result<MetricPrefixes, ConfigError> {
+fn metric_prefixes(text: Option<String>) -> Result<MetricPrefixes, ConfigError> {
     let Some(text) = given(text) else { return Ok(MetricPrefixes::default()) };
     let groups = MetricPrefixes::new(text.split(',').map(str::trim));
     groups.map_err(|what| ConfigError::new("metrics_prefixes", what))
@@ -350,9 +350,9 @@ mod tests {
     fn prefixes_for_the_metrics_are_a_list_that_is_checked() {
         let options = |list| ServeOptions { metrics_prefixes: text(list), ..Default::default() };
         let config = options("jobs/, invoices/").merge(required()).resolve().unwrap();
-        assert_eq!(config.lock_groups.names().collect::<Vec<_>>(), ["invoices/", "jobs/", "other"]);
+        assert_eq!(config.metric_prefixes.names().collect::<Vec<_>>(), ["invoices/", "jobs/", "other"]);
         let config = options("").merge(required()).resolve().unwrap();
-        assert_eq!(config.lock_groups.names().collect::<Vec<_>>(), ["other"]);
+        assert_eq!(config.metric_prefixes.names().collect::<Vec<_>>(), ["other"]);
         for list in ["a,", "a,a", "other", "a\tb"] {
             assert_eq!(refused(options(list)).key, "metrics_prefixes", "{list}");
         }

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use holdfast_replica::replica::Delivery;
+use holdfast_replica::requests::Delivery;
 use http_body::{Body, Frame, SizeHint};
 use hyper::Response;
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue};

@@ -2,7 +2,7 @@
 
 use holdfast_api::{CampaignRequest, HandOverRequest, ProclaimRequest, RenewRequest, ResignRequest, Token};
 use holdfast_core::{Fence, Grant, HolderView, LockName, LockView, Owner, Run, Share};
-use holdfast_replica::handle::Consistency;
+use holdfast_replica::requests::Consistency;
 use hyper::body::Incoming;
 use serde::Serialize;
 use serde_json::value::RawValue;

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use holdfast_api::{BODY_LEN_MAX, ErrorCode, Health, HeldBy, InvalidArgument, Problem};
 use holdfast_core::{HolderSummary, Rejection};
-use holdfast_replica::handle::{CallFailure, Unanswered};
-use holdfast_replica::members::{ChangeFailure, ChangeRefusal};
+use holdfast_replica::leader::{ChangeFailure, ChangeRefusal};
+use holdfast_replica::requests::{CallFailure, Unanswered};
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::{Response, StatusCode};
 

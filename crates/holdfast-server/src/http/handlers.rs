@@ -4,7 +4,7 @@ use holdfast_api::{
     AcquireRequest, Digest, ErrorCode, Health, LimitSet, ReleaseRequest, RenewRequest, SetLimitRequest, Token,
 };
 use holdfast_core::{Grant, LockName, Metadata, Place, Ttl};
-use holdfast_replica::handle::{Acquired, Attempt};
+use holdfast_replica::requests::{Acquired, Attempt};
 use hyper::body::Incoming;
 
 use super::answer::Reply;
@@ -76,7 +76,7 @@ pub(super) fn take(
             Acquired::WaitTimeout => {
                 delivery.delivered();
                 let detail = "The lock did not become free within the wait. The attempt has left the queue.";
-                Err(match replica.in_the_way([&lock]) {
+                Err(match replica.blocker([&lock]) {
                     Some((_, rejection)) => Failure::wait_timeout(detail, rejection),
                     None => Failure::new(ErrorCode::WaitTimeout, detail),
                 })
@@ -167,7 +167,7 @@ pub(super) fn metrics(service: &Service, call: &Call) -> Handled {
         warnings: readiness::warnings_about().map(|about| (about, on.contains(&about))).collect(),
         stalls: service.ailments.stalls(),
         version: service.version,
-        groups: service.replica.lock_numbers(),
+        groups: service.replica.lock_metrics(),
         locks: &service.locks,
         backups: &service.backups,
         http: &service.metrics,

@@ -8,7 +8,7 @@ use holdfast_core::{
     DoneView, Fence, Grant, HolderView, LockName, LockPage, LockView, ManyGrant, Metadata, SessionDetail,
     SessionGrant, SessionId, SessionPage, Share, WaiterView,
 };
-use holdfast_replica::handle::{ClusterStatus, Consistency, HealthStatus, Released, Role};
+use holdfast_replica::requests::{ClusterStatus, Consistency, HealthStatus, Released, Role};
 use serde::Serialize;
 use serde_json::value::RawValue;
 

@@ -2,7 +2,7 @@
 
 use holdfast_api::{AcquireManyRequest, ErrorCode, ReleaseManyRequest, RenewManyRequest, Token};
 use holdfast_core::{Item, LockList, LockListError, LockName, Place, Rejection, Wait};
-use holdfast_replica::handle::{Acquired, CallFailure, ManyAttempt};
+use holdfast_replica::requests::{Acquired, CallFailure, ManyAttempt};
 use hyper::body::Incoming;
 
 use super::answer::Reply;
@@ -54,7 +54,7 @@ async fn take(service: &Service, token: &Token, attempt: ManyAttempt, names: &[L
             delivery.delivered();
             let detail =
                 "The locks did not all become free within the wait. The attempt has left all queues.";
-            Err(match service.replica.in_the_way(names) {
+            Err(match service.replica.blocker(names) {
                 Some((lock, why)) => {
                     Failure::wait_timeout(detail, Rejection::Of { lock, why: Box::new(why) })
                 }

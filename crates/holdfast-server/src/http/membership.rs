@@ -4,7 +4,7 @@ use holdfast_api::{
     InvalidArgument, JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, TransferRequest, Transferred,
 };
 use holdfast_core::StorageId;
-use holdfast_replica::members::{Joiner, Safety};
+use holdfast_replica::leader::{Joiner, Safety};
 use hyper::body::Incoming;
 
 use super::answer::Reply;

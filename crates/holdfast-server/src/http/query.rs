@@ -2,7 +2,7 @@
 
 use holdfast_api::{InvalidArgument, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, parse_session_id};
 use holdfast_core::{LockName, SessionId, Wait};
-use holdfast_replica::handle::Consistency;
+use holdfast_replica::requests::Consistency;
 
 use super::percent::decode_query;
 

@@ -4,8 +4,7 @@ use std::fmt::Write as _;
 use std::time::Instant;
 
 use holdfast_api::{ErrorCode, Health, ReadyCheck, ReadyWarning};
-use holdfast_replica::handle::NodeStatus;
-use holdfast_replica::readiness::{Check, Need, Warning};
+use holdfast_replica::requests::{Check, CheckKind, NodeStatus, Warning};
 use hyper::HeaderMap;
 use hyper::header::ACCEPT;
 
@@ -63,9 +62,10 @@ impl Service {
     /// All that ails the node.
     pub(crate) fn complaints(&self) -> Complaints {
         let findings = Findings::at(self, self.replica.status());
-        let lacks = findings.checks.into_iter().filter_map(|check| {
-            check.obstacle.map(|obstacle| (("not ready", check.need.as_str()), obstacle))
-        });
+        let lacks = findings
+            .checks
+            .into_iter()
+            .filter_map(|check| check.failure.map(|obstacle| (("not ready", check.kind.as_str()), obstacle)));
         let warned =
             findings.warnings.into_iter().map(|warning| (("warning", warning.about), warning.detail));
         lacks.chain(warned).collect()
@@ -97,9 +97,9 @@ impl Findings {
     }
 
     fn of(mut checks: Vec<Check>, warnings: Vec<Warning>, is_closing: bool) -> Self {
-        let running = checks.iter_mut().find(|check| check.need == Need::Running);
+        let running = checks.iter_mut().find(|check| check.kind == CheckKind::Running);
         if let Some(check) = running.filter(|_| is_closing) {
-            check.obstacle.get_or_insert_with(|| "the node is shutting down".into());
+            check.failure.get_or_insert_with(|| "the node is shutting down".into());
         }
         Self { checks, warnings }
     }
@@ -109,9 +109,9 @@ impl Findings {
     fn lines(&self) -> String {
         let mut lines = String::new();
         for check in &self.checks {
-            let (name, detail) = (check.need.as_str(), &check.detail);
+            let (name, detail) = (check.kind.as_str(), &check.detail);
             let between = |sign| if detail.is_empty() { "" } else { sign };
-            let written = match &check.obstacle {
+            let written = match &check.failure {
                 None => writeln!(lines, "[+] {name} ok{}{detail}", between(": ")),
                 Some(obstacle) => writeln!(lines, "[-] {name}: {obstacle}{}{detail}", between("; ")),
             };
@@ -120,16 +120,16 @@ impl Findings {
         for Warning { about, detail } in &self.warnings {
             writeln!(lines, "[!] {about}: {detail}").expect("writing to a string does not fail");
         }
-        let is_ready = self.checks.iter().all(|check| check.obstacle.is_none());
+        let is_ready = self.checks.iter().all(|check| check.failure.is_none());
         lines.push_str(if is_ready { "ready\n" } else { "not ready\n" });
         lines
     }
 
     fn into_parts(self) -> (Vec<ReadyCheck>, Vec<ReadyWarning>) {
         let check = |check: Check| ReadyCheck {
-            name: check.need.as_str().into(),
-            ok: check.obstacle.is_none(),
-            detail: match check.obstacle {
+            name: check.kind.as_str().into(),
+            ok: check.failure.is_none(),
+            detail: match check.failure {
                 Some(obstacle) if check.detail.is_empty() => obstacle,
                 Some(obstacle) => format!("{obstacle}; {}", check.detail),
                 None => check.detail,
@@ -144,15 +144,15 @@ impl Findings {
 mod tests {
     use super::*;
 
-    fn check(need: Need, obstacle: Option<&str>, detail: &str) -> Check {
-        Check { need, obstacle: obstacle.map(Into::into), detail: detail.into() }
+    fn check(need: CheckKind, obstacle: Option<&str>, detail: &str) -> Check {
+        Check { kind: need, failure: obstacle.map(Into::into), detail: detail.into() }
     }
 
     fn checks() -> Vec<Check> {
         vec![
-            check(Need::Running, None, ""),
-            check(Need::Log, None, "entries up to 7"),
-            check(Need::Leader, Some("no leader is elected"), "none heard of for 3 s"),
+            check(CheckKind::Running, None, ""),
+            check(CheckKind::Log, None, "entries up to 7"),
+            check(CheckKind::Leader, Some("no leader is elected"), "none heard of for 3 s"),
         ]
     }
 
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn warnings_alone_do_not_make_a_node_unready() {
-        let lines = Findings::of(vec![check(Need::Running, None, "")], warnings(), false).lines();
+        let lines = Findings::of(vec![check(CheckKind::Running, None, "")], warnings(), false).lines();
         assert_eq!(lines, "[+] running ok\n[!] syncs: they are slow\nready\n");
     }
 

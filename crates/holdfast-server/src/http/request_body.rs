@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_api::{BODY_LEN_MAX, BYTE_ORDER_MARK, ErrorCode, InvalidArgument, RequestBody, read_body};
-use holdfast_replica::node::TokioRuntime;
-use holdfast_replica::steps::{self, StepKind};
+use holdfast_replica::runtime::TokioRuntime;
+use holdfast_replica::runtime::request_timing::{self, StepKind};
 use http_body_util::BodyExt;
 use hyper::HeaderMap;
 use hyper::body::Incoming;
@@ -133,7 +133,7 @@ fn essence(value: &HeaderValue) -> &[u8] {
 }
 
 async fn read_bytes(body: Incoming) -> Result<Bytes, Failure> {
-    let _step = steps::step::<TokioRuntime>(StepKind::Body);
+    let _step = request_timing::step::<TokioRuntime>(StepKind::Body);
     match tokio::time::timeout(BODY_TIMEOUT, collect(body)).await {
         Ok(result) => result.inspect(|bytes| context::note_body(bytes)),
         Err(_) => {

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use holdfast_api::ErrorCode;
-use holdfast_replica::steps::{Step, StepKind};
+use holdfast_replica::runtime::request_timing::{Step, StepKind};
 
 /// Slow requests that are told of within a window.
 const LINES_MAX: u64 = 10;

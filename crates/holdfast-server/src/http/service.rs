@@ -11,8 +11,8 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use holdfast_api::{ErrorCode, InvalidArgument};
 use holdfast_core::{LockName, Wait};
-use holdfast_replica::node::NodeReplica;
-use holdfast_replica::steps::{self, Step, StepKind};
+use holdfast_replica::runtime::request_timing::{self, Step, StepKind};
+use holdfast_replica::start::NodeReplica;
 use http_body::Body;
 use hyper::HeaderMap;
 use hyper::body::Incoming;
@@ -98,7 +98,7 @@ impl Service {
         traces: Option<Traces>,
     ) -> Self {
         Self {
-            locks: Arc::new(LockMetrics::new(replica.lock_groups().clone())),
+            locks: Arc::new(LockMetrics::new(replica.metric_prefixes().clone())),
             replica,
             backups: Arc::default(),
             metrics: Arc::default(),
@@ -174,7 +174,7 @@ impl Service {
             let connection = connection.clone();
             move |step| connection.note_wait(step == StepKind::QueueWait)
         };
-        let recorded = steps::record(move || begun.elapsed(), waits, work);
+        let recorded = request_timing::record(move || begun.elapsed(), waits, work);
         let ((result, steps), mut public, spare_id) = context.scope(recorded).await;
         connection.note_wait(false);
         let code = result.as_ref().err().map(Failure::code);

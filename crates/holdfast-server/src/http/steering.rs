@@ -5,7 +5,7 @@ use holdfast_api::{
     ForceLeft, ForceReleaseRequest, ForceReleased,
 };
 use holdfast_core::{Fence, LockName, LockTable, Lookup, Rejection};
-use holdfast_replica::handle::{CallFailure, Consistency};
+use holdfast_replica::requests::{CallFailure, Consistency};
 use hyper::body::Incoming;
 
 use super::answer::Reply;
@@ -71,7 +71,7 @@ pub(super) async fn check(service: &Service, call: &Call, lock: LockName, body: 
 }
 
 async fn highest_of_past(service: &Service, lock: &LockName) -> Result<Option<Fence>, Failure> {
-    let past = service.replica.past(lock.clone()).await?;
+    let past = service.replica.history(lock.clone()).await?;
     // What is older lies on the disk.
     let read = tokio::task::spawn_blocking(move || past.highest_fence());
     read.await.map_err(|_| Failure::bug())

@@ -8,7 +8,7 @@ use holdfast_api::{ErrorCode, InvalidArgument, Token};
 use holdfast_core::{
     HoldOptions, HolderView, Intervention, LockName, Metadata, Owner, Reason, Share, Ttl, Wait,
 };
-use holdfast_replica::handle::{Attempt, Consistency};
+use holdfast_replica::requests::{Attempt, Consistency};
 use hyper::body::Incoming;
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};

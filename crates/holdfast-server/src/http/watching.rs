@@ -5,8 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use holdfast_api::{EventReset, InvalidArgument, Mode, PastHold, PastHolds};
 use holdfast_core::{Event, EventKind, Fence, LockName, LockView, Share};
-use holdfast_replica::events::Watched;
-use holdfast_replica::node::NodeEventStream;
+use holdfast_replica::requests::WatchUpdate;
+use holdfast_replica::start::NodeEventStream;
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
 use serde::Serialize;
@@ -155,15 +155,15 @@ async fn tell(mut stream: NodeEventStream, sender: mpsc::Sender<Bytes>) {
     }
 }
 
-fn written(told: &Watched) -> Bytes {
+fn written(told: &WatchUpdate) -> Bytes {
     let mut text = Vec::new();
     match told {
-        Watched::Events { events, .. } => {
+        WatchUpdate::Events { events, .. } => {
             for event in events {
                 write_event(&mut text, event.kind(), event.seq, &event_body(event));
             }
         }
-        Watched::Reset { seq, reason } => {
+        WatchUpdate::Reset { seq, reason } => {
             let reset = EventReset { event: "reset".into(), seq: *seq, reason: (*reason).into() };
             write_event(&mut text, "reset", *seq, &reset);
         }
@@ -180,7 +180,7 @@ fn write_event(text: &mut Vec<u8>, kind: &str, seq: u64, data: &impl Serialize) 
 pub(super) async fn history(service: &Service, call: &Call, lock: LockName) -> Handled {
     let query = query(call, &["limit", "before"])?;
     let (limit, before) = (query.limit()?, query.seq("before")?.map(Fence));
-    let past = service.replica.past(lock.clone()).await?;
+    let past = service.replica.history(lock.clone()).await?;
     // What is older lies on the disk.
     let read = tokio::task::spawn_blocking(move || past.page(before, limit + 1));
     let mut holds = read.await.map_err(|_| Failure::bug())?;
@@ -191,7 +191,7 @@ pub(super) async fn history(service: &Service, call: &Call, lock: LockName) -> H
     Ok(Reply::json(json::bytes(&PastHolds { name: lock.as_str().into(), endings, next })))
 }
 
-fn ending(hold: holdfast_replica::past::PastHold) -> PastHold {
+fn ending(hold: holdfast_replica::apply::PastHold) -> PastHold {
     let (by, reason) = hold.by.map(|by| (by.by.to_string(), by.reason.as_str().to_owned())).unzip();
     PastHold {
         fence: hold.fence.0,
@@ -282,7 +282,7 @@ mod tests {
 
     #[test]
     fn an_event_is_three_lines_and_an_empty_one() {
-        let reset = Watched::Reset { seq: 7, reason: "too old" };
+        let reset = WatchUpdate::Reset { seq: 7, reason: "too old" };
         let text = "event: reset\nid: 7\ndata: {\"event\":\"reset\",\"seq\":7,\"reason\":\"too old\"}\n\n";
         assert_eq!(written(&reset), text);
     }

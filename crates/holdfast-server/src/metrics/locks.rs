@@ -6,9 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_api::ErrorCode;
 use holdfast_core::Cause;
-use holdfast_replica::groups::MetricPrefixes;
-use holdfast_replica::histogram::{Distribution, Histogram, Parts};
-use holdfast_replica::lock_counters::GroupNumbers;
+use holdfast_replica::apply::{MetricPrefixes, PrefixMetrics};
+use holdfast_replica::runtime::histogram::{Distribution, Histogram, Scale};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
@@ -45,7 +44,7 @@ impl LockMetrics {
     pub(crate) fn new(groups: Arc<MetricPrefixes>) -> Self {
         let none = || CallMetrics {
             acquires: std::array::from_fn(|_| AtomicU64::new(0)),
-            margin: Histogram::new(Parts::Thousandths, &MARGINS),
+            margin: Histogram::new(Scale::Thousandths, &MARGINS),
         };
         let calls = groups.names().map(|_| none()).collect();
         Self { groups, calls }
@@ -94,7 +93,7 @@ impl Drop for Asked<'_> {
 #[derive(Debug)]
 pub(super) struct LockNumbers {
     pub(super) calls: Arc<LockMetrics>,
-    pub(super) groups: Vec<GroupNumbers>,
+    pub(super) groups: Vec<PrefixMetrics>,
 }
 
 impl Collector for LockNumbers {
@@ -210,7 +209,7 @@ fn gauges<'a>(
 mod tests {
     use super::*;
 
-    fn text_of(metrics: LockMetrics, groups: Vec<GroupNumbers>) -> String {
+    fn text_of(metrics: LockMetrics, groups: Vec<PrefixMetrics>) -> String {
         let mut registry = prometheus_client::registry::Registry::default();
         registry.register_collector(Box::new(LockNumbers { calls: Arc::new(metrics), groups }));
         let mut text = String::new();
@@ -265,14 +264,14 @@ mod tests {
 
     #[test]
     fn the_clusters_numbers_are_shown_by_group() {
-        let group = GroupNumbers {
+        let group = PrefixMetrics {
             group: "jobs/".into(),
             endings: vec![(Cause::Expired, 3)],
             left: vec![(Cause::WaitTimeout, 4)],
             held: Distribution { buckets: vec![(1.0, 2), (f64::INFINITY, 1)], sum: 7.5 },
             holders: 5,
             waiters: 6,
-            ..GroupNumbers::default()
+            ..PrefixMetrics::default()
         };
         let text = text_of(metrics(), vec![group]);
         for line in [

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use holdfast_replica::handle::NodeStatus;
-use holdfast_replica::peers::RefusalReason;
-use holdfast_replica::world::PeerLane;
+use holdfast_replica::network::RefusalReason;
+use holdfast_replica::requests::NodeStatus;
+use holdfast_replica::runtime::env::PeerLane;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
@@ -47,7 +47,7 @@ impl NodeMetrics {
         let checks = status
             .checks
             .iter()
-            .map(|check| ([("check", check.need.as_str())], u64::from(check.obstacle.is_none())));
+            .map(|check| ([("check", check.kind.as_str())], u64::from(check.failure.is_none())));
         let help = "1 if this node has what it needs in order to serve, for each thing that it needs.";
         out.gauges("holdfast_ready_check", help, checks)?;
         let warnings = self.warnings.iter().map(|(about, is_on)| ([("about", *about)], u64::from(*is_on)));
@@ -214,14 +214,14 @@ impl NodeMetrics {
         let help = "Commands that this node has passed on to a leader, by what came of each try.";
         out.counters("holdfast_commands_forwarded", help, forwards)?;
         let help = "From a command's arrival at this node to its outcome, through its own log (log) or the leader's (forward), in seconds.";
-        let times = [("log", &measured.logged), ("forward", &measured.passed_on)];
+        let times = [("log", &measured.logged), ("forward", &measured.forwarded)];
         let times = times.map(|(path, times)| ([("path", path)], times.clone()));
         out.histograms("holdfast_command_duration_seconds", help, times)?;
         let help = "Groups of commands (log entries) that this node has proposed as leader.";
-        out.counter("holdfast_groups_proposed", help, status.groups_proposed)?;
+        out.counter("holdfast_groups_proposed", help, status.batches_proposed)?;
         let help =
             "Commands in the groups that this node has proposed as leader; groups without any are not in it.";
-        out.histogram("holdfast_group_commands", help, &measured.group_len)?;
+        out.histogram("holdfast_group_commands", help, &measured.batch_len)?;
         let help = "Commands that wait to be proposed at this node.";
         out.gauge("holdfast_proposal_queue", help, status.proposal_queue)?;
         let help = "From a read's arrival at this node to the log index that it has to see, in seconds.";
@@ -235,15 +235,15 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use holdfast_replica::histogram::WorkTimes;
-    use holdfast_replica::readiness::{Check, Need};
+    use holdfast_replica::requests::{Check, CheckKind};
+    use holdfast_replica::runtime::histogram::LatencyHistogram;
 
     use super::*;
     use crate::metrics::{HttpMetrics, LockMetrics, Numbers, encode};
 
     #[test]
     fn a_nodes_numbers_have_names_as_prometheus_wants_them() {
-        let sync = WorkTimes::default();
+        let sync = LatencyHistogram::default();
         sync.count_span(Duration::from_millis(1_500));
         let mut status = NodeStatus {
             grants: 7,
@@ -252,8 +252,8 @@ mod tests {
             follower_silence: BTreeMap::from([(2, Duration::from_millis(250))]),
             peers: BTreeMap::from([(2, Arc::default())]),
             checks: vec![Check {
-                need: Need::Disk,
-                obstacle: Some("it is full".into()),
+                kind: CheckKind::Disk,
+                failure: Some("it is full".into()),
                 detail: String::new(),
             }],
             snapshot_age: Some(Duration::from_secs(90)),

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use holdfast_replica::histogram::Distribution;
+use holdfast_replica::runtime::histogram::Distribution;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::exemplar::Exemplar;

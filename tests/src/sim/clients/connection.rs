@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_replica::world::NodeId;
+use holdfast_replica::runtime::env::NodeId;
 use tokio::sync::oneshot;
 
 use crate::sim::executor::{self, WORLD, true_sleep};

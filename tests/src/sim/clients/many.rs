@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_core::{AttemptKey, Fence, Item, LockList, LockName, ManyGrant, Place as LockPlace, Rejection};
-use holdfast_replica::handle::{Acquired, ManyAttempt};
+use holdfast_replica::requests::{Acquired, ManyAttempt};
 
 use super::nested::shuffled;
 use super::singly::{hangs_up, pause_before_asking_again, pause_while_holding};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use holdfast_core::{HolderSummary, HolderView, Limit, Rejection};
-use holdfast_replica::handle::{Acquired, Consistency};
+use holdfast_replica::requests::{Acquired, Consistency};
 
 use super::{CALL_PATIENCE, Client, Wish, any_lock, came_of, came_of_acquire, pause_ms};
 use crate::sim::executor::{Nanos, below, now, one_in};

@@ -1,0 +1,137 @@
+//! What follows from an applied entry: waiters wake, grants become claimable, readers go on, numbers count.
+
+use std::sync::Arc;
+
+use holdfast_core::{ClusterTime, ClusterVersion, Event, LockTable};
+
+use crate::apply::claims::Claims;
+use crate::apply::lock_counters::LockCounters;
+use crate::apply::waiters::Waiters;
+use crate::raft::listener::{Position, Progress};
+use crate::raft::pacing::Pace;
+use crate::runtime::watch::Watched;
+
+/// What a leader's ticks depend on.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Schedule {
+    /// When something is due next.
+    pub(crate) next_due: Option<ClusterTime>,
+    /// See [`LockTable::is_in_no_hurry`].
+    pub(crate) is_in_no_hurry: bool,
+    /// Until when it looks again by itself.
+    looks_again_at: ClusterTime,
+}
+
+/// Everybody who has to hear of applied entries. Called with the state locked: must not look at it again.
+pub(crate) struct Effects {
+    pub(crate) waiters: Waiters,
+    pub(crate) claims: Claims,
+    pub(crate) counters: LockCounters,
+    /// How far this replica is.
+    pub(crate) progress: Watched<Progress>,
+    /// The term of the last applied entry, and whether the cluster reopens (see [`Progress`]).
+    pub(crate) era: Watched<(u64, bool)>,
+    /// Wakes a leader only for what comes sooner than it looks again.
+    pub(crate) schedule: Watched<Schedule>,
+    /// The number of the last event.
+    pub(crate) last_event: Watched<u64>,
+    pub(crate) pace: Arc<Pace>,
+    /// What the cluster is at.
+    pub(crate) version: Watched<ClusterVersion>,
+}
+
+impl Effects {
+    pub(crate) fn new(waiters: Waiters, claims: Claims, counters: LockCounters, pace: Arc<Pace>) -> Self {
+        Self {
+            waiters,
+            claims,
+            counters,
+            progress: Watched::new(Progress::default()),
+            era: Watched::new((0, false)),
+            schedule: Watched::new(Schedule::default()),
+            last_event: Watched::new(0),
+            pace,
+            version: Watched::new(ClusterVersion::FIRST),
+        }
+    }
+
+    /// An entry was applied.
+    pub(crate) fn applied(&self, position: Position, table: &LockTable, events: Vec<Event>) {
+        for event in &events {
+            self.counters.count(position.index, event);
+            if let Some(node) = self.claims.note(position.term, event, table) {
+                self.pace.await_at(node.0, position.index);
+            }
+        }
+        self.waiters.tell_all(position, &events, table);
+        self.advance(position, table);
+    }
+
+    /// The whole state was replaced.
+    pub(crate) fn installed(&self, position: Position, table: &LockTable) {
+        self.counters.recount(table);
+        self.waiters.resync(position, table);
+        self.advance(position, table);
+    }
+
+    fn advance(&self, position: Position, table: &LockTable) {
+        self.progress.change(|progress| {
+            if position.term != progress.position.term {
+                progress.term_before = progress.position.term;
+            }
+            progress.position = position;
+            progress.now = table.now();
+            progress.cluster = table.cluster();
+            progress.reopens = table.reopens_since().is_some();
+            true
+        });
+        let era = (position.term, table.reopens_since().is_some());
+        self.era.change(|last| std::mem::replace(last, era) != era);
+        self.schedule.change(|schedule| {
+            let hurries = schedule.is_in_no_hurry && !table.is_in_no_hurry();
+            schedule.is_in_no_hurry = table.is_in_no_hurry();
+            schedule.note_due(table.next_due()) || hurries
+        });
+        self.version.change(|version| std::mem::replace(version, table.version()) != table.version());
+        self.last_event.change(|last| std::mem::replace(last, table.seq()) != table.seq());
+    }
+
+    /// A leader that has seen when something is due next looks again at `at`, and is woken for what comes sooner.
+    pub(crate) fn look_again(&self, at: ClusterTime, seen: Option<ClusterTime>) {
+        self.schedule.change(|schedule| schedule.look_again(at, seen));
+    }
+}
+
+impl Schedule {
+    /// Takes up when something is due next; says whether a leader has to know before it looks again.
+    fn note_due(&mut self, next_due: Option<ClusterTime>) -> bool {
+        let is_new = std::mem::replace(&mut self.next_due, next_due) != next_due;
+        is_new && next_due.is_some_and(|due| due < self.looks_again_at)
+    }
+
+    /// The same for what has come since a leader has `seen` the schedule.
+    fn look_again(&mut self, at: ClusterTime, seen: Option<ClusterTime>) -> bool {
+        self.looks_again_at = at;
+        let next_due = std::mem::replace(&mut self.next_due, seen);
+        self.note_due(next_due)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_hears_only_of_what_is_due_before_it_looks_again() {
+        let at = |ms| Some(ClusterTime(ms));
+        let mut schedule = Schedule::default();
+        assert!(!schedule.look_again(ClusterTime(100), None));
+        assert!(!schedule.note_due(at(100)));
+        assert!(schedule.note_due(at(99)));
+        assert!(!schedule.note_due(at(99)), "that is no news");
+        assert!(!schedule.note_due(None));
+        assert!(!schedule.note_due(at(150)));
+        assert!(!schedule.look_again(ClusterTime(200), at(150)));
+        assert!(schedule.look_again(ClusterTime(200), at(180)), "it came between seeing and waiting");
+    }
+}

@@ -1,0 +1,339 @@
+//! The clients that wait at this node.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Mutex;
+
+use futures_channel::mpsc as unbounded;
+use holdfast_core::{
+    Arrival, AttemptKey, Cause, Event, EventKind, Grant, LockName, LockTable, NodeId, Op, Origin, Standing,
+};
+use tokio::sync::mpsc;
+
+use crate::raft::listener::Position;
+
+/// So many calls are remembered as told: more than a node can be behind with.
+const TOLD_MAX: usize = 100_000;
+
+/// What happened to an attempt, for the call that waits for it.
+#[derive(Clone, Debug)]
+pub(crate) enum Notice {
+    /// It got the lock.
+    Acquired {
+        grant: Grant,
+        at: Position,
+        /// The grant has to be claimed before the client is told.
+        from_queue: bool,
+    },
+    /// It left the queue.
+    Left(Cause),
+    /// Its hold ended.
+    Ended(Cause),
+}
+
+/// What one call hears. Boxed, since a channel has room for one from the beginning.
+pub(crate) type Notices = unbounded::UnboundedReceiver<Box<Notice>>;
+
+/// One call that waits.
+#[derive(Debug)]
+struct Call {
+    number: u32,
+    lock: LockName,
+    /// Whether its own acquire is applied here. What happened to the attempt before is no news for it: an earlier call of
+    /// the same attempt may have been given up a moment ago.
+    has_arrived: bool,
+    tell: unbounded::UnboundedSender<Box<Notice>>,
+}
+
+/// Which calls wait at this node, and for what.
+#[derive(Debug)]
+pub(crate) struct Waiters {
+    node: NodeId,
+    boot: u32,
+    calls: Mutex<BTreeMap<AttemptKey, Vec<Call>>>,
+    /// Calls that the leader itself has told of their grant, the latest ones.
+    told: Mutex<ToldCalls>,
+    /// Commands that nobody waits for.
+    errands: mpsc::UnboundedSender<Op>,
+}
+
+/// The calls that were told last, in the order of telling. Their numbers say nothing of that order: after 2^32 calls they
+/// begin anew.
+#[derive(Debug, Default)]
+struct ToldCalls {
+    numbers: BTreeSet<u32>,
+    order: VecDeque<u32>,
+}
+
+impl ToldCalls {
+    fn insert(&mut self, number: u32) {
+        if !self.numbers.insert(number) {
+            return;
+        }
+        self.order.push_back(number);
+        if self.order.len() > TOLD_MAX
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.numbers.remove(&oldest);
+        }
+    }
+}
+
+impl Waiters {
+    pub(crate) fn new(node: NodeId, boot: u32, errands: mpsc::UnboundedSender<Op>) -> Self {
+        Self { node, boot, calls: Mutex::default(), told: Mutex::default(), errands }
+    }
+
+    /// Hears what happens to the attempt from the moment on in which the call joins it.
+    pub(crate) fn register(&self, key: AttemptKey, lock: LockName, number: u32) -> Notices {
+        let (tell, told) = unbounded::unbounded();
+        // Nearly every attempt has one call.
+        let call = Call { number, lock, has_arrived: false, tell };
+        self.lock().entry(key).or_insert_with(|| Vec::with_capacity(1)).push(call);
+        told
+    }
+
+    /// Tells what has happened in the last entry that was applied to `table`.
+    pub(crate) fn tell_all(&self, at: Position, events: &[Event], table: &LockTable) {
+        let mut arrivals = table.arrivals().iter().peekable();
+        for (before, event) in events.iter().enumerate() {
+            while let Some(arrival) = arrivals.next_if(|arrival| arrival.events_before <= before) {
+                self.note_arrival(arrival);
+            }
+            self.tell(at, event, table);
+        }
+        arrivals.for_each(|arrival| self.note_arrival(arrival));
+    }
+
+    /// The call's acquire was applied: its attempt waits.
+    fn note_arrival(&self, arrival: &Arrival) {
+        if !self.is_mine(arrival.origin) {
+            return;
+        }
+        let mut calls = self.lock();
+        let of_key = calls.get_mut(&arrival.key).into_iter().flatten();
+        of_key.filter(|call| call.number == arrival.origin.call).for_each(|call| call.has_arrived = true);
+    }
+
+    pub(crate) fn deregister(&self, key: &AttemptKey, number: u32) {
+        let mut calls = self.lock();
+        if let Some(of_key) = calls.get_mut(key) {
+            of_key.retain(|call| call.number != number);
+            if of_key.is_empty() {
+                calls.remove(key);
+            }
+        }
+    }
+
+    /// The leader's answer to a call that is ready to wait is a grant: this node may apply it only when the call is over.
+    ///
+    /// A call that was proposed twice may be granted from the queue between the two, and the second answer tells of it.
+    pub(crate) fn note_told(&self, number: u32) {
+        self.told.lock().expect("no code panics while it holds this").insert(number);
+    }
+
+    fn is_told(&self, number: u32) -> bool {
+        self.told.lock().expect("no code panics while it holds this").numbers.contains(&number)
+    }
+
+    /// How many attempts have a client here.
+    pub(crate) fn len(&self) -> usize {
+        self.lock().len()
+    }
+
+    /// Passes an event on to the calls that it concerns.
+    ///
+    /// Of a grant from the queue this node gives up at once its own calls whose client has gone.
+    fn tell(&self, at: Position, event: &Event, table: &LockTable) {
+        let calls = self.lock();
+        let of_key = calls.get(&event.key).map_or(&[][..], Vec::as_slice);
+        if let Some(notice) = notice_of(at, event) {
+            for call in of_key.iter().filter(|call| call.has_arrived) {
+                let _ = call.tell.unbounded_send(Box::new(notice.clone())); // A call that has ended deregisters itself.
+            }
+        }
+        if let EventKind::Acquired { fence, from_queue: true, .. } = event.what {
+            let mine = table.unclaimed_calls(&event.lock, fence).filter(|origin| self.is_mine(*origin));
+            for origin in mine.filter(|origin| !of_key.iter().any(|call| call.number == origin.call)) {
+                self.give_up(event, origin);
+            }
+        }
+    }
+
+    fn is_mine(&self, origin: Origin) -> bool {
+        origin.node == self.node && origin.boot == self.boot
+    }
+
+    fn give_up(&self, event: &Event, origin: Origin) {
+        if !self.is_told(origin.call) {
+            let abandon = Op::Abandon { lock: event.lock.clone(), key: event.key, origin };
+            let _ = self.errands.send(abandon); // Closed only at shutdown.
+        }
+    }
+
+    /// The state was replaced by a newer one: tells each call how its attempt stands in it.
+    pub(crate) fn resync(&self, at: Position, table: &LockTable) {
+        for (key, of_key) in self.lock().iter_mut() {
+            for call in of_key {
+                let standing = table.standing(&call.lock, key);
+                // Its acquire may be among the entries that were passed over.
+                call.has_arrived |= matches!(standing, Standing::Held(_) | Standing::Queued);
+                let notice = match standing {
+                    Standing::Held(grant) => Notice::Acquired { grant, at, from_queue: true },
+                    Standing::Queued => continue,
+                    Standing::Ended(cause) => Notice::Ended(cause),
+                    // It may not have come that far yet, or its wait is over.
+                    Standing::Unknown => continue,
+                };
+                let _ = call.tell.unbounded_send(Box::new(notice));
+            }
+        }
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<AttemptKey, Vec<Call>>> {
+        self.calls.lock().expect("no code panics while it holds this")
+    }
+}
+
+fn notice_of(at: Position, event: &Event) -> Option<Notice> {
+    match &event.what {
+        EventKind::Queued | EventKind::Changed { .. } => None,
+        EventKind::Left(cause) => Some(Notice::Left(*cause)),
+        EventKind::Ended { cause, .. } => Some(Notice::Ended(*cause)),
+        EventKind::Acquired { fence, ttl, expires_in_ms, metadata, from_queue, max_left_ms, .. } => {
+            Some(Notice::Acquired {
+                grant: Grant {
+                    fence: *fence,
+                    owner: event.owner.clone(),
+                    ttl: *ttl,
+                    expires_in_ms: *expires_in_ms,
+                    metadata: metadata.clone(),
+                    max_left_ms: *max_left_ms,
+                },
+                at,
+                from_queue: *from_queue,
+            })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::{Acquire, Batch, ClusterTime, Metadata, Owner, Ttl, Wait};
+
+    use super::*;
+
+    const HOLDER: AttemptKey = AttemptKey([1; 16]);
+    const WAITER: AttemptKey = AttemptKey([2; 16]);
+
+    fn origin(node: u64, call: u32) -> Origin {
+        Origin { node: NodeId(node), boot: 1, call }
+    }
+
+    fn lock() -> LockName {
+        LockName::new("db").unwrap()
+    }
+
+    fn acquire(key: AttemptKey, origin: Origin) -> Op {
+        Op::Acquire(Acquire {
+            lock: lock(),
+            key,
+            owner: Owner::default(),
+            ttl: Ttl::default(),
+            wait: Wait::from_ms(60_000).unwrap(),
+            metadata: Metadata::default(),
+            origin,
+        })
+    }
+
+    /// The waiter has asked through nodes 1 and 2 when the lock becomes his.
+    fn granted_to_one_who_asked_twice() -> (LockTable, Event) {
+        let mut table = LockTable::default();
+        let ops = [
+            Op::NodeHeartbeat { node: NodeId(1), boot: 1 },
+            Op::NodeHeartbeat { node: NodeId(2), boot: 1 },
+            acquire(HOLDER, origin(1, 1)),
+            acquire(WAITER, origin(1, 7)),
+            acquire(WAITER, origin(2, 9)),
+            Op::Release { lock: lock(), key: HOLDER },
+        ];
+        let mut applied = table.apply(&Batch { now: ClusterTime(10), ops: ops.into() });
+        (table, applied.events.pop().unwrap())
+    }
+
+    fn told(number: Option<u32>, has_answered: bool) -> Vec<Op> {
+        let (errands, mut run) = mpsc::unbounded_channel();
+        let waiters = Waiters::new(NodeId(2), 1, errands);
+        let (table, granted) = granted_to_one_who_asked_twice();
+        let _told = number.map(|number| waiters.register(WAITER, lock(), number));
+        if has_answered {
+            waiters.note_told(9);
+        }
+        waiters.tell(Position { term: 1, index: 1 }, &granted, &table);
+        std::iter::from_fn(|| run.try_recv().ok()).collect()
+    }
+
+    #[test]
+    fn a_node_gives_up_its_own_call_of_a_grant_whose_client_has_gone_though_another_node_has_one_too() {
+        assert_eq!(told(None, false), [Op::Abandon { lock: lock(), key: WAITER, origin: origin(2, 9) }]);
+    }
+
+    #[test]
+    fn a_call_of_a_grant_is_given_up_though_a_newer_one_of_the_attempt_waits_here() {
+        assert_eq!(told(Some(12), false), [Op::Abandon { lock: lock(), key: WAITER, origin: origin(2, 9) }]);
+    }
+
+    /// What the second call of an attempt hears whose first one was given up in the entry in which it arrives, or before.
+    fn heard_by_one_who_asks_again(entries: Vec<Vec<Op>>) -> Vec<Notice> {
+        let (errands, _run) = mpsc::unbounded_channel();
+        let waiters = Waiters::new(NodeId(1), 1, errands);
+        let mut table = LockTable::default();
+        let first = vec![acquire(HOLDER, origin(1, 1)), acquire(WAITER, origin(1, 7))];
+        table.apply(&Batch { now: ClusterTime(10), ops: first });
+        let mut told = waiters.register(WAITER, lock(), 8);
+        for (index, ops) in (2..).zip(entries) {
+            let applied = table.apply(&Batch { now: ClusterTime(10), ops });
+            waiters.tell_all(Position { term: 1, index }, &applied.events, &table);
+        }
+        std::iter::from_fn(|| told.try_recv().ok()).map(|notice| *notice).collect()
+    }
+
+    #[test]
+    fn a_call_hears_nothing_of_what_happened_to_its_attempt_before_it_came() {
+        let gives_up = || Op::Abandon { lock: lock(), key: WAITER, origin: origin(1, 7) };
+        let asks_again = || acquire(WAITER, origin(1, 8));
+        let free = || Op::Release { lock: lock(), key: HOLDER };
+        for entries in [
+            vec![vec![gives_up()], vec![asks_again()], vec![free()]],
+            vec![vec![gives_up(), asks_again(), free()]],
+            vec![vec![asks_again()], vec![gives_up(), free()]],
+        ] {
+            let heard = heard_by_one_who_asks_again(entries);
+            assert!(matches!(heard[..], [Notice::Acquired { from_queue: true, .. }]), "{heard:?}");
+        }
+    }
+
+    #[test]
+    fn a_call_hears_that_its_own_wait_is_over() {
+        let wait_is_over = Op::Release { lock: lock(), key: WAITER };
+        let heard = heard_by_one_who_asks_again(vec![vec![acquire(WAITER, origin(1, 8)), wait_is_over]]);
+        assert!(matches!(heard[..], [Notice::Left(Cause::Released)]), "{heard:?}");
+    }
+
+    #[test]
+    fn the_calls_that_were_told_last_are_remembered_also_when_their_numbers_begin_anew() {
+        let mut told = ToldCalls::default();
+        let last = u32::try_from(TOLD_MAX).unwrap();
+        (0..last).for_each(|ago| told.insert(u32::MAX - last + 1 + ago));
+        told.insert(0);
+        told.insert(1);
+        assert!(told.numbers.contains(&0) && told.numbers.contains(&1) && told.numbers.contains(&u32::MAX));
+        assert!(!told.numbers.contains(&(u32::MAX - last + 1)), "the oldest is forgotten");
+        assert_eq!(told.numbers.len(), TOLD_MAX);
+    }
+
+    #[test]
+    fn a_call_that_waits_or_was_told_by_the_leader_keeps_its_grant() {
+        assert_eq!(told(Some(9), false), []);
+        assert_eq!(told(None, true), []);
+    }
+}

@@ -1,0 +1,434 @@
+//! How a cluster begins: only where all of its first members are there, and none of them belongs to a cluster.
+//!
+//! A node that cannot be reached may have a newer state, or belong to a cluster that still lives. So nobody guesses:
+//!
+//! 1. **Founding.** Nodes with empty folders and the same list wait for each other. The one with the lowest id then makes the
+//!    first state: the cluster's identity, its members and their folders. It sends it to the others as a leader sends a
+//!    snapshot.
+//! 2. **Beginning.** A member whose cluster has not begun (after its founding, or after a restore) gives no vote and asks for
+//!    none until it has met all other members in the same state, or one whose cluster has begun and knows it.
+//!
+//! See `docs/decisions/0017-when-a-cluster-begins.md`.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use holdfast_core::planted::{Bug, planted};
+use holdfast_core::{ClusterId, LockTable, NodeId as CoreNodeId, StorageId};
+use openraft::raft::TransferLeaderRequest;
+use openraft::rt::WatchReceiver;
+use openraft::storage::Snapshot;
+use serde::{Deserialize, Serialize};
+
+use crate::network::{ClusterAncestry, messages};
+use crate::propose::error::Unanswered;
+use crate::raft::codec;
+use crate::raft::founding::{FIRST_POINT, FOUNDER, meta_of, vote_of_founder};
+use crate::raft::listener::Progress;
+use crate::raft::network::{ChunkCall, ChunkReply};
+use crate::requests::replica::Inner;
+use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, random_u128};
+use crate::runtime::watch::Watched;
+use crate::storage::lineage::KnownPeer;
+use crate::storage::log::{Log, LogPoint};
+
+/// Between two rounds of asking the others: it doubles up to the longest.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+const ASK_TIMEOUT: Duration = Duration::from_millis(500);
+const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+/// What is in the way is logged once it has been for so many rounds: nodes are not started at the same moment.
+const ROUNDS_IN_SILENCE: u32 = 5;
+
+/// What a node says of itself to whoever asks, of whatever cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Introduction {
+    storage: StorageId,
+    cluster: Option<ClusterId>,
+    ancestors: Vec<u128>,
+    /// Whether its cluster has had a leader.
+    has_begun: bool,
+    /// The list that it was started with, if it waits to found a cluster.
+    first_members: BTreeMap<NodeId, String>,
+    /// The folder that its cluster knows for the node that asks.
+    your_storage: Option<StorageId>,
+    /// Whether its cluster counts the node that asks among its members.
+    are_you_member: bool,
+    /// Up to which committed entry the node that asks had its log on its disk.
+    you_had_stored: Option<u64>,
+    /// The last starts of the members of its cluster.
+    pub(crate) starts: BTreeMap<NodeId, KnownPeer>,
+}
+
+impl Introduction {
+    pub(crate) fn ancestry(&self) -> Option<ClusterAncestry> {
+        let ancestors = self.ancestors.clone();
+        self.cluster.map(|cluster| ClusterAncestry { cluster: cluster.0, ancestors })
+    }
+}
+
+/// What a node knows of the beginning of its cluster.
+pub(crate) struct Bootstrap {
+    /// The list that the node was started with: whom it founds a cluster with, if it has none.
+    pub(crate) first_members: BTreeMap<NodeId, String>,
+    /// Whether all others were met, so that a cluster that has not begun may elect a leader.
+    is_cleared: AtomicBool,
+    /// What is in the way.
+    obstacle: Watched<Option<String>>,
+    /// It has been for a while: nobody is kept waiting for a leader.
+    is_blocked: AtomicBool,
+    /// Up to which entry this node had stored the log before it started, as the others know; none before they were asked.
+    had_stored: OnceLock<u64>,
+}
+
+impl Bootstrap {
+    pub(crate) fn new(first_members: BTreeMap<NodeId, String>) -> Self {
+        Self {
+            first_members,
+            is_cleared: AtomicBool::new(false),
+            obstacle: Watched::new(None),
+            is_blocked: AtomicBool::new(false),
+            had_stored: OnceLock::new(),
+        }
+    }
+
+    /// Why this node's cluster has not begun.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        self.obstacle.get()
+    }
+
+    /// Refuses calls for as long as it is known that there will be no leader.
+    pub(crate) fn check(&self) -> Result<(), Unanswered> {
+        if !self.is_blocked.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let what = self.obstacle().unwrap_or_default();
+        Err(Unanswered::NoLeader(format!("the cluster cannot begin: {what}")))
+    }
+}
+
+/// Whether a cluster has had a leader, by the state and the log of a member. After a restart the state may be the first one
+/// for a while; but then the log has entries behind it, which only a leader makes.
+pub(crate) fn has_begun(progress: &Progress, log: &Log) -> bool {
+    let goes_on = || log.last().is_some_and(|last| last.index > progress.position.index);
+    progress.cluster.is_some() && (!progress.reopens || goes_on())
+}
+
+/// How far a node's cluster is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// The node has no cluster, and a list to found one with.
+    Founding,
+    /// It has a cluster that has not begun.
+    Beginning,
+    /// There is nothing to see to: its cluster has begun, or a leader will let it in.
+    Over,
+}
+
+/// What one of the others is to this node's beginning.
+enum Finding {
+    /// It is as far.
+    Ready(StorageId),
+    /// It belongs to this node's cluster, which has begun.
+    HasBegun,
+    /// Nothing can go on before this has changed.
+    Obstacle(String),
+}
+
+impl<R: Runtime> Inner<R> {
+    fn stage(&self) -> Stage {
+        let progress = self.effects.progress.get();
+        let is_cleared = || self.bootstrap.is_cleared.load(Ordering::Relaxed);
+        match progress.cluster {
+            Some(_) if !has_begun(&progress, &self.log) && !is_cleared() => Stage::Beginning,
+            None if self.log.last().is_none() && !self.bootstrap.first_members.is_empty() => Stage::Founding,
+            _ => Stage::Over,
+        }
+    }
+
+    /// Whether this node takes part in elections: not before it has what it once had stored.
+    pub(crate) fn may_vote(&self) -> bool {
+        let had_stored = self.bootstrap.had_stored.get();
+        let has_all = |last: LogPoint| had_stored.is_some_and(|had_stored| last.index >= *had_stored);
+        self.log.last().is_some_and(has_all) && self.stage() == Stage::Over
+    }
+
+    /// Asks the others what this node had stored. Whoever does not answer does not know it any better than this node.
+    async fn ask_what_was_stored(&self) {
+        let others = self.others();
+        let said = join_all(others.iter().map(|peer| self.introduction_of(peer))).await;
+        let said: Vec<_> = said.into_iter().flatten().collect();
+        let cluster = self.effects.progress.get().cluster;
+        let of_ours = said.iter().filter(|said| cluster.is_none() || said.cluster == cluster);
+        if let Some(why) = of_ours.map(|said| &said.starts).find_map(|starts| self.newer_copy_in(starts)) {
+            self.stop_for_good(&why);
+            return;
+        }
+        let had_stored = said.iter().filter_map(|said| said.you_had_stored).max();
+        let _ = self.bootstrap.had_stored.set(had_stored.unwrap_or(0)); // Asked once.
+    }
+
+    /// Sees to it that this node's cluster begins. Returns once it has, or if others see to it.
+    pub(crate) async fn begin_cluster(&self) -> io::Result<()> {
+        let (mut pause, mut rounds) = (PAUSE_MIN, 0);
+        if self.stage() == Stage::Over {
+            self.ask_what_was_stored().await;
+            self.raft.runtime_config().elect(true);
+            return Ok(());
+        }
+        loop {
+            let obstacles = match self.stage() {
+                Stage::Over => break,
+                Stage::Founding => self.found_cluster().await?,
+                Stage::Beginning => self.clear_cluster().await,
+            };
+            rounds = if obstacles.is_empty() { 0 } else { rounds + 1 };
+            self.tell_obstacles(&obstacles, rounds);
+            if !obstacles.is_empty() {
+                R::sleep(pause).await;
+                pause = (pause * 2).min(PAUSE_MAX);
+            }
+        }
+        self.tell_obstacles(&[], 0);
+        self.ask_what_was_stored().await;
+        self.raft.runtime_config().elect(true);
+        if self.bootstrap.is_cleared.load(Ordering::Relaxed) {
+            self.elect_first_leader().await;
+        }
+        Ok(())
+    }
+
+    fn tell_obstacles(&self, obstacles: &[String], rounds: u32) {
+        let told = (!obstacles.is_empty()).then(|| obstacles.join("; "));
+        if rounds == ROUNDS_IN_SILENCE || (rounds > ROUNDS_IN_SILENCE && self.bootstrap.obstacle() != told) {
+            tracing::warn!("the cluster cannot begin: {}", obstacles.join("; "));
+        }
+        self.bootstrap.obstacle.set(told);
+        self.bootstrap.is_blocked.store(rounds >= ROUNDS_IN_SILENCE, Ordering::Relaxed);
+    }
+
+    /// One round of the founding: what is in the way, or nothing.
+    async fn found_cluster(&self) -> io::Result<Vec<String>> {
+        let list = &self.bootstrap.first_members;
+        let others = addresses(list, self.node_id);
+        let findings = join_all(others.iter().map(|peer| self.look_at_founder(peer))).await;
+        let (mut folders, mut obstacles) = (BTreeMap::from([(self.node_id, self.about.storage)]), Vec::new());
+        for (peer, finding) in others.iter().zip(findings) {
+            match finding {
+                Finding::Ready(storage) => drop(folders.insert(peer.node, storage)),
+                Finding::HasBegun => {
+                    obstacles.push(format!("node {} is about to let this node in", peer.node))
+                }
+                Finding::Obstacle(what) => obstacles.push(what),
+            }
+        }
+        let first = list.keys().next().copied().unwrap_or(self.node_id);
+        if obstacles.is_empty() && first != self.node_id {
+            obstacles.push(format!("node {first} is about to found the cluster"));
+        }
+        // A leader may have let this node in while it asked.
+        if obstacles.is_empty() && self.log.last().is_none() {
+            let cluster = ClusterId(random_u128::<R>());
+            let table = LockTable::bootstrap(
+                cluster,
+                folders.into_iter().map(|(node, storage)| (CoreNodeId(node), storage)),
+                (self.wall_clock)(),
+            );
+            self.install_first_state(&table).await?;
+            tracing::info!(%cluster, "founded a cluster");
+        }
+        Ok(obstacles)
+    }
+
+    async fn install_first_state(&self, table: &LockTable) -> io::Result<()> {
+        let meta = meta_of::<R>(FIRST_POINT, &self.bootstrap.first_members);
+        let mut writer = self.snapshots.begin(&meta).await?;
+        let mut view = table.snapshot();
+        while let Some(piece) = view.next_piece() {
+            writer.write_chunk(Bytes::from(piece)).await?;
+        }
+        let snapshot = writer.finish().await?;
+        let installed = self.raft.install_full_snapshot(vote_of_founder::<R>(), Snapshot { meta, snapshot });
+        installed.await.map_err(io::Error::other)?;
+        self.effects.progress.wait_for(|progress| progress.cluster.is_some()).await;
+        Ok(())
+    }
+
+    /// What another node of the list is to the founding.
+    async fn look_at_founder(&self, peer: &PeerAddress) -> Finding {
+        let node = peer.node;
+        let said = match self.introduction_of(peer).await {
+            Ok(said) => said,
+            Err(why) => return silent(peer, &why),
+        };
+        match said.cluster {
+            None if said.first_members == self.bootstrap.first_members => Finding::Ready(said.storage),
+            None if said.first_members.is_empty() => Finding::Obstacle(format!(
+                "node {node} waits to be let into a cluster and founds none: give it the same list"
+            )),
+            None => Finding::Obstacle(format!(
+                "node {node} was started with another --initial-cluster: give all first members the same"
+            )),
+            Some(_)
+                if said.are_you_member
+                    && said.your_storage.is_none_or(|known| known == self.about.storage) =>
+            {
+                Finding::HasBegun
+            }
+            Some(cluster) if said.are_you_member || said.your_storage.is_some() => {
+                Finding::Obstacle(format!(
+                    "node {node} belongs to cluster {cluster}, in which node {} had another data folder. If that folder is \
+                 lost, remove node {} there and start this one with --join and an id that was never used; if most \
+                 folders of the cluster are lost, `holdfast recover` at node {node} comes first",
+                    self.node_id, self.node_id
+                ))
+            }
+            Some(cluster) => Finding::Obstacle(format!(
+                "node {node} belongs to a cluster already ({cluster}): to get in, start this node with --join"
+            )),
+        }
+    }
+
+    /// One round of the beginning: what is in the way, or nothing.
+    async fn clear_cluster(&self) -> Vec<String> {
+        let others = self.others();
+        let findings = join_all(others.iter().map(|peer| self.look_at_member(peer))).await;
+        let has_begun = findings.iter().any(|finding| matches!(finding, Finding::HasBegun));
+        let obstacles: Vec<_> = findings
+            .into_iter()
+            .filter_map(|finding| match finding {
+                Finding::Obstacle(what) => Some(what),
+                Finding::Ready(_) | Finding::HasBegun => None,
+            })
+            .collect();
+        if has_begun || obstacles.is_empty() {
+            self.bootstrap.is_cleared.store(true, Ordering::Relaxed);
+            return Vec::new();
+        }
+        obstacles
+    }
+
+    /// What another member is to the beginning.
+    async fn look_at_member(&self, peer: &PeerAddress) -> Finding {
+        let node = peer.node;
+        let said = match self.introduction_of(peer).await {
+            Ok(said) => said,
+            Err(why) => return silent(peer, &why),
+        };
+        let (ours, known) =
+            self.machine.look(|state| (state.table.cluster(), state.table.storage_of(CoreNodeId(node))));
+        match said.cluster {
+            Some(_) if said.cluster == ours => match said.your_storage {
+                Some(storage) if storage != self.about.storage => Finding::Obstacle(format!(
+                    "node {node} knows another data folder of node {}: this one is a second try of the same restore. \
+                     Remove the node from the cluster, then let it join with an empty folder and an id that was never used",
+                    self.node_id
+                )),
+                _ if said.has_begun => Finding::HasBegun,
+                _ => Finding::Ready(said.storage),
+            },
+            Some(cluster) => Finding::Obstacle(format!(
+                "node {node} belongs to another cluster, {cluster}: restore the same backup with the same list on all first \
+                 members, or stop that cluster for good"
+            )),
+            None if known == Some(said.storage) => match self.send_first_state(peer).await {
+                Ok(()) => Finding::Ready(said.storage),
+                Err(why) => {
+                    Finding::Obstacle(format!("node {node} does not take the cluster's first state: {why}"))
+                }
+            },
+            None => Finding::Obstacle(format!(
+                "node {node} has an empty data folder: restore the same backup there, too, with the same list"
+            )),
+        }
+    }
+
+    /// Sends what the founder has made to a first member that waits for it.
+    async fn send_first_state(&self, peer: &PeerAddress) -> Result<(), String> {
+        let Some((meta, file)) = self.snapshots.current().filter(|(_, file)| file.chunk_count() == 1) else {
+            return Err("there is none".into()); // It has a few bytes: nobody has done anything yet.
+        };
+        let chunk = ChunkCall {
+            vote: codec::encode_vote::<R>(&vote_of_founder::<R>()).to_vec(),
+            meta: codec::encode_meta::<R>(&meta).to_vec(),
+            number: 0,
+            is_last: true,
+            bytes: file.read_chunk(0).map_err(|error| error.to_string())?.to_vec(),
+        };
+        let (lane, kind) = (PeerLane::Bulk, CallKind::SnapshotChunk);
+        let answer = self.transport.call(peer, lane, kind, messages::encode(&chunk), SEND_TIMEOUT).await;
+        match messages::decode(&answer.map_err(|error| error.to_string())?) {
+            Some(ChunkReply::Done(_)) => Ok(()),
+            Some(ChunkReply::Failed(why)) => Err(why),
+            _ => Err("its answer makes no sense".into()),
+        }
+    }
+
+    /// The founder leads nobody: as soon as the others are there, too, the first of them asks for their votes.
+    async fn elect_first_leader(&self) {
+        let vote = self.raft.server_metrics().borrow_watched().vote;
+        let is_founders = vote == vote_of_founder::<R>();
+        let voters: Vec<_> = self.roll().voters().into_iter().collect();
+        if is_founders {
+            // As if it had asked for a successor: its lease is over, here.
+            let lease_over = TransferLeaderRequest::new(vote, FOUNDER, None);
+            let _ = self.raft.handle_transfer_leader(lease_over).await; // Fails only if the core has stopped.
+        }
+        if voters.first() != Some(&self.node_id) {
+            return;
+        }
+        let mut pause = PAUSE_MIN;
+        while self.raft.server_metrics().borrow_watched().vote == vote && pause < PAUSE_MAX {
+            let _ = self.raft.trigger().elect(voters.len() > 1).await; // Fails only if the core has stopped.
+            R::sleep(pause).await;
+            pause *= 2;
+        }
+    }
+
+    /// Asks a node who it is.
+    pub(crate) async fn introduction_of(&self, peer: &PeerAddress) -> Result<Introduction, String> {
+        let (lane, kind) = (PeerLane::Inquiry, CallKind::Introduce);
+        match self.transport.call(peer, lane, kind, Bytes::new(), ASK_TIMEOUT).await {
+            Ok(answer) => messages::decode(&answer).ok_or_else(|| "its answer makes no sense".into()),
+            Err(CallError::NotSent(why) | CallError::NoAnswer(why)) => Err(why),
+        }
+    }
+
+    /// What this node says to another one that asks who it is.
+    pub(crate) fn introduce(&self, to: NodeId) -> Introduction {
+        let progress = self.effects.progress.get();
+        let cluster = progress.cluster;
+        Introduction {
+            storage: self.about.storage,
+            cluster,
+            ancestors: self.lineage.get().ancestors,
+            has_begun: has_begun(&progress, &self.log),
+            first_members: match cluster {
+                Some(_) => BTreeMap::new(),
+                None => self.bootstrap.first_members.clone(),
+            },
+            your_storage: self.machine.look(|state| state.table.storage_of(CoreNodeId(to))),
+            are_you_member: self.roll().addr(to).is_some(),
+            you_had_stored: self.stored_by(to),
+            starts: self.starts(),
+        }
+    }
+}
+
+/// Whoever does not answer may know better.
+fn silent(peer: &PeerAddress, why: &str) -> Finding {
+    if planted(Bug::FoundedWithoutAll) {
+        return Finding::Ready(StorageId(0));
+    }
+    Finding::Obstacle(format!("node {} does not answer at {}: {why}", peer.node, peer.addr))
+}
+
+fn addresses(list: &BTreeMap<NodeId, String>, me: NodeId) -> Vec<PeerAddress> {
+    let others = list.iter().filter(|(node, _)| **node != me);
+    others.map(|(node, addr)| PeerAddress { node: *node, addr: addr.clone() }).collect()
+}

@@ -1,0 +1,165 @@
+//! Clusters that a node meets beside its own: one that lives on although this one was made of it, or the other way round.
+//!
+//! Two clusters of one origin both grant the locks that they had in common. Nobody but an operator can say which of them is
+//! to go on, so all that a node does is to say so wherever it is asked how the cluster is.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use openraft_rt::Instant as _;
+
+use crate::leader::background::pause;
+use crate::network::ClusterAncestry;
+use crate::requests::replica::Inner;
+use crate::runtime::env::{NodeId, PeerAddress, Runtime};
+use crate::runtime::tasks::Closing;
+
+/// How often nodes are asked that ought to be stopped, or that are listed and no members.
+const ASK_EVERY: Duration = Duration::from_secs(5);
+/// A node that was not heard of for so long is taken to be stopped.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
+
+/// What a node of another cluster is to this one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Relation {
+    /// This cluster was made of its state.
+    Ancestor,
+    /// It was made of this cluster's state.
+    Descendant,
+    /// Both were made of the state of a third one.
+    Sibling,
+    /// They have nothing in common but this node's list.
+    Stranger,
+}
+
+impl Relation {
+    fn between(ours: &ClusterAncestry, theirs: &ClusterAncestry) -> Self {
+        if ours.ancestors.contains(&theirs.cluster) {
+            Self::Ancestor
+        } else if theirs.ancestors.contains(&ours.cluster) {
+            Self::Descendant
+        } else if ours.ancestors.iter().any(|ancestor| theirs.ancestors.contains(ancestor)) {
+            Self::Sibling
+        } else {
+            Self::Stranger
+        }
+    }
+
+    fn in_words(self, node: NodeId, cluster: u128) -> String {
+        let how = match self {
+            Self::Ancestor => "of which this one was made by a restore or a recovery",
+            Self::Descendant => "which was made of this one by a restore or a recovery",
+            Self::Sibling => "which was made of the same one as this",
+            Self::Stranger => {
+                return format!(
+                    "node {node} is in --initial-cluster but belongs to another cluster, {cluster:032x}: both grant the same \
+                     locks. Decide which cluster stays; to move the node here, start it with an empty data folder, an id \
+                     that was never used, and --join. If the list is out of date, correct it"
+                );
+            }
+        };
+        format!(
+            "node {node} runs in cluster {cluster:032x}, {how}: both may grant the same locks. Decide which cluster \
+             stays, and stop all nodes of the other one"
+        )
+    }
+}
+
+struct Met<R: Runtime> {
+    cluster: u128,
+    relation: Relation,
+    at: R::Instant,
+}
+
+/// The nodes of other clusters that were met of late.
+pub(crate) struct OtherClusters<R: Runtime>(Mutex<BTreeMap<NodeId, Met<R>>>);
+
+impl<R: Runtime> Default for OtherClusters<R> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<R: Runtime> OtherClusters<R> {
+    /// What is wrong, a sentence for each node.
+    pub(crate) fn reasons(&self) -> Vec<String> {
+        let now = R::Instant::now();
+        let mut met = self.0.lock().expect("no code panics while it holds this");
+        met.retain(|_, met| met.at + FORGOTTEN_AFTER > now);
+        met.iter().map(|(node, met)| met.relation.in_words(*node, met.cluster)).collect()
+    }
+
+    /// Says whether it is news.
+    fn note(&self, node: NodeId, cluster: u128, relation: Relation) -> bool {
+        let met = Met { cluster, relation, at: R::Instant::now() };
+        let mut all = self.0.lock().expect("no code panics while it holds this");
+        all.insert(node, met).is_none_or(|before| before.cluster != cluster)
+    }
+}
+
+impl<R: Runtime> Inner<R> {
+    /// This node's cluster and those that it was made of.
+    pub(crate) fn ancestry(&self) -> Option<ClusterAncestry> {
+        let cluster = self.effects.progress.get().cluster?;
+        Some(ClusterAncestry { cluster: cluster.0, ancestors: self.lineage.get().ancestors })
+    }
+
+    /// A node of another cluster has called, or was called. Strangers count only if this node was told that they belong
+    /// here: anybody may have a wrong address.
+    pub(crate) fn note_other_cluster(&self, node: NodeId, theirs: &ClusterAncestry) {
+        let Some(ours) = self.ancestry().filter(|ours| ours.cluster != theirs.cluster) else { return };
+        let relation = Relation::between(&ours, theirs);
+        let is_listed = self.bootstrap.first_members.contains_key(&node);
+        if (relation != Relation::Stranger || is_listed)
+            && self.other_clusters.note(node, theirs.cluster, relation)
+        {
+            tracing::error!("{}", relation.in_words(node, theirs.cluster));
+        }
+    }
+
+    /// Asks those who ought to be stopped, or are listed and no members, whether they live and where they belong.
+    pub(crate) async fn look_for_other_clusters(&self, closing: Closing) {
+        while pause::<R>(&closing, ASK_EVERY).await {
+            let asked = self.outsiders();
+            join_all(asked.iter().map(async |peer| {
+                let said = self.introduction_of(peer).await;
+                if let Some(theirs) = said.ok().and_then(|said| said.ancestry()) {
+                    self.note_other_cluster(peer.node, &theirs);
+                }
+            }))
+            .await;
+        }
+    }
+
+    /// Nodes that this one was told of and that are no members.
+    fn outsiders(&self) -> Vec<PeerAddress> {
+        if self.effects.progress.get().cluster.is_none() {
+            return Vec::new(); // Where it may belong is seen to elsewhere.
+        }
+        let roll = self.roll();
+        let former = self.lineage.get().former_members;
+        let told_of = former.iter().chain(&self.bootstrap.first_members);
+        let outside = told_of.filter(|(node, _)| **node != self.node_id && roll.addr(**node).is_none());
+        outside.map(|(node, addr)| PeerAddress { node: *node, addr: addr.clone() }).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ancestry(cluster: u128, ancestors: &[u128]) -> ClusterAncestry {
+        ClusterAncestry { cluster, ancestors: ancestors.to_vec() }
+    }
+
+    #[test]
+    fn clusters_are_told_apart_by_what_they_were_made_of() {
+        let (first, second, third) = (ancestry(1, &[]), ancestry(2, &[1]), ancestry(3, &[2, 1]));
+        assert_eq!(Relation::between(&second, &first), Relation::Ancestor);
+        assert_eq!(Relation::between(&first, &third), Relation::Descendant);
+        assert_eq!(Relation::between(&third, &ancestry(4, &[1])), Relation::Sibling);
+        assert_eq!(Relation::between(&second, &ancestry(5, &[])), Relation::Stranger);
+    }
+}

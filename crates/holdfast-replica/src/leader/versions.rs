@@ -1,0 +1,180 @@
+//! The cluster's version on this node: what it can read, what it tells, and when the leader raises it.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use holdfast_core::{ClusterVersion, Op, VersionRange};
+use openraft::rt::WatchReceiver;
+
+use crate::leader::background::pause;
+use crate::requests::replica::Inner;
+use crate::runtime::env::{NodeId, PeerAddress, Runtime};
+use crate::runtime::settings::CALL_TIMEOUT;
+use crate::runtime::tasks::Closing;
+use crate::storage::identity::Identity;
+
+/// How often a leader that speaks a newer version asks whether all members do by now.
+const ASK_EVERY: Duration = Duration::from_millis(500);
+
+/// What the members say of the versions that they speak: each by its id, with nothing where it does not answer.
+pub(crate) fn upgrade(
+    current: ClusterVersion,
+    members: &[(NodeId, Option<VersionRange>)],
+) -> Option<Upgrade> {
+    let newest = members.iter().filter_map(|(_, speaks)| Some((*speaks)?.newest)).max();
+    let to = newest.filter(|newest| *newest > current)?;
+    let waits_for = members.iter().filter_map(|(id, speaks)| match speaks {
+        None => Some(format!(
+            "node {id} does not answer: bring it back, or remove it (holdfast cluster remove {id})"
+        )),
+        Some(speaks) if speaks.newest < to => Some(format!("node {id} speaks {speaks} only: upgrade it")),
+        Some(_) => None,
+    });
+    Some(Upgrade { to, waits_for: waits_for.collect() })
+}
+
+/// What the cluster can be raised to: what every member speaks. A member that does not answer may speak nothing new.
+fn raisable(current: ClusterVersion, members: &[Option<VersionRange>]) -> Option<ClusterVersion> {
+    let spoken = members.iter().map(|speaks| speaks.map_or(current, |speaks| speaks.newest));
+    spoken.min().filter(|spoken| *spoken > current)
+}
+
+impl<R: Runtime> Inner<R> {
+    /// What the cluster is at, as far as this node has applied.
+    pub(crate) fn version(&self) -> ClusterVersion {
+        self.effects.version.get()
+    }
+
+    /// Whether this node knows what cluster it belongs to.
+    pub(crate) fn is_of_a_cluster(&self) -> bool {
+        self.about.cluster.is_some() || self.effects.progress.get().cluster.is_some()
+    }
+
+    /// The cluster has gone on without this node: there is nothing that it could do.
+    pub(crate) fn stop_for_good(&self, why: &str) {
+        self.failure.change(|failure| {
+            let is_first = failure.is_none();
+            failure.get_or_insert_with(|| why.to_owned());
+            is_first
+        });
+    }
+
+    /// Keeps what the cluster is at in the identity of the folder, which is what a start looks at first.
+    pub(crate) async fn note_version(&self, identity: &mut Identity) {
+        loop {
+            let known = identity.version;
+            let version = self.effects.version.wait_for(|version| *version > known).await;
+            if let Err(error) = identity.raise_version(&*self.disk, version).await {
+                self.failure.set(Some(error.to_string()));
+                return;
+            }
+        }
+    }
+
+    /// While this node leads: raises the cluster to what all of its members speak. Over once it is at the newest version
+    /// that this node speaks.
+    pub(crate) async fn raise_version(&self, closing: Closing) {
+        while self.version() < self.speaks.newest && pause::<R>(&closing, ASK_EVERY).await {
+            self.try_to_raise().await;
+        }
+    }
+
+    async fn try_to_raise(&self) {
+        let Some(leading) = self.leadership.leading() else { return };
+        if self.spoken_by_all().await.is_none() {
+            return;
+        }
+        // From here on nobody joins who does not speak it. Asked again: somebody may have just before.
+        let Some(_turn) = self.free_turn() else { return };
+        if let Some(to) = self.spoken_by_all().await {
+            tracing::info!(
+                from = self.version().0,
+                to = to.0,
+                "all members speak it: the cluster's version rises"
+            );
+            let raise = Op::RaiseVersion { to };
+            let _ = self.proposals.propose_in(leading.term, &raise, CALL_TIMEOUT).await; // Or the next time.
+        }
+    }
+
+    /// A newer version than the cluster's that all members say that they speak, now.
+    async fn spoken_by_all(&self) -> Option<ClusterVersion> {
+        let reports = join_all(self.members().iter().map(|peer| self.report_of(peer))).await;
+        let spoken: Vec<_> =
+            reports.iter().map(|report| report.as_ref().map(|report| report.speaks)).collect();
+        raisable(self.version(), &spoken)
+    }
+
+    /// All members, with and without a vote.
+    fn members(&self) -> Vec<PeerAddress> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let nodes = metrics.membership_config.nodes();
+        nodes.map(|(id, node)| PeerAddress { node: *id, addr: node.addr.clone() }).collect()
+    }
+}
+
+/// A newer version that the cluster is to be raised to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Upgrade {
+    /// The newest that a member speaks.
+    pub to: ClusterVersion,
+    /// What it still waits for, for people; empty if it is raised any moment.
+    pub waits_for: Vec<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::compatibility::unsupported_version;
+
+    fn range(oldest: u16, newest: u16) -> VersionRange {
+        VersionRange { oldest: ClusterVersion(oldest), newest: ClusterVersion(newest) }
+    }
+
+    #[test]
+    fn a_cluster_rises_to_what_every_member_has_said_that_it_speaks() {
+        let (old, new, newer) = (Some(range(1, 1)), Some(range(1, 2)), Some(range(2, 3)));
+        for (current, members, to) in [
+            (1, vec![old], None),
+            (1, vec![new], Some(2)),
+            (1, vec![new, new, old], None),
+            (1, vec![new, new, None], None),
+            (1, vec![new, new, new], Some(2)),
+            (2, vec![new, new, new], None),
+            (2, vec![newer, newer, new], None),
+            (2, vec![newer, newer, newer], Some(3)),
+            (1, vec![Some(range(1, 4)), Some(range(1, 3))], Some(3)),
+        ] {
+            let raised = raisable(ClusterVersion(current), &members);
+            assert_eq!(raised, to.map(ClusterVersion), "at {current}: {members:?}");
+        }
+    }
+
+    #[test]
+    fn who_holds_an_upgrade_back_is_named_with_what_to_do() {
+        let all_old = [(1, Some(range(1, 1))), (2, None)];
+        assert_eq!(upgrade(ClusterVersion(1), &all_old), None);
+        let members = [(1, Some(range(1, 2))), (2, Some(range(1, 1))), (3, None), (4, Some(range(1, 2)))];
+        let upgrade = upgrade(ClusterVersion(1), &members).unwrap();
+        assert_eq!(upgrade.to, ClusterVersion(2));
+        assert_eq!(
+            upgrade.waits_for,
+            [
+                "node 2 speaks version 1 only: upgrade it",
+                "node 3 does not answer: bring it back, or remove it (holdfast cluster remove 3)",
+            ]
+        );
+    }
+
+    #[test]
+    fn what_is_not_spoken_is_told_with_both_versions_and_what_to_do() {
+        let newer = unsupported_version("the folder is of a cluster", ClusterVersion(3), range(1, 2));
+        assert!(newer.starts_with(
+            "the folder is of a cluster at version 3, but this program speaks versions 1 to 2."
+        ));
+        assert!(newer.ends_with("Start the program that this node ran before, or a newer one"));
+        let older = unsupported_version("the folder is of a cluster", ClusterVersion(1), range(2, 3));
+        assert!(older.ends_with("one that speaks both version 1 and version 2, on every node"), "{older}");
+    }
+}

@@ -1,0 +1,46 @@
+//! The network between the nodes: TCP, a greeting, and frames that many calls share.
+//!
+//! [`TcpTransport`] is the calling side, [`serve`] the answering side. Both belong to a [`Peering`], which holds
+//! what the node says of itself, whom it trusts, and what it has counted. The bytes on the wire are described in
+//! `docs/peer-protocol.md`.
+//!
+//! This is an adapter: it uses tokio's sockets, clock and tasks directly, and nothing else of the replica does.
+
+pub mod frame;
+pub mod handshake;
+pub mod limits;
+
+pub(crate) mod compatibility;
+pub(crate) mod messages;
+
+mod accept;
+mod address_book;
+mod admission;
+mod backoff;
+mod codes;
+mod dial;
+mod driver;
+mod extensions;
+mod identity;
+mod link;
+mod listener;
+mod peering;
+mod probe;
+mod refusal;
+mod registry;
+mod session;
+mod stats;
+mod stream;
+mod throttle;
+mod transport;
+
+pub use address_book::AddressBook;
+pub use admission::{Side, admit};
+pub use identity::{BootRecord, ClusterAncestry, Hello, OtherClusterFormed, PeerIdentity};
+pub use listener::serve;
+pub use peering::Peering;
+pub(crate) use probe::{Asked, probe_all};
+pub use probe::{SignOfLife, Signs};
+pub use refusal::{PeerDirectory, Refusal, RefusalReason};
+pub use stats::{Counter, LaneStats, PeerCounters, PeerStats};
+pub use transport::TcpTransport;

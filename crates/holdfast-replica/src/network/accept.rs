@@ -1,0 +1,149 @@
+//! The listener's part of the greeting: who comes in, and who is turned away.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+
+use holdfast_core::ClusterVersion;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::task::AbortHandle;
+use tokio::time::timeout;
+
+use super::codes::lane_from_number;
+use super::handshake::{HandshakeError, Opening, Reply, read_handshake};
+use super::identity::Hello;
+use super::limits::{HANDSHAKE_TIMEOUT, UNAUTHENTICATED_MAX};
+use super::peering::Peering;
+use super::refusal::{Refusal, RefusalReason};
+use super::registry::{ConnectionRegistry, Registration};
+use super::stream::set_options;
+use crate::runtime::env::PeerLane;
+
+/// Connections that have not greeted yet, by age.
+#[derive(Debug, Default)]
+pub(super) struct PendingHandshakes {
+    waiting: Mutex<BTreeMap<u64, AbortHandle>>,
+}
+
+impl PendingHandshakes {
+    /// Starts a connection's task as number `serial`, and ends that of the oldest that still waits if there are too
+    /// many: silent strangers cannot keep a peer out, who greets at once. Returns whether one had to go.
+    pub(super) fn enter(&self, serial: u64, spawn: impl FnOnce() -> AbortHandle) -> bool {
+        // The new task leaves under the same lock, so it cannot leave before it has entered.
+        let mut waiting = self.waiting.lock().expect("nothing panics with this lock held");
+        waiting.insert(serial, spawn());
+        if waiting.len() <= UNAUTHENTICATED_MAX {
+            return false;
+        }
+        let oldest = waiting.pop_first();
+        oldest.inspect(|(_, task)| task.abort()).is_some()
+    }
+
+    /// The connection has been accepted or refused. False if it was just sent away to make room.
+    pub(super) fn leave(&self, serial: u64) -> bool {
+        self.waiting.lock().expect("nothing panics with this lock held").remove(&serial).is_some()
+    }
+}
+
+/// A connection that has been let in.
+pub(super) struct Accepted {
+    pub(super) stream: TcpStream,
+    pub(super) lane: PeerLane,
+    /// What this node said of itself.
+    pub(super) ours: Hello,
+    /// What the peer said of itself.
+    pub(super) theirs: Hello,
+    pub(super) registration: Registration,
+}
+
+/// Greets a new connection; none if it was turned away.
+pub(super) async fn receive(
+    peering: &Peering,
+    registry: &Arc<ConnectionRegistry>,
+    stream: TcpStream,
+    from: IpAddr,
+) -> Option<Accepted> {
+    let refusal = match timeout(HANDSHAKE_TIMEOUT, handshake(peering, registry, stream)).await {
+        Ok(Ok(accepted)) => return Some(accepted),
+        Ok(Err(refusal)) => refusal,
+        Err(_) => Refusal::new(RefusalReason::Silent, format!("no greeting within {HANDSHAKE_TIMEOUT:?}")),
+    };
+    peering.refuse(from, &refusal);
+    None
+}
+
+async fn handshake(
+    peering: &Peering,
+    registry: &Arc<ConnectionRegistry>,
+    mut stream: TcpStream,
+) -> Result<Accepted, Refusal> {
+    let body = read_handshake(&mut stream).await.map_err(garbage)?;
+    let ours = peering.identity.hello();
+    match admit(peering, registry, &body, &ours).await {
+        Ok((opening, version, lane, registration)) => {
+            let reply = Reply::Accepted { version, hello: ours.clone() };
+            set_options(&stream, lane).map_err(|error| gone(&error))?;
+            stream.write_all(&reply.encode()).await.map_err(|error| gone(&error))?;
+            Ok(Accepted { stream, lane, ours, theirs: opening.hello, registration })
+        }
+        Err(refusal) => {
+            let (code, text, ancestry) = (refusal.reason as u8, refusal.text.clone(), ours.ancestry());
+            let reply = Reply::Refused { code, text, ancestry };
+            let _ = stream.write_all(&reply.encode()).await; // It is turned away in any case.
+            Err(refusal)
+        }
+    }
+}
+
+async fn admit(
+    peering: &Peering,
+    registry: &Arc<ConnectionRegistry>,
+    body: &[u8],
+    ours: &Hello,
+) -> Result<(Opening, ClusterVersion, PeerLane, Registration), Refusal> {
+    let opening = Opening::decode(body).map_err(garbage)?;
+    let theirs = &opening.hello;
+    let lane = lane_from_number(opening.lane).ok_or_else(|| {
+        Refusal::new(RefusalReason::Lane, format!("node {} asks for lane {}", theirs.node, opening.lane))
+    })?;
+    if opening.to != ours.node {
+        let text = format!("node {} looks for node {}, this is node {}", theirs.node, opening.to, ours.node);
+        return Err(Refusal::new(RefusalReason::OtherNode, text));
+    }
+    let version = peering.receive(ours, theirs, lane)?;
+    // Strangers may have the same number.
+    let who = if lane == PeerLane::Inquiry { theirs.storage as u64 } else { theirs.node };
+    let registration = registry.take((who, lane), (theirs.boot, opening.connection)).await?;
+    Ok((opening, version, lane, registration))
+}
+
+fn garbage(error: HandshakeError) -> Refusal {
+    Refusal::new(RefusalReason::Garbage, error.to_string())
+}
+
+fn gone(error: &std::io::Error) -> Refusal {
+    Refusal::new(RefusalReason::Garbage, format!("the connection ended within the greeting: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::task::JoinSet;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn one_stranger_too_many_sends_the_oldest_away_and_nobody_else() {
+        let (handshakes, mut tasks) = (PendingHandshakes::default(), JoinSet::new());
+        for serial in 0..UNAUTHENTICATED_MAX as u64 {
+            assert!(!handshakes.enter(serial, || tasks.spawn(std::future::pending::<()>())));
+        }
+        assert!(handshakes.leave(0), "it has greeted, so it is no stranger any more");
+        assert!(!handshakes.enter(5_000, || tasks.spawn(std::future::pending())));
+        assert!(handshakes.enter(5_001, || tasks.spawn(std::future::pending())));
+        assert!(!handshakes.leave(1), "the oldest had to go");
+        assert!(handshakes.leave(2));
+        assert!(tasks.join_next().await.is_some_and(|ended| ended.is_err_and(|error| error.is_cancelled())));
+        assert!(tasks.try_join_next().is_none());
+    }
+}

@@ -1,0 +1,36 @@
+//! Numbers of lanes and call kinds on the wire.
+
+use crate::runtime::env::{CallKind, PeerLane};
+
+/// The lane's number in a greeting.
+pub(super) fn lane_number(lane: PeerLane) -> u8 {
+    match lane {
+        PeerLane::Consensus => 1,
+        PeerLane::Forward => 2,
+        PeerLane::Bulk => 3,
+        PeerLane::Inquiry => 4,
+    }
+}
+
+/// The lane with this number, if this version knows one.
+pub(super) fn lane_from_number(number: u8) -> Option<PeerLane> {
+    PeerLane::ALL.into_iter().find(|lane| lane_number(*lane) == number)
+}
+
+/// The call kind with this number, if this version knows one.
+pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
+    const KINDS: [CallKind; 11] = [
+        CallKind::Append,
+        CallKind::Vote,
+        CallKind::PreVote,
+        CallKind::TransferLeader,
+        CallKind::SnapshotChunk,
+        CallKind::Propose,
+        CallKind::ReadIndex,
+        CallKind::Claim,
+        CallKind::Status,
+        CallKind::Operate,
+        CallKind::Introduce,
+    ];
+    KINDS.into_iter().find(|kind| *kind as u8 == number)
+}

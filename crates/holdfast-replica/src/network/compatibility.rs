@@ -1,0 +1,18 @@
+//! Messages about cluster versions that this program does not support.
+
+use holdfast_core::{ClusterVersion, VersionRange};
+
+/// What to do about what a later version of the program has written.
+pub(crate) const START_ANOTHER: &str = "Start the program that this node ran before, or a newer one";
+
+/// What to do about something that this program does not speak. `what` says whose it is and ends before "at version".
+pub(crate) fn unsupported_version(what: &str, found: ClusterVersion, speaks: VersionRange) -> String {
+    let fact = format!("{what} at version {found}, but this program speaks {speaks}.");
+    if found > speaks.newest {
+        return format!("{fact} The version of a cluster never goes back. {START_ANOTHER}");
+    }
+    format!(
+        "{fact} It is too new for it: first start one that speaks both version {found} and version {}, on every node",
+        speaks.oldest
+    )
+}

@@ -1,0 +1,240 @@
+//! The greeting: one message each way before the first frame.
+//!
+//! Its layout is the same in all versions of the protocol, so that any two versions can tell each other that they do
+//! not fit. What later versions add goes into the extensions, which are skipped when unknown.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
+use holdfast_core::{ClusterVersion, VersionRange};
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+use super::extensions::{self, Extensions};
+use super::identity::{ClusterAncestry, Hello};
+use super::limits::{HANDSHAKE_LEN_MAX, REFUSAL_TEXT_LEN_MAX, SOFTWARE_LEN_MAX};
+use crate::runtime::env::NodeId;
+
+/// The first bytes on a connection, both ways. The line end shows up a translation of line ends on the way.
+pub const MAGIC: [u8; 8] = *b"HFPEER\r\n";
+
+const TYPE_OPENING: u8 = 1;
+const TYPE_REPLY: u8 = 2;
+const CODE_ACCEPTED: u8 = 0;
+const CHECKSUM_LEN: usize = 4;
+
+/// Why bytes are no greeting.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HandshakeError {
+    /// Something else than this protocol.
+    #[error("not the peer protocol: it begins with \"{}\"", .0.escape_ascii())]
+    Magic([u8; 8]),
+    /// The announced length is over the limit.
+    #[error("a greeting of {0} bytes")]
+    TooLong(usize),
+    /// The checksum does not fit.
+    #[error("the checksum of the greeting does not fit")]
+    Checksum,
+    /// The content ends early, goes on too long, or has an impossible field.
+    #[error("a malformed greeting")]
+    Malformed,
+    /// The connection ended first.
+    #[error("the connection ended within the greeting: {0}")]
+    Ended(String),
+    /// The connection was closed without a byte.
+    #[error("closed without a greeting")]
+    Empty,
+}
+
+impl From<TryGetError> for HandshakeError {
+    fn from(_: TryGetError) -> Self {
+        Self::Malformed
+    }
+}
+
+/// What the connecting side sends first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Opening {
+    /// Number of the lane that the connection is for.
+    pub lane: u8,
+    /// The node that it means to reach.
+    pub to: NodeId,
+    /// Rises with each connection that the sender has opened since its boot.
+    pub connection: u64,
+    /// Who it is.
+    pub hello: Hello,
+}
+
+impl Opening {
+    /// The bytes on the wire.
+    pub fn encode(&self) -> Bytes {
+        envelope(|body| {
+            body.put_u8(TYPE_OPENING);
+            body.put_u8(self.lane);
+            body.put_u64_le(self.to);
+            body.put_u64_le(self.connection);
+            put_hello(body, &self.hello);
+            extensions::put(body, &Extensions::of_hello(&self.hello));
+        })
+    }
+
+    /// Reads the body of a greeting.
+    pub fn decode(mut body: &[u8]) -> Result<Self, HandshakeError> {
+        expect_type(&mut body, TYPE_OPENING)?;
+        let lane = body.try_get_u8()?;
+        let to = body.try_get_u64_le()?;
+        let connection = body.try_get_u64_le()?;
+        let hello = take_hello(&mut body)?;
+        let hello = extensions::take(body)?.complete(hello);
+        Ok(Self { lane, to, connection, hello })
+    }
+}
+
+/// What the listening side answers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reply {
+    /// Frames may follow.
+    Accepted {
+        /// The version that both speak from here on.
+        version: ClusterVersion,
+        /// Who the listener is.
+        hello: Hello,
+    },
+    /// The connection is closed after this.
+    Refused {
+        /// A [`RefusalReason`](super::RefusalReason) as a number, possibly one of a later version.
+        code: u8,
+        /// For people.
+        text: String,
+        /// The cluster of the one who refuses; none if it has none or does not say.
+        ancestry: Option<ClusterAncestry>,
+    },
+}
+
+impl Reply {
+    /// The bytes on the wire. A text over [`REFUSAL_TEXT_LEN_MAX`] bytes is cut.
+    pub fn encode(&self) -> Bytes {
+        envelope(|body| {
+            body.put_u8(TYPE_REPLY);
+            match self {
+                Self::Accepted { version, hello } => {
+                    body.put_u8(CODE_ACCEPTED);
+                    body.put_u16_le(version.0);
+                    put_hello(body, hello);
+                    extensions::put(body, &Extensions::of_hello(hello));
+                }
+                Self::Refused { code, text, ancestry } => {
+                    let text = &text[..text.floor_char_boundary(REFUSAL_TEXT_LEN_MAX)];
+                    body.put_u8(*code);
+                    body.put_u16_le(u16::try_from(text.len()).expect("the text was just cut"));
+                    body.put_slice(text.as_bytes());
+                    extensions::put(body, &Extensions::of_ancestry(ancestry.as_ref()));
+                }
+            }
+        })
+    }
+
+    /// Reads the body of a greeting.
+    pub fn decode(mut body: &[u8]) -> Result<Self, HandshakeError> {
+        expect_type(&mut body, TYPE_REPLY)?;
+        match body.try_get_u8()? {
+            CODE_ACCEPTED => {
+                let version = ClusterVersion(body.try_get_u16_le()?);
+                let hello = take_hello(&mut body)?;
+                Ok(Self::Accepted { version, hello: extensions::take(body)?.complete(hello) })
+            }
+            code => {
+                let len = usize::from(body.try_get_u16_le()?);
+                let text = take_text(&mut body, len, REFUSAL_TEXT_LEN_MAX)?;
+                Ok(Self::Refused { code, text, ancestry: extensions::take(body)?.ancestry() })
+            }
+        }
+    }
+}
+
+/// Reads one greeting and returns its body. Reads no byte beyond it, and nothing at all behind a wrong start.
+pub async fn read_handshake(stream: &mut (impl AsyncRead + Unpin)) -> Result<Vec<u8>, HandshakeError> {
+    let mut magic = [0; MAGIC.len()];
+    let first = stream.read(&mut magic).await.map_err(ended)?;
+    if first == 0 {
+        return Err(HandshakeError::Empty);
+    }
+    stream.read_exact(&mut magic[first..]).await.map_err(ended)?;
+    if magic != MAGIC {
+        return Err(HandshakeError::Magic(magic));
+    }
+    let len = stream.read_u16_le().await.map_err(ended)?;
+    if usize::from(len) > HANDSHAKE_LEN_MAX {
+        return Err(HandshakeError::TooLong(usize::from(len)));
+    }
+    let mut body = vec![0; usize::from(len)];
+    stream.read_exact(&mut body).await.map_err(ended)?;
+    let checksum = stream.read_u32_le().await.map_err(ended)?;
+    if checksum != handshake_checksum(len, &body) {
+        return Err(HandshakeError::Checksum);
+    }
+    Ok(body)
+}
+
+fn ended(error: std::io::Error) -> HandshakeError {
+    HandshakeError::Ended(error.to_string())
+}
+
+fn envelope(fill: impl FnOnce(&mut BytesMut)) -> Bytes {
+    let mut body = BytesMut::new();
+    fill(&mut body);
+    let len = u16::try_from(body.len()).expect("texts are cut, everything else has a fixed length");
+    let mut message = BytesMut::with_capacity(MAGIC.len() + 2 + body.len() + CHECKSUM_LEN);
+    message.put_slice(&MAGIC);
+    message.put_u16_le(len);
+    message.put_slice(&body);
+    message.put_u32_le(handshake_checksum(len, &body));
+    message.freeze()
+}
+
+fn handshake_checksum(len: u16, body: &[u8]) -> u32 {
+    let of_magic = crc32c::crc32c(&MAGIC);
+    crc32c::crc32c_append(crc32c::crc32c_append(of_magic, &len.to_le_bytes()), body)
+}
+
+fn expect_type(body: &mut &[u8], expected: u8) -> Result<(), HandshakeError> {
+    if body.try_get_u8()? == expected { Ok(()) } else { Err(HandshakeError::Malformed) }
+}
+
+fn put_hello(body: &mut BytesMut, hello: &Hello) {
+    body.put_u8(u8::from(hello.cluster.is_some()));
+    body.put_u128_le(hello.cluster.unwrap_or(0));
+    body.put_u64_le(hello.node);
+    body.put_u128_le(hello.storage);
+    body.put_u64_le(hello.boot);
+    for version in [hello.speaks.oldest, hello.speaks.newest, hello.version] {
+        body.put_u16_le(version.0);
+    }
+    let software = &hello.software[..hello.software.floor_char_boundary(SOFTWARE_LEN_MAX)];
+    body.put_u8(u8::try_from(software.len()).expect("the version was just cut"));
+    body.put_slice(software.as_bytes());
+}
+
+fn take_hello(body: &mut &[u8]) -> Result<Hello, HandshakeError> {
+    let has_cluster = body.try_get_u8()?;
+    let cluster = body.try_get_u128_le()?;
+    let cluster = match has_cluster {
+        0 => None,
+        1 => Some(cluster),
+        _ => return Err(HandshakeError::Malformed),
+    };
+    let node = body.try_get_u64_le()?;
+    let storage = body.try_get_u128_le()?;
+    let boot = body.try_get_u64_le()?;
+    let mut version = || body.try_get_u16_le().map(ClusterVersion);
+    let speaks = VersionRange { oldest: version()?, newest: version()? };
+    let version = version()?;
+    let len = usize::from(body.try_get_u8()?);
+    let software = take_text(body, len, SOFTWARE_LEN_MAX)?;
+    Ok(Hello { cluster, node, storage, boot, speaks, version, software, ..Hello::default() })
+}
+
+fn take_text(body: &mut &[u8], len: usize, len_max: usize) -> Result<String, HandshakeError> {
+    if len > len_max {
+        return Err(HandshakeError::Malformed);
+    }
+    let bytes = body.split_off(..len).ok_or(HandshakeError::Malformed)?;
+    String::from_utf8(bytes.to_vec()).map_err(|_| HandshakeError::Malformed)
+}

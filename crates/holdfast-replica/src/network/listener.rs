@@ -1,0 +1,100 @@
+//! The answering side: accepts connections and owns their tasks.
+
+use std::net::IpAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::task::{JoinError, JoinSet};
+
+use super::accept::{PendingHandshakes, receive};
+use super::peering::Peering;
+use super::refusal::{Refusal, RefusalReason};
+use super::registry::ConnectionRegistry;
+use super::session::Session;
+use crate::runtime::env::PeerService;
+
+/// Pause after an accept that failed, which is most often for want of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+
+/// Serves peers until `shutdown` is ready.
+///
+/// Then no more requests are taken, those taken are answered or given up after
+/// [`DRAIN_TIMEOUT`](super::limits::DRAIN_TIMEOUT), and every connection and task has ended when this returns.
+/// Dropping the future ends them at once.
+pub async fn serve(
+    peering: Peering,
+    listener: TcpListener,
+    service: Arc<dyn PeerService>,
+    shutdown: impl Future<Output = ()>,
+) {
+    let (stop, stopping) = watch::channel(());
+    let acceptor =
+        Acceptor { peering, service, handshakes: Arc::default(), registry: Arc::default(), stopping };
+    let mut tasks = JoinSet::new();
+    let mut shutdown = pin!(shutdown);
+    let mut serial = 0;
+    loop {
+        tokio::select! {
+            () = &mut shutdown => break,
+            Some(ended) = tasks.join_next() => report_panic(ended),
+            accepted = listener.accept() => match accepted {
+                Ok((stream, from)) => {
+                    serial += 1;
+                    acceptor.accept(&mut tasks, serial, stream, from.ip());
+                }
+                Err(error) => {
+                    acceptor.peering.warn_throttled("listener", "accept", error);
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
+            },
+        }
+    }
+    drop((listener, stop));
+    while let Some(ended) = tasks.join_next().await {
+        report_panic(ended);
+    }
+}
+
+#[derive(Clone)]
+struct Acceptor {
+    peering: Peering,
+    service: Arc<dyn PeerService>,
+    handshakes: Arc<PendingHandshakes>,
+    registry: Arc<ConnectionRegistry>,
+    /// Closed when the listener stops.
+    stopping: watch::Receiver<()>,
+}
+
+impl Acceptor {
+    fn accept(&self, tasks: &mut JoinSet<()>, serial: u64, stream: TcpStream, from: IpAddr) {
+        let serve_connection = self.clone().serve_connection(serial, stream, from);
+        if self.handshakes.enter(serial, || tasks.spawn(serve_connection)) {
+            let text = "too many connections that have not greeted yet";
+            self.peering.refuse(from, &Refusal::new(RefusalReason::Crowded, text));
+        }
+    }
+
+    async fn serve_connection(mut self, serial: u64, stream: TcpStream, from: IpAddr) {
+        let accepted = tokio::select! {
+            accepted = receive(&self.peering, &self.registry, stream, from) => accepted,
+            _ = self.stopping.changed() => None,
+        };
+        let was_pending = self.handshakes.leave(serial);
+        if let Some(accepted) = accepted
+            && was_pending
+        {
+            Session::new(self.peering, self.service, accepted, from).run(self.stopping).await;
+        }
+    }
+}
+
+fn report_panic(ended: Result<(), JoinError>) {
+    if let Err(error) = ended
+        && error.is_panic()
+    {
+        tracing::error!("a peer connection's task has panicked: {error}");
+    }
+}

@@ -1,0 +1,233 @@
+//! Bodies of the calls between nodes that are not openraft's own.
+
+use bytes::Bytes;
+use holdfast_core::{ClusterTime, EncodedOp, Fence, LockName, Outcome, StorageId, VersionRange};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::runtime::env::NodeId;
+
+/// Commands for the leader.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ProposeCall {
+    /// How long the callers still wait, in milliseconds.
+    pub(crate) patience_ms: u64,
+    pub(crate) ops: Vec<EncodedOp>,
+}
+
+/// What became of one forwarded command.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Forwarded {
+    Done(Outcome),
+    /// It was not and will not be done.
+    NoEffect,
+    /// It may or may not have been done.
+    Unknown,
+}
+
+/// The leader's answer; as long as the call.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ProposeReply(pub(crate) Vec<Forwarded>);
+
+/// The leader's answer to a call for a read index.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum ReadIndexReply {
+    /// The node does not lead, or has lost its majority.
+    NotLeader,
+    /// A replica that has applied this index sees every write answered before the call.
+    Index {
+        index: u64,
+        /// The leader's cluster time.
+        now: ClusterTime,
+    },
+}
+
+/// Does this grant from the queue stand?
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ClaimCall {
+    pub(crate) lock: LockName,
+    pub(crate) fence: Fence,
+    /// Where the grant was applied: the leader answers once it is as far.
+    pub(crate) index: u64,
+}
+
+/// The leader's answer to a claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ClaimReply {
+    /// It stands: the client may be told.
+    Confirmed,
+    /// It is being taken back, or is over already: the log will tell.
+    Refused,
+    /// The node does not lead.
+    NotLeader,
+}
+
+/// What a node says of itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NodeReport {
+    pub(crate) client_url: String,
+    pub(crate) version: String,
+    pub(crate) applied_index: u64,
+    pub(crate) leads: bool,
+    /// It takes no more calls, and so does not want to lead either.
+    pub(crate) is_draining: bool,
+    /// Its data folder.
+    pub(crate) storage: StorageId,
+    /// If it leads: how long ago it has last heard from each of the others, in milliseconds.
+    pub(crate) heard_ms: Vec<(NodeId, Option<u64>)>,
+    /// The cluster versions that its program speaks.
+    pub(crate) speaks: VersionRange,
+    /// How fit it is to lead; none if its version does not say. Behind all the rest, where older versions do not look.
+    #[serde(skip)]
+    pub(crate) fitness: Option<Fitness>,
+    /// If it leads: followers that get no further. Behind the fitness.
+    #[serde(skip)]
+    pub(crate) stalled: Vec<Stalled>,
+}
+
+/// How well the disk of a node does what a leader's has to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fitness {
+    /// Nothing can be written for now.
+    pub(crate) is_stuck: bool,
+    /// How long a sync of the log takes of late, in microseconds.
+    pub(crate) sync_us: u64,
+}
+
+impl NodeReport {
+    pub(crate) fn encode(&self) -> Bytes {
+        let Some(fitness) = &self.fitness else { return encode(self) };
+        let stalled = if self.stalled.is_empty() { Bytes::new() } else { encode(&self.stalled) };
+        [encode(self), encode(fitness), stalled].concat().into()
+    }
+
+    /// None for bytes that are no report.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (report, rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
+        let Ok((fitness, rest)) = postcard::take_from_bytes::<Fitness>(rest) else { return Some(report) };
+        Some(Self { fitness: Some(fitness), stalled: decode(rest).unwrap_or_default(), ..report })
+    }
+}
+
+/// What an operator, or a node that joins or moves, wants of the leader. All of it is safe to repeat.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum OperatorRequest {
+    /// Let a node in as a learner, or note where a member is now.
+    Join { node: NodeId, addr: String, storage: StorageId },
+    /// Give a learner a vote.
+    Promote { node: NodeId },
+    /// Let a member go.
+    Remove { node: NodeId, safety: Safety },
+    /// Let another node lead: this one, or whichever is best.
+    Transfer { to: Option<NodeId> },
+    /// To a node that was removed, so that it knows.
+    Removed,
+}
+
+/// A request for the leader.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct OperateCall {
+    /// Whether a node that does not lead may pass it on to the one that does.
+    pub(crate) may_pass_on: bool,
+    /// How long the caller still waits, in milliseconds.
+    pub(crate) patience_ms: u64,
+    pub(crate) request: OperatorRequest,
+}
+
+/// What came of it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum OperateReply {
+    /// It is done, and this node leads.
+    Done {
+        leader: NodeId,
+    },
+    Refused(ChangeRefusal),
+    /// The node does not lead, and nothing was done; says why.
+    NotLeader(String),
+    /// It may have been done, or may still be.
+    Unknown(String),
+}
+
+pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
+    postcard::to_stdvec(value).expect("calls contain nothing that postcard cannot encode").into()
+}
+
+/// None for bytes that are no such body.
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    postcard::from_bytes(bytes).ok()
+}
+
+/// Whether a change is made although it may cost the cluster its majority.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Safety {
+    /// Then it is refused.
+    #[default]
+    Checked,
+    /// It is made all the same.
+    Forced,
+}
+
+/// Why the leader does not make a change. Nothing was done.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum ChangeRefusal {
+    /// It would cost the cluster its majority, or let a node in that nobody can rely on.
+    #[error("{0}")]
+    Unsafe(String),
+    /// One change at a time.
+    #[error("another change of the members is under way")]
+    InProgress,
+    /// There is no such member.
+    #[error("{0}")]
+    NoSuchMember(String),
+    /// It makes no sense.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+/// A follower that takes no entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stalled {
+    pub(crate) node: NodeId,
+    /// How many entries it lacks.
+    pub(crate) lacks: u64,
+    pub(crate) for_ms: u64,
+}
+
+impl Stalled {
+    pub(crate) fn in_words(&self) -> String {
+        let Self { node, lacks, for_ms } = self;
+        format!(
+            "node {node} lacks {lacks} log entries and has taken none for {} s: see what its log says, its disk, and the \
+             network between it and the leader",
+            for_ms / 1_000
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_is_read_by_and_from_a_version_that_knows_nothing_of_fitness() {
+        let old = NodeReport {
+            client_url: "http://n1".into(),
+            version: "0.1.0".into(),
+            applied_index: 7,
+            leads: true,
+            is_draining: false,
+            storage: StorageId(9),
+            heard_ms: vec![(2, Some(3))],
+            speaks: VersionRange::HERE,
+            fitness: None,
+            stalled: Vec::new(),
+        };
+        let fitness = Some(Fitness { is_stuck: true, sync_us: 200_000 });
+        let stalled = vec![Stalled { node: 3, lacks: 70, for_ms: 12_000 }];
+        let new = NodeReport { fitness, stalled, ..old.clone() };
+        assert_eq!(NodeReport::decode(&encode(&old)), Some(old.clone()));
+        assert_eq!(decode::<NodeReport>(&new.encode()), Some(old));
+        assert_eq!(NodeReport::decode(&new.encode()), Some(new));
+        assert_eq!(NodeReport::decode(&[0xff]), None);
+    }
+}

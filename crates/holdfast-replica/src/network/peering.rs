@@ -1,0 +1,164 @@
+//! What the calling and the answering side of one node share.
+
+use std::fmt::Display;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use holdfast_core::ClusterVersion;
+use tokio::sync::broadcast;
+
+use super::admission::{self, Side, is_left_behind};
+use super::identity::{ClusterAncestry, Hello, PeerIdentity};
+use super::limits::DISCONNECTS_MAX;
+use super::refusal::{PeerDirectory, Refusal, RefusalReason};
+use super::stats::{LaneStats, PeerStats};
+use super::throttle::Throttle;
+use crate::runtime::env::{NodeId, PeerLane};
+
+/// One node's part in the network between the nodes. Clones share everything.
+#[derive(Clone)]
+pub struct Peering {
+    pub(super) identity: Arc<PeerIdentity>,
+    pub(super) directory: Arc<dyn PeerDirectory>,
+    pub(super) stats: Arc<PeerStats>,
+    disconnects: broadcast::Sender<NodeId>,
+    throttle: Arc<Mutex<Throttle>>,
+}
+
+impl Peering {
+    /// A node that is `identity` and trusts whom `directory` admits.
+    pub fn new(identity: Arc<PeerIdentity>, directory: Arc<dyn PeerDirectory>) -> Self {
+        Self {
+            identity,
+            directory,
+            stats: Arc::default(),
+            disconnects: broadcast::Sender::new(DISCONNECTS_MAX),
+            throttle: Arc::default(),
+        }
+    }
+
+    /// What both sides have counted.
+    pub fn stats(&self) -> Arc<PeerStats> {
+        self.stats.clone()
+    }
+
+    /// Peers whose connection, opened by either side, has just ended without this node's doing, or whose port
+    /// refuses connections.
+    ///
+    /// A hint that the peer's process is gone, not a proof: it may only have lost one connection. A dead peer is
+    /// named again with each attempt to reach it.
+    pub fn disconnects(&self) -> broadcast::Receiver<NodeId> {
+        self.disconnects.subscribe()
+    }
+
+    pub(super) fn lost(&self, node: NodeId) {
+        // Without a subscriber nobody wants to know.
+        let _ = self.disconnects.send(node);
+    }
+
+    pub(super) fn lane_stats(&self, lane: PeerLane) -> &LaneStats {
+        self.stats.lane(lane)
+    }
+
+    /// The listener's part of a greeting: whether a node that says `theirs` of itself may connect on this lane.
+    pub(super) fn receive(
+        &self,
+        ours: &Hello,
+        theirs: &Hello,
+        lane: PeerLane,
+    ) -> Result<ClusterVersion, Refusal> {
+        if lane == PeerLane::Inquiry {
+            // Whoever asks is told who this node is, whatever cluster it belongs to.
+            return Ok(ours.speaks.common(theirs.speaks).unwrap_or(ours.version));
+        }
+        let version = self.admit(ours, theirs, Side::Listener)?;
+        if let (PeerLane::Consensus | PeerLane::Bulk, Some(cluster)) = (lane, theirs.cluster)
+            && !self.identity.accepts_entries_of(cluster)
+        {
+            let text = format!("node {} is being let in by another cluster than {cluster:032x}", ours.node);
+            return Err(Refusal::new(RefusalReason::OtherCluster, text));
+        }
+        Ok(version)
+    }
+
+    /// The opener's part: whether to talk to the node that has accepted. None: by whatever version.
+    pub(super) fn examine(
+        &self,
+        ours: &Hello,
+        theirs: &Hello,
+        lane: PeerLane,
+    ) -> Result<Option<ClusterVersion>, Refusal> {
+        match lane {
+            PeerLane::Inquiry => Ok(None),
+            _ => self.admit(ours, theirs, Side::Opener).map(Some),
+        }
+    }
+
+    /// The other node has refused the connection.
+    pub(super) fn on_refused(
+        &self,
+        by: NodeId,
+        reason: Option<RefusalReason>,
+        text: &str,
+        ancestry: Option<&ClusterAncestry>,
+    ) {
+        if reason == Some(RefusalReason::OtherCluster) {
+            ancestry.into_iter().for_each(|ancestry| self.directory.on_other_cluster(by, ancestry));
+        }
+        self.directory.on_refused(reason, text);
+    }
+
+    /// Its cluster and the number of its start: with another one it greets anew.
+    pub fn standing(&self) -> (Option<u128>, u64) {
+        self.identity.standing()
+    }
+
+    /// What a greeting between two nodes comes to, for a network that has no connections.
+    ///
+    /// # Errors
+    /// Why one of them does not talk to the other.
+    pub fn greet(&self, listener: &Self, lane: PeerLane) -> Result<(), Refusal> {
+        let (opener, listening) = (self.identity.hello(), listener.identity.hello());
+        if let Err(refusal) = listener.receive(&listening, &opener, lane) {
+            let ancestry = listening.ancestry();
+            self.on_refused(listening.node, Some(refusal.reason), &refusal.text, ancestry.as_ref());
+            return Err(refusal);
+        }
+        self.examine(&opener, &listening, lane).map(|_| ())
+    }
+
+    /// Whether this node, which has said `ours`, talks to one that says `theirs` of itself, and by which version.
+    fn admit(&self, ours: &Hello, theirs: &Hello, side: Side) -> Result<ClusterVersion, Refusal> {
+        let admitted = admission::admit(ours, theirs, side, || self.directory.is_member(theirs));
+        match &admitted {
+            Err(refusal) if refusal.reason == RefusalReason::OtherCluster => {
+                theirs
+                    .ancestry()
+                    .iter()
+                    .for_each(|ancestry| self.directory.on_other_cluster(theirs.node, ancestry));
+            }
+            Err(refusal) if refusal.reason == RefusalReason::Version && is_left_behind(ours, theirs) => {
+                self.directory.outdated(&refusal.text);
+            }
+            _ => {}
+        }
+        let version = admitted?;
+        self.directory.check(theirs)?;
+        Ok(version)
+    }
+
+    /// Counts a refusal and logs it.
+    pub(super) fn refuse(&self, source: impl Display, refusal: &Refusal) {
+        self.stats.refused(refusal.reason);
+        self.warn_throttled(source, refusal.reason.name(), &refusal.text);
+    }
+
+    /// Logs a complaint about a peer or a stranger, unless the same was logged within the last minute.
+    pub(super) fn warn_throttled(&self, source: impl Display, reason: &'static str, text: impl Display) {
+        let source = source.to_string();
+        let mut throttle = self.throttle.lock().expect("nothing panics with this lock held");
+        if throttle.admits(source.clone(), reason, Instant::now()) {
+            tracing::warn!(peer = source, reason = reason, "peer connection: {text}");
+        }
+    }
+}

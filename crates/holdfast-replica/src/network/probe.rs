@@ -1,0 +1,224 @@
+//! Asks nodes whether they live, without becoming their peer.
+//!
+//! They are asked on the lane for inquiries, where everybody is told who answers. Older programs do not know it, and are
+//! asked a second time, by an opening that says that the sender is the very node it calls. They refuse that before they
+//! give away a seat, and the reason tells which data folder answers.
+
+use std::fmt;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use holdfast_core::{ClusterVersion, VersionRange};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout_at};
+
+use super::codes::lane_number;
+use super::handshake::{HandshakeError, Opening, Reply, read_handshake};
+use super::identity::Hello;
+use super::refusal::RefusalReason;
+use crate::runtime::env::{NodeId, PeerAddress, PeerLane};
+
+/// So long all nodes have together.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// A node that may be dead.
+#[derive(Clone, Debug)]
+pub(crate) struct Asked {
+    pub(crate) peer: PeerAddress,
+    /// The data folder that it had, if that is known.
+    pub(crate) storage: Option<u128>,
+}
+
+/// What shows that a node may live.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SignOfLife {
+    /// It answers, with the data folder that it had.
+    Answers,
+    /// A node of this id answers, with another data folder.
+    OtherFolder,
+    /// Something accepts connections there and says nothing: a frozen process, for instance.
+    Silent,
+}
+
+/// A node that was taken for dead, and does not seem to be.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Signs {
+    /// Its id, and where it was asked.
+    pub peer: PeerAddress,
+    /// What shows that.
+    pub sign: SignOfLife,
+}
+
+impl fmt::Display for Signs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let PeerAddress { node, addr } = &self.peer;
+        match self.sign {
+            SignOfLife::Answers => write!(f, "node {node} answers at {addr}"),
+            SignOfLife::OtherFolder => write!(f, "node {node} answers at {addr}, with another data folder"),
+            SignOfLife::Silent => {
+                write!(
+                    f,
+                    "at {addr}, the address of node {node}, a process accepts connections and says nothing"
+                )
+            }
+        }
+    }
+}
+
+/// Asks all of them at once, on behalf of a member of their cluster, and names those that may live. Takes 2 s at most.
+pub(crate) async fn probe_all(from: NodeId, cluster: Option<u128>, asked: &[Asked]) -> Vec<Signs> {
+    let until = Instant::now() + PATIENCE;
+    let signs = join_all(asked.iter().map(|asked| probe(from, cluster, asked, until))).await;
+    let with_peer =
+        |(asked, sign): (&Asked, Option<SignOfLife>)| Some(Signs { peer: asked.peer.clone(), sign: sign? });
+    asked.iter().zip(signs).filter_map(with_peer).collect()
+}
+
+async fn probe(from: NodeId, cluster: Option<u128>, asked: &Asked, until: Instant) -> Option<SignOfLife> {
+    let inquiry = Hello { node: from, ..hello() };
+    match exchange(asked, PeerLane::Inquiry, inquiry, until).await? {
+        Heard::Reply(Reply::Refused { code, .. }) if code == RefusalReason::Lane as u8 => {
+            let storage = asked.storage.unwrap_or_default();
+            let as_itself = Hello { node: asked.peer.node, storage, ..hello() };
+            exchange(asked, PeerLane::Consensus, as_itself, until).await?.meaning(asked, cluster)
+        }
+        heard => heard.meaning(asked, cluster),
+    }
+}
+
+/// What came back on a connection.
+enum Heard {
+    Reply(Reply),
+    /// It has begun as only this protocol does: a later version, perhaps.
+    Unreadable,
+    Nothing,
+}
+
+/// None where nobody listens, or something else than this protocol does.
+async fn exchange(asked: &Asked, lane: PeerLane, hello: Hello, until: Instant) -> Option<Heard> {
+    let mut stream = timeout_at(until, TcpStream::connect(&asked.peer.addr)).await.ok()?.ok()?;
+    let opening = Opening { lane: lane_number(lane), to: asked.peer.node, connection: 0, hello };
+    let answer = async {
+        stream.write_all(&opening.encode()).await.ok()?;
+        match read_handshake(&mut stream).await.and_then(|body| Reply::decode(&body)) {
+            Ok(reply) => Some(Heard::Reply(reply)),
+            Err(HandshakeError::TooLong(_) | HandshakeError::Checksum | HandshakeError::Malformed) => {
+                Some(Heard::Unreadable)
+            }
+            Err(HandshakeError::Magic(_) | HandshakeError::Ended(_) | HandshakeError::Empty) => None,
+        }
+    };
+    timeout_at(until, answer).await.unwrap_or(Some(Heard::Nothing))
+}
+
+/// Nobody takes the sender for a later start of a folder: no node has boot 0.
+fn hello() -> Hello {
+    Hello {
+        speaks: VersionRange::HERE,
+        version: ClusterVersion::FIRST,
+        software: "holdfast recover".to_owned(),
+        ..Hello::default()
+    }
+}
+
+impl Heard {
+    fn meaning(self, asked: &Asked, cluster: Option<u128>) -> Option<SignOfLife> {
+        match self {
+            Self::Nothing => Some(SignOfLife::Silent),
+            Self::Unreadable => Some(SignOfLife::Answers),
+            Self::Reply(Reply::Accepted { hello, .. }) => {
+                // The machine may have been given to another cluster since.
+                let is_stranger = hello.node != asked.peer.node
+                    || hello.cluster.is_some_and(|theirs| {
+                        cluster.is_some_and(|ours| ours != theirs && !hello.ancestors.contains(&ours))
+                    });
+                match asked.storage.is_none_or(|storage| storage == hello.storage) {
+                    _ if is_stranger => None,
+                    true => Some(SignOfLife::Answers),
+                    false => Some(SignOfLife::OtherFolder),
+                }
+            }
+            Self::Reply(Reply::Refused { code, .. }) => match RefusalReason::from_number(code) {
+                Some(RefusalReason::OtherNode) => None,
+                Some(RefusalReason::OtherStorage) => Some(SignOfLife::OtherFolder),
+                _ => Some(SignOfLife::Answers),
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    const CLUSTER: u128 = 7;
+
+    /// A listener that reads the opening, gives this answer and hangs up; without one it stays silent.
+    async fn listener(answer: Option<Vec<u8>>) -> Asked {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut opening = [0; 1];
+            stream.read_exact(&mut opening).await.unwrap();
+            match answer {
+                Some(answer) => stream.write_all(&answer).await.unwrap(),
+                None => std::future::pending().await,
+            }
+            stream.shutdown().await.unwrap();
+            while stream.read(&mut opening).await.is_ok_and(|read| read > 0) {}
+        });
+        Asked { peer: PeerAddress { node: 2, addr }, storage: None }
+    }
+
+    async fn sign(answer: Option<Vec<u8>>) -> Option<SignOfLife> {
+        probe_all(1, Some(CLUSTER), &[listener(answer).await]).await.first().map(|signs| signs.sign)
+    }
+
+    #[tokio::test]
+    async fn whatever_speaks_the_protocol_lives_unless_it_is_another_node() {
+        let refused =
+            |code: u8| Some(Reply::Refused { code, text: "no".into(), ancestry: None }.encode().to_vec());
+        assert_eq!(sign(refused(RefusalReason::Itself as u8)).await, Some(SignOfLife::Answers));
+        assert_eq!(sign(refused(RefusalReason::OtherStorage as u8)).await, Some(SignOfLife::OtherFolder));
+        assert_eq!(sign(refused(RefusalReason::OtherCluster as u8)).await, Some(SignOfLife::Answers));
+        assert_eq!(sign(refused(200)).await, Some(SignOfLife::Answers), "a reason of a later version");
+        assert_eq!(sign(refused(RefusalReason::OtherNode as u8)).await, None);
+        assert_eq!(sign(Some(b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec())).await, None);
+        assert_eq!(sign(Some(Vec::new())).await, None);
+    }
+
+    #[tokio::test]
+    async fn a_node_that_says_who_it_is_counts_unless_it_is_of_a_cluster_that_has_nothing_to_do_with_ours() {
+        let says = |hello: Hello| {
+            let hello = Hello { node: 2, ..hello };
+            Some(Reply::Accepted { version: ClusterVersion::FIRST, hello }.encode().to_vec())
+        };
+        let ours = Hello { cluster: Some(CLUSTER), ..hello() };
+        assert_eq!(sign(says(ours)).await, Some(SignOfLife::Answers));
+        assert_eq!(sign(says(hello())).await, Some(SignOfLife::Answers), "it may yet form a cluster");
+        let later = Hello { cluster: Some(8), ancestors: vec![CLUSTER], ..hello() };
+        assert_eq!(sign(says(later)).await, Some(SignOfLife::Answers), "it was recovered there");
+        assert_eq!(sign(says(Hello { cluster: Some(9), ..hello() })).await, None);
+    }
+
+    #[tokio::test]
+    async fn who_accepts_the_connection_and_stays_silent_may_be_frozen() {
+        let asked = listener(None).await;
+        let until = Instant::now() + Duration::from_millis(700);
+        assert_eq!(probe(1, None, &asked, until).await, Some(SignOfLife::Silent));
+    }
+
+    #[tokio::test]
+    async fn where_nobody_listens_nobody_lives() {
+        let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let addr = closed.local_addr().unwrap().to_string();
+        drop(closed);
+        let asked = Asked { peer: PeerAddress { node: 2, addr }, storage: None };
+        assert_eq!(probe_all(1, None, &[asked]).await, []);
+    }
+}

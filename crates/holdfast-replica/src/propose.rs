@@ -1,0 +1,8 @@
+//! The way of a command into the log: batching, forwarding to the leader, retries and replies.
+
+pub(crate) mod driver;
+pub(crate) mod error;
+pub(crate) mod forward;
+pub(crate) mod in_flight;
+pub(crate) mod queue;
+pub(crate) mod submit;

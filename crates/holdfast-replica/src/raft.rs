@@ -1,0 +1,18 @@
+//! openraft's traits, implemented on our log, state machine and transport.
+
+pub(crate) mod coalescing;
+pub(crate) mod codec;
+pub(crate) mod config;
+pub(crate) mod founding;
+pub(crate) mod leadership;
+pub(crate) mod listener;
+pub(crate) mod log_store;
+pub(crate) mod network;
+pub(crate) mod pacing;
+pub(crate) mod snapshots;
+pub(crate) mod state_machine;
+#[cfg(test)]
+pub(crate) mod suite;
+pub(crate) mod types;
+
+pub use listener::{OnApplied, StateChange};

@@ -1,0 +1,220 @@
+//! When a follower hears of what is new.
+//!
+//! openraft has a request for each entry and each commit at once. Two things can wait a moment for more to go with them,
+//! unless somebody at that node waits for just that: a client that was granted a lock or has written, or a read.
+//!
+//! - **Entries for a follower that is not needed for the majority** (see [`pace`](super::pacing)).
+//! - **News of what is committed**, if there is no entry to send: nobody there waits for them, and they would cost one more
+//!   round trip for each entry.
+
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt, stream};
+use openraft::EntryPayload;
+use openraft::raft::AppendEntriesRequest;
+use openraft_rt::{Instant as _, Select2};
+
+use crate::raft::log_store::APPEND_BYTES_MAX;
+use crate::raft::pacing::{Need, Pace, TURN};
+use crate::raft::types::Types;
+use crate::runtime::env::{NodeId, Runtime};
+use crate::runtime::watch::Watched;
+
+/// For how long news of commits wait for entries.
+const PATIENCE: Duration = Duration::from_millis(1);
+/// After a request with so many entries, or so many bytes of them, there are more: the next one follows at once.
+const MANY_ENTRIES: usize = 32;
+const MANY_BYTES: usize = APPEND_BYTES_MAX / 2;
+
+type Request<R> = AppendEntriesRequest<Types<R>>;
+
+struct News<R: Runtime, S> {
+    input: S,
+    need: Watched<Need>,
+    /// Up to which index this follower has heard so.
+    told: u64,
+    /// Before this moment it gets nothing more unless it is needed.
+    next_turn: R::Instant,
+    is_over: bool,
+}
+
+/// The same requests, fewer of them.
+pub(super) fn with_entries<R: Runtime, S>(
+    input: S,
+    node: NodeId,
+    pace: &Pace,
+) -> impl Stream<Item = Request<R>> + Send + 'static
+where
+    S: Stream<Item = Request<R>> + Send + Unpin + 'static,
+{
+    let next_turn = R::Instant::now();
+    let news = News::<R, S> { input, need: pace.need_of(node), told: 0, next_turn, is_over: false };
+    stream::unfold(news, |mut news| async move { news.next().await.map(|request| (request, news)) })
+}
+
+impl<R: Runtime, S: Stream<Item = Request<R>> + Send + Unpin> News<R, S> {
+    async fn next(&mut self) -> Option<Request<R>> {
+        if self.is_over {
+            return None;
+        }
+        self.wait_for_turn().await;
+        let mut request = self.input.next().await?;
+        let until = R::Instant::now() + PATIENCE;
+        let mut need = self.need.watch();
+        while request.entries.is_empty() && need.take().awaited <= self.told {
+            let next = R::select2(need.changed(), self.input.next());
+            match R::timeout_at(until, next).await {
+                Ok(Select2::First(())) => {}
+                Ok(Select2::Second(Some(next))) => request = next,
+                Ok(Select2::Second(None)) => {
+                    self.is_over = true;
+                    break;
+                }
+                Err(_) => break,
+            }
+        }
+        self.told = committed(&request);
+        let pause = if has_many_entries(&request) { Duration::ZERO } else { TURN };
+        self.next_turn = R::Instant::now() + pause;
+        Some(request)
+    }
+
+    async fn wait_for_turn(&mut self) {
+        let mut need = self.need.watch();
+        loop {
+            let Need { is_first, awaited } = need.take();
+            if is_first || awaited > self.told || R::timeout_at(self.next_turn, need.changed()).await.is_err()
+            {
+                return;
+            }
+        }
+    }
+}
+
+fn committed<R: Runtime>(request: &Request<R>) -> u64 {
+    request.leader_commit.map_or(0, |log_id| log_id.index)
+}
+
+fn has_many_entries<R: Runtime>(request: &Request<R>) -> bool {
+    let bytes = request.entries.iter().map(|entry| match &entry.payload {
+        EntryPayload::Normal(group) => group.0.len(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+    });
+    request.entries.len() >= MANY_ENTRIES || bytes.sum::<usize>() >= MANY_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::EntryPayload;
+    use openraft::vote::RaftLeaderId;
+    use openraft_rt_tokio::TokioRuntime;
+    use tokio::sync::mpsc;
+
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::raft::types::{Entry, LogId, VoteOf};
+
+    type R = TokioRuntime;
+
+    const NODE: NodeId = 2;
+
+    fn log_id(index: u64) -> LogId<R> {
+        let leader = openraft::impls::leader_id_std::LeaderId::<u64, u64>::new(1, 1);
+        LogId::<R>::new(leader.to_committed(), index)
+    }
+
+    /// Up to `last` there are entries; that they are committed up to `committed` is what it says.
+    fn request(last: Option<u64>, committed: u64) -> Request<R> {
+        let entry = |index| Entry::<R> { log_id: log_id(index), payload: EntryPayload::Blank };
+        AppendEntriesRequest {
+            vote: VoteOf::<R>::new_committed(1, 1),
+            prev_log_id: None,
+            leader_commit: Some(log_id(committed)),
+            entries: last.map(entry).into_iter().collect(),
+        }
+    }
+
+    struct Follower {
+        openraft: mpsc::UnboundedSender<Request<R>>,
+        pace: Arc<Pace>,
+        sent: stream::BoxStream<'static, Request<R>>,
+    }
+
+    fn follower() -> Follower {
+        let (openraft, mut requests) = mpsc::unbounded_channel();
+        let pace = Arc::<Pace>::default();
+        pace.set_voters(&[NODE].into());
+        let input = stream::poll_fn(move |context| requests.poll_recv(context));
+        Follower { openraft, pace: pace.clone(), sent: with_entries::<R, _>(input, NODE, &pace).boxed() }
+    }
+
+    impl Follower {
+        /// Up to where the next request says that the log is committed, and after how long it was sent.
+        async fn next(&mut self) -> (u64, Duration) {
+            let begun = <R as openraft_rt::AsyncRuntime>::Instant::now();
+            let request = self.sent.next().await.unwrap();
+            (committed::<R>(&request), begun.elapsed())
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn news_go_with_the_next_entries_or_alone_after_a_moment() {
+        let mut follower = follower();
+        for (last, committed) in [(None, 4), (None, 5), (Some(7), 6), (None, 7)] {
+            follower.openraft.send(request(last, committed)).unwrap();
+        }
+        assert_eq!(follower.next().await, (6, Duration::ZERO));
+        assert_eq!(follower.next().await, (7, PATIENCE));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn news_that_somebody_waits_for_go_at_once_and_only_once() {
+        let mut follower = follower();
+        follower.openraft.send(request(None, 4)).unwrap();
+        follower.pace.await_at(NODE, 4);
+        assert_eq!(follower.next().await, (4, Duration::ZERO));
+        follower.openraft.send(request(None, 5)).unwrap();
+        assert_eq!(follower.next().await, (5, PATIENCE), "nobody waits for more than was told");
+        follower.openraft.send(request(None, 6)).unwrap();
+        let pace = follower.pace.clone();
+        let (told, ()) = tokio::join!(follower.next(), async { pace.await_at(NODE, 6) });
+        assert_eq!(told, (6, Duration::ZERO), "it is awaited while it waits");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_last_request_is_sent_at_once() {
+        let mut follower = follower();
+        follower.openraft.send(request(None, 4)).unwrap();
+        let (openraft, _) = mpsc::unbounded_channel();
+        drop(std::mem::replace(&mut follower.openraft, openraft));
+        assert_eq!(follower.next().await, (4, Duration::ZERO));
+        assert!(follower.sent.next().await.is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_is_not_needed_gets_entries_in_turns() {
+        let mut follower = follower();
+        follower.pace.set_voters(&[NODE - 1].into());
+        let send = |last| follower.openraft.send(request(Some(last), 4)).unwrap();
+        (5..9).for_each(send);
+        assert_eq!(follower.next().await, (4, Duration::ZERO), "there was nothing for a while");
+        assert_eq!(follower.next().await, (4, TURN));
+        follower.pace.await_at(NODE, 5);
+        assert_eq!(follower.next().await, (4, Duration::ZERO), "somebody there waits");
+        follower.pace.set_voters(&[NODE].into());
+        assert_eq!(follower.next().await, (4, Duration::ZERO), "it is needed now");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_is_far_behind_gets_entries_without_a_pause() {
+        let mut follower = follower();
+        follower.pace.set_voters(&[NODE - 1].into());
+        let mut long = request(Some(5), 4);
+        long.entries = vec![long.entries[0].clone(); MANY_ENTRIES];
+        follower.openraft.send(long).unwrap();
+        follower.openraft.send(request(Some(50), 4)).unwrap();
+        follower.next().await;
+        assert_eq!(follower.next().await, (4, Duration::ZERO));
+    }
+}

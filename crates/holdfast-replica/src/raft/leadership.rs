@@ -1,0 +1,308 @@
+//! Who leads, whether it has a majority, and the leader's clock.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use holdfast_core::ClusterTime;
+use holdfast_core::planted::{self, Bug, planted};
+use openraft::RaftMetrics;
+use openraft::rt::WatchReceiver;
+use openraft_rt::Instant as _;
+
+use crate::apply::effects::Effects;
+use crate::raft::founding::FOUNDER;
+use crate::raft::listener::Progress;
+use crate::raft::types::{Raft, Types};
+use crate::runtime::env::{NodeId, PeerAddress, Runtime};
+use crate::runtime::settings::Timing;
+use crate::runtime::tasks::Closing;
+use crate::runtime::watch::{Watch, Watched};
+
+/// The clock of a leader: cluster time goes on from what its state machine had when it came to lead.
+pub(crate) struct Leading<R: Runtime> {
+    pub(crate) term: u64,
+    time: ClusterTime,
+    at: R::Instant,
+    /// What the clock on the wall showed, in milliseconds since 1970, if the cluster was to be told before anything else:
+    /// it is made of another one's state.
+    pub(crate) reopens_at: Option<u64>,
+}
+
+impl<R: Runtime> Clone for Leading<R> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<R: Runtime> Copy for Leading<R> {}
+
+impl<R: Runtime> Leading<R> {
+    /// Cluster time now.
+    pub(crate) fn now(&self) -> ClusterTime {
+        if planted(Bug::LeaseJudgedByWallClock) {
+            return ClusterTime(planted::wall_clock_ms());
+        }
+        self.time.after(millis(R::Instant::now() - self.at))
+    }
+
+    /// For how long it has led.
+    pub(crate) fn span(&self) -> Duration {
+        R::Instant::now() - self.at
+    }
+}
+
+fn millis(span: Duration) -> u64 {
+    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Who leads, as this node knows it.
+pub(crate) enum Leader<R: Runtime> {
+    /// This node, and it may stamp commands.
+    Me(Leading<R>),
+    /// Another node.
+    Other(PeerAddress),
+    /// Nobody that has a majority; says why.
+    Nobody(&'static str),
+}
+
+/// The leader, if it is a node: the founder of a cluster leads nobody.
+pub(crate) fn elected(leader: Option<NodeId>) -> Option<NodeId> {
+    leader.filter(|leader| *leader != FOUNDER)
+}
+
+/// What this node knows of leaders.
+pub(crate) struct Leadership<R: Runtime> {
+    node: NodeId,
+    timing: Timing,
+    raft: Raft<R>,
+    leading: Watched<Option<Leading<R>>>,
+    /// When this node last heard from a leader that had a majority.
+    heard: Mutex<Option<R::Instant>>,
+    /// When it last heard from a leader at all.
+    last_message: Mutex<Option<R::Instant>>,
+    /// When this node last stopped leading.
+    led: Mutex<Option<R::Instant>>,
+    /// The latest time that a leader has told, and its term.
+    told: Mutex<(u64, ClusterTime)>,
+    changes: AtomicU64,
+    wall_clock: fn() -> u64,
+}
+
+impl<R: Runtime> Leadership<R> {
+    pub(crate) fn new(node: NodeId, timing: Timing, raft: Raft<R>, wall_clock: fn() -> u64) -> Self {
+        Self {
+            node,
+            timing,
+            raft,
+            leading: Watched::new(None),
+            heard: Mutex::new(None),
+            last_message: Mutex::new(None),
+            led: Mutex::new(None),
+            told: Mutex::default(),
+            changes: AtomicU64::new(0),
+            wall_clock,
+        }
+    }
+
+    pub(crate) fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// Whether this node follows the leader of that term already: there is one at most.
+    pub(crate) fn follows_in(&self, term: u64) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.current_term == term && metrics.current_leader.is_some_and(|leader| leader != self.node)
+    }
+
+    /// A message from this node's leader has arrived, with its cluster time (0 if it has none yet).
+    pub(crate) fn heard_from_leader(&self, term: u64, now: ClusterTime, has_majority: bool) {
+        let at = Some(R::Instant::now());
+        *self.last_message.lock().expect("no code panics while it holds this") = at;
+        if has_majority {
+            *self.heard.lock().expect("no code panics while it holds this") = at;
+        }
+        let mut told = self.told.lock().expect("no code panics while it holds this");
+        *told = (*told).max((term, now));
+    }
+
+    /// When the last message of a leader has arrived here, whether that one had a majority or not.
+    pub(crate) fn last_message(&self) -> Option<R::Instant> {
+        *self.last_message.lock().expect("no code panics while it holds this")
+    }
+
+    /// About what cluster time it is: the leader's own clock, or what the leader has told with its last message. Not for
+    /// decisions.
+    pub(crate) fn about_now(&self, progress: &Progress) -> ClusterTime {
+        if let Some(leading) = self.leading() {
+            return leading.now();
+        }
+        let (term, told) = *self.told.lock().expect("no code panics while it holds this");
+        if term >= progress.position.term { progress.now.max(told) } else { progress.now }
+    }
+
+    /// Where the clock of a leader begins whose first entry was applied at `progress`.
+    ///
+    /// What the leader before told goes on from the last entry only if it is the one that wrote that entry: another one,
+    /// deposed without knowing, may have gone on counting beside its successor.
+    fn clock_start(&self, progress: &Progress) -> ClusterTime {
+        if planted(Bug::LeaderClockFromZero) {
+            return ClusterTime(0);
+        }
+        let (term, told) = *self.told.lock().expect("no code panics while it holds this");
+        match term == progress.term_before {
+            true => progress.now.max(told),
+            false => progress.now,
+        }
+    }
+
+    /// This node's leadership, if it leads and has applied an entry of its term.
+    pub(crate) fn leading(&self) -> Option<Leading<R>> {
+        self.leading.get()
+    }
+
+    /// The same, to be waited on.
+    pub(crate) fn watch_leading(&self) -> Watch<Option<Leading<R>>> {
+        self.leading.watch()
+    }
+
+    /// Leader changes that this node has seen.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Relaxed)
+    }
+
+    /// Who leads now, with a majority.
+    pub(crate) fn leader(&self) -> Leader<R> {
+        // Borrowed once: a second borrow within the first waits for a writer that waits for the first, for ever.
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let Some(leader) = elected(metrics.current_leader) else {
+            return Leader::Nobody("no leader is elected");
+        };
+        if leader == self.node {
+            return match self.leading() {
+                Some(_) if !self.is_backed(&metrics) => Leader::Nobody("this node leads without a majority"),
+                Some(leading) => Leader::Me(leading),
+                None => Leader::Nobody("this node has just been elected"),
+            };
+        }
+        if !self.is_fresh(*self.heard.lock().expect("no code panics while it holds this")) {
+            return Leader::Nobody("the leader is silent or has no majority");
+        }
+        match metrics.membership_config.membership().get_node(&leader) {
+            Some(node) => Leader::Other(PeerAddress { node: leader, addr: node.addr.clone() }),
+            None => Leader::Nobody("the leader's address is not known"),
+        }
+    }
+
+    /// Where a member is reached, as far as this node knows.
+    pub(crate) fn address_of(&self, node: NodeId) -> Option<PeerAddress> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let known = metrics.membership_config.membership().get_node(&node)?;
+        Some(PeerAddress { node, addr: known.addr.clone() })
+    }
+
+    /// Up to which committed entry a member's log is on its disk, if this node leads. What is not committed may be replaced.
+    pub(crate) fn stored_at(&self, node: NodeId) -> Option<u64> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let stored = metrics.replication.as_ref()?.get(&node)?.as_ref()?.index;
+        Some(stored.min(metrics.local_committed.as_ref()?.index))
+    }
+
+    /// Whether a majority has answered this leader within the last election timeout.
+    pub(crate) fn has_majority(&self) -> bool {
+        self.is_backed(&self.raft.metrics().borrow_watched())
+    }
+
+    fn is_backed(&self, metrics: &RaftMetrics<Types<R>>) -> bool {
+        if planted(Bug::OldLeaderReadsStale) {
+            return true;
+        }
+        let is_alone = metrics.membership_config.voter_ids().count() == 1;
+        is_alone || self.is_fresh(metrics.last_quorum_acked.as_ref().map(|at| **at))
+    }
+
+    /// How long ago this node last knew of a leader with a majority, itself included; none if it never has.
+    pub(crate) fn silence(&self) -> Option<Duration> {
+        let heard = *self.heard.lock().expect("no code panics while it holds this");
+        let led = *self.led.lock().expect("no code panics while it holds this");
+        let leads = self.leading().and_then(|_| {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            let is_alone = metrics.membership_config.voter_ids().count() == 1;
+            let acked = metrics.last_quorum_acked.as_ref().map(|at| **at);
+            if is_alone { Some(R::Instant::now()) } else { acked }
+        });
+        let last = [heard, led, leads].into_iter().flatten().max()?;
+        Some(R::Instant::now().saturating_duration_since(last))
+    }
+
+    fn is_fresh(&self, at: Option<R::Instant>) -> bool {
+        let patience = Duration::from_millis(self.timing.election_max_ms + self.timing.heartbeat_ms);
+        at.is_some_and(|at| R::Instant::now() < at + patience)
+    }
+
+    /// Follows elections until the replica closes.
+    pub(crate) async fn follow(&self, effects: &Effects, closing: Closing) {
+        let mut metrics = self.raft.server_metrics();
+        let mut era = effects.era.watch();
+        let mut last = None;
+        loop {
+            let (state, leader, term) = {
+                let now = metrics.borrow_watched();
+                let term = openraft::vote::RaftVote::leader_id(&now.vote).term;
+                effects.pace.set_voters(&now.membership_config.voter_ids().collect());
+                (now.state, elected(now.current_leader), term)
+            };
+            if leader.is_some() && leader != last {
+                last = leader;
+                self.changes.fetch_add(1, Ordering::Relaxed);
+                tracing::info!(leader, term, "a leader is known");
+            }
+            era.take();
+            self.update(state.is_leader().then_some(term), &effects.progress.get());
+            let changed = async {
+                tokio::select! {
+                    biased;
+                    changed = metrics.changed() => changed.is_ok(),
+                    () = era.changed() => true,
+                }
+            };
+            match R::select2(closing.closed(), changed).await {
+                openraft_rt::Select2::Second(true) => {}
+                _ => return,
+            }
+        }
+    }
+
+    /// Begins the clock once an entry of the own term is applied, and stops it with the leadership.
+    fn update(&self, led_term: Option<u64>, progress: &Progress) {
+        self.leading.change(|leading| {
+            let wanted = led_term.filter(|term| progress.position.term == *term);
+            if wanted == leading.map(|leading| leading.term) {
+                // Once the cluster was told, it need not be told again.
+                if let Some(leading) = leading.as_mut().filter(|_| !progress.reopens) {
+                    leading.reopens_at = None;
+                }
+                return false;
+            }
+            if wanted.is_none() && led_term == leading.map(|leading| leading.term) {
+                return false;
+            }
+            if leading.is_some() {
+                *self.led.lock().expect("no code panics while it holds this") = Some(R::Instant::now());
+            }
+            let reopens_at = progress.reopens.then(self.wall_clock);
+            *leading = wanted.map(|term| Leading {
+                term,
+                time: self.clock_start(progress),
+                at: R::Instant::now(),
+                reopens_at,
+            });
+            true
+        });
+    }
+}

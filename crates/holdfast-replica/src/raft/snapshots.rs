@@ -1,0 +1,151 @@
+//! Snapshots as openraft wants them: built from a copy of the state, kept as files, read back into a table.
+
+use std::io;
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use holdfast_core::{ClusterVersion, LockTable, SnapshotReader, SnapshotView, VersionRange};
+use openraft::storage::{RaftSnapshotBuilder, Snapshot};
+use openraft_rt::Instant as _;
+
+use crate::raft::codec;
+use crate::raft::types::{SnapshotMeta, Types};
+use crate::runtime::env::Runtime;
+use crate::runtime::metrics::{Metrics, SnapshotWork};
+use crate::storage::log::LogPoint;
+use crate::storage::snapshot_files::{CHUNK_LEN_MAX, SnapshotFile, SnapshotFiles, SnapshotWriter};
+
+/// So many snapshots are kept: the newest, and one in case that it cannot be read.
+const KEPT: usize = 2;
+
+/// The snapshots of this node.
+pub(crate) struct SnapshotStore<R> {
+    files: SnapshotFiles,
+    pub(crate) measures: Arc<Metrics>,
+    _runtime: PhantomData<fn() -> R>,
+}
+
+impl<R> Clone for SnapshotStore<R> {
+    fn clone(&self) -> Self {
+        Self { files: self.files.clone(), measures: self.measures.clone(), _runtime: PhantomData }
+    }
+}
+
+impl<R: Runtime> SnapshotStore<R> {
+    pub(crate) fn new(files: SnapshotFiles, measures: Arc<Metrics>) -> Self {
+        Self { files, measures, _runtime: PhantomData }
+    }
+
+    /// The newest one. A heading that cannot be read is as good as no snapshot.
+    pub(crate) fn current(&self) -> Option<(SnapshotMeta<R>, SnapshotFile)> {
+        let file = self.files.newest()?;
+        match codec::decode_meta::<R>(file.meta()) {
+            Ok(meta) => Some((meta, file)),
+            Err(error) => {
+                tracing::error!(file = file.file(), %error, "a snapshot has an unknown heading");
+                None
+            }
+        }
+    }
+
+    /// Index and size in bytes of the newest one; zeros if there is none.
+    pub(crate) fn newest(&self) -> (u64, u64) {
+        self.files.newest().map_or((0, 0), |file| (file.point().index, file.file_len()))
+    }
+
+    /// File name of the newest one.
+    pub(crate) fn newest_file(&self) -> Option<String> {
+        self.files.newest().map(|file| file.file().to_owned())
+    }
+
+    /// Begins one that ends where `meta` says.
+    pub(crate) async fn begin(&self, meta: &SnapshotMeta<R>) -> io::Result<SnapshotWriter> {
+        let point = match &meta.last_log_id {
+            Some(last) => LogPoint { index: last.index, id: codec::encode_term::<R>(last) },
+            None => LogPoint { index: 0, id: Bytes::new() }, // Nothing is applied yet.
+        };
+        self.files.create(point, codec::encode_meta::<R>(meta)).await
+    }
+
+    /// Makes sure that a snapshot that comes from elsewhere is kept here.
+    ///
+    /// What was received from a leader is already: this is for whoever has it from another folder.
+    pub(crate) async fn adopt(&self, meta: &SnapshotMeta<R>, file: &SnapshotFile) -> io::Result<()> {
+        let has_it = self.files.newest().is_some_and(|newest| newest.point().index >= file.point().index);
+        if !has_it {
+            let mut writer = self.begin(meta).await?;
+            for number in 0..file.chunk_count() {
+                writer.write_chunk(file.read_chunk(number)?).await?;
+            }
+            writer.finish().await?;
+        }
+        self.retire_old().await
+    }
+
+    /// Drops the ones that are not needed any more.
+    pub(crate) async fn retire_old(&self) -> io::Result<()> {
+        self.files.retain(KEPT).await
+    }
+}
+
+/// Writes out a copy of the state.
+pub(crate) struct SnapshotBuilder<R: Runtime> {
+    meta: SnapshotMeta<R>,
+    view: SnapshotView,
+    store: SnapshotStore<R>,
+}
+
+impl<R: Runtime> SnapshotBuilder<R> {
+    pub(crate) fn new(meta: SnapshotMeta<R>, view: SnapshotView, store: SnapshotStore<R>) -> Self {
+        Self { meta, view, store }
+    }
+}
+
+impl<R: Runtime> RaftSnapshotBuilder<Types<R>> for SnapshotBuilder<R> {
+    type SnapshotData = SnapshotFile;
+
+    async fn build_snapshot(
+        &mut self,
+    ) -> Result<openraft::alias::SnapshotOf<Types<R>, SnapshotFile>, io::Error> {
+        let begun = R::Instant::now();
+        let built = self.write_out().await;
+        let bytes = built.as_ref().map(SnapshotFile::file_len);
+        self.store.measures.snapshot(SnapshotWork::Build, R::Instant::now() - begun, bytes);
+        let snapshot = built?;
+        self.store.retire_old().await?;
+        Ok(Snapshot { meta: self.meta.clone(), snapshot })
+    }
+}
+
+impl<R: Runtime> SnapshotBuilder<R> {
+    async fn write_out(&mut self) -> io::Result<SnapshotFile> {
+        let mut writer = self.store.begin(&self.meta).await?;
+        while let Some(piece) = self.view.next_piece() {
+            let mut piece = Bytes::from(piece);
+            while !piece.is_empty() {
+                writer.write_chunk(piece.split_to(piece.len().min(CHUNK_LEN_MAX))).await?;
+            }
+        }
+        writer.finish().await
+    }
+}
+
+/// The table that a snapshot holds. Others run while a large one is read.
+pub(crate) async fn read_table(file: &SnapshotFile, speaks: VersionRange) -> io::Result<LockTable> {
+    let mut reader = SnapshotReader::speaking(speaks);
+    for number in 0..file.chunk_count() {
+        reader.push(&file.read_chunk(number)?).map_err(io::Error::other)?;
+        tokio::task::yield_now().await;
+    }
+    reader.finish().map_err(io::Error::other)
+}
+
+/// What the cluster of a snapshot was at, whatever that is.
+pub(crate) fn version_of(file: &SnapshotFile) -> io::Result<ClusterVersion> {
+    let begin = file.read_chunk(0)?;
+    SnapshotReader::version_of(&begin).ok_or_else(|| {
+        let what = format!("{} does not begin as a snapshot of the locks", file.file());
+        io::Error::new(io::ErrorKind::InvalidData, what)
+    })
+}

@@ -1,0 +1,396 @@
+//! The state machine as openraft wants it: applies committed entries and passes on what follows from them.
+
+use std::future::poll_fn;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::Poll;
+use std::time::Duration;
+
+use futures_util::{Stream, TryStreamExt};
+use holdfast_core::planted::{Bug, planted};
+use holdfast_core::{Applied, Batch, ClusterTime, LockTable, VersionRange};
+use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
+use openraft::{EntryPayload, OptionalSend};
+use openraft_rt::Instant as _;
+
+use crate::apply::effects::Effects;
+use crate::network::compatibility::{START_ANOTHER, unsupported_version};
+use crate::raft::codec::{self, raised_by};
+use crate::raft::listener::{OnApplied, Position, StateChange};
+use crate::raft::snapshots::{SnapshotBuilder, SnapshotStore, read_table};
+use crate::raft::types::{LogId, Outcomes, SnapshotMeta, StoredMembership, Types};
+use crate::runtime::env::Runtime;
+use crate::runtime::metrics::SnapshotWork;
+use crate::runtime::watch::Watched;
+use crate::storage::snapshot_files::SnapshotFile;
+
+/// What has been applied so far.
+pub(crate) struct MachineState<R: Runtime> {
+    pub(crate) table: LockTable,
+    pub(crate) last_applied: Option<LogId<R>>,
+    pub(crate) membership: StoredMembership<R>,
+}
+
+impl<R: Runtime> MachineState<R> {
+    pub(crate) fn meta(&self) -> SnapshotMeta<R> {
+        SnapshotMeta::<R> { last_log_id: self.last_applied, last_membership: self.membership.clone() }
+    }
+
+    /// Term and index of the last applied entry.
+    pub(crate) fn position(&self) -> Position {
+        self.last_applied.as_ref().map_or(Position::default(), |log_id| Position {
+            term: codec::term_of::<R>(log_id),
+            index: log_id.index,
+        })
+    }
+}
+
+/// The replicated state of this node, shared by openraft, which writes it, and everybody who reads.
+pub(crate) struct Machine<R: Runtime> {
+    state: Arc<Mutex<MachineState<R>>>,
+    snapshots: SnapshotStore<R>,
+    effects: Arc<Effects>,
+    on_applied: Option<OnApplied>,
+    speaks: VersionRange,
+    /// After so many leases and waits that end in one entry others get to run.
+    ended_at_once: usize,
+    /// Where it is said why this node must stop.
+    failure: Watched<Option<String>>,
+}
+
+impl<R: Runtime> Clone for Machine<R> {
+    fn clone(&self) -> Self {
+        Self {
+            state: self.state.clone(),
+            snapshots: self.snapshots.clone(),
+            effects: self.effects.clone(),
+            on_applied: self.on_applied.clone(),
+            speaks: self.speaks,
+            ended_at_once: self.ended_at_once,
+            failure: self.failure.clone(),
+        }
+    }
+}
+
+impl<R: Runtime> Machine<R> {
+    /// Begins with the newest snapshot, or with nothing.
+    pub(crate) async fn open(
+        snapshots: SnapshotStore<R>,
+        effects: Arc<Effects>,
+        on_applied: Option<OnApplied>,
+        speaks: VersionRange,
+        ended_at_once: usize,
+        failure: Watched<Option<String>>,
+    ) -> io::Result<Self> {
+        let state = match snapshots.current() {
+            Some((meta, file)) => MachineState {
+                table: read_table(&file, speaks).await?,
+                last_applied: meta.last_log_id,
+                membership: meta.last_membership,
+            },
+            None => MachineState {
+                table: LockTable::default(),
+                last_applied: None,
+                membership: StoredMembership::<R>::default(),
+            },
+        };
+        let state = Arc::new(Mutex::new(state));
+        let machine = Self { state, snapshots, effects, on_applied, speaks, ended_at_once, failure };
+        machine.tell_replaced(&machine.lock());
+        Ok(machine)
+    }
+
+    /// Looks at the state; nothing is applied meanwhile, so be quick.
+    pub(crate) fn look<T>(&self, look: impl FnOnce(&MachineState<R>) -> T) -> T {
+        look(&self.lock())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, MachineState<R>> {
+        self.state.lock().expect("applying an entry does not panic")
+    }
+
+    fn tell_replaced(&self, state: &MachineState<R>) {
+        if let Some(tell) = &self.on_applied {
+            tell(state.position().index, StateChange::Snapshot, &state.table);
+        }
+        self.effects.installed(state.position(), &state.table);
+    }
+
+    fn replace(&self, state: &mut MachineState<R>, meta: &SnapshotMeta<R>, table: LockTable) {
+        state.table = table;
+        state.last_applied = meta.last_log_id;
+        state.membership = meta.last_membership.clone();
+        self.tell_replaced(state);
+    }
+
+    /// What only a planted bug does: leases end here, and nowhere else.
+    pub(crate) fn expire_alone(&self, now: ClusterTime) {
+        let mut state = self.lock();
+        let Applied { events, .. } = state.table.apply(&Batch { now, ops: Vec::new() });
+        self.effects.applied(state.position(), &state.table, events);
+    }
+
+    /// The commands of an entry. What this program does not understand is never passed over: the node stops.
+    fn read_group(&self, index: u64, bytes: &[u8]) -> io::Result<Batch> {
+        let why = match Batch::decode(bytes) {
+            Ok(group) => {
+                let unspoken = raised_by(&group).find(|to| *to > self.speaks.newest);
+                let Some(to) = unspoken else { return Ok(group) };
+                unsupported_version("from this entry on the cluster is", to, self.speaks)
+            }
+            Err(error) => format!("{error}. {START_ANOTHER}"),
+        };
+        let why = format!("the node stops before entry {index} of the log: {why}");
+        Err(self.stop(why))
+    }
+
+    fn stop(&self, why: String) -> io::Error {
+        self.failure.set(Some(why.clone()));
+        io::Error::other(why)
+    }
+
+    /// The table after an entry by whose time very many leases are over; none if it is quickly applied.
+    ///
+    /// A leader that did nothing else for a third of a second would be taken for dead.
+    async fn apply_in_steps(&self, group: &Batch) -> Option<(LockTable, Applied)> {
+        let mut steps = self.lock().table.apply_in_steps(group, self.ended_at_once)?;
+        while steps.step() {
+            tokio::task::yield_now().await; // Which also looks whether anything has come from peers.
+        }
+        Some(steps.finish(group))
+    }
+
+    /// Applies one entry and tells what followed, before anybody can see the next one.
+    async fn apply_entry(
+        &self,
+        log_id: LogId<R>,
+        payload: EntryPayload<
+            crate::raft::types::BatchBytes,
+            crate::runtime::env::NodeId,
+            openraft::impls::BasicNode,
+        >,
+    ) -> io::Result<Outcomes> {
+        let group = match &payload {
+            EntryPayload::Normal(bytes) => Some(self.read_group(log_id.index, &bytes.0)?),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        };
+        let in_steps = match &group {
+            Some(group) => self.apply_in_steps(group).await,
+            None => None,
+        };
+        let mut state = self.lock();
+        let (former, Applied { outcomes, events }) = match (in_steps, &group) {
+            (Some((table, applied)), _) => (Some(std::mem::replace(&mut state.table, table)), applied),
+            (None, Some(group)) => (None, state.table.apply(group)),
+            (None, None) => (None, Applied::default()),
+        };
+        if let EntryPayload::Membership(membership) = payload {
+            state.membership = StoredMembership::<R>::new(Some(log_id), membership);
+        }
+        state.last_applied = Some(log_id);
+        if let Some(tell) = &self.on_applied {
+            let (term, group) = (codec::term_of::<R>(&log_id), group.as_ref());
+            let change = StateChange::Entry { term, group, outcomes: &outcomes, events: &events };
+            tell(log_id.index, change, &state.table);
+        }
+        self.effects.applied(state.position(), &state.table, events);
+        drop(state);
+        drop(former); // Which takes a while.
+        Ok(Outcomes(outcomes))
+    }
+}
+
+impl<R: Runtime> RaftStateMachine<Types<R>> for Machine<R> {
+    type SnapshotData = SnapshotFile;
+    type SnapshotBuilder = SnapshotBuilder<R>;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId<R>>, StoredMembership<R>), io::Error> {
+        let state = self.lock();
+        Ok((state.last_applied, state.membership.clone()))
+    }
+
+    async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
+    where
+        Strm: Stream<Item = Result<EntryResponder<Types<R>>, io::Error>> + Unpin + OptionalSend,
+    {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let begun = R::Instant::now();
+            let outcomes = self.apply_entry(entry.log_id, entry.payload).await?;
+            self.snapshots.measures.apply.count_span(R::Instant::now() - begun);
+            if let Some(responder) = responder {
+                responder.send(outcomes);
+            }
+        }
+        // Who was answered goes first: openraft only notes how far it has got.
+        let_woken_run().await;
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
+        let state = self.lock();
+        SnapshotBuilder::new(state.meta(), state.table.snapshot(), self.snapshots.clone())
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta<R>,
+        snapshot: SnapshotFile,
+    ) -> Result<(), io::Error> {
+        let begun = R::Instant::now();
+        let installed = self.install(meta, &snapshot).await;
+        let bytes = installed.as_ref().map(|()| snapshot.file_len());
+        self.snapshots.measures.snapshot(SnapshotWork::Install, R::Instant::now() - begun, bytes);
+        installed
+    }
+
+    async fn get_current_snapshot(
+        &mut self,
+    ) -> Result<Option<openraft::alias::SnapshotOf<Types<R>, SnapshotFile>>, io::Error> {
+        Ok(self.snapshots.current().map(|(meta, snapshot)| Snapshot { meta, snapshot }))
+    }
+}
+
+impl<R: Runtime> Machine<R> {
+    async fn install(&self, meta: &SnapshotMeta<R>, snapshot: &SnapshotFile) -> io::Result<()> {
+        let table = read_table(snapshot, self.speaks).await.map_err(|error| {
+            self.stop(format!("the node stops before a snapshot from the leader: {error}"))
+        })?;
+        if planted(Bug::SnapshotInstalledAmidApply) {
+            let (machine, meta) = (self.clone(), meta.clone());
+            drop(R::spawn(async move {
+                R::sleep(Duration::from_millis(20)).await;
+                machine.replace(&mut machine.lock(), &meta, table);
+            }));
+            return Ok(());
+        }
+        self.snapshots.adopt(meta, snapshot).await?;
+        let mut state = self.lock();
+        if state.last_applied >= meta.last_log_id {
+            return Ok(()); // Overtaken by entries that were applied meanwhile.
+        }
+        self.replace(&mut state, meta, table);
+        Ok(())
+    }
+}
+
+/// Gives way once to tasks that are awake already, without a look whether anything has come from outside.
+async fn let_woken_run() {
+    let mut gave_way = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut gave_way, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use holdfast_core::{
+        Acquire, AttemptKey, BatchEncoder, ClusterVersion, EncodedOp, LockName, Metadata, NodeId, Op, Origin,
+        Owner, Ttl, Wait,
+    };
+    use openraft_rt_tokio::TokioRuntime;
+    use tokio::sync::mpsc;
+
+    use super::*;
+    use crate::apply::claims::Claims;
+    use crate::apply::lock_counters::LockCounters;
+    use crate::apply::waiters::Waiters;
+    use crate::raft::types::BatchBytes;
+    use crate::storage::disk::MemoryDisk;
+    use crate::storage::snapshot_files::SnapshotFiles;
+
+    const FIRST_ONLY: VersionRange =
+        VersionRange { oldest: ClusterVersion::FIRST, newest: ClusterVersion::FIRST };
+
+    async fn machine(
+        speaks: VersionRange,
+        ended_at_once: usize,
+        failure: Watched<Option<String>>,
+    ) -> Machine<TokioRuntime> {
+        let (files, _) = SnapshotFiles::open(Arc::new(MemoryDisk::new())).await.unwrap();
+        let (errands, _errands) = mpsc::unbounded_channel();
+        let node = NodeId(1);
+        let counters = LockCounters::new(Arc::default(), 0);
+        let effects =
+            Effects::new(Waiters::new(node, 1, errands), Claims::new(node, 1), counters, Arc::default());
+        let snapshots = SnapshotStore::new(files, Arc::default());
+        Machine::open(snapshots, Arc::new(effects), None, speaks, ended_at_once, failure).await.unwrap()
+    }
+
+    async fn apply(machine: &Machine<TokioRuntime>, index: u64, group: BatchEncoder) -> io::Result<Outcomes> {
+        let payload = EntryPayload::Normal(BatchBytes(Bytes::from(group.finish())));
+        machine.apply_entry(codec::new_log_id::<TokioRuntime>(1, index), payload).await
+    }
+
+    /// What a program says that speaks the first version only, to an entry that raises the cluster, or that it does not
+    /// know.
+    async fn stops_before(group: Vec<u8>) -> String {
+        let failure = Watched::new(None);
+        let machine = machine(FIRST_ONLY, 1, failure.clone()).await;
+        let payload = EntryPayload::Normal(BatchBytes(Bytes::from(group)));
+        let error = machine.apply_entry(codec::new_log_id::<TokioRuntime>(1, 7), payload).await.unwrap_err();
+        assert_eq!(failure.get(), Some(error.to_string()), "the node is told to stop");
+        assert_eq!(machine.look(|state| state.last_applied), None);
+        error.to_string()
+    }
+
+    #[tokio::test]
+    async fn others_run_while_very_many_leases_end() {
+        const LEASES: u64 = 1_000;
+        const AT_ONCE: u64 = 10;
+        let machine = machine(VersionRange::HERE, AT_ONCE as usize, Watched::new(None)).await;
+        let mut acquires = BatchEncoder::new(ClusterTime(1));
+        for number in 0..LEASES {
+            acquires.push(&EncodedOp::new(&acquire(number)));
+        }
+        apply(&machine, 1, acquires).await.unwrap();
+        let held = || machine.look(|state| (state.position().index, state.table.counts().0));
+        let end = apply(&machine, 2, BatchEncoder::new(ClusterTime(1).after(Ttl::default().ms())));
+        let mut end = std::pin::pin!(end);
+        let mut turns = 0;
+        while futures_util::poll!(end.as_mut()).is_pending() {
+            assert_eq!(held(), (1, LEASES), "until it is done everybody sees what was before");
+            turns += 1;
+        }
+        assert_eq!(turns, LEASES / AT_ONCE);
+        assert_eq!(held(), (2, 0));
+    }
+
+    fn acquire(number: u64) -> Op {
+        Op::Acquire(Acquire {
+            lock: LockName::new(&format!("lock-{number}")).unwrap(),
+            key: AttemptKey(u128::from(number).to_be_bytes()),
+            owner: Owner::default(),
+            ttl: Ttl::default(),
+            wait: Wait::default(),
+            metadata: Metadata::default(),
+            origin: Origin { node: NodeId(1), boot: 1, call: 1 },
+        })
+    }
+
+    #[tokio::test]
+    async fn a_node_stops_before_an_entry_that_raises_the_cluster_to_what_it_does_not_speak() {
+        let mut encoder = BatchEncoder::new(ClusterTime(1));
+        encoder.push(&EncodedOp::new(&Op::RaiseVersion { to: ClusterVersion(2) }));
+        let why = stops_before(encoder.finish()).await;
+        assert_eq!(
+            why,
+            "the node stops before entry 7 of the log: from this entry on the cluster is at version 2, but this program \
+             speaks version 1. The version of a cluster never goes back. Start the program that this node ran before, or a \
+             newer one"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_node_stops_before_a_command_that_it_does_not_know() {
+        let mut group = BatchEncoder::new(ClusterTime(1)).finish();
+        group.extend([99, 1]);
+        let why = stops_before(group).await;
+        assert!(why.contains("a command of kind 99") && why.contains("Start the program"), "{why}");
+    }
+}

@@ -1,0 +1,58 @@
+//! Changes of members and of the leader, on behalf of an operator or of a node that joins or moves.
+//!
+//! Only the leader makes them, one at a time; every other node passes a request on. All of it is safe to repeat: what is
+//! done already is a success. An id is given to one data folder for ever, and does not come back once it was removed.
+
+use openraft_rt::Instant as _;
+
+use crate::leader::member_requests::{ChangeFailure, Joiner};
+use crate::network::messages::{OperatorRequest, Safety};
+use crate::requests::replica::Replica;
+use crate::runtime::env::{NodeId, Runtime};
+use crate::runtime::settings::CALL_TIMEOUT;
+
+impl<R: Runtime> Replica<R> {
+    /// Lets a node in as a learner, or notes the present address of one that is a member already.
+    ///
+    /// # Errors
+    /// [`ChangeRefusal::Unsafe`] where the id belongs to another folder or was removed, or the leader cannot reach the node.
+    pub async fn join(&self, joiner: Joiner) -> Result<(), ChangeFailure> {
+        let Joiner { node, addr, storage } = joiner;
+        self.0.check_open()?;
+        self.0.operate(&OperatorRequest::Join { node, addr, storage }).await.map(|_| ())
+    }
+
+    /// The cluster's identity, if this node knows it.
+    pub fn cluster_id(&self) -> Option<holdfast_core::ClusterId> {
+        self.0.effects.progress.get().cluster
+    }
+
+    /// Lets a member go, whether it answers or not. One that leads lets another node lead first.
+    /// Afterwards this node knows it, too.
+    ///
+    /// # Errors
+    /// [`ChangeRefusal::Unsafe`] where those who are left would have no majority of nodes that answer.
+    pub async fn remove(&self, node: NodeId, safety: Safety) -> Result<(), ChangeFailure> {
+        self.0.check_open()?;
+        let begun = R::Instant::now();
+        self.0.operate(&OperatorRequest::Remove { node, safety }).await?;
+        if node != self.0.node_id {
+            let left = CALL_TIMEOUT.saturating_sub(R::Instant::now() - begun);
+            self.0.wait_until_gone(node, left).await;
+        }
+        Ok(())
+    }
+
+    /// Lets another node lead: this one, or whichever is best. Gives the leader, which serves by then.
+    ///
+    /// # Errors
+    /// [`ChangeRefusal::Unsafe`] where the node does not answer or does not take over.
+    pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, ChangeFailure> {
+        self.0.check_open()?;
+        let begun = R::Instant::now();
+        let leader = self.0.operate(&OperatorRequest::Transfer { to }).await?;
+        let left = CALL_TIMEOUT.saturating_sub(R::Instant::now() - begun);
+        self.0.wait_until_led_by(leader, left).await?;
+        Ok(leader)
+    }
+}

@@ -1,0 +1,363 @@
+//! What this node answers to its peers.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use holdfast_core::ClusterTime;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use openraft::storage::Snapshot;
+use openraft_rt::Instant as _;
+use serde::Serialize;
+
+use crate::network::messages::{
+    self, ClaimCall, ClaimReply, OperateCall, ProposeCall, ProposeReply, ReadIndexReply,
+};
+use crate::propose::forward;
+use crate::propose::queue::GROUPS_IN_FLIGHT_MAX;
+use crate::raft::codec;
+use crate::raft::network::{ChunkCall, ChunkReply};
+use crate::raft::types::Types;
+use crate::requests::read_index;
+use crate::requests::replica::Inner;
+use crate::runtime::env::{CallKind, NodeId, PeerService, Runtime};
+use crate::storage::log::LogPoint;
+use crate::storage::snapshot_files::SnapshotWriter;
+
+/// How long a leader waits to be as far as the node that claims a grant.
+const CLAIM_PATIENCE: Duration = Duration::from_millis(500);
+/// Between two lines about a snapshot that is being received.
+const TELL_EVERY: Duration = Duration::from_secs(1);
+
+/// Answers peers on behalf of one replica.
+struct Service<R: Runtime> {
+    inner: Arc<Inner<R>>,
+    incoming: Mutex<Option<Incoming<R>>>,
+}
+
+/// A snapshot that is being received.
+struct Incoming<R: Runtime> {
+    from: NodeId,
+    meta: Vec<u8>,
+    next: u64,
+    writer: SnapshotWriter,
+    bytes: u64,
+    told: R::Instant,
+}
+
+impl<R: Runtime> Incoming<R> {
+    /// A long transfer says now and then how far it is.
+    fn tell(&mut self) {
+        if self.told + TELL_EVERY <= R::Instant::now() {
+            self.told = R::Instant::now();
+            tracing::info!(received = self.bytes, from = self.from, "catching up: a snapshot is under way");
+        }
+    }
+}
+
+/// What a malformed body, a node that was removed, and whoever asks for a vote too early is answered with: nothing that any caller takes for an answer.
+const MALFORMED: Bytes = Bytes::new();
+
+impl<R: Runtime> Service<R> {
+    fn new(inner: Arc<Inner<R>>) -> Self {
+        Self { inner, incoming: Mutex::new(None) }
+    }
+
+    async fn append(&self, from: NodeId, body: Bytes) -> Bytes {
+        let Some((has_majority, rest)) = body.split_first() else { return MALFORMED };
+        let Some((now, rest)) = rest.split_first_chunk::<8>() else { return MALFORMED };
+        let Ok((request, rest)) = postcard::take_from_bytes::<AppendEntriesRequest<Types<R>>>(rest) else {
+            return MALFORMED;
+        };
+        if let Ok(stored) = rest.try_into().map(u64::from_le_bytes) {
+            self.inner.leaders_logs.note(from, stored);
+        }
+        let term = request.vote.leader_id().term;
+        let (now, has_majority) = (ClusterTime(u64::from_le_bytes(*now)), *has_majority == 1);
+        // Before its own disk has taken anything: also a node that cannot write knows who leads, and passes calls on.
+        let is_known = self.inner.leadership.follows_in(term);
+        if is_known {
+            self.inner.leadership.heard_from_leader(term, now, has_majority);
+        }
+        let answer = self.inner.raft.append_entries(request).await;
+        let is_my_leader =
+            matches!(&answer, Ok(answer) if !matches!(answer, AppendEntriesResponse::HigherVote(_)));
+        if is_my_leader && !is_known {
+            self.inner.leadership.heard_from_leader(term, now, has_majority);
+        }
+        result(answer)
+    }
+
+    async fn vote(&self, from: NodeId, body: Bytes) -> Bytes {
+        if self.inner.was_removed(from) || !self.inner.may_vote() {
+            return MALFORMED;
+        }
+        match messages::decode::<VoteRequest<Types<R>>>(&body) {
+            Some(request) => result(self.inner.raft.vote(request).await),
+            None => MALFORMED,
+        }
+    }
+
+    async fn pre_vote(&self, from: NodeId, body: Bytes) -> Bytes {
+        if self.inner.was_removed(from) || !self.inner.may_vote() {
+            return MALFORMED;
+        }
+        match messages::decode::<VoteRequest<Types<R>>>(&body) {
+            Some(request) => {
+                let theirs = request.last_log_id;
+                let answer = self.inner.raft.pre_vote(request).await;
+                if answer.as_ref().is_ok_and(|answer| answer.last_log_id > theirs) {
+                    self.inner.outdone.change(|count| {
+                        *count += 1;
+                        true
+                    });
+                }
+                result(answer)
+            }
+            None => MALFORMED,
+        }
+    }
+
+    async fn transfer_leader(&self, body: Bytes) -> Bytes {
+        match messages::decode::<TransferLeaderRequest<Types<R>>>(&body) {
+            Some(request) => result(self.inner.raft.handle_transfer_leader(request).await),
+            None => MALFORMED,
+        }
+    }
+
+    async fn snapshot_chunk(&self, from: NodeId, body: Bytes) -> Bytes {
+        let Some(chunk) = messages::decode::<ChunkCall>(&body) else { return MALFORMED };
+        let reply = self.take_chunk(from, chunk).await;
+        messages::encode(&reply.unwrap_or_else(|error| ChunkReply::Failed(error.to_string())))
+    }
+
+    async fn take_chunk(&self, from: NodeId, chunk: ChunkCall) -> std::io::Result<ChunkReply> {
+        let meta = codec::decode_meta::<R>(&chunk.meta)?;
+        let vote = codec::decode_vote::<R>(&chunk.vote)?;
+        let under_way = self.incoming.lock().expect("no code panics while it holds this").take();
+        let mut incoming = match under_way {
+            _ if chunk.number == 0 => {
+                let writer = self.inner.snapshots.begin(&meta).await?;
+                let told = R::Instant::now();
+                Incoming { from, meta: chunk.meta.clone(), next: 0, writer, bytes: 0, told }
+            }
+            Some(incoming)
+                if incoming.from == from && incoming.meta == chunk.meta && incoming.next == chunk.number =>
+            {
+                incoming
+            }
+            _ => return Ok(ChunkReply::OutOfOrder),
+        };
+        incoming.bytes += chunk.bytes.len() as u64;
+        incoming.tell();
+        incoming.writer.write_chunk(Bytes::from(chunk.bytes)).await?;
+        incoming.next += 1;
+        if !chunk.is_last {
+            *self.incoming.lock().expect("no code panics while it holds this") = Some(incoming);
+            return Ok(ChunkReply::Next);
+        }
+        let snapshot = incoming.writer.finish().await?;
+        if self.inner.log_goes_beyond(snapshot.point())?
+            && let Some(vote) = self.inner.log.vote()
+        {
+            return Ok(ChunkReply::Done(vote.to_vec()));
+        }
+        let installed = self.inner.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
+        let response = installed.map_err(std::io::Error::other)?;
+        Ok(ChunkReply::Done(codec::encode_vote::<R>(&response.vote).to_vec()))
+    }
+
+    async fn propose(&self, from: NodeId, body: Bytes) -> Bytes {
+        let Some(call) = messages::decode::<ProposeCall>(&body) else { return MALFORMED };
+        // Whoever is answered may look next at what its own node knows: that is to hear of the commit as soon as this one.
+        let last = self.inner.log.last().map_or(0, |last| last.index);
+        self.inner.effects.pace.await_at(from, last + GROUPS_IN_FLIGHT_MAX as u64 + 1);
+        let reply: ProposeReply = forward::serve(&self.inner.proposals, call).await;
+        messages::encode(&reply)
+    }
+
+    /// `vote` is the asking node's; older programs say nothing.
+    async fn read_index(&self, from: NodeId, vote: Bytes) -> Bytes {
+        let Inner { raft, leadership, reads, .. } = &*self.inner;
+        let point = match read_index::point_for_follower(raft, leadership, from, &vote).await {
+            Some(point) => Ok(point),
+            None => reads.point(true).await,
+        };
+        messages::encode(&match point {
+            Ok(point) => {
+                self.inner.effects.pace.await_at(from, point.index);
+                ReadIndexReply::Index { index: point.index, now: point.now }
+            }
+            Err(_) => ReadIndexReply::NotLeader,
+        })
+    }
+
+    async fn operate(&self, body: Bytes) -> Bytes {
+        let Some(call) = messages::decode::<OperateCall>(&body) else { return MALFORMED };
+        messages::encode(&self.inner.answer_operator(call).await)
+    }
+
+    async fn claim(&self, body: Bytes) -> Bytes {
+        let Some(call) = messages::decode::<ClaimCall>(&body) else { return MALFORMED };
+        messages::encode(&self.inner.answer_claim(&call).await)
+    }
+}
+
+fn result<T: Serialize, E: std::fmt::Display>(answer: Result<T, E>) -> Bytes {
+    messages::encode(&answer.map_err(|error| error.to_string()))
+}
+
+impl<R: Runtime> Inner<R> {
+    /// Whether the log has this committed entry, and others behind it. A snapshot that ends there is not needed, and would do
+    /// harm: openraft would take the log to end with it, and apply nothing further until the next entry comes.
+    fn log_goes_beyond(&self, point: &LogPoint) -> std::io::Result<bool> {
+        let LogPoint { index, id } = point;
+        if self.log.last().is_none_or(|last| last.index <= *index) || *index < self.log.first_index() {
+            return Ok(false);
+        }
+        let entry = self.log.entries(*index..*index + 1, 0)?.pop();
+        Ok(entry.is_some_and(|entry| entry.index == *index && entry.id == *id))
+    }
+
+    /// Whether a grant from the queue stands, as the leader knows it (see [`crate::apply::claims`]).
+    pub(crate) async fn answer_claim(&self, call: &ClaimCall) -> ClaimReply {
+        let Some(leading) = self.leadership.leading() else { return ClaimReply::NotLeader };
+        if !self.wait_until_applied(call.index, CLAIM_PATIENCE).await {
+            return ClaimReply::NotLeader;
+        }
+        // With the state locked: a grant that is looked up here cannot be taken back in between.
+        self.machine.look(|state| {
+            if state.position().term > leading.term {
+                return ClaimReply::NotLeader;
+            }
+            let stands =
+                state.table.is_held_by(&call.lock, call.fence) && self.effects.claims.confirm(call.fence);
+            if stands { ClaimReply::Confirmed } else { ClaimReply::Refused }
+        })
+    }
+}
+
+/// The service as the listener wants it: each answer owns what it needs.
+pub(crate) struct SharedService<R: Runtime>(Arc<Service<R>>);
+
+impl<R: Runtime> SharedService<R> {
+    pub(crate) fn new(inner: Arc<Inner<R>>) -> Self {
+        Self(Arc::new(Service::new(inner)))
+    }
+}
+
+impl<R: Runtime> PeerService for SharedService<R> {
+    fn serve(&self, from: NodeId, kind: CallKind, body: Bytes) -> BoxFuture<'static, Bytes> {
+        let service = self.0.clone();
+        async move {
+            match kind {
+                CallKind::Append => service.append(from, body).await,
+                CallKind::Vote => service.vote(from, body).await,
+                CallKind::PreVote => service.pre_vote(from, body).await,
+                CallKind::TransferLeader => service.transfer_leader(body).await,
+                CallKind::SnapshotChunk => service.snapshot_chunk(from, body).await,
+                CallKind::Propose => service.propose(from, body).await,
+                CallKind::ReadIndex => service.read_index(from, body).await,
+                CallKind::Claim => service.claim(body).await,
+                CallKind::Status => service.inner.report().encode(),
+                CallKind::Operate => service.operate(body).await,
+                CallKind::Introduce => messages::encode(&service.inner.introduce(from)),
+            }
+        }
+        .boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use bytes::{BufMut, BytesMut};
+    use holdfast_core::{ClusterId, LockTable, NodeId as CoreNodeId, StorageId, VersionRange};
+    use openraft::EntryPayload;
+    use openraft_rt_tokio::TokioRuntime;
+
+    use super::*;
+    use crate::raft::founding::meta_of;
+    use crate::raft::types::{Entry, VoteOf};
+    use crate::requests::replica::Replica;
+    use crate::storage::disk::MemoryDisk;
+
+    type R = TokioRuntime;
+
+    const LEADER: NodeId = 2;
+
+    /// What the leader of term 2 says to a follower.
+    struct Led {
+        follower: Replica<R>,
+        service: Arc<dyn PeerService>,
+    }
+
+    impl Led {
+        async fn new() -> Self {
+            let follower =
+                crate::start::format_1::start(&Arc::new(MemoryDisk::new()), VersionRange::HERE).await;
+            let service = follower.service();
+            Self { follower, service }
+        }
+
+        async fn send_snapshot(&self, index: u64) {
+            let members = (1..=3).map(|node| (node, format!("127.0.0.1:{node}"))).collect::<BTreeMap<_, _>>();
+            let folders = (1..=3).map(|node| (CoreNodeId(node), StorageId(node.into())));
+            let mut view = LockTable::bootstrap(ClusterId(5), folders, 0).snapshot();
+            let pieces: Vec<_> = std::iter::from_fn(|| view.next_piece()).collect();
+            let last = pieces.len() - 1;
+            for (number, bytes) in pieces.into_iter().enumerate() {
+                let chunk = ChunkCall {
+                    vote: codec::encode_vote::<R>(&VoteOf::<R>::new_committed(2, LEADER)).to_vec(),
+                    meta: codec::encode_meta::<R>(&meta_of::<R>((2, index), &members)).to_vec(),
+                    number: number.try_into().unwrap(),
+                    is_last: number == last,
+                    bytes,
+                };
+                let reply =
+                    self.service.serve(LEADER, CallKind::SnapshotChunk, messages::encode(&chunk)).await;
+                let reply = messages::decode::<ChunkReply>(&reply).unwrap();
+                assert!(matches!(reply, ChunkReply::Next | ChunkReply::Done(_)), "{reply:?}");
+            }
+        }
+
+        async fn append(&self, entries: std::ops::Range<u64>, committed: u64) {
+            let log_id = |index| codec::new_log_id::<R>(2, index);
+            let entry = |index| Entry::<R> { log_id: log_id(index), payload: EntryPayload::Blank };
+            let request = AppendEntriesRequest::<Types<R>> {
+                vote: VoteOf::<R>::new_committed(2, LEADER),
+                prev_log_id: Some(log_id(entries.start - 1)),
+                entries: entries.map(entry).collect(),
+                leader_commit: Some(log_id(committed)),
+            };
+            let mut body = BytesMut::new();
+            body.put_u8(1);
+            body.put_u64_le(1);
+            body.put_slice(&messages::encode(&request));
+            let answer = self.service.serve(LEADER, CallKind::Append, body.freeze()).await;
+            let answer =
+                messages::decode::<Result<AppendEntriesResponse<Types<R>>, String>>(&answer).unwrap();
+            assert!(matches!(answer, Ok(AppendEntriesResponse::Success)), "{answer:?}");
+        }
+
+        async fn applies(&self, index: u64) -> bool {
+            self.follower.0.wait_until_applied(index, Duration::from_secs(10)).await
+        }
+    }
+
+    #[tokio::test]
+    async fn a_follower_whose_log_has_overtaken_a_snapshot_applies_all_that_is_committed_without_another_entry()
+     {
+        let led = Led::new().await;
+        led.send_snapshot(5).await;
+        assert!(led.applies(5).await);
+        led.append(6..11, 5).await;
+        led.send_snapshot(8).await;
+        led.append(11..11, 10).await; // A heartbeat.
+        assert!(led.applies(10).await, "applied up to {}", led.follower.status().applied_index);
+        led.follower.shutdown().await;
+    }
+}

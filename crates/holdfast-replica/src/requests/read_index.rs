@@ -1,0 +1,199 @@
+//! Linearizable reads: one round to a majority for all that arrived meanwhile, answered from this node's own state.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::ClusterTime;
+use holdfast_core::planted::{Bug, planted};
+use openraft::ReadPolicy;
+use openraft_rt::Select2;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::network::messages::{self, ReadIndexReply};
+use crate::propose::error::Unanswered;
+use crate::raft::codec;
+use crate::raft::leadership::{Leader, Leadership};
+use crate::raft::types::Raft;
+use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
+use crate::runtime::metrics::Metrics;
+use crate::runtime::tasks::Closing;
+
+/// Reads that wait in front of the next round.
+const QUEUE_LEN_MAX: usize = 65_536;
+/// One round is given up after this time.
+const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
+/// How long a read waits for somebody to lead.
+const LEADERLESS_PATIENCE: Duration = Duration::from_millis(2_000);
+const LOOK_AGAIN: Duration = Duration::from_millis(20);
+
+/// From which applied index on a read may be answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ReadPoint {
+    pub(crate) index: u64,
+    /// The leader's cluster time.
+    pub(crate) now: ClusterTime,
+}
+
+type Reply = oneshot::Sender<Result<ReadPoint, Unanswered>>;
+
+/// A read that waits for its round.
+struct Reader<R: Runtime> {
+    reply: Reply,
+    since: R::Instant,
+    /// It came from another node: only this node's own leadership can answer it.
+    is_forwarded: bool,
+}
+
+/// Where reads go in. Cheap to clone.
+pub(crate) struct Reads<R: Runtime>(mpsc::Sender<Reader<R>>);
+
+impl<R: Runtime> Clone for Reads<R> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+impl<R: Runtime> Reads<R> {
+    /// The point that a read which begins now has to see.
+    pub(crate) async fn point(&self, is_forwarded: bool) -> Result<ReadPoint, Unanswered> {
+        let (reply, told) = oneshot::channel();
+        let since = <R::Instant as openraft_rt::Instant>::now();
+        self.0.try_send(Reader { reply, since, is_forwarded }).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => {
+                Unanswered::NoLeader("this node has too many reads under way".into())
+            }
+            mpsc::error::TrySendError::Closed(_) => Unanswered::Closing,
+        })?;
+        told.await.unwrap_or(Err(Unanswered::Closing))
+    }
+}
+
+/// Runs the rounds, one after the other.
+pub(crate) struct Rounds<R: Runtime> {
+    queue: mpsc::Receiver<Reader<R>>,
+    raft: Raft<R>,
+    transport: Arc<dyn Transport>,
+    leadership: Arc<Leadership<R>>,
+    measures: Arc<Metrics>,
+}
+
+impl<R: Runtime> Rounds<R> {
+    pub(crate) fn new(
+        raft: Raft<R>,
+        transport: Arc<dyn Transport>,
+        leadership: Arc<Leadership<R>>,
+        measures: Arc<Metrics>,
+    ) -> (Reads<R>, Self) {
+        let (sender, queue) = mpsc::channel(QUEUE_LEN_MAX);
+        (Reads(sender), Self { queue, raft, transport, leadership, measures })
+    }
+
+    /// Works until the replica closes.
+    pub(crate) async fn run(mut self, closing: Closing) {
+        let mut waiting = Vec::new();
+        while !closing.is_closed() {
+            if let Select2::First(()) = R::select2(closing.closed(), self.step(&mut waiting)).await {
+                return; // The callers' channels close with this task.
+            }
+        }
+    }
+
+    async fn step(&mut self, waiting: &mut Vec<Reader<R>>) {
+        if waiting.is_empty() {
+            match self.queue.recv().await {
+                Some(reader) => waiting.push(reader),
+                None => std::future::pending().await,
+            }
+        }
+        while let Ok(reader) = self.queue.try_recv() {
+            waiting.push(reader);
+        }
+        let (point, why) = match self.leadership.leader() {
+            Leader::Me(_) => (self.local_round().await, "this node has lost its majority"),
+            Leader::Other(leader) => {
+                fail_where(waiting, |reader| reader.is_forwarded, "this node does not lead");
+                if waiting.is_empty() {
+                    return;
+                }
+                (self.remote_round(&leader).await, "the leader does not answer")
+            }
+            Leader::Nobody(why) => (None, why),
+        };
+        match point {
+            Some(point) => {
+                let now = <R::Instant as openraft_rt::Instant>::now();
+                waiting.drain(..).for_each(|reader| {
+                    self.measures.read_index.count_span(now - reader.since);
+                    let _ = reader.reply.send(Ok(point)); // The caller may have gone.
+                });
+            }
+            None => self.retry_later(waiting, why).await,
+        }
+    }
+
+    async fn local_round(&self) -> Option<ReadPoint> {
+        if planted(Bug::OldLeaderReadsStale) {
+            return self.leadership.leading().map(|leading| ReadPoint { index: 0, now: leading.now() });
+        }
+        let round = self.raft.get_read_log_id(ReadPolicy::ReadIndex);
+        let (read_log_id, _) = R::timeout(ROUND_TIMEOUT, round).await.ok()?.ok()?;
+        let leading = self.leadership.leading()?;
+        Some(ReadPoint { index: read_log_id.index(), now: leading.now() })
+    }
+
+    async fn remote_round(&self, leader: &PeerAddress) -> Option<ReadPoint> {
+        let lane = PeerLane::Forward;
+        // The core itself is asked: everybody else hears a little later of a vote that it gives.
+        let vote = self.raft.with_raft_state(|state| *state.vote_ref()).await.ok()?;
+        let body = codec::encode_vote::<R>(&vote);
+        let call = self.transport.call(leader, lane, CallKind::ReadIndex, body, ROUND_TIMEOUT).await;
+        match messages::decode(&call.ok()?)? {
+            ReadIndexReply::Index { index, now } => Some(ReadPoint { index, now }),
+            ReadIndexReply::NotLeader => None,
+        }
+    }
+
+    async fn retry_later(&self, waiting: &mut Vec<Reader<R>>, why: &str) {
+        let now = <R::Instant as openraft_rt::Instant>::now();
+        fail_where(waiting, |reader| reader.is_forwarded || reader.since + LEADERLESS_PATIENCE <= now, why);
+        R::sleep(LOOK_AGAIN).await;
+    }
+}
+
+/// The point for a follower that asks, if it makes a majority together with this leader: then no round is needed.
+///
+/// `vote` is what the follower had when it asked. If it is this leader's, no other one had been elected until then: that
+/// takes the vote of one of the two. So everything that had been answered before is committed here.
+pub(crate) async fn point_for_follower<R: Runtime>(
+    raft: &Raft<R>,
+    leadership: &Leadership<R>,
+    follower: NodeId,
+    vote: &[u8],
+) -> Option<ReadPoint> {
+    let vote = codec::decode_vote::<R>(vote).ok()?;
+    let leading = leadership.leading()?; // It has applied an entry of its term.
+    let index = raft.with_raft_state(move |state| {
+        let leader = vote.leader_id().voted_for;
+        let voters = state.membership_state.effective().membership().get_joint_config();
+        let are_majority = match &voters[..] {
+            [voters] => voters.len() <= 3 && voters.contains(&follower) && voters.contains(&leader),
+            _ => false, // While the members change, it takes a majority of the old and of the new ones.
+        };
+        let follows = *state.vote_ref() == vote || planted(Bug::OldLeaderReadsStale);
+        let leads =
+            state.server_state.is_leader() && follows && state.vote_ref().leader_id().term == leading.term;
+        (leads && are_majority).then(|| state.local_committed().map_or(0, |log_id| log_id.index))
+    });
+    Some(ReadPoint { index: index.await.ok()??, now: leading.now() })
+}
+
+fn fail_where<R: Runtime>(waiting: &mut Vec<Reader<R>>, is_hopeless: impl Fn(&Reader<R>) -> bool, why: &str) {
+    for reader in std::mem::take(waiting) {
+        match is_hopeless(&reader) {
+            true => {
+                let _ = reader.reply.send(Err(Unanswered::NoLeader(why.to_owned())));
+            }
+            false => waiting.push(reader),
+        }
+    }
+}

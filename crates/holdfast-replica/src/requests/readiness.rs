@@ -1,0 +1,265 @@
+//! What a node needs in order to serve, and what is wrong with one that serves all the same.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use openraft::rt::WatchReceiver;
+
+use crate::network::messages::Stalled;
+use crate::raft::leadership::Leader;
+use crate::requests::replica::Inner;
+use crate::requests::status::LAG_NOTED;
+use crate::runtime::env::Runtime;
+use crate::storage::space::{SPACE_BYTES_LOW, SPACE_BYTES_MIN};
+
+/// A clock on the wall that is further from the leader's is said to be, in milliseconds.
+const CLOCK_NOTED_MS: u64 = 5_000;
+
+/// What a node needs in order to serve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CheckKind {
+    /// It is not shutting down.
+    Running,
+    /// It is a member, as far as it knows.
+    Membership,
+    /// Its log can be written.
+    Log,
+    /// There is room for more.
+    Disk,
+    /// It knows a leader that has a majority.
+    Leader,
+    /// It has caught up since its start.
+    Recovery,
+}
+
+impl CheckKind {
+    /// All of them, the one that is told of first before the others.
+    pub const ALL: [Self; 6] =
+        [Self::Running, Self::Membership, Self::Log, Self::Disk, Self::Leader, Self::Recovery];
+
+    /// What it is called.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Membership => "membership",
+            Self::Log => "log",
+            Self::Disk => "disk",
+            Self::Leader => "leader",
+            Self::Recovery => "recovery",
+        }
+    }
+}
+
+/// Whether a node has what it needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Check {
+    /// What it needs.
+    pub kind: CheckKind,
+    /// Why it has not got it; none if it has.
+    pub failure: Option<String>,
+    /// More about it, for people; may be empty.
+    pub detail: String,
+}
+
+/// Something that is wrong although the node may serve.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Warning {
+    /// What it is about.
+    pub about: &'static str,
+    /// What is wrong and what follows from it, for people.
+    pub detail: String,
+}
+
+impl Warning {
+    /// What a replica's warnings are about: all that there may be.
+    pub const ABOUT: [&'static str; 8] =
+        ["syncs", "disk", "lag", "own_store", "wall_clock", "other_clusters", "settings", "followers"];
+}
+
+impl<R: Runtime> Inner<R> {
+    /// Why this node cannot serve.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        CheckKind::ALL.into_iter().find_map(|kind| self.obstacle_to(kind))
+    }
+
+    /// All that this node needs in order to serve.
+    pub(crate) fn checks(&self) -> Vec<Check> {
+        let check = |kind| Check { kind, failure: self.obstacle_to(kind), detail: self.detail_of(kind) };
+        CheckKind::ALL.into_iter().map(check).collect()
+    }
+
+    fn obstacle_to(&self, kind: CheckKind) -> Option<String> {
+        match kind {
+            CheckKind::Running => self.is_draining.get().then(|| "the node is shutting down".into()),
+            CheckKind::Membership => self.removed.get(),
+            CheckKind::Log => {
+                let stuck =
+                    || self.log_disk_stats.stuck().map(|stuck| format!("nothing can be written: {stuck}"));
+                self.failure_by_now().or_else(stuck)
+            }
+            CheckKind::Disk => self.space.is_short().then(|| "the node is short of disk space".into()),
+            CheckKind::Leader => match self.leadership.leader() {
+                Leader::Nobody(why) => match self.bootstrap.obstacle() {
+                    Some(what) => Some(format!("the cluster cannot begin: {what}")),
+                    None => Some(why.into()),
+                },
+                Leader::Me(_) | Leader::Other(_) => None,
+            },
+            CheckKind::Recovery => {
+                // What it has to settle comes after its recovery.
+                let has_settled = self.has_settled.load(Ordering::Relaxed);
+                (!has_settled).then(|| "the node is still catching up after its start".into())
+            }
+        }
+    }
+
+    fn detail_of(&self, kind: CheckKind) -> String {
+        match kind {
+            CheckKind::Running => String::new(),
+            CheckKind::Membership => self.seat_in_words(),
+            CheckKind::Log => {
+                let last = self.log.last().map_or(0, |last| last.index);
+                format!("entries up to {last}, {} bytes on disk", self.log.disk_bytes())
+            }
+            CheckKind::Disk => match self.disk.free_bytes() {
+                Ok(free) => format!("{free} bytes free, {SPACE_BYTES_MIN} needed"),
+                Err(error) => format!("the free space is not known: {error}"),
+            },
+            CheckKind::Leader => self.leader_in_words(),
+            CheckKind::Recovery => {
+                let (applied, committed) = self.applied_of_committed();
+                format!("{applied} of {committed} entries applied")
+            }
+        }
+    }
+
+    fn leader_in_words(&self) -> String {
+        match self.leadership.leader() {
+            Leader::Me(leading) => format!("this node leads in term {}", leading.term),
+            Leader::Other(leader) => format!("node {} at {}", leader.node, leader.addr),
+            Leader::Nobody(_) => match self.leadership.silence() {
+                Some(silence) => format!("none heard of for {} s", silence.as_secs()),
+                None => "none heard of since the start".into(),
+            },
+        }
+    }
+
+    /// How far this node is, of what it knows to be committed anywhere.
+    fn applied_of_committed(&self) -> (u64, u64) {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let index = |at: &Option<crate::raft::types::LogId<R>>| at.as_ref().map_or(0, |at| at.index);
+        let applied = index(&metrics.last_applied);
+        (applied, index(&metrics.cluster_committed).max(applied))
+    }
+
+    /// How much this node's clock on the wall is ahead of what the leader has told. Not known without one, whose time stands
+    /// still then, nor before a new leader has had the time to tell.
+    pub(crate) fn wall_clock_ahead_ms(&self) -> Option<i64> {
+        if self.leadership.leading().is_some() {
+            return Some(0); // It is the leader's. What it told before a pause of all does not count.
+        }
+        if matches!(self.leadership.leader(), Leader::Nobody(_)) || !self.has_settled.load(Ordering::Relaxed)
+        {
+            return None;
+        }
+        let progress = self.effects.progress.get();
+        // After a restart of all nodes the last leader's clock is behind by as long as that took.
+        if self.wall_clock_told_in.load(Ordering::Relaxed) != progress.position.term {
+            return None;
+        }
+        let now = self.leadership.about_now(&progress);
+        let told = self.machine.look(|state| state.table.wall_clock(now))?;
+        i64::try_from((self.wall_clock)()).ok()?.checked_sub(i64::try_from(told).ok()?)
+    }
+
+    /// What is wrong although this node may serve.
+    pub(crate) fn warnings(&self) -> Vec<Warning> {
+        let others = self.other_clusters.reasons();
+        let stalled: Vec<_> = self.stalled_followers().iter().map(Stalled::in_words).collect();
+        let found = [
+            self.slow_syncs(),
+            self.low_space(),
+            self.lag(),
+            self.own_store(),
+            self.wall_clock_off(),
+            (!others.is_empty()).then(|| others.join("; ")),
+            self.contradicted_settings(),
+            (!stalled.is_empty()).then(|| stalled.join("; ")),
+        ];
+        let found = Warning::ABOUT.into_iter().zip(found);
+        found.filter_map(|(about, detail)| Some(Warning { about, detail: detail? })).collect()
+    }
+
+    fn slow_syncs(&self) -> Option<String> {
+        let heartbeat = Duration::from_millis(self.timing.heartbeat_ms);
+        let lately = self.log_disk_stats.sync_lately();
+        (lately > heartbeat).then(|| {
+            format!(
+                "syncs of the log take {} ms of late, longer than a heartbeat ({} ms): calls are slow, and leaders may \
+                 change for no other reason. See what else uses the disk",
+                lately.as_millis(),
+                heartbeat.as_millis()
+            )
+        })
+    }
+
+    fn low_space(&self) -> Option<String> {
+        let free = self.disk.free_bytes().ok()?;
+        (free < SPACE_BYTES_LOW && !self.space.is_short()).then(|| {
+            format!(
+                "{free} bytes are free; below {SPACE_BYTES_MIN} no new acquires are taken. Make room on the data \
+                 folder's file system"
+            )
+        })
+    }
+
+    fn lag(&self) -> Option<String> {
+        let (applied, committed) = self.applied_of_committed();
+        let lag = committed - applied;
+        (lag > LAG_NOTED).then(|| format!("{lag} committed entries are not applied here yet"))
+    }
+
+    fn own_store(&self) -> Option<String> {
+        let health = self.node_store.health();
+        if health.stopped {
+            return Some(
+                "this node's own store takes nothing until the next start: the past of locks is not kept"
+                    .into(),
+            );
+        }
+        (health.set_aside > 0).then(|| {
+            format!(
+                "{} damaged stores of the past were set aside in the data folder: no lock is concerned. Look at the \
+                 disk, then remove them",
+                health.set_aside
+            )
+        })
+    }
+
+    /// With data in the folder the list of first members adds nobody to the cluster: whoever thinks so is told.
+    fn contradicted_settings(&self) -> Option<String> {
+        self.effects.progress.get().cluster?;
+        let roll = self.roll();
+        let listed = self.bootstrap.first_members.keys();
+        let strangers: Vec<_> =
+            listed.filter(|node| roll.addr(**node).is_none()).map(u64::to_string).collect();
+        (!strangers.is_empty() && roll.addr(self.node_id).is_some()).then(|| {
+            format!(
+                "--initial-cluster names node {}, not a member of this cluster: the list founds a cluster and adds nobody to \
+                 one. To let a node in, start it with an empty folder and --join; if it was removed, correct the list",
+                strangers.join(", node ")
+            )
+        })
+    }
+
+    fn wall_clock_off(&self) -> Option<String> {
+        let ahead = self.wall_clock_ahead_ms().filter(|ahead| ahead.unsigned_abs() > CLOCK_NOTED_MS)?;
+        let way = if ahead > 0 { "ahead of" } else { "behind" };
+        Some(format!(
+            "this node's wall clock is {} s {way} the leader's: no lease is concerned, but the times of the past and of \
+             logs are. Look at its time synchronisation",
+            ahead.unsigned_abs() / 1_000
+        ))
+    }
+}

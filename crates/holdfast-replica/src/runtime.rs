@@ -1,0 +1,12 @@
+//! Clock, tasks, randomness and measurements.
+
+pub mod env;
+pub mod histogram;
+pub mod metrics;
+pub mod request_timing;
+pub(crate) mod settings;
+pub(crate) mod tasks;
+pub(crate) mod watch;
+
+pub use openraft_rt_tokio::TokioRuntime;
+pub use settings::{CALL_TIMEOUT, Housekeeping, Timing};

@@ -1,0 +1,220 @@
+//! What a replica measures of its own work, for the metrics. Counting is a few additions: no lock, no allocation, no map.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::runtime::histogram::{Distribution, Histogram, LatencyHistogram, Scale};
+
+/// Upper bounds for the commands in a log entry.
+const GROUP_BOUNDS: [u64; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
+/// Upper bounds for how long applying an entry takes, in microseconds.
+const APPLY_BOUNDS_US: [u64; 13] =
+    [10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 250_000, 1_000_000];
+/// Upper bounds for how long a snapshot takes, in milliseconds.
+const SNAPSHOT_BOUNDS_MS: [u64; 11] =
+    [10, 50, 100, 500, 1_000, 5_000, 10_000, 30_000, 60_000, 300_000, 900_000];
+
+/// Everything that is measured.
+#[derive(Debug)]
+pub(crate) struct Metrics {
+    /// From handing entries to the log until they are durable here.
+    pub(crate) append: LatencyHistogram,
+    /// What applying an entry takes.
+    pub(crate) apply: Histogram<{ APPLY_BOUNDS_US.len() }>,
+    /// Of commands that this node has put into the log: from their arrival to their outcome.
+    pub(crate) logged: LatencyHistogram,
+    /// Of commands that this node has passed on: from their arrival to their outcome.
+    pub(crate) forwarded: LatencyHistogram,
+    /// From the arrival of a read to the index that it has to see.
+    pub(crate) read_index: LatencyHistogram,
+    /// Commands in the groups that this node has put into the log.
+    pub(crate) batch_len: Histogram<{ GROUP_BOUNDS.len() }>,
+    forwards: [AtomicU64; ForwardOutcome::ALL.len()],
+    snapshots: [SnapshotCounters; SnapshotWork::ALL.len()],
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        Self {
+            append: LatencyHistogram::default(),
+            apply: Histogram::new(Scale::Millionths, &APPLY_BOUNDS_US),
+            logged: LatencyHistogram::default(),
+            forwarded: LatencyHistogram::default(),
+            read_index: LatencyHistogram::default(),
+            batch_len: Histogram::new(Scale::Wholes, &GROUP_BOUNDS),
+            forwards: Default::default(),
+            snapshots: Default::default(),
+        }
+    }
+}
+
+/// What became of a command that was passed on to a leader, at one try.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ForwardOutcome {
+    /// It has its outcome.
+    Answered,
+    /// The node that was asked does not lead, or not yet, or has no room: nothing was done.
+    NoEffect,
+    /// The leader was not reached: nothing was done.
+    NotSent,
+    /// No answer came back: it may have been done.
+    NoAnswer,
+}
+
+impl ForwardOutcome {
+    /// All of them.
+    pub const ALL: [Self; 4] = [Self::Answered, Self::NoEffect, Self::NotSent, Self::NoAnswer];
+
+    /// A short name for metrics.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Answered => "answered",
+            Self::NoEffect => "no_effect",
+            Self::NotSent => "not_sent",
+            Self::NoAnswer => "no_answer",
+        }
+    }
+}
+
+/// What is done with snapshots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapshotWork {
+    /// Writing out the state.
+    Build,
+    /// Reading one, which came from a leader, into the state.
+    Install,
+    /// Bringing one to a follower, until that has installed it.
+    Send,
+}
+
+impl SnapshotWork {
+    /// All of them.
+    pub const ALL: [Self; 3] = [Self::Build, Self::Install, Self::Send];
+
+    /// A short name for metrics.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Build => "build",
+            Self::Install => "install",
+            Self::Send => "send",
+        }
+    }
+}
+
+#[derive(Debug)]
+struct SnapshotCounters {
+    failed: AtomicU64,
+    bytes: AtomicU64,
+    times: Histogram<{ SNAPSHOT_BOUNDS_MS.len() }>,
+}
+
+impl Default for SnapshotCounters {
+    fn default() -> Self {
+        Self {
+            failed: AtomicU64::new(0),
+            bytes: AtomicU64::new(0),
+            times: Histogram::new(Scale::Thousandths, &SNAPSHOT_BOUNDS_MS),
+        }
+    }
+}
+
+/// What was done with snapshots since the start, of one kind of work.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SnapshotMetrics {
+    /// Which.
+    pub work: SnapshotWork,
+    /// How often it failed, or was given up.
+    pub failed: u64,
+    /// Bytes of those that were done.
+    pub bytes: u64,
+    /// How long those took that were done, in seconds.
+    pub times: Distribution,
+}
+
+/// What was measured since the start. Times are in seconds.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct MetricsSnapshot {
+    /// From handing entries to the log until they are durable here.
+    pub append: Distribution,
+    /// Calls of `fdatasync` and `fsync` for the log.
+    pub sync: Distribution,
+    /// What applying an entry takes.
+    pub apply: Distribution,
+    /// Of commands that this node has put into the log: from their arrival to their outcome.
+    pub logged: Distribution,
+    /// Of commands that this node has passed on: from their arrival to their outcome.
+    pub forwarded: Distribution,
+    /// From the arrival of a read to the index that it has to see.
+    pub read_index: Distribution,
+    /// Commands in the groups that this node has put into the log.
+    pub batch_len: Distribution,
+    /// What became of commands at each try to pass them on.
+    pub forwards: Vec<(ForwardOutcome, u64)>,
+    /// What was done with snapshots.
+    pub snapshots: Vec<SnapshotMetrics>,
+}
+
+impl Metrics {
+    /// Commands were passed on, and this came of them.
+    pub(crate) fn count_forwarded(&self, outcome: ForwardOutcome, commands: usize) {
+        self.forwards[outcome as usize].fetch_add(commands as u64, Ordering::Relaxed);
+    }
+
+    /// Something was done with a snapshot: of so many bytes, unless it failed.
+    pub(crate) fn snapshot<E>(&self, work: SnapshotWork, took: Duration, bytes: Result<u64, E>) {
+        let of_work = &self.snapshots[work as usize];
+        match bytes {
+            Ok(bytes) => {
+                of_work.bytes.fetch_add(bytes, Ordering::Relaxed);
+                of_work.times.count_span(took);
+            }
+            Err(_) => {
+                of_work.failed.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+    }
+
+    /// As it is now, with the syncs, which the disk measures.
+    pub(crate) fn read(&self, sync: Distribution) -> MetricsSnapshot {
+        let snapshots = SnapshotWork::ALL.into_iter().zip(&self.snapshots);
+        MetricsSnapshot {
+            append: self.append.read(),
+            sync,
+            apply: self.apply.read(),
+            logged: self.logged.read(),
+            forwarded: self.forwarded.read(),
+            read_index: self.read_index.read(),
+            batch_len: self.batch_len.read(),
+            forwards: ForwardOutcome::ALL
+                .into_iter()
+                .map(|outcome| (outcome, self.forwards[outcome as usize].load(Ordering::Relaxed)))
+                .collect(),
+            snapshots: snapshots
+                .map(|(work, numbers)| SnapshotMetrics {
+                    work,
+                    failed: numbers.failed.load(Ordering::Relaxed),
+                    bytes: numbers.bytes.load(Ordering::Relaxed),
+                    times: numbers.times.read(),
+                })
+                .collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    #[test]
+    fn a_snapshot_that_failed_has_neither_a_size_nor_a_time() {
+        let measures = Metrics::default();
+        measures.snapshot::<io::Error>(SnapshotWork::Build, Duration::from_millis(40), Ok(100));
+        measures.snapshot(SnapshotWork::Build, Duration::from_secs(9), Err(io::Error::other("full")));
+        let measured = measures.read(Distribution::default());
+        let [build, install, _] = &measured.snapshots[..] else { panic!("{measured:?}") };
+        assert_eq!((build.failed, build.bytes, build.times.count(), build.times.sum), (1, 100, 1, 0.04));
+        assert_eq!((install.failed, install.times.count()), (0, 0));
+    }
+}

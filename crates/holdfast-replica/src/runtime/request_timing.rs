@@ -1,0 +1,189 @@
+//! What a call was busy with and what it waited for, for whoever wants to know where its time went.
+//!
+//! Nothing is written down unless the call runs within [`record`]; then it is a look at the clock and a few words for each
+//! step.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use openraft_rt::Instant as _;
+
+use crate::runtime::env::{NodeId, Runtime};
+
+/// Most steps that are kept of a call: one that is tried again for ever says the same over and over.
+const STEPS_MAX: usize = 64;
+
+/// What a step is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StepKind {
+    /// The client sends the body of its request.
+    Body,
+    /// A command is on its way from this node's queue of commands to its answer.
+    Propose,
+    /// Within [`StepKind::Propose`]: the group of the command is replicated, committed and applied by this leader.
+    Commit,
+    /// Within [`StepKind::Propose`]: the command is with the leader.
+    Forward(NodeId),
+    /// The leader makes sure that it leads.
+    ReadIndex,
+    /// This node applies what the leader has committed.
+    ApplyWait,
+    /// The attempt waits in the queue of a lock.
+    QueueWait,
+    /// The leader is asked whether a grant from the queue stands.
+    Claim,
+    /// The client waits until something happens to a lock.
+    EventWait,
+}
+
+impl StepKind {
+    /// What it is called.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Body => "body",
+            Self::Propose => "propose",
+            Self::Commit => "commit",
+            Self::Forward(_) => "forward",
+            Self::ReadIndex => "read_index",
+            Self::ApplyWait => "apply_wait",
+            Self::QueueWait => "queue_wait",
+            Self::Claim => "claim",
+            Self::EventWait => "event_wait",
+        }
+    }
+
+    /// What is waited for, if it is the client's own wish, or its own slowness, that takes the time.
+    pub fn waits_for(self) -> Option<&'static str> {
+        match self {
+            Self::Body => Some("the request's body"),
+            Self::QueueWait => Some("the lock"),
+            Self::EventWait => Some("an event"),
+            Self::Propose
+            | Self::Commit
+            | Self::Forward(_)
+            | Self::ReadIndex
+            | Self::ApplyWait
+            | Self::Claim => None,
+        }
+    }
+}
+
+/// One step of a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Step {
+    /// What it was.
+    pub kind: StepKind,
+    /// When it began, counted from where the recording's clock begins.
+    pub began: Duration,
+    /// How long it took.
+    pub took: Duration,
+}
+
+struct Recording {
+    clock: Box<dyn Fn() -> Duration + Send>,
+    begins: Box<dyn Fn(StepKind) + Send>,
+    steps: RefCell<Vec<Step>>,
+}
+
+tokio::task_local! {
+    static RECORDING: Recording;
+}
+
+/// Does some work and writes down its steps, in the order in which they ended. `clock` counts from any moment on, and
+/// `begins` hears of each step as it begins.
+pub async fn record<T>(
+    clock: impl Fn() -> Duration + Send + 'static,
+    begins: impl Fn(StepKind) + Send + 'static,
+    work: impl Future<Output = T>,
+) -> (T, Vec<Step>) {
+    let recording = Recording { clock: Box::new(clock), begins: Box::new(begins), steps: RefCell::default() };
+    let recorded = async {
+        let done = work.await;
+        (done, RECORDING.with(|recording| recording.steps.take()))
+    };
+    RECORDING.scope(recording, recorded).await
+}
+
+/// Begins a step, which ends when the value is dropped.
+pub fn step<R: Runtime>(kind: StepKind) -> UnderWay<R> {
+    let is_recorded = RECORDING.try_with(|recording| (recording.begins)(kind)).is_ok();
+    UnderWay { kind, began: is_recorded.then(R::Instant::now) }
+}
+
+/// A step that has not ended yet.
+#[derive(Debug)]
+#[must_use = "it ends when it is dropped"]
+pub struct UnderWay<R: Runtime> {
+    kind: StepKind,
+    /// None where nobody wants to know.
+    began: Option<R::Instant>,
+}
+
+impl<R: Runtime> Drop for UnderWay<R> {
+    fn drop(&mut self) {
+        if let Some(began) = self.began {
+            note::<R>(self.kind, began);
+        }
+    }
+}
+
+/// Writes down a step that began then and ends now.
+pub(crate) fn note<R: Runtime>(kind: StepKind, began: R::Instant) {
+    // Outside of a recording there is nothing to be done.
+    let _ = RECORDING.try_with(|recording| {
+        let mut steps = recording.steps.borrow_mut();
+        if steps.len() < STEPS_MAX {
+            let took = R::Instant::now().saturating_duration_since(began);
+            let began = (recording.clock)().saturating_sub(took);
+            steps.push(Step { kind, began, took });
+        }
+    });
+}
+
+#[cfg(test)]
+#[allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "on tokio's paused clock")]
+mod tests {
+    use openraft_rt_tokio::TokioRuntime;
+
+    use super::*;
+
+    async fn busy(kind: StepKind, ms: u64) {
+        let _step = step::<TokioRuntime>(kind);
+        tokio::time::sleep(Duration::from_millis(ms)).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn steps_are_written_down_as_they_end_also_those_that_are_given_up() {
+        let begun = tokio::time::Instant::now();
+        let work = async {
+            busy(StepKind::Propose, 30).await;
+            let given_up =
+                tokio::time::timeout(Duration::from_millis(5), busy(StepKind::QueueWait, 1_000)).await;
+            assert!(given_up.is_err());
+        };
+        let ((), steps) = record(move || begun.elapsed(), |_| (), work).await;
+        let ms = |step: &Step| (step.kind, step.began.as_millis(), step.took.as_millis());
+        assert_eq!(
+            steps.iter().map(ms).collect::<Vec<_>>(),
+            [(StepKind::Propose, 0, 30), (StepKind::QueueWait, 30, 5)]
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_that_goes_round_for_ever_takes_no_more_than_its_share_of_memory() {
+        let work = async {
+            for _ in 0..1_000 {
+                busy(StepKind::Claim, 1).await;
+            }
+        };
+        let ((), steps) = record(|| Duration::ZERO, |_| (), work).await;
+        assert_eq!(steps.len(), STEPS_MAX);
+    }
+
+    #[tokio::test]
+    async fn where_nobody_asks_not_even_the_clock_is_looked_at() {
+        let is_timed = || step::<TokioRuntime>(StepKind::Propose).began.is_some();
+        assert!(!is_timed());
+        assert!(record(|| Duration::ZERO, |_| (), async { is_timed() }).await.0);
+    }
+}

@@ -1,0 +1,163 @@
+//! The tasks of a replica: they end when it closes, and closing waits for them.
+//!
+//! One that ends before leaves a node that looks well and does only part of its work. So that is noted, and the node stops.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, resume_unwind};
+use std::sync::{Arc, Mutex};
+
+use futures_util::FutureExt;
+
+use crate::runtime::env::Runtime;
+use crate::runtime::watch::Watched;
+
+/// Tells a task that the replica is closing.
+#[derive(Clone)]
+pub(crate) struct Closing(Watched<bool>);
+
+impl Closing {
+    /// Resolves once the replica is closing.
+    pub(crate) async fn closed(&self) {
+        self.0.wait_for(|closing| *closing).await;
+    }
+
+    /// Whether the replica is closing.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.0.get()
+    }
+}
+
+/// When a task may end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum End {
+    /// Only once the replica is closing.
+    WithReplica,
+    /// Once it has done its work.
+    WhenDone,
+}
+
+/// Owner of all tasks of a replica.
+pub(crate) struct Tasks<R: Runtime> {
+    closing: Watched<bool>,
+    /// The first task that has ended too early, and why.
+    lost: Watched<Option<String>>,
+    handles: Arc<Mutex<Vec<R::JoinHandle<()>>>>,
+}
+
+impl<R: Runtime> Tasks<R> {
+    pub(crate) fn new() -> Self {
+        Self { closing: Watched::new(false), lost: Watched::new(None), handles: Arc::default() }
+    }
+
+    pub(crate) fn closing(&self) -> Closing {
+        Closing(self.closing.clone())
+    }
+
+    /// Starts a task that runs until the replica is closing, and ends by itself then. If it ends before, or panics, the
+    /// node must stop: see [`Tasks::lost`].
+    pub(crate) fn start(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn(name, End::WithReplica, task);
+    }
+
+    /// Starts a task that ends once it has done its work, or the replica is closing. If it panics, the node must stop.
+    pub(crate) fn start_finite(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn(name, End::WhenDone, task);
+    }
+
+    fn spawn(&self, name: &'static str, end: End, task: impl Future<Output = ()> + Send + 'static) {
+        let (closing, lost) = (self.closing.clone(), self.lost.clone());
+        let handle = R::spawn(async move {
+            let ended = AssertUnwindSafe(task).catch_unwind().await;
+            let why = match &ended {
+                Err(panic) => format!("the task `{name}` has panicked: {}", text_of(&**panic)),
+                Ok(()) if end == End::WithReplica && !closing.get() => {
+                    format!("the task `{name}` has ended by itself")
+                }
+                Ok(()) => return,
+            };
+            lost.change(|lost| {
+                let is_first = lost.is_none();
+                lost.get_or_insert(format!("{why}. That is a bug in this program. Start the node again"));
+                is_first
+            });
+            if let Err(panic) = ended {
+                resume_unwind(panic);
+            }
+        });
+        self.handles.lock().expect("no code panics while it holds this").push(handle);
+    }
+
+    /// Resolves once a task has ended that must not have, with the reason.
+    pub(crate) async fn lost(&self) -> String {
+        let lost = self.lost.wait_for(Option::is_some).await;
+        lost.expect("that is what was waited for")
+    }
+
+    /// The same, as it is now.
+    pub(crate) fn lost_by_now(&self) -> Option<String> {
+        self.lost.get()
+    }
+
+    /// Tells all tasks to end and waits until they have.
+    pub(crate) async fn close(&self) {
+        self.closing.set(true);
+        loop {
+            let handle = self.handles.lock().expect("no code panics while it holds this").pop();
+            match handle {
+                Some(handle) => drop(handle.await), // A task that has panicked has ended as well.
+                None => return,
+            }
+        }
+    }
+}
+
+/// What a panic says.
+fn text_of(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no reason given")
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft_rt_tokio::TokioRuntime;
+
+    use super::*;
+
+    fn tasks() -> Tasks<TokioRuntime> {
+        Tasks::new()
+    }
+
+    #[tokio::test]
+    async fn a_task_that_panics_is_noted_with_its_name_and_reason() {
+        let tasks = tasks();
+        tasks.start("ticks", async { panic!("there is no {}", "time") });
+        let why = tasks.lost().await;
+        assert!(why.starts_with("the task `ticks` has panicked: there is no time."), "{why}");
+        tasks.close().await;
+    }
+
+    #[tokio::test]
+    async fn a_task_that_must_go_on_and_ends_is_noted() {
+        let tasks = tasks();
+        tasks.start("ticks", async {});
+        let why = tasks.lost().await;
+        assert!(why.starts_with("the task `ticks` has ended by itself."), "{why}");
+    }
+
+    #[tokio::test]
+    async fn a_task_that_ends_in_time_is_not_noted() {
+        let tasks = tasks();
+        let closing = tasks.closing();
+        tasks.start("ticks", async move { closing.closed().await });
+        tasks.start_finite("settling in", async {});
+        tasks.close().await;
+        assert_eq!(tasks.lost_by_now(), None);
+    }
+
+    #[tokio::test]
+    async fn a_task_that_panics_before_its_work_is_done_is_noted() {
+        let tasks = tasks();
+        tasks.start_finite("settling in", async { panic!("no") });
+        assert!(tasks.lost().await.starts_with("the task `settling in` has panicked: no."));
+    }
+}

@@ -1,0 +1,18 @@
+//! Opens a node from its data folder, wires its parts together, and restores or recovers a cluster.
+
+pub(crate) mod directory;
+#[cfg(test)]
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
+pub(crate) mod format_1;
+pub(crate) mod founding;
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
+pub(crate) mod node;
+pub(crate) mod open;
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
+pub(crate) mod recover;
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
+pub(crate) mod restore;
+
+pub use directory::Directory;
+pub use node::{NodeEventStream, NodeOptions, NodeReplica, StartMode, open};
+pub use open::{OpenError, OpenFolder, ReplicaParts};

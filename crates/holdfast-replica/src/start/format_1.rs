@@ -1,0 +1,501 @@
+//! The first format, for ever: a folder, and what nodes say to each other, as the first day's program wrote it.
+//!
+//! `tests/fixtures/format-1` has the files of a folder as they are, and what nodes say in `peers.txt`: a name and the bytes,
+//! in hexadecimal, to a line. A format that changes needs a new version of the cluster (`ARCHITECTURE.md`), and gets
+//! fixtures of its own beside these. With `HOLDFAST_WRITE_FIXTURES=1` the tests write what is written now, instead of
+//! comparing it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use holdfast_core::{
+    Acquire, Answer, AttemptKey, Batch, BatchEncoder, ClusterId, ClusterTime, ClusterVersion, EncodedOp,
+    Fence, LockName, LockTable, Metadata, NodeId as CoreNodeId, Op, Origin, Owner, Rejection, StorageId, Ttl,
+    VersionRange, Wait,
+};
+use openraft::impls::BasicNode;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
+use openraft::{EntryPayload, Membership};
+use openraft_rt_tokio::TokioRuntime;
+
+use crate::apply::metric_prefixes::MetricPrefixes;
+use crate::network::frame::{self, Frame, FrameRole};
+use crate::network::handshake::{Opening, Reply};
+use crate::network::messages::{
+    self, ChangeRefusal, ClaimCall, ClaimReply, Forwarded, NodeReport, OperateCall, OperateReply,
+    OperatorRequest, ProposeCall, ProposeReply, ReadIndexReply, Safety,
+};
+use crate::network::{Hello, RefusalReason};
+use crate::raft::codec;
+use crate::raft::log_store::durable;
+use crate::raft::network::{ChunkCall, ChunkReply};
+use crate::raft::types::{BatchBytes, Entry, SnapshotMeta, StoredMembership, Types, VoteOf};
+use crate::requests::calls::Consistency;
+use crate::requests::replica::Replica;
+use crate::runtime::env::{CallError, CallKind, Disk, DiskLane, DiskOp, PeerAddress, PeerLane, Transport};
+use crate::runtime::settings::{Housekeeping, Timing};
+use crate::start::open::{OpenFolder, ReplicaParts};
+use crate::storage::disk::{DiskStats, MemoryDisk, run};
+use crate::storage::identity::Identity;
+use crate::storage::log::{Log, LogLimits, LogPoint};
+use crate::storage::node_store::MemoryNodeStore;
+use crate::storage::snapshot_files::SnapshotFiles;
+
+type R = TokioRuntime;
+
+const STORAGE: u128 = 0x0123_4567_89ab_cdef;
+const CLUSTER: u128 = 0xfeed_beef;
+const FILES: [(&str, &[u8]); 3] = [
+    ("identity.hf", include_bytes!("../../tests/fixtures/format-1/identity.hf")),
+    (
+        "log-00000000000000000001.hf",
+        include_bytes!("../../tests/fixtures/format-1/log-00000000000000000001.hf"),
+    ),
+    (
+        "snap-00000000000000000003-c514cfad.hf",
+        include_bytes!("../../tests/fixtures/format-1/snap-00000000000000000003-c514cfad.hf"),
+    ),
+];
+const PEERS: &str = include_str!("../../tests/fixtures/format-1/peers.txt");
+
+/// Where fixtures are to be written, if that is asked for.
+fn to_write(file: &str) -> Option<std::path::PathBuf> {
+    std::env::var_os("HOLDFAST_WRITE_FIXTURES")?;
+    Some(std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/format-1").join(file))
+}
+
+fn name(text: &str) -> LockName {
+    LockName::new(text).unwrap()
+}
+
+fn acquire(lock: &str, number: u8, wait_ms: u64) -> Op {
+    Op::Acquire(Acquire {
+        lock: name(lock),
+        key: AttemptKey([number; 16]),
+        owner: Owner::new("worker").unwrap(),
+        ttl: Ttl::from_ms(86_400_000).unwrap(),
+        wait: Wait::from_ms(wait_ms).unwrap(),
+        metadata: Metadata::new("{\"a\":1}").unwrap(),
+        origin: Origin { node: CoreNodeId(1), boot: 1, call: u32::from(number) },
+    })
+}
+
+fn first_group() -> Batch {
+    let ops = vec![
+        Op::Found { cluster: ClusterId(CLUSTER) },
+        Op::Register { node: CoreNodeId(1), storage: StorageId(STORAGE) },
+        acquire("before the snapshot", 1, 0),
+    ];
+    Batch { now: ClusterTime(1_000), ops }
+}
+
+fn second_group() -> Batch {
+    Batch { now: ClusterTime(2_000), ops: vec![acquire("behind the snapshot", 2, 0)] }
+}
+
+fn bytes_of(group: &Batch) -> BatchBytes {
+    let mut encoder = BatchEncoder::new(group.now);
+    group.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
+    BatchBytes(encoder.finish().into())
+}
+
+fn membership() -> Membership<u64, BasicNode> {
+    let nodes = BTreeMap::from([(1, BasicNode { addr: "127.0.0.1:7201".into() })]);
+    Membership::new(vec![BTreeSet::from([1])], nodes).unwrap()
+}
+
+fn entry(index: u64, payload: EntryPayload<BatchBytes, u64, BasicNode>) -> Entry<R> {
+    Entry::<R> { log_id: codec::new_log_id::<R>(if index == 0 { 0 } else { 1 }, index), payload }
+}
+
+/// A log with every kind of record, and a snapshot in the middle of it.
+async fn write_folder() -> MemoryDisk {
+    let memory = Arc::new(MemoryDisk::new());
+    let disk: Arc<dyn Disk> = memory.clone();
+    let mut identity = Identity::create(&*disk, 1, STORAGE).await.unwrap();
+    identity.set_cluster_id(&*disk, &ClusterId(CLUSTER).to_string()).await.unwrap();
+    let (log, _) = Log::open(disk.clone(), STORAGE).await.unwrap();
+    durable(|done| log.set_vote(codec::encode_vote::<R>(&VoteOf::<R>::new_committed(1, 1)), done))
+        .await
+        .unwrap();
+    let entries = [
+        entry(0, EntryPayload::Membership(membership())),
+        entry(1, EntryPayload::Blank),
+        entry(2, EntryPayload::Normal(bytes_of(&first_group()))),
+        entry(3, EntryPayload::Blank),
+        entry(4, EntryPayload::Normal(bytes_of(&second_group()))),
+        entry(5, EntryPayload::Blank),
+    ];
+    let records = entries.iter().map(codec::encode_entry::<R>).collect();
+    durable(|done| log.append(records, done)).await.unwrap();
+    durable(|done| log.truncate_after(Some(4), done)).await.unwrap();
+    log.set_committed(codec::encode_committed::<R>(&codec::new_log_id::<R>(1, 4)));
+    let mut table = LockTable::default();
+    table.apply(&first_group());
+    let (files, _) = SnapshotFiles::open(disk.clone()).await.unwrap();
+    let term = codec::encode_term::<R>(&codec::new_log_id::<R>(1, 3));
+    let mut snapshot = files
+        .create(LogPoint { index: 3, id: term.clone() }, codec::encode_meta::<R>(&meta()))
+        .await
+        .unwrap();
+    let mut view = table.snapshot();
+    while let Some(piece) = view.next_piece() {
+        snapshot.write_chunk(piece.into()).await.unwrap();
+    }
+    snapshot.finish().await.unwrap();
+    durable(|done| log.purge(1, term, done)).await.unwrap();
+    memory.copy()
+}
+
+fn meta() -> SnapshotMeta<R> {
+    SnapshotMeta::<R> {
+        last_log_id: Some(codec::new_log_id::<R>(1, 3)),
+        last_membership: StoredMembership::<R>::new(Some(codec::new_log_id::<R>(0, 0)), membership()),
+    }
+}
+
+#[tokio::test]
+async fn todays_program_writes_a_folder_as_the_first_days_did() {
+    let disk = write_folder().await;
+    for file in disk.list().unwrap() {
+        let written = disk.read_at(&file, 0, 1 << 20).unwrap();
+        if let Some(path) = to_write(&file) {
+            std::fs::write(path, &written).unwrap();
+            continue;
+        }
+        let known = FILES.iter().find(|(name, _)| *name == file).map(|(_, bytes)| *bytes);
+        assert_eq!(Some(&written[..]), known, "{file}");
+    }
+    assert_eq!(disk.list().unwrap().len(), FILES.len());
+}
+
+/// A folder with the files of the fixture, of which one may be changed.
+async fn folder_of_the_first_day(change: impl Fn(&str, &mut Vec<u8>)) -> Arc<MemoryDisk> {
+    let disk = Arc::new(MemoryDisk::new());
+    for (file, bytes) in FILES {
+        let mut bytes = bytes.to_vec();
+        change(file, &mut bytes);
+        let file = || file.to_owned();
+        let ops = vec![
+            DiskOp::Create { file: file() },
+            DiskOp::Append { file: file(), bytes: bytes.into() },
+            DiskOp::Sync { file: file() },
+            DiskOp::SyncDir,
+        ];
+        run(&*disk, DiskLane::Bulk, ops).await.unwrap();
+    }
+    disk
+}
+
+fn range(oldest: u16, newest: u16) -> VersionRange {
+    VersionRange { oldest: ClusterVersion(oldest), newest: ClusterVersion(newest) }
+}
+
+async fn open(disk: &Arc<MemoryDisk>, speaks: VersionRange) -> Result<OpenFolder, String> {
+    let store = Arc::new(MemoryNodeStore::new());
+    let opened = OpenFolder::open_with::<R>(disk.clone(), store, 1, speaks, LogLimits::default()).await;
+    opened.map_err(|error| error.to_string())
+}
+
+/// A cluster of one needs nobody.
+struct Nobody;
+
+impl Transport for Nobody {
+    fn call(
+        &self,
+        _: &PeerAddress,
+        _: PeerLane,
+        _: CallKind,
+        _: Bytes,
+        _: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+        async { Err(CallError::NotSent("there is nobody".into())) }.boxed()
+    }
+}
+
+/// Starts the only member of its cluster.
+pub(crate) async fn start(disk: &Arc<MemoryDisk>, speaks: VersionRange) -> Replica<R> {
+    let parts = ReplicaParts {
+        folder: open(disk, speaks).await.unwrap(),
+        transport: Arc::new(Nobody),
+        lost_peers: tokio::sync::broadcast::channel(1).1,
+        initial_cluster: BTreeMap::new(),
+        log_disk_stats: Arc::new(DiskStats::default()),
+        peer_stats: Arc::default(),
+        timing: Timing::default(),
+        housekeeping: Housekeeping::default(),
+        on_applied: None,
+        client_url: "http://node-1".into(),
+        version: "test".into(),
+        metric_prefixes: Arc::new(MetricPrefixes::default()),
+        wall_clock: || 0,
+    };
+    Replica::start(parts).await.unwrap()
+}
+
+async fn until<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>) -> T {
+    let found = async {
+        loop {
+            if let Some(found) = probe().await {
+                return found;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), found)
+        .await
+        .unwrap_or_else(|_| panic!("not in time: {what}"))
+}
+
+#[tokio::test]
+async fn todays_program_serves_the_folder_of_the_first_day() {
+    let disk = folder_of_the_first_day(|_, _| {}).await;
+    let replica = start(&disk, VersionRange::HERE).await;
+    until("it serves", async || replica.status().not_ready.is_none().then_some(())).await;
+    for (lock, fence) in [("before the snapshot", 1), ("behind the snapshot", 2)] {
+        let look = |table: &LockTable, now| table.view(&name(lock), now).holders[0].fence;
+        assert_eq!(replica.read(Consistency::Linearizable, look).await, Ok(Fence(fence)), "{lock}");
+    }
+    assert_eq!(replica.cluster_id(), Some(ClusterId(CLUSTER)));
+    replica.shutdown().await;
+}
+
+/// What a newer program leaves behind once the cluster has risen: the older one refuses it at the first look.
+#[tokio::test]
+async fn a_folder_of_a_cluster_that_has_risen_is_refused_by_a_program_that_does_not_speak_it() {
+    let disk = folder_of_the_first_day(|_, _| {}).await;
+    let replica = start(&disk, range(1, 2)).await;
+    until("the cluster rises", async || (replica.status().cluster_version.0 == 2).then_some(())).await;
+    let noted = async || (Identity::load(&*disk).unwrap()?.version.0 == 2).then_some(());
+    until("the folder says so", noted).await;
+    replica.shutdown().await;
+    let refused = open(&disk, range(1, 1)).await.err().unwrap();
+    assert!(
+        refused
+            .starts_with("the data folder is of a cluster at version 2, but this program speaks version 1.")
+    );
+    assert!(refused.contains("Start the program that this node ran before, or a newer one"), "{refused}");
+
+    // Also where a crash has come between the rise and the note of it.
+    let old_note = FILES[0].1;
+    let ops = vec![
+        DiskOp::Remove { file: "identity.hf".into() },
+        DiskOp::Create { file: "identity.hf".into() },
+        DiskOp::Append { file: "identity.hf".into(), bytes: Bytes::from_static(old_note) },
+    ];
+    run(&*disk, DiskLane::Bulk, ops).await.unwrap();
+    assert_eq!(open(&disk, range(1, 1)).await.err().unwrap(), refused);
+    assert!(open(&disk, range(1, 2)).await.is_ok());
+    let too_new = open(&disk, range(3, 4)).await.err().unwrap();
+    assert!(too_new.contains("at version 1, but this program speaks versions 3 to 4. It is too new for it"));
+}
+
+/// A message names the version, and does not call for throwing the folder away, as it would for damage.
+#[tokio::test]
+async fn files_of_a_later_format_are_told_apart_from_damaged_ones() {
+    let later_snapshot = |file: &str, bytes: &mut Vec<u8>| {
+        if file.starts_with("snap-") {
+            let rest_len = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) as usize;
+            bytes[8] = 2;
+            let crc = crc32c::crc32c_append(crc32c::crc32c(&bytes[..16]), &bytes[20..20 + rest_len]);
+            bytes[16..20].copy_from_slice(&crc.to_le_bytes());
+        }
+    };
+    let later_segment = |file: &str, bytes: &mut Vec<u8>| {
+        if file.starts_with("log-") {
+            bytes[8] = 2;
+            let crc = crc32c::crc32c(&bytes[..44]);
+            bytes[44..48].copy_from_slice(&crc.to_le_bytes());
+        }
+    };
+    let later_identity = |file: &str, bytes: &mut Vec<u8>| {
+        if file == "identity.hf" {
+            let text = "holdfast identity 2\nall else is different\n";
+            *bytes = format!("{text}crc32c {:08x}\n", crc32c::crc32c(text.as_bytes())).into();
+        }
+    };
+    type Change<'a> = &'a dyn Fn(&str, &mut Vec<u8>);
+    for change in [&later_snapshot as Change<'_>, &later_segment, &later_identity] {
+        let refused = open(&folder_of_the_first_day(change).await, range(1, 1)).await.err().unwrap();
+        assert!(refused.contains("has format 2, this program reads format 1 only"), "{refused}");
+        assert!(refused.contains("Start the") && !refused.contains("Remove the node"), "{refused}");
+    }
+}
+
+#[tokio::test]
+async fn a_command_of_a_later_version_in_the_log_is_never_passed_over() {
+    let disk = folder_of_the_first_day(|_, _| {}).await;
+    let (log, _) = Log::open(disk.clone(), STORAGE).await.unwrap();
+    let mut group = BatchEncoder::new(ClusterTime(3_000)).finish();
+    group.extend([99, 1, 2, 3]);
+    let unknown = entry(5, EntryPayload::Normal(BatchBytes(group.into())));
+    durable(|done| log.append(vec![codec::encode_entry::<R>(&unknown)], done)).await.unwrap();
+    drop(log);
+    let refused = open(&disk, range(1, 1)).await.err().unwrap();
+    assert!(refused.contains("entry 5 of the log: the log entry has a command of kind 99"), "{refused}");
+    assert!(refused.contains("Start the program that this node ran before, or a newer one"), "{refused}");
+}
+
+fn hello() -> Hello {
+    Hello {
+        cluster: Some(CLUSTER),
+        node: 2,
+        storage: STORAGE,
+        boot: 7,
+        speaks: range(1, 1),
+        version: ClusterVersion(1),
+        software: "0.1.0".into(),
+        ..Hello::default()
+    }
+}
+
+fn operate(request: OperatorRequest) -> Bytes {
+    messages::encode(&OperateCall { may_pass_on: true, patience_ms: 4_500, request })
+}
+
+/// One of everything that nodes say to each other.
+fn said() -> Vec<(&'static str, Bytes)> {
+    let (vote, log_id) = (VoteOf::<R>::new_committed(3, 1), |index| Some(codec::new_log_id::<R>(3, index)));
+    let appends = AppendEntriesRequest::<Types<R>> {
+        vote,
+        prev_log_id: log_id(6),
+        entries: vec![
+            entry(7, EntryPayload::Blank),
+            entry(8, EntryPayload::Normal(bytes_of(&second_group()))),
+            entry(9, EntryPayload::Membership(membership())),
+        ],
+        leader_commit: log_id(5),
+    };
+    let answer = |answer: AppendEntriesResponse<Types<R>>| messages::encode(&Ok::<_, String>(answer));
+    let frame = |role| {
+        let mut out = BytesMut::new();
+        frame::encode(&Frame { id: 5, kind: 1, role, body: Bytes::from_static(b"body") }, &mut out);
+        out.freeze()
+    };
+    let asks = VoteRequest::<Types<R>>::new(VoteOf::<R>::new(4, 2), log_id(9));
+    let votes = VoteResponse::<Types<R>>::new(vote, log_id(9), true);
+    let chunk = ChunkCall {
+        vote: codec::encode_vote::<R>(&vote).to_vec(),
+        meta: codec::encode_meta::<R>(&meta()).to_vec(),
+        number: 2,
+        is_last: true,
+        bytes: vec![1, 2, 3],
+    };
+    let report = NodeReport {
+        client_url: "http://node-2".into(),
+        version: "0.1.0".into(),
+        applied_index: 41,
+        leads: true,
+        is_draining: false,
+        storage: StorageId(STORAGE),
+        heard_ms: vec![(1, Some(30)), (3, None)],
+        fitness: None,
+        speaks: range(1, 1),
+        stalled: Vec::new(),
+    };
+    let addr = || "127.0.0.1:7204".to_owned();
+    let storage = StorageId(STORAGE);
+    vec![
+        ("opening", Opening { lane: 1, to: 1, connection: 3, hello: hello() }.encode()),
+        ("accepted", Reply::Accepted { version: ClusterVersion(1), hello: hello() }.encode()),
+        (
+            "refused",
+            Reply::Refused { code: RefusalReason::Outdated as u8, text: "too old".into(), ancestry: None }
+                .encode(),
+        ),
+        ("frame request", frame(FrameRole::Request)),
+        ("frame answer", frame(FrameRole::Answer)),
+        ("frame failure", frame(FrameRole::Failure)),
+        ("append", {
+            let mut body = BytesMut::new();
+            body.put_u8(1);
+            body.put_u64_le(2_500);
+            body.put_slice(&messages::encode(&appends));
+            body.freeze()
+        }),
+        ("append success", answer(AppendEntriesResponse::Success)),
+        ("append partial success", answer(AppendEntriesResponse::PartialSuccess(log_id(8)))),
+        ("append conflict", answer(AppendEntriesResponse::Conflict)),
+        ("append higher vote", answer(AppendEntriesResponse::HigherVote(VoteOf::<R>::new(4, 2)))),
+        ("vote", messages::encode(&asks)),
+        ("vote answer", messages::encode(&Ok::<_, String>(votes))),
+        ("transfer", messages::encode(&TransferLeaderRequest::<Types<R>>::new(vote, 2, log_id(9)))),
+        ("chunk", messages::encode(&chunk)),
+        ("chunk next", messages::encode(&ChunkReply::Next)),
+        ("chunk done", messages::encode(&ChunkReply::Done(codec::encode_vote::<R>(&vote).to_vec()))),
+        ("chunk out of order", messages::encode(&ChunkReply::OutOfOrder)),
+        ("chunk failed", messages::encode(&ChunkReply::Failed("full".into()))),
+        ("propose", {
+            let ops = vec![EncodedOp::new(&acquire("db", 3, 100)), EncodedOp::new(&acquire("web", 4, 0))];
+            messages::encode(&ProposeCall { patience_ms: 4_500, ops })
+        }),
+        ("propose answer", {
+            let done = vec![Forwarded::Done(Ok(Answer::Done)), Forwarded::Done(Err(Rejection::NotHolder))];
+            let others = [Forwarded::NoEffect, Forwarded::Unknown];
+            messages::encode(&ProposeReply(done.into_iter().chain(others).collect()))
+        }),
+        ("read index", messages::encode(&ReadIndexReply::Index { index: 9, now: ClusterTime(2_500) })),
+        ("no read index", messages::encode(&ReadIndexReply::NotLeader)),
+        ("claim", messages::encode(&ClaimCall { lock: name("db"), fence: Fence(7), index: 9 })),
+        ("claim confirmed", messages::encode(&ClaimReply::Confirmed)),
+        ("claim refused", messages::encode(&ClaimReply::Refused)),
+        ("claim elsewhere", messages::encode(&ClaimReply::NotLeader)),
+        ("status", messages::encode(&report)),
+        ("join", operate(OperatorRequest::Join { node: 4, addr: addr(), storage })),
+        ("promote", operate(OperatorRequest::Promote { node: 4 })),
+        ("remove", operate(OperatorRequest::Remove { node: 4, safety: Safety::Forced })),
+        ("transfer to", operate(OperatorRequest::Transfer { to: Some(2) })),
+        ("removed", operate(OperatorRequest::Removed)),
+        ("operate done", messages::encode(&OperateReply::Done { leader: 2 })),
+        ("operate refused", {
+            messages::encode(&OperateReply::Refused(ChangeRefusal::Unsafe("it would stop".into())))
+        }),
+        ("operate elsewhere", messages::encode(&OperateReply::NotLeader("ask node 2".into()))),
+        ("operate unknown", messages::encode(&OperateReply::Unknown("it takes long".into()))),
+    ]
+}
+
+#[test]
+fn nodes_talk_as_they_did_on_the_first_day() {
+    let mut text = String::new();
+    for (name, bytes) in said() {
+        let hex = bytes.iter().fold(String::new(), |mut hex, byte| {
+            let _ = write!(hex, "{byte:02x}"); // A text takes whatever is written to it.
+            hex
+        });
+        text += &format!("{name}: {hex}\n");
+    }
+    match to_write("peers.txt") {
+        Some(path) => std::fs::write(path, text).unwrap(),
+        None => assert_eq!(text, PEERS),
+    }
+}
+
+/// What was said on the first day means the same today, to whoever hears it.
+#[test]
+fn what_nodes_said_on_the_first_day_is_understood() {
+    let said_then = |name: &str| -> Bytes {
+        let line =
+            PEERS.lines().find_map(|line| line.strip_prefix(&format!("{name}: "))).expect("it was said");
+        (0..line.len()).step_by(2).map(|at| u8::from_str_radix(&line[at..at + 2], 16).unwrap()).collect()
+    };
+    let body = |name| said_then(name).slice(10..said_then(name).len() - 4);
+    assert_eq!(Opening::decode(&body("opening")).unwrap().hello, hello());
+    let accepted = Reply::Accepted { version: ClusterVersion(1), hello: hello() };
+    assert_eq!(Reply::decode(&body("accepted")), Ok(accepted));
+    let appends = messages::decode::<AppendEntriesRequest<Types<R>>>(&said_then("append")[9..]).unwrap();
+    assert_eq!(appends.entries[1].payload, EntryPayload::Normal(bytes_of(&second_group())));
+    let asks = messages::decode::<VoteRequest<Types<R>>>(&said_then("vote")).unwrap();
+    assert_eq!(asks.vote, VoteOf::<R>::new(4, 2));
+    let call = messages::decode::<ProposeCall>(&said_then("propose")).unwrap();
+    assert_eq!(call.ops[0].decode(), Ok(acquire("db", 3, 100)));
+    let report = messages::decode::<NodeReport>(&said_then("status")).unwrap();
+    assert_eq!((report.applied_index, report.speaks), (41, range(1, 1)));
+}

@@ -1,0 +1,59 @@
+//! A data folder whose node is a first member of a new cluster, with a state that is there already.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use holdfast_core::{ClusterId, LockTable};
+use openraft_rt_tokio::TokioRuntime;
+
+use crate::raft::founding::{Beginning, beginning};
+use crate::raft::log_store::durable;
+use crate::runtime::env::{Disk, NodeId};
+use crate::storage::identity::{Identity, StorageId};
+use crate::storage::lineage::Lineage;
+use crate::storage::log::Log;
+use crate::storage::snapshot_files::{CHUNK_LEN_MAX, SnapshotFiles};
+
+/// What the node begins with.
+#[derive(Clone, Debug)]
+pub(super) struct Founding {
+    pub(super) node_id: NodeId,
+    pub(super) storage_id: StorageId,
+    pub(super) cluster: ClusterId,
+    /// Of the last entry that the state has. The new cluster's log goes on behind it.
+    pub(super) term: u64,
+    pub(super) index: u64,
+    /// `HOST:PORT` for peers, of all first members. The same on each of them, as is the state.
+    pub(super) members: BTreeMap<NodeId, String>,
+    /// The clusters that it is made of, the nearest first.
+    pub(super) ancestors: Vec<u128>,
+    /// Members of the nearest one that are lost, with `HOST:PORT` for peers.
+    pub(super) lost: BTreeMap<NodeId, String>,
+}
+
+/// Fills an empty folder. The identity comes last: before that, no node starts with what there is.
+pub(super) async fn found(disk: Arc<dyn Disk>, founding: &Founding, table: &LockTable) -> io::Result<()> {
+    let at = (founding.term, founding.index);
+    let Beginning { point, meta, vote } = beginning::<TokioRuntime>(founding.node_id, at, &founding.members);
+    let (files, _) = SnapshotFiles::open(disk.clone()).await?;
+    let mut writer = files.create(point.clone(), meta).await?;
+    let mut view = table.snapshot();
+    while let Some(piece) = view.next_piece() {
+        let mut piece = Bytes::from(piece);
+        while !piece.is_empty() {
+            writer.write_chunk(piece.split_to(piece.len().min(CHUNK_LEN_MAX))).await?;
+        }
+    }
+    writer.finish().await?;
+    let (log, _) = Log::open(disk.clone(), founding.storage_id).await.map_err(io::Error::other)?;
+    durable(|done| log.set_vote(vote, done)).await?;
+    durable(|done| log.purge(point.index, point.id.clone(), done)).await?;
+    let (ancestors, former_members) = (founding.ancestors.clone(), founding.lost.clone());
+    Lineage { ancestors, former_members, ..Lineage::default() }.save(&*disk).await?;
+    let cluster = founding.cluster.to_string();
+    let Founding { node_id, storage_id, .. } = *founding;
+    let identity = Identity::create_in(&*disk, node_id, storage_id, &cluster, table.version()).await;
+    identity.map(drop).map_err(io::Error::other)
+}

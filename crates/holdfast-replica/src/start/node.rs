@@ -1,0 +1,169 @@
+//! A replica in the real world: tokio, a folder, TCP.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use holdfast_core::VersionRange;
+use openraft_rt_tokio::TokioRuntime;
+
+use crate::apply::metric_prefixes::MetricPrefixes;
+use crate::leader::own_membership::{Promotion, SeatWish};
+use crate::network::{self, AddressBook, Peering, TcpTransport};
+use crate::requests::replica::Replica;
+use crate::requests::watch::EventStream;
+use crate::runtime::env::{Disk, DiskLane, NodeId};
+use crate::runtime::settings::{Housekeeping, Timing};
+use crate::start::directory::Directory;
+use crate::start::open::{OpenError, OpenFolder, ReplicaParts};
+use crate::start::recover;
+use crate::storage::disk::{FolderDisk, OpenFolderError};
+use crate::storage::node_store::SledNodeStore;
+
+/// What a start needs on the disk, in bytes.
+const START_BYTES_MIN: u64 = 4 << 20;
+const ROOM_CHECK_EVERY: Duration = Duration::from_millis(100);
+
+/// A replica on tokio.
+pub type NodeReplica = Replica<TokioRuntime>;
+/// What a node of the real world watches with.
+pub type NodeEventStream = EventStream<TokioRuntime>;
+
+/// What a node needs to start.
+#[derive(Debug)]
+pub struct NodeOptions {
+    /// Its id within the cluster.
+    pub node_id: NodeId,
+    /// Its folder; made if it is not there.
+    pub data_dir: PathBuf,
+    /// Bound already.
+    pub peer_listener: std::net::TcpListener,
+    /// `HOST:PORT` that peers reach it by.
+    pub peer_addr: String,
+    /// Base URL that clients reach it by.
+    pub client_url: String,
+    /// The first members, by id with `HOST:PORT` for peers; empty: a cluster of one. With existing data only an address
+    /// book: a member that does not answer at its stored address is tried at this one.
+    pub initial_cluster: Vec<(NodeId, String)>,
+    /// Whether the node forms a cluster, if it has none yet.
+    pub mode: StartMode,
+    /// Whether it stays a learner.
+    pub promotion: Promotion,
+    /// Where the node is, if that is certain: the others are told if they think that it is elsewhere.
+    pub announced: Option<String>,
+    /// How quickly a lost leader is noticed.
+    pub timing: Timing,
+    /// Version of the program.
+    pub version: String,
+    /// The cluster versions that it speaks: what this program does, unless a test wants something else.
+    pub speaks: VersionRange,
+    /// What locks are counted by.
+    pub metric_prefixes: MetricPrefixes,
+}
+
+/// Where the cluster of a node with an empty folder comes from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StartMode {
+    /// It forms one, with the other first members.
+    #[default]
+    Form,
+    /// It waits until one lets it in.
+    Join,
+}
+
+/// Starts a node.
+///
+/// # Errors
+/// If its folder or its listener cannot be used, or the options contradict each other.
+pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
+    let first_members = first_members(&options)?;
+    let listed = options.initial_cluster.iter().cloned().collect();
+    let listener = listen(options.peer_listener)?;
+    let disk = Arc::new(FolderDisk::open(&options.data_dir).map_err(refused_folder)?);
+    wait_for_room(&*disk).await;
+    recover::finish(&options.data_dir).map_err(|error| {
+        OpenError::Folder(format!("a recovery that was interrupted cannot be finished: {error}"))
+    })?;
+    let node_store = SledNodeStore::open(&options.data_dir)
+        .map_err(|error| OpenError::Folder(format!("the node's own store cannot be opened: {error}")))?;
+    let (node_store, speaks) = (Arc::new(node_store), options.speaks);
+    let folder = OpenFolder::open::<TokioRuntime>(disk.clone(), node_store, options.node_id, speaks).await?;
+    let identity = Arc::new(folder.peer_identity(&options.version));
+    let directory = Directory::new(&folder);
+    let peering = Peering::new(identity.clone(), Arc::new(directory.clone()));
+    let transport = Arc::new(AddressBook::new(Arc::new(TcpTransport::new(peering.clone())), listed));
+    let replica = NodeReplica::start(ReplicaParts {
+        folder,
+        transport,
+        lost_peers: peering.disconnects(),
+        initial_cluster: first_members,
+        log_disk_stats: disk.stats(DiskLane::Log),
+        peer_stats: peering.stats(),
+        timing: options.timing,
+        housekeeping: Housekeeping::default(),
+        on_applied: None,
+        client_url: options.client_url,
+        version: options.version,
+        metric_prefixes: Arc::new(options.metric_prefixes),
+        wall_clock,
+    })
+    .await?;
+    directory.follow(&replica);
+    let tasks = &replica.0.tasks;
+    let (service, closing) = (replica.service(), tasks.closing());
+    tasks.start("peers", async move { network::serve(peering, listener, service, closing.closed()).await });
+    let wish = SeatWish { addr: options.announced, promotion: options.promotion };
+    let (seated, closing) = (replica.clone(), tasks.closing());
+    tasks.start_finite("seat", async move { seated.take_seat(wish, closing).await });
+    let (seated, closing) = (replica.clone(), tasks.closing());
+    tasks.start("membership", async move { seated.ask_about_seat(closing).await });
+    let (followed, closing) = (replica.clone(), tasks.closing());
+    tasks.start("identity", async move {
+        tokio::select! {
+            () = closing.closed() => {}
+            () = followed.update_identity(&identity) => {}
+        }
+    });
+    Ok(replica)
+}
+
+fn first_members(options: &NodeOptions) -> Result<BTreeMap<NodeId, String>, OpenError> {
+    if options.mode == StartMode::Join {
+        return Ok(BTreeMap::new());
+    }
+    if options.initial_cluster.is_empty() {
+        return Ok(BTreeMap::from([(options.node_id, options.peer_addr.clone())]));
+    }
+    let members: BTreeMap<_, _> = options.initial_cluster.iter().cloned().collect();
+    if members.contains_key(&options.node_id) {
+        return Ok(members);
+    }
+    Err(OpenError::Refused(format!("the initial cluster does not name this node, {}", options.node_id)))
+}
+
+fn listen(listener: std::net::TcpListener) -> Result<tokio::net::TcpListener, OpenError> {
+    let refused = |error| OpenError::Refused(format!("the peer listener cannot be used: {error}"));
+    listener.set_nonblocking(true).map_err(refused)?;
+    tokio::net::TcpListener::from_std(listener).map_err(refused)
+}
+
+/// The node's own store cannot be opened on a full disk, and may be damaged by trying.
+async fn wait_for_room(disk: &dyn Disk) {
+    let mut is_told = false;
+    while disk.free_bytes().is_ok_and(|free| free < START_BYTES_MIN) {
+        if !std::mem::replace(&mut is_told, true) {
+            tracing::error!(needed = START_BYTES_MIN, "the disk is full: the node starts once there is room");
+        }
+        tokio::time::sleep(ROOM_CHECK_EVERY).await;
+    }
+}
+
+fn refused_folder(error: OpenFolderError) -> OpenError {
+    OpenError::Folder(error.to_string())
+}
+
+fn wall_clock() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}

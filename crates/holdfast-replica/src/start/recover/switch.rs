@@ -1,0 +1,169 @@
+//! One state of a node takes the place of another, with one rename.
+//!
+//! `recovered/` is the new state while it is being made, and means nothing. Renamed to `recovered.ready/`, it is what counts:
+//! its files get their places, the identity last, and those of the old state go. Renamed to `recovered.done/` it is over.
+//! Every step can be done again, so that whoever opens the folder next finishes what was interrupted.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use crate::storage::disk::owner::{create_folder, give_to_owner_of};
+
+const MAKING: &str = "recovered";
+const READY: &str = "recovered.ready";
+const DONE: &str = "recovered.done";
+
+/// An empty folder for the new state.
+pub(super) fn begin(folder: &Path) -> io::Result<PathBuf> {
+    let making = folder.join(MAKING);
+    remove_folder(&making)?;
+    create_folder(&making)?;
+    Ok(making)
+}
+
+/// The new state is complete and durable: from here on it counts.
+pub(super) fn commit(folder: &Path) -> io::Result<()> {
+    sync_folder(&folder.join(MAKING))?;
+    fs::rename(folder.join(MAKING), folder.join(READY))?;
+    sync_folder(folder)
+}
+
+/// Finishes a recovery that counts, and forgets one that does not. The folder must be locked.
+///
+/// # Errors
+/// If the disk fails. Then it is to be done again.
+pub(crate) fn finish(folder: &Path) -> io::Result<()> {
+    remove_folder(&folder.join(DONE))?;
+    let ready = folder.join(READY);
+    if ready.is_dir() {
+        // The identity goes first and comes last: no node starts with what is in between.
+        let mut old = state_files(folder)?;
+        old.sort_by_key(|name| !is_identity(name));
+        for name in old {
+            fs::remove_file(folder.join(name))?;
+        }
+        let mut new = state_files(&ready)?;
+        new.sort_by_key(|name| is_identity(name));
+        for name in new {
+            link(&ready.join(&name), &folder.join(&name))?;
+        }
+        sync_folder(folder)?;
+        fs::rename(&ready, folder.join(DONE))?;
+        sync_folder(folder)?;
+        remove_folder(&folder.join(DONE))?;
+    }
+    remove_folder(&folder.join(MAKING))
+}
+
+/// Names of the files that are a node's state; its own store is not, nor is the lock.
+fn state_files(folder: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let Ok(name) = entry.file_name().into_string() else { continue };
+        let is_state =
+            is_identity(&name) || ["lineage.", "log-", "snap-"].iter().any(|kind| name.starts_with(kind));
+        if is_state && entry.file_type()?.is_file() {
+            names.push(name);
+        }
+    }
+    names.sort_unstable();
+    Ok(names)
+}
+
+fn is_identity(name: &str) -> bool {
+    name.starts_with("identity.")
+}
+
+/// Gives a file a second name, or makes a copy where the file system has no such thing.
+fn link(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::hard_link(from, to) {
+        Ok(()) => Ok(()),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(error),
+        Err(_) => {
+            fs::copy(from, to)?;
+            let copy = File::open(to)?;
+            if let Some(folder) = to.parent() {
+                give_to_owner_of(folder, &copy)?;
+            }
+            copy.sync_all()
+        }
+    }
+}
+
+fn remove_folder(folder: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(folder) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+fn sync_folder(folder: &Path) -> io::Result<()> {
+    File::open(folder)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: [(&str, &str); 4] =
+        [("identity.hf", "old"), ("log-1.hf", "old"), ("log-2.hf", "old"), ("snap-1.hf", "old")];
+    const NEW: [(&str, &str); 3] = [("identity.hf", "new"), ("log-1.hf", "new"), ("snap-7.hf", "new")];
+
+    fn write(folder: &Path, files: &[(&str, &str)]) {
+        fs::create_dir_all(folder).unwrap();
+        files.iter().for_each(|(name, text)| fs::write(folder.join(name), text).unwrap());
+    }
+
+    fn state(folder: &Path) -> Vec<(String, String)> {
+        let names = state_files(folder).unwrap();
+        names.into_iter().map(|name| (name.clone(), fs::read_to_string(folder.join(name)).unwrap())).collect()
+    }
+
+    fn is(state: &[(String, String)], files: &[(&str, &str)]) -> bool {
+        state.iter().map(|(name, text)| (&**name, &**text)).eq(files.iter().copied())
+    }
+
+    #[test]
+    fn before_the_rename_the_old_state_counts_and_what_was_made_is_forgotten() {
+        let place = tempfile::tempdir().unwrap();
+        write(place.path(), &OLD);
+        write(&begin(place.path()).unwrap(), &NEW[1..]);
+        finish(place.path()).unwrap();
+        assert!(is(&state(place.path()), &OLD));
+        assert!(!place.path().join(MAKING).exists());
+    }
+
+    /// So many old files are gone, and so many new ones are there, when the power is cut.
+    #[test]
+    fn after_the_rename_the_new_state_counts_wherever_it_was_interrupted() {
+        let (mut old, mut new) = (OLD.to_vec(), NEW.to_vec());
+        old.sort_by_key(|(name, _)| !is_identity(name));
+        new.sort_by_key(|(name, _)| is_identity(name));
+        let cuts = (0..=old.len()).map(|gone| (gone, 0)).chain((1..=new.len()).map(|come| (old.len(), come)));
+        for (gone, come) in cuts {
+            let place = tempfile::tempdir().unwrap();
+            write(place.path(), &[("other", "kept")]);
+            write(place.path(), &old[gone..]);
+            write(&begin(place.path()).unwrap(), &new);
+            commit(place.path()).unwrap();
+            for (name, _) in &new[..come] {
+                link(&place.path().join(READY).join(name), &place.path().join(name)).unwrap();
+            }
+            finish(place.path()).unwrap();
+            finish(place.path()).unwrap();
+            assert!(is(&state(place.path()), &NEW), "{gone} gone, {come} come");
+            assert!(place.path().join("other").exists() && !place.path().join(DONE).exists());
+        }
+    }
+
+    #[test]
+    fn what_an_interrupted_end_has_left_goes() {
+        let place = tempfile::tempdir().unwrap();
+        write(place.path(), &NEW);
+        write(&place.path().join(DONE), &NEW);
+        finish(place.path()).unwrap();
+        assert!(is(&state(place.path()), &NEW) && !place.path().join(DONE).exists());
+    }
+}

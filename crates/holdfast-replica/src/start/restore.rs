@@ -1,0 +1,232 @@
+//! From a backup to the data folder of a first member of a new cluster.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io};
+
+use holdfast_core::{
+    ClusterId, Fence, FencesUsedUp, Holds, Intervention, LockTable, Owner, Reason, Reseed, SnapshotReader,
+};
+use openraft_rt_tokio::TokioRuntime;
+use sha2::{Digest as _, Sha256};
+
+use crate::runtime::env::{Disk, NodeId, random_u128};
+use crate::start::founding::{Founding, found};
+use crate::storage::backup::file::read_file;
+use crate::storage::backup::format::{BadBackup, Heading};
+use crate::storage::disk::{FolderDisk, OpenFolderError};
+
+/// Part of the new cluster's identity. To be raised with whatever makes another state of the same backup: then members that
+/// were restored by different versions do not meet.
+const RULES: u32 = 2;
+/// What a node needs on the disk beside the state, in bytes.
+const ROOM_BESIDE: u64 = 16 << 20;
+
+/// What is to be restored, and where.
+#[derive(Clone, Debug)]
+pub struct RestoreOptions {
+    /// The backup.
+    pub file: PathBuf,
+    /// The new node's folder: empty, or not there.
+    pub data_dir: PathBuf,
+    /// The new node.
+    pub node_id: NodeId,
+    /// All first members of the new cluster, by id with `HOST:PORT` for peers.
+    pub members: BTreeMap<NodeId, String>,
+    /// What becomes of holds. The same on all first members.
+    pub holds: RestoredHolds,
+}
+
+/// What becomes of those who hold locks in a backup.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RestoredHolds {
+    /// Their tokens go on being good, and their TTLs begin anew with the new cluster.
+    #[default]
+    Kept,
+    /// They are ended by force.
+    Dropped,
+}
+
+impl RestoredHolds {
+    fn as_holds(self) -> Holds {
+        let by = || Intervention {
+            by: Owner::new("operator").expect("it is short"),
+            reason: Reason::new("restored without holds").expect("it is short"),
+        };
+        match self {
+            Self::Kept => Holds::Kept,
+            Self::Dropped => Holds::Ended(by()),
+        }
+    }
+}
+
+/// What a restore has made.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Restored {
+    /// What the backup says of itself.
+    pub backup: Heading,
+    /// The new cluster: the same for all who restore the same backup with the same members.
+    pub cluster: ClusterId,
+    /// Fences of the new cluster are higher.
+    pub fences_above: Fence,
+    /// Locks that are held.
+    pub locks_held: u64,
+    /// Attempts that wait.
+    pub waiters: u64,
+    /// Sessions that live.
+    pub sessions: u64,
+}
+
+/// Why nothing was restored.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The backup cannot be used.
+    #[error("{}: {source}. Nothing was written", .file.display())]
+    Backup {
+        /// The file.
+        file: PathBuf,
+        /// What is wrong with it.
+        source: BadBackup,
+    },
+    /// The list of members does not have the node.
+    #[error("the initial cluster does not name this node, {0}. Nothing was written")]
+    NotListed(NodeId),
+    /// There is something in the folder.
+    #[error(
+        "the data folder {} is not empty: there is {found:?} in it. Give an empty one, or one that is not there. If a \
+         restore was interrupted there, delete what it has left first",
+        .folder.display()
+    )]
+    NotEmpty {
+        /// The folder.
+        folder: PathBuf,
+        /// One of its files.
+        found: String,
+    },
+    /// The new cluster would run out of fences.
+    #[error(transparent)]
+    Fences(#[from] FencesUsedUp),
+    /// The disk has not enough room.
+    #[error("{} has {free} bytes free, and {needed} are needed. Nothing was written", .folder.display())]
+    NoRoom {
+        /// The folder.
+        folder: PathBuf,
+        /// Bytes that are free.
+        free: u64,
+        /// Bytes that are needed.
+        needed: u64,
+    },
+    /// The folder cannot be used.
+    #[error("{0}")]
+    Folder(#[from] OpenFolderError),
+    /// The disk failed. What was written is removed as far as possible; no node starts with it.
+    #[error("the data folder {} cannot be written: {source}. Delete what is in it, and try again", .folder.display())]
+    Io {
+        /// The folder.
+        folder: PathBuf,
+        /// What the system said.
+        source: io::Error,
+    },
+}
+
+/// Makes a data folder of a backup.
+///
+/// # Errors
+/// Whatever is wrong with the backup is found before anything is written. See [`RestoreError`].
+pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> {
+    let RestoreOptions { file, data_dir, node_id, members, holds } = options;
+    if !members.contains_key(&node_id) {
+        return Err(RestoreError::NotListed(node_id));
+    }
+    check_empty(&data_dir)?;
+    let (backup, len, mut table) = read(&file)?;
+    let cluster = cluster_of(&backup, &members, holds);
+    let since_unix_ms = backup.taken_unix_ms;
+    table.reseed(&Reseed { cluster, since_unix_ms, last_known_fence: None, holds: holds.as_holds() })?;
+    let founding = Founding {
+        node_id,
+        storage_id: random_u128::<TokioRuntime>(),
+        cluster,
+        term: backup.term,
+        index: backup.applied_index,
+        members,
+        ancestors: vec![backup.cluster.0],
+        lost: BTreeMap::new(),
+    };
+    let disk: Arc<dyn Disk> = Arc::new(FolderDisk::open(&data_dir)?);
+    let io = |source| RestoreError::Io { folder: data_dir.clone(), source };
+    let (free, needed) = (disk.free_bytes().map_err(io)?, len + len / 4 + ROOM_BESIDE);
+    if free < needed {
+        remove_all(&data_dir);
+        return Err(RestoreError::NoRoom { folder: data_dir, free, needed });
+    }
+    if let Err(source) = found(disk, &founding, &table).await {
+        remove_all(&data_dir);
+        return Err(io(source));
+    }
+    let (locks_held, waiters) = table.counts();
+    Ok(Restored {
+        backup,
+        cluster,
+        fences_above: Fence(table.last_fence()),
+        locks_held,
+        waiters,
+        sessions: table.sessions_len(),
+    })
+}
+
+fn check_empty(folder: &Path) -> Result<(), RestoreError> {
+    let io = |source| RestoreError::Io { folder: folder.to_owned(), source };
+    match fs::read_dir(folder).map(|mut entries| entries.next()) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(io(error)),
+        Ok(None) => Ok(()),
+        Ok(Some(entry)) => {
+            let found = entry.map_err(io)?.file_name().to_string_lossy().into_owned();
+            Err(RestoreError::NotEmpty { folder: folder.to_owned(), found })
+        }
+    }
+}
+
+/// What the backup says of itself, its length in bytes, and its table.
+fn read(file: &Path) -> Result<(Heading, u64, LockTable), RestoreError> {
+    let bad = |source| RestoreError::Backup { file: file.to_owned(), source };
+    let mut reader = SnapshotReader::default();
+    let summary = read_file(file, |chunk| reader.push(chunk).map_err(|error| error.to_string()));
+    let summary = summary.map_err(bad)?;
+    let finished = reader.finish().map_err(|error| error.to_string());
+    let table = finished.and_then(|table| match table.cluster() == Some(summary.heading.cluster) {
+        true => Ok(table),
+        false => Err("its heading is that of another cluster".to_owned()),
+    });
+    let table = table.map_err(|what| bad(BadBackup::Damaged { offset: 0, what }))?;
+    Ok((summary.heading, summary.bytes, table))
+}
+
+/// Nobody can ask the other first members: so all that makes their states equal makes the identity.
+fn cluster_of(backup: &Heading, members: &BTreeMap<NodeId, String>, holds: RestoredHolds) -> ClusterId {
+    let mut hash = Sha256::new();
+    hash.update(b"holdfast restore");
+    hash.update(RULES.to_le_bytes());
+    hash.update(backup.encode().bytes);
+    hash.update([u8::from(holds == RestoredHolds::Dropped)]);
+    for (id, addr) in members {
+        hash.update(id.to_le_bytes());
+        hash.update((addr.len() as u64).to_le_bytes());
+        hash.update(addr.as_bytes());
+    }
+    let hash: [u8; 32] = hash.finalize().into();
+    let (first, _) = hash.split_first_chunk().expect("a hash has 32 bytes");
+    ClusterId(u128::from_be_bytes(*first))
+}
+
+/// The folder was empty before. What cannot be removed has no identity, and so no node starts with it.
+fn remove_all(folder: &Path) {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let _ = fs::remove_file(entry.path());
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,103 @@
+//! What a power cut leaves of a restore.
+
+use std::sync::Arc;
+
+use holdfast_core::{Batch, ClusterTime, Op, VersionRange};
+
+use super::*;
+use crate::start::open::OpenFolder;
+use crate::storage::disk::MemoryDisk;
+use crate::storage::identity::Identity;
+use crate::storage::node_store::MemoryNodeStore;
+
+/// The log has a thread of its own.
+fn done<T>(work: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
+}
+
+fn founding() -> Founding {
+    Founding {
+        node_id: 1,
+        storage_id: 7,
+        cluster: ClusterId(0xfeed),
+        term: 3,
+        index: 42,
+        members: BTreeMap::from([(1, "a:1".to_owned()), (2, "b:1".to_owned())]),
+        ancestors: vec![1],
+        lost: BTreeMap::new(),
+    }
+}
+
+fn table() -> LockTable {
+    let mut table = LockTable::default();
+    let ops = vec![Op::Found { cluster: ClusterId(0xfeed) }];
+    table.apply(&Batch { now: ClusterTime(0), ops });
+    table
+}
+
+fn open(disk: &Arc<MemoryDisk>) -> Result<OpenFolder, crate::start::OpenError> {
+    let store = Arc::new(MemoryNodeStore::default());
+    let opened = OpenFolder::open::<TokioRuntime>(disk.clone(), store, 1, VersionRange::HERE);
+    done(opened)
+}
+
+#[test]
+fn a_folder_that_was_made_opens_as_one_of_a_node_that_goes_on_behind_the_backup() {
+    let disk = Arc::new(MemoryDisk::new());
+    done(found(disk.clone(), &founding(), &table())).unwrap();
+    disk.crash(|_| 0);
+    let folder = open(&disk).unwrap();
+    assert_eq!(folder.identity.cluster_id, Some(ClusterId(0xfeed).to_string()));
+    assert_eq!((folder.log.first_index(), folder.log.last().unwrap().index), (43, 42));
+    assert_eq!(folder.snapshots.newest().unwrap().point().index, 42);
+    let members = crate::raft::codec::members_of_meta(folder.snapshots.newest().unwrap().meta()).unwrap();
+    assert_eq!(members.voters.len(), 2);
+}
+
+#[test]
+fn a_power_cut_anywhere_leaves_a_whole_node_or_one_that_does_not_start() {
+    let mut whole = 0;
+    for steps in 0..60 {
+        for kept in 0..3 {
+            let disk = Arc::new(MemoryDisk::new());
+            disk.stop_after(steps);
+            let made = done(found(disk.clone(), &founding(), &table()));
+            disk.crash(|unsynced| unsynced * kept / 2);
+            let left = disk.list().unwrap();
+            match Identity::load(&*disk) {
+                Ok(Some(_)) => {
+                    whole += 1;
+                    assert_eq!(open(&disk).unwrap().snapshots.newest().unwrap().point().index, 42);
+                }
+                Ok(None) => {
+                    let nothing =
+                        left.iter().all(|file| !file.starts_with("log-") && !file.starts_with("snap-"));
+                    assert!(made.is_err() && nothing, "{steps} {kept} {left:?}");
+                }
+                Err(error) => assert!(made.is_err(), "{steps} {kept} {left:?} {error}"),
+            }
+        }
+    }
+    assert!(whole > 0);
+}
+
+#[test]
+fn the_new_identity_depends_on_backup_members_and_holds_and_on_nothing_else() {
+    let backup = Heading {
+        id: 1,
+        cluster: ClusterId(2),
+        applied_index: 3,
+        term: 4,
+        taken_unix_ms: 5,
+        last_fence: 6,
+        node: 7,
+        version: "8".into(),
+    };
+    let members = founding().members;
+    let of = |backup: &Heading, members: &_| cluster_of(backup, members, RestoredHolds::Kept);
+    let one = of(&backup, &members);
+    assert_eq!(one, of(&backup.clone(), &members.clone()));
+    assert!(one != cluster_of(&backup, &members, RestoredHolds::Dropped));
+    assert!(one != of(&Heading { id: 9, ..backup.clone() }, &members));
+    assert!(one != of(&backup, &BTreeMap::from([(1, "a:1".to_owned())])) && one != backup.cluster);
+}

@@ -1,0 +1,13 @@
+//! The data folder: disk, log, snapshot files, identity, node store and backup files.
+
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
+pub(crate) mod backup;
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
+pub mod disk;
+pub mod identity;
+pub mod lineage;
+pub mod log;
+#[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
+pub mod node_store;
+pub mod snapshot_files;
+pub(crate) mod space;

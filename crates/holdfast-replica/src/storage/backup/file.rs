@@ -1,0 +1,121 @@
+//! A backup as a file: written beside and renamed, so that nobody ever finds half of it under its name.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader, Write};
+use std::path::{Path, PathBuf};
+
+use super::format::{self, BadBackup, Summary};
+
+/// What is written is synced in portions: one large sync at the end would hold up those of a log on the same disk.
+const UNSYNCED_MAX: usize = 4 << 20;
+const BUFFER_LEN: usize = 1 << 20;
+
+/// A backup that is being written. Dropping it unfinished removes what was written.
+#[derive(Debug)]
+pub struct NewFile {
+    target: PathBuf,
+    part: PathBuf,
+    out: File,
+    unsynced: usize,
+    is_finished: bool,
+}
+
+/// Longer chains of links are taken for endless, as the system does.
+const LINKS_MAX: usize = 40;
+
+/// Ends the names of files that are not finished.
+pub(crate) const PART: &str = ".part";
+
+impl NewFile {
+    /// Begins a file that is to be found as `target`, beside it. What is there already stays until the new one is finished.
+    /// Where `target` is a link, it stays one: the file that it leads to is replaced.
+    ///
+    /// # Errors
+    /// If there can be no file in that folder, or `target` is a folder or another thing that cannot be replaced by a file.
+    pub fn create(target: &Path) -> io::Result<Self> {
+        let target = &follow(target)?;
+        if fs::metadata(target).is_ok_and(|there| !there.is_file() && !there.is_dir()) {
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "it is no regular file, and must not be replaced",
+            ));
+        }
+        let name = target.file_name().filter(|_| !target.is_dir());
+        let name =
+            name.ok_or_else(|| io::Error::new(io::ErrorKind::IsADirectory, "it is a folder, not a file"))?;
+        let mut part = name.to_owned();
+        part.push(format!(".{}{PART}", std::process::id()));
+        let part = target.with_file_name(part);
+        let out = File::create(&part)?;
+        Ok(Self { target: target.to_owned(), part, out, unsynced: 0, is_finished: false })
+    }
+
+    /// Adds bytes.
+    ///
+    /// # Errors
+    /// If the disk is full or broken.
+    pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.out.write_all(bytes)?;
+        self.unsynced += bytes.len();
+        if self.unsynced >= UNSYNCED_MAX {
+            self.unsynced = 0;
+            self.out.sync_data()?;
+        }
+        Ok(())
+    }
+
+    /// Makes it durable, reads and checks all of it, and gives it its name.
+    ///
+    /// # Errors
+    /// If it is not a whole backup, or the disk is full or broken.
+    pub fn finish(mut self) -> Result<Summary, BadBackup> {
+        self.out.sync_all()?;
+        let summary = check_file(&self.part)?;
+        fs::rename(&self.part, &self.target)?;
+        self.is_finished = true;
+        let folder = self.target.parent().filter(|folder| !folder.as_os_str().is_empty());
+        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
+        Ok(summary)
+    }
+}
+
+/// Where a chain of links ends, also if nothing is there yet.
+fn follow(path: &Path) -> io::Result<PathBuf> {
+    let mut at = path.to_owned();
+    for _ in 0..LINKS_MAX {
+        match fs::read_link(&at) {
+            Ok(next) => at = at.parent().unwrap_or(Path::new("")).join(next),
+            // It is no link, or it is not there.
+            Err(error) if matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::NotFound) => {
+                return Ok(at);
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Err(io::Error::from_raw_os_error(libc::ELOOP))
+}
+
+impl Drop for NewFile {
+    fn drop(&mut self) {
+        if !self.is_finished {
+            let _ = fs::remove_file(&self.part); // It is in nobody's way: its name says that it is incomplete.
+        }
+    }
+}
+
+/// Reads a backup to its end.
+///
+/// # Errors
+/// If it is damaged, cut, or none.
+pub fn check_file(file: &Path) -> Result<Summary, BadBackup> {
+    read_file(file, |_| Ok(()))
+}
+
+/// Reads a backup to its end and hands out its chunks.
+pub(crate) fn read_file(
+    file: &Path,
+    take: impl FnMut(&[u8]) -> Result<(), String>,
+) -> Result<Summary, BadBackup> {
+    let mut source = BufReader::with_capacity(BUFFER_LEN, File::open(file)?);
+    format::read(&mut source, take)
+}

@@ -1,0 +1,202 @@
+use std::os::unix::fs::{MetadataExt, chown, symlink};
+use std::process::Command;
+use std::sync::mpsc::channel;
+
+use super::*;
+
+fn append(file: &str, bytes: &'static [u8]) -> DiskOp {
+    DiskOp::Append { file: file.into(), bytes: Bytes::from_static(bytes) }
+}
+
+fn sync(file: &str) -> DiskOp {
+    DiskOp::Sync { file: file.into() }
+}
+
+fn do_all(disk: &FolderDisk, ops: Vec<DiskOp>) -> io::Result<()> {
+    let (tell, told) = channel();
+    disk.submit(DiskLane::Log, ops, Box::new(move |result| tell.send(result).unwrap()));
+    told.recv().unwrap()
+}
+
+#[test]
+fn a_folder_is_refused_while_somebody_else_has_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let first = FolderDisk::open(folder.path()).unwrap();
+    let refused = FolderDisk::open(folder.path()).err().unwrap();
+    assert!(matches!(refused, OpenFolderError::InUse(_)));
+    assert!(refused.to_string().contains(&folder.path().display().to_string()));
+    drop(first);
+    FolderDisk::open(folder.path()).unwrap();
+}
+
+#[test]
+fn jobs_that_queue_up_behind_a_busy_lane_share_one_sync() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FolderDisk::open(folder.path()).unwrap();
+    do_all(&disk, vec![DiskOp::Create { file: "a".into() }, DiskOp::SyncDir]).unwrap();
+    let stats = disk.stats(DiskLane::Log);
+    let syncs_before = stats.syncs();
+
+    let (busy, is_busy) = channel();
+    let (go_on, may_go_on) = channel::<()>();
+    let hold = Box::new(move |_| {
+        busy.send(()).unwrap();
+        may_go_on.recv().unwrap();
+    });
+    disk.submit(DiskLane::Log, vec![], hold);
+    is_busy.recv().unwrap();
+    let (tell, told) = channel();
+    for n in 0..50_u32 {
+        let tell = tell.clone();
+        let ops = vec![append("a", b"0123456789"), sync("a")];
+        disk.submit(DiskLane::Log, ops, Box::new(move |result| tell.send((n, result.is_ok())).unwrap()));
+    }
+    go_on.send(()).unwrap();
+    drop(tell);
+    let answers: Vec<_> = told.iter().collect();
+    assert_eq!(answers, (0..50).map(|n| (n, true)).collect::<Vec<_>>(), "in order of submission");
+    assert_eq!(stats.syncs() - syncs_before, 1);
+    assert_eq!(disk.len("a").unwrap(), 500);
+}
+
+#[test]
+fn a_failed_write_closes_its_lane_for_ever_and_no_other() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FolderDisk::open(folder.path()).unwrap();
+    assert!(do_all(&disk, vec![append("missing", b"x"), sync("missing")]).is_err());
+    let error = do_all(&disk, vec![DiskOp::SyncDir]).unwrap_err();
+    assert!(error.to_string().contains("closed"), "{error}");
+    let (tell, told) = channel();
+    disk.submit(DiskLane::Bulk, vec![DiskOp::SyncDir], Box::new(move |result| tell.send(result).unwrap()));
+    told.recv().unwrap().unwrap();
+}
+
+#[test]
+fn every_step_does_what_it_says() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FolderDisk::open(folder.path()).unwrap();
+    let create = DiskOp::Create { file: "a".into() };
+    do_all(&disk, vec![create.clone(), append("a", b"abcdef"), sync("a")]).unwrap();
+    assert_eq!(do_all(&disk, vec![create]).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+    do_all(&disk, vec![DiskOp::Truncate { file: "a".into(), len: 4 }, append("a", b"X"), sync("a")]).unwrap();
+    do_all(&disk, vec![DiskOp::Rename { from: "a".into(), to: "b".into() }, DiskOp::SyncDir]).unwrap();
+    assert_eq!(disk.list().unwrap(), ["b"]);
+    assert_eq!(disk.read_at("b", 1, 99).unwrap(), "bcdX");
+    assert_eq!(disk.read_at("b", 99, 1).unwrap(), "");
+    let gone = DiskOp::Remove { file: "b".into() };
+    do_all(&disk, vec![gone.clone(), gone]).unwrap();
+    assert!(disk.list().unwrap().is_empty());
+    let free = disk.free_bytes().unwrap();
+    assert!(free > 0 && free <= disk.total_bytes().unwrap());
+}
+
+/// A folder with a log that is written to, and what comes of the next sync once somebody has interfered.
+fn after(interfere: impl FnOnce(&Path)) -> String {
+    let guard = tempfile::tempdir().unwrap();
+    let folder = guard.path().join("data");
+    let disk = FolderDisk::open(&folder).unwrap();
+    do_all(
+        &disk,
+        vec![DiskOp::Create { file: "log".into() }, append("log", b"a"), sync("log"), DiskOp::SyncDir],
+    )
+    .unwrap();
+    disk.check_place().unwrap();
+    interfere(&folder);
+    let error = do_all(&disk, vec![append("log", b"b"), sync("log")]).unwrap_err().to_string();
+    assert_eq!(disk.stats(DiskLane::Log).lost().as_ref(), Some(&error), "it is told where the node looks");
+    assert!(do_all(&disk, vec![DiskOp::SyncDir]).is_err(), "the lane stays closed");
+    error
+}
+
+#[test]
+fn a_sync_counts_only_if_the_path_leads_to_what_was_synced() {
+    let beside = |folder: &Path| folder.with_file_name("beside");
+    let moved = after(|folder| fs::rename(folder, beside(folder)).unwrap());
+    assert!(moved.contains("the data folder") && moved.contains("nothing under that name"), "{moved}");
+    let removed = after(|folder| fs::remove_dir_all(folder).unwrap());
+    assert!(removed.contains("Put the folder back"), "{removed}");
+    let replaced = after(|folder| {
+        fs::rename(folder, beside(folder)).unwrap();
+        fs::create_dir(folder).unwrap();
+        for file in ["log", LOCK_FILE] {
+            fs::copy(beside(folder).join(file), folder.join(file)).unwrap();
+        }
+    });
+    assert!(replaced.contains("something else is there"), "{replaced}");
+    let without_log = after(|folder| fs::remove_file(folder.join("log")).unwrap());
+    assert!(without_log.starts_with("log was removed from the data folder"), "{without_log}");
+}
+
+#[test]
+fn a_folder_whose_lock_was_removed_is_open_to_others_and_not_worked_in_any_more() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FolderDisk::open(folder.path()).unwrap();
+    fs::remove_file(folder.path().join(LOCK_FILE)).unwrap();
+    let error = disk.check_place().unwrap_err().to_string();
+    assert!(error.contains("keeps other processes out"), "{error}");
+    assert!(do_all(&disk, vec![DiskOp::Create { file: "log".into() }]).is_err());
+}
+
+#[test]
+fn a_link_that_is_switched_to_another_folder_is_a_change_of_place() {
+    let guard = tempfile::tempdir().unwrap();
+    let [one, other, link] = ["one", "other", "link"].map(|name| guard.path().join(name));
+    fs::create_dir(&one).unwrap();
+    fs::create_dir(&other).unwrap();
+    symlink(&one, &link).unwrap();
+    let disk = FolderDisk::open(&link).unwrap();
+    do_all(&disk, vec![DiskOp::Create { file: "log".into() }, append("log", b"a"), sync("log")]).unwrap();
+    fs::remove_file(&link).unwrap();
+    symlink(&other, &link).unwrap();
+    assert!(do_all(&disk, vec![append("log", b"b"), sync("log")]).is_err());
+    // Nor is anything created or removed where the link leads now.
+    fs::write(other.join("old"), b"").unwrap();
+    let (tell, told) = channel();
+    let ops = vec![DiskOp::Remove { file: "old".into() }, DiskOp::Create { file: "new".into() }];
+    disk.submit(DiskLane::Bulk, ops, Box::new(move |result| tell.send(result).unwrap()));
+    assert!(told.recv().unwrap().is_err());
+    assert!(other.join("old").exists() && !other.join("new").exists());
+}
+
+#[test]
+fn a_file_system_that_is_mounted_over_the_folder_or_gone_from_under_it_is_a_change_of_place() {
+    let mount = |args: &[&str], at: &Path| Command::new(args[0]).args(&args[1..]).arg(at).status();
+    let tmpfs = ["mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs"];
+    let guard = tempfile::tempdir().unwrap();
+    let folder = guard.path().join("data");
+    fs::create_dir(&folder).unwrap();
+    if !mount(&tmpfs, &folder).is_ok_and(|status| status.success()) {
+        eprintln!("*** SKIPPED, NOTHING IS SHOWN: cannot mount a tmpfs");
+        return;
+    }
+    let disk = FolderDisk::open(&folder).unwrap();
+    do_all(&disk, vec![DiskOp::Create { file: "log".into() }, append("log", b"a"), sync("log")]).unwrap();
+    assert!(mount(&["umount", "-l"], &folder).unwrap().success());
+    let gone = do_all(&disk, vec![append("log", b"b"), sync("log")]);
+
+    let disk = FolderDisk::open(&folder).unwrap();
+    do_all(&disk, vec![DiskOp::Create { file: "log".into() }, append("log", b"a"), sync("log")]).unwrap();
+    assert!(mount(&tmpfs, &folder).unwrap().success());
+    let covered = do_all(&disk, vec![append("log", b"b"), sync("log")]);
+    assert!(mount(&["umount", "-l"], &folder).unwrap().success());
+    for result in [gone, covered] {
+        assert!(result.unwrap_err().to_string().contains("something else is there"));
+    }
+}
+
+#[test]
+fn what_root_writes_belongs_to_whom_the_folder_belongs() {
+    const SERVICE: (u32, u32) = (4_711, 4_712);
+    let guard = tempfile::tempdir().unwrap();
+    if chown(guard.path(), Some(SERVICE.0), Some(SERVICE.1)).is_err() {
+        eprintln!("*** SKIPPED, NOTHING IS SHOWN: only root can give a folder away");
+        return;
+    }
+    let folder = guard.path().join("made").join("here");
+    let disk = FolderDisk::open(&folder).unwrap();
+    do_all(&disk, vec![DiskOp::Create { file: "log".into() }]).unwrap();
+    for path in [folder.clone(), folder.join("log"), folder.join(LOCK_FILE)] {
+        let found = fs::metadata(&path).unwrap();
+        assert_eq!((found.uid(), found.gid()), SERVICE, "{}", path.display());
+    }
+}

@@ -1,0 +1,132 @@
+//! Whether the next start will find what is written here: the folder, its lock, and the files behind their names.
+//!
+//! A descriptor goes on working after its file was moved or deleted, and after another file system was mounted over the
+//! folder. So the path is looked up again after each sync, and a sync counts only if the path leads to the same file.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustix::fs::{Stat, fstat, stat};
+use rustix::io::Errno;
+
+use super::stats::DiskStats;
+
+/// The folder as it was opened.
+pub(super) struct FolderGuard {
+    path: PathBuf,
+    /// Kept open: a process that has run out of descriptors must still be able to go on.
+    folder: TrackedFile,
+    lock_path: PathBuf,
+    /// Released when nothing writes here any more.
+    lock: TrackedFile,
+    /// Where a loss is told.
+    stats: Arc<DiskStats>,
+}
+
+impl FolderGuard {
+    /// `lock` is the open file at `lock_path`, held exclusively.
+    pub(super) fn new(
+        path: &Path,
+        lock_path: PathBuf,
+        lock: File,
+        stats: Arc<DiskStats>,
+    ) -> io::Result<Self> {
+        let (folder, lock) = (TrackedFile::new(File::open(path)?)?, TrackedFile::new(lock)?);
+        Ok(Self { path: path.to_owned(), folder, lock_path, lock, stats })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Makes the names in the folder durable.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        self.folder.file.sync_all()
+    }
+
+    /// Whether the path still leads to the folder, and its lock still keeps others out.
+    ///
+    /// # Errors
+    /// What has become of it, and what to do.
+    pub(super) fn check(&self) -> io::Result<()> {
+        self.check_folder()?;
+        self.lock.look_up(&self.lock_path).map_err(|found| {
+            self.lost(format!(
+                "the file {} was removed or replaced while this node ran: {found}. Nothing keeps other processes out \
+                 of the folder without it. See that no other process uses the folder, then start the node again",
+                self.lock_path.display()
+            ))
+        })
+    }
+
+    fn check_folder(&self) -> io::Result<()> {
+        self.folder.look_up(&self.path).map_err(|found| {
+            let path = self.path.display();
+            self.lost(format!(
+                "the data folder {path} was moved, removed or replaced while this node ran: {found}. Nothing that was \
+                 written since then was confirmed. Put the folder back where it was, then start the node again. {IF_GONE}"
+            ))
+        })
+    }
+
+    /// Whether the folder still has this open file under its name.
+    ///
+    /// # Errors
+    /// As [`FolderGuard::check`].
+    pub(super) fn check_file(&self, name: &str, file: &TrackedFile) -> io::Result<()> {
+        self.check_folder()?;
+        file.look_up(&self.path.join(name)).map_err(|found| {
+            self.lost(format!(
+                "{name} was removed from the data folder {}, or replaced, while this node ran: {found}. Nothing that was \
+                 written since then was confirmed. If the file was moved, put it back, then start the node again. {IF_GONE}",
+                self.path.display()
+            ))
+        })
+    }
+
+    /// The error, or what is behind it: a folder that is gone.
+    pub(super) fn explain(&self, error: io::Error) -> io::Error {
+        self.check().err().unwrap_or(error)
+    }
+
+    fn lost(&self, what: String) -> io::Error {
+        self.stats.set_lost(&what);
+        io::Error::other(what)
+    }
+}
+
+const IF_GONE: &str = "If it is gone for good, remove the node from the cluster and let it join anew with an empty folder; \
+                       if it was the only voter, restore a backup";
+
+/// An open file or folder, and what the system knows it by.
+pub(super) struct TrackedFile {
+    pub(super) file: File,
+    /// Device and number on it.
+    id: (u64, u64),
+}
+
+impl TrackedFile {
+    pub(super) fn new(file: File) -> io::Result<Self> {
+        Ok(Self { id: id_of(&fstat(&file)?), file })
+    }
+
+    /// Looks whether a path leads to it; what there is instead is the error.
+    fn look_up(&self, path: &Path) -> Result<(), String> {
+        let there = match stat(path) {
+            Ok(there) => id_of(&there),
+            Err(Errno::NOENT | Errno::NOTDIR) => return Err("there is nothing under that name".to_owned()),
+            Err(error) => return Err(format!("it cannot be looked up ({error})")),
+        };
+        // Some file systems number a file anew while it is open.
+        if there == self.id || fstat(&self.file).is_ok_and(|now| id_of(&now) == there) {
+            return Ok(());
+        }
+        Err("something else is there under that name".to_owned())
+    }
+}
+
+fn id_of(stat: &Stat) -> (u64, u64) {
+    (stat.st_dev, stat.st_ino)
+}

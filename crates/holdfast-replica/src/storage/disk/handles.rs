@@ -1,0 +1,226 @@
+//! The descriptors through which a lane writes.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, IoSlice, Seek, SeekFrom, Write};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use rustix::fs::{FallocateFlags, fallocate};
+
+use super::folder_guard::TrackedFile;
+use super::owner::give_to_owner_of;
+
+/// A lane writes one file at a time and touches a second when it changes over. More would only keep the space of
+/// removed files from being freed.
+const OPEN_MAX: usize = 2;
+
+/// Open files of one lane, the most recently used last.
+pub(super) struct Handles {
+    folder: PathBuf,
+    open: Vec<(String, OpenFile)>,
+}
+
+impl Handles {
+    pub(super) fn new(folder: &Path) -> Self {
+        Self { folder: folder.to_owned(), open: Vec::new() }
+    }
+
+    /// Creates a file that must not exist.
+    pub(super) fn create(&mut self, name: &str) -> io::Result<()> {
+        self.forget(name);
+        let file = OpenOptions::new().write(true).create_new(true).open(self.folder.join(name))?;
+        give_to_owner_of(&self.folder, &file)?;
+        self.keep(name, OpenFile { file: TrackedFile::new(file)?, end: 0, len: 0 });
+        Ok(())
+    }
+
+    /// The file, opened for appending.
+    pub(super) fn get(&mut self, name: &str) -> io::Result<&mut OpenFile> {
+        let file = match self.open.iter().position(|(open, _)| open == name) {
+            Some(at) => self.open.remove(at).1,
+            None => OpenFile::open(&self.folder.join(name))?,
+        };
+        Ok(self.keep(name, file))
+    }
+
+    /// Closes a file whose name is about to mean another one, or none.
+    pub(super) fn forget(&mut self, name: &str) {
+        self.open.retain(|(open, _)| open != name);
+    }
+
+    fn keep(&mut self, name: &str, file: OpenFile) -> &mut OpenFile {
+        if self.open.len() == OPEN_MAX {
+            self.open.remove(0);
+        }
+        self.open.push((name.to_owned(), file));
+        &mut self.open.last_mut().expect("one was just pushed").1
+    }
+}
+
+/// A file that is written at its end, and may have room behind it until it is closed.
+pub(super) struct OpenFile {
+    /// Its cursor stands at `end`.
+    file: TrackedFile,
+    /// How much was appended.
+    end: u64,
+    /// Length of the file: what lies behind `end` are zeros.
+    len: u64,
+}
+
+impl OpenFile {
+    fn open(path: &Path) -> io::Result<Self> {
+        let mut file = OpenOptions::new().write(true).open(path)?;
+        let end = file.seek(SeekFrom::End(0))?;
+        Ok(Self { file: TrackedFile::new(file)?, end, len: end })
+    }
+
+    /// Appends all buffers, or none of them: what a failed write has left is cut off again.
+    ///
+    /// # Errors
+    /// The write's own. If its rest cannot be cut off, another one: the tail is torn, and opening the log trims it.
+    pub(super) fn append_all(&mut self, buffers: &[&Bytes]) -> io::Result<()> {
+        let mut written = 0;
+        let result = write_all(&mut self.file.file, buffers, &mut written);
+        let Err(error) = result else {
+            self.end += written;
+            self.len = self.len.max(self.end);
+            return Ok(());
+        };
+        // A file system that takes no writes does not let anything be cut off either, nor is there anything to cut off.
+        if written == 0 {
+            return Err(error);
+        }
+        Err(match self.cut(self.end) {
+            Ok(()) => error,
+            Err(cut) => {
+                io::Error::other(format!("{error}; and its beginning cannot be cut off again: {cut}"))
+            }
+        })
+    }
+
+    /// Writes over what was appended, from the beginning on.
+    pub(super) fn overwrite(&self, bytes: &Bytes) -> io::Result<()> {
+        self.file.file.write_all_at(bytes, 0)
+    }
+
+    /// Cuts the file to `len` bytes, and its room off.
+    pub(super) fn cut(&mut self, len: u64) -> io::Result<()> {
+        self.file.file.set_len(len)?;
+        self.file.file.seek(SeekFrom::Start(len))?;
+        (self.end, self.len) = (len, len);
+        Ok(())
+    }
+
+    /// Makes the file `len` bytes long with zeros for which there is room on the disk, if the file system can do that.
+    pub(super) fn reserve(&mut self, len: u64) {
+        if len <= self.len {
+            return;
+        }
+        match fallocate(&self.file.file, FallocateFlags::empty(), self.end, len - self.end) {
+            Ok(()) => self.len = len,
+            // It may have come half the way.
+            Err(_) => self.give_back(),
+        }
+    }
+
+    pub(super) fn sync(&self) -> io::Result<()> {
+        self.file.file.sync_data()
+    }
+
+    /// What its name has to lead to.
+    pub(super) fn file(&self) -> &TrackedFile {
+        &self.file
+    }
+
+    /// Cuts the room off. Where that fails, whoever opens the file finds zeros at its end.
+    fn give_back(&mut self) {
+        let _ = self.file.file.set_len(self.end);
+        self.len = self.end;
+    }
+}
+
+impl Drop for OpenFile {
+    fn drop(&mut self) {
+        if self.len > self.end {
+            self.give_back();
+        }
+    }
+}
+
+/// Counts what it has written, also where it fails.
+fn write_all(file: &mut File, buffers: &[&Bytes], total: &mut u64) -> io::Result<()> {
+    let mut slices: Vec<IoSlice<'_>> =
+        buffers.iter().filter(|buffer| !buffer.is_empty()).map(|buffer| IoSlice::new(buffer)).collect();
+    let mut left = slices.as_mut_slice();
+    while !left.is_empty() {
+        match file.write_vectored(left) {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(written) => {
+                *total += written as u64;
+                IoSlice::advance_slices(&mut left, written);
+            }
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_beyond_the_limit_are_closed_and_opened_again_when_needed() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut handles = Handles::new(folder.path());
+        for name in ["a", "b", "c"] {
+            handles.create(name).unwrap();
+        }
+        assert_eq!(handles.open.len(), OPEN_MAX);
+        let buffers = [Bytes::from_static(b"x"), Bytes::new(), Bytes::from_static(b"yz")];
+        handles.get("a").unwrap().append_all(&buffers.iter().collect::<Vec<_>>()).unwrap();
+        assert_eq!(std::fs::read(folder.path().join("a")).unwrap(), b"xyz");
+        assert_eq!(handles.open.len(), OPEN_MAX);
+    }
+
+    #[test]
+    fn a_write_of_which_nothing_was_done_fails_with_its_own_error() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("a");
+        std::fs::write(&path, b"xyz").unwrap();
+        // Neither written nor cut: what a read-only file system refuses, a descriptor for reading refuses, too.
+        let mut file =
+            OpenFile { file: TrackedFile::new(File::open(&path).unwrap()).unwrap(), end: 3, len: 3 };
+        let error = file.append_all(&[&Bytes::from_static(b"more")]).unwrap_err();
+        assert_eq!(error.raw_os_error(), Some(libc::EBADF), "{error}");
+    }
+
+    #[test]
+    fn room_is_written_into_and_what_is_left_of_it_goes_when_the_file_is_closed() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut handles = Handles::new(folder.path());
+        handles.create("a").unwrap();
+        let file = handles.get("a").unwrap();
+        file.reserve(10);
+        file.append_all(&[&Bytes::from_static(b"abc")]).unwrap();
+        file.append_all(&[&Bytes::from_static(b"de")]).unwrap();
+        let read = || std::fs::read(folder.path().join("a")).unwrap();
+        assert_eq!(read(), b"abcde\0\0\0\0\0");
+        file.cut(4).unwrap();
+        file.reserve(6);
+        file.append_all(&[&Bytes::from_static(b"X")]).unwrap();
+        assert_eq!(read(), b"abcdX\0");
+        drop(handles);
+        assert_eq!(read(), b"abcdX");
+    }
+
+    #[test]
+    fn a_file_that_exists_is_not_created_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut handles = Handles::new(folder.path());
+        handles.create("a").unwrap();
+        assert_eq!(handles.create("a").unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+    }
+}

@@ -1,0 +1,344 @@
+//! One lane of a folder: a thread that runs jobs in order and lets one sync serve as many as it can.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+
+use super::folder_guard::FolderGuard;
+use super::handles::Handles;
+use super::stats::{DiskStats, Stuck};
+use crate::runtime::env::{DiskDone, DiskOp};
+
+/// So many jobs at most are taken up at once: a bound on how long the first of them waits for its sync.
+const TAKEN_UP_MAX: usize = 256;
+/// How often a lane tries whether it can write again.
+const RETRY_EVERY: Duration = Duration::from_millis(100);
+
+struct Job {
+    ops: Vec<DiskOp>,
+    done: DiskDone,
+}
+
+/// The lane as its folder sees it. Dropping it lets the queued jobs finish first, but for those that wait until they can be done.
+pub(super) struct Lane {
+    /// Dropped to tell the thread that nobody waits for a disk that takes nothing any more.
+    open: Option<Sender<()>>,
+    queue: Option<Sender<Job>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Lane {
+    /// Starts the thread. It has its part in the place, and so in the lock, until it can write no more.
+    pub(super) fn start(name: &str, guard: Arc<FolderGuard>, stats: Arc<DiskStats>) -> io::Result<Self> {
+        let (queue, jobs) = channel();
+        let (open, closed) = channel();
+        let worker = Worker::new(guard, stats, closed);
+        let thread = thread::Builder::new().name(name.to_owned()).spawn(move || worker.work(&jobs))?;
+        Ok(Self { open: Some(open), queue: Some(queue), thread: Some(thread) })
+    }
+
+    pub(super) fn submit(&self, ops: Vec<DiskOp>, done: DiskDone) {
+        let queue = self.queue.as_ref().expect("the queue lives until the lane is dropped");
+        if let Err(unsent) = queue.send(Job { ops, done }) {
+            (unsent.0.done)(Err(io::Error::other("the thread of this disk lane is gone")));
+        }
+    }
+}
+
+impl Drop for Lane {
+    fn drop(&mut self) {
+        drop(self.open.take());
+        drop(self.queue.take());
+        let Some(thread) = self.thread.take() else { return };
+        // The last user of the folder may be a callback that runs on this very thread.
+        if thread.thread().id() != thread::current().id() {
+            // A panic in it was a panic in somebody's callback, and was reported then.
+            let _ = thread.join();
+        }
+    }
+}
+
+struct Worker {
+    guard: Arc<FolderGuard>,
+    handles: Handles,
+    stats: Arc<DiskStats>,
+    /// Why the lane is closed for ever. Once a write or sync has failed, nobody knows what the kernel has dropped.
+    failure: Option<String>,
+    /// Disconnected once the lane is dropped.
+    closed: Receiver<()>,
+}
+
+impl Worker {
+    fn new(guard: Arc<FolderGuard>, stats: Arc<DiskStats>, closed: Receiver<()>) -> Self {
+        Self { handles: Handles::new(guard.path()), guard, stats, failure: None, closed }
+    }
+
+    fn work(mut self, jobs: &Receiver<Job>) {
+        while let Ok(first) = jobs.recv() {
+            let mut taken: Vec<Job> = vec![first];
+            taken.extend(jobs.try_iter().take(TAKEN_UP_MAX - 1));
+            let mut taken = taken.into_iter().peekable();
+            while let Some(job) = taken.next() {
+                match appended_file(&job.ops).map(str::to_owned) {
+                    Some(file) => {
+                        let mut group = vec![job];
+                        while let Some(next) = taken.next_if(|next| appended_file(&next.ops) == Some(&file)) {
+                            group.push(next);
+                        }
+                        self.run_group(&file, group);
+                    }
+                    None => self.run_alone(job),
+                }
+            }
+        }
+    }
+
+    /// Runs jobs that all append to one file and sync it, as one write and one sync.
+    fn run_group(&mut self, file: &str, group: Vec<Job>) {
+        let result = self.open_for_work().and_then(|()| {
+            let buffers =
+                group.iter().flat_map(|job| &job.ops).filter_map(appended_bytes).collect::<Vec<_>>();
+            let appended = self.append(file, &buffers).and_then(|()| self.sync(file));
+            self.note(appended)
+        });
+        for job in group {
+            (job.done)(again(&result));
+        }
+    }
+
+    fn run_alone(&mut self, job: Job) {
+        let result = self.open_for_work().and_then(|()| {
+            // Files are found by their paths here: those of another folder must not be touched.
+            let in_place = self.guard.check();
+            self.note(in_place)?;
+            job.ops.iter().try_for_each(|op| self.step(op))
+        });
+        (job.done)(result);
+    }
+
+    fn step(&mut self, op: &DiskOp) -> io::Result<()> {
+        match op {
+            DiskOp::Create { file } => self.until_possible(|worker| worker.handles.create(file)),
+            DiskOp::Append { file, bytes } => {
+                let result = self.append(file, &[bytes]);
+                self.note(result)
+            }
+            DiskOp::Reserve { file, len } => {
+                self.until_possible(|worker| worker.handles.get(file).map(|open| open.reserve(*len)))
+            }
+            DiskOp::Overwrite { file, bytes } => {
+                let result = self.until_possible(|worker| worker.handles.get(file)?.overwrite(bytes));
+                self.note(result)
+            }
+            DiskOp::Sync { file } => {
+                let result = self.sync(file);
+                self.note(result)
+            }
+            DiskOp::Truncate { file, len } => {
+                let result =
+                    self.until_possible(|worker| worker.handles.get(file).and_then(|open| open.cut(*len)));
+                self.note(result)
+            }
+            DiskOp::Rename { from, to } => {
+                self.handles.forget(from);
+                self.handles.forget(to);
+                self.until_possible(|worker| fs::rename(worker.path_of(from), worker.path_of(to)))
+            }
+            DiskOp::Remove { file } => {
+                self.handles.forget(file);
+                self.until_possible(|worker| remove_if_there(&worker.path_of(file)))
+            }
+            DiskOp::SyncDir => {
+                let result = self.sync_folder();
+                self.note(result)
+            }
+        }
+        .map_err(|error| with_step(op, &error))
+    }
+
+    fn append(&mut self, file: &str, buffers: &[&Bytes]) -> io::Result<()> {
+        self.until_possible(|worker| worker.handles.get(file)?.append_all(buffers))?;
+        for bytes in buffers {
+            self.stats.appended(bytes.len() as u64);
+        }
+        Ok(())
+    }
+
+    fn sync(&mut self, file: &str) -> io::Result<()> {
+        let open = self.handles.get(file)?;
+        let begun = Instant::now();
+        open.sync()?;
+        self.stats.synced(begun.elapsed());
+        self.guard.check_file(file, open.file())
+    }
+
+    fn sync_folder(&self) -> io::Result<()> {
+        let begun = Instant::now();
+        self.guard.sync()?;
+        self.stats.synced(begun.elapsed());
+        self.guard.check()
+    }
+
+    fn path_of(&self, file: &str) -> std::path::PathBuf {
+        self.guard.path().join(file)
+    }
+
+    /// Does a step that leaves nothing behind when it cannot be done now, again and again until it can.
+    ///
+    /// What has not reached the kernel can be tried again, unlike a sync that has failed.
+    fn until_possible(&mut self, mut step: impl FnMut(&mut Self) -> io::Result<()>) -> io::Result<()> {
+        loop {
+            let result = step(self);
+            let stuck = result.as_ref().err().and_then(waits_for);
+            let before = self.stats.set_stuck(stuck);
+            let folder = self.guard.path().display();
+            match (before, stuck) {
+                (Some(_), None) => tracing::info!(%folder, "the disk takes writes again: writing goes on"),
+                (before, Some(stuck)) if before != Some(stuck) => {
+                    tracing::error!(%folder, "{stuck}: nothing is written or acknowledged until that is over");
+                }
+                _ => {}
+            }
+            if stuck.is_none() || self.closed.recv_timeout(RETRY_EVERY) != Err(RecvTimeoutError::Timeout) {
+                return result;
+            }
+        }
+    }
+
+    fn open_for_work(&self) -> io::Result<()> {
+        match &self.failure {
+            None => Ok(()),
+            Some(why) => {
+                Err(io::Error::other(format!("this disk lane is closed since a write failed: {why}")))
+            }
+        }
+    }
+
+    /// Closes the lane if a write or sync failed, or does not count.
+    fn note(&mut self, result: io::Result<()>) -> io::Result<()> {
+        let result = result.map_err(|error| self.guard.explain(error));
+        if let Err(error) = &result {
+            let folder = self.guard.path().display();
+            tracing::error!(%folder, %error, "a disk write failed; this lane is closed");
+            self.failure.get_or_insert_with(|| error.to_string());
+        }
+        result
+    }
+}
+
+/// The file, if the job does nothing but append to it and then make it durable.
+fn appended_file(ops: &[DiskOp]) -> Option<&str> {
+    let (last, appends) = ops.split_last()?;
+    let DiskOp::Sync { file } = last else { return None };
+    let to_same = |op: &DiskOp| matches!(op, DiskOp::Append { file: other, .. } if other == file);
+    appends.iter().all(to_same).then_some(file)
+}
+
+fn appended_bytes(op: &DiskOp) -> Option<&Bytes> {
+    match op {
+        DiskOp::Append { bytes, .. } => Some(bytes),
+        _ => None,
+    }
+}
+
+/// What has to be over before a step that failed can be tried again; none if it has failed for good.
+fn waits_for(error: &io::Error) -> Option<Stuck> {
+    match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Some(Stuck::Full),
+        io::ErrorKind::ReadOnlyFilesystem => Some(Stuck::ReadOnly),
+        _ => matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE)).then_some(Stuck::NoDescriptor),
+    }
+}
+
+fn remove_if_there(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}
+
+fn with_step(op: &DiskOp, error: &io::Error) -> io::Error {
+    let step = match op {
+        DiskOp::Create { file } => format!("create {file}"),
+        DiskOp::Append { file, .. } => format!("append to {file}"),
+        DiskOp::Reserve { file, len } => format!("make room for {len} bytes in {file}"),
+        DiskOp::Overwrite { file, .. } => format!("write {file} again"),
+        DiskOp::Sync { file } => format!("sync {file}"),
+        DiskOp::Truncate { file, len } => format!("cut {file} to {len} bytes"),
+        DiskOp::Rename { from, to } => format!("rename {from} to {to}"),
+        DiskOp::Remove { file } => format!("remove {file}"),
+        DiskOp::SyncDir => "sync the folder".to_owned(),
+    };
+    io::Error::new(error.kind(), format!("{step}: {error}"))
+}
+
+/// The same result once more, for the next job of a group.
+fn again(result: &io::Result<()>) -> io::Result<()> {
+    match result {
+        Ok(()) => Ok(()),
+        Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+
+    use super::*;
+
+    fn worker(folder: &Path, closed: Receiver<()>) -> Worker {
+        let lock = folder.join("lock");
+        let file = File::create(&lock).unwrap();
+        let guard = FolderGuard::new(folder, lock, file, Arc::default()).unwrap();
+        Worker::new(Arc::new(guard), Arc::default(), closed)
+    }
+
+    fn outcome_of_steps(errors: &[i32]) -> (io::Result<()>, Vec<Option<Stuck>>, Option<Stuck>) {
+        let folder = tempfile::tempdir().unwrap();
+        let (_open, closed) = channel();
+        let mut worker = worker(folder.path(), closed);
+        let (mut errors, mut seen) = (errors.iter(), Vec::new());
+        let result = worker.until_possible(|worker| {
+            seen.push(worker.stats.stuck());
+            errors.next().map_or(Ok(()), |code| Err(io::Error::from_raw_os_error(*code)))
+        });
+        let left = worker.stats.stuck();
+        (result, seen, left)
+    }
+
+    #[test]
+    fn a_step_that_has_left_nothing_behind_is_tried_until_the_disk_takes_it_and_says_what_it_waits_for() {
+        let (result, seen, left) = outcome_of_steps(&[libc::EROFS, libc::EROFS, libc::ENOSPC, libc::EMFILE]);
+        assert!(result.is_ok());
+        let expected = [
+            None,
+            Some(Stuck::ReadOnly),
+            Some(Stuck::ReadOnly),
+            Some(Stuck::Full),
+            Some(Stuck::NoDescriptor),
+        ];
+        assert_eq!((seen.as_slice(), left), (expected.as_slice(), None));
+    }
+
+    #[test]
+    fn a_step_that_has_failed_for_good_is_not_tried_again() {
+        let (result, seen, left) = outcome_of_steps(&[libc::EROFS, libc::EIO]);
+        assert_eq!(result.unwrap_err().raw_os_error(), Some(libc::EIO));
+        assert_eq!((seen.len(), left), (2, None));
+    }
+
+    #[test]
+    fn a_lane_that_is_closed_waits_for_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let (open, closed) = channel();
+        drop(open);
+        let refused = || Err(io::Error::from_raw_os_error(libc::EROFS));
+        assert!(worker(folder.path(), closed).until_possible(|_| refused()).is_err());
+    }
+}

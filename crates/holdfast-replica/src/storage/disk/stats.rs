@@ -1,0 +1,134 @@
+//! What a lane of the disk has done and how long its syncs took, for the metrics.
+
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, OnceLock};
+use std::time::Duration;
+
+use crate::runtime::histogram::{Distribution, LatencyHistogram};
+
+/// A sync weighs so little in [`DiskStats::sync_lately`]: it takes some eight of them until it has changed.
+const WEIGHT: u64 = 8;
+
+/// Running counters of one lane.
+#[derive(Debug, Default)]
+pub struct DiskStats {
+    appends: AtomicU64,
+    bytes: AtomicU64,
+    syncs: LatencyHistogram,
+    lately_micros: AtomicU64,
+    stuck: Mutex<Option<Stuck>>,
+    lost: OnceLock<String>,
+}
+
+/// What a lane waits for, with all that is to be written behind it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stuck {
+    /// There is no room on the disk.
+    Full,
+    /// The file system takes no writes.
+    ReadOnly,
+    /// The process may not open one more file.
+    NoDescriptor,
+}
+
+impl fmt::Display for Stuck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Full => "the disk is full",
+            Self::ReadOnly => "the file system is read-only",
+            Self::NoDescriptor => "no file descriptor is left",
+        })
+    }
+}
+
+impl DiskStats {
+    /// Number of append steps.
+    pub fn appends(&self) -> u64 {
+        self.appends.load(Ordering::Relaxed)
+    }
+
+    /// Bytes appended.
+    pub fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Number of calls of `fdatasync` and `fsync`; one may have served several jobs.
+    pub fn syncs(&self) -> u64 {
+        self.sync_times().count()
+    }
+
+    /// How long they took, in seconds.
+    pub fn sync_times(&self) -> Distribution {
+        self.syncs.read()
+    }
+
+    /// How long a sync takes of late: a mean in which the last ones weigh most.
+    pub fn sync_lately(&self) -> Duration {
+        Duration::from_micros(self.lately_micros.load(Ordering::Relaxed))
+    }
+
+    /// What the lane waits for, if it cannot write for now.
+    pub fn stuck(&self) -> Option<Stuck> {
+        *self.stuck.lock().expect("nothing panics with this lock held")
+    }
+
+    /// Why the next start would not find what is written, and what to do; none as long as it would.
+    pub fn lost(&self) -> Option<String> {
+        self.lost.get().cloned()
+    }
+
+    /// What is told first counts: the rest follows from it.
+    pub(super) fn set_lost(&self, what: &str) {
+        self.lost.get_or_init(|| what.to_owned());
+    }
+
+    /// Returns what the lane waited for before.
+    pub(super) fn set_stuck(&self, stuck: Option<Stuck>) -> Option<Stuck> {
+        std::mem::replace(&mut *self.stuck.lock().expect("nothing panics with this lock held"), stuck)
+    }
+
+    pub(super) fn appended(&self, bytes: u64) {
+        self.appends.fetch_add(1, Ordering::Relaxed);
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Only the lane's own thread calls this.
+    pub(super) fn synced(&self, took: Duration) {
+        self.syncs.count_span(took);
+        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX / WEIGHT);
+        let before = self.lately_micros.load(Ordering::Relaxed);
+        let lately = before - before / WEIGHT + micros / WEIGHT;
+        self.lately_micros.store(lately, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sync_is_counted_in_the_bucket_that_bounds_it() {
+        let stats = DiskStats::default();
+        for micros in [0, 100, 101, 3_600_000_000] {
+            stats.synced(Duration::from_micros(micros));
+        }
+        let syncs = stats.sync_times();
+        let filled: Vec<_> = syncs.buckets.iter().filter(|(_, count)| *count > 0).copied().collect();
+        assert_eq!(filled, [(0.000_1, 2), (0.000_25, 1), (f64::INFINITY, 1)]);
+        assert_eq!(stats.syncs(), 4);
+    }
+
+    #[test]
+    fn one_slow_sync_is_soon_forgotten_and_many_are_not() {
+        let stats = DiskStats::default();
+        let sync = |ms: u64, times: usize| {
+            (0..times).for_each(|_| stats.synced(Duration::from_millis(ms)));
+            stats.sync_lately()
+        };
+        assert!(sync(1, 50) <= Duration::from_millis(1));
+        assert!(sync(200, 1) < Duration::from_millis(30));
+        assert!(sync(1, 30) < Duration::from_millis(2));
+        assert!(sync(200, 30) > Duration::from_millis(150));
+    }
+}

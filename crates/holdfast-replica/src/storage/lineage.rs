@@ -1,0 +1,257 @@
+//! Where a data folder comes from and whom its node has met: a small file beside the identity.
+//!
+//! Folders are copied: machines are cloned, moved, and set back to older states of their disks. Two copies say the same of
+//! themselves, and only one may go on. So each start draws a random mark and keeps it here with its number, and the other
+//! members remember the last start of each node. A start that does not follow the one that they know is that of an older
+//! copy. The leader alone decides which start is the last one, and the others take that over from it: each for itself, they
+//! could take different copies for the right one.
+//!
+//! ```text
+//! holdfast lineage 1
+//! ancestor 538e50c0b2a69add2a9bf6d6720870c5
+//! former 2 10.0.0.2:7201
+//! opened 7 1f00ab4207c29a4f
+//! peer 3 9a4f…07c2 12 07c29a4f1f00ab42
+//! crc32c 1f00ab42
+//! ```
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::io;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::network::BootRecord;
+use crate::network::limits::{ANCESTORS_MAX, BOOTS_MAX};
+use crate::runtime::env::{Disk, DiskLane, DiskOp, NodeId};
+use crate::storage::disk::run;
+use crate::storage::identity::StorageId;
+
+const FILE: &str = "lineage.hf";
+const PART: &str = "lineage.hf.part";
+const TITLE: &str = "holdfast lineage 1";
+/// A file that is longer is not one of ours.
+const LEN_MAX: usize = 256 << 10;
+
+/// What the other members remember of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownPeer {
+    /// Its folder.
+    pub storage: StorageId,
+    /// Its last start.
+    pub record: BootRecord,
+}
+
+/// What a folder knows of its past.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lineage {
+    /// The clusters that this one was made of by a restore or a recovery, the nearest first.
+    pub ancestors: Vec<u128>,
+    /// Members of the nearest ancestor that this cluster does without, with `HOST:PORT` for peers.
+    pub former_members: BTreeMap<NodeId, String>,
+    /// The last starts, the present one last.
+    pub boots: Vec<BootRecord>,
+    /// The other members, as they were met last.
+    pub peers: BTreeMap<NodeId, KnownPeer>,
+}
+
+/// What a node's start is to those who know an earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BootOrder {
+    /// It is the start that is known.
+    Same,
+    /// It is a later one, or the first that is heard of.
+    Later,
+    /// Another copy of the folder was started since this one was made.
+    OlderCopy(KnownPeer),
+}
+
+impl Lineage {
+    /// Reads it. A folder without one has none yet; a damaged one is told of, and begins anew.
+    pub fn load(disk: &dyn Disk) -> Self {
+        let Ok(bytes) = disk.read_at(FILE, 0, LEN_MAX) else { return Self::default() };
+        Self::parse(&bytes).unwrap_or_else(|| {
+            tracing::warn!(
+                "{FILE} is damaged: older copies of this cluster's folders may go unnoticed for a while"
+            );
+            Self::default()
+        })
+    }
+
+    /// Writes it durably.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub async fn save(&self, disk: &dyn Disk) -> io::Result<()> {
+        let part = || PART.to_owned();
+        let ops = vec![
+            DiskOp::Remove { file: part() },
+            DiskOp::Create { file: part() },
+            DiskOp::Append { file: part(), bytes: Bytes::from(self.to_text()) },
+            DiskOp::Sync { file: part() },
+            DiskOp::Rename { from: part(), to: FILE.to_owned() },
+            DiskOp::SyncDir,
+        ];
+        run(disk, DiskLane::Bulk, ops).await
+    }
+
+    /// Notes a start of this folder.
+    pub fn open(&mut self, record: BootRecord) {
+        self.boots.push(record);
+        let too_many = self.boots.len().saturating_sub(BOOTS_MAX);
+        self.boots.drain(..too_many);
+    }
+
+    /// Takes over what another member of the same cluster knows of the clusters before. Says whether that was news.
+    pub fn learn_ancestors(&mut self, theirs: &[u128]) -> bool {
+        if !self.ancestors.is_empty() || theirs.is_empty() {
+            return false;
+        }
+        self.ancestors = theirs.iter().copied().take(ANCESTORS_MAX).collect();
+        true
+    }
+
+    /// What a start of a node is to the one that is known here. `boots` are its last starts, this one last.
+    pub fn judge(&self, node: NodeId, storage: StorageId, boot: u64, boots: &[BootRecord]) -> BootOrder {
+        let Some(known) = self.peers.get(&node).filter(|known| known.storage == storage) else {
+            return BootOrder::Later;
+        };
+        let mark = boots.last().map_or(0, |record| record.mark);
+        if known.record == (BootRecord { boot, mark }) {
+            return BootOrder::Same;
+        }
+        // A program that draws no marks may have started in between: then only the number tells.
+        let then = boots.iter().find(|record| record.boot == known.record.boot);
+        let follows = match then {
+            Some(then) => known.record.mark == 0 || then.mark == known.record.mark,
+            None => boot > known.record.boot,
+        };
+        if follows { BootOrder::Later } else { BootOrder::OlderCopy(*known) }
+    }
+
+    /// Remembers a start of a member.
+    pub fn note_peer(&mut self, node: NodeId, storage: StorageId, boot: u64, boots: &[BootRecord]) {
+        let mark = boots.last().map_or(0, |record| record.mark);
+        self.peers.insert(node, KnownPeer { storage, record: BootRecord { boot, mark } });
+    }
+
+    fn to_text(&self) -> String {
+        let mut text = format!("{TITLE}\n");
+        // Writing to a string does not fail.
+        for ancestor in &self.ancestors {
+            let _ = writeln!(text, "ancestor {ancestor:032x}");
+        }
+        for (node, addr) in &self.former_members {
+            let _ = writeln!(text, "former {node} {addr}");
+        }
+        for BootRecord { boot, mark } in &self.boots {
+            let _ = writeln!(text, "opened {boot} {mark:016x}");
+        }
+        for (node, KnownPeer { storage, record }) in &self.peers {
+            let _ = writeln!(text, "peer {node} {storage:032x} {} {:016x}", record.boot, record.mark);
+        }
+        let crc = crc32c::crc32c(text.as_bytes());
+        let _ = writeln!(text, "crc32c {crc:08x}");
+        text
+    }
+
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let text = str::from_utf8(bytes).ok()?;
+        let (body, crc) = text.split_at_checked(text.rfind("crc32c ")?)?;
+        if crc.trim_end() != format!("crc32c {:08x}", crc32c::crc32c(body.as_bytes())) {
+            return None;
+        }
+        let mut lines = body.lines();
+        if lines.next() != Some(TITLE) {
+            return None;
+        }
+        let mut lineage = Self::default();
+        for line in lines {
+            let fields: Vec<&str> = line.split(' ').collect();
+            match fields[..] {
+                ["ancestor", id] => lineage.ancestors.push(u128::from_str_radix(id, 16).ok()?),
+                ["former", node, addr] => {
+                    lineage.former_members.insert(node.parse().ok()?, addr.to_owned());
+                }
+                ["opened", boot, mark] => lineage.boots.push(record(boot, mark)?),
+                ["peer", node, storage, boot, mark] => {
+                    let storage = StorageId::from_str_radix(storage, 16).ok()?;
+                    let known = KnownPeer { storage, record: record(boot, mark)? };
+                    lineage.peers.insert(node.parse().ok()?, known);
+                }
+                _ => {} // What a later version has added.
+            }
+        }
+        Some(lineage)
+    }
+}
+
+fn record(boot: &str, mark: &str) -> Option<BootRecord> {
+    Some(BootRecord { boot: boot.parse().ok()?, mark: u64::from_str_radix(mark, 16).ok()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::storage::disk::MemoryDisk;
+
+    const STORAGE: StorageId = 7;
+
+    fn starts(marks: &[(u64, u64)]) -> Vec<BootRecord> {
+        marks.iter().map(|(boot, mark)| BootRecord { boot: *boot, mark: *mark }).collect()
+    }
+
+    /// What a node with these starts is to somebody who knows the last of those.
+    fn judged(known: &[(u64, u64)], now: &[(u64, u64)]) -> BootOrder {
+        let mut lineage = Lineage::default();
+        let boot = |starts: &[(u64, u64)]| starts.last().unwrap().0;
+        let marked =
+            |all: &[(u64, u64)]| starts(all).into_iter().filter(|start| start.mark != 0).collect::<Vec<_>>();
+        lineage.note_peer(1, STORAGE, boot(known), &marked(known));
+        lineage.judge(1, STORAGE, boot(now), &marked(now))
+    }
+
+    #[test]
+    fn a_folder_without_one_begins_anew_and_what_is_written_is_read() {
+        let disk = MemoryDisk::new();
+        assert_eq!(Lineage::load(&disk), Lineage::default());
+        let mut lineage =
+            Lineage { ancestors: vec![3, 1], boots: starts(&[(1, 5), (2, 6)]), ..Lineage::default() };
+        lineage.former_members.insert(2, "10.0.0.2:7201".into());
+        lineage.note_peer(3, STORAGE, 9, &starts(&[(9, u64::MAX)]));
+        lineage.save(&disk).now_or_never().unwrap().unwrap();
+        assert_eq!(Lineage::load(&disk), lineage);
+        disk.flip(FILE, 30, 1);
+        assert_eq!(Lineage::load(&disk), Lineage::default());
+    }
+
+    #[test]
+    fn a_restarted_node_follows_its_last_start_however_often_it_started_unseen() {
+        assert_eq!(judged(&[(1, 5)], &[(1, 5)]), BootOrder::Same);
+        assert_eq!(judged(&[(1, 5)], &[(1, 5), (2, 6), (3, 7)]), BootOrder::Later);
+        assert_eq!(judged(&[(1, 5)], &[(90, 6), (91, 7)]), BootOrder::Later, "longer ago than is kept");
+    }
+
+    #[test]
+    fn an_older_copy_does_not_follow_however_often_it_is_started() {
+        let of_newer_copy = [(1, 5), (2, 6), (3, 7)];
+        for older in
+            [&[(1, 5)][..], &[(1, 5), (2, 8)], &[(1, 5), (2, 8), (3, 9)], &[(1, 5), (2, 8), (3, 9), (4, 10)]]
+        {
+            assert!(matches!(judged(&of_newer_copy, older), BootOrder::OlderCopy(_)), "{older:?}");
+        }
+    }
+
+    #[test]
+    fn among_programs_that_draw_no_marks_the_number_of_starts_counts() {
+        assert_eq!(judged(&[(4, 0)], &[(4, 0)]), BootOrder::Same);
+        assert_eq!(judged(&[(4, 0)], &[(5, 0)]), BootOrder::Later);
+        assert_eq!(judged(&[(4, 0)], &[(5, 9)]), BootOrder::Later, "upgraded");
+        assert_eq!(judged(&[(4, 3)], &[(5, 0)]), BootOrder::Later, "downgraded");
+        assert_eq!(judged(&[(5, 0)], &[(4, 3), (6, 8)]), BootOrder::Later, "and upgraded again");
+        assert!(matches!(judged(&[(4, 0)], &[(3, 0)]), BootOrder::OlderCopy(_)));
+    }
+}

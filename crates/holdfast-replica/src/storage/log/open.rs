@@ -1,0 +1,134 @@
+//! Opening a log: read it, cut a torn tail off, count the boot.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::LogLimits;
+use super::body::Record;
+use super::core::Core;
+use super::error::{LogError, OpenReport, TrimmedTail};
+use super::replay::{Rest, SegmentFile};
+use super::segment;
+use crate::runtime::env::{Disk, DiskLane, DiskOp};
+use crate::storage::disk::{read_exact_at, run};
+use crate::storage::identity::StorageId;
+
+/// Everything in the log once this returns is durable, and the boot is counted.
+pub(super) async fn open(
+    disk: &Arc<dyn Disk>,
+    storage_id: StorageId,
+    limits: LogLimits,
+) -> Result<(Core, OpenReport), LogError> {
+    let Found { mut core, report, repair: mut ops, newest } = look(&**disk, storage_id, limits)?;
+    let fresh = report.fresh;
+    if let Some(segment) = core.segments().back() {
+        // After a sync that has failed, the system shows bytes that the disk has never got, and no later sync writes them.
+        // Older segments were synced before a newer one was begun.
+        let len = usize::try_from(segment.len).expect("addresses have 64 bits");
+        ops.push(DiskOp::Overwrite { file: segment.file(), bytes: newest.slice(..len) });
+    }
+    // A process that was killed may have named files whose names would not outlive a power cut.
+    ops.push(DiskOp::SyncDir);
+    let boot = Record::Boot(core.state().boot + 1);
+    if fresh {
+        core.begin_segment(&mut ops, 0);
+    }
+    let last_seq = core.last_seq();
+    // Nothing is known to be durable yet of what a crash may have left unsynced.
+    ops.extend(core.stage(vec![boot], if fresh { last_seq } else { 0 }).ops);
+    run(&**disk, DiskLane::Log, ops).await.map_err(failed("write the boot record"))?;
+    Ok((core, report))
+}
+
+/// A log as it lies there.
+pub(super) struct Found {
+    pub(super) core: Core,
+    pub(super) report: OpenReport,
+    /// What has to be done before anything is written to it.
+    repair: Vec<DiskOp>,
+    /// What the last segment has in it, with what is cut off.
+    newest: Bytes,
+}
+
+/// What there is, and what is wrong with its tail. Nothing is written.
+pub(super) fn look(disk: &dyn Disk, storage_id: StorageId, limits: LogLimits) -> Result<Found, LogError> {
+    let mut core = Core::new(storage_id, limits);
+    let segments = list(disk)?;
+    let last = segments.last().copied();
+    let (mut trimmed, mut repair, mut newest) = (None, Vec::new(), Bytes::new());
+    for first_seq in segments {
+        let file = segment::file_name(first_seq);
+        let data = read(disk, &file)?;
+        let segment = SegmentFile { first_seq, data, is_last: Some(first_seq) == last };
+        let rest = segment.replay(&mut core, storage_id)?;
+        if rest.as_ref().is_none_or(|rest| rest.offset > 0) {
+            newest = segment.data.clone();
+        }
+        let Some(Rest { offset, torn }) = rest else { continue };
+        repair = cut(&file, offset as u64, torn.is_some());
+        let bytes = written_len(&segment.data[offset..]);
+        trimmed = torn.map(|what| TrimmedTail { file, offset: offset as u64, bytes, what });
+    }
+    check_beginning(&core)?;
+    let fresh = core.segments().is_empty();
+    Ok(Found { core, report: OpenReport { fresh, trimmed }, repair, newest })
+}
+
+/// How much there is without the zeros at the end, which may be room that was never used.
+fn written_len(rest: &[u8]) -> u64 {
+    rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1)
+}
+
+/// The first sequence numbers of all segments, lowest first.
+fn list(disk: &dyn Disk) -> Result<Vec<u64>, LogError> {
+    let files = disk.list().map_err(failed("list the folder"))?;
+    let mut segments = Vec::new();
+    for file in files {
+        match segment::parse_file_name(&file) {
+            None => {}
+            Some(Some(first_seq)) => segments.push(first_seq),
+            Some(None) => {
+                let what = "its name is none that this log gives".to_owned();
+                return Err(LogError::Damaged { file, offset: 0, index: None, what });
+            }
+        }
+    }
+    segments.sort_unstable();
+    Ok(segments)
+}
+
+fn read(disk: &dyn Disk, file: &str) -> Result<Bytes, LogError> {
+    let whole = || {
+        let len = usize::try_from(disk.len(file)?).expect("addresses have 64 bits");
+        read_exact_at(disk, file, 0, len)
+    };
+    whole().map_err(failed(&format!("read {file}")))
+}
+
+/// The oldest segment must reach back to the first entry that is not purged.
+fn check_beginning(core: &Core) -> Result<(), LogError> {
+    let Some(oldest) = core.segments().front() else { return Ok(()) };
+    let needed = core.state().first_index();
+    if core.first_entry() == needed {
+        return Ok(());
+    }
+    let what = format!("the segment before it, with entry {needed}, is missing");
+    Err(LogError::Damaged { file: oldest.file(), offset: 0, index: Some(needed), what })
+}
+
+/// Cuts the tail off: a torn one durably, before anything is written in its place, or the rest of it might come back behind
+/// that.
+fn cut(file: &str, offset: u64, is_torn: bool) -> Vec<DiskOp> {
+    let file = file.to_owned();
+    match offset {
+        0 => vec![DiskOp::Remove { file }, DiskOp::SyncDir],
+        len if is_torn => vec![DiskOp::Truncate { file: file.clone(), len }, DiskOp::Sync { file }],
+        len => vec![DiskOp::Truncate { file, len }],
+    }
+}
+
+fn failed(doing: &str) -> impl FnOnce(io::Error) -> LogError {
+    move |source| LogError::Io { doing: doing.to_owned(), source }
+}

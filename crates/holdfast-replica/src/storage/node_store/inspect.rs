@@ -1,0 +1,60 @@
+//! What a folder's witness says, without a change to the folder.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use super::worker::FOLDER;
+use super::{HighWaterMark, NodeStore as _, SledNodeStore, mark_file};
+
+/// The witness of a data folder that no process uses. sled cannot open a store without writing to it, so it is shown a copy.
+pub(crate) fn read_high_water_mark(folder: &Path) -> Option<HighWaterMark> {
+    let marked = mark_file::read(folder);
+    let stored = Copy::of(&folder.join(FOLDER)).and_then(|copy| {
+        let store = SledNodeStore::open(&copy.0)?;
+        Ok(store.high_water_mark())
+    });
+    let stored = stored.unwrap_or_else(|error| {
+        tracing::debug!(%error, "the node store cannot be copied to look at it");
+        None
+    });
+    match (marked, stored) {
+        (Some(marked), Some(stored)) if marked.point.index < stored.point.index => Some(stored),
+        (marked, stored) => marked.or(stored),
+    }
+}
+
+/// A folder with a copy of the store in it, removed when dropped.
+struct Copy(PathBuf);
+
+impl Copy {
+    fn of(store: &Path) -> io::Result<Self> {
+        // It has the names of locks and owners: nobody else may look.
+        let folder = std::env::temp_dir().join(format!("holdfast-look-{:032x}", rand::random::<u128>()));
+        DirBuilder::new().mode(0o700).create(&folder)?;
+        let copy = Self(folder);
+        copy_files(store, &copy.0.join(FOLDER))?;
+        Ok(copy)
+    }
+}
+
+impl Drop for Copy {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0); // What is left over lies where such things are cleared away.
+    }
+}
+
+fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (path, target, kind) = (entry.path(), to.join(entry.file_name()), entry.file_type()?);
+        if kind.is_dir() {
+            copy_files(&path, &target)?;
+        } else if kind.is_file() {
+            fs::copy(path, target)?;
+        }
+    }
+    Ok(())
+}

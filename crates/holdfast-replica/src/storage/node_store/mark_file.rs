@@ -1,0 +1,250 @@
+//! The witness of the log in a small file of its own, which does not depend on sled.
+//!
+//! Five lines of text. The last is the CRC32C of the four before:
+//!
+//! ```text
+//! holdfast witness 1
+//! entry 4711
+//! id 0a00…
+//! voters one
+//! crc32c 1f00ab42
+//! ```
+//!
+//! `voters` is `one` if this node was the only voter, `several`, or `-` if that is not known. A missing or damaged file is
+//! no error: the store's own witness remains. Older programs ignore the file.
+
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::path::Path;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use bytes::Bytes;
+use rustix::fs::{Mode, OFlags, openat, renameat};
+
+use super::HighWaterMark;
+use crate::storage::disk::owner::give_to_owner_of;
+use crate::storage::log::LogPoint;
+
+const FILE: &str = "witness.hf";
+const PART: &str = "witness.hf.part";
+const TITLE: &str = "holdfast witness 1";
+/// A file that is longer is not one of ours.
+const LEN_MAX: u64 = 4 << 10;
+/// Pause between two writes.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Writes the newest witness about once a second, on a thread of its own. Dropping it writes what is left.
+pub(super) struct MarkFile {
+    shared: Arc<Shared>,
+    thread: Option<JoinHandle<()>>,
+}
+
+#[derive(Default)]
+struct Shared {
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    newest: Option<HighWaterMark>,
+    is_written: bool,
+    is_closing: bool,
+}
+
+impl MarkFile {
+    /// Reads the file of this data folder, if there is one.
+    ///
+    /// # Errors
+    /// If the folder cannot be opened, or no thread be started.
+    pub(super) fn open(folder: &Path) -> io::Result<Self> {
+        let state = State { newest: read(folder), is_written: true, is_closing: false };
+        let shared = Arc::new(Shared { state: Mutex::new(state), changed: Condvar::new() });
+        let writer = Writer { folder: File::open(folder)?, path: folder.to_owned() };
+        let for_thread = shared.clone();
+        let thread =
+            thread::Builder::new().name("witness".to_owned()).spawn(move || writer.work(&for_thread))?;
+        Ok(Self { shared, thread: Some(thread) })
+    }
+
+    pub(super) fn high_water_mark(&self) -> Option<HighWaterMark> {
+        self.shared.state().newest.clone()
+    }
+
+    /// Ignores an older entry than the one that is known.
+    pub(super) fn set(&self, high_water_mark: HighWaterMark) {
+        let mut state = self.shared.state();
+        let is_news = state.newest.as_ref().is_none_or(|known| {
+            known.point.index <= high_water_mark.point.index && *known != high_water_mark
+        });
+        if is_news {
+            state.newest = Some(high_water_mark);
+            state.is_written = false;
+            self.shared.changed.notify_one();
+        }
+    }
+}
+
+impl Drop for MarkFile {
+    fn drop(&mut self) {
+        self.shared.state().is_closing = true;
+        self.shared.changed.notify_one();
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join(); // It has nothing to panic about.
+        }
+    }
+}
+
+impl Shared {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no code panics while it holds this")
+    }
+
+    /// Waits until there is something to write, or nothing ever will be again: then `None`.
+    fn next(&self) -> Option<HighWaterMark> {
+        let waited = self.changed.wait_while(self.state(), |state| state.is_written && !state.is_closing);
+        let mut state = waited.expect("no code panics while it holds this");
+        let is_written = std::mem::replace(&mut state.is_written, true);
+        state.newest.clone().filter(|_| !is_written)
+    }
+
+    /// Waits until the next write is due, or the store is being closed.
+    fn pause(&self) {
+        let waited = self.changed.wait_timeout_while(self.state(), PAUSE, |state| !state.is_closing);
+        drop(waited.expect("no code panics while it holds this"));
+    }
+}
+
+struct Writer {
+    /// Files are named relative to it: a folder that was put in its place is none of this node's business.
+    folder: File,
+    path: std::path::PathBuf,
+}
+
+impl Writer {
+    fn work(&self, shared: &Shared) {
+        let mut has_failed = false;
+        while let Some(high_water_mark) = shared.next() {
+            let written = self.write(&high_water_mark);
+            if let Err(error) = &written
+                && !has_failed
+            {
+                tracing::warn!(file = FILE, %error, "the witness of the log cannot be written");
+            }
+            has_failed = written.is_err();
+            shared.pause();
+        }
+    }
+
+    /// After a crash there is the old file or the new one. Which of them does not matter, so the name is not synced.
+    fn write(&self, high_water_mark: &HighWaterMark) -> io::Result<()> {
+        let flags = OFlags::CREATE | OFlags::TRUNC | OFlags::WRONLY | OFlags::CLOEXEC;
+        let mut file = File::from(openat(&self.folder, PART, flags, Mode::from_raw_mode(0o666))?);
+        give_to_owner_of(&self.path, &file)?;
+        file.write_all(to_text(high_water_mark).as_bytes())?;
+        file.sync_data()?;
+        Ok(renameat(&self.folder, PART, &self.folder, FILE)?)
+    }
+}
+
+/// The witness that is noted in a data folder. Changes nothing there.
+pub(super) fn read(folder: &Path) -> Option<HighWaterMark> {
+    let mut text = String::new();
+    let file = File::open(folder.join(FILE)).ok()?;
+    file.take(LEN_MAX).read_to_string(&mut text).ok()?;
+    let high_water_mark = parse(&text);
+    if high_water_mark.is_none() {
+        tracing::warn!(file = FILE, "the witness of the log is damaged: going on without it");
+    }
+    high_water_mark
+}
+
+fn to_text(HighWaterMark { point, is_only_voter }: &HighWaterMark) -> String {
+    let id: String = point.id.iter().map(|byte| format!("{byte:02x}")).collect();
+    let voters = match is_only_voter {
+        Some(true) => "one",
+        Some(false) => "several",
+        None => "-",
+    };
+    let text = format!("{TITLE}\nentry {}\nid {id}\nvoters {voters}\n", point.index);
+    format!("{text}crc32c {:08x}\n", crc32c::crc32c(text.as_bytes()))
+}
+
+fn parse(text: &str) -> Option<HighWaterMark> {
+    let mut lines = text.lines().skip(1);
+    let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
+    let index = field("entry")?.parse().ok()?;
+    let id = bytes_of(field("id")?)?;
+    let is_only_voter = match field("voters")? {
+        "one" => Some(true),
+        "several" => Some(false),
+        _ => None,
+    };
+    let high_water_mark = HighWaterMark { point: LogPoint { index, id }, is_only_voter };
+    // Title and checksum are right if nothing else than this text can have been written.
+    (to_text(&high_water_mark) == text).then_some(high_water_mark)
+}
+
+fn bytes_of(hex: &str) -> Option<Bytes> {
+    let digits = hex.as_bytes().chunks(2).map(|pair| str::from_utf8(pair).ok());
+    digits.map(|pair| u8::from_str_radix(pair?, 16).ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn high_water_mark(index: u64, is_only_voter: Option<bool>) -> HighWaterMark {
+        let id = Bytes::from_static(&[0, 10, 255]);
+        HighWaterMark { point: LogPoint { index, id }, is_only_voter }
+    }
+
+    #[test]
+    fn the_newest_witness_is_there_when_the_folder_is_opened_again() {
+        let folder = tempfile::tempdir().unwrap();
+        for (index, only) in [(7, Some(true)), (9, Some(false)), (11, None)] {
+            let mark = MarkFile::open(folder.path()).unwrap();
+            mark.set(high_water_mark(index, only));
+            mark.set(high_water_mark(index - 1, Some(true)));
+            drop(mark);
+            assert_eq!(
+                MarkFile::open(folder.path()).unwrap().high_water_mark(),
+                Some(high_water_mark(index, only))
+            );
+        }
+        assert!(!folder.path().join(PART).exists());
+    }
+
+    #[test]
+    fn the_number_of_voters_is_noted_also_while_no_entry_is_added() {
+        let folder = tempfile::tempdir().unwrap();
+        let mark = MarkFile::open(folder.path()).unwrap();
+        mark.set(high_water_mark(7, Some(false)));
+        mark.set(high_water_mark(7, Some(true)));
+        drop(mark);
+        assert_eq!(read(folder.path()), Some(high_water_mark(7, Some(true))));
+    }
+
+    #[test]
+    fn a_file_with_any_flipped_bit_or_missing_tail_is_as_good_as_none() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join(FILE);
+        let sound = to_text(&high_water_mark(4_711, Some(true))).into_bytes();
+        for at in 0..sound.len() {
+            let mut bad = sound.clone();
+            bad[at] ^= 1 << (at % 8);
+            fs::write(&path, &bad).unwrap();
+            assert_eq!(read(folder.path()), None, "byte {at}");
+            fs::write(&path, &sound[..at]).unwrap();
+            assert_eq!(read(folder.path()), None, "cut to {at}");
+        }
+        let mark = MarkFile::open(folder.path()).unwrap();
+        mark.set(high_water_mark(3, None));
+        drop(mark);
+        assert_eq!(read(folder.path()), Some(high_water_mark(3, None)));
+    }
+}

@@ -1,0 +1,138 @@
+use std::fs;
+
+use bytes::Bytes;
+
+use super::*;
+use crate::storage::log::LogPoint;
+use crate::storage::node_store::read_high_water_mark;
+
+fn point(index: u64) -> HighWaterMark {
+    HighWaterMark::of(LogPoint { index, id: Bytes::from_static(b"id") })
+}
+
+fn entry(index: u64) -> SnapshotEntry {
+    SnapshotEntry { file: format!("snap-{index}"), index, bytes: 5, created_ms: 6 }
+}
+
+/// A folder whose store knows one witness and one snapshot.
+fn filled() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    store.set_high_water_mark(point(7));
+    store.add_snapshot(entry(3));
+    store.add_snapshot(entry(5));
+    store.remove_snapshot("snap-3");
+    assert_eq!(store.high_water_mark(), Some(point(7)));
+    folder
+}
+
+#[test]
+fn what_it_was_told_is_there_when_it_is_opened_again() {
+    let folder = filled();
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    assert_eq!((store.high_water_mark(), store.snapshots()), (Some(point(7)), vec![entry(5)]));
+    assert_eq!(store.health(), NodeStoreHealth::default());
+}
+
+#[test]
+fn a_damaged_store_is_set_aside_and_a_new_one_begun_and_the_witness_is_still_known() {
+    let folder = filled();
+    for entry in fs::read_dir(folder.path().join("node-store")).unwrap().flatten() {
+        if entry.file_type().unwrap().is_file() {
+            let mut bytes = fs::read(entry.path()).unwrap();
+            bytes.iter_mut().for_each(|byte| *byte ^= 0x5a);
+            fs::write(entry.path(), bytes).unwrap();
+        }
+    }
+
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    assert_eq!((store.high_water_mark(), store.snapshots()), (Some(point(7)), vec![]));
+    assert_eq!(store.health(), NodeStoreHealth { set_aside: 1, stopped: false });
+    assert!(folder.path().join("node-store.damaged-1").is_dir());
+    store.set_high_water_mark(point(9));
+    drop(store);
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    let health = NodeStoreHealth { set_aside: 1, stopped: false };
+    assert_eq!((store.high_water_mark(), store.health()), (Some(point(9)), health));
+}
+
+#[test]
+fn the_newer_of_store_and_mark_counts_and_a_look_changes_nothing() {
+    let folder = filled();
+    let mark = folder.path().join("witness.hf");
+    let marked = fs::read(&mark).unwrap();
+    SledNodeStore::open(folder.path()).unwrap().set_high_water_mark(point(9));
+    fs::write(&mark, marked).unwrap(); // As an older program leaves it.
+    let files =
+        || fs::read_dir(folder.path().join("node-store")).unwrap().flatten().filter(|e| e.path().is_file());
+    let content =
+        || files().map(|file| (file.file_name(), fs::read(file.path()).unwrap())).collect::<Vec<_>>();
+    let before = content();
+    assert_eq!(read_high_water_mark(folder.path()), Some(point(9)));
+    assert!(content() == before, "the store was changed");
+    assert_eq!(SledNodeStore::open(folder.path()).unwrap().high_water_mark(), Some(point(9)));
+    fs::remove_dir_all(folder.path().join("node-store")).unwrap();
+    assert_eq!(read_high_water_mark(folder.path()), Some(point(7)));
+}
+
+#[test]
+fn a_store_that_sled_finds_empty_but_once_had_content_is_damaged() {
+    let folder = filled();
+    fs::write(folder.path().join("node-store").join("db"), b"").unwrap();
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    assert_eq!(store.health(), NodeStoreHealth { set_aside: 1, stopped: false });
+}
+
+#[test]
+fn a_half_written_file_of_sleds_does_not_keep_it_from_opening() {
+    let folder = filled();
+    fs::write(folder.path().join("node-store").join("snap.0000000000000009.generating"), b"half").unwrap();
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    assert_eq!(store.high_water_mark(), Some(point(7)));
+}
+
+#[test]
+fn a_store_that_was_closed_a_moment_ago_and_is_still_locked_is_waited_for() {
+    let folder = filled();
+    let file = fs::File::open(folder.path().join("node-store").join("db")).unwrap();
+    file.lock().unwrap();
+    let (tell, opened) = channel();
+    let path = folder.path().to_owned();
+    thread::spawn(move || tell.send(SledNodeStore::open(&path).unwrap()));
+    assert!(opened.recv_timeout(Duration::from_millis(200)).is_err(), "it is locked");
+    file.unlock().unwrap();
+    let store = opened.recv().unwrap();
+    assert_eq!((store.high_water_mark(), store.health()), (Some(point(7)), NodeStoreHealth::default()));
+}
+
+#[test]
+fn a_store_that_cannot_be_opened_is_done_without() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("node-store"), b"a file where a folder should be").unwrap();
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    assert!(store.health().stopped);
+    store.set_high_water_mark(point(9));
+    assert_eq!(store.high_water_mark(), Some(point(9)), "it still remembers while it runs");
+}
+
+#[test]
+fn blocks_of_the_past_are_found_before_and_after_they_are_written_and_the_oldest_are_forgotten() {
+    let folder = tempfile::tempdir().unwrap();
+    let block = |number: u64| (number, Bytes::from(vec![number as u8; 100]));
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    store.append_history((1..=5).map(|n| block(n * 10)).collect());
+    assert_eq!(store.history_before(u64::MAX), Some(block(50)));
+    drop(store);
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    assert_eq!(store.history_extent(), HistoryExtent { blocks: 5, last: 50 });
+    store.append_history(vec![block(60)]);
+    let all = |store: &SledNodeStore| -> Vec<u64> {
+        let next = |number: &u64| store.history_before(*number).map(|(number, _)| number);
+        std::iter::successors(next(&u64::MAX), next).collect()
+    };
+    assert_eq!(all(&store), [60, 50, 40, 30, 20, 10]);
+    store.trim_history(2);
+    drop(store);
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    assert_eq!((store.oldest_history(), all(&store)), (Some(block(30)), vec![60, 50, 40, 30]));
+}
