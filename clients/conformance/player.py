@@ -1,0 +1,191 @@
+"""Plays the steps of a case. README.md describes the format."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Protocol
+from urllib.parse import parse_qsl
+
+Json = dict[str, Any]
+
+STEP_TIMEOUT_S = 20.0
+QUIET_S = 0.4
+READY: tuple[Json, Json] = ({"path": "/readyz"}, {"status": 200, "json": {"status": "ready"}})
+
+
+class Failure(Exception):
+    """The client did not do what a step expects."""
+
+
+@dataclass
+class Request:
+    """A request that a scripted node has received."""
+
+    node: int
+    method: str
+    target: str
+    body: bytes
+    open: bool = True
+    answer: Json | None = None
+
+    def fields(self) -> Json:
+        """What patterns are matched against."""
+        path, _, query = self.target.partition("?")
+        try:
+            body = json.loads(self.body or b"null")
+        except ValueError:
+            body = repr(self.body)
+        head = {"node": self.node, "method": self.method, "path": path, "query": dict(parse_qsl(query))}
+        return {**head, "body": body, "open": self.open}
+
+
+class Subject(Protocol):
+    """A client under test, with the nodes that it talks to."""
+
+    requests: list[Request]
+    outputs: list[Json]
+
+    def send(self, command: Json) -> None:
+        """Gives the driver a command."""
+
+    def poll(self) -> float:
+        """Delivers the answers and lets the client run briefly. Returns the seconds that have passed."""
+
+
+class Player:
+    """One run of one case."""
+
+    def __init__(self, subject: Subject, features: Collection[str]) -> None:
+        self._subject = subject
+        self._features = features
+        self._variables: Json = {}
+        self._standing_answers = [READY]
+
+    def play(self, case: Json) -> None:
+        """Raises `Failure` at the first step that fails."""
+        for number, step in enumerate(case["steps"], 1):
+            try:
+                self._step(step)
+            except Failure as failure:
+                lines = [f"step {number}: {failure}", json.dumps(step), f"variables: {self._variables}"]
+                lines += [f"request: {it.fields()} -> {it.answer}" for it in self._subject.requests]
+                lines += [f"unconsumed event: {it}" for it in self._subject.outputs]
+                raise Failure("\n    ".join(lines)) from None
+
+    def _step(self, step: Json) -> None:
+        match step:
+            case {"do": command}:
+                self._standing_answers = [READY]
+                self._subject.send(command)
+            case {"advance_ms": ms}:
+                self._step({"do": {"command": "advance", "ms": ms}})
+                self._take_output({"event": "advanced"})
+            case {"request": pattern}:
+                self._await(lambda: len(self._unanswered(pattern)) >= step.get("count", 1), "no such request came")
+                if "answer" in step:
+                    self._answer(pattern, step["answer"])
+                    if not step.get("once"):
+                        self._standing_answers.append((pattern, step["answer"]))
+            case {"output": pattern}:
+                self._take_output(pattern)
+            case {"no_request": pattern}:
+                if self._happens(lambda: self._unanswered(pattern), QUIET_S):
+                    raise Failure("the client sent this request")
+            case {"no_output": pattern}:
+                if self._happens(lambda: self._outputs(pattern), QUIET_S):
+                    raise Failure("the driver wrote this event")
+            case {"status": _} | {"await_status": _} if "status" not in self._features:
+                pass
+            case {"status": pattern}:
+                if not self._matches(pattern, status := self._status()):
+                    raise Failure(f"the status is {status}")
+            case {"await_status": pattern}:
+                self._await(lambda: self._matches(pattern, self._status()), "the status never matched")
+            case _:
+                raise Failure("the runner does not know this step")
+
+    def _status(self) -> Json:
+        self._subject.send({"command": "status"})
+        return self._take_output({"event": "status"})
+
+    def _take_output(self, pattern: Json) -> Json:
+        self._await(lambda: self._outputs(pattern), f"no event {json.dumps(pattern)} came")
+        output = self._outputs(pattern)[0]
+        self._subject.outputs.remove(output)
+        return output
+
+    def _await(self, condition: Callable[[], object], otherwise: str) -> None:
+        if not self._happens(condition, STEP_TIMEOUT_S):
+            raise Failure(f"{otherwise} within {STEP_TIMEOUT_S:g} s")
+
+    def _happens(self, condition: Callable[[], object], within: float) -> bool:
+        while within > 0:
+            within -= self._subject.poll()
+            for pattern, answer in self._standing_answers:
+                self._answer(pattern, answer)
+            if condition():
+                return True
+        return False
+
+    def _answer(self, pattern: Json, answer: Json) -> None:
+        for request in self._unanswered(pattern):
+            request.answer = fill(answer, self._variables)
+
+    def _unanswered(self, pattern: Json) -> list[Request]:
+        return [it for it in self._subject.requests if it.answer is None and self._matches(pattern, it.fields())]
+
+    def _outputs(self, pattern: Json) -> list[Json]:
+        return [it for it in self._subject.outputs if self._matches(pattern, it)]
+
+    def _matches(self, pattern: Json, value: Json) -> bool:
+        variables = dict(self._variables)
+        if not matches(pattern, value, variables):
+            return False
+        self._variables = variables
+        return True
+
+
+def matches(pattern: Any, value: Any, variables: Json) -> bool:
+    """Whether the value fits the pattern. Binds new variables."""
+    match pattern:
+        case {"$between": [low, high]}:
+            return isinstance(value, int | float) and bool(low <= value <= high)
+        case {"$one_of": choices}:
+            return value in choices
+        case dict():
+            return isinstance(value, dict) and all(matches(it, value.get(key), variables) for key, it in pattern.items())
+        case list() if isinstance(value, list) and len(value) == len(pattern):
+            return all(matches(it, item, variables) for it, item in zip(pattern, value, strict=True))
+        case str() if pattern.startswith("$"):
+            if value is not None and value not in variables.values():
+                variables.setdefault(pattern, value)
+            return pattern in variables and bool(variables[pattern] == value)
+        case _:
+            return bool(pattern == value)
+
+
+def fill(template: Any, variables: Json) -> Any:
+    """Replaces the variables of an answer by their values."""
+    match template:
+        case dict():
+            return {key: fill(it, variables) for key, it in template.items()}
+        case list():
+            return [fill(it, variables) for it in template]
+        case str():
+            return variables.get(template, template)
+        case _:
+            return template
+
+
+def body_of(answer: Json) -> bytes:
+    """The body that a node sends for this answer."""
+    return (json.dumps(answer["json"]) if "json" in answer else str(answer["text"])).encode()
+
+
+def load_cases() -> list[Json]:
+    """All cases of the kit."""
+    files = sorted(Path(__file__).with_name("cases").glob("*.json"))
+    return [case for file in files for case in json.loads(file.read_bytes())]
