@@ -135,6 +135,7 @@ impl Node {
             version: version.into(),
             speaks: VersionRange::HERE,
             metric_prefixes: config.metric_prefixes,
+            tls: None,
         })
         .await?;
         meanwhile.shutdown().await;

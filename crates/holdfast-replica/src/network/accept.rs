@@ -5,19 +5,19 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 use holdfast_core::ClusterVersion;
-use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use super::codes::lane_from_number;
-use super::handshake::{HandshakeError, Opening, Reply, read_handshake};
+use super::handshake::{HandshakeError, Opening, Reply};
 use super::identity::Hello;
 use super::limits::{HANDSHAKE_TIMEOUT, UNAUTHENTICATED_MAX};
 use super::peering::Peering;
 use super::refusal::{Refusal, RefusalReason};
 use super::registry::{ConnectionRegistry, Registration};
 use super::stream::set_options;
+use super::tls::PeerStream;
 use crate::runtime::env::PeerLane;
 
 /// Connections that have not greeted yet, by age.
@@ -48,7 +48,7 @@ impl PendingHandshakes {
 
 /// A connection that has been let in.
 pub(super) struct Accepted {
-    pub(super) stream: TcpStream,
+    pub(super) stream: PeerStream,
     pub(super) lane: PeerLane,
     /// What this node said of itself.
     pub(super) ours: Hello,
@@ -65,7 +65,10 @@ pub(super) async fn receive(
     from: IpAddr,
 ) -> Option<Accepted> {
     let refusal = match timeout(HANDSHAKE_TIMEOUT, handshake(peering, registry, stream)).await {
-        Ok(Ok(accepted)) => return Some(accepted),
+        Ok(Ok(accepted)) => {
+            list_if_plain(peering, &accepted, from);
+            return Some(accepted);
+        }
         Ok(Err(refusal)) => refusal,
         Err(_) => Refusal::new(RefusalReason::Silent, format!("no greeting within {HANDSHAKE_TIMEOUT:?}")),
     };
@@ -73,24 +76,41 @@ pub(super) async fn receive(
     None
 }
 
+fn list_if_plain(peering: &Peering, accepted: &Accepted, from: IpAddr) {
+    if peering.tls.is_some() {
+        let (callers, name) = (&peering.stats.plain_callers, format!("node {}", accepted.theirs.node));
+        match accepted.stream.is_plain() {
+            true => callers.record(from, Some(name)),
+            false => callers.forget(&name),
+        }
+    }
+}
+
 async fn handshake(
     peering: &Peering,
     registry: &Arc<ConnectionRegistry>,
-    mut stream: TcpStream,
+    stream: TcpStream,
 ) -> Result<Accepted, Refusal> {
-    let body = read_handshake(&mut stream).await.map_err(garbage)?;
+    let mut stream = PeerStream::accept(peering.tls.as_ref(), stream).await?;
+    let body = stream.read_handshake().await.map_err(garbage)?;
+    if let Err(refusal) = stream.check_mode(peering.tls.as_ref()) {
+        // The reply reveals no ids, but it shows `holdfast recover` that this node is alive.
+        let reply = Reply::Refused { code: refusal.reason as u8, text: refusal.text.clone(), ancestry: None };
+        let _ = stream.send(&reply.encode()).await;
+        return Err(refusal);
+    }
     let ours = peering.identity.hello();
     match admit(peering, registry, &body, &ours).await {
         Ok((opening, version, lane, registration)) => {
             let reply = Reply::Accepted { version, hello: ours.clone() };
-            set_options(&stream, lane).map_err(|error| gone(&error))?;
-            stream.write_all(&reply.encode()).await.map_err(|error| gone(&error))?;
+            set_options(stream.socket(), lane).map_err(|error| gone(&error))?;
+            stream.send(&reply.encode()).await.map_err(|error| gone(&error))?;
             Ok(Accepted { stream, lane, ours, theirs: opening.hello, registration })
         }
         Err(refusal) => {
             let (code, text, ancestry) = (refusal.reason as u8, refusal.text.clone(), ours.ancestry());
             let reply = Reply::Refused { code, text, ancestry };
-            let _ = stream.write_all(&reply.encode()).await; // It is turned away in any case.
+            let _ = stream.send(&reply.encode()).await; // It is turned away in any case.
             Err(refusal)
         }
     }

@@ -3,21 +3,22 @@
 use std::io;
 
 use holdfast_core::ClusterVersion;
-use tokio::io::AsyncWriteExt;
+use holdfast_tls::TlsMode;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::codes::lane_number;
-use super::handshake::{HandshakeError, Opening, Reply, read_handshake};
+use super::handshake::{HandshakeError, Opening, Reply};
 use super::identity::{ClusterAncestry, Hello};
 use super::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT};
 use super::link::Link;
 use super::refusal::{Refusal, RefusalReason};
 use super::stream::set_options;
+use super::tls::{PeerStream, certificate_refusal};
 
 /// An accepted connection.
 pub(super) struct Connection {
-    pub(super) stream: TcpStream,
+    pub(super) stream: PeerStream,
     /// What this node said of itself.
     pub(super) ours: Hello,
     /// What the peer said of itself.
@@ -53,14 +54,40 @@ impl DialError {
 
 /// Opens a connection for the link.
 pub(super) async fn dial(link: &Link) -> Result<Connection, DialError> {
+    let stream = connect(link).await?;
+    let handshakes = async { handshake(link, secure(link, stream).await?).await };
+    timeout(HANDSHAKE_TIMEOUT, handshakes).await.map_err(|_| DialError::HandshakeTimeout)?
+}
+
+async fn connect(link: &Link) -> Result<TcpStream, DialError> {
     let connecting = TcpStream::connect(&link.to.addr);
     let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| DialError::ConnectTimeout)?;
     let stream = stream.map_err(DialError::Io)?;
     set_options(&stream, link.lane).map_err(DialError::Io)?;
-    timeout(HANDSHAKE_TIMEOUT, handshake(link, stream)).await.map_err(|_| DialError::HandshakeTimeout)?
+    Ok(stream)
 }
 
-async fn handshake(link: &Link, mut stream: TcpStream) -> Result<Connection, DialError> {
+/// Starts TLS if this node has certificates. A peer without any hangs up, and `tls = "both"` then dials it in plain.
+async fn secure(link: &Link, stream: TcpStream) -> Result<PeerStream, DialError> {
+    let Some(tls) = &link.peering.tls else { return Ok(PeerStream::Plain(stream)) };
+    let error = match PeerStream::connect(tls, stream).await {
+        Ok(stream) => return Ok(stream),
+        Err(error) => error,
+    };
+    match (certificate_refusal(&error), tls.mode()) {
+        // A fallback would hide the wrong certificate until `tls = "only"`.
+        (Some(refusal), _) => Err(DialError::Rejected(refusal)),
+        (None, TlsMode::Both) => connect(link).await.map(PeerStream::Plain),
+        (None, TlsMode::Only) => {
+            let text = format!(
+                "the peer ended the TLS handshake ({error}). If it has no certificates yet, start this node with --tls both"
+            );
+            Err(DialError::Rejected(Refusal::new(RefusalReason::Tls, text)))
+        }
+    }
+}
+
+async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, DialError> {
     let identity = &link.peering.identity;
     let opening = Opening {
         lane: lane_number(link.lane),
@@ -68,8 +95,9 @@ async fn handshake(link: &Link, mut stream: TcpStream) -> Result<Connection, Dia
         connection: identity.next_connection(),
         hello: identity.hello(),
     };
-    stream.write_all(&opening.encode()).await.map_err(DialError::Io)?;
-    let body = read_handshake(&mut stream).await.map_err(DialError::Handshake)?;
+    stream.send(&opening.encode()).await.map_err(DialError::Io)?;
+    stream.certificate_accepted().await.map_err(DialError::Rejected)?;
+    let body = stream.read_handshake().await.map_err(DialError::Handshake)?;
     match Reply::decode(&body).map_err(DialError::Handshake)? {
         Reply::Refused { code, text, ancestry } => Err(DialError::Refused { code, text, ancestry }),
         Reply::Accepted { version, hello: theirs } => {

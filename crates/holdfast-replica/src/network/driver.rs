@@ -4,8 +4,6 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use tokio::io::AsyncWriteExt;
-use tokio::net::tcp::OwnedWriteHalf;
 
 use super::dial::{Connection, DialError, dial};
 use super::frame::{Frame, FrameError, FrameRole};
@@ -13,6 +11,7 @@ use super::limits::BATCH_BYTES;
 use super::link::Link;
 use super::refusal::RefusalReason;
 use super::stream::{FrameReader, ReadError};
+use super::tls::{WriteHalf, send};
 use crate::runtime::env::{CallError, PeerAddress};
 
 /// Serves the link until it is closed. However it ends, no call is left without an error.
@@ -64,12 +63,12 @@ async fn run_connection(link: &Link, connection: Connection) -> End {
     }
 }
 
-async fn write_requests(link: &Link, mut half: OwnedWriteHalf) -> End {
+async fn write_requests(link: &Link, mut half: WriteHalf) -> End {
     let stats = link.peering.lane_stats(link.lane);
     let mut out = BytesMut::new();
     while link.has_work().await {
         let frames = link.take_batch(&mut out);
-        if let Err(error) = half.write_all(&out).await {
+        if let Err(error) = send(&mut half, &out).await {
             return End::Write(error);
         }
         stats.frames_out.add(frames);

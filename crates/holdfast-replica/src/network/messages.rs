@@ -5,6 +5,7 @@ use holdfast_core::{ClusterTime, EncodedOp, Fence, LockName, Outcome, StorageId,
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::plain_callers::PlainCaller;
 use crate::runtime::env::NodeId;
 
 /// Commands for the leader.
@@ -83,6 +84,9 @@ pub(crate) struct NodeReport {
     /// If it leads: followers that get no further. Behind the fitness.
     #[serde(skip)]
     pub(crate) stalled: Vec<Stalled>,
+    /// Who connects to it without TLS. Encoded after `stalled`.
+    #[serde(skip)]
+    pub(crate) plain_callers: Vec<PlainCaller>,
 }
 
 /// How well the disk of a node does what a leader's has to.
@@ -97,15 +101,25 @@ pub(crate) struct Fitness {
 impl NodeReport {
     pub(crate) fn encode(&self) -> Bytes {
         let Some(fitness) = &self.fitness else { return encode(self) };
-        let stalled = if self.stalled.is_empty() { Bytes::new() } else { encode(&self.stalled) };
-        [encode(self), encode(fitness), stalled].concat().into()
+        let lists = match (self.stalled.is_empty(), self.plain_callers.is_empty()) {
+            (true, true) => Bytes::new(),
+            (false, true) => encode(&self.stalled),
+            (_, false) => encode(&(&self.stalled, &self.plain_callers)),
+        };
+        [encode(self), encode(fitness), lists].concat().into()
     }
 
     /// None for bytes that are no report.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (report, rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
         let Ok((fitness, rest)) = postcard::take_from_bytes::<Fitness>(rest) else { return Some(report) };
-        Some(Self { fitness: Some(fitness), stalled: decode(rest).unwrap_or_default(), ..report })
+        let (stalled, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        Some(Self {
+            fitness: Some(fitness),
+            stalled,
+            plain_callers: decode(rest).unwrap_or_default(),
+            ..report
+        })
     }
 }
 
@@ -221,10 +235,13 @@ mod tests {
             speaks: VersionRange::HERE,
             fitness: None,
             stalled: Vec::new(),
+            plain_callers: Vec::new(),
         };
         let fitness = Some(Fitness { is_stuck: true, sync_us: 200_000 });
         let stalled = vec![Stalled { node: 3, lacks: 70, for_ms: 12_000 }];
-        let new = NodeReport { fitness, stalled, ..old.clone() };
+        let plain_callers =
+            vec![PlainCaller { address: [10, 0, 0, 1].into(), caller: None, last_seen_ms: 5 }];
+        let new = NodeReport { fitness, stalled, plain_callers, ..old.clone() };
         assert_eq!(NodeReport::decode(&encode(&old)), Some(old.clone()));
         assert_eq!(decode::<NodeReport>(&new.encode()), Some(old));
         assert_eq!(NodeReport::decode(&new.encode()), Some(new));

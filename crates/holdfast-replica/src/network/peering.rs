@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use holdfast_core::ClusterVersion;
+use holdfast_tls::NodeTls;
 use tokio::sync::broadcast;
 
 use super::admission::{self, Side, is_left_behind};
@@ -21,6 +22,7 @@ pub struct Peering {
     pub(super) identity: Arc<PeerIdentity>,
     pub(super) directory: Arc<dyn PeerDirectory>,
     pub(super) stats: Arc<PeerStats>,
+    pub(super) tls: Option<NodeTls>,
     disconnects: broadcast::Sender<NodeId>,
     throttle: Arc<Mutex<Throttle>>,
 }
@@ -32,9 +34,16 @@ impl Peering {
             identity,
             directory,
             stats: Arc::default(),
+            tls: None,
             disconnects: broadcast::Sender::new(DISCONNECTS_MAX),
             throttle: Arc::default(),
         }
+    }
+
+    /// The same node with these certificates. Without any, it speaks plain TCP.
+    #[must_use]
+    pub fn with_tls(self, tls: Option<NodeTls>) -> Self {
+        Self { tls, ..self }
     }
 
     /// What both sides have counted.

@@ -39,11 +39,13 @@ pub enum RefusalReason {
     OlderCopy = 14,
     /// The node's log lacks entries that it had stored.
     LostEntries = 15,
+    /// A certificate is not a valid node's, or only one side speaks TLS.
+    Tls = 16,
 }
 
 impl RefusalReason {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Garbage,
         Self::Version,
         Self::Lane,
@@ -59,6 +61,7 @@ impl RefusalReason {
         Self::NoCluster,
         Self::OlderCopy,
         Self::LostEntries,
+        Self::Tls,
     ];
 
     /// A short name for metrics and logs.
@@ -79,6 +82,7 @@ impl RefusalReason {
             Self::NoCluster => "no_cluster",
             Self::OlderCopy => "older_copy",
             Self::LostEntries => "lost_entries",
+            Self::Tls => "tls",
         }
     }
 

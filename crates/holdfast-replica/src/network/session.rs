@@ -10,7 +10,6 @@ use std::task::Poll;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use tokio::io::AsyncWriteExt;
-use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -25,6 +24,7 @@ use super::limits::{BATCH_BYTES, DRAIN_TIMEOUT, IN_FLIGHT_MAX, IN_FLIGHT_PIECE, 
 use super::peering::Peering;
 use super::stats::LaneStats;
 use super::stream::{FrameReader, ReadError};
+use super::tls::{WriteHalf, send};
 use crate::runtime::env::{CallKind, NodeId, PeerLane, PeerService};
 
 /// An accepted connection.
@@ -212,7 +212,7 @@ fn failure(id: u64, kind: u8, text: String) -> Frame {
 /// Writes answers, as many at a time as there are. Ends when nobody can send any more.
 async fn write_answers(
     mut answers: UnboundedReceiver<Outgoing>,
-    mut half: OwnedWriteHalf,
+    mut half: WriteHalf,
     stats: &LaneStats,
 ) -> io::Result<()> {
     let (mut out, mut batch) = (BytesMut::new(), Vec::new());
@@ -225,7 +225,7 @@ async fn write_answers(
             frame::encode(&next.frame, &mut out);
             batch.push(next);
         }
-        half.write_all(&out).await?;
+        send(&mut half, &out).await?;
         stats.frames_out.add(batch.len());
         stats.bytes_out.add(out.len());
         batch.clear();

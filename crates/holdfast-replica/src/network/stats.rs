@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use super::plain_callers::PlainCallers;
 use super::refusal::RefusalReason;
 use crate::runtime::env::{CallError, NodeId, PeerLane};
 use crate::runtime::histogram::LatencyHistogram;
@@ -95,6 +96,8 @@ impl Drop for Connected<'_> {
 /// Counters of all lanes and peers, and of the connections turned down.
 #[derive(Debug, Default)]
 pub struct PeerStats {
+    /// Who connects without TLS although this node has certificates. The server adds the clients.
+    pub plain_callers: PlainCallers,
     lanes: [LaneStats; PeerLane::ALL.len()],
     refusals: [Counter; RefusalReason::ALL.len()],
     peers: Mutex<BTreeMap<NodeId, Arc<PeerCounters>>>,

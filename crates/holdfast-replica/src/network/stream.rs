@@ -8,11 +8,11 @@ use bytes::BytesMut;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedReadHalf;
 
 use super::frame::{self, Frame, FrameError};
 use super::limits::{READ_STEP, body_len_max, unacknowledged_max};
 use super::stats::PeerStats;
+use super::tls::ReadHalf;
 use crate::runtime::env::PeerLane;
 
 /// Idle connections are probed, so that one whose peer has vanished does not stay for ever.
@@ -44,14 +44,14 @@ pub(super) enum ReadError {
 
 /// Reads frames. Its buffer grows only as bytes arrive.
 pub(super) struct FrameReader {
-    half: OwnedReadHalf,
+    half: ReadHalf,
     buf: BytesMut,
     lane: PeerLane,
     stats: Arc<PeerStats>,
 }
 
 impl FrameReader {
-    pub(super) fn new(half: OwnedReadHalf, lane: PeerLane, stats: Arc<PeerStats>) -> Self {
+    pub(super) fn new(half: ReadHalf, lane: PeerLane, stats: Arc<PeerStats>) -> Self {
         Self { half, buf: BytesMut::new(), lane, stats }
     }
 

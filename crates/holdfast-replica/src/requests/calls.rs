@@ -10,7 +10,7 @@ use holdfast_core::{
 };
 
 use crate::leader::versions::Upgrade;
-use crate::network::{PeerCounters, PeerStats};
+use crate::network::{PeerCounters, PeerStats, PlainCaller};
 use crate::requests::readiness::{Check, Warning};
 use crate::runtime::env::NodeId;
 use crate::runtime::metrics::MetricsSnapshot;
@@ -71,6 +71,8 @@ pub struct Member {
     pub lag: Option<u64>,
     /// How long ago the leader has last heard from it, in milliseconds; None where that is not known.
     pub last_seen_ms: Option<u64>,
+    /// Who connects to it without TLS although it has certificates.
+    pub plain_callers: Vec<PlainCaller>,
 }
 
 /// How well the cluster can do its work.

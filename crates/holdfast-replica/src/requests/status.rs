@@ -40,6 +40,7 @@ impl<R: Runtime> Inner<R> {
             speaks: self.speaks,
             fitness: Some(self.fitness()),
             stalled: self.stalled_followers(),
+            plain_callers: self.peer_stats.plain_callers.list(),
         }
     }
 
@@ -237,6 +238,7 @@ fn member(
         role,
         voter,
         peer_addr: peer.addr,
+        plain_callers: report.map(|report| report.plain_callers.clone()).unwrap_or_default(),
         client_url: report.map(|report| report.client_url.clone()),
         version: report.map(|report| report.version.clone()),
         speaks: report.map(|report| report.speaks),

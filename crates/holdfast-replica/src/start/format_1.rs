@@ -399,6 +399,7 @@ fn said() -> Vec<(&'static str, Bytes)> {
         fitness: None,
         speaks: range(1, 1),
         stalled: Vec::new(),
+        plain_callers: Vec::new(),
     };
     let addr = || "127.0.0.1:7204".to_owned();
     let storage = StorageId(STORAGE);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use holdfast_core::VersionRange;
+use holdfast_tls::NodeTls;
 use openraft_rt_tokio::TokioRuntime;
 
 use crate::apply::metric_prefixes::MetricPrefixes;
@@ -60,6 +61,8 @@ pub struct NodeOptions {
     pub speaks: VersionRange,
     /// What locks are counted by.
     pub metric_prefixes: MetricPrefixes,
+    /// The certificates for peer connections. None: plain TCP.
+    pub tls: Option<NodeTls>,
 }
 
 /// Where the cluster of a node with an empty folder comes from.
@@ -91,7 +94,7 @@ pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
     let folder = OpenFolder::open::<TokioRuntime>(disk.clone(), node_store, options.node_id, speaks).await?;
     let identity = Arc::new(folder.peer_identity(&options.version));
     let directory = Directory::new(&folder);
-    let peering = Peering::new(identity.clone(), Arc::new(directory.clone()));
+    let peering = Peering::new(identity.clone(), Arc::new(directory.clone())).with_tls(options.tls);
     let transport = Arc::new(AddressBook::new(Arc::new(TcpTransport::new(peering.clone())), listed));
     let replica = NodeReplica::start(ReplicaParts {
         folder,

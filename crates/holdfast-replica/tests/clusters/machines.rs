@@ -54,6 +54,7 @@ impl Machines {
         };
         NodeOptions {
             metric_prefixes: Default::default(),
+            tls: None,
             node_id: id,
             data_dir: self.data_dir(id),
             peer_listener: TcpListener::bind(at).unwrap(),

@@ -14,4 +14,5 @@ mod garbage;
 mod lanes;
 mod refusals;
 mod support;
+mod tls;
 mod versions;

@@ -1,0 +1,69 @@
+//! Nodes with certificates, among themselves and with nodes that have none.
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use holdfast_replica::network::TcpTransport;
+use holdfast_tls::TlsMode::{Both, Only};
+use holdfast_tls::{Authority, NodeTls, RoleNames, Subject, TlsMode, Validity};
+use tempfile::TempDir;
+
+use crate::support::{Listening, call, echo, peering};
+
+/// A node's folder with a CA of its own.
+fn folder() -> TempDir {
+    let folder = TempDir::new().unwrap();
+    let ca = Authority::create(folder.path(), Validity::days(1)).unwrap();
+    ca.issue(&Subject::node("n", &[]).unwrap(), Validity::days(1), folder.path()).unwrap();
+    folder
+}
+
+async fn pair(
+    dials: (&TempDir, Option<TlsMode>),
+    listens: (&TempDir, Option<TlsMode>),
+) -> (TcpTransport, Listening) {
+    let [dials, listens] = [dials, listens].map(|(folder, mode)| {
+        mode.map(|mode| NodeTls::open(folder.path(), mode, RoleNames::default()).unwrap())
+    });
+    (
+        TcpTransport::new(peering(2).with_tls(dials)),
+        Listening::start_as(1, peering(1).with_tls(listens), echo()).await,
+    )
+}
+
+#[tokio::test]
+async fn nodes_connect_unless_one_takes_only_tls_and_the_other_has_no_certificates() {
+    let (folder, modes) = (folder(), [None, Some(Both), Some(Only)]);
+    for case in modes.into_iter().flat_map(|dials| modes.map(|listens| (dials, listens))) {
+        let (transport, node) = pair((&folder, case.0), (&folder, case.1)).await;
+        let answer = call(&transport, &node.address, "hello").await.map_err(|error| error.to_string());
+        match case {
+            (None, Some(Only)) => assert!(answer.unwrap_err().contains("--certs")),
+            (Some(Only), None) => assert!(answer.unwrap_err().contains("--tls both")),
+            _ => assert_eq!(answer.unwrap(), "hello", "{case:?}"),
+        }
+        let listed = node.peering.stats().plain_callers.list();
+        assert_eq!(listed.len(), usize::from(case == (None, Some(Both))), "{case:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_certificate_that_either_side_refuses_causes_no_fallback_to_plain() {
+    let (ours, theirs) = (folder(), folder());
+    let error = async || {
+        let (transport, node) = pair((&ours, Some(Both)), (&theirs, Some(Both))).await;
+        call(&transport, &node.address, "hello").await.unwrap_err().to_string()
+    };
+    assert!(error().await.contains("not issued by a trusted CA"));
+    let both = [&ours, &theirs].map(|folder| std::fs::read(folder.path().join("ca.crt")).unwrap());
+    std::fs::write(ours.path().join("ca.crt"), both.concat()).unwrap();
+    assert!(error().await.contains("has refused this side's certificate"));
+}
+
+#[tokio::test]
+async fn bodies_larger_than_the_socket_buffers_arrive_whole() {
+    let folder = folder();
+    let (transport, node) = pair((&folder, Some(Only)), (&folder, Some(Only))).await;
+    let bodies = [1, 2, 3].map(|byte| Bytes::from(vec![byte; 3 << 20]));
+    let answers = join_all(bodies.clone().map(|body| call(&transport, &node.address, body))).await;
+    assert!(answers.into_iter().map(Result::unwrap).eq(bodies));
+}
