@@ -244,6 +244,13 @@ impl From<Leadership> for Grant {
     }
 }
 
+impl From<Grant> for Leadership {
+    fn from(grant: Grant) -> Self {
+        let Grant { name, owner, token, fence, ttl_ms, expires_in_ms, metadata: value, max_left_ms } = grant;
+        Self { name, owner, token, fence, ttl_ms, expires_in_ms, value, max_left_ms }
+    }
+}
+
 /// Who leads, as everybody may see it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Leader {

@@ -13,6 +13,7 @@ mod request;
 mod session;
 mod steering;
 mod token;
+mod validate;
 mod watching;
 
 pub use access::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
@@ -28,7 +29,7 @@ pub use election::{
     ResignRequest,
 };
 pub use limits::{BODY_LEN_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX};
-pub use many::{AcquireManyRequest, LockItem, ReleaseManyRequest, RenewManyRequest};
+pub use many::{AcquireManyRequest, LockItem, ReleaseManyRequest, RenewManyRequest, parse_lock_name};
 pub use membership::{JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, TransferRequest, Transferred};
 pub use problem::Problem;
 pub use request::{AcquireRequest, InvalidArgument, Once, ReleaseRequest, RenewRequest, SetLimitRequest};
@@ -41,4 +42,5 @@ pub use steering::{
     ForceReleaseRequest, ForceReleased,
 };
 pub use token::{Token, TokenError};
+pub use validate::{Acquisition, Validate};
 pub use watching::{DoneRun, EventReset, LockEvent, PastHold, PastHolds, Why};

@@ -102,7 +102,7 @@ impl AcquireManyRequest {
                 field: format!("locks[{at}].{}", error.field).into(),
                 what: error.what,
             };
-            let name = parse_name("name", &item.name).map_err(inside)?;
+            let name = parse_lock_name("name", &item.name).map_err(inside)?;
             Ok((name, parse_share(item.mode, item.limit, item.permits).map_err(inside)?))
         };
         self.locks.iter().enumerate().map(item).collect()
@@ -209,10 +209,11 @@ impl ReleaseManyRequest {
 
 fn parse_names(names: &[String]) -> Result<Vec<LockName>, InvalidArgument> {
     check_len("names", names.len())?;
-    names.iter().enumerate().map(|(at, name)| parse_name(&format!("names[{at}]"), name)).collect()
+    names.iter().enumerate().map(|(at, name)| parse_lock_name(&format!("names[{at}]"), name)).collect()
 }
 
-fn parse_name(field: &str, name: &str) -> Result<LockName, InvalidArgument> {
+/// Checks a lock's name. The error names `field`.
+pub fn parse_lock_name(field: &str, name: &str) -> Result<LockName, InvalidArgument> {
     LockName::new(name).map_err(|error| {
         let rule = "a lock's name has 1 to 512 bytes of UTF-8 without control characters";
         InvalidArgument::new(field.to_owned(), format_args!("{error}; {rule}"))

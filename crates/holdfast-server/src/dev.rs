@@ -15,9 +15,10 @@ use tokio::task::JoinSet;
 
 use self::stored::Shape;
 use crate::config::ServeOptions;
-use crate::front::told_to_stop;
+use crate::connections::stop_requested;
+use crate::error::ServeError;
 use crate::listen::{Listeners, bind, bind_all, listen_error};
-use crate::node::{Node, ServeError};
+use crate::node::Node;
 
 /// A node's peer port is this much above its client port.
 const PEER_PORT_OFFSET: u16 = 100;
@@ -159,7 +160,7 @@ fn run_all(all: Vec<Node>, temporary: Option<TempDir>) -> DevCluster {
     let mut nodes = JoinSet::new();
     for node in all {
         let mut stopped = stopped.clone();
-        nodes.spawn(async move { node.run(told_to_stop(&mut stopped)).await });
+        nodes.spawn(async move { node.run(stop_requested(&mut stopped)).await });
     }
     DevCluster { urls, replicas, nodes, stop, temporary }
 }

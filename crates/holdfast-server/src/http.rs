@@ -1,34 +1,26 @@
-//! The HTTP API.
+//! What all routes share: the state, the middleware, extractors, responses and errors.
 
-mod answer;
-mod backups;
-mod elections;
-mod failure;
-mod handlers;
-mod json;
-mod many;
-mod membership;
+mod app;
+mod body;
+mod call;
+mod error;
+mod extract;
+mod middleware;
 mod origin;
-mod percent;
-mod query;
-mod readiness;
-mod request_body;
 mod request_id;
 mod request_log;
+mod response;
 mod route;
-mod service;
-mod session_handlers;
-mod steering;
-mod terraform;
-pub(crate) mod tokens;
-mod watching;
 
-pub(crate) use self::answer::{Answer, Reply};
-pub(crate) use self::backups::next_piece;
-pub(crate) use self::failure::{Failure, PROBLEM_JSON, RETRY_AFTER_MAX_S};
-pub(crate) use self::origin::{PageHosts, Side};
+pub(crate) use self::app::{App, AppState};
+pub(crate) use self::body::{JsonBytes, Valid, ValidOrDefault};
+pub(crate) use self::call::Call;
+pub use self::call::with_request;
+pub(crate) use self::error::{ApiError, ApiResult, PROBLEM_JSON, RETRY_AFTER_MAX_S};
+pub(crate) use self::extract::{Id, Name, Query};
+pub(crate) use self::middleware::RouteLayer;
+pub(crate) use self::origin::{PageHosts, is_from_browser};
 pub(crate) use self::request_id::REQUEST_ID_LEN_MAX;
 pub(crate) use self::request_log::RequestLog;
-pub(crate) use self::route::Route;
-pub(crate) use self::service::Service;
-pub(crate) use self::watching::come_back_later;
+pub(crate) use self::response::{Deferred, JSON, grant_response, typed};
+pub(crate) use self::route::{Parameters, Route};

@@ -10,7 +10,7 @@ use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::TcpStream;
 
 use crate::config::ServeConfig;
-use crate::node::ServeError;
+use crate::error::ServeError;
 
 /// Connections that may wait to be accepted.
 const BACKLOG: i32 = 4096;

@@ -15,14 +15,13 @@ use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
 
 use self::backups::BackupMetrics;
-pub(crate) use self::http::{Cut, HttpMetrics};
+pub(crate) use self::http::{CloseReason, HttpMetrics, RouteMetrics};
+pub(crate) use self::locks::LockMetrics;
 use self::locks::LockNumbers;
-pub(crate) use self::locks::{Asked, LockMetrics};
 use self::node::NodeMetrics;
 use self::process::ProcessMetrics;
-use crate::ailments::Stalls;
-use crate::process::Process;
-use crate::scheduled::BackupNumbers;
+use crate::backups::BackupStats;
+use crate::process::{Process, Stalls};
 
 /// Of the text that [`encode`] makes.
 pub(crate) const CONTENT_TYPE: &str = prometheus_text::CONTENT_TYPE;
@@ -35,7 +34,7 @@ pub(crate) struct Numbers<'a> {
     pub(crate) groups: Vec<PrefixMetrics>,
     /// Of this node's own calls.
     pub(crate) locks: &'a Arc<LockMetrics>,
-    pub(crate) backups: &'a Arc<BackupNumbers>,
+    pub(crate) backups: &'a Arc<BackupStats>,
     pub(crate) http: &'a Arc<HttpMetrics>,
     /// How often and how long the process stood still.
     pub(crate) stalls: Stalls,

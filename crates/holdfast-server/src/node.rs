@@ -1,27 +1,28 @@
 //! One node: its replica, its listeners, and its life from start to stop.
 
+mod liveness;
+mod startup;
+
 use std::convert::Infallible;
 use std::future::Future;
-use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_api::JoinRequest;
 use holdfast_core::VersionRange;
-use holdfast_replica::start::{NodeOptions, NodeReplica, OpenError, StartMode, open};
+use holdfast_replica::start::{NodeOptions, NodeReplica, StartMode, open};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::ailments;
+pub use self::liveness::Liveness;
 use crate::config::{BackupPlan, ServeConfig};
-use crate::front::{self, DRAIN_TIMEOUT, Pulse, Pulses, pulse};
-use crate::http::{PageHosts, RequestLog, Service};
+use crate::connections::{AcceptLoopProbe, ConnectionDriver, Connections, DRAIN_TIMEOUT, ProbeResponder};
+use crate::error::ServeError;
+use crate::http::{App, PageHosts, RequestLog};
 use crate::listen::{ClientListeners, Listeners, listen_error};
-use crate::opening;
-use crate::scheduled;
 use crate::traces::Traces;
-use crate::vitals::Vitals;
+use crate::{backups, health, routes};
 
 /// What the program says of itself.
 const VERSION: &str = match cfg!(feature = "next-version") {
@@ -34,45 +35,19 @@ const REPLICA_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(6);
 pub const STOP_TIMEOUT: Duration =
     REPLICA_SHUTDOWN_TIMEOUT.saturating_add(DRAIN_TIMEOUT).saturating_add(REPLICA_SHUTDOWN_TIMEOUT);
 
-/// Why a node did not start, or had to stop.
-#[derive(Debug, thiserror::Error)]
-pub enum ServeError {
-    /// A listener cannot be had.
-    #[error("cannot listen on {addr}: {source}")]
-    Listen {
-        /// As it was given.
-        addr: String,
-        /// What the operating system said.
-        source: io::Error,
-    },
-    /// The replica did not start.
-    #[error(transparent)]
-    Open(#[from] OpenError),
-    /// The options of a development cluster cannot be used.
-    #[error("{0}")]
-    Refused(String),
-    /// The folder of a development cluster cannot be made.
-    #[error("cannot make a folder for the cluster: {0}")]
-    Folder(io::Error),
-    /// The replica has stopped by itself.
-    #[error("the node cannot go on: {0}")]
-    Failed(String),
-}
-
 /// A node that is open. It serves clients once [`Node::run`] is polled.
 #[derive(Debug)]
 pub struct Node {
     replica: NodeReplica,
-    service: Arc<Service>,
-    traces: Option<Traces>,
+    app: Arc<App>,
     client_listeners: ClientListeners,
     client_url: String,
     peer_addr: String,
     join: Vec<String>,
     backups: Option<BackupPlan>,
     idle_timeout: Duration,
-    pulse: Pulse,
-    pulses: Pulses,
+    probe: AcceptLoopProbe,
+    probes: ProbeResponder,
 }
 
 /// A node that is to join a cluster.
@@ -120,7 +95,8 @@ impl Node {
         // A task of its own: opening a folder may keep this one busy for seconds.
         let client_listeners = Arc::new(client_listeners);
         let mut meanwhile = JoinSet::new();
-        meanwhile.spawn(opening::answer_meanwhile(client_listeners.clone()));
+        meanwhile
+            .spawn(startup::serve(client_listeners.clone(), ConnectionDriver::new(routes::startup_router())));
         let replica = open(NodeOptions {
             node_id: config.node_id,
             data_dir: config.data_dir,
@@ -141,23 +117,20 @@ impl Node {
         meanwhile.shutdown().await;
         let client_listeners = Arc::into_inner(client_listeners).expect("the task that shared it has ended");
         let log = RequestLog::new(config.slow_request);
-        let page_hosts = PageHosts::of_node(&client_url, &config.page_hosts);
-        let service =
-            Service::new(replica.clone(), version, request_id_prefix(), page_hosts, log, traces.clone());
-        let service = Arc::new(service);
-        let (pulse, pulses) = pulse();
+        let page_hosts = PageHosts::of_node(&client_url, &config.page_hosts).await;
+        let app = Arc::new(App::new(replica.clone(), version, page_hosts, log, traces));
+        let (probe, probes) = AcceptLoopProbe::new();
         Ok(Self {
             replica,
-            service,
-            traces,
+            app,
             client_listeners,
             client_url,
             peer_addr,
             join: config.join,
             backups: config.backups,
             idle_timeout: config.idle_timeout,
-            pulse,
-            pulses,
+            probe,
+            probes,
         })
     }
 
@@ -172,8 +145,8 @@ impl Node {
     }
 
     /// How the node is, while it runs.
-    pub fn vitals(&self) -> Vitals {
-        Vitals::new(self.service.clone(), self.pulse.clone())
+    pub fn liveness(&self) -> Liveness {
+        Liveness::new(self.app.clone(), self.probe.clone())
     }
 
     /// What there is to know for joining, if the node was told to.
@@ -189,23 +162,22 @@ impl Node {
     /// # Errors
     /// The replica has stopped by itself: the process has to exit.
     pub async fn run(self, shutdown: impl Future<Output = ()>) -> Result<(), ServeError> {
-        let Self {
-            replica,
-            service,
-            traces,
-            client_listeners,
-            client_url,
-            pulses,
-            backups,
-            idle_timeout,
-            ..
-        } = self;
+        let Self { replica, app, client_listeners, client_url, probes, backups, idle_timeout, .. } = self;
         let (stop, stopped) = watch::channel(false);
-        let mut front = pin!(front::run(client_listeners, service.clone(), idle_timeout, pulses, stopped));
-        let numbers = service.backup_numbers();
+        let connections = Arc::new(Connections {
+            driver: ConnectionDriver::new(routes::router(&app)),
+            metrics: app.metrics.clone(),
+            long_calls: app.long_calls.clone(),
+            idle_timeout,
+        });
+        let mut accept_loop = pin!(connections.run(client_listeners, probes, stopped));
+        let problems = {
+            let app = app.clone();
+            move || routes::problems(&app)
+        };
         let scheduled = async {
             match &backups {
-                Some(plan) => scheduled::run(&replica, plan, &numbers).await,
+                Some(plan) => backups::run(&replica, plan, &app.backups).await,
                 None => std::future::pending().await,
             }
         };
@@ -216,33 +188,28 @@ impl Node {
                 tracing::error!(reason, "the node cannot go on");
                 return Err(ServeError::Failed(reason));
             }
-            () = front.as_mut() => unreachable!("clients are served until the node stops"),
+            () = accept_loop.as_mut() => unreachable!("clients are served until the node stops"),
             () = scheduled => unreachable!("backups are taken until the node stops"),
-            () = ailments::watch(&service, replica.node_id()) => unreachable!("the watch has no end"),
+            () = health::watch(&app.health, replica.node_id(), problems) => unreachable!("the watch has no end"),
         }
         tracing::info!(node_id = replica.node_id(), "shutting down");
-        service.close();
+        app.close();
         let end = async {
             if tokio::time::timeout(REPLICA_SHUTDOWN_TIMEOUT, replica.drain()).await.is_err() {
                 tracing::warn!("leadership was not handed over in time");
             }
             stop.send_replace(true);
         };
-        tokio::join!(end, front);
+        tokio::join!(end, accept_loop);
         if tokio::time::timeout(REPLICA_SHUTDOWN_TIMEOUT, replica.shutdown()).await.is_err() {
             tracing::warn!("the replica did not come to an end in time");
         }
-        if let Some(traces) = traces {
+        if let Some(traces) = &app.traces {
             traces.shutdown().await;
         }
         tracing::info!(node_id = replica.node_id(), "stopped");
         Ok(())
     }
-}
-
-/// Request ids need to be told apart, not to be secret: without randomness, the process id will do.
-fn request_id_prefix() -> u32 {
-    getrandom::u32().unwrap_or_else(|_| std::process::id())
 }
 
 /// Runs one node from start to stop. One that is to join a cluster is let in by `join`, which says why if it is not. Once the
@@ -255,7 +222,7 @@ pub async fn serve<J: Future<Output = Result<(), String>>, A: Future<Output = In
     listeners: Listeners,
     shutdown: impl Future<Output = ()>,
     join: impl FnOnce(Candidate) -> J,
-    accompany: impl FnOnce(Vitals) -> A,
+    accompany: impl FnOnce(Liveness) -> A,
     born: impl FnOnce(String),
 ) -> Result<(), ServeError> {
     let mut shutdown = pin!(shutdown);
@@ -285,7 +252,7 @@ pub async fn serve<J: Future<Output = Result<(), String>>, A: Future<Output = In
             () = told => {}
         }
     };
-    let accompanied = accompany(node.vitals());
+    let accompanied = accompany(node.liveness());
     tokio::select! {
         ran = node.run(stop) => ran?,
         never = accompanied => match never {},

@@ -20,6 +20,13 @@ pub(crate) fn log_lines_dropped() -> u64 {
     LOG_LINES_DROPPED.load(Ordering::Relaxed)
 }
 
+/// How often the process was paused, and for how long in total.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Stalls {
+    pub(crate) count: u64,
+    pub(crate) total: Duration,
+}
+
 /// One look. What the operating system does not tell is left out.
 #[derive(Debug, Default)]
 pub(crate) struct Process {

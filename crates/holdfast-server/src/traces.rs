@@ -1,8 +1,7 @@
 //! OpenTelemetry traces, sent to a collector over OTLP.
 //!
-//! The spans of a request are made once it is answered, from the steps that it went through: nothing is done for them while
-//! it is worked on, and nothing at all where no collector is given. They are handed to the library's batch, whose queue is
-//! bounded; a collector that is slow or away costs spans and nothing else.
+//! The spans of a request are built from its recorded steps after it is answered. They go into the library's bounded
+//! queue, so a slow or absent collector only loses spans.
 
 mod exporter;
 
@@ -23,7 +22,7 @@ use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider};
 use self::exporter::exporter;
 use crate::config::TraceConfig;
 
-/// How long the last spans get to leave as the node stops.
+/// How long the export of the last spans may take at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Makes spans and sends them. Cheap to clone.
@@ -37,24 +36,22 @@ struct Inner {
     propagator: TraceContextPropagator,
 }
 
-/// A request that was answered, as a trace shows it.
+/// An answered request, for its trace and its log line.
 #[derive(Debug)]
-pub(crate) struct Traced<'a> {
+pub(crate) struct RequestSummary<'a> {
     pub(crate) method: &'a str,
-    pub(crate) route: Option<&'static str>,
-    /// Of the lock, or the election, that it is about. None where it could be a secret.
-    pub(crate) lock: Option<String>,
-    pub(crate) request_id: &'a str,
+    pub(crate) route: Option<&'a str>,
+    /// The lock or election.
+    pub(crate) name: Option<&'a str>,
     /// None for a success.
     pub(crate) code: Option<ErrorCode>,
     pub(crate) took: Duration,
-    /// Counted from the beginning of the request.
+    /// Their times count from the start of the request.
     pub(crate) steps: &'a [Step],
-    pub(crate) parent: Context,
 }
 
 impl Traces {
-    /// Within a runtime only, which does the sending.
+    /// Starts the exporter on the current tokio runtime.
     ///
     /// # Errors
     /// What is wrong with the configuration.
@@ -81,7 +78,7 @@ impl Traces {
     pub(crate) async fn shutdown(&self) {
         let provider = self.0.provider.clone();
         let shut = move || provider.shutdown_with_timeout(SHUTDOWN_TIMEOUT);
-        // The exporter has told of it already if the collector does not take them.
+        // The exporter has already logged a failure.
         let _ = tokio::task::spawn_blocking(shut).await;
     }
 
@@ -90,18 +87,17 @@ impl Traces {
         self.0.propagator.extract_with_context(&Context::new(), &Headers(headers))
     }
 
-    /// A request was answered just now.
-    pub(crate) fn answered(&self, traced: &Traced<'_>) {
-        let (tracer, parent) = (&self.0.tracer, &traced.parent);
+    /// Records the spans of a request that was just answered.
+    pub(crate) fn answered(&self, request: &RequestSummary<'_>, request_id: &str, parent: &Context) {
         let now = SystemTime::now();
-        let begun = now.checked_sub(traced.took).unwrap_or(now);
-        let mut span = tracer.build_with_context(root(traced, begun), parent);
-        if let Some(code) = traced.code.filter(|code| code.status() >= 500) {
+        let begun = now.checked_sub(request.took).unwrap_or(now);
+        let mut span = self.0.tracer.build_with_context(root(request, request_id, begun), parent);
+        if let Some(code) = request.code.filter(|code| code.status() >= 500) {
             span.set_status(Status::error(code.as_str()));
         }
         let within = parent.with_remote_span_context(span.span_context().clone());
         if span.is_recording() {
-            self.add_steps(traced.steps, begun, &within);
+            self.add_steps(request.steps, begun, &within);
         }
         span.end_with_timestamp(now);
     }
@@ -111,7 +107,7 @@ impl Traces {
         for step in steps {
             match step.kind {
                 StepKind::Commit | StepKind::Forward(_) => inner.push(step),
-                // What was part of it has ended, and is written down, before.
+                // The steps inside a proposal end, and are recorded, before it.
                 StepKind::Propose => {
                     let within = self.add(step, begun, parent);
                     inner.drain(..).for_each(|part| drop(self.add(part, begun, &within)));
@@ -121,7 +117,7 @@ impl Traces {
         }
     }
 
-    /// Gives the context for what happened within the step.
+    /// Adds the span of a step. Returns the context for its children.
     fn add(&self, step: &Step, begun: SystemTime, parent: &Context) -> Context {
         let mut builder = SpanBuilder::from_name(step.kind.name()).with_start_time(begun + step.began);
         if let StepKind::Forward(leader) = step.kind {
@@ -136,20 +132,20 @@ impl Traces {
 }
 
 /// The span of the request itself, named as OpenTelemetry's conventions for HTTP have it.
-fn root(traced: &Traced<'_>, begun: SystemTime) -> SpanBuilder {
-    let name = match traced.route {
-        Some(route) => format!("{} {route}", traced.method),
-        None => traced.method.to_owned(),
+fn root(request: &RequestSummary<'_>, request_id: &str, begun: SystemTime) -> SpanBuilder {
+    let name = match request.route {
+        Some(route) => format!("{} {route}", request.method),
+        None => request.method.to_owned(),
     };
-    let status = traced.code.map_or(200, ErrorCode::status);
+    let status = request.code.map_or(200, ErrorCode::status);
     let mut attributes = vec![
-        KeyValue::new("http.request.method", traced.method.to_owned()),
+        KeyValue::new("http.request.method", request.method.to_owned()),
         KeyValue::new("http.response.status_code", i64::from(status)),
-        KeyValue::new("holdfast.code", traced.code.map_or("ok", ErrorCode::as_str)),
-        KeyValue::new("holdfast.request_id", traced.request_id.to_owned()),
+        KeyValue::new("holdfast.code", request.code.map_or("ok", ErrorCode::as_str)),
+        KeyValue::new("holdfast.request_id", request_id.to_owned()),
     ];
-    attributes.extend(traced.route.map(|route| KeyValue::new("http.route", route)));
-    attributes.extend(traced.lock.clone().map(|lock| KeyValue::new("holdfast.lock", lock)));
+    attributes.extend(request.route.map(|route| KeyValue::new("http.route", route.to_owned())));
+    attributes.extend(request.name.map(|lock| KeyValue::new("holdfast.lock", lock.to_owned())));
     SpanBuilder::from_name(name)
         .with_kind(SpanKind::Server)
         .with_start_time(begun)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_server::{Listeners, ServeConfig, ServeOptions, TraceConfig, Vitals};
+use holdfast_server::{Listeners, ServeConfig, ServeOptions, TraceConfig, Liveness};
 
 use crate::args::{LogArgs, ServeArgs};
 use crate::exit::Failure;
@@ -40,8 +40,8 @@ fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
             manager.is_stopping().await;
         };
         let manager = &manager;
-        let accompany = |node: Vitals| async move {
-            manager.accompany(|| node.standing(), async || node.answers().await).await
+        let accompany = |node: Liveness| async move {
+            manager.accompany(|| node.status_line(), async || node.answers().await).await
         };
         let born = |id| identity.tell_cluster(id);
         holdfast_server::serve(config, listeners, stopping, join::join, accompany, born)

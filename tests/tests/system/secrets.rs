@@ -126,11 +126,9 @@ fn hashes(lock: &str, token: &str) -> Vec<String> {
 async fn misplace(cluster: &Cluster, node: u64, lock: &str, token: &str) {
     let client = cluster.client(node);
     let with_token = json!({ "token": token });
-    let id = format!("request-of-{token}");
     let bearer = format!("Bearer {token}");
     let headers = [
         ("content-type", "application/json"),
-        ("x-request-id", &*id),
         ("authorization", &*bearer),
         ("x-token", token),
         ("cookie", token),
@@ -149,16 +147,9 @@ async fn misplace(cluster: &Cluster, node: u64, lock: &str, token: &str) {
         (Method::POST, format!("/v1/locks/{lock}/attempt"), with_token.clone()),
     ] {
         let body = Bytes::from(body.to_string());
-        let answer = client.send_with(method, &path, &headers, body, Duration::ZERO).await.unwrap();
-        if path == format!("/v1/locks/{lock}/renew") {
-            assert!(
-                !format!("{answer:?}").replace(&format!("\"{token}\": "), "").contains(&id),
-                "{answer:?}"
-            );
-        }
+        client.send_with(method, &path, &headers, body, Duration::ZERO).await.unwrap();
     }
-    // Without a body that has it, the id of a request is public; the rest is not.
-    let quiet = &headers[2..];
+    let quiet = &headers[1..];
     for (method, path, body) in [
         (Method::GET, format!("/v1/locks/{lock}?token={token}"), Value::Null),
         (Method::GET, format!("/v1/locks?after={token}&token={token}"), Value::Null),

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use crate::node::ServeError;
+use crate::error::ServeError;
 
 /// Lies beside the folders of the nodes.
 const FILE: &str = "dev-cluster";

@@ -1,11 +1,9 @@
-//! Which pages may reach a node through the browser of somebody who has merely opened them.
+//! Protects the API from cross-site requests and DNS rebinding.
 //!
-//! Programs send no `Origin`; browsers send it with every request that could change something, and no page can leave it out.
-//! So a request that has one is served only to pages of the node itself: their origin is the host that is asked, and that host
-//! is one that nobody else can point at this node.
+//! Programs send no `Origin` header. Browsers send it with every write. A request with an `Origin` is served only if
+//! the origin equals the requested host, and no attacker can point that host's name at this node.
 //!
-//! That leaves a page whose own name is suddenly pointed at this machine (DNS rebinding): its reads have no `Origin`. Over
-//! loopback, where such a page finds a node that nobody else reaches, the host that is asked has to be known.
+//! After DNS rebinding, a page's reads have no `Origin`. So a request over loopback must also name a known host.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -16,12 +14,11 @@ use hyper::http::request::Parts;
 use hyper::http::uri::{Authority, Scheme};
 use hyper::{HeaderMap, Uri};
 
-use super::failure::Failure;
+use super::error::ApiError;
 
-/// Where a machine keeps the names that it gives addresses by itself.
 const HOSTS_FILE: &str = "/etc/hosts";
-/// Browsers send them, and let no page change them.
-const OF_BROWSERS: [HeaderName; 4] =
+/// Headers that browsers set and that a page cannot change.
+const BROWSER_HEADERS: [HeaderName; 4] =
     [ORIGIN, REFERER, HeaderName::from_static("sec-fetch-site"), HeaderName::from_static("sec-fetch-mode")];
 
 /// The names under which a node has pages.
@@ -29,7 +26,7 @@ const OF_BROWSERS: [HeaderName; 4] =
 pub(crate) struct PageHosts {
     /// Its advertised name, and those that operators have listed.
     of_pages: BTreeSet<String>,
-    /// What this machine calls itself: good for reads over loopback.
+    /// The machine's own names. They are accepted for reads over loopback.
     of_machine: BTreeSet<String>,
 }
 
@@ -44,9 +41,9 @@ pub(crate) enum Side {
 
 impl PageHosts {
     /// The names of a node that clients reach by this URL, on this machine.
-    pub(crate) fn of_node(client_url: &str, listed: &[String]) -> Self {
+    pub(crate) async fn of_node(client_url: &str, listed: &[String]) -> Self {
         // Without the file there are no such names.
-        Self::new(client_url, listed, &std::fs::read_to_string(HOSTS_FILE).unwrap_or_default())
+        Self::new(client_url, listed, &tokio::fs::read_to_string(HOSTS_FILE).await.unwrap_or_default())
     }
 
     fn new(client_url: &str, listed: &[String], hosts_file: &str) -> Self {
@@ -58,7 +55,7 @@ impl PageHosts {
     }
 
     /// Refuses what a browser sends for a page that is not the node's own.
-    pub(super) fn check(&self, head: &Parts, side: Side) -> Result<(), Failure> {
+    pub(super) fn check(&self, head: &Parts, side: Side) -> Result<(), ApiError> {
         let mut origins = head.headers.get_all(ORIGIN).iter();
         let Some(origin) = origins.next() else {
             let is_known = || Host::of(head).is_none_or(|host| self.is_of_this_machine(host.name));
@@ -78,7 +75,7 @@ impl PageHosts {
             || self.of_pages.contains(&host.to_ascii_lowercase())
     }
 
-    /// A name without a dot is none that anybody outside of the own network can point anywhere.
+    /// An attacker outside the local network cannot control a name without a dot.
     fn is_of_this_machine(&self, host: &str) -> bool {
         !host.contains('.') || self.has_pages(host) || self.of_machine.contains(&host.to_ascii_lowercase())
     }
@@ -114,8 +111,8 @@ impl<'a> Host<'a> {
 }
 
 /// Whether a browser has sent this, for whatever page.
-pub(crate) fn is_of_browser(headers: &HeaderMap) -> bool {
-    OF_BROWSERS.iter().any(|name| headers.contains_key(name))
+pub(crate) fn is_from_browser(headers: &HeaderMap) -> bool {
+    BROWSER_HEADERS.iter().any(|name| headers.contains_key(name))
 }
 
 /// The names that a line of the hosts file gives a loopback address.
@@ -131,16 +128,16 @@ fn is_address(host: &str) -> bool {
     bare.parse::<IpAddr>().is_ok()
 }
 
-fn foreign_page() -> Failure {
-    Failure::new(
+fn foreign_page() -> ApiError {
+    ApiError::new(
         ErrorCode::ForeignOrigin,
         "A browser has sent this for a page that is not this node's own; nothing was done. If the page is yours, serve it \
          under the host that it asks, and list that host in page_hosts.",
     )
 }
 
-fn unknown_host() -> Failure {
-    Failure::new(
+fn unknown_host() -> ApiError {
+    ApiError::new(
         ErrorCode::ForeignOrigin,
         "This came in over loopback for a host that is not known to be this node; nothing was done. Ask localhost, or list \
          the host in page_hosts: a proxy on this machine may need that.",

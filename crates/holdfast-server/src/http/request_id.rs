@@ -25,11 +25,11 @@ impl RequestIds {
     /// The client's id, if it gives one that is printable ASCII and not too long.
     pub(crate) fn given(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         let id = headers.get(X_REQUEST_ID).filter(|id| is_acceptable(id))?;
-        // A copy, or whoever keeps the id would keep all that was read with it.
+        // Copied, because the header value would keep the whole read buffer alive.
         HeaderValue::from_bytes(id.as_bytes()).ok()
     }
 
-    /// A new one: `PREFIX-COUNT`, both hexadecimal.
+    /// Makes an id of the form `PREFIX-COUNT`, both hexadecimal.
     pub(crate) fn make(&self) -> HeaderValue {
         let count = self.next.fetch_add(1, Ordering::Relaxed);
         let mut id = Vec::with_capacity(25);
@@ -40,7 +40,7 @@ impl RequestIds {
     }
 }
 
-/// Writes a number with at least so many digits. `format!` takes a fiftieth of a request's instructions for it.
+/// Appends a number in hexadecimal. `format!` would take 2 % of a request's instructions.
 fn push_hex(to: &mut Vec<u8>, number: u64, digits_min: u32) {
     let digits = (u64::BITS - number.leading_zeros()).div_ceil(4).max(digits_min);
     to.extend((0..digits).rev().map(|digit| b"0123456789abcdef"[(number >> (4 * digit) & 0xf) as usize]));

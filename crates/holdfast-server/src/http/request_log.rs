@@ -1,4 +1,4 @@
-//! The line of each request: what is slow, and how often that is told.
+//! Logs each request at debug level, and slow requests as rate-limited warnings.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -7,27 +7,16 @@ use std::time::{Duration, Instant};
 use holdfast_api::ErrorCode;
 use holdfast_replica::runtime::request_timing::{Step, StepKind};
 
-/// Slow requests that are told of within a window.
+use crate::traces::RequestSummary;
+
+/// How many slow requests are logged per window.
 const LINES_MAX: u64 = 10;
 const WINDOW: Duration = Duration::from_secs(10);
-
-/// A request that was answered.
-#[derive(Debug)]
-pub(super) struct Answered<'a> {
-    pub(super) method: &'a str,
-    pub(super) route: &'static str,
-    /// As it stands in the path; for those who asked for everything. None where it could be a secret.
-    pub(super) name: Option<&'a str>,
-    /// None for a success.
-    pub(super) code: Option<ErrorCode>,
-    pub(super) took: Duration,
-    pub(super) steps: &'a [Step],
-}
 
 /// Writes the lines.
 #[derive(Debug)]
 pub(crate) struct RequestLog {
-    /// Zero: nothing is slow.
+    /// The threshold for slow requests. Zero disables the warning.
     slow: Duration,
     suppressed: AtomicU64,
     window: Mutex<Window>,
@@ -45,8 +34,9 @@ impl RequestLog {
         Self { slow, suppressed: AtomicU64::new(0), window }
     }
 
-    pub(super) fn answered(&self, answered: &Answered<'_>) {
-        let Answered { method, route, code, took, steps, .. } = *answered;
+    pub(super) fn answered(&self, answered: &RequestSummary<'_>) {
+        let RequestSummary { method, route, code, took, steps, .. } = *answered;
+        let route = route.unwrap_or("none");
         let status = code.map_or(200, ErrorCode::status);
         let code_text = code.map_or("ok", ErrorCode::as_str);
         let waited = waited(steps);
@@ -54,7 +44,7 @@ impl RequestLog {
         if code == Some(ErrorCode::Internal) {
             tracing::error!(method, route, status, code = code_text, took_ms, "request failed");
         } else if self.is_slow(took.saturating_sub(waited)) {
-            if self.may_tell(Instant::now()) {
+            if self.may_log(Instant::now()) {
                 let (spent_on, waited_for) = (spent_on(steps), waited_for(steps));
                 let work_ms = took_ms - waited_ms;
                 tracing::warn!(
@@ -74,7 +64,7 @@ impl RequestLog {
             let name = answered.name;
             tracing::debug!(method, route, name, status, code = code_text, took_ms, waited_ms, "request");
         }
-        self.tell_suppressed(Instant::now());
+        self.log_suppressed(Instant::now());
     }
 
     fn is_slow(&self, work: Duration) -> bool {
@@ -82,7 +72,7 @@ impl RequestLog {
     }
 
     /// Whether there is room for one more line; counts it as suppressed if not.
-    fn may_tell(&self, now: Instant) -> bool {
+    fn may_log(&self, now: Instant) -> bool {
         let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
         if now.saturating_duration_since(window.begun) >= WINDOW {
             *window = Window { begun: now, lines: 0 };
@@ -95,8 +85,8 @@ impl RequestLog {
         may
     }
 
-    /// Says how many lines were left out, once their window is over and any request comes by.
-    fn tell_suppressed(&self, now: Instant) {
+    /// Logs how many lines were suppressed, at the first request after their window.
+    fn log_suppressed(&self, now: Instant) {
         if let Some(count) = self.take_suppressed(now) {
             tracing::warn!(count, "more slow requests were not logged one by one");
         }
@@ -116,21 +106,21 @@ fn ms(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// How long the request has waited by its client's own wish, or for its client.
+/// The time spent waiting for a lock, an event or the client. It does not count as slow.
 fn waited(steps: &[Step]) -> Duration {
     steps.iter().filter(|step| step.kind.waits_for().is_some()).map(|step| step.took).sum()
 }
 
-/// For what it has waited longest.
+/// Names the longest wait.
 fn waited_for(steps: &[Step]) -> Option<&'static str> {
     let waits = steps.iter().filter_map(|step| Some((step.took, step.kind.waits_for()?)));
     waits.max_by_key(|(took, _)| *took).map(|(_, what)| what)
 }
 
-/// The work that has taken longest.
+/// Names the longest step that is not a wait.
 fn spent_on(steps: &[Step]) -> Option<&'static str> {
     let work = steps.iter().filter(|step| step.kind.waits_for().is_none());
-    // What is within a proposal says more than the proposal itself.
+    // A step inside a proposal is more specific than the proposal.
     let inner = work.clone().filter(|step| step.kind != StepKind::Propose).max_by_key(|step| step.took);
     let longest = work.max_by_key(|step| step.took)?;
     let inner = inner.filter(|inner| inner.took >= longest.took / 2);
@@ -174,21 +164,21 @@ mod tests {
     fn a_storm_of_slow_requests_is_a_few_lines_and_a_count() {
         let log = RequestLog::new(Duration::from_millis(1));
         let begun = Instant::now();
-        let told = (0..1_000).filter(|_| log.may_tell(begun)).count() as u64;
-        assert_eq!(told, LINES_MAX);
+        let logged = (0..1_000).filter(|_| log.may_log(begun)).count() as u64;
+        assert_eq!(logged, LINES_MAX);
         assert_eq!(log.take_suppressed(begun), None);
         let later = begun + WINDOW;
         assert_eq!(log.take_suppressed(later), Some(1_000 - LINES_MAX));
         assert_eq!(log.take_suppressed(later), None);
-        assert!(log.may_tell(later));
+        assert!(log.may_log(later));
     }
 
     #[test]
     fn a_count_is_told_also_if_the_next_window_begins_with_a_line() {
         let log = RequestLog::new(Duration::from_millis(1));
         let begun = Instant::now();
-        assert_eq!((0..=LINES_MAX).filter(|_| !log.may_tell(begun)).count(), 1);
-        assert!(log.may_tell(begun + WINDOW));
+        assert_eq!((0..=LINES_MAX).filter(|_| !log.may_log(begun)).count(), 1);
+        assert!(log.may_log(begun + WINDOW));
         assert_eq!(log.take_suppressed(begun + WINDOW), Some(1));
     }
 }

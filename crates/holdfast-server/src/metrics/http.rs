@@ -1,17 +1,18 @@
-//! What the HTTP side counts. Counting is a few additions to atomics: no lock, no allocation, no map.
+//! Metrics of connections and requests. Counting a request takes a few atomic additions and no lock.
 
-use std::array;
-use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use std::{array, fmt};
 
 use holdfast_api::ErrorCode;
+use holdfast_replica::runtime::histogram::Distribution;
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::exemplar::Exemplar;
+use prometheus_client::encoding::DescriptorEncoder;
 
-use crate::http::Route;
+use super::out::Out;
 
 /// Upper bounds of the duration buckets, in seconds. The long ones are for attempts that wait.
 const BOUNDS: [f64; 17] = [
@@ -35,44 +36,66 @@ const BOUNDS: [f64; 17] = [
 ];
 /// One for success, and one for each error code.
 const CODES: usize = ErrorCode::ALL.len() + 1;
-/// One for each route, and one for all other paths.
-const ROUTES: usize = Route::ALL.len() + 1;
 
-/// Why the node has ended a client's connection.
+/// Why the node closed a client's connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cut {
-    /// No request was in flight for long, or the head of one came too slowly.
+pub(crate) enum CloseReason {
+    /// It had no request for too long, or a request head arrived too slowly.
     Idle,
-    /// No request was in flight, and others wanted to come in.
-    Room,
-    /// It sent what is no HTTP.
+    /// The node was at its connection limit.
+    Limit,
+    /// The client did not send valid HTTP.
     Malformed,
 }
 
-impl Cut {
-    const ALL: [Self; 3] = [Self::Idle, Self::Room, Self::Malformed];
+impl CloseReason {
+    const LABELS: [(Self, &str); 3] =
+        [(Self::Idle, "idle"), (Self::Limit, "room"), (Self::Malformed, "malformed")];
+}
 
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::Idle => "idle",
-            Self::Room => "room",
-            Self::Malformed => "malformed",
-        }
+/// The counters of connections and requests.
+#[derive(Debug, Default)]
+pub(crate) struct HttpMetrics {
+    connections: AtomicU64,
+    connections_max: AtomicU64,
+    closed: [AtomicU64; CloseReason::LABELS.len()],
+    routes: Mutex<BTreeMap<String, Arc<RouteMetrics>>>,
+}
+
+impl HttpMetrics {
+    /// The counters of the route with this label, or of unknown paths. They are created on first use.
+    pub(crate) fn route(&self, label: Option<&str>) -> Arc<RouteMetrics> {
+        let mut routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
+        routes.entry(label.unwrap_or("none").into()).or_default().clone()
+    }
+
+    /// Counts an open connection until the guard is dropped.
+    pub(crate) fn connected(&self) -> impl Drop + use<'_> {
+        GaugeGuard::new(&self.connections)
+    }
+
+    pub(crate) fn set_connections_max(&self, max: usize) {
+        self.connections_max.store(max as u64, Relaxed);
+    }
+
+    /// The number of open connections, and its limit.
+    pub(crate) fn connections(&self) -> (u64, u64) {
+        (self.connections.load(Relaxed), self.connections_max.load(Relaxed))
+    }
+
+    pub(crate) fn count_closed(&self, reason: CloseReason, count: usize) {
+        self.closed[reason as usize].fetch_add(count as u64, Relaxed);
+    }
+
+    pub(crate) fn closed(&self, reason: CloseReason) -> u64 {
+        self.closed[reason as usize].load(Relaxed)
     }
 }
 
-/// All that the HTTP side counts.
+/// The counters of one route.
 #[derive(Debug)]
-pub(crate) struct HttpMetrics {
+pub(crate) struct RouteMetrics {
     in_flight: AtomicU64,
-    connections: AtomicU64,
-    connections_max: AtomicU64,
-    cuts: [AtomicU64; Cut::ALL.len()],
-    routes: [RouteMetrics; ROUTES],
-}
-
-#[derive(Debug)]
-struct RouteMetrics {
     answers: [AtomicU64; CODES],
     hung_up: AtomicU64,
     buckets: [AtomicU64; BOUNDS.len()],
@@ -82,6 +105,7 @@ struct RouteMetrics {
 impl Default for RouteMetrics {
     fn default() -> Self {
         Self {
+            in_flight: AtomicU64::new(0),
             answers: array::from_fn(|_| AtomicU64::new(0)),
             hung_up: AtomicU64::new(0),
             buckets: Default::default(),
@@ -90,192 +114,102 @@ impl Default for RouteMetrics {
     }
 }
 
-impl Default for HttpMetrics {
-    fn default() -> Self {
-        Self {
-            in_flight: AtomicU64::new(0),
-            connections: AtomicU64::new(0),
-            connections_max: AtomicU64::new(0),
-            cuts: Default::default(),
-            routes: array::from_fn(|_| RouteMetrics::default()),
-        }
+impl RouteMetrics {
+    pub(crate) fn begin(&self) -> RequestCounter<'_> {
+        RequestCounter { _in_flight: GaugeGuard::new(&self.in_flight), route: self, is_answered: false }
+    }
+
+    /// Status, code and count of the successes, and of each error that has occurred.
+    fn answers(&self) -> impl Iterator<Item = (String, &'static str, u64)> {
+        let errors = ErrorCode::ALL.into_iter().filter_map(|code| {
+            let count = self.answers[code as usize + 1].load(Relaxed);
+            (count > 0).then(|| (code.status().to_string(), code.as_str(), count))
+        });
+        std::iter::once(("200".into(), "ok", self.answers[0].load(Relaxed))).chain(errors)
+    }
+
+    fn durations(&self) -> Distribution {
+        let buckets = BOUNDS.into_iter().zip(self.buckets.iter().map(|count| count.load(Relaxed))).collect();
+        Distribution { buckets, sum: Duration::from_micros(self.sum_us.load(Relaxed)).as_secs_f64() }
     }
 }
 
-impl HttpMetrics {
-    /// A request has begun; none for a path that leads nowhere.
-    pub(crate) fn begin(&self, route: Option<Route>) -> Observed<'_> {
-        self.in_flight.fetch_add(1, Ordering::Relaxed);
-        let at = route.map_or(ROUTES - 1, |route| route as usize);
-        Observed { in_flight: &self.in_flight, route: &self.routes[at], is_answered: false }
-    }
+/// Adds one to a gauge while it lives.
+struct GaugeGuard<'a>(&'a AtomicU64);
 
-    /// A client has connected; it counts until the value is dropped.
-    pub(crate) fn connected(&self) -> impl Drop + use<'_> {
-        self.connections.fetch_add(1, Ordering::Relaxed);
-        Connected(&self.connections)
-    }
-
-    /// So many connections may be open.
-    pub(crate) fn set_connections_max(&self, max: usize) {
-        self.connections_max.store(max as u64, Ordering::Relaxed);
-    }
-
-    /// Open connections, and how many there may be.
-    pub(crate) fn connections(&self) -> (u64, u64) {
-        (self.connections.load(Ordering::Relaxed), self.connections_max.load(Ordering::Relaxed))
-    }
-
-    /// The node has ended a connection.
-    pub(crate) fn cut(&self, why: Cut) {
-        self.cuts[why as usize].fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// How many connections it has ended for this reason.
-    pub(crate) fn cuts(&self, why: Cut) -> u64 {
-        self.cuts[why as usize].load(Ordering::Relaxed)
-    }
-
-    fn named_routes(&self) -> impl Iterator<Item = (&'static str, &RouteMetrics)> {
-        let names = Route::ALL.map(Route::label).into_iter().chain(["none"]);
-        names.zip(&self.routes)
+impl<'a> GaugeGuard<'a> {
+    fn new(gauge: &'a AtomicU64) -> Self {
+        gauge.fetch_add(1, Relaxed);
+        Self(gauge)
     }
 }
 
-struct Connected<'a>(&'a AtomicU64);
-
-impl Drop for Connected<'_> {
+impl Drop for GaugeGuard<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        self.0.fetch_sub(1, Relaxed);
     }
 }
 
-/// A request in flight. Dropped without an answer, it counts as one whose client has hung up.
-#[derive(Debug)]
-pub(crate) struct Observed<'a> {
-    in_flight: &'a AtomicU64,
+/// A request in flight. If it is dropped without an answer, the client has disconnected.
+pub(crate) struct RequestCounter<'a> {
+    _in_flight: GaugeGuard<'a>,
     route: &'a RouteMetrics,
     is_answered: bool,
 }
 
-impl Observed<'_> {
-    /// Answered: with success if there is no code.
+impl RequestCounter<'_> {
+    /// Counts the answer. No code means success.
     pub(crate) fn answered(mut self, code: Option<ErrorCode>, took: Duration) {
         self.is_answered = true;
-        self.route.answers[code.map_or(0, |code| code as usize + 1)].fetch_add(1, Ordering::Relaxed);
+        self.route.answers[code.map_or(0, |code| code as usize + 1)].fetch_add(1, Relaxed);
         let seconds = took.as_secs_f64();
         let bucket = BOUNDS.iter().position(|bound| seconds <= *bound).unwrap_or(BOUNDS.len() - 1);
-        self.route.buckets[bucket].fetch_add(1, Ordering::Relaxed);
+        self.route.buckets[bucket].fetch_add(1, Relaxed);
         let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        self.route.sum_us.fetch_add(us, Ordering::Relaxed);
+        self.route.sum_us.fetch_add(us, Relaxed);
     }
 }
 
-impl Drop for Observed<'_> {
+impl Drop for RequestCounter<'_> {
     fn drop(&mut self) {
-        self.in_flight.fetch_sub(1, Ordering::Relaxed);
         if !self.is_answered {
-            self.route.hung_up.fetch_add(1, Ordering::Relaxed);
+            self.route.hung_up.fetch_add(1, Relaxed);
         }
     }
 }
 
 impl Collector for HttpMetrics {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        self.encode_gauges(&mut encoder)?;
-        self.encode_answers(&mut encoder)?;
-        self.encode_hung_up(&mut encoder)?;
-        self.encode_durations(&mut encoder)
-    }
-}
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut out = Out(encoder);
+        let routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
+        let in_flight: u64 = routes.values().map(|route| route.in_flight.load(Relaxed)).sum();
+        out.gauge("holdfast_http_requests_in_flight", "Requests in flight.", in_flight)?;
+        let (open, max) = self.connections();
+        out.gauge("holdfast_http_connections", "Open client connections.", open)?;
+        out.gauge("holdfast_http_connections_max", "Limit of open client connections.", max)?;
+        let closed = CloseReason::LABELS.map(|(reason, label)| ([("reason", label)], self.closed(reason)));
+        let help = "Client connections that this node closed, by reason.";
+        out.counters("holdfast_http_connections_cut", help, closed)?;
 
-impl HttpMetrics {
-    fn encode_gauges(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let gauges = [
-            ("holdfast_http_requests_in_flight", "Requests that are being worked on.", &self.in_flight),
-            ("holdfast_http_connections", "Open connections of clients.", &self.connections),
-            (
-                "holdfast_http_connections_max",
-                "How many connections of clients may be open.",
-                &self.connections_max,
-            ),
-        ];
-        for (name, help, value) in gauges {
-            encoder
-                .encode_descriptor(name, help, None, MetricType::Gauge)?
-                .encode_gauge(&value.load(Ordering::Relaxed))?;
-        }
-        let help = "Connections of clients that this node has ended, by reason.";
-        let mut metric =
-            encoder.encode_descriptor("holdfast_http_connections_cut", help, None, MetricType::Counter)?;
-        for why in Cut::ALL {
-            metric
-                .encode_family(&[("reason", why.as_str())])?
-                .encode_counter::<NoLabelSet, u64, u64>(&self.cuts(why), None::<&Exemplar<_, _>>)?;
-        }
-        Ok(())
-    }
-
-    fn encode_answers(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let each = || routes.iter().map(|(label, route)| (("route", label.as_str()), route));
+        let answers: Vec<_> =
+            each().flat_map(|(label, route)| route.answers().map(move |row| (label, row))).collect();
+        let answers = answers
+            .iter()
+            .map(|(label, (status, code, n))| ([*label, ("status", status), ("code", code)], *n));
         let help = "Answered requests by route, status and error code (ok for a success).";
-        let mut metric =
-            encoder.encode_descriptor("holdfast_http_requests", help, None, MetricType::Counter)?;
-        for (route, numbers) in self.named_routes() {
-            for (code, count) in numbers.named_answers() {
-                let status = code.map_or(200, ErrorCode::status).to_string();
-                let code = code.map_or("ok", ErrorCode::as_str);
-                let labels = [("route", route), ("status", status.as_str()), ("code", code)];
-                metric
-                    .encode_family(&labels)?
-                    .encode_counter::<NoLabelSet, u64, u64>(&count, None::<&Exemplar<_, _>>)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn encode_hung_up(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let help = "Requests whose client hung up before the answer.";
-        let mut metric =
-            encoder.encode_descriptor("holdfast_http_hung_up", help, None, MetricType::Counter)?;
-        for (route, numbers) in self.named_routes() {
-            let count = numbers.hung_up.load(Ordering::Relaxed);
-            metric
-                .encode_family(&[("route", route)])?
-                .encode_counter::<NoLabelSet, u64, u64>(&count, None::<&Exemplar<_, _>>)?;
-        }
-        Ok(())
-    }
-
-    fn encode_durations(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let name = "holdfast_http_request_duration_seconds";
-        let help = "From the head of a request to its answer, the wait in a queue included.";
-        let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
-        for (route, numbers) in self.named_routes() {
-            let buckets: Vec<_> =
-                BOUNDS.iter().zip(&numbers.buckets).map(|(b, n)| (*b, n.load(Ordering::Relaxed))).collect();
-            let count = buckets.iter().map(|(_, n)| n).sum();
-            let sum = Duration::from_micros(numbers.sum_us.load(Ordering::Relaxed)).as_secs_f64();
-            metric
-                .encode_family(&[("route", route)])?
-                .encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;
-        }
-        Ok(())
-    }
-}
-
-impl RouteMetrics {
-    /// Success always; an error once it has happened.
-    fn named_answers(&self) -> impl Iterator<Item = (Option<ErrorCode>, u64)> {
-        let count_of = |at: usize| self.answers[at].load(Ordering::Relaxed);
-        let errors = ErrorCode::ALL.into_iter().map(move |code| (Some(code), count_of(code as usize + 1)));
-        std::iter::once((None, count_of(0))).chain(errors.filter(|(_, count)| *count > 0))
+        out.counters("holdfast_http_requests", help, answers)?;
+        let hung_up = each().map(|(label, route)| ([label], route.hung_up.load(Relaxed)));
+        let help = "Requests whose client disconnected before the answer.";
+        out.counters("holdfast_http_hung_up", help, hung_up)?;
+        let durations = each().map(|(label, route)| ([label], route.durations()));
+        let help = "Time from the head of a request to its answer, including the wait in a queue.";
+        out.histograms("holdfast_http_request_duration_seconds", help, durations)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
 
     fn text_of(metrics: HttpMetrics) -> String {
@@ -290,9 +224,12 @@ mod tests {
     fn answers_are_counted_by_route_and_code() {
         let metrics = HttpMetrics::default();
         for code in ErrorCode::ALL {
-            metrics.begin(Some(Route::Acquire)).answered(Some(code), Duration::from_millis(3));
+            metrics
+                .route(Some("/v1/locks/{name}/acquire"))
+                .begin()
+                .answered(Some(code), Duration::from_millis(3));
         }
-        metrics.begin(None).answered(Some(ErrorCode::NotFound), Duration::ZERO);
+        metrics.route(None).begin().answered(Some(ErrorCode::NotFound), Duration::ZERO);
         let text = text_of(metrics);
         let all = format!(
             "holdfast_http_request_duration_seconds_bucket{{route=\"/v1/locks/{{name}}/acquire\",le=\"0.005\"}} {}\n",
@@ -313,7 +250,7 @@ mod tests {
     #[test]
     fn a_client_that_hangs_up_is_counted_and_no_longer_in_flight() {
         let metrics = HttpMetrics::default();
-        drop(metrics.begin(Some(Route::Get)));
+        drop(metrics.route(Some("/v1/locks/{name}")).begin());
         let text = text_of(metrics);
         assert!(text.contains("holdfast_http_hung_up_total{route=\"/v1/locks/{name}\"} 1\n"), "{text}");
         assert!(text.contains("holdfast_http_requests_in_flight 0\n"), "{text}");

@@ -1,4 +1,4 @@
-//! What happens to locks, by group: what the replica counts of the cluster, and what this node counts of its own calls.
+//! Metrics of locks by name prefix: the replica's counts for the cluster, and this node's counts of its own calls.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use holdfast_api::ErrorCode;
 use holdfast_core::Cause;
 use holdfast_replica::apply::{MetricPrefixes, PrefixMetrics};
-use holdfast_replica::runtime::histogram::{Distribution, Histogram, Scale};
+use holdfast_replica::runtime::histogram::{Histogram, Scale};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::exemplar::Exemplar;
+use prometheus_client::encoding::DescriptorEncoder;
 
-/// Upper bounds of what may be left of a lease, in thousandths of its TTL. Who renews after a third of it has two thirds.
+use super::out::{Labels, Out};
+
+/// Bucket bounds for the remaining lease, in thousandths of the TTL.
 const MARGINS: [u64; 10] = [10, 50, 100, 200, 300, 400, 500, 600, 700, 800];
 /// An acquire that got its lock, one whose client hung up, and one for each error code.
 const OUTCOMES: usize = ErrorCode::ALL.len() + 2;
@@ -26,7 +26,7 @@ const fn of_code(code: ErrorCode) -> usize {
     code as usize + 2
 }
 
-/// What this node's own calls have come to.
+/// The outcomes of this node's own calls.
 #[derive(Debug)]
 pub(crate) struct LockMetrics {
     groups: Arc<MetricPrefixes>,
@@ -36,14 +36,14 @@ pub(crate) struct LockMetrics {
 
 #[derive(Debug)]
 struct CallMetrics {
-    acquires: [AtomicU64; OUTCOMES],
+    acquires: Arc<[AtomicU64; OUTCOMES]>,
     margin: Histogram<{ MARGINS.len() }>,
 }
 
 impl LockMetrics {
     pub(crate) fn new(groups: Arc<MetricPrefixes>) -> Self {
         let none = || CallMetrics {
-            acquires: std::array::from_fn(|_| AtomicU64::new(0)),
+            acquires: Arc::new(std::array::from_fn(|_| AtomicU64::new(0))),
             margin: Histogram::new(Scale::Thousandths, &MARGINS),
         };
         let calls = groups.names().map(|_| none()).collect();
@@ -54,12 +54,11 @@ impl LockMetrics {
         &self.calls[self.groups.of(lock)]
     }
 
-    /// Somebody asks for a lock.
-    pub(crate) fn asked(&self, lock: &str) -> Asked<'_> {
-        Asked { acquires: &self.of(lock).acquires, outcome: HUNG_UP }
+    pub(crate) fn begin_acquire(&self, lock: &str) -> AcquireCounter {
+        AcquireCounter { acquires: self.of(lock).acquires.clone(), outcome: HUNG_UP }
     }
 
-    /// A lease was renewed that had so many thousandths of its TTL left, if that is known.
+    /// Counts a renewal. `margin` is the remaining lease in thousandths of the TTL, if known.
     pub(crate) fn renewed(&self, lock: &str, margin: Option<u64>) {
         margin.iter().for_each(|margin| self.of(lock).margin.count(*margin));
     }
@@ -69,27 +68,27 @@ impl LockMetrics {
     }
 }
 
-/// An acquire that is under way. Dropped without an answer, it counts as one whose client has hung up.
+/// An acquire in flight. If it is dropped without an answer, the client has disconnected.
 #[derive(Debug)]
-pub(crate) struct Asked<'a> {
-    acquires: &'a [AtomicU64; OUTCOMES],
+pub(crate) struct AcquireCounter {
+    acquires: Arc<[AtomicU64; OUTCOMES]>,
     outcome: usize,
 }
 
-impl Asked<'_> {
-    /// Answered: with a grant if there is no code.
+impl AcquireCounter {
+    /// Counts the answer. No code means a grant.
     pub(crate) fn answered(mut self, code: Option<ErrorCode>) {
         self.outcome = code.map_or(GRANTED, of_code);
     }
 }
 
-impl Drop for Asked<'_> {
+impl Drop for AcquireCounter {
     fn drop(&mut self) {
         self.acquires[self.outcome].fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// One look at all of it.
+/// The values of one scrape.
 #[derive(Debug)]
 pub(super) struct LockNumbers {
     pub(super) calls: Arc<LockMetrics>,
@@ -97,116 +96,53 @@ pub(super) struct LockNumbers {
 }
 
 impl Collector for LockNumbers {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        self.encode_times(&mut encoder)?;
-        self.encode_causes(&mut encoder)?;
-        self.encode_gauges(&mut encoder)?;
-        self.calls.encode_acquires(&mut encoder)?;
-        let margins = self.calls.named().map(|(group, calls)| (group, calls.margin.read()));
-        let help = "What was left of a lease when a renewal came to this node that was granted, as a part of the TTL.";
-        histograms(&mut encoder, "holdfast_lock_renew_margin_ratio", help, margins)
-    }
-}
-
-impl LockNumbers {
-    fn encode_times(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let held = self.groups.iter().map(|group| (&*group.group, group.held.clone()));
-        let help = "How long holds of the cluster lasted, from the grant to the end.";
-        histograms(encoder, "holdfast_lock_held_seconds", help, held)?;
-        let waited = self.groups.iter().map(|group| (&*group.group, group.waited.clone()));
-        let help = "How long those of the cluster waited in a queue who were granted the lock.";
-        histograms(encoder, "holdfast_lock_waited_seconds", help, waited)
-    }
-
-    fn encode_causes(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let endings = self.groups.iter().map(|group| (&*group.group, &*group.endings));
-        let help = "Holds of the cluster that have ended, by cause.";
-        causes(encoder, "holdfast_lock_endings", help, endings)?;
-        let left = self.groups.iter().map(|group| (&*group.group, &*group.left));
-        let help = "Waits of the cluster that have ended without a grant, by cause.";
-        causes(encoder, "holdfast_lock_left", help, left)
-    }
-
-    fn encode_gauges(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let holders = self.groups.iter().map(|group| (&*group.group, group.holders));
-        gauges(encoder, "holdfast_lock_holders", "Holds of the cluster that are in force.", holders)?;
-        let waiters = self.groups.iter().map(|group| (&*group.group, group.waiters));
-        let help = "Places taken in the queues of the cluster; an attempt at many locks has one in each.";
-        gauges(encoder, "holdfast_lock_queue_length", help, waiters)
-    }
-}
-
-impl LockMetrics {
-    fn encode_acquires(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let help =
-            "Acquires that came to this node, by what came of them: granted, hung_up, or an error code.";
-        let mut metric =
-            encoder.encode_descriptor("holdfast_lock_acquires", help, None, MetricType::Counter)?;
-        let names = ["granted", "hung_up"].into_iter().chain(ErrorCode::ALL.map(ErrorCode::as_str));
-        for (group, calls) in self.named() {
-            for (at, (outcome, count)) in names.clone().zip(&calls.acquires).enumerate() {
-                let count = count.load(Ordering::Relaxed);
-                if count > 0 || USUAL.contains(&at) {
-                    metric
-                        .encode_family(&[("group", group), ("outcome", outcome)])?
-                        .encode_counter::<NoLabelSet, u64, u64>(&count, None::<&Exemplar<_, _>>)?;
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-fn histograms<'a>(
-    encoder: &mut DescriptorEncoder<'_>,
-    name: &str,
-    help: &str,
-    groups: impl Iterator<Item = (&'a str, Distribution)>,
-) -> fmt::Result {
-    let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
-    for (group, numbers) in groups {
-        metric.encode_family(&[("group", group)])?.encode_histogram::<NoLabelSet>(
-            numbers.sum,
-            numbers.count(),
-            &numbers.buckets,
-            None,
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut out = Out(encoder);
+        let each = || self.groups.iter().map(|group| ([("group", &*group.group)], group));
+        let held = each().map(|(labels, group)| (labels, group.held.clone()));
+        out.histograms(
+            "holdfast_lock_held_seconds",
+            "Duration of the cluster's holds, from grant to end.",
+            held,
         )?;
+        let waited = each().map(|(labels, group)| (labels, group.waited.clone()));
+        let help = "Time in the queue of the cluster's waiters that were granted the lock.";
+        out.histograms("holdfast_lock_waited_seconds", help, waited)?;
+        let endings = self.groups.iter().flat_map(|group| by_cause(&group.group, &group.endings));
+        out.counters("holdfast_lock_endings", "Holds of the cluster that have ended, by cause.", endings)?;
+        let left = self.groups.iter().flat_map(|group| by_cause(&group.group, &group.left));
+        let help = "Waits of the cluster that have ended without a grant, by cause.";
+        out.counters("holdfast_lock_left", help, left)?;
+        let holders = each().map(|(labels, group)| (labels, group.holders));
+        out.gauges("holdfast_lock_holders", "Current holds of the cluster.", holders)?;
+        let waiters = each().map(|(labels, group)| (labels, group.waiters));
+        let help = "Waiters in the queues of the cluster; an attempt at many locks counts in each queue.";
+        out.gauges("holdfast_lock_queue_length", help, waiters)?;
+        let acquires = self.calls.named().flat_map(|(group, calls)| by_outcome(group, calls));
+        let help = "Acquires at this node, by outcome: granted, hung_up, or an error code.";
+        out.counters("holdfast_lock_acquires", help, acquires)?;
+        let margins = self.calls.named().map(|(group, calls)| ([("group", group)], calls.margin.read()));
+        let help = "Remaining lease at each successful renewal through this node, as a fraction of the TTL.";
+        out.histograms("holdfast_lock_renew_margin_ratio", help, margins)
     }
-    Ok(())
 }
 
-fn causes<'a>(
-    encoder: &mut DescriptorEncoder<'_>,
-    name: &str,
-    help: &str,
-    groups: impl Iterator<Item = (&'a str, &'a [(Cause, u64)])>,
-) -> fmt::Result {
-    let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-    for (group, causes) in groups {
-        for (cause, count) in causes {
-            metric
-                .encode_family(&[("group", group), ("cause", cause.as_str())])?
-                .encode_counter::<NoLabelSet, u64, u64>(count, None::<&Exemplar<_, _>>)?;
-        }
-    }
-    Ok(())
+fn by_cause<'a>(group: &'a str, counts: &[(Cause, u64)]) -> impl Iterator<Item = (Labels<'a, 2>, u64)> {
+    counts.iter().map(move |(cause, count)| ([("group", group), ("cause", cause.as_str())], *count))
 }
 
-fn gauges<'a>(
-    encoder: &mut DescriptorEncoder<'_>,
-    name: &str,
-    help: &str,
-    groups: impl Iterator<Item = (&'a str, u64)>,
-) -> fmt::Result {
-    let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-    for (group, value) in groups {
-        metric.encode_family(&[("group", group)])?.encode_gauge(&value)?;
-    }
-    Ok(())
+fn by_outcome<'a>(group: &'a str, calls: &CallMetrics) -> impl Iterator<Item = (Labels<'a, 2>, u64)> {
+    let errors = ErrorCode::ALL.map(|code| (of_code(code), code.as_str()));
+    [(GRANTED, "granted"), (HUNG_UP, "hung_up")].into_iter().chain(errors).filter_map(move |(at, outcome)| {
+        let count = calls.acquires[at].load(Ordering::Relaxed);
+        (count > 0 || USUAL.contains(&at)).then_some(([("group", group), ("outcome", outcome)], count))
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use holdfast_replica::runtime::histogram::Distribution;
+
     use super::*;
 
     fn text_of(metrics: LockMetrics, groups: Vec<PrefixMetrics>) -> String {
@@ -224,17 +160,17 @@ mod tests {
     #[test]
     fn every_outcome_of_an_acquire_is_counted_by_group() {
         let metrics = metrics();
-        metrics.asked("jobs/1").answered(None);
-        metrics.asked("jobs/2").answered(Some(ErrorCode::QueueFull));
-        drop(metrics.asked("a \"b\"!"));
+        metrics.begin_acquire("jobs/1").answered(None);
+        metrics.begin_acquire("jobs/2").answered(Some(ErrorCode::TooLarge));
+        drop(metrics.begin_acquire("a \"b\"!"));
         for code in ErrorCode::ALL {
-            metrics.asked("else").answered(Some(code));
+            metrics.begin_acquire("else").answered(Some(code));
         }
         let text = text_of(metrics, Vec::new());
         for line in [
             "holdfast_lock_acquires_total{group=\"jobs/\",outcome=\"granted\"} 1\n",
             "holdfast_lock_acquires_total{group=\"jobs/\",outcome=\"held\"} 0\n",
-            "holdfast_lock_acquires_total{group=\"jobs/\",outcome=\"queue_full\"} 1\n",
+            "holdfast_lock_acquires_total{group=\"jobs/\",outcome=\"too_large\"} 1\n",
             "holdfast_lock_acquires_total{group=\"a \\\"b\\\"\",outcome=\"hung_up\"} 1\n",
         ] {
             assert!(text.contains(line), "{line}\n{text}");

@@ -9,7 +9,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
 use super::out::Out;
-use crate::ailments::Stalls;
+use crate::process::Stalls;
 
 /// One look at a node.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! The way to the collector: OTLP in protobuf over plain HTTP.
+//! Exports spans as OTLP protobuf over plain HTTP.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,7 +19,7 @@ use tokio::runtime::Handle;
 
 use crate::config::TraceConfig;
 
-/// One try to hand a batch over.
+/// The timeout for exporting one batch.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest answer of a collector that is read, in bytes.
 const ANSWER_LEN_MAX: usize = 64 * 1024;
@@ -36,18 +36,18 @@ pub(super) fn exporter(config: &TraceConfig) -> Result<impl SpanExporter + use<>
         .with_timeout(TIMEOUT)
         .build();
     let exporter = exporter.map_err(|error| error.to_string())?;
-    Ok(Told { exporter, endpoint: config.endpoint.clone(), is_failing: AtomicBool::new(false) })
+    Ok(LoggingExporter { exporter, endpoint: config.endpoint.clone(), is_failing: AtomicBool::new(false) })
 }
 
-/// An exporter that says when it begins to fail, and when it works again, instead of saying so each time.
+/// Logs the first failure and the recovery, not every failed export.
 #[derive(Debug)]
-struct Told<E> {
+struct LoggingExporter<E> {
     exporter: E,
     endpoint: String,
     is_failing: AtomicBool,
 }
 
-impl<E: SpanExporter> SpanExporter for Told<E> {
+impl<E: SpanExporter> SpanExporter for LoggingExporter<E> {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         let result = self.exporter.export(batch).await;
         let endpoint = &self.endpoint;

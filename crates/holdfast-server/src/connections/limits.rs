@@ -1,0 +1,66 @@
+//! Derives the limits for client connections from the descriptor and memory limits of the process.
+
+use crate::process;
+
+/// Descriptors that clients must leave to the node itself: its log, its snapshots, its peers.
+const RESERVED: usize = 128;
+/// This many connections are always allowed.
+const CLIENTS_MIN: usize = 16;
+/// Half of the memory that the control group allows is for clients. Each connection is counted with so many bytes, and each
+/// connection with a long call with more.
+const MEMORY_OF_CONNECTION: u64 = 8 * 1024;
+const MEMORY_OF_LONG_CALL: u64 = 24 * 1024;
+/// One in so many connections is reserved for short calls.
+const SHORT_CALLS_SHARE: usize = 8;
+
+/// Limits for the connections of clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ConnectionLimits {
+    pub(super) connections: usize,
+    /// How many of them may have calls that last long.
+    pub(super) long_calls: usize,
+}
+
+impl ConnectionLimits {
+    /// Reads the limits of the process, which can change while it runs.
+    pub(super) fn now() -> Self {
+        Self::within(process::descriptors_max(), process::memory_max())
+    }
+
+    fn within(descriptors_max: Option<u64>, memory_max: Option<u64>) -> Self {
+        let fits = |bytes: u64| memory_max.map_or(usize::MAX, |max| count(max / 2 / bytes));
+        let descriptors = count(descriptors_max.unwrap_or(1024)).saturating_sub(RESERVED);
+        let connections = descriptors.min(fits(MEMORY_OF_CONNECTION)).max(CLIENTS_MIN);
+        let long_calls = connections - connections / SHORT_CALLS_SHARE;
+        Self { connections, long_calls: long_calls.min(fits(MEMORY_OF_LONG_CALL)) }
+    }
+}
+
+fn count(number: u64) -> usize {
+    usize::try_from(number).unwrap_or(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_leave_descriptors_to_the_node_and_those_who_wait_leave_some_to_the_others() {
+        assert_eq!(
+            ConnectionLimits::within(Some(1_024), None),
+            ConnectionLimits { connections: 896, long_calls: 784 }
+        );
+        assert_eq!(
+            ConnectionLimits::within(Some(24), None),
+            ConnectionLimits { connections: 16, long_calls: 14 }
+        );
+        let unlimited = ConnectionLimits::within(Some(u64::MAX), None);
+        assert!(unlimited.long_calls < unlimited.connections);
+    }
+
+    #[test]
+    fn clients_take_half_of_the_memory_at_most() {
+        let gib = ConnectionLimits::within(Some(1 << 30), Some(1 << 30));
+        assert_eq!(gib, ConnectionLimits { connections: 65_536, long_calls: 21_845 });
+    }
+}

@@ -1,0 +1,30 @@
+//! The error of starting and running a node.
+
+use std::io;
+
+use holdfast_replica::start::OpenError;
+
+/// Why a node did not start, or had to stop.
+#[derive(Debug, thiserror::Error)]
+pub enum ServeError {
+    /// A listener cannot be had.
+    #[error("cannot listen on {addr}: {source}")]
+    Listen {
+        /// As it was given.
+        addr: String,
+        /// What the operating system said.
+        source: io::Error,
+    },
+    /// The replica did not start.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// The options of a development cluster cannot be used.
+    #[error("{0}")]
+    Refused(String),
+    /// The folder of a development cluster cannot be made.
+    #[error("cannot make a folder for the cluster: {0}")]
+    Folder(io::Error),
+    /// The replica has stopped by itself.
+    #[error("the node cannot go on: {0}")]
+    Failed(String),
+}

@@ -1,0 +1,231 @@
+//! Warnings about the process, in addition to those of the replica, and a task that logs changes of the node's
+//! health.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use holdfast_replica::network::{PeerStats, RefusalReason};
+use holdfast_replica::requests::Warning;
+
+use crate::metrics::{CloseReason, HttpMetrics};
+use crate::process::{self, Stalls};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A check that is this late counts as a stall of the process.
+const STALL_MIN: Duration = Duration::from_secs(2);
+/// How long the warning lasts after a stall.
+const STALL_WARNING_DURATION: Duration = Duration::from_secs(60);
+/// How long a warning lasts after its counter last grew.
+const WARNING_DURATION: Duration = Duration::from_secs(10);
+/// The warning threshold for open file descriptors.
+const DESCRIPTORS_WARNING_PERCENT: u64 = 90;
+/// The warning threshold for memory, relative to the cgroup's limit.
+const MEMORY_WARNING_PERCENT: u64 = 80;
+/// The subjects of the warnings that this module reports.
+pub(crate) const ABOUT: [&str; 6] = ["descriptors", "clients", "strangers", "memory", "stalls", "log_lines"];
+
+/// Remembers recent incidents, so that their warnings last for a while.
+#[derive(Debug, Default)]
+pub(crate) struct HealthMonitor(Mutex<Seen>);
+
+#[derive(Debug, Default)]
+struct Seen {
+    stalls: Stalls,
+    last_stall: Option<(Instant, Duration)>,
+    malformed: Growth,
+    evictions: Growth,
+    log_lines_dropped: Growth,
+}
+
+/// A counter, and when it last grew.
+#[derive(Debug, Default)]
+struct Growth {
+    count: u64,
+    grew_at: Option<Instant>,
+}
+
+impl Growth {
+    fn update(&mut self, count: u64, now: Instant) {
+        if std::mem::replace(&mut self.count, count) < count {
+            self.grew_at = Some(now);
+        }
+    }
+
+    fn is_recent(&self, now: Instant) -> bool {
+        self.grew_at.is_some_and(|at| now.duration_since(at) < WARNING_DURATION)
+    }
+}
+
+/// Counts the connections that spoke the wrong protocol: at the client port, and at the peer port.
+fn malformed(http: &HttpMetrics, peers: &PeerStats) -> (u64, u64) {
+    let reasons = [RefusalReason::Garbage, RefusalReason::Silent, RefusalReason::Crowded];
+    (http.closed(CloseReason::Malformed), reasons.into_iter().map(|reason| peers.refusals(reason)).sum())
+}
+
+impl HealthMonitor {
+    pub(crate) fn stalls(&self) -> Stalls {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).stalls
+    }
+
+    fn record_stall(&self, span: Duration, now: Instant) {
+        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.stalls.count += 1;
+        seen.stalls.total += span;
+        seen.last_stall = Some((now, span));
+    }
+
+    /// The current warnings. It reads files in `/proc` and `/sys`, so call it on a blocking thread.
+    pub(crate) fn warnings(&self, http: &HttpMetrics, peers: &PeerStats, now: Instant) -> Vec<Warning> {
+        let (mut seen, malformed) =
+            (self.0.lock().unwrap_or_else(PoisonError::into_inner), malformed(http, peers));
+        seen.malformed.update(malformed.0 + malformed.1, now);
+        seen.evictions.update(http.closed(CloseReason::Limit), now);
+        seen.log_lines_dropped.update(process::log_lines_dropped(), now);
+        let (open, max) = http.connections();
+        let is_at_limit = (max > 0 && open >= max) || seen.evictions.is_recent(now);
+        let found = [
+            process::open_descriptors().zip(process::descriptors_max()).and_then(descriptors),
+            is_at_limit.then(|| {
+                format!(
+                    "{open} of {max} connections of clients are open: those without a request are cut to let others in. \
+                     Raise the hard limit of descriptors (`ulimit -Hn`, `LimitNOFILE`) or the limit of memory, or see which \
+                     clients keep so many"
+                )
+            }),
+            seen.malformed.is_recent(now).then(|| {
+                format!(
+                    "connections come in that speak no HTTP ({} since the start) or are no peers ({}): they are closed. See \
+                     who else reaches these ports",
+                    malformed.0, malformed.1
+                )
+            }),
+            process::memory_needed().zip(process::memory_max()).and_then(memory),
+            seen.last_stall.filter(|(at, _)| now.duration_since(*at) < STALL_WARNING_DURATION).map(|(_, span)| {
+                format!(
+                    "the process stood still for {} s and went on {} s ago: it was stopped, or its machine was, or got no \
+                     processor time",
+                    span.as_secs(),
+                    seen.last_stall.map_or(0, |(at, _)| now.duration_since(at).as_secs())
+                )
+            }),
+            seen.log_lines_dropped.is_recent(now).then(|| {
+                format!(
+                    "lines of the log are lost ({} since the start): whoever reads standard error is too slow or has gone, or \
+                     the disk of the log is full",
+                    process::log_lines_dropped()
+                )
+            }),
+        ];
+        let found = ABOUT.into_iter().zip(found);
+        found.filter_map(|(about, detail)| Some(Warning { about, detail: detail? })).collect()
+    }
+}
+
+fn descriptors((open, allowed): (u64, u64)) -> Option<String> {
+    let is_near = open.saturating_mul(100) > allowed.saturating_mul(DESCRIPTORS_WARNING_PERCENT);
+    is_near.then(|| {
+        format!(
+            "{open} of {allowed} file descriptors are open: further clients will have to wait. Raise the hard limit \
+             (`ulimit -Hn`, `LimitNOFILE`), or see which clients keep so many connections"
+        )
+    })
+}
+
+fn memory((needed, allowed): (u64, u64)) -> Option<String> {
+    let is_near = needed.saturating_mul(100) > allowed.saturating_mul(MEMORY_WARNING_PERCENT);
+    is_near.then(|| {
+        format!(
+            "{needed} of {allowed} bytes of memory that the control group allows are in use: the operating system ends the \
+             process when they are not enough. Raise the limit, or see which clients keep so many locks or connections"
+        )
+    })
+}
+
+/// Detects stalls, and logs each problem that `find` reports when it appears and when it is over. `find` may block.
+pub(crate) async fn watch(
+    monitor: &HealthMonitor,
+    node_id: u64,
+    find: impl Fn() -> Problems + Clone + Send + 'static,
+) {
+    let (mut known, mut before) = (Problems::new(), Instant::now());
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let now = Instant::now();
+        let late = now.duration_since(std::mem::replace(&mut before, now)).saturating_sub(CHECK_INTERVAL);
+        if late >= STALL_MIN {
+            monitor.record_stall(late, now);
+        }
+        if let Ok(found) = tokio::task::spawn_blocking(find.clone()).await {
+            log_changes(node_id, &known, &found);
+            known = found;
+        }
+    }
+}
+
+/// Failed checks and warnings: the description of each, by kind and subject.
+pub(crate) type Problems = BTreeMap<(&'static str, &'static str), String>;
+
+/// Logs what is new and what is over.
+fn log_changes(node_id: u64, before: &Problems, now: &Problems) {
+    for ((kind, about), detail) in now.iter().filter(|(key, _)| !before.contains_key(*key)) {
+        tracing::warn!(node_id, about, "{kind}: {detail}");
+    }
+    for (kind, about) in before.keys().filter(|key| !now.contains_key(*key)) {
+        tracing::info!(node_id, about, "{kind}: over");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn about(
+        monitor: &HealthMonitor,
+        http: &HttpMetrics,
+        peers: &PeerStats,
+        now: Instant,
+    ) -> Vec<&'static str> {
+        let warnings = monitor.warnings(http, peers, now).into_iter();
+        // How the machine of this test is does not matter.
+        warnings
+            .map(|warning| warning.about)
+            .filter(|about| !["descriptors", "memory"].contains(about))
+            .collect()
+    }
+
+    #[test]
+    fn a_stall_is_counted_and_reported_for_a_minute() {
+        let (monitor, now) = (HealthMonitor::default(), Instant::now());
+        monitor.record_stall(Duration::from_secs(61), now);
+        assert_eq!(monitor.stalls(), Stalls { count: 1, total: Duration::from_secs(61) });
+        let seen = |after| about(&monitor, &HttpMetrics::default(), &PeerStats::default(), now + after);
+        assert_eq!(seen(Duration::from_secs(59)), ["stalls"]);
+        assert!(seen(Duration::from_secs(60)).is_empty());
+    }
+
+    #[test]
+    fn malformed_connections_and_evictions_cause_a_warning_for_a_while() {
+        let (monitor, http, peers) = (HealthMonitor::default(), HttpMetrics::default(), PeerStats::default());
+        let now = Instant::now();
+        http.set_connections_max(100);
+        assert!(about(&monitor, &http, &peers, now).is_empty());
+        http.count_closed(CloseReason::Malformed, 1);
+        http.count_closed(CloseReason::Limit, 1);
+        assert_eq!(about(&monitor, &http, &peers, now), ["clients", "strangers"]);
+        assert!(about(&monitor, &http, &peers, now + WARNING_DURATION).is_empty());
+        http.count_closed(CloseReason::Idle, 1);
+        assert!(
+            about(&monitor, &http, &peers, now + WARNING_DURATION).is_empty(),
+            "idle clients cause no warning"
+        );
+    }
+
+    #[test]
+    fn limits_that_are_nearly_reached_are_reported_with_their_numbers() {
+        assert!(descriptors((91, 100)).unwrap().starts_with("91 of 100 file descriptors"));
+        assert_eq!(descriptors((90, 100)), None);
+        assert!(memory((81, 100)).unwrap().starts_with("81 of 100 bytes"));
+        assert_eq!(memory((80, 100)), None);
+    }
+}

@@ -1,0 +1,107 @@
+//! The state that all requests of a node share.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::extract::State;
+use holdfast_api::ErrorCode;
+use holdfast_replica::start::NodeReplica;
+use tokio::sync::Semaphore;
+
+use super::call::Call;
+use super::error::{ApiError, ApiResult};
+use super::origin::PageHosts;
+use super::request_id::RequestIds;
+use super::request_log::RequestLog;
+use crate::backups::BackupStats;
+use crate::connections::LongCalls;
+use crate::health::HealthMonitor;
+use crate::metrics::{CloseReason, HttpMetrics, LockMetrics};
+use crate::traces::Traces;
+
+/// How many threads may read the data folder for requests. A hung disk must leave threads for `/metrics` and `/readyz`.
+const DISK_READERS_MAX: usize = 16;
+
+/// The extractor of [`App`].
+pub(crate) type AppState = State<Arc<App>>;
+
+/// The state of the router.
+#[derive(Debug)]
+pub(crate) struct App {
+    pub(crate) replica: NodeReplica,
+    pub(crate) version: &'static str,
+    pub(crate) health: HealthMonitor,
+    pub(crate) metrics: Arc<HttpMetrics>,
+    pub(crate) lock_metrics: Arc<LockMetrics>,
+    pub(crate) backups: Arc<BackupStats>,
+    pub(crate) long_calls: Arc<LongCalls>,
+    /// None if no collector is configured.
+    pub(crate) traces: Option<Traces>,
+    pub(super) request_ids: RequestIds,
+    pub(super) page_hosts: PageHosts,
+    pub(super) log: RequestLog,
+    disk_readers: Arc<Semaphore>,
+    is_closing: AtomicBool,
+}
+
+impl App {
+    pub(crate) fn new(
+        replica: NodeReplica,
+        version: &'static str,
+        page_hosts: PageHosts,
+        log: RequestLog,
+        traces: Option<Traces>,
+    ) -> Self {
+        Self {
+            lock_metrics: Arc::new(LockMetrics::new(replica.metric_prefixes().clone())),
+            replica,
+            version,
+            health: HealthMonitor::default(),
+            metrics: Arc::default(),
+            backups: Arc::default(),
+            long_calls: Arc::default(),
+            traces,
+            // Request ids must differ between starts, but they are not secret.
+            request_ids: RequestIds::new(getrandom::u32().unwrap_or_else(|_| std::process::id())),
+            page_hosts,
+            log,
+            disk_readers: Arc::new(Semaphore::new(DISK_READERS_MAX)),
+            is_closing: AtomicBool::new(false),
+        }
+    }
+
+    /// Marks the node as shutting down, which makes it not ready.
+    pub(crate) fn close(&self) {
+        self.is_closing.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_closing(&self) -> bool {
+        self.is_closing.load(Ordering::Relaxed)
+    }
+
+    /// Admits a call that waits for a lock or for events, unless too many connections do that already.
+    pub(crate) fn begin_long_call(&self, call: &Call) -> ApiResult<()> {
+        if call.connection.begin_long_call(&self.long_calls) {
+            return Ok(());
+        }
+        self.metrics.count_closed(CloseReason::Limit, 1);
+        let detail = format!(
+            "This node has {} connections whose clients wait, and no room for more of them. Ask another node.",
+            self.long_calls.max()
+        );
+        Err(ApiError::new(ErrorCode::NoLeader, detail))
+    }
+
+    /// Runs a blocking read of the data folder on another thread.
+    pub(crate) async fn read_disk<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> ApiResult<T> {
+        let permit = self.disk_readers.clone().acquire_owned().await;
+        let reader = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            read()
+        });
+        Ok(reader.await?)
+    }
+}

@@ -1,0 +1,48 @@
+//! Extractors for the path and the query. They reject with our errors.
+
+use std::convert::Infallible;
+
+use axum::extract::{FromRequestParts, Path};
+use axum::http::request::Parts;
+use holdfast_api::InvalidArgument;
+use holdfast_core::LockName;
+use serde::de::DeserializeOwned;
+
+use super::call::Call;
+use super::error::{ApiError, ApiResult};
+
+/// The lock or election that the path or the query parameter `name` names.
+pub(crate) struct Name(pub(crate) LockName);
+
+impl<S: Sync> FromRequestParts<S> for Name {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(_: &mut Parts, _: &S) -> ApiResult<Self> {
+        Call::current().name.get().cloned().map(Self).ok_or_else(ApiError::bug)
+    }
+}
+
+/// The `{id}` of the path. It is empty if it cannot be decoded, which the handler refuses like any other wrong id.
+pub(crate) struct Id(pub(crate) String);
+
+impl<S: Send + Sync> FromRequestParts<S> for Id {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(head: &mut Parts, state: &S) -> Result<Self, Infallible> {
+        Ok(Self(Path::from_request_parts(head, state).await.map(|Path(id)| id).unwrap_or_default()))
+    }
+}
+
+/// Some of the query parameters. A handler may take several: the middleware has refused unknown parameters.
+pub(crate) struct Query<T>(pub(crate) T);
+
+impl<S: Sync, T: DeserializeOwned> FromRequestParts<S> for Query<T> {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(head: &mut Parts, _: &S) -> ApiResult<Self> {
+        let pairs = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes());
+        serde_path_to_error::deserialize(serde_urlencoded::Deserializer::new(pairs))
+            .map(Self)
+            .map_err(|error| InvalidArgument::new(error.path().to_string(), error.inner()).into())
+    }
+}

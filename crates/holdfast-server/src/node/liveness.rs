@@ -1,0 +1,47 @@
+//! The liveness check and the status line for a service manager.
+
+use std::sync::Arc;
+
+use crate::connections::AcceptLoopProbe;
+use crate::http::App;
+
+/// A handle for the watchdog of a running node.
+#[derive(Clone, Debug)]
+pub struct Liveness {
+    app: Arc<App>,
+    probe: AcceptLoopProbe,
+}
+
+impl Liveness {
+    pub(crate) fn new(app: Arc<App>, probe: AcceptLoopProbe) -> Self {
+        Self { app, probe }
+    }
+
+    /// Resolves when the Raft loop, the state machine and the accept loop have answered. It never resolves if one of
+    /// them is stuck. A node that is shutting down counts as alive, because the shutdown has its own timeouts.
+    ///
+    /// It needs no quorum, disk space or free descriptor: a restart would not bring them back.
+    pub async fn answers(&self) {
+        if self.app.is_closing() {
+            return;
+        }
+        let is_alive = self.app.replica.is_responsive().await && self.probe.responds().await;
+        if !is_alive && !self.app.is_closing() {
+            std::future::pending().await
+        }
+    }
+
+    /// Describes the node's role in one line, without calling a peer.
+    pub fn status_line(&self) -> String {
+        if self.app.is_closing() {
+            return "shutting down: handing over, answering what is in flight".into();
+        }
+        let status = self.app.replica.status();
+        match (status.not_ready, status.is_leader, status.leader_id) {
+            (Some(why), _, _) => format!("not serving: {why}"),
+            (None, true, _) => format!("serving: leads in term {}", status.term),
+            (None, false, Some(leader)) => format!("serving: follows node {leader} in term {}", status.term),
+            (None, false, None) => "serving".into(),
+        }
+    }
+}

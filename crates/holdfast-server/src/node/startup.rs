@@ -1,0 +1,41 @@
+//! Answers clients while the node opens its data folder. A full disk or a long log can make that slow.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::connections::{Connection, ConnectionDriver};
+use crate::listen::ClientListeners;
+
+/// A folder usually opens within this time. Clients wait in the listen backlog meanwhile and are then served.
+const GRACE: Duration = Duration::from_millis(1_000);
+/// The pause after `accept` has failed.
+const BACKOFF: Duration = Duration::from_millis(100);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
+const CONNECTIONS_MAX: usize = 256;
+
+/// Serves clients with `driver` until the task is aborted.
+pub(super) async fn serve(listeners: Arc<ClientListeners>, driver: ConnectionDriver) -> Infallible {
+    tokio::time::sleep(GRACE).await;
+    tracing::warn!("the data folder is not open yet: clients are told that this node cannot serve");
+    let (driver, never_stop) = (Arc::new(driver), watch::Sender::new(false));
+    let mut tasks = JoinSet::new();
+    loop {
+        let accepted = tokio::select! {
+            Some(_) = tasks.join_next() => continue,
+            accepted = listeners.accept(), if tasks.len() < CONNECTIONS_MAX => accepted,
+        };
+        let Ok(stream) = accepted else {
+            tokio::time::sleep(BACKOFF).await;
+            continue;
+        };
+        let (driver, mut stop) = (driver.clone(), never_stop.subscribe());
+        tasks.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, async move {
+            let connection = Arc::new(Connection::of(&stream));
+            driver.serve(stream, &connection, &mut stop).await
+        }));
+    }
+}

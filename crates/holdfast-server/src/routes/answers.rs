@@ -1,0 +1,104 @@
+//! Converts the views of the lock table into the answers of `holdfast_api`.
+
+use holdfast_api::{
+    AttemptState, AttemptStatus, Grant, Holder, Lock, LockState, Mode, Released, Token, Waiter,
+};
+use holdfast_core::{HolderView, LockName, LockView, Lookup, Metadata, Share, WaiterView};
+use holdfast_replica::requests::Consistency;
+use serde_json::Value;
+
+pub(super) fn grant(lock: &LockName, token: Token, grant: &holdfast_core::Grant) -> Grant {
+    Grant {
+        name: lock.as_str().into(),
+        owner: grant.owner.as_str().into(),
+        token,
+        fence: grant.fence.0,
+        ttl_ms: grant.ttl.ms(),
+        expires_in_ms: grant.expires_in_ms,
+        metadata: metadata(&grant.metadata),
+        max_left_ms: grant.max_left_ms,
+    }
+}
+
+pub(super) fn released(lock: &LockName, released: &holdfast_replica::requests::Released) -> Released {
+    Released {
+        name: lock.as_str().into(),
+        fence: released.fence.map(|fence| fence.0),
+        released: true,
+        effective_in_ms: Some(released.effective_in_ms).filter(|ms| *ms > 0),
+        done: released.is_done,
+    }
+}
+
+pub(super) fn lock(view: &LockView, consistency: Consistency) -> Lock {
+    Lock {
+        name: view.name.as_str().into(),
+        state: if view.holders.is_empty() { LockState::Free } else { LockState::Held },
+        holders: view.holders.iter().map(holder).collect(),
+        limit: view.limit,
+        permits_out: view.limit.map(|_| view.permits_out()),
+        queue: view.queue.iter().map(waiter).collect(),
+        queue_length: view.queue_length,
+        seq: view.seq,
+        stale: consistency == Consistency::Stale,
+        delay_ms: view.delay_ms,
+    }
+}
+
+fn holder(holder: &HolderView) -> Holder {
+    Holder {
+        owner: holder.owner.as_str().into(),
+        caller: None,
+        fence: holder.fence.0,
+        ttl_ms: holder.ttl.ms(),
+        expires_in_ms: holder.expires_in_ms,
+        held_ms: holder.held_ms,
+        mode: mode(holder.share),
+        permits: permits(holder.share),
+        session: holder.session.map(|session| session.to_string()),
+        metadata: metadata(&holder.metadata),
+        max_left_ms: holder.max_left_ms,
+        releasing: holder.is_releasing,
+    }
+}
+
+pub(super) fn waiter(waiter: &WaiterView) -> Waiter {
+    Waiter { owner: waiter.owner.as_str().into(), caller: None, waiting_ms: waiter.waiting_ms }
+}
+
+pub(super) fn attempt_status(lock: &LockName, found: Lookup) -> AttemptStatus {
+    let mut status = AttemptStatus {
+        name: lock.as_str().into(),
+        state: AttemptState::Unknown,
+        place: None,
+        fence: None,
+        expires_in_ms: None,
+        ending: None,
+        ended_ms_ago: None,
+    };
+    match found {
+        Lookup::Queued { place } => (status.state, status.place) = (AttemptState::Queued, Some(place)),
+        Lookup::Held { fence, expires_in_ms } => {
+            status.state = AttemptState::Held;
+            (status.fence, status.expires_in_ms) = (Some(fence.0), Some(expires_in_ms));
+        }
+        Lookup::Ended { cause, fence, ago_ms } => {
+            (status.state, status.ending) = (AttemptState::Ended, Some(cause.as_str().into()));
+            (status.fence, status.ended_ms_ago) = (fence.map(|fence| fence.0), Some(ago_ms));
+        }
+        Lookup::Unknown => {}
+    }
+    status
+}
+
+pub(super) fn mode(share: Share) -> Mode {
+    if share == Share::Shared { Mode::Shared } else { Mode::Exclusive }
+}
+
+pub(super) fn permits(share: Share) -> Option<u32> {
+    share.limit().map(|_| share.permits())
+}
+
+pub(super) fn metadata(metadata: &Metadata) -> Value {
+    serde_json::from_str(metadata.as_json()).expect("serde_json wrote the metadata when it came in")
+}

@@ -1,0 +1,194 @@
+//! The event stream, and the history of a lock.
+
+use std::convert::Infallible;
+use std::time::{Duration, UNIX_EPOCH};
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt, stream};
+use holdfast_api::{EventReset, InvalidArgument, LockEvent, PastHold, PastHolds};
+use holdfast_core::{Event, EventKind, Fence};
+use holdfast_replica::requests::WatchUpdate;
+use holdfast_replica::start::NodeEventStream;
+use serde::Serialize;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use super::answers;
+use super::params::{BeforeFence, Page, Prefix, Since};
+use crate::http::{ApiError, ApiResult, AppState, Call, Name, Query, is_from_browser, typed};
+
+const EVENT_STREAM: &str = "text/event-stream";
+/// How often a stream checks that this node follows the cluster, and sends its position.
+const HEARTBEAT: Duration = Duration::from_secs(15);
+/// The last millisecond of the year 9999.
+const WALL_CLOCK_MAX_MS: u64 = 253_402_300_799_999;
+
+/// Streams the events of locks as server-sent events.
+///
+/// The data of `reset` is an `EventReset`, and that of the events of locks a `LockEvent`. Ids are the same on all nodes.
+#[utoipa::path(get, path = "/v1/events",
+    params(Prefix, Since, ("Last-Event-ID" = Option<u64>, Header, nullable = false, format = "uint64",
+        maximum = 18_446_744_073_709_551_615_usize, description = "The last id that was seen. It overrides `since`.")),
+    responses((status = OK, description = "An endless stream.", body = String, content_type = "text/event-stream",
+        headers(("holdfast-seq" = u64, description = "The stream begins after this event.")))))]
+pub(super) async fn watch_events(
+    State(app): AppState,
+    call: Call,
+    Query(Prefix { prefix }): Query<Prefix>,
+    Query(Since { since }): Query<Since>,
+    headers: HeaderMap,
+) -> ApiResult<Response> {
+    let since = last_event_id(&headers)?.or(since);
+    app.begin_long_call(&call)?;
+    let events = match app.replica.watch(&prefix, since).await {
+        Ok(events) => events,
+        Err(unanswered) => return Ok(unavailable(&headers, unanswered.into())),
+    };
+    let seq = events.seq();
+    // The first message makes proxies pass the response on, and gives the client a position to resume from.
+    let messages = stream::iter([position(since.unwrap_or(seq))]).chain(messages(events));
+    let body = Body::from_stream(messages.map(Ok::<_, Infallible>));
+    Ok(([("holdfast-seq", seq)], typed(EVENT_STREAM, body)).into_response())
+}
+
+/// A browser's `EventSource` never reconnects after an error status. It gets an empty stream instead.
+pub(super) fn unavailable(headers: &HeaderMap, error: ApiError) -> Response {
+    if is_from_browser(headers) { typed(EVENT_STREAM, "retry: 1000\n\n") } else { error.into_response() }
+}
+
+/// Ends when this node no longer follows the cluster. The client then resumes at another node.
+fn messages(events: NodeEventStream) -> impl Stream<Item = Bytes> {
+    let mut heartbeat = tokio::time::interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
+    heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    stream::unfold((events, heartbeat), |(mut events, mut heartbeat)| async move {
+        let message = tokio::select! {
+            biased;
+            _ = heartbeat.tick() => events.check().await.ok().map(|()| position(events.seq()))?,
+            update = events.next() => encode(&update.ok()?),
+        };
+        Some((message, (events, heartbeat)))
+    })
+}
+
+/// A message without data. Clients only record its id.
+fn position(seq: u64) -> Bytes {
+    format!(":\nid: {seq}\n\n").into()
+}
+
+fn last_event_id(headers: &HeaderMap) -> Result<Option<u64>, InvalidArgument> {
+    let Some(value) = headers.get("last-event-id") else { return Ok(None) };
+    let text = value.to_str().unwrap_or_default();
+    let seq = text.parse().map_err(|_| {
+        InvalidArgument::new("Last-Event-ID", "must be the number of an event, as `id` gives it")
+    })?;
+    Ok(Some(seq))
+}
+
+fn encode(update: &WatchUpdate) -> Bytes {
+    let mut text = Vec::new();
+    match update {
+        WatchUpdate::Events { events, .. } => {
+            for event in events {
+                write_event(&mut text, event.kind(), event.seq, &lock_event(event));
+            }
+        }
+        WatchUpdate::Reset { seq, reason } => {
+            let reset = EventReset { event: "reset".into(), seq: *seq, reason: (*reason).into() };
+            write_event(&mut text, "reset", *seq, &reset);
+        }
+    }
+    text.into()
+}
+
+fn write_event(text: &mut Vec<u8>, kind: &str, seq: u64, data: &impl Serialize) {
+    text.extend_from_slice(format!("event: {kind}\nid: {seq}\ndata: ").as_bytes());
+    serde_json::to_writer(&mut *text, data).expect("events have text keys only, and memory takes all bytes");
+    text.extend_from_slice(b"\n\n");
+}
+
+fn lock_event(event: &Event) -> LockEvent {
+    let (ttl_ms, held_ms, metadata) = match &event.what {
+        EventKind::Acquired { ttl, metadata, .. } => (Some(ttl.ms()), None, Some(metadata)),
+        EventKind::Ended { held_ms, .. } => (None, Some(*held_ms), None),
+        EventKind::Changed { metadata, .. } => (None, None, Some(metadata)),
+        EventKind::Queued | EventKind::Left(_) => (None, None, None),
+    };
+    LockEvent {
+        event: event.kind().into(),
+        seq: event.seq,
+        name: event.lock.as_str().into(),
+        owner: event.owner.as_str().into(),
+        caller: None,
+        fence: event.fence().map(|fence| fence.0),
+        cause: event.cause().map(|cause| cause.as_str().into()),
+        mode: answers::mode(event.share),
+        permits: answers::permits(event.share),
+        ttl_ms,
+        waited_ms: event.waited_ms(),
+        held_ms,
+        metadata: metadata.map(answers::metadata),
+        by: event.by.as_ref().map(|by| by.by.as_str().into()),
+        reason: event.by.as_ref().map(|by| by.reason.as_str().into()),
+    }
+}
+
+/// Lists the past holds of a lock, newest first.
+#[utoipa::path(get, path = "/v1/locks/{name}/history", params(Page, BeforeFence),
+    responses((status = OK, description = "One page of past holds.", body = PastHolds)))]
+pub(super) async fn get_history(
+    State(app): AppState,
+    Name(lock): Name,
+    Query(Page { limit }): Query<Page>,
+    Query(BeforeFence { before }): Query<BeforeFence>,
+) -> ApiResult<Json<PastHolds>> {
+    let history = app.replica.history(lock.clone()).await?;
+    let mut holds = app.read_disk(move || history.page(before.map(Fence), limit + 1)).await?;
+    let has_more = holds.len() > limit;
+    holds.truncate(limit);
+    let next = holds.last().filter(|_| has_more).map(|last| last.fence.0);
+    let endings = holds.into_iter().map(past_hold).collect();
+    Ok(Json(PastHolds { name: lock.to_string(), endings, next }))
+}
+
+fn past_hold(hold: holdfast_replica::apply::PastHold) -> PastHold {
+    let (by, reason) = hold.by.map(|by| (by.by.to_string(), by.reason.as_str().to_owned())).unzip();
+    PastHold {
+        fence: hold.fence.0,
+        owner: hold.owner.to_string(),
+        mode: answers::mode(hold.share),
+        permits: answers::permits(hold.share),
+        caller: None,
+        held_ms: hold.held_ms,
+        ended: hold.cause.as_str().into(),
+        by,
+        reason,
+        at: hold.unix_ms.and_then(rfc_3339),
+    }
+}
+
+fn rfc_3339(unix_ms: u64) -> Option<String> {
+    let at = UNIX_EPOCH.checked_add(Duration::from_millis(unix_ms.min(WALL_CLOCK_MAX_MS)))?;
+    Some(humantime::format_rfc3339_millis(at).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_time_can_be_formatted_in_utc() {
+        assert_eq!(rfc_3339(1_700_000_000_123).as_deref(), Some("2023-11-14T22:13:20.123Z"));
+        assert!(rfc_3339(u64::MAX).is_some());
+    }
+
+    #[test]
+    fn an_event_is_three_lines_and_an_empty_one() {
+        let reset = WatchUpdate::Reset { seq: 7, reason: "too old" };
+        let text = "event: reset\nid: 7\ndata: {\"event\":\"reset\",\"seq\":7,\"reason\":\"too old\"}\n\n";
+        assert_eq!(encode(&reset), text);
+    }
+}

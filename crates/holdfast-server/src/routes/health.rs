@@ -1,0 +1,240 @@
+//! The health of a node: liveness, readiness, metrics and the digest of its state.
+
+use std::fmt::Write as _;
+use std::time::Instant;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::http::header::ACCEPT;
+use axum::response::{IntoResponse, Response};
+use holdfast_api::{Digest, ErrorCode, Health, ReadyCheck, ReadyWarning};
+use holdfast_replica::requests::{Check, CheckKind, NodeStatus, Warning};
+use tokio::task::spawn_blocking;
+
+use super::params::{Format, Verbosity};
+use crate::health::{self, Problems};
+use crate::http::{ApiError, ApiResult, App, AppState, Query, typed};
+use crate::metrics;
+
+const TEXT: &str = "text/plain; charset=utf-8";
+
+/// Answers 200 while the process runs.
+#[utoipa::path(get, path = "/livez",
+    responses((status = OK, description = "The node is alive.", body = Health)))]
+pub(super) async fn livez() -> Json<Health> {
+    Json(Health { status: "alive".into(), ..Health::default() })
+}
+
+/// Answers 200 while the node can serve, and 503 otherwise.
+#[utoipa::path(get, path = "/readyz", params(Verbosity), responses(
+    (status = OK, description = "The node is ready.", content((Health = "application/json"), (String = "text/plain"))),
+    (status = SERVICE_UNAVAILABLE, body = String)))]
+pub(super) async fn readyz(
+    State(app): AppState,
+    Query(Verbosity { verbose, format }): Query<Verbosity>,
+    headers: HeaderMap,
+) -> ApiResult<Response> {
+    let status = app.replica.status();
+    let detail = match app.is_closing() {
+        true => Some("This node is shutting down.".to_owned()),
+        false => status.not_ready.as_ref().map(|reason| format!("This node is not ready: {reason}.")),
+    };
+    let error = detail.map(|detail| ApiError::new(ErrorCode::NoLeader, detail));
+    let mut report = None;
+    if verbose || format == Some(Format::Text) {
+        let findings = spawn_blocking(move || Findings::at(&app, status)).await?;
+        if format.unwrap_or_else(|| accepted_format(&headers)) == Format::Text {
+            return Ok(match error {
+                Some(error) => error.with_body(TEXT, findings.lines()),
+                None => typed(TEXT, findings.lines()),
+            });
+        }
+        report = Some(findings.into_parts());
+    }
+    let (checks, warnings) = report.unzip();
+    if let Some(mut error) = error {
+        (error.0.checks, error.0.warnings) = (checks, warnings);
+        return Err(error);
+    }
+    Ok(Json(Health { status: "ready".into(), checks, warnings }).into_response())
+}
+
+/// Returns the node's metrics in the Prometheus text format.
+#[utoipa::path(get, path = "/metrics",
+    responses((status = OK, description = "The metrics.", body = String)))]
+pub(super) async fn metrics(State(app): AppState) -> ApiResult<Response> {
+    Ok(typed(metrics::CONTENT_TYPE, spawn_blocking(move || scrape(&app)).await?))
+}
+
+fn scrape(app: &App) -> String {
+    let status = app.replica.status();
+    let active: Vec<_> = warnings(app, &status).into_iter().map(|warning| warning.about).collect();
+    metrics::encode(metrics::Numbers {
+        status,
+        warnings: warnings_about().map(|about| (about, active.contains(&about))).collect(),
+        stalls: app.health.stalls(),
+        version: app.version,
+        groups: app.replica.lock_metrics(),
+        locks: &app.lock_metrics,
+        backups: &app.backups,
+        http: &app.metrics,
+    })
+}
+
+/// Returns a hash of the replicated state, which is equal on all nodes at the same log index.
+#[utoipa::path(get, path = "/debug/digest",
+    responses((status = OK, description = "The log index and the hash.", body = Digest)))]
+pub(super) async fn digest(State(app): AppState) -> ApiResult<Json<Digest>> {
+    let (applied_index, state) = app.replica.state();
+    let digest = spawn_blocking(|| state.digest()).await?;
+    Ok(Json(Digest { applied_index, digest: format!("{digest:016x}") }))
+}
+
+/// The subjects of all possible warnings.
+fn warnings_about() -> impl Iterator<Item = &'static str> {
+    Warning::ABOUT.into_iter().chain(health::ABOUT)
+}
+
+/// The warnings of the replica and of the process. It reads files, so call it on a blocking thread.
+fn warnings(app: &App, status: &NodeStatus) -> Vec<Warning> {
+    let of_process = app.health.warnings(&app.metrics, &status.peer_stats, Instant::now());
+    status.warnings.iter().cloned().chain(of_process).collect()
+}
+
+/// The node's failed checks and warnings.
+pub(crate) fn problems(app: &App) -> Problems {
+    let findings = Findings::at(app, app.replica.status());
+    let failed = findings
+        .checks
+        .into_iter()
+        .filter_map(|check| check.failure.map(|failure| (("not ready", check.kind.as_str()), failure)));
+    let warned = findings.warnings.into_iter().map(|warning| (("warning", warning.about), warning.detail));
+    failed.chain(warned).collect()
+}
+
+/// Browsers and curl accept everything, and get text.
+fn accepted_format(headers: &HeaderMap) -> Format {
+    let mut accepted = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
+    if accepted.any(|value| value.contains("json")) { Format::Json } else { Format::Text }
+}
+
+/// The results of a node's checks, and its warnings.
+#[derive(Debug)]
+struct Findings {
+    checks: Vec<Check>,
+    warnings: Vec<Warning>,
+}
+
+impl Findings {
+    fn at(app: &App, status: NodeStatus) -> Self {
+        let warnings = warnings(app, &status);
+        Self::of(status.checks, warnings, app.is_closing())
+    }
+
+    fn of(mut checks: Vec<Check>, warnings: Vec<Warning>, is_closing: bool) -> Self {
+        let running = checks.iter_mut().find(|check| check.kind == CheckKind::Running);
+        if let Some(check) = running.filter(|_| is_closing) {
+            check.failure.get_or_insert_with(|| "the node is shutting down".into());
+        }
+        Self { checks, warnings }
+    }
+
+    /// One line per item: `[+]` for a passed check, `[-]` for a failed one, `[!]` for a warning.
+    fn lines(&self) -> String {
+        let mut lines = String::new();
+        for check in &self.checks {
+            let (name, detail) = (check.kind.as_str(), &check.detail);
+            let between = |sign| if detail.is_empty() { "" } else { sign };
+            let written = match &check.failure {
+                None => writeln!(lines, "[+] {name} ok{}{detail}", between(": ")),
+                Some(failure) => writeln!(lines, "[-] {name}: {failure}{}{detail}", between("; ")),
+            };
+            written.expect("writing to a string does not fail");
+        }
+        for Warning { about, detail } in &self.warnings {
+            writeln!(lines, "[!] {about}: {detail}").expect("writing to a string does not fail");
+        }
+        let is_ready = self.checks.iter().all(|check| check.failure.is_none());
+        lines.push_str(if is_ready { "ready\n" } else { "not ready\n" });
+        lines
+    }
+
+    fn into_parts(self) -> (Vec<ReadyCheck>, Vec<ReadyWarning>) {
+        let check = |check: Check| ReadyCheck {
+            name: check.kind.as_str().into(),
+            ok: check.failure.is_none(),
+            detail: match check.failure {
+                Some(failure) if check.detail.is_empty() => failure,
+                Some(failure) => format!("{failure}; {}", check.detail),
+                None => check.detail,
+            },
+        };
+        let warning = |warning: Warning| ReadyWarning { name: warning.about.into(), detail: warning.detail };
+        (self.checks.into_iter().map(check).collect(), self.warnings.into_iter().map(warning).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(kind: CheckKind, failure: Option<&str>, detail: &str) -> Check {
+        Check { kind, failure: failure.map(Into::into), detail: detail.into() }
+    }
+
+    fn checks() -> Vec<Check> {
+        vec![
+            check(CheckKind::Running, None, ""),
+            check(CheckKind::Log, None, "entries up to 7"),
+            check(CheckKind::Leader, Some("no leader is elected"), "none heard of for 3 s"),
+        ]
+    }
+
+    fn warnings() -> Vec<Warning> {
+        vec![Warning { about: "syncs", detail: "they are slow".into() }]
+    }
+
+    #[test]
+    fn each_check_and_each_warning_has_its_line() {
+        let findings = Findings::of(checks(), warnings(), false);
+        let expected = "[+] running ok\n[+] log ok: entries up to 7\n\
+                        [-] leader: no leader is elected; none heard of for 3 s\n[!] syncs: they are slow\nnot ready\n";
+        assert_eq!(findings.lines(), expected);
+    }
+
+    #[test]
+    fn warnings_alone_do_not_make_a_node_unready() {
+        let lines = Findings::of(vec![check(CheckKind::Running, None, "")], warnings(), false).lines();
+        assert_eq!(lines, "[+] running ok\n[!] syncs: they are slow\nready\n");
+    }
+
+    #[test]
+    fn a_node_that_closes_is_not_running() {
+        let (checks, _) = Findings::of(checks(), warnings(), true).into_parts();
+        assert_eq!((checks[0].ok, checks[0].detail.as_str()), (false, "the node is shutting down"));
+        assert_eq!(checks[2].detail, "no leader is elected; none heard of for 3 s");
+    }
+
+    #[test]
+    fn whatever_may_be_warned_of_has_a_name_of_its_own() {
+        let mut names: Vec<_> = warnings_about().collect();
+        names.sort_unstable();
+        names.dedup();
+        assert_eq!(names.len(), warnings_about().count());
+    }
+
+    #[test]
+    fn only_whoever_accepts_json_by_name_gets_it() {
+        let accepted_format = |accept: &'static str| {
+            accepted_format(&HeaderMap::from_iter([(
+                ACCEPT,
+                hyper::header::HeaderValue::from_static(accept),
+            )]))
+        };
+        assert_eq!(accepted_format("*/*"), Format::Text);
+        assert_eq!(accepted_format("text/html, */*;q=0.8"), Format::Text);
+        assert_eq!(accepted_format("application/json"), Format::Json);
+        assert_eq!(super::accepted_format(&HeaderMap::new()), Format::Text);
+    }
+}

@@ -1,0 +1,133 @@
+//! Taking, keeping and releasing many locks in one call.
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::Response;
+use holdfast_api::{
+    AcquireManyRequest, ErrorCode, Fenced, GrantMany, InvalidArgument, ReleaseManyRequest, ReleasedLock,
+    ReleasedMany, RenewManyRequest, Token,
+};
+use holdfast_core::{Item, LockList, LockListError, LockName, ManyGrant, Place, Rejection, Wait};
+use holdfast_replica::requests::{Acquired, CallFailure, ManyAttempt};
+
+use super::keys::{attempt_key, many_key, token_or_new};
+use crate::http::{ApiError, ApiResult, App, AppState, Call, Deferred, Valid, grant_response};
+
+/// Takes up to 64 locks atomically, or waits until all are free.
+#[utoipa::path(post, path = "/v1/acquire", request_body = AcquireManyRequest,
+    responses((status = OK, description = "The grants, in the order of the request.", body = GrantMany)))]
+pub(super) async fn acquire_many(
+    State(app): AppState,
+    call: Call,
+    Valid((locks, token, owner, ttl, wait)): Valid<AcquireManyRequest>,
+) -> ApiResult<Response> {
+    let token = token_or_new(token)?;
+    let items = locks.into_iter().map(|(lock, share)| Item { place: place(lock, &token), share });
+    let attempt = ManyAttempt { key: many_key(&token), items: lock_list(items, "locks")?, owner, ttl, wait };
+    if wait != Wait::NONE {
+        app.begin_long_call(&call)?;
+    }
+    Ok(Deferred::response(async move {
+        let names: Vec<_> = attempt.items.iter().map(|item| item.place.lock.clone()).collect();
+        let counters: Vec<_> =
+            names.iter().map(|lock| app.lock_metrics.begin_acquire(lock.as_str())).collect();
+        let result = acquire(&app, token, attempt, &names).await;
+        let code = result.as_ref().err().map(ApiError::code);
+        counters.into_iter().for_each(|counter| counter.answered(code));
+        result
+    }))
+}
+
+async fn acquire(app: &App, token: Token, attempt: ManyAttempt, names: &[LockName]) -> ApiResult<Response> {
+    let (acquired, delivery) = app.replica.acquire_many(attempt).await?;
+    let error = match acquired {
+        Acquired::Granted(grant) => return Ok(grant_response(&grant_many(token, &grant), delivery)),
+        Acquired::WaitTimeout => {
+            let detail =
+                "The locks did not all become free within the wait. The attempt has left all queues.";
+            let error = ApiError::new(ErrorCode::WaitTimeout, detail);
+            match app.replica.blocker(names) {
+                Some((lock, why)) => error.with_fields_of(&Rejection::Of { lock, why: Box::new(why) }),
+                None => error,
+            }
+        }
+        Acquired::Ended(rejection) => rejection.into(),
+    };
+    delivery.delivered();
+    Err(error)
+}
+
+/// Renews all locks of a token, or the named ones.
+#[utoipa::path(post, path = "/v1/renew", request_body = RenewManyRequest,
+    responses((status = OK, description = "The grants.", body = GrantMany)))]
+pub(super) async fn renew_many(
+    State(app): AppState,
+    Valid((token, ttl, names)): Valid<RenewManyRequest>,
+) -> ApiResult<Json<GrantMany>> {
+    let (key, named) = (many_key(&token), named(names, &token)?);
+    let places = match &named {
+        Some(places) => places.iter().cloned().collect(),
+        None => app.replica.places_of_many(&key),
+    };
+    let margins: Vec<_> = places.iter().map(|place| app.replica.lease_margin(place)).collect();
+    let has_names = named.is_some();
+    let renewed = app.replica.renew_many(key, named, ttl).await;
+    let grant = renewed.map_err(|failure| explain_missing_names(failure, has_names))?;
+    for (place, margin) in places.iter().zip(margins) {
+        app.lock_metrics.renewed(place.lock.as_str(), margin);
+    }
+    Ok(Json(grant_many(token, &grant)))
+}
+
+/// Releases all locks of a token, or the named ones.
+#[utoipa::path(post, path = "/v1/release", request_body = ReleaseManyRequest,
+    responses((status = OK, description = "The locks are released, or their queues are left.", body = ReleasedMany)))]
+pub(super) async fn release_many(
+    State(app): AppState,
+    Valid((token, names)): Valid<ReleaseManyRequest>,
+) -> ApiResult<Json<ReleasedMany>> {
+    let has_names = names.is_some();
+    let released = app.replica.release_many(many_key(&token), named(names, &token)?).await;
+    let fences = released.map_err(|failure| explain_missing_names(failure, has_names))?;
+    let locks = fences
+        .iter()
+        .map(|(lock, fence)| ReleasedLock { name: lock.to_string(), fence: fence.map(|fence| fence.0) });
+    Ok(Json(ReleasedMany { released: true, locks: locks.collect() }))
+}
+
+fn grant_many(token: Token, grant: &ManyGrant) -> GrantMany {
+    let grants = grant.fences.iter().map(|(lock, fence)| Fenced { name: lock.to_string(), fence: fence.0 });
+    GrantMany { token, ttl_ms: grant.ttl.ms(), expires_in_ms: grant.expires_in_ms, grants: grants.collect() }
+}
+
+/// A lock that was taken alone cannot be found by its token only. The error says so.
+fn explain_missing_names(failure: CallFailure, has_names: bool) -> ApiError {
+    match failure {
+        CallFailure::Rejected(Rejection::NotHolder) if !has_names => ApiError::new(
+            ErrorCode::NotHolder,
+            "This token has taken no locks together. Name those that it has taken one by one in `names`.",
+        ),
+        other => other.into(),
+    }
+}
+
+fn named(names: Option<Vec<LockName>>, token: &Token) -> Result<Option<LockList<Place>>, ApiError> {
+    let places = |names: Vec<_>| lock_list(names.into_iter().map(|name| place(name, token)), "names");
+    names.map(places).transpose()
+}
+
+fn place(lock: LockName, token: &Token) -> Place {
+    Place { key: attempt_key(&lock, token), lock }
+}
+
+fn lock_list<T: holdfast_core::OfLock>(
+    list: impl Iterator<Item = T>,
+    field: &'static str,
+) -> Result<LockList<T>, ApiError> {
+    Ok(LockList::new(list.collect()).map_err(|error| match error {
+        LockListError::Twice(at) => {
+            InvalidArgument::new(format!("{field}[{at}]"), "names a lock that was named before")
+        }
+        LockListError::Len(_) => InvalidArgument::new(field, error),
+    })?)
+}

@@ -1,0 +1,180 @@
+//! Builds the OpenAPI 3.1 document from the table of routes, and adds what all operations have in common.
+
+use std::collections::BTreeMap;
+
+use holdfast_api::{ErrorCode, EventReset, LockEvent, Problem};
+use serde_json::{Value, json};
+use utoipa::OpenApi;
+
+use super::router::Entry;
+use super::schema_rules;
+use crate::http::{JSON, PROBLEM_JSON, REQUEST_ID_LEN_MAX, RETRY_AFTER_MAX_S};
+
+/// The key for operations with custom methods. OpenAPI 3.2 calls it `additionalOperations`.
+const OTHER_METHODS: &str = "x-additional-operations";
+
+#[derive(OpenApi)]
+#[openapi(
+    info(
+        title = "Holdfast",
+        description = "A replicated lock service: leases with fencing tokens. Calls that carry a token are idempotent. \
+                       Unknown fields and query parameters are refused. Durations are whole milliseconds. Every path also \
+                       takes OPTIONS, and HEAD where it takes GET. Browser requests from foreign origins are refused.",
+        license(name = "Apache-2.0")
+    ),
+    components(schemas(Problem, LockEvent, EventReset))
+)]
+struct Base;
+
+pub(super) fn describe(table: &[Entry]) -> Value {
+    let mut api = Base::openapi();
+    api.components
+        .get_or_insert_default()
+        .schemas
+        .extend(table.iter().flat_map(|entry| entry.schemas.clone()));
+    let mut api = json!(api);
+    for entry in table {
+        let item = &mut api["paths"][&entry.path];
+        match entry.has_custom_method {
+            true => item[OTHER_METHODS][entry.method] = operation(entry),
+            false => item[entry.method.to_lowercase()] = operation(entry),
+        }
+    }
+    schema_rules::complete(&mut api);
+    api
+}
+
+fn operation(entry: &Entry) -> Value {
+    let mut operation = json!(entry.operation);
+    operation["operationId"] = entry.operation.operation_id.as_deref().map(camel_case).into();
+    if entry.path.contains("{name}") {
+        let declared = entry.operation.parameters.iter().flatten().map(|parameter| json!(parameter));
+        operation["parameters"] = name_parameters().into_iter().chain(declared).collect();
+    }
+    // utoipa describes an optional body as nullable, but the body `null` is refused.
+    if let Some(schema) = operation["requestBody"]["content"][JSON]["schema"]["oneOf"].get(1).cloned() {
+        operation["requestBody"]["content"][JSON]["schema"] = schema;
+    }
+    let mut by_status = BTreeMap::<_, Vec<_>>::new();
+    for code in ErrorCode::ALL.into_iter().filter(|code| can_answer(entry, *code)) {
+        by_status.entry(code.status().to_string()).or_default().push(code);
+    }
+    for (status, codes) in by_status {
+        describe_errors(&mut operation["responses"][status], &codes);
+    }
+    for (_, response) in operation["responses"].as_object_mut().into_iter().flatten() {
+        response["headers"]["x-request-id"] = json!({
+            "description": "Identifies the request in the logs: the request's own header (printable ASCII), or a new id.",
+            "schema": {"type": "string", "minLength": 1, "maxLength": REQUEST_ID_LEN_MAX},
+        });
+    }
+    operation
+}
+
+fn camel_case(function: &str) -> String {
+    let mut words = function.split('_');
+    let first = words.next().unwrap_or_default().to_owned();
+    words.fold(first, |id, word| id + &word[..1].to_uppercase() + &word[1..])
+}
+
+fn name_parameters() -> [Value; 2] {
+    let in_path = "The lock's name: 1 to 512 bytes of UTF-8 without control characters, percent-encoded once, a slash as \
+                   %2F. It is `-` if the query has the name.";
+    let in_query =
+        "The lock's name, for URL libraries that would change it in a path. The path must then have `-`.";
+    [("path", in_path), ("query", in_query)].map(|(place, text)| {
+        let schema = schema_rules::lock_name();
+        json!({"name": "name", "in": place, "required": place == "path", "description": text, "schema": schema})
+    })
+}
+
+fn can_answer(entry: &Entry, code: ErrorCode) -> bool {
+    use ErrorCode::*;
+    match code {
+        InvalidArgument | ForeignOrigin | MethodNotAllowed | TooLarge | Internal => true,
+        RequestTimeout | UnsupportedMediaType => entry.operation.request_body.is_some(),
+        NotFound if entry.path.contains('{') => true,
+        _ => entry.errors.contains(&code),
+    }
+}
+
+/// Describes the response for the codes of one status.
+fn describe_errors(response: &mut Value, codes: &[ErrorCode]) {
+    let meanings: Vec<_> =
+        codes.iter().map(|code| format!("`{}`: {}.", code.as_str(), code.title())).collect();
+    response["description"] = meanings.join(" ").into();
+    response["content"][PROBLEM_JSON] = json!({"schema": {"$ref": "#/components/schemas/Problem"}});
+    if codes.iter().any(|code| *code == ErrorCode::Held || matches!(code.status(), 429 | 503)) {
+        response["headers"]["retry-after"] = json!({
+            "description": "After how many seconds to try again.",
+            "schema": {"type": "integer", "minimum": 1, "maximum": RETRY_AFTER_MAX_S},
+        });
+    }
+    if codes.contains(&ErrorCode::MethodNotAllowed) {
+        response["headers"]["allow"] =
+            json!({"description": "The path's methods.", "schema": {"type": "string"}});
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn description() -> Value {
+        describe(&crate::routes::table())
+    }
+
+    /// Every operation, with its path and method.
+    fn operations(api: &Value) -> Vec<(String, String, Value)> {
+        let mut operations = Vec::new();
+        for (path, item) in api["paths"].as_object().unwrap() {
+            let others = item[OTHER_METHODS].as_object().into_iter().flatten();
+            let known = item.as_object().unwrap().iter().filter(|(method, _)| *method != OTHER_METHODS);
+            for (method, operation) in known.chain(others) {
+                operations.push((path.clone(), method.to_uppercase(), operation.clone()));
+            }
+        }
+        operations
+    }
+
+    #[test]
+    fn every_error_code_is_named_by_some_response_of_its_status() {
+        let api = description();
+        let mut described = BTreeSet::new();
+        for (_, _, operation) in operations(&api) {
+            for (status, response) in operation["responses"].as_object().unwrap() {
+                let text = response["description"].as_str().unwrap();
+                let named = ErrorCode::ALL.into_iter().filter(|code| {
+                    code.status().to_string() == *status && text.contains(&format!("`{}`", code.as_str()))
+                });
+                described.extend(named.map(ErrorCode::as_str));
+            }
+        }
+        assert_eq!(described, BTreeSet::from(ErrorCode::ALL.map(ErrorCode::as_str)));
+    }
+
+    #[test]
+    fn every_error_is_a_problem_and_carries_a_request_id() {
+        let api = description();
+        for (path, _, operation) in operations(&api) {
+            for (status, response) in operation["responses"].as_object().unwrap() {
+                assert!(response["headers"]["x-request-id"].is_object(), "{path} {status}");
+                let problem = &response["content"]["application/problem+json"]["schema"]["$ref"];
+                let is_told_otherwise = ["200", "423"].contains(&status.as_str());
+                assert_eq!(problem == "#/components/schemas/Problem", !is_told_otherwise, "{path} {status}");
+            }
+        }
+    }
+
+    #[test]
+    fn every_reference_leads_somewhere() {
+        let text = description().to_string();
+        let api = description();
+        for target in text.split("\"#/components/schemas/").skip(1) {
+            let name = target.split('"').next().unwrap();
+            assert!(api["components"]["schemas"][name].is_object(), "{name}");
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Query parameters. Each struct both parses and describes its parameters.
+
+use holdfast_api::{LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, parse_session_id};
+use holdfast_core::{LockName, SessionId, Ttl, Wait};
+use holdfast_replica::requests::Consistency;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
+use utoipa::IntoParams;
+use utoipa::openapi::{Object, ObjectBuilder, Type};
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Read {
+    /// `linearizable` (default) sees every change that was answered before. `stale` reads this node's state and needs no quorum.
+    #[serde(default = "linearizable", deserialize_with = "consistency")]
+    #[param(schema_with = consistencies, required = false)]
+    pub(super) consistency: Consistency,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Page {
+    /// The maximum number of entries, 1 to 1000. Default 100.
+    #[serde(default = "default_limit", deserialize_with = "limit")]
+    #[param(minimum = 1, maximum = 1000, default = 100)]
+    pub(super) limit: usize,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Prefix {
+    /// Only locks whose names start with this, at most 512 bytes.
+    #[serde(default, deserialize_with = "name_or_empty")]
+    #[param(max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
+    pub(super) prefix: String,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct AfterLock {
+    /// Only locks after this name, at most 512 bytes: `next` of the previous page.
+    #[serde(default, deserialize_with = "name_or_empty")]
+    #[param(max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
+    pub(super) after: String,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct AfterSession {
+    /// Only sessions after this id: `next` of the previous page.
+    #[serde(default, deserialize_with = "session")]
+    #[param(value_type = Option<String>, pattern = "^(0|[1-9][0-9]{0,18})?$")]
+    pub(super) after: Option<SessionId>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct BeforeFence {
+    /// Only holds with a lower fence: `next` of the previous page.
+    #[serde(default, deserialize_with = "number")]
+    #[param(schema_with = any_u64, required = false)]
+    pub(super) before: Option<u64>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Since {
+    /// Only events after this one: the `seq` of any answer. Default: from now on.
+    #[serde(default, deserialize_with = "number")]
+    #[param(schema_with = any_u64, required = false)]
+    pub(super) since: Option<u64>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct LongPoll {
+    /// Delays the answer until the lock has an event after `since`, for at most this long: 0 to 600000.
+    #[serde(default, deserialize_with = "wait")]
+    #[param(value_type = Option<u64>, maximum = 600_000)]
+    pub(super) wait_ms: Option<Wait>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct TerraformTtl {
+    /// The length of the lease, 100 to 86400000. Terraform never renews it. Default: 12 hours.
+    #[serde(default, deserialize_with = "ttl")]
+    #[param(value_type = Option<u64>, minimum = 100, maximum = 86_400_000)]
+    pub(super) ttl_ms: Option<Ttl>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Force {
+    /// The same as `force` in the body, for clients that cannot send a body with DELETE.
+    #[serde(default, deserialize_with = "flag")]
+    pub(super) force: bool,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Verbosity {
+    /// Lists every check and warning. It needs no value.
+    #[serde(default, deserialize_with = "bare_flag")]
+    pub(super) verbose: bool,
+    /// `text` or `json`. Default: JSON if the `Accept` header names it. `text` implies `verbose`.
+    #[serde(default, deserialize_with = "format")]
+    #[param(schema_with = formats, required = false)]
+    pub(super) format: Option<Format>,
+}
+
+/// The format of a verbose readiness report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    Text,
+    Json,
+}
+
+fn linearizable() -> Consistency {
+    Consistency::Linearizable
+}
+
+fn default_limit() -> usize {
+    LIST_LIMIT_DEFAULT
+}
+
+fn consistencies() -> Object {
+    ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["linearizable", "stale"])).build()
+}
+
+fn formats() -> Object {
+    ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["text", "json"])).build()
+}
+
+/// The derived schema would be a signed 64-bit integer.
+fn any_u64() -> Object {
+    ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0)).maximum(Some(u64::MAX)).build()
+}
+
+/// Parses one of a few words. Unlike serde's error, this one does not repeat the input, which may be a secret.
+pub(super) fn one_of<'de, D: Deserializer<'de>, T: Copy>(
+    input: D,
+    words: &[(&str, T)],
+) -> Result<T, D::Error> {
+    let text = String::deserialize(input)?;
+    words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value).ok_or_else(|| {
+        let words: Vec<_> = words.iter().map(|(word, _)| *word).filter(|word| !word.is_empty()).collect();
+        Error::custom(format!("must be `{}`", words.join("` or `")))
+    })
+}
+
+fn consistency<'de, D: Deserializer<'de>>(input: D) -> Result<Consistency, D::Error> {
+    one_of(input, &[("linearizable", Consistency::Linearizable), ("stale", Consistency::Stale)])
+}
+
+fn format<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Format>, D::Error> {
+    one_of(input, &[("text", Format::Text), ("json", Format::Json)]).map(Some)
+}
+
+fn flag<'de, D: Deserializer<'de>>(input: D) -> Result<bool, D::Error> {
+    one_of(input, &[("true", true), ("false", false)])
+}
+
+fn bare_flag<'de, D: Deserializer<'de>>(input: D) -> Result<bool, D::Error> {
+    one_of(input, &[("", true), ("true", true), ("false", false)])
+}
+
+fn number<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u64>, D::Error> {
+    let text = String::deserialize(input)?;
+    let number = text.parse().ok().filter(|_| !text.starts_with('+'));
+    number.map(Some).ok_or_else(|| Error::custom("must be a whole number"))
+}
+
+fn limit<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
+    let limit = number(input).ok().flatten().and_then(|limit| usize::try_from(limit).ok());
+    let invalid = || Error::custom(format!("must be a whole number between 1 and {LIST_LIMIT_MAX}"));
+    limit.filter(|limit| (1..=LIST_LIMIT_MAX).contains(limit)).ok_or_else(invalid)
+}
+
+fn wait<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Wait>, D::Error> {
+    number(input)?.map(Wait::from_ms).transpose().map_err(Error::custom)
+}
+
+fn ttl<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Ttl>, D::Error> {
+    number(input)?.map(Ttl::from_ms).transpose().map_err(Error::custom)
+}
+
+fn name_or_empty<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    let text = String::deserialize(input)?;
+    if !text.is_empty() {
+        LockName::new(&text).map_err(D::Error::custom)?;
+    }
+    Ok(text)
+}
+
+fn session<'de, D: Deserializer<'de>>(input: D) -> Result<Option<SessionId>, D::Error> {
+    let text = String::deserialize(input)?;
+    let invalid = || Error::custom("must be the id of a session, as lists show it");
+    (!text.is_empty()).then(|| parse_session_id(&text).ok_or_else(invalid)).transpose()
+}

@@ -1,0 +1,129 @@
+//! Builds the axum router from the table of routes, with our answers for unknown paths and methods.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::http::header::ALLOW;
+use axum::http::{Method, StatusCode, Uri};
+use axum::response::IntoResponse;
+use axum::routing::{MethodRouter, any};
+use holdfast_api::ErrorCode;
+use tower::ServiceExt;
+use utoipa::openapi::path::{Operation, ParameterIn};
+use utoipa::openapi::{RefOr, Schema};
+use utoipa_axum::router::UtoipaMethodRouter;
+
+use crate::http::{ApiError, App, Parameters, Route, RouteLayer};
+
+/// One method of one path.
+pub(super) struct Entry {
+    pub(super) method: &'static str,
+    pub(super) path: String,
+    pub(super) operation: Operation,
+    pub(super) schemas: Vec<(String, RefOr<Schema>)>,
+    /// Its error codes, without those that every route has.
+    pub(super) errors: Vec<ErrorCode>,
+    pub(super) has_custom_method: bool,
+    handler: MethodRouter<Arc<App>>,
+}
+
+impl Entry {
+    pub(super) fn new(
+        (schemas, mut paths, handler): UtoipaMethodRouter<Arc<App>>,
+        errors: &[&[ErrorCode]],
+    ) -> Self {
+        let (path, item) = paths.paths.pop_first().expect("a handler has a path");
+        let (method, operation) =
+            [("GET", item.get), ("POST", item.post), ("PUT", item.put), ("DELETE", item.delete)]
+                .into_iter()
+                .find_map(|(method, operation)| Some((method, operation?)))
+                .expect("a handler has one of these methods");
+        Self { method, path, operation, schemas, errors: errors.concat(), has_custom_method: false, handler }
+    }
+
+    /// Replaces the method with one that neither axum nor OpenAPI 3.1 knows.
+    pub(super) fn with_custom_method(self, method: &'static str, handler: MethodRouter<Arc<App>>) -> Self {
+        Self { method, handler, has_custom_method: true, ..self }
+    }
+
+    fn route(&self, label: String) -> Route {
+        let declared = self.operation.parameters.iter().flatten();
+        let query = declared.filter(|it| it.parameter_in == ParameterIn::Query).map(|it| it.name.clone());
+        let name = self.path.contains("{name}").then(|| "name".to_owned());
+        Route {
+            label: Some(label),
+            parameters: Some(Parameters::new(&self.path, query.chain(name).collect())),
+        }
+    }
+}
+
+pub(super) fn build(app: &Arc<App>, table: Vec<Entry>) -> Router {
+    let mut by_path = BTreeMap::<_, Vec<_>>::new();
+    for entry in table {
+        by_path.entry(entry.path.clone()).or_default().push(entry);
+    }
+    let mut router = Router::new().fallback(unknown_path).layer(RouteLayer::new(app, Route::default()));
+    for (path, entries) in by_path {
+        let methods = method_router(app, entries);
+        // An empty parameter must reach the route too, whose error then names it.
+        let empty = path.replace("{name}", "").replace("{id}", "");
+        if empty != path {
+            router = router.route(&empty, methods.clone());
+        }
+        router = router.route(&path, methods);
+    }
+    // Builds the handlers' services now. Otherwise axum does it for each request.
+    router.with_state(())
+}
+
+/// Routes the methods of one path.
+fn method_router(app: &Arc<App>, mut entries: Vec<Entry>) -> MethodRouter {
+    entries.sort_by_key(|entry| entry.method);
+    let is_shared = entries.len() > 1;
+    let label = |entry: &Entry| match is_shared && entry.method != "GET" {
+        true => format!("{} {}", entry.method, entry.path),
+        false => entry.path.clone(),
+    };
+    let fallback_route = Route { label: entries.first().map(label), ..Route::default() };
+    let fallback: MethodRouter = other_methods(&entries).layer(RouteLayer::new(app, fallback_route));
+    let (mut standard, mut custom) = (MethodRouter::new(), BTreeMap::<_, MethodRouter>::new());
+    for entry in entries {
+        let layer = RouteLayer::new(app, entry.route(label(&entry)));
+        if entry.has_custom_method {
+            custom.insert(entry.method, entry.handler.layer(layer).with_state(app.clone()));
+        } else {
+            standard = standard.merge(entry.handler.route_layer(layer).with_state(app.clone()));
+        }
+    }
+    standard.merge(any(move |request: Request| {
+        custom.get(request.method().as_str()).unwrap_or(&fallback).clone().oneshot(request)
+    }))
+}
+
+/// Answers OPTIONS, and refuses the methods that a path does not have.
+fn other_methods(entries: &[Entry]) -> MethodRouter {
+    let methods = entries.iter().map(|entry| if entry.method == "GET" { "GET, HEAD" } else { entry.method });
+    let allow = methods.chain(["OPTIONS"]).collect::<Vec<_>>().join(", ");
+    any(|method: Method| async move {
+        let response = match method {
+            Method::OPTIONS => StatusCode::NO_CONTENT.into_response(),
+            _ => ApiError::new(ErrorCode::MethodNotAllowed, format!("This path takes: {allow}."))
+                .into_response(),
+        };
+        ([(ALLOW, allow)], response)
+    })
+}
+
+async fn unknown_path(uri: Uri) -> ApiError {
+    let has_name =
+        ["/v1/locks/", "/v1/elections/", "/v1/terraform/"].iter().any(|it| uri.path().starts_with(it));
+    let detail = match has_name {
+        true => {
+            "There is nothing at this path. If the name of the lock contains a slash, percent-encode it as %2F."
+        }
+        false => "There is nothing at this path; GET /openapi.json tells what there is.",
+    };
+    ApiError::new(ErrorCode::NotFound, detail)
+}
