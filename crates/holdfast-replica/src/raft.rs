@@ -3,6 +3,7 @@
 pub(crate) mod coalescing;
 pub(crate) mod codec;
 pub(crate) mod config;
+pub(crate) mod consensus;
 pub(crate) mod founding;
 pub(crate) mod leadership;
 pub(crate) mod listener;

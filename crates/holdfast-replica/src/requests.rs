@@ -3,6 +3,10 @@
 pub(crate) mod acquire;
 pub(crate) mod backup;
 pub(crate) mod calls;
+pub(crate) mod claim;
+pub(crate) mod cluster_status;
+pub(crate) mod components;
+pub(crate) mod history;
 pub(crate) mod members;
 pub(crate) mod peer_service;
 pub(crate) mod read_index;
@@ -11,10 +15,12 @@ pub(crate) mod replica;
 pub(crate) mod status;
 pub(crate) mod watch;
 
-pub use crate::apply::history_store::LockHistory;
 pub use crate::propose::error::{CallFailure, Unanswered};
 pub use acquire::Delivery;
-pub use calls::*;
+pub use calls::{Acquired, Attempt, Consistency, ManyAttempt, Released};
+pub use cluster_status::{ClusterHealth, ClusterStatus, HealthStatus, Member, Role};
+pub use history::LockHistory;
 pub use readiness::{Check, CheckKind, Warning};
 pub use replica::Replica;
+pub use status::NodeStatus;
 pub use watch::{EventStream, WatchUpdate};

@@ -2,6 +2,7 @@
 
 pub mod env;
 pub mod histogram;
+pub(crate) mod local_node;
 pub mod metrics;
 pub mod request_timing;
 pub(crate) mod settings;

@@ -10,9 +10,12 @@ pub(crate) mod node;
 pub(crate) mod open;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod recover;
+pub(crate) mod registration;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod restore;
+pub(crate) mod wiring;
 
 pub use directory::Directory;
 pub use node::{NodeEventStream, NodeOptions, NodeReplica, StartMode, open};
-pub use open::{OpenError, OpenFolder, ReplicaParts};
+pub use open::{OpenError, OpenFolder};
+pub use wiring::ReplicaParts;

@@ -11,3 +11,4 @@ pub mod log;
 pub mod node_store;
 pub mod snapshot_files;
 pub(crate) mod space;
+pub(crate) mod stores;

@@ -87,7 +87,7 @@ impl Journal {
                 }
                 self.compare_state(node, index, table, true);
             }
-            StateChange::Entry { term, group, outcomes, events } => {
+            StateChange::Entry { term, batch: group, outcomes, events } => {
                 if let Some(reached) = reached.filter(|reached| reached + 1 != index) {
                     self.note(Discord::Order { node, reached, index });
                 }

@@ -1,14 +1,16 @@
 //! What follows from an applied entry: waiters wake, grants become claimable, readers go on, numbers count.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_core::{ClusterTime, ClusterVersion, Event, LockTable};
 
 use crate::apply::claims::Claims;
 use crate::apply::lock_counters::LockCounters;
 use crate::apply::waiters::Waiters;
-use crate::raft::listener::{Position, Progress};
-use crate::raft::pacing::Pace;
+use crate::raft::listener::{ApplyListener, Position, Progress};
+use crate::raft::pacing::Pacing;
+use crate::runtime::env::Runtime;
 use crate::runtime::watch::Watched;
 
 /// What a leader's ticks depend on.
@@ -19,7 +21,7 @@ pub(crate) struct Schedule {
     /// See [`LockTable::is_in_no_hurry`].
     pub(crate) is_in_no_hurry: bool,
     /// Until when it looks again by itself.
-    looks_again_at: ClusterTime,
+    wakes_at: ClusterTime,
 }
 
 /// Everybody who has to hear of applied entries. Called with the state locked: must not look at it again.
@@ -35,13 +37,13 @@ pub(crate) struct Effects {
     pub(crate) schedule: Watched<Schedule>,
     /// The number of the last event.
     pub(crate) last_event: Watched<u64>,
-    pub(crate) pace: Arc<Pace>,
+    pub(crate) pacing: Arc<Pacing>,
     /// What the cluster is at.
     pub(crate) version: Watched<ClusterVersion>,
 }
 
 impl Effects {
-    pub(crate) fn new(waiters: Waiters, claims: Claims, counters: LockCounters, pace: Arc<Pace>) -> Self {
+    pub(crate) fn new(waiters: Waiters, claims: Claims, counters: LockCounters, pacing: Arc<Pacing>) -> Self {
         Self {
             waiters,
             claims,
@@ -50,28 +52,14 @@ impl Effects {
             era: Watched::new((0, false)),
             schedule: Watched::new(Schedule::default()),
             last_event: Watched::new(0),
-            pace,
+            pacing,
             version: Watched::new(ClusterVersion::FIRST),
         }
     }
 
-    /// An entry was applied.
-    pub(crate) fn applied(&self, position: Position, table: &LockTable, events: Vec<Event>) {
-        for event in &events {
-            self.counters.count(position.index, event);
-            if let Some(node) = self.claims.note(position.term, event, table) {
-                self.pace.await_at(node.0, position.index);
-            }
-        }
-        self.waiters.tell_all(position, &events, table);
-        self.advance(position, table);
-    }
-
-    /// The whole state was replaced.
-    pub(crate) fn installed(&self, position: Position, table: &LockTable) {
-        self.counters.recount(table);
-        self.waiters.resync(position, table);
-        self.advance(position, table);
+    /// Returns false if the entry at `index` is not applied within `timeout`.
+    pub(crate) async fn wait_until_applied<R: Runtime>(&self, index: u64, timeout: Duration) -> bool {
+        R::timeout(timeout, self.progress.wait_for(|progress| progress.position.index >= index)).await.is_ok()
     }
 
     fn advance(&self, position: Position, table: &LockTable) {
@@ -97,8 +85,27 @@ impl Effects {
     }
 
     /// A leader that has seen when something is due next looks again at `at`, and is woken for what comes sooner.
-    pub(crate) fn look_again(&self, at: ClusterTime, seen: Option<ClusterTime>) {
-        self.schedule.change(|schedule| schedule.look_again(at, seen));
+    pub(crate) fn set_wakeup(&self, at: ClusterTime, seen: Option<ClusterTime>) {
+        self.schedule.change(|schedule| schedule.set_wakeup(at, seen));
+    }
+}
+
+impl ApplyListener for Effects {
+    fn applied(&self, position: Position, table: &LockTable, events: Vec<Event>) {
+        for event in &events {
+            self.counters.count(position.index, event);
+            if let Some(node) = self.claims.note(position.term, event, table) {
+                self.pacing.await_at(node.0, position.index);
+            }
+        }
+        self.waiters.notify_all(position, &events, table);
+        self.advance(position, table);
+    }
+
+    fn installed(&self, position: Position, table: &LockTable) {
+        self.counters.recount(table);
+        self.waiters.resync(position, table);
+        self.advance(position, table);
     }
 }
 
@@ -106,12 +113,12 @@ impl Schedule {
     /// Takes up when something is due next; says whether a leader has to know before it looks again.
     fn note_due(&mut self, next_due: Option<ClusterTime>) -> bool {
         let is_new = std::mem::replace(&mut self.next_due, next_due) != next_due;
-        is_new && next_due.is_some_and(|due| due < self.looks_again_at)
+        is_new && next_due.is_some_and(|due| due < self.wakes_at)
     }
 
     /// The same for what has come since a leader has `seen` the schedule.
-    fn look_again(&mut self, at: ClusterTime, seen: Option<ClusterTime>) -> bool {
-        self.looks_again_at = at;
+    fn set_wakeup(&mut self, at: ClusterTime, seen: Option<ClusterTime>) -> bool {
+        self.wakes_at = at;
         let next_due = std::mem::replace(&mut self.next_due, seen);
         self.note_due(next_due)
     }
@@ -125,13 +132,13 @@ mod tests {
     fn a_leader_hears_only_of_what_is_due_before_it_looks_again() {
         let at = |ms| Some(ClusterTime(ms));
         let mut schedule = Schedule::default();
-        assert!(!schedule.look_again(ClusterTime(100), None));
+        assert!(!schedule.set_wakeup(ClusterTime(100), None));
         assert!(!schedule.note_due(at(100)));
         assert!(schedule.note_due(at(99)));
         assert!(!schedule.note_due(at(99)), "that is no news");
         assert!(!schedule.note_due(None));
         assert!(!schedule.note_due(at(150)));
-        assert!(!schedule.look_again(ClusterTime(200), at(150)));
-        assert!(schedule.look_again(ClusterTime(200), at(180)), "it came between seeing and waiting");
+        assert!(!schedule.set_wakeup(ClusterTime(200), at(150)));
+        assert!(schedule.set_wakeup(ClusterTime(200), at(180)), "it came between seeing and waiting");
     }
 }

@@ -2,20 +2,15 @@
 //!
 //! It is fed from the events, a block at a time, about once a second: off the way of any call. Nothing depends on it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::{
-    Cause, ClusterTime, Event, EventHistory, EventKind, Fence, Intervention, LockName, Owner, Share,
-};
+use holdfast_core::{Cause, ClusterTime, Event, EventKind, Fence, Intervention, LockName, Owner, Share};
 use serde::{Deserialize, Serialize};
 
-use crate::propose::error::Unanswered;
-use crate::raft::state_machine::MachineState;
-use crate::requests::calls::Consistency;
-use crate::requests::replica::{Inner, Replica};
+use crate::raft::state_machine::{MachineState, StateMachine};
 use crate::runtime::env::Runtime;
-use crate::runtime::tasks::Closing;
 use crate::storage::node_store::{BLOCK_LEN_MAX, NodeStore};
 
 const KEEP_EVERY: Duration = Duration::from_secs(1);
@@ -25,10 +20,6 @@ const FORMAT: u8 = 1;
 const BLOCKS_MAX: u64 = 8 * 1024;
 /// Older endings are forgotten, by this node's clock on the wall.
 const AGE_MAX_MS: u64 = 30 * 24 * 3_600_000;
-
-/// Those who hold a lock together need not end in the order of their grants: the highest fence is among so many that ended
-/// last.
-const LAST_HOLDS: usize = 1_000;
 
 /// A hold that has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +46,7 @@ pub struct PastHold {
 
 impl PastHold {
     /// None if the event is no end of a hold.
-    fn of(event: &Event, unix_ms: Option<u64>) -> Option<Self> {
+    pub(crate) fn of(event: &Event, unix_ms: Option<u64>) -> Option<Self> {
         let EventKind::Ended { fence, cause, held_ms } = &event.what else { return None };
         Some(Self {
             seq: event.seq,
@@ -71,99 +62,47 @@ impl PastHold {
     }
 }
 
-/// What a node remembers of a lock. Looking at it reads from the disk: not for a thread that must not wait.
-pub struct LockHistory<R: Runtime> {
-    replica: Replica<R>,
-    lock: LockName,
-    replicated: EventHistory,
-}
-
-impl<R: Runtime> Replica<R> {
-    /// The past of a lock, as this node remembers it.
-    ///
-    /// # Errors
-    /// If this node cannot find out how far the cluster is.
-    pub async fn history(&self, lock: LockName) -> Result<LockHistory<R>, Unanswered> {
-        let look = |table: &holdfast_core::LockTable, _| table.event_history();
-        let replicated = self.read(Consistency::Linearizable, look).await?;
-        Ok(LockHistory { replica: self.clone(), lock, replicated })
-    }
-}
-
-impl<R: Runtime> LockHistory<R> {
-    /// The holds that have ended, the last ending first: at most `limit` of them, and only those whose endings come before
-    /// that of the hold with the fence `before`, if that is given and remembered.
-    pub fn page(&self, before: Option<Fence>, limit: usize) -> Vec<PastHold> {
-        if let Some(fence) = before {
-            let mut from = self.all().skip_while(|hold| hold.fence != fence);
-            if from.next().is_some() {
-                return from.take(limit).collect();
-            }
+/// Keeps what has ended in the node's own store.
+pub(crate) async fn record<R: Runtime>(
+    machine: StateMachine<R>,
+    node_store: Arc<dyn NodeStore>,
+    unix_ms: fn() -> u64,
+) {
+    let mut looked_at = 0;
+    loop {
+        R::sleep(KEEP_EVERY).await;
+        let store = &*node_store;
+        if store.health().stopped {
+            return; // It keeps nothing until the next start.
         }
-        self.all().filter(|hold| before.is_none_or(|before| hold.fence < before)).take(limit).collect()
-    }
-
-    /// The highest fence of the lock that is remembered, of holds that are over.
-    pub fn highest_fence(&self) -> Option<Fence> {
-        self.all().take(LAST_HOLDS).map(|hold| hold.fence).max()
-    }
-
-    /// First what is replicated, then what lies in this node's store.
-    fn all(&self) -> impl Iterator<Item = PastHold> {
-        let wall_clock = |event: &Event| self.replica.wall_clock(event.at);
-        let replicated = self.replicated.of_lock(&self.lock);
-        let replicated = replicated.filter_map(move |event| PastHold::of(event, wall_clock(event)));
-        let oldest = self.replicated.first_seq();
-        let store = &*self.replica.0.node_store;
-        let mut next = u64::MAX;
-        let blocks = std::iter::from_fn(move || {
-            let (number, block) = store.history_before(next)?;
-            next = number;
-            Some(read_block(&block))
-        });
-        let stored = blocks.flat_map(|holds| holds.into_iter().rev());
-        replicated.chain(stored.filter(move |hold| hold.seq < oldest && hold.lock == self.lock))
+        let extent = store.history_extent();
+        let look = |state: &MachineState<R>| (state.table.event_history(), state.table.reopens_since());
+        let (history, reopens) = machine.read(look);
+        if reopens.is_some() {
+            continue; // The events have not got their numbers yet.
+        }
+        // Where nothing ends, the last ending that is kept may lie far behind.
+        let events = history.rest_after(extent.last.max(looked_at));
+        looked_at = history.seq();
+        let wall_clock = |event: &Event| machine.read(|state| state.table.wall_clock(event.at));
+        let blocks = blocks_of(events.filter_map(|event| PastHold::of(event, wall_clock(event))));
+        let excess = (extent.blocks + blocks.len() as u64).saturating_sub(BLOCKS_MAX);
+        if !blocks.is_empty() {
+            store.append_history(blocks);
+        }
+        if excess > 0 {
+            store.trim_history(excess);
+        }
+        forget_old(&machine, unix_ms, store);
     }
 }
 
-impl<R: Runtime> Inner<R> {
-    /// Keeps what has ended in the node's own store.
-    pub(crate) async fn append_history(&self, closing: Closing) {
-        let mut looked_at = 0;
-        while crate::leader::background::pause::<R>(&closing, KEEP_EVERY).await {
-            let store = &*self.node_store;
-            if store.health().stopped {
-                return; // It keeps nothing until the next start.
-            }
-            let extent = store.history_extent();
-            let look = |state: &MachineState<R>| (state.table.event_history(), state.table.reopens_since());
-            let (history, reopens) = self.machine.look(look);
-            if reopens.is_some() {
-                continue; // The events have not got their numbers yet.
-            }
-            // Where nothing ends, the last ending that is kept may lie far behind.
-            let events = history.rest_after(extent.last.max(looked_at));
-            looked_at = history.seq();
-            let wall_clock = |event: &Event| self.machine.look(|state| state.table.wall_clock(event.at));
-            let blocks = blocks_of(events.filter_map(|event| PastHold::of(event, wall_clock(event))));
-            let excess = (extent.blocks + blocks.len() as u64).saturating_sub(BLOCKS_MAX);
-            if !blocks.is_empty() {
-                store.append_history(blocks);
-            }
-            if excess > 0 {
-                store.trim_history(excess);
-            }
-            self.forget_old(store);
-        }
-    }
-
-    /// A block at a time: there is always a next time.
-    fn forget_old(&self, store: &dyn NodeStore) {
-        let Some((_, oldest)) = store.oldest_history() else { return };
-        let begun = self.machine.look(|state| state.table.wall_clock(ClusterTime(0)));
-        if are_old(&read_block(&oldest), begun, (self.wall_clock)()) {
-            store.trim_history(1);
-        }
+/// A block at a time: there is always a next time.
+fn forget_old<R: Runtime>(machine: &StateMachine<R>, unix_ms: fn() -> u64, store: &dyn NodeStore) {
+    let Some((_, oldest)) = store.oldest_history() else { return };
+    let begun = machine.read(|state| state.table.wall_clock(ClusterTime(0)));
+    if are_old(&read_block(&oldest), begun, unix_ms()) {
+        store.trim_history(1);
     }
 }
 
@@ -194,7 +133,7 @@ fn blocks_of(holds: impl Iterator<Item = PastHold>) -> Vec<(u64, Bytes)> {
 }
 
 /// In the order of their endings. What cannot be read is left out: nothing depends on it.
-fn read_block(block: &[u8]) -> Vec<PastHold> {
+pub(crate) fn read_block(block: &[u8]) -> Vec<PastHold> {
     let Some((&FORMAT, mut rest)) = block.split_first() else { return Vec::new() };
     let mut holds = Vec::new();
     while let Ok((hold, tail)) = postcard::take_from_bytes(rest) {

@@ -11,8 +11,8 @@ use tokio::sync::mpsc;
 
 use crate::raft::listener::Position;
 
-/// So many calls are remembered as told: more than a node can be behind with.
-const TOLD_MAX: usize = 100_000;
+/// So many calls are remembered as answered: more than a node can be behind with.
+const ANSWERED_MAX: usize = 100_000;
 
 /// What happened to an attempt, for the call that waits for it.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ struct Call {
     /// Whether its own acquire is applied here. What happened to the attempt before is no news for it: an earlier call of
     /// the same attempt may have been given up a moment ago.
     has_arrived: bool,
-    tell: unbounded::UnboundedSender<Box<Notice>>,
+    notify: unbounded::UnboundedSender<Box<Notice>>,
 }
 
 /// Which calls wait at this node, and for what.
@@ -51,26 +51,26 @@ pub(crate) struct Waiters {
     boot: u32,
     calls: Mutex<BTreeMap<AttemptKey, Vec<Call>>>,
     /// Calls that the leader itself has told of their grant, the latest ones.
-    told: Mutex<ToldCalls>,
+    answered: Mutex<AnsweredCalls>,
     /// Commands that nobody waits for.
-    errands: mpsc::UnboundedSender<Op>,
+    deferred: mpsc::UnboundedSender<Op>,
 }
 
 /// The calls that were told last, in the order of telling. Their numbers say nothing of that order: after 2^32 calls they
 /// begin anew.
 #[derive(Debug, Default)]
-struct ToldCalls {
+struct AnsweredCalls {
     numbers: BTreeSet<u32>,
     order: VecDeque<u32>,
 }
 
-impl ToldCalls {
+impl AnsweredCalls {
     fn insert(&mut self, number: u32) {
         if !self.numbers.insert(number) {
             return;
         }
         self.order.push_back(number);
-        if self.order.len() > TOLD_MAX
+        if self.order.len() > ANSWERED_MAX
             && let Some(oldest) = self.order.pop_front()
         {
             self.numbers.remove(&oldest);
@@ -79,27 +79,27 @@ impl ToldCalls {
 }
 
 impl Waiters {
-    pub(crate) fn new(node: NodeId, boot: u32, errands: mpsc::UnboundedSender<Op>) -> Self {
-        Self { node, boot, calls: Mutex::default(), told: Mutex::default(), errands }
+    pub(crate) fn new(node: NodeId, boot: u32, deferred: mpsc::UnboundedSender<Op>) -> Self {
+        Self { node, boot, calls: Mutex::default(), answered: Mutex::default(), deferred }
     }
 
     /// Hears what happens to the attempt from the moment on in which the call joins it.
     pub(crate) fn register(&self, key: AttemptKey, lock: LockName, number: u32) -> Notices {
-        let (tell, told) = unbounded::unbounded();
+        let (notify, notices) = unbounded::unbounded();
         // Nearly every attempt has one call.
-        let call = Call { number, lock, has_arrived: false, tell };
+        let call = Call { number, lock, has_arrived: false, notify };
         self.lock().entry(key).or_insert_with(|| Vec::with_capacity(1)).push(call);
-        told
+        notices
     }
 
     /// Tells what has happened in the last entry that was applied to `table`.
-    pub(crate) fn tell_all(&self, at: Position, events: &[Event], table: &LockTable) {
+    pub(crate) fn notify_all(&self, at: Position, events: &[Event], table: &LockTable) {
         let mut arrivals = table.arrivals().iter().peekable();
         for (before, event) in events.iter().enumerate() {
             while let Some(arrival) = arrivals.next_if(|arrival| arrival.events_before <= before) {
                 self.note_arrival(arrival);
             }
-            self.tell(at, event, table);
+            self.notify(at, event, table);
         }
         arrivals.for_each(|arrival| self.note_arrival(arrival));
     }
@@ -127,12 +127,12 @@ impl Waiters {
     /// The leader's answer to a call that is ready to wait is a grant: this node may apply it only when the call is over.
     ///
     /// A call that was proposed twice may be granted from the queue between the two, and the second answer tells of it.
-    pub(crate) fn note_told(&self, number: u32) {
-        self.told.lock().expect("no code panics while it holds this").insert(number);
+    pub(crate) fn mark_answered(&self, number: u32) {
+        self.answered.lock().expect("no code panics while it holds this").insert(number);
     }
 
-    fn is_told(&self, number: u32) -> bool {
-        self.told.lock().expect("no code panics while it holds this").numbers.contains(&number)
+    fn is_answered(&self, number: u32) -> bool {
+        self.answered.lock().expect("no code panics while it holds this").numbers.contains(&number)
     }
 
     /// How many attempts have a client here.
@@ -143,18 +143,18 @@ impl Waiters {
     /// Passes an event on to the calls that it concerns.
     ///
     /// Of a grant from the queue this node gives up at once its own calls whose client has gone.
-    fn tell(&self, at: Position, event: &Event, table: &LockTable) {
+    fn notify(&self, at: Position, event: &Event, table: &LockTable) {
         let calls = self.lock();
         let of_key = calls.get(&event.key).map_or(&[][..], Vec::as_slice);
         if let Some(notice) = notice_of(at, event) {
             for call in of_key.iter().filter(|call| call.has_arrived) {
-                let _ = call.tell.unbounded_send(Box::new(notice.clone())); // A call that has ended deregisters itself.
+                let _ = call.notify.unbounded_send(Box::new(notice.clone())); // A call that has ended deregisters itself.
             }
         }
         if let EventKind::Acquired { fence, from_queue: true, .. } = event.what {
             let mine = table.unclaimed_calls(&event.lock, fence).filter(|origin| self.is_mine(*origin));
             for origin in mine.filter(|origin| !of_key.iter().any(|call| call.number == origin.call)) {
-                self.give_up(event, origin);
+                self.abandon(event, origin);
             }
         }
     }
@@ -163,11 +163,15 @@ impl Waiters {
         origin.node == self.node && origin.boot == self.boot
     }
 
-    fn give_up(&self, event: &Event, origin: Origin) {
-        if !self.is_told(origin.call) {
-            let abandon = Op::Abandon { lock: event.lock.clone(), key: event.key, origin };
-            let _ = self.errands.send(abandon); // Closed only at shutdown.
+    fn abandon(&self, event: &Event, origin: Origin) {
+        if !self.is_answered(origin.call) {
+            self.defer(Op::Abandon { lock: event.lock.clone(), key: event.key, origin });
         }
+    }
+
+    /// Queues a command that no caller waits for.
+    pub(crate) fn defer(&self, op: Op) {
+        let _ = self.deferred.send(op); // Closed only at shutdown.
     }
 
     /// The state was replaced by a newer one: tells each call how its attempt stands in it.
@@ -184,7 +188,7 @@ impl Waiters {
                     // It may not have come that far yet, or its wait is over.
                     Standing::Unknown => continue,
                 };
-                let _ = call.tell.unbounded_send(Box::new(notice));
+                let _ = call.notify.unbounded_send(Box::new(notice));
             }
         }
     }
@@ -260,41 +264,44 @@ mod tests {
         (table, applied.events.pop().unwrap())
     }
 
-    fn told(number: Option<u32>, has_answered: bool) -> Vec<Op> {
-        let (errands, mut run) = mpsc::unbounded_channel();
-        let waiters = Waiters::new(NodeId(2), 1, errands);
+    fn abandoned(number: Option<u32>, has_answered: bool) -> Vec<Op> {
+        let (deferred, mut run) = mpsc::unbounded_channel();
+        let waiters = Waiters::new(NodeId(2), 1, deferred);
         let (table, granted) = granted_to_one_who_asked_twice();
-        let _told = number.map(|number| waiters.register(WAITER, lock(), number));
+        let _notices = number.map(|number| waiters.register(WAITER, lock(), number));
         if has_answered {
-            waiters.note_told(9);
+            waiters.mark_answered(9);
         }
-        waiters.tell(Position { term: 1, index: 1 }, &granted, &table);
+        waiters.notify(Position { term: 1, index: 1 }, &granted, &table);
         std::iter::from_fn(|| run.try_recv().ok()).collect()
     }
 
     #[test]
     fn a_node_gives_up_its_own_call_of_a_grant_whose_client_has_gone_though_another_node_has_one_too() {
-        assert_eq!(told(None, false), [Op::Abandon { lock: lock(), key: WAITER, origin: origin(2, 9) }]);
+        assert_eq!(abandoned(None, false), [Op::Abandon { lock: lock(), key: WAITER, origin: origin(2, 9) }]);
     }
 
     #[test]
     fn a_call_of_a_grant_is_given_up_though_a_newer_one_of_the_attempt_waits_here() {
-        assert_eq!(told(Some(12), false), [Op::Abandon { lock: lock(), key: WAITER, origin: origin(2, 9) }]);
+        assert_eq!(
+            abandoned(Some(12), false),
+            [Op::Abandon { lock: lock(), key: WAITER, origin: origin(2, 9) }]
+        );
     }
 
     /// What the second call of an attempt hears whose first one was given up in the entry in which it arrives, or before.
     fn heard_by_one_who_asks_again(entries: Vec<Vec<Op>>) -> Vec<Notice> {
-        let (errands, _run) = mpsc::unbounded_channel();
-        let waiters = Waiters::new(NodeId(1), 1, errands);
+        let (deferred, _run) = mpsc::unbounded_channel();
+        let waiters = Waiters::new(NodeId(1), 1, deferred);
         let mut table = LockTable::default();
         let first = vec![acquire(HOLDER, origin(1, 1)), acquire(WAITER, origin(1, 7))];
         table.apply(&Batch { now: ClusterTime(10), ops: first });
-        let mut told = waiters.register(WAITER, lock(), 8);
+        let mut notices = waiters.register(WAITER, lock(), 8);
         for (index, ops) in (2..).zip(entries) {
             let applied = table.apply(&Batch { now: ClusterTime(10), ops });
-            waiters.tell_all(Position { term: 1, index }, &applied.events, &table);
+            waiters.notify_all(Position { term: 1, index }, &applied.events, &table);
         }
-        std::iter::from_fn(|| told.try_recv().ok()).map(|notice| *notice).collect()
+        std::iter::from_fn(|| notices.try_recv().ok()).map(|notice| *notice).collect()
     }
 
     #[test]
@@ -321,19 +328,23 @@ mod tests {
 
     #[test]
     fn the_calls_that_were_told_last_are_remembered_also_when_their_numbers_begin_anew() {
-        let mut told = ToldCalls::default();
-        let last = u32::try_from(TOLD_MAX).unwrap();
-        (0..last).for_each(|ago| told.insert(u32::MAX - last + 1 + ago));
-        told.insert(0);
-        told.insert(1);
-        assert!(told.numbers.contains(&0) && told.numbers.contains(&1) && told.numbers.contains(&u32::MAX));
-        assert!(!told.numbers.contains(&(u32::MAX - last + 1)), "the oldest is forgotten");
-        assert_eq!(told.numbers.len(), TOLD_MAX);
+        let mut answered = AnsweredCalls::default();
+        let last = u32::try_from(ANSWERED_MAX).unwrap();
+        (0..last).for_each(|ago| answered.insert(u32::MAX - last + 1 + ago));
+        answered.insert(0);
+        answered.insert(1);
+        assert!(
+            answered.numbers.contains(&0)
+                && answered.numbers.contains(&1)
+                && answered.numbers.contains(&u32::MAX)
+        );
+        assert!(!answered.numbers.contains(&(u32::MAX - last + 1)), "the oldest is forgotten");
+        assert_eq!(answered.numbers.len(), ANSWERED_MAX);
     }
 
     #[test]
     fn a_call_that_waits_or_was_told_by_the_leader_keeps_its_grant() {
-        assert_eq!(told(Some(9), false), []);
-        assert_eq!(told(None, true), []);
+        assert_eq!(abandoned(Some(9), false), []);
+        assert_eq!(abandoned(None, true), []);
     }
 }

@@ -12,8 +12,8 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,25 +25,33 @@ use openraft::rt::WatchReceiver;
 use openraft::storage::Snapshot;
 use serde::{Deserialize, Serialize};
 
+use crate::apply::effects::Effects;
+use crate::leader::boots::BootTracker;
 use crate::network::{ClusterAncestry, messages};
 use crate::propose::error::Unanswered;
 use crate::raft::codec;
+use crate::raft::consensus::Consensus;
 use crate::raft::founding::{FIRST_POINT, FOUNDER, meta_of, vote_of_founder};
+use crate::raft::leadership::Leader;
 use crate::raft::listener::Progress;
 use crate::raft::network::{ChunkCall, ChunkReply};
-use crate::requests::replica::Inner;
-use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, random_u128};
+use crate::runtime::env::{
+    CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport, random_u128,
+};
+use crate::runtime::local_node::LocalNode;
 use crate::runtime::watch::Watched;
 use crate::storage::lineage::KnownPeer;
 use crate::storage::log::{Log, LogPoint};
+use crate::storage::stores::Storage;
 
 /// Between two rounds of asking the others: it doubles up to the longest.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+const FOLLOW_EVERY: Duration = Duration::from_secs(1);
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// What is in the way is logged once it has been for so many rounds: nodes are not started at the same moment.
-const ROUNDS_IN_SILENCE: u32 = 5;
+const QUIET_ROUNDS: u32 = 5;
 
 /// What a node says of itself to whoever asks, of whatever cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +70,7 @@ pub(crate) struct Introduction {
     /// Up to which committed entry the node that asks had its log on its disk.
     you_had_stored: Option<u64>,
     /// The last starts of the members of its cluster.
-    pub(crate) starts: BTreeMap<NodeId, KnownPeer>,
+    pub(crate) last_boots: BTreeMap<NodeId, KnownPeer>,
 }
 
 impl Introduction {
@@ -73,9 +81,8 @@ impl Introduction {
 }
 
 /// What a node knows of the beginning of its cluster.
-pub(crate) struct Bootstrap {
-    /// The list that the node was started with: whom it founds a cluster with, if it has none.
-    pub(crate) first_members: BTreeMap<NodeId, String>,
+#[derive(Default)]
+pub(crate) struct BootstrapState {
     /// Whether all others were met, so that a cluster that has not begun may elect a leader.
     is_cleared: AtomicBool,
     /// What is in the way.
@@ -84,32 +91,6 @@ pub(crate) struct Bootstrap {
     is_blocked: AtomicBool,
     /// Up to which entry this node had stored the log before it started, as the others know; none before they were asked.
     had_stored: OnceLock<u64>,
-}
-
-impl Bootstrap {
-    pub(crate) fn new(first_members: BTreeMap<NodeId, String>) -> Self {
-        Self {
-            first_members,
-            is_cleared: AtomicBool::new(false),
-            obstacle: Watched::new(None),
-            is_blocked: AtomicBool::new(false),
-            had_stored: OnceLock::new(),
-        }
-    }
-
-    /// Why this node's cluster has not begun.
-    pub(crate) fn obstacle(&self) -> Option<String> {
-        self.obstacle.get()
-    }
-
-    /// Refuses calls for as long as it is known that there will be no leader.
-    pub(crate) fn check(&self) -> Result<(), Unanswered> {
-        if !self.is_blocked.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        let what = self.obstacle().unwrap_or_default();
-        Err(Unanswered::NoLeader(format!("the cluster cannot begin: {what}")))
-    }
 }
 
 /// Whether a cluster has had a leader, by the state and the log of a member. After a restart the state may be the first one
@@ -140,45 +121,97 @@ enum Finding {
     Obstacle(String),
 }
 
-impl<R: Runtime> Inner<R> {
+/// Founds the cluster, and decides when this node may vote.
+pub(crate) struct Bootstrap<R: Runtime> {
+    pub(crate) node: Arc<LocalNode>,
+    pub(crate) consensus: Arc<Consensus<R>>,
+    pub(crate) effects: Arc<Effects>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) boots: Arc<BootTracker<R>>,
+    /// The `--initial-cluster` list.
+    pub(crate) first_members: BTreeMap<NodeId, String>,
+    pub(crate) state: BootstrapState,
+}
+
+impl<R: Runtime> Bootstrap<R> {
+    /// Why this node's cluster has not begun.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        self.state.obstacle.get()
+    }
+
+    /// Refuses calls for as long as it is known that there will be no leader.
+    pub(crate) fn check(&self) -> Result<(), Unanswered> {
+        if !self.state.is_blocked.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let what = self.obstacle().unwrap_or_default();
+        Err(Unanswered::NoLeader(format!("the cluster cannot begin: {what}")))
+    }
+
+    /// Takes over from the leader which start of each member is the last one, until the replica closes.
+    pub(crate) async fn sync_boots(self: Arc<Self>) {
+        loop {
+            R::sleep(FOLLOW_EVERY).await;
+            let Leader::Other(leader) = self.consensus.leadership.leader() else { continue };
+            let Ok(mut last_boots) = self.introduction_of(&leader).await.map(|intro| intro.last_boots) else {
+                continue;
+            };
+            last_boots.remove(&self.node.id);
+            self.storage.lineage.change(|lineage| {
+                let is_new = lineage.peers != last_boots;
+                lineage.peers = last_boots;
+                is_new
+            });
+        }
+    }
+
     fn stage(&self) -> Stage {
         let progress = self.effects.progress.get();
-        let is_cleared = || self.bootstrap.is_cleared.load(Ordering::Relaxed);
+        let is_cleared = || self.state.is_cleared.load(Ordering::Relaxed);
         match progress.cluster {
-            Some(_) if !has_begun(&progress, &self.log) && !is_cleared() => Stage::Beginning,
-            None if self.log.last().is_none() && !self.bootstrap.first_members.is_empty() => Stage::Founding,
+            Some(_) if !has_begun(&progress, &self.storage.log) && !is_cleared() => Stage::Beginning,
+            None if self.storage.log.last().is_none() && !self.first_members.is_empty() => Stage::Founding,
             _ => Stage::Over,
         }
     }
 
     /// Whether this node takes part in elections: not before it has what it once had stored.
     pub(crate) fn may_vote(&self) -> bool {
-        let had_stored = self.bootstrap.had_stored.get();
+        let had_stored = self.state.had_stored.get();
         let has_all = |last: LogPoint| had_stored.is_some_and(|had_stored| last.index >= *had_stored);
-        self.log.last().is_some_and(has_all) && self.stage() == Stage::Over
+        self.storage.log.last().is_some_and(has_all) && self.stage() == Stage::Over
     }
 
     /// Asks the others what this node had stored. Whoever does not answer does not know it any better than this node.
     async fn ask_what_was_stored(&self) {
-        let others = self.others();
-        let said = join_all(others.iter().map(|peer| self.introduction_of(peer))).await;
-        let said: Vec<_> = said.into_iter().flatten().collect();
+        let others = self.consensus.others();
+        let intro = join_all(others.iter().map(|peer| self.introduction_of(peer))).await;
+        let intro: Vec<_> = intro.into_iter().flatten().collect();
         let cluster = self.effects.progress.get().cluster;
-        let of_ours = said.iter().filter(|said| cluster.is_none() || said.cluster == cluster);
-        if let Some(why) = of_ours.map(|said| &said.starts).find_map(|starts| self.newer_copy_in(starts)) {
-            self.stop_for_good(&why);
+        let of_ours = intro.iter().filter(|intro| cluster.is_none() || intro.cluster == cluster);
+        if let Some(why) =
+            of_ours.map(|intro| &intro.last_boots).find_map(|last_boots| self.boots.newer_copy_in(last_boots))
+        {
+            self.node.fail(why);
             return;
         }
-        let had_stored = said.iter().filter_map(|said| said.you_had_stored).max();
-        let _ = self.bootstrap.had_stored.set(had_stored.unwrap_or(0)); // Asked once.
+        let had_stored = intro.iter().filter_map(|intro| intro.you_had_stored).max();
+        let _ = self.state.had_stored.set(had_stored.unwrap_or(0)); // Asked once.
     }
 
     /// Sees to it that this node's cluster begins. Returns once it has, or if others see to it.
-    pub(crate) async fn begin_cluster(&self) -> io::Result<()> {
+    pub(crate) async fn run(self: Arc<Self>) {
+        if let Err(error) = self.begin_cluster().await {
+            self.node.fail(format!("the cluster cannot be founded: {error}"));
+        }
+    }
+
+    async fn begin_cluster(&self) -> io::Result<()> {
         let (mut pause, mut rounds) = (PAUSE_MIN, 0);
         if self.stage() == Stage::Over {
             self.ask_what_was_stored().await;
-            self.raft.runtime_config().elect(true);
+            self.consensus.raft.runtime_config().elect(true);
             return Ok(());
         }
         loop {
@@ -188,36 +221,36 @@ impl<R: Runtime> Inner<R> {
                 Stage::Beginning => self.clear_cluster().await,
             };
             rounds = if obstacles.is_empty() { 0 } else { rounds + 1 };
-            self.tell_obstacles(&obstacles, rounds);
+            self.report_obstacles(&obstacles, rounds);
             if !obstacles.is_empty() {
                 R::sleep(pause).await;
                 pause = (pause * 2).min(PAUSE_MAX);
             }
         }
-        self.tell_obstacles(&[], 0);
+        self.report_obstacles(&[], 0);
         self.ask_what_was_stored().await;
-        self.raft.runtime_config().elect(true);
-        if self.bootstrap.is_cleared.load(Ordering::Relaxed) {
+        self.consensus.raft.runtime_config().elect(true);
+        if self.state.is_cleared.load(Ordering::Relaxed) {
             self.elect_first_leader().await;
         }
         Ok(())
     }
 
-    fn tell_obstacles(&self, obstacles: &[String], rounds: u32) {
-        let told = (!obstacles.is_empty()).then(|| obstacles.join("; "));
-        if rounds == ROUNDS_IN_SILENCE || (rounds > ROUNDS_IN_SILENCE && self.bootstrap.obstacle() != told) {
+    fn report_obstacles(&self, obstacles: &[String], rounds: u32) {
+        let text = (!obstacles.is_empty()).then(|| obstacles.join("; "));
+        if rounds == QUIET_ROUNDS || (rounds > QUIET_ROUNDS && self.obstacle() != text) {
             tracing::warn!("the cluster cannot begin: {}", obstacles.join("; "));
         }
-        self.bootstrap.obstacle.set(told);
-        self.bootstrap.is_blocked.store(rounds >= ROUNDS_IN_SILENCE, Ordering::Relaxed);
+        self.state.obstacle.set(text);
+        self.state.is_blocked.store(rounds >= QUIET_ROUNDS, Ordering::Relaxed);
     }
 
     /// One round of the founding: what is in the way, or nothing.
     async fn found_cluster(&self) -> io::Result<Vec<String>> {
-        let list = &self.bootstrap.first_members;
-        let others = addresses(list, self.node_id);
-        let findings = join_all(others.iter().map(|peer| self.look_at_founder(peer))).await;
-        let (mut folders, mut obstacles) = (BTreeMap::from([(self.node_id, self.about.storage)]), Vec::new());
+        let list = &self.first_members;
+        let others = addresses(list, self.node.id);
+        let findings = join_all(others.iter().map(|peer| self.check_founder(peer))).await;
+        let (mut folders, mut obstacles) = (BTreeMap::from([(self.node.id, self.node.storage)]), Vec::new());
         for (peer, finding) in others.iter().zip(findings) {
             match finding {
                 Finding::Ready(storage) => drop(folders.insert(peer.node, storage)),
@@ -227,17 +260,17 @@ impl<R: Runtime> Inner<R> {
                 Finding::Obstacle(what) => obstacles.push(what),
             }
         }
-        let first = list.keys().next().copied().unwrap_or(self.node_id);
-        if obstacles.is_empty() && first != self.node_id {
+        let first = list.keys().next().copied().unwrap_or(self.node.id);
+        if obstacles.is_empty() && first != self.node.id {
             obstacles.push(format!("node {first} is about to found the cluster"));
         }
         // A leader may have let this node in while it asked.
-        if obstacles.is_empty() && self.log.last().is_none() {
+        if obstacles.is_empty() && self.storage.log.last().is_none() {
             let cluster = ClusterId(random_u128::<R>());
             let table = LockTable::bootstrap(
                 cluster,
                 folders.into_iter().map(|(node, storage)| (CoreNodeId(node), storage)),
-                (self.wall_clock)(),
+                (self.node.wall_clock)(),
             );
             self.install_first_state(&table).await?;
             tracing::info!(%cluster, "founded a cluster");
@@ -246,46 +279,47 @@ impl<R: Runtime> Inner<R> {
     }
 
     async fn install_first_state(&self, table: &LockTable) -> io::Result<()> {
-        let meta = meta_of::<R>(FIRST_POINT, &self.bootstrap.first_members);
-        let mut writer = self.snapshots.begin(&meta).await?;
+        let meta = meta_of::<R>(FIRST_POINT, &self.first_members);
+        let mut writer = self.consensus.snapshots.begin(&meta).await?;
         let mut view = table.snapshot();
         while let Some(piece) = view.next_piece() {
             writer.write_chunk(Bytes::from(piece)).await?;
         }
         let snapshot = writer.finish().await?;
-        let installed = self.raft.install_full_snapshot(vote_of_founder::<R>(), Snapshot { meta, snapshot });
+        let installed =
+            self.consensus.raft.install_full_snapshot(vote_of_founder::<R>(), Snapshot { meta, snapshot });
         installed.await.map_err(io::Error::other)?;
         self.effects.progress.wait_for(|progress| progress.cluster.is_some()).await;
         Ok(())
     }
 
     /// What another node of the list is to the founding.
-    async fn look_at_founder(&self, peer: &PeerAddress) -> Finding {
+    async fn check_founder(&self, peer: &PeerAddress) -> Finding {
         let node = peer.node;
-        let said = match self.introduction_of(peer).await {
-            Ok(said) => said,
+        let intro = match self.introduction_of(peer).await {
+            Ok(intro) => intro,
             Err(why) => return silent(peer, &why),
         };
-        match said.cluster {
-            None if said.first_members == self.bootstrap.first_members => Finding::Ready(said.storage),
-            None if said.first_members.is_empty() => Finding::Obstacle(format!(
+        match intro.cluster {
+            None if intro.first_members == self.first_members => Finding::Ready(intro.storage),
+            None if intro.first_members.is_empty() => Finding::Obstacle(format!(
                 "node {node} waits to be let into a cluster and founds none: give it the same list"
             )),
             None => Finding::Obstacle(format!(
                 "node {node} was started with another --initial-cluster: give all first members the same"
             )),
             Some(_)
-                if said.are_you_member
-                    && said.your_storage.is_none_or(|known| known == self.about.storage) =>
+                if intro.are_you_member
+                    && intro.your_storage.is_none_or(|known| known == self.node.storage) =>
             {
                 Finding::HasBegun
             }
-            Some(cluster) if said.are_you_member || said.your_storage.is_some() => {
+            Some(cluster) if intro.are_you_member || intro.your_storage.is_some() => {
                 Finding::Obstacle(format!(
                     "node {node} belongs to cluster {cluster}, in which node {} had another data folder. If that folder is \
                  lost, remove node {} there and start this one with --join and an id that was never used; if most \
                  folders of the cluster are lost, `holdfast recover` at node {node} comes first",
-                    self.node_id, self.node_id
+                    self.node.id, self.node.id
                 ))
             }
             Some(cluster) => Finding::Obstacle(format!(
@@ -296,8 +330,8 @@ impl<R: Runtime> Inner<R> {
 
     /// One round of the beginning: what is in the way, or nothing.
     async fn clear_cluster(&self) -> Vec<String> {
-        let others = self.others();
-        let findings = join_all(others.iter().map(|peer| self.look_at_member(peer))).await;
+        let others = self.consensus.others();
+        let findings = join_all(others.iter().map(|peer| self.check_member(peer))).await;
         let has_begun = findings.iter().any(|finding| matches!(finding, Finding::HasBegun));
         let obstacles: Vec<_> = findings
             .into_iter()
@@ -307,37 +341,39 @@ impl<R: Runtime> Inner<R> {
             })
             .collect();
         if has_begun || obstacles.is_empty() {
-            self.bootstrap.is_cleared.store(true, Ordering::Relaxed);
+            self.state.is_cleared.store(true, Ordering::Relaxed);
             return Vec::new();
         }
         obstacles
     }
 
     /// What another member is to the beginning.
-    async fn look_at_member(&self, peer: &PeerAddress) -> Finding {
+    async fn check_member(&self, peer: &PeerAddress) -> Finding {
         let node = peer.node;
-        let said = match self.introduction_of(peer).await {
-            Ok(said) => said,
+        let intro = match self.introduction_of(peer).await {
+            Ok(intro) => intro,
             Err(why) => return silent(peer, &why),
         };
-        let (ours, known) =
-            self.machine.look(|state| (state.table.cluster(), state.table.storage_of(CoreNodeId(node))));
-        match said.cluster {
-            Some(_) if said.cluster == ours => match said.your_storage {
-                Some(storage) if storage != self.about.storage => Finding::Obstacle(format!(
+        let (ours, known) = self
+            .consensus
+            .machine
+            .read(|state| (state.table.cluster(), state.table.storage_of(CoreNodeId(node))));
+        match intro.cluster {
+            Some(_) if intro.cluster == ours => match intro.your_storage {
+                Some(storage) if storage != self.node.storage => Finding::Obstacle(format!(
                     "node {node} knows another data folder of node {}: this one is a second try of the same restore. \
                      Remove the node from the cluster, then let it join with an empty folder and an id that was never used",
-                    self.node_id
+                    self.node.id
                 )),
-                _ if said.has_begun => Finding::HasBegun,
-                _ => Finding::Ready(said.storage),
+                _ if intro.has_begun => Finding::HasBegun,
+                _ => Finding::Ready(intro.storage),
             },
             Some(cluster) => Finding::Obstacle(format!(
                 "node {node} belongs to another cluster, {cluster}: restore the same backup with the same list on all first \
                  members, or stop that cluster for good"
             )),
-            None if known == Some(said.storage) => match self.send_first_state(peer).await {
-                Ok(()) => Finding::Ready(said.storage),
+            None if known == Some(intro.storage) => match self.send_first_state(peer).await {
+                Ok(()) => Finding::Ready(intro.storage),
                 Err(why) => {
                     Finding::Obstacle(format!("node {node} does not take the cluster's first state: {why}"))
                 }
@@ -350,7 +386,9 @@ impl<R: Runtime> Inner<R> {
 
     /// Sends what the founder has made to a first member that waits for it.
     async fn send_first_state(&self, peer: &PeerAddress) -> Result<(), String> {
-        let Some((meta, file)) = self.snapshots.current().filter(|(_, file)| file.chunk_count() == 1) else {
+        let Some((meta, file)) =
+            self.consensus.snapshots.current().filter(|(_, file)| file.chunk_count() == 1)
+        else {
             return Err("there is none".into()); // It has a few bytes: nobody has done anything yet.
         };
         let chunk = ChunkCall {
@@ -371,20 +409,20 @@ impl<R: Runtime> Inner<R> {
 
     /// The founder leads nobody: as soon as the others are there, too, the first of them asks for their votes.
     async fn elect_first_leader(&self) {
-        let vote = self.raft.server_metrics().borrow_watched().vote;
+        let vote = self.consensus.raft.server_metrics().borrow_watched().vote;
         let is_founders = vote == vote_of_founder::<R>();
-        let voters: Vec<_> = self.roll().voters().into_iter().collect();
+        let voters: Vec<_> = self.consensus.membership().voters().into_iter().collect();
         if is_founders {
             // As if it had asked for a successor: its lease is over, here.
             let lease_over = TransferLeaderRequest::new(vote, FOUNDER, None);
-            let _ = self.raft.handle_transfer_leader(lease_over).await; // Fails only if the core has stopped.
+            let _ = self.consensus.raft.handle_transfer_leader(lease_over).await; // Fails only if the core has stopped.
         }
-        if voters.first() != Some(&self.node_id) {
+        if voters.first() != Some(&self.node.id) {
             return;
         }
         let mut pause = PAUSE_MIN;
-        while self.raft.server_metrics().borrow_watched().vote == vote && pause < PAUSE_MAX {
-            let _ = self.raft.trigger().elect(voters.len() > 1).await; // Fails only if the core has stopped.
+        while self.consensus.raft.server_metrics().borrow_watched().vote == vote && pause < PAUSE_MAX {
+            let _ = self.consensus.raft.trigger().elect(voters.len() > 1).await; // Fails only if the core has stopped.
             R::sleep(pause).await;
             pause *= 2;
         }
@@ -404,18 +442,18 @@ impl<R: Runtime> Inner<R> {
         let progress = self.effects.progress.get();
         let cluster = progress.cluster;
         Introduction {
-            storage: self.about.storage,
+            storage: self.node.storage,
             cluster,
-            ancestors: self.lineage.get().ancestors,
-            has_begun: has_begun(&progress, &self.log),
+            ancestors: self.storage.lineage.get().ancestors,
+            has_begun: has_begun(&progress, &self.storage.log),
             first_members: match cluster {
                 Some(_) => BTreeMap::new(),
-                None => self.bootstrap.first_members.clone(),
+                None => self.first_members.clone(),
             },
-            your_storage: self.machine.look(|state| state.table.storage_of(CoreNodeId(to))),
-            are_you_member: self.roll().addr(to).is_some(),
-            you_had_stored: self.stored_by(to),
-            starts: self.starts(),
+            your_storage: self.consensus.storage_of(to),
+            are_you_member: self.consensus.membership().addr(to).is_some(),
+            you_had_stored: self.boots.stored_by(to),
+            last_boots: self.boots.last_boots(),
         }
     }
 }

@@ -2,27 +2,27 @@
 
 use std::time::Duration;
 
-use crate::leader::leader_transfer::REPORT_TIMEOUT;
-use crate::network::messages::Fitness;
-use crate::requests::replica::Inner;
+use crate::leader::leader_transfer::{LeaderTransfer, REPORT_TIMEOUT};
+use crate::network::messages::DiskHealth;
 use crate::runtime::env::{NodeId, Runtime};
+use crate::storage::disk::DiskStats;
 
 /// With longer syncs a leader looks for a better one, in microseconds.
 const SLOW_SYNC_US: u64 = 100_000;
 /// So many times faster the syncs of a successor have to be: leadership must not go round among equals.
 const FASTER_TIMES: u64 = 3;
 /// So often in a row a leader must have found its disk slow.
-const SLOW_LOOKS: u32 = 4;
+const SLOW_CHECKS: u32 = 4;
 /// For so long a leader leads before slow syncs make it look for another one.
 const LED_MIN: Duration = Duration::from_secs(10);
 /// A leader that cannot write asks for a successor at every so many looks.
-const STUCK_LOOKS: u32 = 10;
+const STUCK_CHECKS: u32 = 10;
 
 /// What a leader has seen of its disk, from look to look.
 #[derive(Debug, Default)]
-pub(crate) struct FitnessWatch {
-    stuck_looks: u32,
-    slow_looks: u32,
+pub(crate) struct HealthTracker {
+    stuck_checks: u32,
+    slow_checks: u32,
     syncs: u64,
 }
 
@@ -36,58 +36,50 @@ enum Verdict {
     LeaveToFaster,
 }
 
-impl FitnessWatch {
+impl HealthTracker {
     /// One look at a leader with so many syncs since its start, which has led for so long.
-    fn look(&mut self, own: Fitness, syncs: u64, led: Duration) -> Verdict {
+    fn check(&mut self, own: DiskHealth, syncs: u64, led: Duration) -> Verdict {
         let has_synced = std::mem::replace(&mut self.syncs, syncs) != syncs;
         if own.is_stuck {
-            let is_due = self.stuck_looks.is_multiple_of(STUCK_LOOKS);
-            self.stuck_looks += 1;
+            let is_due = self.stuck_checks.is_multiple_of(STUCK_CHECKS);
+            self.stuck_checks += 1;
             return if is_due { Verdict::Leave } else { Verdict::Stay };
         }
-        self.stuck_looks = 0;
+        self.stuck_checks = 0;
         if own.sync_us <= SLOW_SYNC_US {
-            self.slow_looks = 0;
+            self.slow_checks = 0;
         } else if has_synced {
-            self.slow_looks += 1;
+            self.slow_checks += 1;
         }
-        if self.slow_looks < SLOW_LOOKS || led < LED_MIN {
+        if self.slow_checks < SLOW_CHECKS || led < LED_MIN {
             return Verdict::Stay;
         }
-        self.slow_looks = 0;
+        self.slow_checks = 0;
         Verdict::LeaveToFaster
     }
 }
 
-impl Fitness {
+impl DiskHealth {
     /// Whether this node would lead so much better than `other` that a change is worth it.
     fn is_better_than(self, other: Self) -> bool {
         !self.is_stuck && self.sync_us.saturating_mul(FASTER_TIMES) < other.sync_us
     }
 }
 
-impl<R: Runtime> Inner<R> {
-    pub(crate) fn fitness(&self) -> Fitness {
-        let sync = self.log_disk_stats.sync_lately();
-        Fitness {
-            is_stuck: self.log_disk_stats.stuck().is_some(),
-            sync_us: u64::try_from(sync.as_micros()).unwrap_or(u64::MAX),
-        }
-    }
-
+impl<R: Runtime> LeaderTransfer<R> {
     /// If this node leads and its disk makes a bad leader of it, lets a better one lead.
-    pub(crate) async fn lead_only_if_fit(&self, watch: &mut FitnessWatch) {
-        if !self.raft.is_leader() {
-            *watch = FitnessWatch::default();
+    pub(crate) async fn if_unhealthy(&self, log_stats: &DiskStats, watch: &mut HealthTracker) {
+        if !self.consensus.raft.is_leader() {
+            *watch = HealthTracker::default();
             return;
         }
-        let (own, syncs) = (self.fitness(), self.log_disk_stats.syncs());
-        let led = self.leadership.leading().map_or(Duration::ZERO, |leading| leading.span());
-        match watch.look(own, syncs, led) {
+        let (own, syncs) = (self.reports.disk_health(), log_stats.syncs());
+        let led = self.consensus.leadership.leading().map_or(Duration::ZERO, |leading| leading.span());
+        match watch.check(own, syncs, led) {
             Verdict::Stay => {}
             Verdict::Leave => {
                 tracing::warn!("this node leads and cannot write: another one is asked to lead");
-                self.hand_over().await;
+                self.to_best().await;
             }
             Verdict::LeaveToFaster => {
                 if let Some(faster) = self.faster_than(own).await {
@@ -96,18 +88,19 @@ impl<R: Runtime> Inner<R> {
                         sync_ms,
                         "this leader's disk is slow, another node's is not: it is asked to lead"
                     );
-                    self.hand_over_to(faster).await;
+                    self.to(faster).await;
                 }
             }
         }
     }
 
     /// The first successor with a much better disk.
-    async fn faster_than(&self, own: Fitness) -> Option<NodeId> {
+    async fn faster_than(&self, own: DiskHealth) -> Option<NodeId> {
         for successor in self.successors() {
-            let report = R::timeout(REPORT_TIMEOUT, self.report_of(&successor)).await.ok().flatten();
+            let report = R::timeout(REPORT_TIMEOUT, self.reports.of(&successor)).await.ok().flatten();
             let is_better = report.is_some_and(|report| {
-                !report.is_draining && report.fitness.is_some_and(|fitness| fitness.is_better_than(own))
+                !report.is_draining
+                    && report.disk_health.is_some_and(|disk_health| disk_health.is_better_than(own))
             });
             if is_better {
                 return Some(successor.node);
@@ -123,44 +116,45 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(60);
 
-    fn fitness(sync_ms: u64) -> Fitness {
-        Fitness { is_stuck: false, sync_us: sync_ms * 1_000 }
+    fn disk_health(sync_ms: u64) -> DiskHealth {
+        DiskHealth { is_stuck: false, sync_us: sync_ms * 1_000 }
     }
 
     #[test]
     fn a_leader_whose_syncs_stay_slow_looks_for_a_faster_one() {
-        let mut watch = FitnessWatch::default();
-        let verdicts: Vec<_> = (1..=4).map(|syncs| watch.look(fitness(200), syncs, LONG)).collect();
+        let mut watch = HealthTracker::default();
+        let verdicts: Vec<_> = (1..=4).map(|syncs| watch.check(disk_health(200), syncs, LONG)).collect();
         assert_eq!(verdicts, [Verdict::Stay, Verdict::Stay, Verdict::Stay, Verdict::LeaveToFaster]);
     }
 
     #[test]
     fn neither_slow_syncs_of_the_past_nor_a_young_leader_nor_a_quick_disk_are_a_reason() {
-        let mut watch = FitnessWatch::default();
-        assert!((0..20).all(|_| watch.look(fitness(200), 7, LONG) == Verdict::Stay), "it does not sync");
-        let mut watch = FitnessWatch::default();
+        let mut watch = HealthTracker::default();
+        assert!((0..20).all(|_| watch.check(disk_health(200), 7, LONG) == Verdict::Stay), "it does not sync");
+        let mut watch = HealthTracker::default();
         assert!(
-            (0..20).all(|syncs| watch.look(fitness(200), syncs, Duration::from_secs(1)) == Verdict::Stay)
+            (0..20)
+                .all(|syncs| watch.check(disk_health(200), syncs, Duration::from_secs(1)) == Verdict::Stay)
         );
-        let mut watch = FitnessWatch::default();
-        assert!((0..20).all(|syncs| watch.look(fitness(90), syncs, LONG) == Verdict::Stay));
+        let mut watch = HealthTracker::default();
+        assert!((0..20).all(|syncs| watch.check(disk_health(90), syncs, LONG) == Verdict::Stay));
     }
 
     #[test]
     fn a_leader_that_cannot_write_leaves_at_once_and_asks_again_later() {
-        let mut watch = FitnessWatch::default();
-        let stuck = Fitness { is_stuck: true, sync_us: 0 };
+        let mut watch = HealthTracker::default();
+        let stuck = DiskHealth { is_stuck: true, sync_us: 0 };
         let leaves: Vec<_> =
-            (0..21).filter(|_| watch.look(stuck, 0, Duration::ZERO) == Verdict::Leave).collect();
+            (0..21).filter(|_| watch.check(stuck, 0, Duration::ZERO) == Verdict::Leave).collect();
         assert_eq!(leaves.len(), 3);
-        assert_eq!(watch.look(fitness(1), 0, Duration::ZERO), Verdict::Stay);
-        assert_eq!(watch.look(stuck, 0, Duration::ZERO), Verdict::Leave);
+        assert_eq!(watch.check(disk_health(1), 0, Duration::ZERO), Verdict::Stay);
+        assert_eq!(watch.check(stuck, 0, Duration::ZERO), Verdict::Leave);
     }
 
     #[test]
     fn only_a_much_better_disk_is_worth_a_change() {
-        assert!(fitness(10).is_better_than(fitness(200)));
-        assert!(!fitness(150).is_better_than(fitness(200)));
-        assert!(!Fitness { is_stuck: true, sync_us: 1 }.is_better_than(fitness(200)));
+        assert!(disk_health(10).is_better_than(disk_health(200)));
+        assert!(!disk_health(150).is_better_than(disk_health(200)));
+        assert!(!DiskHealth { is_stuck: true, sync_us: 1 }.is_better_than(disk_health(200)));
     }
 }

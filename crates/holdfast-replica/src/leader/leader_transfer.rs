@@ -1,10 +1,14 @@
 //! Handing leadership over.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::rt::WatchReceiver;
 
-use crate::requests::replica::Inner;
+use crate::apply::effects::Effects;
+use crate::leader::reports::Reports;
+use crate::propose::queue::Proposals;
+use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 
 /// Without a majority there is no telling the time, nor anybody to hand over to.
@@ -14,22 +18,30 @@ const TRY_TIMEOUT: Duration = Duration::from_millis(400);
 /// A follower that does not say within this time how it is will not take over in time either.
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
 
-impl<R: Runtime> Inner<R> {
+/// Transfers leadership to another voter.
+pub(crate) struct LeaderTransfer<R: Runtime> {
+    pub(crate) consensus: Arc<Consensus<R>>,
+    pub(crate) effects: Arc<Effects>,
+    pub(crate) proposals: Proposals<R>,
+    pub(crate) reports: Arc<Reports<R>>,
+}
+
+impl<R: Runtime> LeaderTransfer<R> {
     /// If this node leads, lets the follower that is furthest take over. Those who do not answer, are about to stop
     /// themselves, or cannot write, are not asked. Tells whether anybody was asked.
-    pub(crate) async fn hand_over(&self) -> bool {
+    pub(crate) async fn to_best(&self) -> bool {
         let mut is_asked = false;
         for successor in self.successors() {
-            if !self.raft.is_leader() {
+            if !self.consensus.raft.is_leader() {
                 return is_asked;
             }
-            let report = R::timeout(REPORT_TIMEOUT, self.report_of(&successor)).await.ok().flatten();
+            let report = R::timeout(REPORT_TIMEOUT, self.reports.of(&successor)).await.ok().flatten();
             let is_willing = report.is_some_and(|report| {
-                !report.is_draining && !report.fitness.is_some_and(|fitness| fitness.is_stuck)
+                !report.is_draining && !report.disk_health.is_some_and(|disk_health| disk_health.is_stuck)
             });
             if is_willing {
                 is_asked = true;
-                if self.hand_over_to(successor.node).await {
+                if self.to(successor.node).await {
                     break;
                 }
             }
@@ -38,17 +50,17 @@ impl<R: Runtime> Inner<R> {
     }
 
     /// True once another node leads.
-    pub(crate) async fn hand_over_to(&self, successor: NodeId) -> bool {
+    pub(crate) async fn to(&self, successor: NodeId) -> bool {
         tracing::info!(to = successor, "handing leadership over");
-        self.tell_time().await;
-        let mut metrics = self.raft.server_metrics();
-        if self.raft.trigger().transfer_leader(successor).await.is_err() {
+        self.commit_time().await;
+        let mut metrics = self.consensus.raft.server_metrics();
+        if self.consensus.raft.trigger().transfer_leader(successor).await.is_err() {
             return true; // The core has stopped: nothing leads here.
         }
         let led_elsewhere = async {
             loop {
                 let leader = metrics.borrow_watched().current_leader;
-                if leader.is_some_and(|leader| leader != self.node_id) {
+                if leader.is_some_and(|leader| leader != self.consensus.id) {
                     return;
                 }
                 if metrics.changed().await.is_err() {
@@ -61,21 +73,21 @@ impl<R: Runtime> Inner<R> {
 
     /// Puts the present time into the log, so that the successor's clock goes on from it: else each hand-over would cost
     /// the time since the last heartbeat, and many of them together more than an expiry may be late.
-    async fn tell_time(&self) {
+    async fn commit_time(&self) {
         let index = self.effects.progress.get().position.index;
         self.proposals.tick();
-        self.wait_until_applied(index + 1, TIME_TIMEOUT).await;
+        self.effects.wait_until_applied::<R>(index + 1, TIME_TIMEOUT).await;
     }
 
     /// The other voters, the one with the longest log first.
     pub(crate) fn successors(&self) -> Vec<PeerAddress> {
-        let metrics = self.raft.metrics();
+        let metrics = self.consensus.raft.metrics();
         let metrics = metrics.borrow_watched();
         let Some(replication) = &metrics.replication else { return Vec::new() };
         let mut others: Vec<_> = metrics
             .membership_config
             .voter_ids()
-            .filter(|id| *id != self.node_id)
+            .filter(|id| *id != self.consensus.id)
             .map(|id| (replication.get(&id).cloned().flatten().map(|log_id| log_id.index), id))
             .collect();
         others.sort_unstable_by(|a, b| b.cmp(a));

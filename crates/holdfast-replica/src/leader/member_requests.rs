@@ -5,20 +5,19 @@ use std::time::Duration;
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
-use crate::leader::members::UNFINISHED;
+use crate::leader::members::{Members, UNFINISHED};
 use crate::network::messages::{self, ChangeRefusal, OperateCall, OperateReply, OperatorRequest};
 use crate::propose::error::Unanswered;
 use crate::raft::leadership::Leader;
-use crate::requests::replica::Inner;
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 
 /// Between two tries.
 const PAUSE: Duration = Duration::from_millis(50);
 /// For the way to the leader and back.
-const WAY: Duration = Duration::from_millis(200);
+const ROUND_TRIP: Duration = Duration::from_millis(200);
 
-impl<R: Runtime> Inner<R> {
+impl<R: Runtime> Members<R> {
     /// Has the leader do it, whoever that is; gives who leads then.
     pub(crate) async fn operate(&self, request: &OperatorRequest) -> Result<NodeId, ChangeFailure> {
         let deadline = R::Instant::now() + CALL_TIMEOUT;
@@ -48,32 +47,34 @@ impl<R: Runtime> Inner<R> {
     /// What this node says to another one that asks.
     pub(crate) async fn answer_operator(&self, call: OperateCall) -> OperateReply {
         if call.request == OperatorRequest::Removed {
-            self.note_removal();
-            return OperateReply::Done { leader: self.node_id };
+            self.node.note_removal();
+            return OperateReply::Done { leader: self.node.id };
         }
-        let patience = Duration::from_millis(call.patience_ms).min(CALL_TIMEOUT);
-        self.try_to_operate(&call.request, patience, call.may_pass_on).await
+        let timeout = Duration::from_millis(call.timeout_ms).min(CALL_TIMEOUT);
+        self.try_to_operate(&call.request, timeout, call.may_forward).await
     }
 
     async fn try_to_operate(
         &self,
         request: &OperatorRequest,
-        patience: Duration,
-        may_pass_on: bool,
+        timeout: Duration,
+        may_forward: bool,
     ) -> OperateReply {
-        match self.leadership.leader() {
-            Leader::Me(_) => self.lead_change(request, patience).await,
-            Leader::Other(leader) if may_pass_on => self.ask(&leader, request, patience, false).await,
+        match self.consensus.leadership.leader() {
+            Leader::Me(_) => self.lead_change(request, timeout).await,
+            Leader::Other(leader) if may_forward => self.ask(&leader, request, timeout, false).await,
             Leader::Other(_) => OperateReply::NotLeader("the node does not lead".into()),
             // A change may itself be what keeps the majority from answering. A transfer needs no turn.
             Leader::Nobody(_)
-                if self.raft.is_leader()
-                    && self.turns.is_taken()
+                if self.consensus.raft.is_leader()
+                    && self.change_lock.is_taken()
                     && !matches!(request, OperatorRequest::Transfer { .. }) =>
             {
                 self.in_progress(request)
             }
-            Leader::Nobody(_) if self.roll().is_amid(request) => OperateReply::Unknown(UNFINISHED.into()),
+            Leader::Nobody(_) if self.consensus.membership().is_in_progress(request) => {
+                OperateReply::Unknown(UNFINISHED.into())
+            }
             Leader::Nobody(why) => OperateReply::NotLeader(why.into()),
         }
     }
@@ -82,13 +83,13 @@ impl<R: Runtime> Inner<R> {
         &self,
         peer: &PeerAddress,
         request: &OperatorRequest,
-        patience: Duration,
-        may_pass_on: bool,
+        timeout: Duration,
+        may_forward: bool,
     ) -> OperateReply {
-        let patience_ms = patience.saturating_sub(WAY).as_millis().try_into().unwrap_or(u64::MAX);
-        let call = OperateCall { may_pass_on, patience_ms, request: request.clone() };
+        let timeout_ms = timeout.saturating_sub(ROUND_TRIP).as_millis().try_into().unwrap_or(u64::MAX);
+        let call = OperateCall { may_forward, timeout_ms, request: request.clone() };
         let (lane, kind) = (PeerLane::Forward, CallKind::Operate);
-        match self.transport.call(peer, lane, kind, messages::encode(&call), patience).await {
+        match self.transport.call(peer, lane, kind, messages::encode(&call), timeout).await {
             Ok(answer) => messages::decode(&answer)
                 .unwrap_or_else(|| OperateReply::Unknown("the leader's answer is malformed".into())),
             Err(CallError::NotSent(why)) => OperateReply::NotLeader(why),
@@ -100,35 +101,35 @@ impl<R: Runtime> Inner<R> {
     pub(crate) async fn wait_until_led_by(
         &self,
         leader: NodeId,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(), Unanswered> {
-        let leads = || match self.leadership.leader() {
-            Leader::Me(_) => self.node_id == leader,
+        let leads = || match self.consensus.leadership.leader() {
+            Leader::Me(_) => self.node.id == leader,
             Leader::Other(other) => other.node == leader,
             Leader::Nobody(_) => false,
         };
         let why = || Unanswered::UnknownOutcome(format!("node {leader} was elected but is not heard of"));
-        self.sees(leads, patience).await.then_some(()).ok_or_else(why)
+        self.wait_until(leads, timeout).await.then_some(()).ok_or_else(why)
     }
 
     /// Waits until this node knows that `node` is no member any more: its log may be a moment behind the leader's.
-    pub(crate) async fn wait_until_gone(&self, node: NodeId, patience: Duration) {
+    pub(crate) async fn wait_until_gone(&self, node: NodeId, timeout: Duration) {
         let is_gone = || {
-            let roll = self.roll();
-            !roll.is_joint() && roll.addr(node).is_none()
+            let membership = self.consensus.membership();
+            !membership.is_joint() && membership.addr(node).is_none()
         };
-        self.sees(is_gone, patience).await;
+        self.wait_until(is_gone, timeout).await;
     }
 
     /// Waits until something is so in the eyes of this node, and tells whether it came to that.
-    async fn sees(&self, is_so: impl Fn() -> bool + Send + Sync, patience: Duration) -> bool {
-        let mut metrics = self.raft.server_metrics();
+    async fn wait_until(&self, condition: impl Fn() -> bool + Send + Sync, timeout: Duration) -> bool {
+        let mut metrics = self.consensus.raft.server_metrics();
         let comes_true = async {
-            while !is_so() {
+            while !condition() {
                 R::select2(metrics.changed(), R::sleep(PAUSE)).await;
             }
         };
-        R::timeout(patience, comes_true).await.is_ok()
+        R::timeout(timeout, comes_true).await.is_ok()
     }
 }
 

@@ -8,26 +8,31 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use holdfast_core::{NodeId as CoreNodeId, Op, StorageId};
+use openraft::ChangeMembers;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::impls::BasicNode;
 use openraft::rt::WatchReceiver;
-use openraft::{ChangeMembers, Membership};
 use tokio::sync::oneshot;
 
+use crate::apply::effects::Effects;
+use crate::leader::leader_transfer::LeaderTransfer;
+use crate::leader::reports::Reports;
 use crate::network::compatibility::unsupported_version;
 use crate::network::messages::{self, ChangeRefusal, NodeReport, OperateReply, OperatorRequest, Safety};
+use crate::propose::queue::Proposals;
+use crate::raft::consensus::{Consensus, MemberList};
 use crate::raft::types::Types;
-use crate::requests::replica::Inner;
-use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime};
+use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
+use crate::runtime::local_node::LocalNode;
 
 /// How long a node that wants to join may take to say who it is.
 const REACH_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// A learner that is further behind gets no vote, in log entries.
 const PROMOTION_LAG_MAX: u64 = 1_000;
 /// Most changes are over within a few round trips.
-const TURN_PATIENCE: Duration = Duration::from_millis(500);
-const TURN_PAUSE: Duration = Duration::from_millis(20);
-const FAREWELL_TIMEOUT: Duration = Duration::from_millis(500);
+const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
+const LOCK_POLL_EVERY: Duration = Duration::from_millis(20);
+const NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Of a change that has to wait for voters.
 pub(crate) const UNFINISHED: &str = "the change was begun, and is finished once a majority of the voters before it and one of those after it answer";
@@ -36,15 +41,15 @@ const ASKED_TO_LEAD: &str = "another voter was asked to lead, but does not do so
 
 /// One change at a time: whose turn it is.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Turns(Arc<AtomicBool>);
+pub(crate) struct ChangeLock(Arc<AtomicBool>);
 
 /// The right to change the members, until it is dropped.
-pub(crate) struct Turn(Arc<AtomicBool>);
+pub(crate) struct ChangeGuard(Arc<AtomicBool>);
 
-impl Turns {
-    fn take(&self) -> Option<Turn> {
+impl ChangeLock {
+    fn take(&self) -> Option<ChangeGuard> {
         let is_free = !self.0.swap(true, Ordering::AcqRel);
-        is_free.then(|| Turn(self.0.clone()))
+        is_free.then(|| ChangeGuard(self.0.clone()))
     }
 
     /// Whether a change is under way here.
@@ -53,7 +58,7 @@ impl Turns {
     }
 }
 
-impl Drop for Turn {
+impl Drop for ChangeGuard {
     fn drop(&mut self) {
         self.0.store(false, Ordering::Release);
     }
@@ -61,44 +66,28 @@ impl Drop for Turn {
 
 type Change = ChangeMembers<NodeId, BasicNode>;
 
-/// The members as this node has them.
-pub(crate) struct Roll(Membership<NodeId, BasicNode>);
-
-impl Roll {
-    pub(crate) fn addr(&self, node: NodeId) -> Option<&str> {
-        self.0.get_node(&node).map(|known| known.addr.as_str())
-    }
-
-    pub(crate) fn is_joint(&self) -> bool {
-        self.0.get_joint_config().len() > 1
-    }
-
-    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
-        self.0.voter_ids().collect()
-    }
-
-    /// Whether this very change was begun and is not finished: while it is, the old voters and the new ones both count.
-    pub(crate) fn is_amid(&self, request: &OperatorRequest) -> bool {
-        let configs = self.0.get_joint_config();
-        let [before, after] = &configs[..] else { return false };
-        match request {
-            OperatorRequest::Remove { node, .. } => before.contains(node) && !after.contains(node),
-            OperatorRequest::Promote { node } => !before.contains(node) && after.contains(node),
-            _ => false,
-        }
-    }
-}
-
 type Checked = Result<(), ChangeRefusal>;
 
-impl<R: Runtime> Inner<R> {
+/// Changes the membership, or asks the leader to.
+pub(crate) struct Members<R: Runtime> {
+    pub(crate) node: Arc<LocalNode>,
+    pub(crate) consensus: Arc<Consensus<R>>,
+    pub(crate) effects: Arc<Effects>,
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) proposals: Proposals<R>,
+    pub(crate) reports: Arc<Reports<R>>,
+    pub(crate) transfer: Arc<LeaderTransfer<R>>,
+    pub(crate) change_lock: ChangeLock,
+}
+
+impl<R: Runtime> Members<R> {
     /// Does what is asked for, if this node leads.
-    pub(crate) async fn lead_change(&self, request: &OperatorRequest, patience: Duration) -> OperateReply {
+    pub(crate) async fn lead_change(&self, request: &OperatorRequest, timeout: Duration) -> OperateReply {
         let changed = match request {
             OperatorRequest::Transfer { to } => self.lead_transfer(*to).await,
             OperatorRequest::Removed => return OperateReply::NotLeader("it is not for the leader".into()),
-            _ => match R::timeout(TURN_PATIENCE, self.next_turn()).await {
-                Ok(turn) => self.lead_change_in(turn, request, patience).await,
+            _ => match R::timeout(LOCK_TIMEOUT, self.lock()).await {
+                Ok(guard) => self.lead_change_in(guard, request, timeout).await,
                 Err(_) => return self.in_progress(request),
             },
         };
@@ -107,68 +96,68 @@ impl<R: Runtime> Inner<R> {
 
     /// Whoever asks again for what was begun must not be told that nothing was done.
     pub(crate) fn in_progress(&self, request: &OperatorRequest) -> OperateReply {
-        match self.roll().is_amid(request) {
+        match self.consensus.membership().is_in_progress(request) {
             true => OperateReply::Unknown(UNFINISHED.into()),
             false => OperateReply::Refused(ChangeRefusal::InProgress),
         }
     }
 
     /// Waits until no other change is under way.
-    async fn next_turn(&self) -> Turn {
+    async fn lock(&self) -> ChangeGuard {
         loop {
-            if let Some(turn) = self.free_turn() {
-                return turn;
+            if let Some(guard) = self.try_lock() {
+                return guard;
             }
-            R::sleep(TURN_PAUSE).await;
+            R::sleep(LOCK_POLL_EVERY).await;
         }
     }
 
     /// The turn, if no other change is under way.
-    pub(crate) fn free_turn(&self) -> Option<Turn> {
-        if self.roll().is_joint() { None } else { self.turns.take() }
+    pub(crate) fn try_lock(&self) -> Option<ChangeGuard> {
+        if self.consensus.membership().is_joint() { None } else { self.change_lock.take() }
     }
 
     async fn lead_change_in(
         &self,
-        turn: Turn,
+        guard: ChangeGuard,
         request: &OperatorRequest,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<OperateReply, ChangeRefusal> {
-        let roll = self.roll();
-        let done = OperateReply::Done { leader: self.node_id };
+        let membership = self.consensus.membership();
+        let done = OperateReply::Done { leader: self.node.id };
         match request {
             OperatorRequest::Join { node, addr, storage } => {
-                self.check_joiner(&roll, *node, addr, *storage)?;
+                self.check_joiner(&membership, *node, addr, *storage)?;
                 let mut reply = done;
-                if roll.addr(*node) != Some(addr.as_str()) {
+                if membership.addr(*node) != Some(addr.as_str()) {
                     self.check_reach(*node, addr, *storage).await?;
                     tracing::info!(node, addr, "a node joins, or has moved");
                     let nodes = [(*node, BasicNode { addr: addr.clone() })].into();
-                    reply = self.change(turn, ChangeMembers::SetNodes(nodes), patience).await;
+                    reply = self.change(guard, ChangeMembers::SetNodes(nodes), timeout).await;
                 }
-                if matches!(reply, OperateReply::Done { .. }) && self.storage_of(*node).is_none() {
+                if matches!(reply, OperateReply::Done { .. }) && self.consensus.storage_of(*node).is_none() {
                     // Only now: who is registered but no member has been removed.
-                    self.run_errand(Op::Register { node: CoreNodeId(*node), storage: *storage });
+                    self.proposals.defer(Op::Register { node: CoreNodeId(*node), storage: *storage });
                 }
                 Ok(reply)
             }
             OperatorRequest::Promote { node } => {
-                if roll.voters().contains(node) {
+                if membership.voters().contains(node) {
                     return Ok(done);
                 }
-                self.check_promotion(&roll, *node).await?;
+                self.check_promotion(&membership, *node).await?;
                 tracing::info!(node, "a learner has caught up and gets a vote");
-                Ok(self.change(turn, ChangeMembers::AddVoterIds([*node].into()), patience).await)
+                Ok(self.change(guard, ChangeMembers::AddVoterIds([*node].into()), timeout).await)
             }
             OperatorRequest::Remove { node, safety } => {
-                if roll.addr(*node).is_none() && self.storage_of(*node).is_some() {
+                if membership.addr(*node).is_none() && self.consensus.storage_of(*node).is_some() {
                     return Ok(done);
                 }
-                self.check_removal(&roll, *node, *safety).await?;
-                if *node == self.node_id {
-                    return self.make_way().await;
+                self.check_removal(&membership, *node, *safety).await?;
+                if *node == self.node.id {
+                    return self.step_down().await;
                 }
-                self.remove(turn, &roll, *node, patience).await
+                self.remove(guard, &membership, *node, timeout).await
             }
             OperatorRequest::Transfer { .. } | OperatorRequest::Removed => {
                 Err(ChangeRefusal::Invalid("it is no change of the members".into()))
@@ -176,20 +165,11 @@ impl<R: Runtime> Inner<R> {
         }
     }
 
-    fn storage_of(&self, node: NodeId) -> Option<StorageId> {
-        self.machine.look(|state| state.table.storage_of(CoreNodeId(node)))
-    }
-
-    pub(crate) fn roll(&self) -> Roll {
-        let metrics = self.raft.metrics();
-        Roll(metrics.borrow_watched().membership_config.membership().clone())
-    }
-
     /// Whether enough of these voters answer now. One that has just died would still pass for alive by its heartbeats.
-    async fn check_majority(&self, roll: &Roll, voters: &BTreeSet<NodeId>) -> Checked {
+    async fn check_majority(&self, membership: &MemberList, voters: &BTreeSet<NodeId>) -> Checked {
         let ask = |node: &NodeId| {
-            let peer = PeerAddress { node: *node, addr: roll.addr(*node).unwrap_or_default().into() };
-            async move { (peer.node, self.report_of(&peer).await.is_some()) }
+            let peer = PeerAddress { node: *node, addr: membership.addr(*node).unwrap_or_default().into() };
+            async move { (peer.node, self.reports.of(&peer).await.is_some()) }
         };
         let answers = join_all(voters.iter().map(ask)).await;
         let silent: Vec<_> =
@@ -207,9 +187,9 @@ impl<R: Runtime> Inner<R> {
     }
 
     /// An id belongs to one folder for ever, and an address to one node.
-    fn check_joiner(&self, roll: &Roll, node: NodeId, addr: &str, storage: StorageId) -> Checked {
+    fn check_joiner(&self, membership: &MemberList, node: NodeId, addr: &str, storage: StorageId) -> Checked {
         let refuse = |what: String| Err(ChangeRefusal::Unsafe(what));
-        let (known, present) = (self.storage_of(node), roll.addr(node));
+        let (known, present) = (self.consensus.storage_of(node), membership.addr(node));
         if known.is_some_and(|known| known != storage) && present.is_some() {
             return refuse(format!(
                 "node id {node} belongs to another data folder. Remove that node from the cluster if it is gone \
@@ -229,8 +209,8 @@ impl<R: Runtime> Inner<R> {
                 present.unwrap_or_default()
             ));
         }
-        let mut others = roll.0.nodes().filter(|(other, _)| **other != node);
-        if let Some((other, _)) = others.find(|(_, known)| known.addr == addr) {
+        if let Some(other) = membership.peers().find(|peer| peer.node != node && peer.addr == addr) {
+            let other = other.node;
             return refuse(format!("the address {addr} is that of node {other}. Give each node its own"));
         }
         Ok(())
@@ -238,7 +218,7 @@ impl<R: Runtime> Inner<R> {
 
     /// A node that the leader cannot reach could not follow it either.
     async fn check_reach(&self, node: NodeId, addr: &str, storage: StorageId) -> Checked {
-        if node == self.node_id {
+        if node == self.node.id {
             return Ok(());
         }
         let peer = PeerAddress { node, addr: addr.into() };
@@ -247,9 +227,13 @@ impl<R: Runtime> Inner<R> {
         let report = answer.map(|bytes| NodeReport::decode(&bytes));
         let why = match report {
             Ok(Some(report)) if report.storage != storage => "it has another data folder than it says".into(),
-            Ok(Some(report)) if !report.speaks.contains(self.version()) => {
+            Ok(Some(report)) if !report.speaks.contains(self.effects.version.get()) => {
                 let what = format!("node {node} cannot be let in: the cluster is");
-                return Err(ChangeRefusal::Unsafe(unsupported_version(&what, self.version(), report.speaks)));
+                return Err(ChangeRefusal::Unsafe(unsupported_version(
+                    &what,
+                    self.effects.version.get(),
+                    report.speaks,
+                )));
             }
             Ok(Some(_)) => return Ok(()),
             Ok(None) => "what it answers makes no sense".into(),
@@ -258,41 +242,34 @@ impl<R: Runtime> Inner<R> {
         Err(ChangeRefusal::Unsafe(format!(
             "the leader, node {}, does not reach node {node} at {addr}: {why}. Unless that says what to do, check \
              --peer-listen and --peer-advertise of the new node, and that its folder is empty",
-            self.node_id
+            self.node.id
         )))
     }
 
-    async fn check_promotion(&self, roll: &Roll, node: NodeId) -> Checked {
-        if roll.addr(node).is_none() {
+    async fn check_promotion(&self, membership: &MemberList, node: NodeId) -> Checked {
+        if membership.addr(node).is_none() {
             return Err(no_such_member(node));
         }
-        if self.storage_of(node).is_none() {
+        if self.consensus.storage_of(node).is_none() {
             return Err(ChangeRefusal::Unsafe(format!("node {node} has not said yet whose folder it has")));
         }
-        let lag = self.lag_of(node);
+        let lag = self.consensus.lag_of(node);
         if lag.is_none_or(|lag| lag > PROMOTION_LAG_MAX) {
             let behind = lag.map_or_else(|| "all".into(), |lag| lag.to_string());
             return Err(ChangeRefusal::Unsafe(format!(
                 "node {node} still lacks {behind} entries of the log"
             )));
         }
-        let mut voters = roll.voters();
+        let mut voters = membership.voters();
         voters.insert(node);
-        self.check_majority(roll, &voters).await
+        self.check_majority(membership, &voters).await
     }
 
-    fn lag_of(&self, node: NodeId) -> Option<u64> {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let matching = metrics.replication.as_ref()?.get(&node)?.as_ref()?.index;
-        Some(metrics.last_log_index.unwrap_or(0).saturating_sub(matching))
-    }
-
-    async fn check_removal(&self, roll: &Roll, node: NodeId, safety: Safety) -> Checked {
-        if roll.addr(node).is_none() {
+    async fn check_removal(&self, membership: &MemberList, node: NodeId, safety: Safety) -> Checked {
+        if membership.addr(node).is_none() {
             return Err(no_such_member(node));
         }
-        let mut voters = roll.voters();
+        let mut voters = membership.voters();
         if !voters.remove(&node) {
             return Ok(()); // It has no vote.
         }
@@ -301,46 +278,46 @@ impl<R: Runtime> Inner<R> {
             return Err(ChangeRefusal::Unsafe(why));
         }
         match safety {
-            Safety::Checked => self.check_majority(roll, &voters).await,
+            Safety::Checked => self.check_majority(membership, &voters).await,
             Safety::Forced => Ok(()),
         }
     }
 
     async fn remove(
         &self,
-        turn: Turn,
-        roll: &Roll,
+        guard: ChangeGuard,
+        membership: &MemberList,
         node: NodeId,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<OperateReply, ChangeRefusal> {
         tracing::info!(node, "a member is removed");
-        let change = match roll.voters().contains(&node) {
+        let change = match membership.voters().contains(&node) {
             true => ChangeMembers::RemoveVoters([node].into()),
             false => ChangeMembers::RemoveNodes([node].into()),
         };
-        let reply = self.change(turn, change, patience).await;
-        if let (OperateReply::Done { .. }, Some(addr)) = (&reply, roll.addr(node)) {
-            self.bid_farewell(PeerAddress { node, addr: addr.into() });
+        let reply = self.change(guard, change, timeout).await;
+        if let (OperateReply::Done { .. }, Some(addr)) = (&reply, membership.addr(node)) {
+            self.notify_removed(PeerAddress { node, addr: addr.into() });
         }
         Ok(reply)
     }
 
     /// Tells a removed node so, if it still hears; else it is told when it calls.
-    fn bid_farewell(&self, peer: PeerAddress) {
+    fn notify_removed(&self, peer: PeerAddress) {
         let call =
-            messages::OperateCall { may_pass_on: false, patience_ms: 0, request: OperatorRequest::Removed };
+            messages::OperateCall { may_forward: false, timeout_ms: 0, request: OperatorRequest::Removed };
         // Where it is connected already: it would not be greeted again.
         let (lane, kind) = (PeerLane::Consensus, CallKind::Operate);
-        let told = self.transport.call(&peer, lane, kind, messages::encode(&call), FAREWELL_TIMEOUT);
+        let sent = self.transport.call(&peer, lane, kind, messages::encode(&call), NOTIFY_TIMEOUT);
         drop(R::spawn(async move {
-            let _ = told.await;
+            let _ = sent.await;
         }));
     }
 
     /// A leader that is to go lets another one lead, which then removes it.
-    async fn make_way(&self) -> Result<OperateReply, ChangeRefusal> {
-        let is_asked = self.hand_over().await;
-        match self.raft.is_leader() {
+    async fn step_down(&self) -> Result<OperateReply, ChangeRefusal> {
+        let is_asked = self.transfer.to_best().await;
+        match self.consensus.raft.is_leader() {
             true if is_asked => Ok(OperateReply::Unknown(ASKED_TO_LEAD.into())),
             true => Err(ChangeRefusal::Unsafe(
                 "this node leads, and no other voter answers that could take over from it".into(),
@@ -350,15 +327,15 @@ impl<R: Runtime> Inner<R> {
     }
 
     /// Makes the change to its end, whether or not somebody waits for it that long.
-    async fn change(&self, turn: Turn, change: Change, patience: Duration) -> OperateReply {
-        let (raft, leader) = (self.raft.clone(), self.node_id);
+    async fn change(&self, guard: ChangeGuard, change: Change, timeout: Duration) -> OperateReply {
+        let (raft, leader) = (self.consensus.raft.clone(), self.node.id);
         let (done, changed) = oneshot::channel();
         drop(R::spawn(async move {
             let result = raft.change_membership(change, false).await;
-            drop(turn);
+            drop(guard);
             let _ = done.send(result.map(|_| ())); // The caller may have left.
         }));
-        match R::timeout(patience, changed).await {
+        match R::timeout(timeout, changed).await {
             Ok(Ok(Ok(()))) => OperateReply::Done { leader },
             Ok(Ok(Err(error))) => refused::<R>(&error),
             Ok(Err(_)) => OperateReply::Unknown("the node is stopping".into()),
@@ -367,37 +344,37 @@ impl<R: Runtime> Inner<R> {
     }
 
     async fn lead_transfer(&self, to: Option<NodeId>) -> Result<OperateReply, ChangeRefusal> {
-        let roll = self.roll();
+        let membership = self.consensus.membership();
         let Some(to) = to else {
-            if roll.voters().len() < 2 {
-                let why = format!("node {} is the only voter", self.node_id);
+            if membership.voters().len() < 2 {
+                let why = format!("node {} is the only voter", self.node.id);
                 return Err(ChangeRefusal::Unsafe(why));
             }
-            let is_asked = self.hand_over().await;
+            let is_asked = self.transfer.to_best().await;
             // What the hand-over itself looks at: the other metrics may be late.
-            let leader = self.raft.server_metrics().borrow_watched().current_leader;
-            return match leader.filter(|leader| *leader != self.node_id) {
+            let leader = self.consensus.raft.server_metrics().borrow_watched().current_leader;
+            return match leader.filter(|leader| *leader != self.node.id) {
                 Some(leader) => Ok(OperateReply::Done { leader }),
                 None if is_asked => Ok(OperateReply::Unknown(ASKED_TO_LEAD.into())),
                 None => Err(ChangeRefusal::Unsafe("no other voter answers that could take over".into())),
             };
         };
-        if to == self.node_id {
+        if to == self.node.id {
             return Ok(OperateReply::Done { leader: to });
         }
-        let addr = roll.addr(to).ok_or_else(|| no_such_member(to))?;
-        if !roll.voters().contains(&to) {
+        let addr = membership.addr(to).ok_or_else(|| no_such_member(to))?;
+        if !membership.voters().contains(&to) {
             return Err(ChangeRefusal::Invalid(format!(
                 "node {to} is a learner: it has no vote and cannot lead"
             )));
         }
-        let report = self.report_of(&PeerAddress { node: to, addr: addr.into() }).await;
+        let report = self.reports.of(&PeerAddress { node: to, addr: addr.into() }).await;
         match report {
             None => Err(ChangeRefusal::Unsafe(format!("node {to} does not answer"))),
             Some(report) if report.is_draining => {
                 Err(ChangeRefusal::Unsafe(format!("node {to} is shutting down")))
             }
-            Some(_) if self.hand_over_to(to).await => Ok(OperateReply::Done { leader: to }),
+            Some(_) if self.transfer.to(to).await => Ok(OperateReply::Done { leader: to }),
             // It may still do so, and this node proposes nothing more until somebody leads anew.
             Some(_) => {
                 Ok(OperateReply::Unknown(format!("node {to} was asked to lead, but does not do so yet")))
@@ -407,22 +384,14 @@ impl<R: Runtime> Inner<R> {
 
     /// Finishes a change that a leader before this one has left half done.
     pub(crate) async fn finish_change(&self) {
-        if self.leadership.leading().is_none() || !self.roll().is_joint() {
+        if self.consensus.leadership.leading().is_none() || !self.consensus.membership().is_joint() {
             return;
         }
-        let Some(turn) = self.turns.take() else { return };
+        let Some(guard) = self.change_lock.take() else { return };
         tracing::info!("finishing a change of the members that was begun by another leader");
         // It changes nothing but the two sets of voters, of which the new one stays.
-        let reply = self.change(turn, ChangeMembers::AddVoterIds(BTreeSet::new()), FAREWELL_TIMEOUT).await;
+        let reply = self.change(guard, ChangeMembers::AddVoterIds(BTreeSet::new()), NOTIFY_TIMEOUT).await;
         tracing::info!(?reply, "finished");
-    }
-
-    /// Whether a node was a member and is none any more. Its id never comes back.
-    pub(crate) fn was_removed(&self, node: NodeId) -> bool {
-        self.machine.look(|state| {
-            state.table.storage_of(CoreNodeId(node)).is_some()
-                && state.membership.membership().get_node(&node).is_none()
-        })
     }
 }
 

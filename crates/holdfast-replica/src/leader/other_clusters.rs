@@ -4,17 +4,18 @@
 //! to go on, so all that a node does is to say so wherever it is asked how the cluster is.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft_rt::Instant as _;
 
-use crate::leader::background::pause;
+use crate::apply::effects::Effects;
+use crate::leader::bootstrap::Bootstrap;
 use crate::network::ClusterAncestry;
-use crate::requests::replica::Inner;
+use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
-use crate::runtime::tasks::Closing;
+use crate::storage::stores::Storage;
 
 /// How often nodes are asked that ought to be stopped, or that are listed and no members.
 const ASK_EVERY: Duration = Duration::from_secs(5);
@@ -31,7 +32,7 @@ enum Relation {
     /// Both were made of the state of a third one.
     Sibling,
     /// They have nothing in common but this node's list.
-    Stranger,
+    Unrelated,
 }
 
 impl Relation {
@@ -43,16 +44,16 @@ impl Relation {
         } else if ours.ancestors.iter().any(|ancestor| theirs.ancestors.contains(ancestor)) {
             Self::Sibling
         } else {
-            Self::Stranger
+            Self::Unrelated
         }
     }
 
-    fn in_words(self, node: NodeId, cluster: u128) -> String {
+    fn describe(self, node: NodeId, cluster: u128) -> String {
         let how = match self {
             Self::Ancestor => "of which this one was made by a restore or a recovery",
             Self::Descendant => "which was made of this one by a restore or a recovery",
             Self::Sibling => "which was made of the same one as this",
-            Self::Stranger => {
+            Self::Unrelated => {
                 return format!(
                     "node {node} is in --initial-cluster but belongs to another cluster, {cluster:032x}: both grant the same \
                      locks. Decide which cluster stays; to move the node here, start it with an empty data folder, an id \
@@ -67,43 +68,41 @@ impl Relation {
     }
 }
 
-struct Met<R: Runtime> {
+pub(crate) struct Sighting<R: Runtime> {
     cluster: u128,
     relation: Relation,
     at: R::Instant,
 }
 
-/// The nodes of other clusters that were met of late.
-pub(crate) struct OtherClusters<R: Runtime>(Mutex<BTreeMap<NodeId, Met<R>>>);
-
-impl<R: Runtime> Default for OtherClusters<R> {
-    fn default() -> Self {
-        Self(Mutex::default())
-    }
+/// The recently seen nodes of other clusters.
+pub(crate) struct OtherClusters<R: Runtime> {
+    pub(crate) consensus: Arc<Consensus<R>>,
+    pub(crate) effects: Arc<Effects>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) bootstrap: Arc<Bootstrap<R>>,
+    pub(crate) seen: Mutex<BTreeMap<NodeId, Sighting<R>>>,
 }
 
 impl<R: Runtime> OtherClusters<R> {
     /// What is wrong, a sentence for each node.
     pub(crate) fn reasons(&self) -> Vec<String> {
         let now = R::Instant::now();
-        let mut met = self.0.lock().expect("no code panics while it holds this");
-        met.retain(|_, met| met.at + FORGOTTEN_AFTER > now);
-        met.iter().map(|(node, met)| met.relation.in_words(*node, met.cluster)).collect()
+        let mut seen = self.seen.lock().expect("no code panics while it holds this");
+        seen.retain(|_, seen| seen.at + FORGOTTEN_AFTER > now);
+        seen.iter().map(|(node, seen)| seen.relation.describe(*node, seen.cluster)).collect()
     }
 
     /// Says whether it is news.
     fn note(&self, node: NodeId, cluster: u128, relation: Relation) -> bool {
-        let met = Met { cluster, relation, at: R::Instant::now() };
-        let mut all = self.0.lock().expect("no code panics while it holds this");
-        all.insert(node, met).is_none_or(|before| before.cluster != cluster)
+        let seen = Sighting { cluster, relation, at: R::Instant::now() };
+        let mut all = self.seen.lock().expect("no code panics while it holds this");
+        all.insert(node, seen).is_none_or(|before| before.cluster != cluster)
     }
-}
 
-impl<R: Runtime> Inner<R> {
     /// This node's cluster and those that it was made of.
     pub(crate) fn ancestry(&self) -> Option<ClusterAncestry> {
         let cluster = self.effects.progress.get().cluster?;
-        Some(ClusterAncestry { cluster: cluster.0, ancestors: self.lineage.get().ancestors })
+        Some(ClusterAncestry { cluster: cluster.0, ancestors: self.storage.lineage.get().ancestors })
     }
 
     /// A node of another cluster has called, or was called. Strangers count only if this node was told that they belong
@@ -112,20 +111,19 @@ impl<R: Runtime> Inner<R> {
         let Some(ours) = self.ancestry().filter(|ours| ours.cluster != theirs.cluster) else { return };
         let relation = Relation::between(&ours, theirs);
         let is_listed = self.bootstrap.first_members.contains_key(&node);
-        if (relation != Relation::Stranger || is_listed)
-            && self.other_clusters.note(node, theirs.cluster, relation)
-        {
-            tracing::error!("{}", relation.in_words(node, theirs.cluster));
+        if (relation != Relation::Unrelated || is_listed) && self.note(node, theirs.cluster, relation) {
+            tracing::error!("{}", relation.describe(node, theirs.cluster));
         }
     }
 
     /// Asks those who ought to be stopped, or are listed and no members, whether they live and where they belong.
-    pub(crate) async fn look_for_other_clusters(&self, closing: Closing) {
-        while pause::<R>(&closing, ASK_EVERY).await {
+    pub(crate) async fn run(self: Arc<Self>) {
+        loop {
+            R::sleep(ASK_EVERY).await;
             let asked = self.outsiders();
             join_all(asked.iter().map(async |peer| {
-                let said = self.introduction_of(peer).await;
-                if let Some(theirs) = said.ok().and_then(|said| said.ancestry()) {
+                let intro = self.bootstrap.introduction_of(peer).await;
+                if let Some(theirs) = intro.ok().and_then(|intro| intro.ancestry()) {
                     self.note_other_cluster(peer.node, &theirs);
                 }
             }))
@@ -138,10 +136,11 @@ impl<R: Runtime> Inner<R> {
         if self.effects.progress.get().cluster.is_none() {
             return Vec::new(); // Where it may belong is seen to elsewhere.
         }
-        let roll = self.roll();
-        let former = self.lineage.get().former_members;
-        let told_of = former.iter().chain(&self.bootstrap.first_members);
-        let outside = told_of.filter(|(node, _)| **node != self.node_id && roll.addr(**node).is_none());
+        let membership = self.consensus.membership();
+        let former = self.storage.lineage.get().former_members;
+        let listed = former.iter().chain(&self.bootstrap.first_members);
+        let outside =
+            listed.filter(|(node, _)| **node != self.consensus.id && membership.addr(**node).is_none());
         outside.map(|(node, addr)| PeerAddress { node: *node, addr: addr.clone() }).collect()
     }
 }
@@ -160,6 +159,6 @@ mod tests {
         assert_eq!(Relation::between(&second, &first), Relation::Ancestor);
         assert_eq!(Relation::between(&first, &third), Relation::Descendant);
         assert_eq!(Relation::between(&third, &ancestry(4, &[1])), Relation::Sibling);
-        assert_eq!(Relation::between(&second, &ancestry(5, &[])), Relation::Stranger);
+        assert_eq!(Relation::between(&second, &ancestry(5, &[])), Relation::Unrelated);
     }
 }

@@ -1,34 +1,35 @@
 //! Followers that answer their leader, and get no further all the same.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
 use crate::network::messages::Stalled;
-use crate::requests::replica::Inner;
+use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, Runtime};
 
 /// For so long a follower may lack entries and take none before that is said.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
 
 /// Up to which entry each follower has the log, and since when.
-pub(crate) struct FollowerProgress<R: Runtime>(Mutex<BTreeMap<NodeId, (u64, R::Instant)>>);
-
-impl<R: Runtime> Default for FollowerProgress<R> {
-    fn default() -> Self {
-        Self(Mutex::default())
-    }
+pub(crate) struct FollowerProgress<R: Runtime> {
+    consensus: Arc<Consensus<R>>,
+    known: Mutex<BTreeMap<NodeId, (u64, R::Instant)>>,
 }
 
-impl<R: Runtime> Inner<R> {
+impl<R: Runtime> FollowerProgress<R> {
+    pub(crate) fn new(consensus: Arc<Consensus<R>>) -> Self {
+        Self { consensus, known: Mutex::default() }
+    }
+
     /// Looks how far the followers are, if this node leads.
-    pub(crate) fn watch_followers(&self) {
+    pub(crate) fn update(&self) {
         let stored = self.follower_indexes();
         let now = R::Instant::now();
-        let mut known = self.follower_progress.0.lock().expect("no code panics while it holds this");
+        let mut known = self.known.lock().expect("no code panics while it holds this");
         known.retain(|node, _| stored.contains_key(node));
         for (node, (index, last)) in stored {
             let progress = known.entry(node).or_insert((index, now));
@@ -39,9 +40,9 @@ impl<R: Runtime> Inner<R> {
     }
 
     /// Those who have taken nothing for long although they lack something.
-    pub(crate) fn stalled_followers(&self) -> Vec<Stalled> {
+    pub(crate) fn stalled(&self) -> Vec<Stalled> {
         let now = R::Instant::now();
-        let known = self.follower_progress.0.lock().expect("no code panics while it holds this");
+        let known = self.known.lock().expect("no code panics while it holds this");
         let stalled = self.follower_indexes().into_iter().filter_map(|(node, (index, last))| {
             let (_, since) = known.get(&node).filter(|(known, _)| *known == index)?;
             let stalled_for = now.saturating_duration_since(*since);
@@ -57,10 +58,10 @@ impl<R: Runtime> Inner<R> {
 
     /// Up to which entry each follower has the log, and up to which this leader has it.
     fn follower_indexes(&self) -> BTreeMap<NodeId, (u64, u64)> {
-        let metrics = self.raft.metrics();
+        let metrics = self.consensus.raft.metrics();
         let metrics = metrics.borrow_watched();
         let last = metrics.last_log_index.unwrap_or(0);
-        let followers = metrics.replication.iter().flatten().filter(|(node, _)| **node != self.node_id);
+        let followers = metrics.replication.iter().flatten().filter(|(node, _)| **node != self.consensus.id);
         followers
             .map(|(node, stored)| (*node, (stored.as_ref().map_or(0, |stored| stored.index), last)))
             .collect()

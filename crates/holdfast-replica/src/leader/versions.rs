@@ -1,17 +1,14 @@
 //! The cluster's version on this node: what it can read, what it tells, and when the leader raises it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_core::{ClusterVersion, Op, VersionRange};
-use openraft::rt::WatchReceiver;
 
-use crate::leader::background::pause;
-use crate::requests::replica::Inner;
-use crate::runtime::env::{NodeId, PeerAddress, Runtime};
+use crate::leader::members::Members;
+use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
-use crate::runtime::tasks::Closing;
-use crate::storage::identity::Identity;
 
 /// How often a leader that speaks a newer version asks whether all members do by now.
 const ASK_EVERY: Duration = Duration::from_millis(500);
@@ -39,56 +36,26 @@ fn raisable(current: ClusterVersion, members: &[Option<VersionRange>]) -> Option
     spoken.min().filter(|spoken| *spoken > current)
 }
 
-impl<R: Runtime> Inner<R> {
-    /// What the cluster is at, as far as this node has applied.
-    pub(crate) fn version(&self) -> ClusterVersion {
-        self.effects.version.get()
-    }
-
-    /// Whether this node knows what cluster it belongs to.
-    pub(crate) fn is_of_a_cluster(&self) -> bool {
-        self.about.cluster.is_some() || self.effects.progress.get().cluster.is_some()
-    }
-
-    /// The cluster has gone on without this node: there is nothing that it could do.
-    pub(crate) fn stop_for_good(&self, why: &str) {
-        self.failure.change(|failure| {
-            let is_first = failure.is_none();
-            failure.get_or_insert_with(|| why.to_owned());
-            is_first
-        });
-    }
-
-    /// Keeps what the cluster is at in the identity of the folder, which is what a start looks at first.
-    pub(crate) async fn note_version(&self, identity: &mut Identity) {
-        loop {
-            let known = identity.version;
-            let version = self.effects.version.wait_for(|version| *version > known).await;
-            if let Err(error) = identity.raise_version(&*self.disk, version).await {
-                self.failure.set(Some(error.to_string()));
-                return;
-            }
-        }
-    }
-
+impl<R: Runtime> Members<R> {
     /// While this node leads: raises the cluster to what all of its members speak. Over once it is at the newest version
     /// that this node speaks.
-    pub(crate) async fn raise_version(&self, closing: Closing) {
-        while self.version() < self.speaks.newest && pause::<R>(&closing, ASK_EVERY).await {
+    pub(crate) async fn raise_version(self: Arc<Self>) {
+        while self.effects.version.get() < self.node.speaks.newest {
+            R::sleep(ASK_EVERY).await;
             self.try_to_raise().await;
         }
     }
 
     async fn try_to_raise(&self) {
-        let Some(leading) = self.leadership.leading() else { return };
-        if self.spoken_by_all().await.is_none() {
+        let Some(leading) = self.consensus.leadership.leading() else { return };
+        if self.supported_by_all().await.is_none() {
             return;
         }
         // From here on nobody joins who does not speak it. Asked again: somebody may have just before.
-        let Some(_turn) = self.free_turn() else { return };
-        if let Some(to) = self.spoken_by_all().await {
+        let Some(_guard) = self.try_lock() else { return };
+        if let Some(to) = self.supported_by_all().await {
             tracing::info!(
-                from = self.version().0,
+                from = self.effects.version.get().0,
                 to = to.0,
                 "all members speak it: the cluster's version rises"
             );
@@ -98,19 +65,12 @@ impl<R: Runtime> Inner<R> {
     }
 
     /// A newer version than the cluster's that all members say that they speak, now.
-    async fn spoken_by_all(&self) -> Option<ClusterVersion> {
-        let reports = join_all(self.members().iter().map(|peer| self.report_of(peer))).await;
+    async fn supported_by_all(&self) -> Option<ClusterVersion> {
+        let members: Vec<_> = self.consensus.membership().peers().collect();
+        let reports = join_all(members.iter().map(|peer| self.reports.of(peer))).await;
         let spoken: Vec<_> =
             reports.iter().map(|report| report.as_ref().map(|report| report.speaks)).collect();
-        raisable(self.version(), &spoken)
-    }
-
-    /// All members, with and without a vote.
-    fn members(&self) -> Vec<PeerAddress> {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let nodes = metrics.membership_config.nodes();
-        nodes.map(|(id, node)| PeerAddress { node: *id, addr: node.addr.clone() }).collect()
+        raisable(self.effects.version.get(), &spoken)
     }
 }
 

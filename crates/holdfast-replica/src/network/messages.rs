@@ -12,7 +12,7 @@ use crate::runtime::env::NodeId;
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ProposeCall {
     /// How long the callers still wait, in milliseconds.
-    pub(crate) patience_ms: u64,
+    pub(crate) timeout_ms: u64,
     pub(crate) ops: Vec<EncodedOp>,
 }
 
@@ -80,7 +80,7 @@ pub(crate) struct NodeReport {
     pub(crate) speaks: VersionRange,
     /// How fit it is to lead; none if its version does not say. Behind all the rest, where older versions do not look.
     #[serde(skip)]
-    pub(crate) fitness: Option<Fitness>,
+    pub(crate) disk_health: Option<DiskHealth>,
     /// If it leads: followers that get no further. Behind the fitness.
     #[serde(skip)]
     pub(crate) stalled: Vec<Stalled>,
@@ -91,7 +91,7 @@ pub(crate) struct NodeReport {
 
 /// How well the disk of a node does what a leader's has to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Fitness {
+pub(crate) struct DiskHealth {
     /// Nothing can be written for now.
     pub(crate) is_stuck: bool,
     /// How long a sync of the log takes of late, in microseconds.
@@ -100,22 +100,24 @@ pub(crate) struct Fitness {
 
 impl NodeReport {
     pub(crate) fn encode(&self) -> Bytes {
-        let Some(fitness) = &self.fitness else { return encode(self) };
+        let Some(disk_health) = &self.disk_health else { return encode(self) };
         let lists = match (self.stalled.is_empty(), self.plain_callers.is_empty()) {
             (true, true) => Bytes::new(),
             (false, true) => encode(&self.stalled),
             (_, false) => encode(&(&self.stalled, &self.plain_callers)),
         };
-        [encode(self), encode(fitness), lists].concat().into()
+        [encode(self), encode(disk_health), lists].concat().into()
     }
 
     /// None for bytes that are no report.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (report, rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
-        let Ok((fitness, rest)) = postcard::take_from_bytes::<Fitness>(rest) else { return Some(report) };
+        let Ok((disk_health, rest)) = postcard::take_from_bytes::<DiskHealth>(rest) else {
+            return Some(report);
+        };
         let (stalled, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
         Some(Self {
-            fitness: Some(fitness),
+            disk_health: Some(disk_health),
             stalled,
             plain_callers: decode(rest).unwrap_or_default(),
             ..report
@@ -142,9 +144,9 @@ pub(crate) enum OperatorRequest {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct OperateCall {
     /// Whether a node that does not lead may pass it on to the one that does.
-    pub(crate) may_pass_on: bool,
+    pub(crate) may_forward: bool,
     /// How long the caller still waits, in milliseconds.
-    pub(crate) patience_ms: u64,
+    pub(crate) timeout_ms: u64,
     pub(crate) request: OperatorRequest,
 }
 
@@ -208,7 +210,7 @@ pub(crate) struct Stalled {
 }
 
 impl Stalled {
-    pub(crate) fn in_words(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let Self { node, lacks, for_ms } = self;
         format!(
             "node {node} lacks {lacks} log entries and has taken none for {} s: see what its log says, its disk, and the \
@@ -233,15 +235,15 @@ mod tests {
             storage: StorageId(9),
             heard_ms: vec![(2, Some(3))],
             speaks: VersionRange::HERE,
-            fitness: None,
+            disk_health: None,
             stalled: Vec::new(),
             plain_callers: Vec::new(),
         };
-        let fitness = Some(Fitness { is_stuck: true, sync_us: 200_000 });
+        let disk_health = Some(DiskHealth { is_stuck: true, sync_us: 200_000 });
         let stalled = vec![Stalled { node: 3, lacks: 70, for_ms: 12_000 }];
         let plain_callers =
             vec![PlainCaller { address: [10, 0, 0, 1].into(), caller: None, last_seen_ms: 5 }];
-        let new = NodeReport { fitness, stalled, plain_callers, ..old.clone() };
+        let new = NodeReport { disk_health, stalled, plain_callers, ..old.clone() };
         assert_eq!(NodeReport::decode(&encode(&old)), Some(old.clone()));
         assert_eq!(decode::<NodeReport>(&new.encode()), Some(old));
         assert_eq!(NodeReport::decode(&new.encode()), Some(new));

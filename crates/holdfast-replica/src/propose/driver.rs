@@ -9,23 +9,24 @@ use openraft_rt::Instant as _;
 use tokio::sync::{Semaphore, mpsc};
 
 use crate::apply::effects::Effects;
-use crate::propose::in_flight::Batches;
+use crate::propose::dispatcher::Dispatcher;
+use crate::propose::in_flight::ForwardSlots;
 use crate::propose::queue::{
-    GROUP_BYTES_MAX, GROUP_LEN_MAX, GROUPS_IN_FLIGHT_MAX, LEADERLESS_PATIENCE, Manner, NOT_IN_TIME, Pending,
+    BATCH_BYTES_MAX, BATCH_LEN_MAX, BATCHES_IN_FLIGHT_MAX, Mode, NO_LEADER_TIMEOUT, NOT_IN_TIME, Pending,
     ProposalStats, Proposals, QUEUE_LEN_MAX, Request,
 };
 use crate::raft::leadership::{Leader, Leadership, Leading};
-use crate::raft::types::Raft;
+use crate::raft::state_machine::Raft;
 use crate::runtime::env::{PeerAddress, Runtime, Transport};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::tasks::Closing;
 
 /// How long the driver waits, for a leader or for a place in flight, before it looks again who leads and who has waited for
 /// too long.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const POLL_EVERY: Duration = Duration::from_millis(10);
 
 /// How often a group or batch gives way, at most, to those who have more for it.
-const GIVE_WAY_MAX: usize = 4;
+const YIELDS_MAX: usize = 4;
 
 const OTHER_TERM: &str = "this node does not lead in that term any more";
 
@@ -37,34 +38,11 @@ pub(crate) struct Driver<R: Runtime> {
     /// Taken and not yet under way, oldest first.
     backlog: VecDeque<Pending<R>>,
     wants_tick: bool,
-    pub(super) paths: Paths<R>,
-    groups: Arc<Semaphore>,
-    batches: Batches,
+    pub(super) dispatcher: Dispatcher<R>,
+    batches: Arc<Semaphore>,
+    forward_slots: ForwardSlots,
     /// Whether there were several in the last group or batch, those aside that have time.
-    came_in_company: bool,
-}
-
-/// What the ways out of the driver need.
-pub(super) struct Paths<R: Runtime> {
-    pub(super) raft: Raft<R>,
-    pub(super) transport: Arc<dyn Transport>,
-    pub(super) leadership: Arc<Leadership<R>>,
-    pub(super) give_back: mpsc::UnboundedSender<Vec<Pending<R>>>,
-    pub(super) stats: Arc<ProposalStats>,
-    pub(super) measures: Arc<Metrics>,
-}
-
-impl<R: Runtime> Clone for Paths<R> {
-    fn clone(&self) -> Self {
-        Self {
-            raft: self.raft.clone(),
-            transport: self.transport.clone(),
-            leadership: self.leadership.clone(),
-            give_back: self.give_back.clone(),
-            stats: self.stats.clone(),
-            measures: self.measures.clone(),
-        }
-    }
+    last_had_several: bool,
 }
 
 impl<R: Runtime> Driver<R> {
@@ -74,10 +52,10 @@ impl<R: Runtime> Driver<R> {
         transport: Arc<dyn Transport>,
         leadership: Arc<Leadership<R>>,
         effects: Arc<Effects>,
-        measures: Arc<Metrics>,
+        metrics: Arc<Metrics>,
     ) -> (Proposals<R>, Self) {
         let (sender, queue) = mpsc::channel(QUEUE_LEN_MAX);
-        let (give_back, returned) = mpsc::unbounded_channel();
+        let (retries, returned) = mpsc::unbounded_channel();
         let stats = Arc::new(ProposalStats::default());
         let proposals = Proposals { queue: sender, effects, stats: stats.clone() };
         let driver = Self {
@@ -85,10 +63,10 @@ impl<R: Runtime> Driver<R> {
             returned,
             backlog: VecDeque::new(),
             wants_tick: false,
-            paths: Paths { raft, transport, leadership, give_back, stats, measures },
-            groups: Arc::new(Semaphore::new(GROUPS_IN_FLIGHT_MAX)),
-            batches: Batches::new(),
-            came_in_company: false,
+            dispatcher: Dispatcher { raft, transport, leadership, retries, stats, metrics },
+            batches: Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX)),
+            forward_slots: ForwardSlots::new(),
+            last_had_several: false,
         };
         (proposals, driver)
     }
@@ -112,14 +90,14 @@ impl<R: Runtime> Driver<R> {
             self.wait_for_work().await;
         }
         self.gather();
-        self.wait_for_company().await;
+        self.linger().await;
         self.give_up_overdue();
-        match self.paths.leadership.leader() {
-            Leader::Me(leading) => self.propose_group(leading).await,
+        match self.dispatcher.leadership.leader() {
+            Leader::Me(leading) => self.propose_batch(leading).await,
             Leader::Other(leader) => self.forward_batch(leader).await,
             Leader::Nobody(why) => self.wait_for_leader(why).await,
         }
-        self.paths.stats.waiting.store(self.backlog.len() as u64, Ordering::Relaxed);
+        self.dispatcher.stats.waiting.store(self.backlog.len() as u64, Ordering::Relaxed);
     }
 
     async fn wait_for_work(&mut self) {
@@ -148,7 +126,7 @@ impl<R: Runtime> Driver<R> {
                 self.backlog.push_front(pending);
             }
         }
-        while self.backlog.len() < 2 * GROUP_LEN_MAX {
+        while self.backlog.len() < 2 * BATCH_LEN_MAX {
             match self.queue.try_recv() {
                 Ok(request) => self.take(request),
                 Err(_) => break,
@@ -160,12 +138,12 @@ impl<R: Runtime> Driver<R> {
     ///
     /// An entry of the log costs every node nearly the same with one command as with many, and of clients that were answered
     /// together the first to come back would otherwise go alone. Where commands come one by one, nothing waits.
-    async fn gather_company(&mut self, others_under_way: bool) {
+    async fn gather_yielding(&mut self, others_in_flight: bool) {
         self.gather();
-        if !others_under_way && !self.came_in_company {
+        if !others_in_flight && !self.last_had_several {
             return;
         }
-        for _ in 0..GIVE_WAY_MAX {
+        for _ in 0..YIELDS_MAX {
             let len = self.backlog.len();
             tokio::task::yield_now().await;
             self.gather();
@@ -176,12 +154,12 @@ impl<R: Runtime> Driver<R> {
     }
 
     /// Commands that have time wait for others, as long as nobody is here who has none.
-    async fn wait_for_company(&mut self) {
+    async fn linger(&mut self) {
         let mut seen = 0;
         while !self.wants_tick
-            && self.backlog.len() < GROUP_LEN_MAX
-            && self.backlog.range(seen..).all(|pending| pending.has_time_until().is_some())
-            && let Some(until) = self.backlog.front().and_then(Pending::has_time_until)
+            && self.backlog.len() < BATCH_LEN_MAX
+            && self.backlog.range(seen..).all(|pending| pending.lingers_until().is_some())
+            && let Some(until) = self.backlog.front().and_then(Pending::lingers_until)
         {
             seen = self.backlog.len();
             if R::timeout_at(until, self.wait_for_work()).await.is_err() {
@@ -196,31 +174,31 @@ impl<R: Runtime> Driver<R> {
         self.fail_where(|pending| pending.deadline <= now, NOT_IN_TIME);
     }
 
-    fn fail_where(&mut self, is_hopeless: impl Fn(&Pending<R>) -> bool, why: &str) {
-        if !self.backlog.iter().any(&is_hopeless) {
+    fn fail_where(&mut self, must_fail: impl Fn(&Pending<R>) -> bool, why: &str) {
+        if !self.backlog.iter().any(&must_fail) {
             return;
         }
         for pending in std::mem::take(&mut self.backlog) {
-            match is_hopeless(&pending) {
+            match must_fail(&pending) {
                 true => pending.fail(why),
                 false => self.backlog.push_back(pending),
             }
         }
     }
 
-    async fn propose_group(&mut self, leading: Leading<R>) {
+    async fn propose_batch(&mut self, leading: Leading<R>) {
         // What is in flight of a leader that was cut off stays there until it hears of another one.
-        let Ok(permit) = R::timeout(LOOK_AGAIN, self.groups.clone().acquire_owned()).await else { return };
+        let Ok(permit) = R::timeout(POLL_EVERY, self.batches.clone().acquire_owned()).await else { return };
         let permit = permit.expect("the semaphore is never closed");
-        self.gather_company(self.groups.available_permits() + 1 < GROUPS_IN_FLIGHT_MAX).await;
+        self.gather_yielding(self.batches.available_permits() + 1 < BATCHES_IN_FLIGHT_MAX).await;
         self.fail_where(
-            |pending| matches!(pending.manner, Manner::OnlyIn(term) if term != leading.term),
+            |pending| matches!(pending.mode, Mode::OnlyIn(term) if term != leading.term),
             OTHER_TERM,
         );
-        let group = self.take_group();
+        let batch = self.take_batch();
         let wants_tick = std::mem::take(&mut self.wants_tick);
-        if !group.is_empty() || wants_tick {
-            self.paths.clone().submit(leading, group, permit).await;
+        if !batch.is_empty() || wants_tick {
+            self.dispatcher.clone().submit(leading, batch, permit).await;
         }
     }
 
@@ -230,42 +208,42 @@ impl<R: Runtime> Driver<R> {
         if self.backlog.is_empty() {
             return;
         }
-        let Some(permit) = self.batches.place::<R>().await else { return };
-        self.gather_company(self.batches.are_several()).await;
-        self.fail_where(|pending| matches!(pending.manner, Manner::OnlyIn(_)), OTHER_TERM);
+        let Some(permit) = self.forward_slots.slot::<R>().await else { return };
+        self.gather_yielding(self.forward_slots.are_several()).await;
+        self.fail_where(|pending| matches!(pending.mode, Mode::OnlyIn(_)), OTHER_TERM);
         self.fail_where(|pending| pending.is_forwarded(), "this node does not lead");
-        let batch = self.take_group();
+        let batch = self.take_batch();
         if !batch.is_empty() {
-            let paths = self.paths.clone();
-            drop(R::spawn(paths.forward(leader, batch, permit)));
+            let dispatcher = self.dispatcher.clone();
+            drop(R::spawn(dispatcher.forward(leader, batch, permit)));
         }
     }
 
     /// The next commands, as many as fit.
-    fn take_group(&mut self) -> Vec<Pending<R>> {
+    fn take_batch(&mut self) -> Vec<Pending<R>> {
         let mut bytes = 0;
         let mut len = 0;
         for pending in &self.backlog {
-            if len == GROUP_LEN_MAX || bytes >= GROUP_BYTES_MAX {
+            if len == BATCH_LEN_MAX || bytes >= BATCH_BYTES_MAX {
                 break;
             }
             bytes += pending.op.size();
             len += 1;
         }
-        let group: Vec<_> = self.backlog.drain(..len).collect();
-        self.came_in_company = group.iter().filter(|pending| pending.has_time_until().is_none()).count() > 1;
-        group
+        let batch: Vec<_> = self.backlog.drain(..len).collect();
+        self.last_had_several = batch.iter().filter(|pending| pending.lingers_until().is_none()).count() > 1;
+        batch
     }
 
     /// Nobody leads: forwarded commands go back at once, own ones wait a little.
     async fn wait_for_leader(&mut self, why: &'static str) {
         self.wants_tick = false;
         let now = R::Instant::now();
-        let is_hopeless =
-            |pending: &Pending<R>| pending.is_forwarded() || pending.since + LEADERLESS_PATIENCE <= now;
-        self.fail_where(is_hopeless, why);
+        let must_fail =
+            |pending: &Pending<R>| pending.is_forwarded() || pending.since + NO_LEADER_TIMEOUT <= now;
+        self.fail_where(must_fail, why);
         if !self.backlog.is_empty() {
-            R::sleep(LOOK_AGAIN).await;
+            R::sleep(POLL_EVERY).await;
         }
     }
 }

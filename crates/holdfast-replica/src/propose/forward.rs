@@ -7,36 +7,36 @@ use openraft_rt::{Instant as _, Select2};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::network::messages::{self, Forwarded, ProposeCall, ProposeReply};
-use crate::propose::driver::Paths;
+use crate::propose::dispatcher::Dispatcher;
 use crate::propose::error::Unanswered;
-use crate::propose::queue::{NOT_IN_TIME, Pending, Proposals, note_way, within_deadlines};
+use crate::propose::queue::{NOT_IN_TIME, Pending, Proposals, set_route, within_deadlines};
 use crate::raft::leadership::Leader;
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Runtime};
 use crate::runtime::metrics::ForwardOutcome;
 
 /// How often a node that waits for the leader's answer looks whether it still leads.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// Answers about many locks in one reply, in bytes: with all others it must fit into a frame between peers.
 const LONG_ANSWERS_BYTES_MAX: usize = 2 << 20;
 
-impl<R: Runtime> Paths<R> {
+impl<R: Runtime> Dispatcher<R> {
     pub(super) async fn forward(
         self,
         leader: PeerAddress,
         mut batch: Vec<Pending<R>>,
         permit: OwnedSemaphorePermit,
     ) {
-        note_way(&mut batch, Some(leader.node));
+        set_route(&mut batch, Some(leader.node));
         let deadline = batch.iter().map(|pending| pending.deadline).max();
         let now = R::Instant::now();
-        let patience = deadline.map_or(Duration::ZERO, |deadline| deadline - now.min(deadline));
+        let timeout = deadline.map_or(Duration::ZERO, |deadline| deadline - now.min(deadline));
         let call = ProposeCall {
-            patience_ms: u64::try_from(patience.as_millis()).unwrap_or(u64::MAX),
+            timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             ops: batch.iter().map(|pending| pending.op.clone()).collect(),
         };
         let body = messages::encode(&call);
-        let answer = self.transport.call(&leader, PeerLane::Forward, CallKind::Propose, body, patience);
+        let answer = self.transport.call(&leader, PeerLane::Forward, CallKind::Propose, body, timeout);
         let answer = async {
             match R::select2(answer, self.leader_has_changed(&leader)).await {
                 Select2::First(answer) => answer,
@@ -46,14 +46,14 @@ impl<R: Runtime> Paths<R> {
         let answer = within_deadlines(&mut batch, answer).await;
         drop(permit);
         match answer.unwrap_or(Err(CallError::NoAnswer(NOT_IN_TIME.into()))) {
-            Ok(bytes) => self.settle_forwarded(batch, messages::decode(&bytes)),
+            Ok(bytes) => self.complete_forwarded(batch, messages::decode(&bytes)),
             Err(CallError::NotSent(_)) => {
-                self.measures.count_forwarded(ForwardOutcome::NotSent, batch.len());
-                self.send_back_slowly(batch, false).await;
+                self.metrics.count_forwarded(ForwardOutcome::NotSent, batch.len());
+                self.retry_after_pause(batch, false).await;
             }
             Err(CallError::NoAnswer(_)) => {
-                self.measures.count_forwarded(ForwardOutcome::NoAnswer, batch.len());
-                self.send_back_slowly(batch, true).await;
+                self.metrics.count_forwarded(ForwardOutcome::NoAnswer, batch.len());
+                self.retry_after_pause(batch, true).await;
             }
         }
     }
@@ -61,7 +61,7 @@ impl<R: Runtime> Paths<R> {
     /// Resolves when this node knows of another leader than the one that was asked.
     async fn leader_has_changed(&self, asked: &PeerAddress) {
         loop {
-            R::sleep(LOOK_AGAIN).await;
+            R::sleep(POLL_EVERY).await;
             match self.leadership.leader() {
                 Leader::Other(leader) if leader == *asked => {}
                 Leader::Nobody(_) => {} // It may well answer yet.
@@ -70,64 +70,58 @@ impl<R: Runtime> Paths<R> {
         }
     }
 
-    fn settle_forwarded(&self, batch: Vec<Pending<R>>, reply: Option<ProposeReply>) {
+    fn complete_forwarded(&self, batch: Vec<Pending<R>>, reply: Option<ProposeReply>) {
         let Some(ProposeReply(answers)) = reply.filter(|reply| reply.0.len() == batch.len()) else {
-            self.measures.count_forwarded(ForwardOutcome::NoAnswer, batch.len());
-            return self.send_back(batch, true);
+            self.metrics.count_forwarded(ForwardOutcome::NoAnswer, batch.len());
+            return self.retry(batch, true);
         };
         let (all, now) = (batch.len(), R::Instant::now());
         let (mut untouched, mut unknown) = (Vec::new(), Vec::new());
         for (pending, answer) in batch.into_iter().zip(answers) {
             match answer {
                 Forwarded::Done(outcome) => {
-                    self.measures.forwarded.count_span(now - pending.since);
+                    self.metrics.forwarded.count_span(now - pending.since);
                     pending.answer(outcome);
                 }
                 Forwarded::NoEffect => untouched.push(pending),
                 Forwarded::Unknown => unknown.push(pending),
             }
         }
-        self.measures.count_forwarded(ForwardOutcome::NoEffect, untouched.len());
-        self.measures.count_forwarded(ForwardOutcome::NoAnswer, unknown.len());
-        self.measures.count_forwarded(ForwardOutcome::Answered, all - untouched.len() - unknown.len());
+        self.metrics.count_forwarded(ForwardOutcome::NoEffect, untouched.len());
+        self.metrics.count_forwarded(ForwardOutcome::NoAnswer, unknown.len());
+        self.metrics.count_forwarded(ForwardOutcome::Answered, all - untouched.len() - unknown.len());
         if !unknown.is_empty() {
-            self.send_back(unknown, true);
+            self.retry(unknown, true);
         }
         if !untouched.is_empty() {
-            let paths = self.clone();
-            drop(R::spawn(async move { paths.send_back_slowly(untouched, false).await }));
+            let dispatcher = self.clone();
+            drop(R::spawn(async move { dispatcher.retry_after_pause(untouched, false).await }));
         }
-    }
-
-    /// Whoever leads is out of reach, or does not lead, or not yet: the next try waits until that may have changed.
-    pub(super) async fn send_back_slowly(&self, batch: Vec<Pending<R>>, is_tried: bool) {
-        R::sleep(Duration::from_millis(10)).await;
-        self.send_back(batch, is_tried);
     }
 }
 
 /// The leader's side: puts forwarded commands among its own and answers when all of them are.
 pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCall) -> ProposeReply {
-    let patience = Duration::from_millis(call.patience_ms);
+    let timeout = Duration::from_millis(call.timeout_ms);
     // All are in the queue before the first answer is awaited, so that they share a group.
-    let told: Vec<_> = call
+    let reply: Vec<_> = call
         .ops
         .into_iter()
         .map(|op: EncodedOp| match op.decode() {
-            Ok(decoded) => proposals.take_forwarded(op, decoded.since(), patience),
+            Ok(decoded) => proposals.take_forwarded(op, decoded.since(), timeout),
             Err(error) => Err(Unanswered::NoLeader(error.to_string())),
         })
         .collect();
-    let mut answers = Vec::with_capacity(told.len());
+    let mut answers = Vec::with_capacity(reply.len());
     let mut left = LONG_ANSWERS_BYTES_MAX;
-    for told in told {
-        answers.push(match told {
-            Ok(told) => match told.await.map(|told| (told.outcome, told.is_repeated)) {
+    for reply in reply {
+        answers.push(match reply {
+            Ok(reply) => match reply.await.map(|reply| (reply.outcome, reply.is_repeated)) {
                 // Whether a first try has done it, the node that asks has to know: it asks again.
                 Ok((Ok(outcome), true)) if outcome.as_ref().is_ok_and(Answer::is_of_repetition) => {
                     Forwarded::Unknown
                 }
-                Ok((Ok(outcome), _)) => told_within(&mut left, outcome),
+                Ok((Ok(outcome), _)) => reply_within(&mut left, outcome),
                 Ok((Err(Unanswered::UnknownOutcome(_)), _)) | Err(_) => Forwarded::Unknown,
                 Ok((Err(_), _)) => Forwarded::NoEffect,
             },
@@ -138,7 +132,7 @@ pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCal
 }
 
 /// An answer for which there is no room is asked for again: every command is safe to repeat.
-fn told_within(left: &mut usize, outcome: Outcome) -> Forwarded {
+fn reply_within(left: &mut usize, outcome: Outcome) -> Forwarded {
     let is_long = matches!(
         outcome,
         Ok(Answer::GrantedMany(_) | Answer::ReleasedMany { .. }) | Err(Rejection::Deadlock { .. })
@@ -164,9 +158,9 @@ mod tests {
         let cycle = vec![LockName::new(&"x".repeat(LockName::LEN_MAX)).unwrap(); 1_024];
         let outcome = Err(Rejection::Deadlock { cycle });
         let mut left = LONG_ANSWERS_BYTES_MAX;
-        let is_told = |left: &mut usize| matches!(told_within(left, outcome.clone()), Forwarded::Done(_));
-        let told = (0..100).filter(|_| is_told(&mut left)).count();
-        assert!((1..10).contains(&told), "{told}");
-        assert!(matches!(told_within(&mut left, Ok(Answer::Done)), Forwarded::Done(_)));
+        let is_told = |left: &mut usize| matches!(reply_within(left, outcome.clone()), Forwarded::Done(_));
+        let reply = (0..100).filter(|_| is_told(&mut left)).count();
+        assert!((1..10).contains(&reply), "{reply}");
+        assert!(matches!(reply_within(&mut left, Ok(Answer::Done)), Forwarded::Done(_)));
     }
 }

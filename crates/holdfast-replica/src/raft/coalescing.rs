@@ -3,7 +3,7 @@
 //! openraft has a request for each entry and each commit at once. Two things can wait a moment for more to go with them,
 //! unless somebody at that node waits for just that: a client that was granted a lock or has written, or a read.
 //!
-//! - **Entries for a follower that is not needed for the majority** (see [`pace`](super::pacing)).
+//! - **Entries for a follower that is not needed for the majority** (see [`pacing`](super::pacing)).
 //! - **News of what is committed**, if there is no entry to send: nobody there waits for them, and they would cost one more
 //!   round trip for each entry.
 
@@ -15,54 +15,62 @@ use openraft::raft::AppendEntriesRequest;
 use openraft_rt::{Instant as _, Select2};
 
 use crate::raft::log_store::APPEND_BYTES_MAX;
-use crate::raft::pacing::{Need, Pace, TURN};
+use crate::raft::pacing::{LAZY_DELAY, Pacing, Urgency};
 use crate::raft::types::Types;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::watch::Watched;
 
 /// For how long news of commits wait for entries.
-const PATIENCE: Duration = Duration::from_millis(1);
+const COMMIT_DELAY: Duration = Duration::from_millis(1);
 /// After a request with so many entries, or so many bytes of them, there are more: the next one follows at once.
 const MANY_ENTRIES: usize = 32;
 const MANY_BYTES: usize = APPEND_BYTES_MAX / 2;
 
 type Request<R> = AppendEntriesRequest<Types<R>>;
 
-struct News<R: Runtime, S> {
+struct Coalescer<R: Runtime, S> {
     input: S,
-    need: Watched<Need>,
+    urgency: Watched<Urgency>,
     /// Up to which index this follower has heard so.
-    told: u64,
+    sent_commit: u64,
     /// Before this moment it gets nothing more unless it is needed.
-    next_turn: R::Instant,
+    next_send: R::Instant,
     is_over: bool,
 }
 
 /// The same requests, fewer of them.
-pub(super) fn with_entries<R: Runtime, S>(
+pub(super) fn coalesce<R: Runtime, S>(
     input: S,
     node: NodeId,
-    pace: &Pace,
+    pacing: &Pacing,
 ) -> impl Stream<Item = Request<R>> + Send + 'static
 where
     S: Stream<Item = Request<R>> + Send + Unpin + 'static,
 {
-    let next_turn = R::Instant::now();
-    let news = News::<R, S> { input, need: pace.need_of(node), told: 0, next_turn, is_over: false };
-    stream::unfold(news, |mut news| async move { news.next().await.map(|request| (request, news)) })
+    let next_send = R::Instant::now();
+    let coalescer = Coalescer::<R, S> {
+        input,
+        urgency: pacing.urgency_of(node),
+        sent_commit: 0,
+        next_send,
+        is_over: false,
+    };
+    stream::unfold(coalescer, |mut coalescer| async move {
+        coalescer.next().await.map(|request| (request, coalescer))
+    })
 }
 
-impl<R: Runtime, S: Stream<Item = Request<R>> + Send + Unpin> News<R, S> {
+impl<R: Runtime, S: Stream<Item = Request<R>> + Send + Unpin> Coalescer<R, S> {
     async fn next(&mut self) -> Option<Request<R>> {
         if self.is_over {
             return None;
         }
-        self.wait_for_turn().await;
+        self.wait_until_due().await;
         let mut request = self.input.next().await?;
-        let until = R::Instant::now() + PATIENCE;
-        let mut need = self.need.watch();
-        while request.entries.is_empty() && need.take().awaited <= self.told {
-            let next = R::select2(need.changed(), self.input.next());
+        let until = R::Instant::now() + COMMIT_DELAY;
+        let mut urgency = self.urgency.watch();
+        while request.entries.is_empty() && urgency.take().awaited <= self.sent_commit {
+            let next = R::select2(urgency.changed(), self.input.next());
             match R::timeout_at(until, next).await {
                 Ok(Select2::First(())) => {}
                 Ok(Select2::Second(Some(next))) => request = next,
@@ -73,17 +81,19 @@ impl<R: Runtime, S: Stream<Item = Request<R>> + Send + Unpin> News<R, S> {
                 Err(_) => break,
             }
         }
-        self.told = committed(&request);
-        let pause = if has_many_entries(&request) { Duration::ZERO } else { TURN };
-        self.next_turn = R::Instant::now() + pause;
+        self.sent_commit = committed(&request);
+        let pause = if has_many_entries(&request) { Duration::ZERO } else { LAZY_DELAY };
+        self.next_send = R::Instant::now() + pause;
         Some(request)
     }
 
-    async fn wait_for_turn(&mut self) {
-        let mut need = self.need.watch();
+    async fn wait_until_due(&mut self) {
+        let mut urgency = self.urgency.watch();
         loop {
-            let Need { is_first, awaited } = need.take();
-            if is_first || awaited > self.told || R::timeout_at(self.next_turn, need.changed()).await.is_err()
+            let Urgency { is_eager, awaited } = urgency.take();
+            if is_eager
+                || awaited > self.sent_commit
+                || R::timeout_at(self.next_send, urgency.changed()).await.is_err()
             {
                 return;
             }
@@ -97,7 +107,7 @@ fn committed<R: Runtime>(request: &Request<R>) -> u64 {
 
 fn has_many_entries<R: Runtime>(request: &Request<R>) -> bool {
     let bytes = request.entries.iter().map(|entry| match &entry.payload {
-        EntryPayload::Normal(group) => group.0.len(),
+        EntryPayload::Normal(batch) => batch.0.len(),
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     });
     request.entries.len() >= MANY_ENTRIES || bytes.sum::<usize>() >= MANY_BYTES
@@ -137,16 +147,16 @@ mod tests {
 
     struct Follower {
         openraft: mpsc::UnboundedSender<Request<R>>,
-        pace: Arc<Pace>,
+        pacing: Arc<Pacing>,
         sent: stream::BoxStream<'static, Request<R>>,
     }
 
     fn follower() -> Follower {
         let (openraft, mut requests) = mpsc::unbounded_channel();
-        let pace = Arc::<Pace>::default();
-        pace.set_voters(&[NODE].into());
+        let pacing = Arc::<Pacing>::default();
+        pacing.set_voters(&[NODE].into());
         let input = stream::poll_fn(move |context| requests.poll_recv(context));
-        Follower { openraft, pace: pace.clone(), sent: with_entries::<R, _>(input, NODE, &pace).boxed() }
+        Follower { openraft, pacing: pacing.clone(), sent: coalesce::<R, _>(input, NODE, &pacing).boxed() }
     }
 
     impl Follower {
@@ -165,21 +175,21 @@ mod tests {
             follower.openraft.send(request(last, committed)).unwrap();
         }
         assert_eq!(follower.next().await, (6, Duration::ZERO));
-        assert_eq!(follower.next().await, (7, PATIENCE));
+        assert_eq!(follower.next().await, (7, COMMIT_DELAY));
     }
 
     #[tokio::test(start_paused = true)]
     async fn news_that_somebody_waits_for_go_at_once_and_only_once() {
         let mut follower = follower();
         follower.openraft.send(request(None, 4)).unwrap();
-        follower.pace.await_at(NODE, 4);
+        follower.pacing.await_at(NODE, 4);
         assert_eq!(follower.next().await, (4, Duration::ZERO));
         follower.openraft.send(request(None, 5)).unwrap();
-        assert_eq!(follower.next().await, (5, PATIENCE), "nobody waits for more than was told");
+        assert_eq!(follower.next().await, (5, COMMIT_DELAY), "nobody waits for more than was told");
         follower.openraft.send(request(None, 6)).unwrap();
-        let pace = follower.pace.clone();
-        let (told, ()) = tokio::join!(follower.next(), async { pace.await_at(NODE, 6) });
-        assert_eq!(told, (6, Duration::ZERO), "it is awaited while it waits");
+        let pacing = follower.pacing.clone();
+        let (sent_commit, ()) = tokio::join!(follower.next(), async { pacing.await_at(NODE, 6) });
+        assert_eq!(sent_commit, (6, Duration::ZERO), "it is awaited while it waits");
     }
 
     #[tokio::test(start_paused = true)]
@@ -195,21 +205,21 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn who_is_not_needed_gets_entries_in_turns() {
         let mut follower = follower();
-        follower.pace.set_voters(&[NODE - 1].into());
+        follower.pacing.set_voters(&[NODE - 1].into());
         let send = |last| follower.openraft.send(request(Some(last), 4)).unwrap();
         (5..9).for_each(send);
         assert_eq!(follower.next().await, (4, Duration::ZERO), "there was nothing for a while");
-        assert_eq!(follower.next().await, (4, TURN));
-        follower.pace.await_at(NODE, 5);
+        assert_eq!(follower.next().await, (4, LAZY_DELAY));
+        follower.pacing.await_at(NODE, 5);
         assert_eq!(follower.next().await, (4, Duration::ZERO), "somebody there waits");
-        follower.pace.set_voters(&[NODE].into());
+        follower.pacing.set_voters(&[NODE].into());
         assert_eq!(follower.next().await, (4, Duration::ZERO), "it is needed now");
     }
 
     #[tokio::test(start_paused = true)]
     async fn who_is_far_behind_gets_entries_without_a_pause() {
         let mut follower = follower();
-        follower.pace.set_voters(&[NODE - 1].into());
+        follower.pacing.set_voters(&[NODE - 1].into());
         let mut long = request(Some(5), 4);
         long.entries = vec![long.entries[0].clone(); MANY_ENTRIES];
         follower.openraft.send(long).unwrap();

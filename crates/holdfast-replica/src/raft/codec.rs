@@ -17,7 +17,7 @@ use crate::storage::log::{LogPoint, LogRecord};
 const VOTE_FORMAT: u8 = 1;
 const SNAPSHOT_META_FORMAT: u8 = 1;
 const BLANK: u8 = 0;
-const GROUP: u8 = 1;
+const BATCH: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 
 #[derive(Serialize, Deserialize)]
@@ -129,7 +129,7 @@ pub(crate) fn decode_committed<R: Runtime>(bytes: &[u8]) -> io::Result<LogId<R>>
 pub(crate) fn encode_entry<R: Runtime>(entry: &Entry<R>) -> LogRecord {
     let payload = match &entry.payload {
         EntryPayload::Blank => Bytes::from_static(&[BLANK]),
-        EntryPayload::Normal(group) => tagged(GROUP, &group.0),
+        EntryPayload::Normal(batch) => tagged(BATCH, &batch.0),
         EntryPayload::Membership(membership) => tagged(MEMBERSHIP, &encode(&record_of(membership))),
     };
     LogRecord { index: entry.log_id.index, id: encode_term::<R>(&entry.log_id), payload }
@@ -147,7 +147,7 @@ pub(crate) fn decode_entry<R: Runtime>(record: &LogRecord) -> io::Result<Entry<R
     let body = record.payload.slice(1..);
     let payload = match *tag {
         BLANK => EntryPayload::Blank,
-        GROUP => EntryPayload::Normal(BatchBytes(body)),
+        BATCH => EntryPayload::Normal(BatchBytes(body)),
         MEMBERSHIP => {
             let record = postcard::from_bytes(&body).map_err(|_| malformed("membership"))?;
             EntryPayload::Membership(membership_of(record)?)
@@ -159,7 +159,7 @@ pub(crate) fn decode_entry<R: Runtime>(record: &LogRecord) -> io::Result<Entry<R
 
 /// The group of commands in a log record; none in other records.
 pub(crate) fn batch_of(record: &LogRecord) -> Option<Bytes> {
-    (record.payload.first() == Some(&GROUP)).then(|| record.payload.slice(1..))
+    (record.payload.first() == Some(&BATCH)).then(|| record.payload.slice(1..))
 }
 
 fn record_of(membership: &Membership<NodeId, BasicNode>) -> MembershipRecord {
@@ -221,8 +221,8 @@ pub(crate) fn decode_meta<R: Runtime>(bytes: &[u8]) -> io::Result<SnapshotMeta<R
 }
 
 /// The versions that the entry raises the cluster to.
-pub(crate) fn raised_by(group: &Batch) -> impl Iterator<Item = ClusterVersion> {
-    group.ops.iter().filter_map(|op| match op {
+pub(crate) fn raised_by(batch: &Batch) -> impl Iterator<Item = ClusterVersion> {
+    batch.ops.iter().filter_map(|op| match op {
         Op::RaiseVersion { to } => Some(*to),
         _ => None,
     })

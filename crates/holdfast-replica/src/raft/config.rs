@@ -10,7 +10,7 @@ use crate::runtime::settings::Timing;
 pub(crate) fn config(timing: Timing) -> Result<Arc<Config>, String> {
     let config = Config {
         cluster_name: "holdfast".into(),
-        // Heartbeats come from `keep_in_touch`. What openraft does with this is to wait so long for the answer to one: as long
+        // Heartbeats come from `run`. What openraft does with this is to wait so long for the answer to one: as long
         // as it can be without a follower missing the next one.
         heartbeat_interval: timing.election_min_ms * 4 / 5,
         election_timeout_min: timing.election_min_ms,

@@ -1,7 +1,6 @@
 //! Who leads, whether it has a majority, and the leader's clock.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_core::ClusterTime;
@@ -10,13 +9,12 @@ use openraft::RaftMetrics;
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
-use crate::apply::effects::Effects;
 use crate::raft::founding::FOUNDER;
 use crate::raft::listener::Progress;
-use crate::raft::types::{Raft, Types};
+use crate::raft::state_machine::Raft;
+use crate::raft::types::Types;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 use crate::runtime::settings::Timing;
-use crate::runtime::tasks::Closing;
 use crate::runtime::watch::{Watch, Watched};
 
 /// The clock of a leader: cluster time goes on from what its state machine had when it came to lead.
@@ -84,8 +82,8 @@ pub(crate) struct Leadership<R: Runtime> {
     /// When this node last stopped leading.
     led: Mutex<Option<R::Instant>>,
     /// The latest time that a leader has told, and its term.
-    told: Mutex<(u64, ClusterTime)>,
-    changes: AtomicU64,
+    leader_time: Mutex<(u64, ClusterTime)>,
+
     wall_clock: fn() -> u64,
 }
 
@@ -99,8 +97,8 @@ impl<R: Runtime> Leadership<R> {
             heard: Mutex::new(None),
             last_message: Mutex::new(None),
             led: Mutex::new(None),
-            told: Mutex::default(),
-            changes: AtomicU64::new(0),
+            leader_time: Mutex::default(),
+
             wall_clock,
         }
     }
@@ -123,8 +121,8 @@ impl<R: Runtime> Leadership<R> {
         if has_majority {
             *self.heard.lock().expect("no code panics while it holds this") = at;
         }
-        let mut told = self.told.lock().expect("no code panics while it holds this");
-        *told = (*told).max((term, now));
+        let mut leader_time = self.leader_time.lock().expect("no code panics while it holds this");
+        *leader_time = (*leader_time).max((term, now));
     }
 
     /// When the last message of a leader has arrived here, whether that one had a majority or not.
@@ -134,12 +132,12 @@ impl<R: Runtime> Leadership<R> {
 
     /// About what cluster time it is: the leader's own clock, or what the leader has told with its last message. Not for
     /// decisions.
-    pub(crate) fn about_now(&self, progress: &Progress) -> ClusterTime {
+    pub(crate) fn estimated_now(&self, progress: &Progress) -> ClusterTime {
         if let Some(leading) = self.leading() {
             return leading.now();
         }
-        let (term, told) = *self.told.lock().expect("no code panics while it holds this");
-        if term >= progress.position.term { progress.now.max(told) } else { progress.now }
+        let (term, leader_time) = *self.leader_time.lock().expect("no code panics while it holds this");
+        if term >= progress.position.term { progress.now.max(leader_time) } else { progress.now }
     }
 
     /// Where the clock of a leader begins whose first entry was applied at `progress`.
@@ -150,9 +148,9 @@ impl<R: Runtime> Leadership<R> {
         if planted(Bug::LeaderClockFromZero) {
             return ClusterTime(0);
         }
-        let (term, told) = *self.told.lock().expect("no code panics while it holds this");
+        let (term, leader_time) = *self.leader_time.lock().expect("no code panics while it holds this");
         match term == progress.term_before {
-            true => progress.now.max(told),
+            true => progress.now.max(leader_time),
             false => progress.now,
         }
     }
@@ -167,11 +165,6 @@ impl<R: Runtime> Leadership<R> {
         self.leading.watch()
     }
 
-    /// Leader changes that this node has seen.
-    pub(crate) fn changes(&self) -> u64 {
-        self.changes.load(Ordering::Relaxed)
-    }
-
     /// Who leads now, with a majority.
     pub(crate) fn leader(&self) -> Leader<R> {
         // Borrowed once: a second borrow within the first waits for a writer that waits for the first, for ever.
@@ -182,7 +175,7 @@ impl<R: Runtime> Leadership<R> {
         };
         if leader == self.node {
             return match self.leading() {
-                Some(_) if !self.is_backed(&metrics) => Leader::Nobody("this node leads without a majority"),
+                Some(_) if !self.has_quorum(&metrics) => Leader::Nobody("this node leads without a majority"),
                 Some(leading) => Leader::Me(leading),
                 None => Leader::Nobody("this node has just been elected"),
             };
@@ -214,10 +207,10 @@ impl<R: Runtime> Leadership<R> {
 
     /// Whether a majority has answered this leader within the last election timeout.
     pub(crate) fn has_majority(&self) -> bool {
-        self.is_backed(&self.raft.metrics().borrow_watched())
+        self.has_quorum(&self.raft.metrics().borrow_watched())
     }
 
-    fn is_backed(&self, metrics: &RaftMetrics<Types<R>>) -> bool {
+    fn has_quorum(&self, metrics: &RaftMetrics<Types<R>>) -> bool {
         if planted(Bug::OldLeaderReadsStale) {
             return true;
         }
@@ -241,45 +234,12 @@ impl<R: Runtime> Leadership<R> {
     }
 
     fn is_fresh(&self, at: Option<R::Instant>) -> bool {
-        let patience = Duration::from_millis(self.timing.election_max_ms + self.timing.heartbeat_ms);
-        at.is_some_and(|at| R::Instant::now() < at + patience)
-    }
-
-    /// Follows elections until the replica closes.
-    pub(crate) async fn follow(&self, effects: &Effects, closing: Closing) {
-        let mut metrics = self.raft.server_metrics();
-        let mut era = effects.era.watch();
-        let mut last = None;
-        loop {
-            let (state, leader, term) = {
-                let now = metrics.borrow_watched();
-                let term = openraft::vote::RaftVote::leader_id(&now.vote).term;
-                effects.pace.set_voters(&now.membership_config.voter_ids().collect());
-                (now.state, elected(now.current_leader), term)
-            };
-            if leader.is_some() && leader != last {
-                last = leader;
-                self.changes.fetch_add(1, Ordering::Relaxed);
-                tracing::info!(leader, term, "a leader is known");
-            }
-            era.take();
-            self.update(state.is_leader().then_some(term), &effects.progress.get());
-            let changed = async {
-                tokio::select! {
-                    biased;
-                    changed = metrics.changed() => changed.is_ok(),
-                    () = era.changed() => true,
-                }
-            };
-            match R::select2(closing.closed(), changed).await {
-                openraft_rt::Select2::Second(true) => {}
-                _ => return,
-            }
-        }
+        let timeout = Duration::from_millis(self.timing.election_max_ms + self.timing.heartbeat_ms);
+        at.is_some_and(|at| R::Instant::now() < at + timeout)
     }
 
     /// Begins the clock once an entry of the own term is applied, and stops it with the leadership.
-    fn update(&self, led_term: Option<u64>, progress: &Progress) {
+    pub(crate) fn update(&self, led_term: Option<u64>, progress: &Progress) {
         self.leading.change(|leading| {
             let wanted = led_term.filter(|term| progress.position.term == *term);
             if wanted == leading.map(|leading| leading.term) {

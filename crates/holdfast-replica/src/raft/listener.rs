@@ -32,7 +32,7 @@ pub enum StateChange<'a> {
         /// Term of the entry.
         term: u64,
         /// The entry's commands; none for what openraft itself put into the log.
-        group: Option<&'a Batch>,
+        batch: Option<&'a Batch>,
         /// What each came to.
         outcomes: &'a [Outcome],
         /// What happened.
@@ -46,3 +46,11 @@ pub enum StateChange<'a> {
 ///
 /// Called with the state locked: must be quick, and must not look at the replica.
 pub type OnApplied = Arc<dyn Fn(u64, StateChange<'_>, &LockTable) + Send + Sync>;
+
+/// Connects the state machine to the `apply` layer. Called with the state locked: must not lock it again.
+pub(crate) trait ApplyListener: Send + Sync {
+    /// An entry was applied.
+    fn applied(&self, position: Position, table: &LockTable, events: Vec<Event>);
+    /// A snapshot replaced the state.
+    fn installed(&self, position: Position, table: &LockTable);
+}

@@ -14,7 +14,7 @@ use openraft_rt::Instant as _;
 use tokio::sync::oneshot;
 
 use crate::raft::codec;
-use crate::raft::pacing::Pace;
+use crate::raft::pacing::Pacing;
 use crate::raft::types::{Entry, LogId, Types, VoteOf};
 use crate::runtime::env::{DiskDone, NodeId, Runtime};
 use crate::runtime::metrics::Metrics;
@@ -29,9 +29,9 @@ pub(super) const APPEND_BYTES_MAX: usize = 128 << 10;
 /// The log and vote of this node, on stable storage before openraft hears that they are.
 pub(crate) struct LogStore<R> {
     log: Log,
-    measures: Arc<Metrics>,
+    metrics: Arc<Metrics>,
     node: NodeId,
-    pace: Arc<Pace>,
+    pacing: Arc<Pacing>,
     _runtime: PhantomData<fn() -> R>,
 }
 
@@ -39,27 +39,29 @@ impl<R> Clone for LogStore<R> {
     fn clone(&self) -> Self {
         Self {
             log: self.log.clone(),
-            measures: self.measures.clone(),
+            metrics: self.metrics.clone(),
             node: self.node,
-            pace: self.pace.clone(),
+            pacing: self.pacing.clone(),
             _runtime: PhantomData,
         }
     }
 }
 
 impl<R: Runtime> LogStore<R> {
-    pub(crate) fn new(log: Log, measures: Arc<Metrics>, node: NodeId, pace: Arc<Pace>) -> Self {
-        Self { log, measures, node, pace, _runtime: PhantomData }
+    pub(crate) fn new(log: Log, metrics: Arc<Metrics>, node: NodeId, pacing: Arc<Pacing>) -> Self {
+        Self { log, metrics, node, pacing, _runtime: PhantomData }
     }
 }
 
 /// Runs one write and waits until it is durable.
 pub(crate) async fn durable(write: impl FnOnce(DiskDone)) -> io::Result<()> {
-    let (tell, told) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     write(Box::new(move |result| {
-        let _ = tell.send(result); // The waiting side may have been dropped at shutdown.
+        let _ = sender.send(result); // The waiting side may have been dropped at shutdown.
     }));
-    told.map(|told| told.unwrap_or_else(|_| Err(io::Error::other("the disk dropped a write")))).await
+    receiver
+        .map(|receiver| receiver.unwrap_or_else(|_| Err(io::Error::other("the disk dropped a write"))))
+        .await
 }
 
 fn bounds(range: impl RangeBounds<u64>) -> Range<u64> {
@@ -153,12 +155,12 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
             return Ok(());
         }
         let last = records.last().map(|record| record.index);
-        let (measures, begun) = (self.measures.clone(), R::Instant::now());
-        let (node, pace) = (self.node, self.pace.clone());
+        let (metrics, begun) = (self.metrics.clone(), R::Instant::now());
+        let (node, pacing) = (self.node, self.pacing.clone());
         let done = move |result: io::Result<()>| {
-            measures.append.count_span(R::Instant::now() - begun);
+            metrics.append.count_span(R::Instant::now() - begun);
             if let (Ok(()), Some(last)) = (&result, last) {
-                pace.has_stored(node, last);
+                pacing.has_stored(node, last);
             }
             callback.io_completed(result);
         };

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::network::messages;
 use crate::raft::leadership::Leadership;
-use crate::raft::pacing::Pace;
+use crate::raft::pacing::Pacing;
 use crate::raft::types::{Types, VoteOf};
 use crate::raft::{coalescing, codec};
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
@@ -64,8 +64,8 @@ pub(crate) enum ChunkReply {
 pub(crate) struct Network<R: Runtime> {
     transport: Arc<dyn Transport>,
     leadership: LeadershipSlot<R>,
-    measures: Arc<Metrics>,
-    pace: Arc<Pace>,
+    metrics: Arc<Metrics>,
+    pacing: Arc<Pacing>,
 }
 
 /// Filled once the leadership exists, which itself needs what needs the network.
@@ -75,10 +75,10 @@ impl<R: Runtime> Network<R> {
     pub(crate) fn new(
         transport: Arc<dyn Transport>,
         leadership: LeadershipSlot<R>,
-        measures: Arc<Metrics>,
-        pace: Arc<Pace>,
+        metrics: Arc<Metrics>,
+        pacing: Arc<Pacing>,
     ) -> Self {
-        Self { transport, leadership, measures, pace }
+        Self { transport, leadership, metrics, pacing }
     }
 }
 
@@ -90,8 +90,8 @@ impl<R: Runtime> RaftNetworkFactory<Types<R>> for Network<R> {
             address: PeerAddress { node: target, addr: node.addr.clone() },
             transport: self.transport.clone(),
             leadership: self.leadership.clone(),
-            measures: self.measures.clone(),
-            pace: self.pace.clone(),
+            metrics: self.metrics.clone(),
+            pacing: self.pacing.clone(),
         }
     }
 }
@@ -101,8 +101,8 @@ pub(crate) struct Peer<R: Runtime> {
     address: PeerAddress,
     transport: Arc<dyn Transport>,
     leadership: LeadershipSlot<R>,
-    measures: Arc<Metrics>,
-    pace: Arc<Pace>,
+    metrics: Arc<Metrics>,
+    pacing: Arc<Pacing>,
 }
 
 impl<R: Runtime> Peer<R> {
@@ -164,7 +164,7 @@ impl<R: Runtime> Peer<R> {
         &self,
         vote: &VoteOf<R>,
         snapshot: &alias::SnapshotOf<Types<R>, SnapshotFile>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<SnapshotResponse<Types<R>>, StreamingError<Types<R>>> {
         let file = &snapshot.snapshot;
         let count = file.chunk_count();
@@ -177,7 +177,7 @@ impl<R: Runtime> Peer<R> {
                 is_last,
                 bytes: file.read_chunk(number).map_err(network_error::<R>)?.to_vec(),
             };
-            let timeout = if is_last { patience } else { CHUNK_TIMEOUT };
+            let timeout = if is_last { timeout } else { CHUNK_TIMEOUT };
             let body = messages::encode(&chunk);
             let kind = CallKind::SnapshotChunk;
             let answer = self.transport.call(&self.address(), PeerLane::Bulk, kind, body, timeout).await;
@@ -237,7 +237,7 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
     {
         let peer = &*self;
         let node = self.address.node;
-        let input = coalescing::with_entries::<R, S>(input, node, &self.pace);
+        let input = coalescing::coalesce::<R, S>(input, node, &self.pacing);
         let answers = input
             .map(move |request| {
                 let previous = request.prev_log_id;
@@ -253,7 +253,7 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
                 let result = answer.map(|(answer, previous, last)| {
                     let result = answer.into_stream_result(previous, last);
                     if let Ok(Some(matching)) = &result {
-                        peer.pace.has_stored(node, matching.index);
+                        peer.pacing.has_stored(node, matching.index);
                     }
                     *is_over = !matches!(&result, Ok(matching) if *matching == last);
                     result
@@ -295,7 +295,7 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
             Select2::Second(sent) => sent,
         };
         let bytes = sent.as_ref().map(|_| snapshot.snapshot.file_len());
-        self.measures.snapshot(SnapshotWork::Send, R::Instant::now() - begun, bytes);
+        self.metrics.snapshot(SnapshotWork::Send, R::Instant::now() - begun, bytes);
         sent
     }
 

@@ -22,19 +22,19 @@ const KEPT: usize = 2;
 /// The snapshots of this node.
 pub(crate) struct SnapshotStore<R> {
     files: SnapshotFiles,
-    pub(crate) measures: Arc<Metrics>,
+    pub(crate) metrics: Arc<Metrics>,
     _runtime: PhantomData<fn() -> R>,
 }
 
 impl<R> Clone for SnapshotStore<R> {
     fn clone(&self) -> Self {
-        Self { files: self.files.clone(), measures: self.measures.clone(), _runtime: PhantomData }
+        Self { files: self.files.clone(), metrics: self.metrics.clone(), _runtime: PhantomData }
     }
 }
 
 impl<R: Runtime> SnapshotStore<R> {
-    pub(crate) fn new(files: SnapshotFiles, measures: Arc<Metrics>) -> Self {
-        Self { files, measures, _runtime: PhantomData }
+    pub(crate) fn new(files: SnapshotFiles, metrics: Arc<Metrics>) -> Self {
+        Self { files, metrics, _runtime: PhantomData }
     }
 
     /// The newest one. A heading that cannot be read is as good as no snapshot.
@@ -111,7 +111,7 @@ impl<R: Runtime> RaftSnapshotBuilder<Types<R>> for SnapshotBuilder<R> {
         let begun = R::Instant::now();
         let built = self.write_out().await;
         let bytes = built.as_ref().map(SnapshotFile::file_len);
-        self.store.measures.snapshot(SnapshotWork::Build, R::Instant::now() - begun, bytes);
+        self.store.metrics.snapshot(SnapshotWork::Build, R::Instant::now() - begun, bytes);
         let snapshot = built?;
         self.store.retire_old().await?;
         Ok(Snapshot { meta: self.meta.clone(), snapshot })

@@ -9,20 +9,22 @@ use std::time::Duration;
 use futures_util::{Stream, TryStreamExt};
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{Applied, Batch, ClusterTime, LockTable, VersionRange};
+use openraft::impls::BasicNode;
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
 use openraft_rt::Instant as _;
 
-use crate::apply::effects::Effects;
 use crate::network::compatibility::{START_ANOTHER, unsupported_version};
 use crate::raft::codec::{self, raised_by};
-use crate::raft::listener::{OnApplied, Position, StateChange};
+use crate::raft::listener::{ApplyListener, OnApplied, Position, StateChange};
 use crate::raft::snapshots::{SnapshotBuilder, SnapshotStore, read_table};
-use crate::raft::types::{LogId, Outcomes, SnapshotMeta, StoredMembership, Types};
-use crate::runtime::env::Runtime;
+use crate::raft::types::{BatchBytes, LogId, Outcomes, SnapshotMeta, StoredMembership, Types};
+use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::metrics::SnapshotWork;
 use crate::runtime::watch::Watched;
 use crate::storage::snapshot_files::SnapshotFile;
+
+pub(crate) type Raft<R> = openraft::Raft<Types<R>, StateMachine<R>>;
 
 /// What has been applied so far.
 pub(crate) struct MachineState<R: Runtime> {
@@ -46,10 +48,10 @@ impl<R: Runtime> MachineState<R> {
 }
 
 /// The replicated state of this node, shared by openraft, which writes it, and everybody who reads.
-pub(crate) struct Machine<R: Runtime> {
+pub(crate) struct StateMachine<R: Runtime> {
     state: Arc<Mutex<MachineState<R>>>,
     snapshots: SnapshotStore<R>,
-    effects: Arc<Effects>,
+    listener: Arc<dyn ApplyListener>,
     on_applied: Option<OnApplied>,
     speaks: VersionRange,
     /// After so many leases and waits that end in one entry others get to run.
@@ -58,12 +60,12 @@ pub(crate) struct Machine<R: Runtime> {
     failure: Watched<Option<String>>,
 }
 
-impl<R: Runtime> Clone for Machine<R> {
+impl<R: Runtime> Clone for StateMachine<R> {
     fn clone(&self) -> Self {
         Self {
             state: self.state.clone(),
             snapshots: self.snapshots.clone(),
-            effects: self.effects.clone(),
+            listener: self.listener.clone(),
             on_applied: self.on_applied.clone(),
             speaks: self.speaks,
             ended_at_once: self.ended_at_once,
@@ -72,11 +74,11 @@ impl<R: Runtime> Clone for Machine<R> {
     }
 }
 
-impl<R: Runtime> Machine<R> {
+impl<R: Runtime> StateMachine<R> {
     /// Begins with the newest snapshot, or with nothing.
     pub(crate) async fn open(
         snapshots: SnapshotStore<R>,
-        effects: Arc<Effects>,
+        listener: Arc<dyn ApplyListener>,
         on_applied: Option<OnApplied>,
         speaks: VersionRange,
         ended_at_once: usize,
@@ -95,47 +97,47 @@ impl<R: Runtime> Machine<R> {
             },
         };
         let state = Arc::new(Mutex::new(state));
-        let machine = Self { state, snapshots, effects, on_applied, speaks, ended_at_once, failure };
-        machine.tell_replaced(&machine.lock());
+        let machine = Self { state, snapshots, listener, on_applied, speaks, ended_at_once, failure };
+        machine.notify_replaced(&machine.lock());
         Ok(machine)
     }
 
     /// Looks at the state; nothing is applied meanwhile, so be quick.
-    pub(crate) fn look<T>(&self, look: impl FnOnce(&MachineState<R>) -> T) -> T {
-        look(&self.lock())
+    pub(crate) fn read<T>(&self, f: impl FnOnce(&MachineState<R>) -> T) -> T {
+        f(&self.lock())
     }
 
     fn lock(&self) -> MutexGuard<'_, MachineState<R>> {
         self.state.lock().expect("applying an entry does not panic")
     }
 
-    fn tell_replaced(&self, state: &MachineState<R>) {
-        if let Some(tell) = &self.on_applied {
-            tell(state.position().index, StateChange::Snapshot, &state.table);
+    fn notify_replaced(&self, state: &MachineState<R>) {
+        if let Some(on_applied) = &self.on_applied {
+            on_applied(state.position().index, StateChange::Snapshot, &state.table);
         }
-        self.effects.installed(state.position(), &state.table);
+        self.listener.installed(state.position(), &state.table);
     }
 
     fn replace(&self, state: &mut MachineState<R>, meta: &SnapshotMeta<R>, table: LockTable) {
         state.table = table;
         state.last_applied = meta.last_log_id;
         state.membership = meta.last_membership.clone();
-        self.tell_replaced(state);
+        self.notify_replaced(state);
     }
 
     /// What only a planted bug does: leases end here, and nowhere else.
     pub(crate) fn expire_alone(&self, now: ClusterTime) {
         let mut state = self.lock();
         let Applied { events, .. } = state.table.apply(&Batch { now, ops: Vec::new() });
-        self.effects.applied(state.position(), &state.table, events);
+        self.listener.applied(state.position(), &state.table, events);
     }
 
     /// The commands of an entry. What this program does not understand is never passed over: the node stops.
-    fn read_group(&self, index: u64, bytes: &[u8]) -> io::Result<Batch> {
+    fn decode_batch(&self, index: u64, bytes: &[u8]) -> io::Result<Batch> {
         let why = match Batch::decode(bytes) {
-            Ok(group) => {
-                let unspoken = raised_by(&group).find(|to| *to > self.speaks.newest);
-                let Some(to) = unspoken else { return Ok(group) };
+            Ok(batch) => {
+                let unspoken = raised_by(&batch).find(|to| *to > self.speaks.newest);
+                let Some(to) = unspoken else { return Ok(batch) };
                 unsupported_version("from this entry on the cluster is", to, self.speaks)
             }
             Err(error) => format!("{error}. {START_ANOTHER}"),
@@ -152,55 +154,51 @@ impl<R: Runtime> Machine<R> {
     /// The table after an entry by whose time very many leases are over; none if it is quickly applied.
     ///
     /// A leader that did nothing else for a third of a second would be taken for dead.
-    async fn apply_in_steps(&self, group: &Batch) -> Option<(LockTable, Applied)> {
-        let mut steps = self.lock().table.apply_in_steps(group, self.ended_at_once)?;
+    async fn apply_in_steps(&self, batch: &Batch) -> Option<(LockTable, Applied)> {
+        let mut steps = self.lock().table.apply_in_steps(batch, self.ended_at_once)?;
         while steps.step() {
             tokio::task::yield_now().await; // Which also looks whether anything has come from peers.
         }
-        Some(steps.finish(group))
+        Some(steps.finish(batch))
     }
 
     /// Applies one entry and tells what followed, before anybody can see the next one.
     async fn apply_entry(
         &self,
         log_id: LogId<R>,
-        payload: EntryPayload<
-            crate::raft::types::BatchBytes,
-            crate::runtime::env::NodeId,
-            openraft::impls::BasicNode,
-        >,
+        payload: EntryPayload<BatchBytes, NodeId, BasicNode>,
     ) -> io::Result<Outcomes> {
-        let group = match &payload {
-            EntryPayload::Normal(bytes) => Some(self.read_group(log_id.index, &bytes.0)?),
+        let batch = match &payload {
+            EntryPayload::Normal(bytes) => Some(self.decode_batch(log_id.index, &bytes.0)?),
             EntryPayload::Blank | EntryPayload::Membership(_) => None,
         };
-        let in_steps = match &group {
-            Some(group) => self.apply_in_steps(group).await,
+        let in_steps = match &batch {
+            Some(batch) => self.apply_in_steps(batch).await,
             None => None,
         };
         let mut state = self.lock();
-        let (former, Applied { outcomes, events }) = match (in_steps, &group) {
+        let (former, Applied { outcomes, events }) = match (in_steps, &batch) {
             (Some((table, applied)), _) => (Some(std::mem::replace(&mut state.table, table)), applied),
-            (None, Some(group)) => (None, state.table.apply(group)),
+            (None, Some(batch)) => (None, state.table.apply(batch)),
             (None, None) => (None, Applied::default()),
         };
         if let EntryPayload::Membership(membership) = payload {
             state.membership = StoredMembership::<R>::new(Some(log_id), membership);
         }
         state.last_applied = Some(log_id);
-        if let Some(tell) = &self.on_applied {
-            let (term, group) = (codec::term_of::<R>(&log_id), group.as_ref());
-            let change = StateChange::Entry { term, group, outcomes: &outcomes, events: &events };
-            tell(log_id.index, change, &state.table);
+        if let Some(on_applied) = &self.on_applied {
+            let (term, batch) = (codec::term_of::<R>(&log_id), batch.as_ref());
+            let change = StateChange::Entry { term, batch, outcomes: &outcomes, events: &events };
+            on_applied(log_id.index, change, &state.table);
         }
-        self.effects.applied(state.position(), &state.table, events);
+        self.listener.applied(state.position(), &state.table, events);
         drop(state);
         drop(former); // Which takes a while.
         Ok(Outcomes(outcomes))
     }
 }
 
-impl<R: Runtime> RaftStateMachine<Types<R>> for Machine<R> {
+impl<R: Runtime> RaftStateMachine<Types<R>> for StateMachine<R> {
     type SnapshotData = SnapshotFile;
     type SnapshotBuilder = SnapshotBuilder<R>;
 
@@ -216,7 +214,7 @@ impl<R: Runtime> RaftStateMachine<Types<R>> for Machine<R> {
         while let Some((entry, responder)) = entries.try_next().await? {
             let begun = R::Instant::now();
             let outcomes = self.apply_entry(entry.log_id, entry.payload).await?;
-            self.snapshots.measures.apply.count_span(R::Instant::now() - begun);
+            self.snapshots.metrics.apply.count_span(R::Instant::now() - begun);
             if let Some(responder) = responder {
                 responder.send(outcomes);
             }
@@ -239,7 +237,7 @@ impl<R: Runtime> RaftStateMachine<Types<R>> for Machine<R> {
         let begun = R::Instant::now();
         let installed = self.install(meta, &snapshot).await;
         let bytes = installed.as_ref().map(|()| snapshot.file_len());
-        self.snapshots.measures.snapshot(SnapshotWork::Install, R::Instant::now() - begun, bytes);
+        self.snapshots.metrics.snapshot(SnapshotWork::Install, R::Instant::now() - begun, bytes);
         installed
     }
 
@@ -250,7 +248,7 @@ impl<R: Runtime> RaftStateMachine<Types<R>> for Machine<R> {
     }
 }
 
-impl<R: Runtime> Machine<R> {
+impl<R: Runtime> StateMachine<R> {
     async fn install(&self, meta: &SnapshotMeta<R>, snapshot: &SnapshotFile) -> io::Result<()> {
         let table = read_table(snapshot, self.speaks).await.map_err(|error| {
             self.stop(format!("the node stops before a snapshot from the leader: {error}"))
@@ -298,6 +296,7 @@ mod tests {
 
     use super::*;
     use crate::apply::claims::Claims;
+    use crate::apply::effects::Effects;
     use crate::apply::lock_counters::LockCounters;
     use crate::apply::waiters::Waiters;
     use crate::raft::types::BatchBytes;
@@ -311,31 +310,35 @@ mod tests {
         speaks: VersionRange,
         ended_at_once: usize,
         failure: Watched<Option<String>>,
-    ) -> Machine<TokioRuntime> {
+    ) -> StateMachine<TokioRuntime> {
         let (files, _) = SnapshotFiles::open(Arc::new(MemoryDisk::new())).await.unwrap();
-        let (errands, _errands) = mpsc::unbounded_channel();
+        let (deferred, _deferred) = mpsc::unbounded_channel();
         let node = NodeId(1);
         let counters = LockCounters::new(Arc::default(), 0);
-        let effects =
-            Effects::new(Waiters::new(node, 1, errands), Claims::new(node, 1), counters, Arc::default());
+        let listener =
+            Effects::new(Waiters::new(node, 1, deferred), Claims::new(node, 1), counters, Arc::default());
         let snapshots = SnapshotStore::new(files, Arc::default());
-        Machine::open(snapshots, Arc::new(effects), None, speaks, ended_at_once, failure).await.unwrap()
+        StateMachine::open(snapshots, Arc::new(listener), None, speaks, ended_at_once, failure).await.unwrap()
     }
 
-    async fn apply(machine: &Machine<TokioRuntime>, index: u64, group: BatchEncoder) -> io::Result<Outcomes> {
-        let payload = EntryPayload::Normal(BatchBytes(Bytes::from(group.finish())));
+    async fn apply(
+        machine: &StateMachine<TokioRuntime>,
+        index: u64,
+        batch: BatchEncoder,
+    ) -> io::Result<Outcomes> {
+        let payload = EntryPayload::Normal(BatchBytes(Bytes::from(batch.finish())));
         machine.apply_entry(codec::new_log_id::<TokioRuntime>(1, index), payload).await
     }
 
     /// What a program says that speaks the first version only, to an entry that raises the cluster, or that it does not
     /// know.
-    async fn stops_before(group: Vec<u8>) -> String {
+    async fn stops_before(batch: Vec<u8>) -> String {
         let failure = Watched::new(None);
         let machine = machine(FIRST_ONLY, 1, failure.clone()).await;
-        let payload = EntryPayload::Normal(BatchBytes(Bytes::from(group)));
+        let payload = EntryPayload::Normal(BatchBytes(Bytes::from(batch)));
         let error = machine.apply_entry(codec::new_log_id::<TokioRuntime>(1, 7), payload).await.unwrap_err();
         assert_eq!(failure.get(), Some(error.to_string()), "the node is told to stop");
-        assert_eq!(machine.look(|state| state.last_applied), None);
+        assert_eq!(machine.read(|state| state.last_applied), None);
         error.to_string()
     }
 
@@ -349,15 +352,15 @@ mod tests {
             acquires.push(&EncodedOp::new(&acquire(number)));
         }
         apply(&machine, 1, acquires).await.unwrap();
-        let held = || machine.look(|state| (state.position().index, state.table.counts().0));
+        let held = || machine.read(|state| (state.position().index, state.table.counts().0));
         let end = apply(&machine, 2, BatchEncoder::new(ClusterTime(1).after(Ttl::default().ms())));
         let mut end = std::pin::pin!(end);
-        let mut turns = 0;
+        let mut yields = 0;
         while futures_util::poll!(end.as_mut()).is_pending() {
             assert_eq!(held(), (1, LEASES), "until it is done everybody sees what was before");
-            turns += 1;
+            yields += 1;
         }
-        assert_eq!(turns, LEASES / AT_ONCE);
+        assert_eq!(yields, LEASES / AT_ONCE);
         assert_eq!(held(), (2, 0));
     }
 
@@ -388,9 +391,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_stops_before_a_command_that_it_does_not_know() {
-        let mut group = BatchEncoder::new(ClusterTime(1)).finish();
-        group.extend([99, 1]);
-        let why = stops_before(group).await;
+        let mut batch = BatchEncoder::new(ClusterTime(1)).finish();
+        batch.extend([99, 1]);
+        let why = stops_before(batch).await;
         assert!(why.contains("a command of kind 99") && why.contains("Start the program"), "{why}");
     }
 }

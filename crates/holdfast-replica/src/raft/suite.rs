@@ -20,7 +20,7 @@ use crate::apply::waiters::Waiters;
 use crate::raft::codec;
 use crate::raft::log_store::LogStore;
 use crate::raft::snapshots::SnapshotStore;
-use crate::raft::state_machine::Machine;
+use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Entry, LogId, Types, VoteOf};
 use crate::runtime::env::Disk;
 use crate::runtime::settings::Housekeeping;
@@ -30,7 +30,7 @@ use crate::storage::log::Log;
 use crate::storage::snapshot_files::SnapshotFiles;
 
 type C = Types<TokioRuntime>;
-type Stores = (FromAnywhere, Machine<TokioRuntime>);
+type Stores = (FromAnywhere, StateMachine<TokioRuntime>);
 
 /// Our log, but that it may begin anywhere, and forgets at once what is purged.
 ///
@@ -102,8 +102,8 @@ impl RaftLogStorage<C> for FromAnywhere {
 async fn stores(disk: Arc<dyn Disk>) -> Stores {
     let (log, _) = Log::open(disk.clone(), 1).await.unwrap();
     let (files, _) = SnapshotFiles::open(disk).await.unwrap();
-    let (errands, _) = mpsc::unbounded_channel();
-    let waiters = Waiters::new(CoreNodeId(1), 1, errands);
+    let (deferred, _) = mpsc::unbounded_channel();
+    let waiters = Waiters::new(CoreNodeId(1), 1, deferred);
     let effects = Arc::new(Effects::new(
         waiters,
         Claims::new(CoreNodeId(1), 1),
@@ -112,15 +112,16 @@ async fn stores(disk: Arc<dyn Disk>) -> Stores {
     ));
     let (snapshots, failure) = (SnapshotStore::new(files, Arc::default()), Watched::new(None));
     let ended_at_once = Housekeeping::default().ended_at_once;
-    let machine =
-        Machine::open(snapshots, effects, None, VersionRange::HERE, ended_at_once, failure).await.unwrap();
+    let machine = StateMachine::open(snapshots, effects, None, VersionRange::HERE, ended_at_once, failure)
+        .await
+        .unwrap();
     (FromAnywhere { store: LogStore::new(log.clone(), Arc::default(), 1, Arc::default()), log }, machine)
 }
 
 struct InMemory;
 
-impl StoreBuilder<C, FromAnywhere, Machine<TokioRuntime>> for InMemory {
-    async fn build(&self) -> Result<((), FromAnywhere, Machine<TokioRuntime>), StorageError<C>> {
+impl StoreBuilder<C, FromAnywhere, StateMachine<TokioRuntime>> for InMemory {
+    async fn build(&self) -> Result<((), FromAnywhere, StateMachine<TokioRuntime>), StorageError<C>> {
         let (log, machine) = stores(Arc::new(MemoryDisk::new())).await;
         Ok(((), log, machine))
     }
@@ -128,10 +129,10 @@ impl StoreBuilder<C, FromAnywhere, Machine<TokioRuntime>> for InMemory {
 
 struct InFolder;
 
-impl StoreBuilder<C, FromAnywhere, Machine<TokioRuntime>, tempfile::TempDir> for InFolder {
+impl StoreBuilder<C, FromAnywhere, StateMachine<TokioRuntime>, tempfile::TempDir> for InFolder {
     async fn build(
         &self,
-    ) -> Result<(tempfile::TempDir, FromAnywhere, Machine<TokioRuntime>), StorageError<C>> {
+    ) -> Result<(tempfile::TempDir, FromAnywhere, StateMachine<TokioRuntime>), StorageError<C>> {
         let folder = tempfile::tempdir().unwrap();
         let (log, machine) = stores(Arc::new(FolderDisk::open(folder.path()).unwrap())).await;
         Ok((folder, log, machine))

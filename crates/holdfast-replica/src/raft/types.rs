@@ -11,7 +11,6 @@ use openraft::vote::RaftLeaderId;
 use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
 
-use crate::raft::state_machine::Machine;
 use crate::runtime::env::{NodeId, Runtime};
 
 /// openraft's types on one runtime. At most one leader a term.
@@ -39,7 +38,6 @@ impl<R: Runtime> RaftTypeConfig for Types<R> {
     type ErrorSource = BoxedErrorSource;
 }
 
-pub(crate) type Raft<R> = openraft::Raft<Types<R>, Machine<R>>;
 pub(crate) type LogId<R> = openraft::alias::LogIdOf<Types<R>>;
 pub(crate) type Entry<R> = openraft::alias::EntryOf<Types<R>>;
 pub(crate) type VoteOf<R> = openraft::alias::VoteOf<Types<R>>;

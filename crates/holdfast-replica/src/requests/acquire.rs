@@ -14,20 +14,18 @@ use holdfast_core::{
 use openraft_rt::{Instant as _, Select2};
 
 use crate::apply::waiters::{Notice, Notices};
-use crate::network::messages::{self, ClaimCall, ClaimReply};
+use crate::network::messages::{ClaimCall, ClaimReply};
 use crate::propose::error::{CallFailure, Unanswered};
 use crate::raft::listener::Position;
 use crate::requests::calls::{Acquired, Attempt, ManyAttempt};
-use crate::requests::replica::Inner;
-use crate::runtime::env::{CallKind, PeerLane, Runtime};
+use crate::requests::components::Components;
+use crate::runtime::env::Runtime;
 use crate::runtime::request_timing::{self, StepKind};
 use crate::runtime::settings::CALL_TIMEOUT;
 
-/// One try to claim a grant; another follows.
-const CLAIM_TIMEOUT: Duration = Duration::from_millis(700);
-const CLAIM_AGAIN: Duration = Duration::from_millis(30);
+const CLAIM_RETRY_DELAY: Duration = Duration::from_millis(30);
 /// How long a call that does not wait for the lock may still take once the node closes.
-const LAST_CALLS: Duration = Duration::from_secs(2);
+const DRAIN_GRACE: Duration = Duration::from_secs(2);
 
 /// The answer to an attempt on its way to the client.
 ///
@@ -57,7 +55,7 @@ impl std::fmt::Debug for Delivery {
 
 /// The client's end of an attempt. Dropping it while it is armed gives the attempt up.
 struct Call<R: Runtime> {
-    inner: Arc<Inner<R>>,
+    inner: Arc<Components<R>>,
     lock: LockName,
     key: AttemptKey,
     origin: Origin,
@@ -77,7 +75,7 @@ impl<R: Runtime> Drop for Call<R> {
             self.inner.effects.waiters.deregister(&self.key, self.origin.call);
         }
         if self.is_armed {
-            self.inner.run_errand(Op::Abandon {
+            self.inner.proposals.defer(Op::Abandon {
                 lock: self.lock.clone(),
                 key: self.key,
                 origin: self.origin,
@@ -102,17 +100,17 @@ enum Step {
 
 impl<R: Runtime> Call<R> {
     /// Of an attempt at many locks it is the first that is spoken of.
-    fn begin(inner: Arc<Inner<R>>, Place { lock, key }: Place, wait: Wait) -> (Self, Option<Notices>) {
+    fn begin(inner: Arc<Components<R>>, Place { lock, key }: Place, wait: Wait) -> (Self, Option<Notices>) {
         let call = inner.next_call.fetch_add(1, Ordering::Relaxed);
-        let origin = Origin { node: CoreNodeId(inner.node_id), boot: inner.boot, call };
+        let origin = Origin { node: CoreNodeId(inner.node.id), boot: inner.node.boot, call };
         let waits = wait.ms() > 0;
-        let told = waits.then(|| inner.effects.waiters.register(key, lock.clone(), call));
-        (Self { inner, lock, key, origin, is_registered: waits, is_armed: true }, told)
+        let notices = waits.then(|| inner.effects.waiters.register(key, lock.clone(), call));
+        (Self { inner, lock, key, origin, is_registered: waits, is_armed: true }, notices)
     }
 
     /// Whether others wait for the lock already, as far as this node knows.
     fn will_queue_up(&self) -> bool {
-        self.inner.machine.look(|state| state.table.is_waited_for(&self.lock))
+        self.inner.consensus.machine.read(|state| state.table.is_waited_for(&self.lock))
     }
 
     /// Asks the leader until it knows whether a grant from the queue stands.
@@ -126,45 +124,30 @@ impl<R: Runtime> Call<R> {
             if reply != ClaimReply::NotLeader {
                 return reply;
             }
-            R::sleep(CLAIM_AGAIN).await;
+            R::sleep(CLAIM_RETRY_DELAY).await;
         }
     }
 }
 
 impl<G> Acquired<G> {
-    fn map<T>(self, told: impl FnOnce(G) -> T) -> Acquired<T> {
+    fn map<T>(self, convert: impl FnOnce(G) -> T) -> Acquired<T> {
         match self {
-            Self::Granted(grant) => Acquired::Granted(told(grant)),
+            Self::Granted(grant) => Acquired::Granted(convert(grant)),
             Self::WaitTimeout => Acquired::WaitTimeout,
             Self::Ended(rejection) => Acquired::Ended(rejection),
         }
     }
 }
 
-impl<R: Runtime> Inner<R> {
-    async fn claim_once(&self, call: &ClaimCall) -> ClaimReply {
-        match self.leadership.leader() {
-            crate::raft::leadership::Leader::Me(_) => self.answer_claim(call).await,
-            crate::raft::leadership::Leader::Other(leader) => {
-                let body = messages::encode(call);
-                let lane = PeerLane::Forward;
-                let answer = self.transport.call(&leader, lane, CallKind::Claim, body, CLAIM_TIMEOUT).await;
-                answer.ok().and_then(|bytes| messages::decode(&bytes)).unwrap_or(ClaimReply::NotLeader)
-            }
-            crate::raft::leadership::Leader::Nobody(_) => ClaimReply::NotLeader,
-        }
-    }
-}
-
 /// Takes the lock, or waits for it.
 pub(crate) async fn acquire<R: Runtime>(
-    inner: Arc<Inner<R>>,
+    inner: Arc<Components<R>>,
     attempt: Attempt,
 ) -> Result<(Acquired, Delivery), CallFailure> {
     inner.check_open()?;
     inner.check_space()?;
     let place = Place { lock: attempt.lock.clone(), key: attempt.key };
-    let (call, told) = Call::begin(inner, place, attempt.wait);
+    let (call, notices) = Call::begin(inner, place, attempt.wait);
     let acquire = Acquire {
         lock: attempt.lock,
         key: attempt.key,
@@ -183,7 +166,7 @@ pub(crate) async fn acquire<R: Runtime>(
         (None, Share::Exclusive) => Op::Acquire(acquire),
         (None, share) => Op::AcquireShare(acquire, share),
     };
-    let (acquired, delivery) = follow(call, &op, attempt.wait, told).await?;
+    let (acquired, delivery) = run_call(call, &op, attempt.wait, notices).await?;
     Ok((acquired.map(only_grant), delivery))
 }
 
@@ -196,25 +179,25 @@ fn only_grant(answer: Answer) -> Grant {
 
 /// Takes all of the locks, or waits for them.
 pub(crate) async fn acquire_many<R: Runtime>(
-    inner: Arc<Inner<R>>,
+    inner: Arc<Components<R>>,
     attempt: ManyAttempt,
 ) -> Result<(Acquired<ManyGrant>, Delivery), CallFailure> {
     inner.check_open()?;
     inner.check_space()?;
     let items = attempt.items.clone();
-    let (call, told) = Call::begin(inner.clone(), items.first().place.clone(), attempt.wait);
+    let (call, notices) = Call::begin(inner.clone(), items.first().place.clone(), attempt.wait);
     let ManyAttempt { key, items: asked, owner, ttl, wait } = attempt;
     let op = Op::AcquireMany(AcquireMany { key, items: asked, owner, ttl, wait, origin: call.origin });
-    let (acquired, delivery) = follow(call, &op, wait, told).await?;
+    let (acquired, delivery) = run_call(call, &op, wait, notices).await?;
     let acquired = match acquired {
         Acquired::Granted(Answer::GrantedMany(grant)) => Acquired::Granted(grant),
         Acquired::Granted(answer) => {
             let first = only_grant(answer);
-            inner.machine.look(|state| all_of(&state.table, &items, &first))
+            inner.consensus.machine.read(|state| all_of(&state.table, &items, &first))
         }
         Acquired::WaitTimeout => Acquired::WaitTimeout,
         Acquired::Ended(Rejection::LimitConflict { .. }) => {
-            Acquired::Ended(inner.machine.look(|state| changed_limit(&state.table, &items)))
+            Acquired::Ended(inner.consensus.machine.read(|state| changed_limit(&state.table, &items)))
         }
         Acquired::Ended(rejection) => Acquired::Ended(rejection),
     };
@@ -246,20 +229,20 @@ fn changed_limit(table: &LockTable, items: &LockList<Item>) -> Rejection {
 }
 
 /// Follows a call until its client can be told.
-async fn follow<R: Runtime>(
+async fn run_call<R: Runtime>(
     mut call: Call<R>,
     op: &Op,
     wait: Wait,
-    told: Option<Notices>,
+    notices: Option<Notices>,
 ) -> Result<(Acquired<Answer>, Delivery), CallFailure> {
     let deadline = R::Instant::now() + Duration::from_millis(wait.ms()) + CALL_TIMEOUT;
     let answer = {
         // Each of these futures would be there twice if it were handed over.
-        let work = pin!(attend(&call, op, told));
+        let work = pin!(propose_and_wait(&call, op, notices));
         let drained = pin!(async {
-            call.inner.drained().await;
+            call.inner.node.drained().await;
             if wait.ms() == 0 {
-                R::sleep(LAST_CALLS).await;
+                R::sleep(DRAIN_GRACE).await;
             }
         });
         let work = R::timeout_at(deadline, R::select2(work, drained)).await;
@@ -287,42 +270,42 @@ async fn follow<R: Runtime>(
 }
 
 /// Proposes the attempt and follows it until the client can be told.
-async fn attend<R: Runtime>(
+async fn propose_and_wait<R: Runtime>(
     call: &Call<R>,
     op: &Op,
-    told: Option<Notices>,
+    notices: Option<Notices>,
 ) -> Result<Acquired<Answer>, CallFailure> {
-    let outcome = match told.is_some() && call.will_queue_up() {
-        true => call.inner.proposals.propose_unhurried(op, CALL_TIMEOUT).await,
+    let outcome = match notices.is_some() && call.will_queue_up() {
+        true => call.inner.proposals.propose_lingering(op, CALL_TIMEOUT).await,
         false => call.inner.proposals.propose(op, CALL_TIMEOUT).await,
     };
-    match (outcome??, told) {
-        (answer @ (Answer::Granted(_) | Answer::GrantedMany(_)), told) => {
-            if told.is_some() {
-                call.inner.effects.waiters.note_told(call.origin.call);
+    match (outcome??, notices) {
+        (answer @ (Answer::Granted(_) | Answer::GrantedMany(_)), notices) => {
+            if notices.is_some() {
+                call.inner.effects.waiters.mark_answered(call.origin.call);
             }
             Ok(Acquired::Granted(answer))
         }
-        (Answer::Queued { .. }, Some(told)) => wait_in_queue(call, told).await,
+        (Answer::Queued { .. }, Some(notices)) => wait_in_queue(call, notices).await,
         (answer, _) => unreachable!("an acquire is not answered with {answer:?}"),
     }
 }
 
 async fn wait_in_queue<R: Runtime>(
     call: &Call<R>,
-    mut told: Notices,
+    mut notices: Notices,
 ) -> Result<Acquired<Answer>, CallFailure> {
-    let mut notice = next_notice::<R>(&mut told).await;
+    let mut notice = next_notice::<R>(&mut notices).await;
     loop {
         notice = match on_notice(*notice.ok_or(Unanswered::Closing)?) {
             Step::Over(acquired) => return Ok(acquired),
-            Step::Waiting => next_notice::<R>(&mut told).await,
+            Step::Waiting => next_notice::<R>(&mut notices).await,
             Step::LimitChanged => {
-                let limit = call.inner.machine.look(|state| state.table.limit_of(&call.lock));
+                let limit = call.inner.consensus.machine.read(|state| state.table.limit_of(&call.lock));
                 return Ok(Acquired::Ended(Rejection::LimitConflict { limit }));
             }
             Step::AlreadyDone => {
-                let done = call.inner.machine.look(|state| state.table.already_done(&call.lock));
+                let done = call.inner.consensus.machine.read(|state| state.table.already_done(&call.lock));
                 // Its period may be over by now; the attempt has left the queue all the same.
                 return Ok(done.map_or(Acquired::WaitTimeout, Acquired::Ended));
             }
@@ -333,14 +316,14 @@ async fn wait_in_queue<R: Runtime>(
                     let _step = request_timing::step::<R>(StepKind::Claim);
                     call.claim(&grant, at).await
                 });
-                match R::select2(claim, told.next()).await {
+                match R::select2(claim, notices.next()).await {
                     Select2::First(ClaimReply::Confirmed) => {
                         let grant = aged(grant, R::Instant::now() - since);
                         return Ok(Acquired::Granted(Answer::Granted(grant)));
                     }
                     // It is being taken back or is over: the log will tell.
                     Select2::First(ClaimReply::Refused | ClaimReply::NotLeader) => {
-                        next_notice::<R>(&mut told).await
+                        next_notice::<R>(&mut notices).await
                     }
                     Select2::Second(next) => next,
                 }
@@ -350,9 +333,9 @@ async fn wait_in_queue<R: Runtime>(
 }
 
 /// What happens next to an attempt in the queue.
-async fn next_notice<R: Runtime>(told: &mut Notices) -> Option<Box<Notice>> {
+async fn next_notice<R: Runtime>(notices: &mut Notices) -> Option<Box<Notice>> {
     let _step = request_timing::step::<R>(StepKind::QueueWait);
-    told.next().await
+    notices.next().await
 }
 
 fn aged(mut grant: Grant, age: Duration) -> Grant {

@@ -3,11 +3,9 @@
 //! A backup is consistent and no older than the request for it. Taking one costs the apply loop as much as a look does:
 //! the state is a persistent map, whose copy is written out at leisure, a piece at a time.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use holdfast_core::{ClusterId, SnapshotView};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::propose::error::Unanswered;
 use crate::requests::replica::Replica;
@@ -27,16 +25,6 @@ pub enum BackupFailure {
     /// The node cannot find out how far the cluster is.
     #[error(transparent)]
     Unanswered(#[from] Unanswered),
-}
-
-/// How many backups are being taken at this node.
-#[derive(Debug)]
-pub(crate) struct BackupRoom(Arc<Semaphore>);
-
-impl Default for BackupRoom {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(BACKUPS_AT_ONCE_MAX)))
-    }
 }
 
 /// A backup on its way out. It counts as being taken until it is dropped.
@@ -97,10 +85,10 @@ impl<R: Runtime> Replica<R> {
     pub async fn backup(&self) -> Result<Backup, BackupFailure> {
         let inner = &self.0;
         inner.check_open()?;
-        let room = inner.backups.0.clone().try_acquire_owned().map_err(|_| BackupFailure::Busy)?;
+        let room = inner.backups.clone().try_acquire_owned().map_err(|_| BackupFailure::Busy)?;
         inner.read_now().await?;
-        let taken_unix_ms = (inner.wall_clock)();
-        let (position, view, last_fence, cluster) = inner.machine.look(|state| {
+        let taken_unix_ms = (inner.node.wall_clock)();
+        let (position, view, last_fence, cluster) = inner.consensus.machine.read(|state| {
             let table = &state.table;
             (state.position(), table.snapshot(), table.last_fence(), table.cluster())
         });
@@ -113,8 +101,8 @@ impl<R: Runtime> Replica<R> {
             term: position.term,
             taken_unix_ms,
             last_fence,
-            node: inner.node_id,
-            version: inner.about.version.clone(),
+            node: inner.node.id,
+            version: inner.node.version.clone(),
         };
         Ok(Backup {
             heading,

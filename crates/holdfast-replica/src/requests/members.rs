@@ -3,6 +3,7 @@
 //! Only the leader makes them, one at a time; every other node passes a request on. All of it is safe to repeat: what is
 //! done already is a success. An id is given to one data folder for ever, and does not come back once it was removed.
 
+use holdfast_core::{ClusterId, StorageId};
 use openraft_rt::Instant as _;
 
 use crate::leader::member_requests::{ChangeFailure, Joiner};
@@ -12,6 +13,28 @@ use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 
 impl<R: Runtime> Replica<R> {
+    /// This node's data folder.
+    pub fn storage(&self) -> holdfast_core::StorageId {
+        self.0.node.storage
+    }
+
+    /// The cluster that the data folder belonged to at start. Empty for a member that did not know the id yet.
+    pub fn cluster_at_start(&self) -> Option<String> {
+        let is_member = self.0.consensus.membership().addr(self.0.node.id).is_some();
+        self.0.node.cluster_at_start.clone().or_else(|| is_member.then(String::new))
+    }
+
+    /// Waits until the cluster id is known.
+    pub async fn formed(&self) -> ClusterId {
+        let progress = self.0.effects.progress.wait_for(|progress| progress.cluster.is_some()).await;
+        progress.cluster.expect("that is what was waited for")
+    }
+
+    /// The folder that a node has registered, as far as this replica knows.
+    pub fn storage_of(&self, node: NodeId) -> Option<StorageId> {
+        self.0.consensus.storage_of(node)
+    }
+
     /// Lets a node in as a learner, or notes the present address of one that is a member already.
     ///
     /// # Errors
@@ -19,7 +42,7 @@ impl<R: Runtime> Replica<R> {
     pub async fn join(&self, joiner: Joiner) -> Result<(), ChangeFailure> {
         let Joiner { node, addr, storage } = joiner;
         self.0.check_open()?;
-        self.0.operate(&OperatorRequest::Join { node, addr, storage }).await.map(|_| ())
+        self.0.members.operate(&OperatorRequest::Join { node, addr, storage }).await.map(|_| ())
     }
 
     /// The cluster's identity, if this node knows it.
@@ -35,10 +58,10 @@ impl<R: Runtime> Replica<R> {
     pub async fn remove(&self, node: NodeId, safety: Safety) -> Result<(), ChangeFailure> {
         self.0.check_open()?;
         let begun = R::Instant::now();
-        self.0.operate(&OperatorRequest::Remove { node, safety }).await?;
-        if node != self.0.node_id {
+        self.0.members.operate(&OperatorRequest::Remove { node, safety }).await?;
+        if node != self.0.node.id {
             let left = CALL_TIMEOUT.saturating_sub(R::Instant::now() - begun);
-            self.0.wait_until_gone(node, left).await;
+            self.0.members.wait_until_gone(node, left).await;
         }
         Ok(())
     }
@@ -50,9 +73,9 @@ impl<R: Runtime> Replica<R> {
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, ChangeFailure> {
         self.0.check_open()?;
         let begun = R::Instant::now();
-        let leader = self.0.operate(&OperatorRequest::Transfer { to }).await?;
+        let leader = self.0.members.operate(&OperatorRequest::Transfer { to }).await?;
         let left = CALL_TIMEOUT.saturating_sub(R::Instant::now() - begun);
-        self.0.wait_until_led_by(leader, left).await?;
+        self.0.members.wait_until_led_by(leader, left).await?;
         Ok(leader)
     }
 }

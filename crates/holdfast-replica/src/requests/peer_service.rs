@@ -12,28 +12,25 @@ use openraft::storage::Snapshot;
 use openraft_rt::Instant as _;
 use serde::Serialize;
 
-use crate::network::messages::{
-    self, ClaimCall, ClaimReply, OperateCall, ProposeCall, ProposeReply, ReadIndexReply,
-};
+use crate::network::messages::{self, ClaimCall, OperateCall, ProposeCall, ProposeReply, ReadIndexReply};
 use crate::propose::forward;
-use crate::propose::queue::GROUPS_IN_FLIGHT_MAX;
+use crate::propose::queue::BATCHES_IN_FLIGHT_MAX;
 use crate::raft::codec;
+use crate::raft::consensus::Consensus;
 use crate::raft::network::{ChunkCall, ChunkReply};
 use crate::raft::types::Types;
+use crate::requests::components::Components;
 use crate::requests::read_index;
-use crate::requests::replica::Inner;
 use crate::runtime::env::{CallKind, NodeId, PeerService, Runtime};
 use crate::storage::log::LogPoint;
 use crate::storage::snapshot_files::SnapshotWriter;
 
-/// How long a leader waits to be as far as the node that claims a grant.
-const CLAIM_PATIENCE: Duration = Duration::from_millis(500);
 /// Between two lines about a snapshot that is being received.
-const TELL_EVERY: Duration = Duration::from_secs(1);
+const LOG_EVERY: Duration = Duration::from_secs(1);
 
 /// Answers peers on behalf of one replica.
 struct Service<R: Runtime> {
-    inner: Arc<Inner<R>>,
+    inner: Arc<Components<R>>,
     incoming: Mutex<Option<Incoming<R>>>,
 }
 
@@ -44,14 +41,14 @@ struct Incoming<R: Runtime> {
     next: u64,
     writer: SnapshotWriter,
     bytes: u64,
-    told: R::Instant,
+    logged: R::Instant,
 }
 
 impl<R: Runtime> Incoming<R> {
     /// A long transfer says now and then how far it is.
-    fn tell(&mut self) {
-        if self.told + TELL_EVERY <= R::Instant::now() {
-            self.told = R::Instant::now();
+    fn log_progress(&mut self) {
+        if self.logged + LOG_EVERY <= R::Instant::now() {
+            self.logged = R::Instant::now();
             tracing::info!(received = self.bytes, from = self.from, "catching up: a snapshot is under way");
         }
     }
@@ -61,7 +58,7 @@ impl<R: Runtime> Incoming<R> {
 const MALFORMED: Bytes = Bytes::new();
 
 impl<R: Runtime> Service<R> {
-    fn new(inner: Arc<Inner<R>>) -> Self {
+    fn new(inner: Arc<Components<R>>) -> Self {
         Self { inner, incoming: Mutex::new(None) }
     }
 
@@ -72,44 +69,44 @@ impl<R: Runtime> Service<R> {
             return MALFORMED;
         };
         if let Ok(stored) = rest.try_into().map(u64::from_le_bytes) {
-            self.inner.leaders_logs.note(from, stored);
+            self.inner.boots.leaders_logs.note(from, stored);
         }
         let term = request.vote.leader_id().term;
         let (now, has_majority) = (ClusterTime(u64::from_le_bytes(*now)), *has_majority == 1);
         // Before its own disk has taken anything: also a node that cannot write knows who leads, and passes calls on.
-        let is_known = self.inner.leadership.follows_in(term);
+        let is_known = self.inner.consensus.leadership.follows_in(term);
         if is_known {
-            self.inner.leadership.heard_from_leader(term, now, has_majority);
+            self.inner.consensus.leadership.heard_from_leader(term, now, has_majority);
         }
-        let answer = self.inner.raft.append_entries(request).await;
+        let answer = self.inner.consensus.raft.append_entries(request).await;
         let is_my_leader =
             matches!(&answer, Ok(answer) if !matches!(answer, AppendEntriesResponse::HigherVote(_)));
         if is_my_leader && !is_known {
-            self.inner.leadership.heard_from_leader(term, now, has_majority);
+            self.inner.consensus.leadership.heard_from_leader(term, now, has_majority);
         }
         result(answer)
     }
 
     async fn vote(&self, from: NodeId, body: Bytes) -> Bytes {
-        if self.inner.was_removed(from) || !self.inner.may_vote() {
+        if self.inner.consensus.was_removed(from) || !self.inner.bootstrap.may_vote() {
             return MALFORMED;
         }
         match messages::decode::<VoteRequest<Types<R>>>(&body) {
-            Some(request) => result(self.inner.raft.vote(request).await),
+            Some(request) => result(self.inner.consensus.raft.vote(request).await),
             None => MALFORMED,
         }
     }
 
     async fn pre_vote(&self, from: NodeId, body: Bytes) -> Bytes {
-        if self.inner.was_removed(from) || !self.inner.may_vote() {
+        if self.inner.consensus.was_removed(from) || !self.inner.bootstrap.may_vote() {
             return MALFORMED;
         }
         match messages::decode::<VoteRequest<Types<R>>>(&body) {
             Some(request) => {
                 let theirs = request.last_log_id;
-                let answer = self.inner.raft.pre_vote(request).await;
+                let answer = self.inner.consensus.raft.pre_vote(request).await;
                 if answer.as_ref().is_ok_and(|answer| answer.last_log_id > theirs) {
-                    self.inner.outdone.change(|count| {
+                    self.inner.election.outdated_candidates.change(|count| {
                         *count += 1;
                         true
                     });
@@ -122,7 +119,7 @@ impl<R: Runtime> Service<R> {
 
     async fn transfer_leader(&self, body: Bytes) -> Bytes {
         match messages::decode::<TransferLeaderRequest<Types<R>>>(&body) {
-            Some(request) => result(self.inner.raft.handle_transfer_leader(request).await),
+            Some(request) => result(self.inner.consensus.raft.handle_transfer_leader(request).await),
             None => MALFORMED,
         }
     }
@@ -139,9 +136,9 @@ impl<R: Runtime> Service<R> {
         let under_way = self.incoming.lock().expect("no code panics while it holds this").take();
         let mut incoming = match under_way {
             _ if chunk.number == 0 => {
-                let writer = self.inner.snapshots.begin(&meta).await?;
-                let told = R::Instant::now();
-                Incoming { from, meta: chunk.meta.clone(), next: 0, writer, bytes: 0, told }
+                let writer = self.inner.consensus.snapshots.begin(&meta).await?;
+                let logged = R::Instant::now();
+                Incoming { from, meta: chunk.meta.clone(), next: 0, writer, bytes: 0, logged }
             }
             Some(incoming)
                 if incoming.from == from && incoming.meta == chunk.meta && incoming.next == chunk.number =>
@@ -151,7 +148,7 @@ impl<R: Runtime> Service<R> {
             _ => return Ok(ChunkReply::OutOfOrder),
         };
         incoming.bytes += chunk.bytes.len() as u64;
-        incoming.tell();
+        incoming.log_progress();
         incoming.writer.write_chunk(Bytes::from(chunk.bytes)).await?;
         incoming.next += 1;
         if !chunk.is_last {
@@ -160,11 +157,12 @@ impl<R: Runtime> Service<R> {
         }
         let snapshot = incoming.writer.finish().await?;
         if self.inner.log_goes_beyond(snapshot.point())?
-            && let Some(vote) = self.inner.log.vote()
+            && let Some(vote) = self.inner.storage.log.vote()
         {
             return Ok(ChunkReply::Done(vote.to_vec()));
         }
-        let installed = self.inner.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
+        let installed =
+            self.inner.consensus.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
         let response = installed.map_err(std::io::Error::other)?;
         Ok(ChunkReply::Done(codec::encode_vote::<R>(&response.vote).to_vec()))
     }
@@ -172,22 +170,22 @@ impl<R: Runtime> Service<R> {
     async fn propose(&self, from: NodeId, body: Bytes) -> Bytes {
         let Some(call) = messages::decode::<ProposeCall>(&body) else { return MALFORMED };
         // Whoever is answered may look next at what its own node knows: that is to hear of the commit as soon as this one.
-        let last = self.inner.log.last().map_or(0, |last| last.index);
-        self.inner.effects.pace.await_at(from, last + GROUPS_IN_FLIGHT_MAX as u64 + 1);
+        let last = self.inner.storage.log.last().map_or(0, |last| last.index);
+        self.inner.effects.pacing.await_at(from, last + BATCHES_IN_FLIGHT_MAX as u64 + 1);
         let reply: ProposeReply = forward::serve(&self.inner.proposals, call).await;
         messages::encode(&reply)
     }
 
     /// `vote` is the asking node's; older programs say nothing.
     async fn read_index(&self, from: NodeId, vote: Bytes) -> Bytes {
-        let Inner { raft, leadership, reads, .. } = &*self.inner;
+        let Consensus { raft, leadership, .. } = &*self.inner.consensus;
         let point = match read_index::point_for_follower(raft, leadership, from, &vote).await {
             Some(point) => Ok(point),
-            None => reads.point(true).await,
+            None => self.inner.reads.point(true).await,
         };
         messages::encode(&match point {
             Ok(point) => {
-                self.inner.effects.pace.await_at(from, point.index);
+                self.inner.effects.pacing.await_at(from, point.index);
                 ReadIndexReply::Index { index: point.index, now: point.now }
             }
             Err(_) => ReadIndexReply::NotLeader,
@@ -196,7 +194,7 @@ impl<R: Runtime> Service<R> {
 
     async fn operate(&self, body: Bytes) -> Bytes {
         let Some(call) = messages::decode::<OperateCall>(&body) else { return MALFORMED };
-        messages::encode(&self.inner.answer_operator(call).await)
+        messages::encode(&self.inner.members.answer_operator(call).await)
     }
 
     async fn claim(&self, body: Bytes) -> Bytes {
@@ -209,33 +207,18 @@ fn result<T: Serialize, E: std::fmt::Display>(answer: Result<T, E>) -> Bytes {
     messages::encode(&answer.map_err(|error| error.to_string()))
 }
 
-impl<R: Runtime> Inner<R> {
+impl<R: Runtime> Components<R> {
     /// Whether the log has this committed entry, and others behind it. A snapshot that ends there is not needed, and would do
     /// harm: openraft would take the log to end with it, and apply nothing further until the next entry comes.
     fn log_goes_beyond(&self, point: &LogPoint) -> std::io::Result<bool> {
         let LogPoint { index, id } = point;
-        if self.log.last().is_none_or(|last| last.index <= *index) || *index < self.log.first_index() {
+        if self.storage.log.last().is_none_or(|last| last.index <= *index)
+            || *index < self.storage.log.first_index()
+        {
             return Ok(false);
         }
-        let entry = self.log.entries(*index..*index + 1, 0)?.pop();
+        let entry = self.storage.log.entries(*index..*index + 1, 0)?.pop();
         Ok(entry.is_some_and(|entry| entry.index == *index && entry.id == *id))
-    }
-
-    /// Whether a grant from the queue stands, as the leader knows it (see [`crate::apply::claims`]).
-    pub(crate) async fn answer_claim(&self, call: &ClaimCall) -> ClaimReply {
-        let Some(leading) = self.leadership.leading() else { return ClaimReply::NotLeader };
-        if !self.wait_until_applied(call.index, CLAIM_PATIENCE).await {
-            return ClaimReply::NotLeader;
-        }
-        // With the state locked: a grant that is looked up here cannot be taken back in between.
-        self.machine.look(|state| {
-            if state.position().term > leading.term {
-                return ClaimReply::NotLeader;
-            }
-            let stands =
-                state.table.is_held_by(&call.lock, call.fence) && self.effects.claims.confirm(call.fence);
-            if stands { ClaimReply::Confirmed } else { ClaimReply::Refused }
-        })
     }
 }
 
@@ -243,7 +226,7 @@ impl<R: Runtime> Inner<R> {
 pub(crate) struct SharedService<R: Runtime>(Arc<Service<R>>);
 
 impl<R: Runtime> SharedService<R> {
-    pub(crate) fn new(inner: Arc<Inner<R>>) -> Self {
+    pub(crate) fn new(inner: Arc<Components<R>>) -> Self {
         Self(Arc::new(Service::new(inner)))
     }
 }
@@ -261,9 +244,9 @@ impl<R: Runtime> PeerService for SharedService<R> {
                 CallKind::Propose => service.propose(from, body).await,
                 CallKind::ReadIndex => service.read_index(from, body).await,
                 CallKind::Claim => service.claim(body).await,
-                CallKind::Status => service.inner.report().encode(),
+                CallKind::Status => service.inner.reports.own().encode(),
                 CallKind::Operate => service.operate(body).await,
-                CallKind::Introduce => messages::encode(&service.inner.introduce(from)),
+                CallKind::Introduce => messages::encode(&service.inner.bootstrap.introduce(from)),
             }
         }
         .boxed()
@@ -344,7 +327,7 @@ mod tests {
         }
 
         async fn applies(&self, index: u64) -> bool {
-            self.follower.0.wait_until_applied(index, Duration::from_secs(10)).await
+            self.follower.0.effects.wait_until_applied::<R>(index, Duration::from_secs(10)).await
         }
     }
 

@@ -6,25 +6,24 @@ use std::time::Duration;
 use holdfast_core::ClusterTime;
 use holdfast_core::planted::{Bug, planted};
 use openraft::ReadPolicy;
-use openraft_rt::Select2;
+use openraft_rt::Instant as _;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::network::messages::{self, ReadIndexReply};
 use crate::propose::error::Unanswered;
 use crate::raft::codec;
 use crate::raft::leadership::{Leader, Leadership};
-use crate::raft::types::Raft;
+use crate::raft::state_machine::Raft;
 use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::metrics::Metrics;
-use crate::runtime::tasks::Closing;
 
 /// Reads that wait in front of the next round.
 const QUEUE_LEN_MAX: usize = 65_536;
 /// One round is given up after this time.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
 /// How long a read waits for somebody to lead.
-const LEADERLESS_PATIENCE: Duration = Duration::from_millis(2_000);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const NO_LEADER_TIMEOUT: Duration = Duration::from_millis(2_000);
+const POLL_EVERY: Duration = Duration::from_millis(20);
 
 /// From which applied index on a read may be answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,15 +55,15 @@ impl<R: Runtime> Clone for Reads<R> {
 impl<R: Runtime> Reads<R> {
     /// The point that a read which begins now has to see.
     pub(crate) async fn point(&self, is_forwarded: bool) -> Result<ReadPoint, Unanswered> {
-        let (reply, told) = oneshot::channel();
-        let since = <R::Instant as openraft_rt::Instant>::now();
+        let (reply, receiver) = oneshot::channel();
+        let since = R::Instant::now();
         self.0.try_send(Reader { reply, since, is_forwarded }).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => {
                 Unanswered::NoLeader("this node has too many reads under way".into())
             }
             mpsc::error::TrySendError::Closed(_) => Unanswered::Closing,
         })?;
-        told.await.unwrap_or(Err(Unanswered::Closing))
+        receiver.await.unwrap_or(Err(Unanswered::Closing))
     }
 }
 
@@ -74,7 +73,7 @@ pub(crate) struct Rounds<R: Runtime> {
     raft: Raft<R>,
     transport: Arc<dyn Transport>,
     leadership: Arc<Leadership<R>>,
-    measures: Arc<Metrics>,
+    metrics: Arc<Metrics>,
 }
 
 impl<R: Runtime> Rounds<R> {
@@ -82,19 +81,17 @@ impl<R: Runtime> Rounds<R> {
         raft: Raft<R>,
         transport: Arc<dyn Transport>,
         leadership: Arc<Leadership<R>>,
-        measures: Arc<Metrics>,
+        metrics: Arc<Metrics>,
     ) -> (Reads<R>, Self) {
         let (sender, queue) = mpsc::channel(QUEUE_LEN_MAX);
-        (Reads(sender), Self { queue, raft, transport, leadership, measures })
+        (Reads(sender), Self { queue, raft, transport, leadership, metrics })
     }
 
     /// Works until the replica closes.
-    pub(crate) async fn run(mut self, closing: Closing) {
+    pub(crate) async fn run(mut self) {
         let mut waiting = Vec::new();
-        while !closing.is_closed() {
-            if let Select2::First(()) = R::select2(closing.closed(), self.step(&mut waiting)).await {
-                return; // The callers' channels close with this task.
-            }
+        loop {
+            self.step(&mut waiting).await;
         }
     }
 
@@ -121,9 +118,9 @@ impl<R: Runtime> Rounds<R> {
         };
         match point {
             Some(point) => {
-                let now = <R::Instant as openraft_rt::Instant>::now();
+                let now = R::Instant::now();
                 waiting.drain(..).for_each(|reader| {
-                    self.measures.read_index.count_span(now - reader.since);
+                    self.metrics.read_index.count_span(now - reader.since);
                     let _ = reader.reply.send(Ok(point)); // The caller may have gone.
                 });
             }
@@ -154,9 +151,9 @@ impl<R: Runtime> Rounds<R> {
     }
 
     async fn retry_later(&self, waiting: &mut Vec<Reader<R>>, why: &str) {
-        let now = <R::Instant as openraft_rt::Instant>::now();
-        fail_where(waiting, |reader| reader.is_forwarded || reader.since + LEADERLESS_PATIENCE <= now, why);
-        R::sleep(LOOK_AGAIN).await;
+        let now = R::Instant::now();
+        fail_where(waiting, |reader| reader.is_forwarded || reader.since + NO_LEADER_TIMEOUT <= now, why);
+        R::sleep(POLL_EVERY).await;
     }
 }
 
@@ -187,9 +184,9 @@ pub(crate) async fn point_for_follower<R: Runtime>(
     Some(ReadPoint { index: index.await.ok()??, now: leading.now() })
 }
 
-fn fail_where<R: Runtime>(waiting: &mut Vec<Reader<R>>, is_hopeless: impl Fn(&Reader<R>) -> bool, why: &str) {
+fn fail_where<R: Runtime>(waiting: &mut Vec<Reader<R>>, must_fail: impl Fn(&Reader<R>) -> bool, why: &str) {
     for reader in std::mem::take(waiting) {
-        match is_hopeless(&reader) {
+        match must_fail(&reader) {
             true => {
                 let _ = reader.reply.send(Err(Unanswered::NoLeader(why.to_owned())));
             }

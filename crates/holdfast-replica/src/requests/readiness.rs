@@ -3,17 +3,16 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use openraft::rt::WatchReceiver;
-
 use crate::network::messages::Stalled;
 use crate::raft::leadership::Leader;
-use crate::requests::replica::Inner;
-use crate::requests::status::LAG_NOTED;
+use crate::requests::components::Components;
 use crate::runtime::env::Runtime;
 use crate::storage::space::{SPACE_BYTES_LOW, SPACE_BYTES_MIN};
 
+/// A member that is further behind the leader is said to be, in log entries.
+pub(crate) const LAG_WARNING: u64 = 10_000;
 /// A clock on the wall that is further from the leader's is said to be, in milliseconds.
-const CLOCK_NOTED_MS: u64 = 5_000;
+const CLOCK_SKEW_WARNING_MS: u64 = 5_000;
 
 /// What a node needs in order to serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +75,7 @@ impl Warning {
         ["syncs", "disk", "lag", "own_store", "wall_clock", "other_clusters", "settings", "followers"];
 }
 
-impl<R: Runtime> Inner<R> {
+impl<R: Runtime> Components<R> {
     /// Why this node cannot serve.
     pub(crate) fn obstacle(&self) -> Option<String> {
         CheckKind::ALL.into_iter().find_map(|kind| self.obstacle_to(kind))
@@ -90,15 +89,21 @@ impl<R: Runtime> Inner<R> {
 
     fn obstacle_to(&self, kind: CheckKind) -> Option<String> {
         match kind {
-            CheckKind::Running => self.is_draining.get().then(|| "the node is shutting down".into()),
-            CheckKind::Membership => self.removed.get(),
+            CheckKind::Running => self.node.is_draining.get().then(|| "the node is shutting down".into()),
+            CheckKind::Membership => self.node.removed.get(),
             CheckKind::Log => {
-                let stuck =
-                    || self.log_disk_stats.stuck().map(|stuck| format!("nothing can be written: {stuck}"));
-                self.failure_by_now().or_else(stuck)
+                let stuck = || {
+                    self.storage
+                        .log_disk_stats
+                        .stuck()
+                        .map(|stuck| format!("nothing can be written: {stuck}"))
+                };
+                self.failure().or_else(stuck)
             }
-            CheckKind::Disk => self.space.is_short().then(|| "the node is short of disk space".into()),
-            CheckKind::Leader => match self.leadership.leader() {
+            CheckKind::Disk => {
+                self.storage.space.is_short().then(|| "the node is short of disk space".into())
+            }
+            CheckKind::Leader => match self.consensus.leadership.leader() {
                 Leader::Nobody(why) => match self.bootstrap.obstacle() {
                     Some(what) => Some(format!("the cluster cannot begin: {what}")),
                     None => Some(why.into()),
@@ -107,8 +112,8 @@ impl<R: Runtime> Inner<R> {
             },
             CheckKind::Recovery => {
                 // What it has to settle comes after its recovery.
-                let has_settled = self.has_settled.load(Ordering::Relaxed);
-                (!has_settled).then(|| "the node is still catching up after its start".into())
+                let is_registered = self.node.is_registered.load(Ordering::Relaxed);
+                (!is_registered).then(|| "the node is still catching up after its start".into())
             }
         }
     }
@@ -116,67 +121,38 @@ impl<R: Runtime> Inner<R> {
     fn detail_of(&self, kind: CheckKind) -> String {
         match kind {
             CheckKind::Running => String::new(),
-            CheckKind::Membership => self.seat_in_words(),
+            CheckKind::Membership => self.members.describe_own_role(),
             CheckKind::Log => {
-                let last = self.log.last().map_or(0, |last| last.index);
-                format!("entries up to {last}, {} bytes on disk", self.log.disk_bytes())
+                let last = self.storage.log.last().map_or(0, |last| last.index);
+                format!("entries up to {last}, {} bytes on disk", self.storage.log.disk_bytes())
             }
-            CheckKind::Disk => match self.disk.free_bytes() {
+            CheckKind::Disk => match self.storage.disk.free_bytes() {
                 Ok(free) => format!("{free} bytes free, {SPACE_BYTES_MIN} needed"),
                 Err(error) => format!("the free space is not known: {error}"),
             },
-            CheckKind::Leader => self.leader_in_words(),
+            CheckKind::Leader => self.describe_leader(),
             CheckKind::Recovery => {
-                let (applied, committed) = self.applied_of_committed();
+                let (applied, committed) = self.consensus.applied_of_committed();
                 format!("{applied} of {committed} entries applied")
             }
         }
     }
 
-    fn leader_in_words(&self) -> String {
-        match self.leadership.leader() {
+    fn describe_leader(&self) -> String {
+        match self.consensus.leadership.leader() {
             Leader::Me(leading) => format!("this node leads in term {}", leading.term),
             Leader::Other(leader) => format!("node {} at {}", leader.node, leader.addr),
-            Leader::Nobody(_) => match self.leadership.silence() {
+            Leader::Nobody(_) => match self.consensus.leadership.silence() {
                 Some(silence) => format!("none heard of for {} s", silence.as_secs()),
                 None => "none heard of since the start".into(),
             },
         }
     }
 
-    /// How far this node is, of what it knows to be committed anywhere.
-    fn applied_of_committed(&self) -> (u64, u64) {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let index = |at: &Option<crate::raft::types::LogId<R>>| at.as_ref().map_or(0, |at| at.index);
-        let applied = index(&metrics.last_applied);
-        (applied, index(&metrics.cluster_committed).max(applied))
-    }
-
-    /// How much this node's clock on the wall is ahead of what the leader has told. Not known without one, whose time stands
-    /// still then, nor before a new leader has had the time to tell.
-    pub(crate) fn wall_clock_ahead_ms(&self) -> Option<i64> {
-        if self.leadership.leading().is_some() {
-            return Some(0); // It is the leader's. What it told before a pause of all does not count.
-        }
-        if matches!(self.leadership.leader(), Leader::Nobody(_)) || !self.has_settled.load(Ordering::Relaxed)
-        {
-            return None;
-        }
-        let progress = self.effects.progress.get();
-        // After a restart of all nodes the last leader's clock is behind by as long as that took.
-        if self.wall_clock_told_in.load(Ordering::Relaxed) != progress.position.term {
-            return None;
-        }
-        let now = self.leadership.about_now(&progress);
-        let told = self.machine.look(|state| state.table.wall_clock(now))?;
-        i64::try_from((self.wall_clock)()).ok()?.checked_sub(i64::try_from(told).ok()?)
-    }
-
     /// What is wrong although this node may serve.
     pub(crate) fn warnings(&self) -> Vec<Warning> {
         let others = self.other_clusters.reasons();
-        let stalled: Vec<_> = self.stalled_followers().iter().map(Stalled::in_words).collect();
+        let stalled: Vec<_> = self.reports.followers.stalled().iter().map(Stalled::describe).collect();
         let found = [
             self.slow_syncs(),
             self.low_space(),
@@ -192,8 +168,8 @@ impl<R: Runtime> Inner<R> {
     }
 
     fn slow_syncs(&self) -> Option<String> {
-        let heartbeat = Duration::from_millis(self.timing.heartbeat_ms);
-        let lately = self.log_disk_stats.sync_lately();
+        let heartbeat = Duration::from_millis(self.node.timing.heartbeat_ms);
+        let lately = self.storage.log_disk_stats.recent_sync_time();
         (lately > heartbeat).then(|| {
             format!(
                 "syncs of the log take {} ms of late, longer than a heartbeat ({} ms): calls are slow, and leaders may \
@@ -205,8 +181,8 @@ impl<R: Runtime> Inner<R> {
     }
 
     fn low_space(&self) -> Option<String> {
-        let free = self.disk.free_bytes().ok()?;
-        (free < SPACE_BYTES_LOW && !self.space.is_short()).then(|| {
+        let free = self.storage.disk.free_bytes().ok()?;
+        (free < SPACE_BYTES_LOW && !self.storage.space.is_short()).then(|| {
             format!(
                 "{free} bytes are free; below {SPACE_BYTES_MIN} no new acquires are taken. Make room on the data \
                  folder's file system"
@@ -215,13 +191,13 @@ impl<R: Runtime> Inner<R> {
     }
 
     fn lag(&self) -> Option<String> {
-        let (applied, committed) = self.applied_of_committed();
+        let (applied, committed) = self.consensus.applied_of_committed();
         let lag = committed - applied;
-        (lag > LAG_NOTED).then(|| format!("{lag} committed entries are not applied here yet"))
+        (lag > LAG_WARNING).then(|| format!("{lag} committed entries are not applied here yet"))
     }
 
     fn own_store(&self) -> Option<String> {
-        let health = self.node_store.health();
+        let health = self.storage.node_store.health();
         if health.stopped {
             return Some(
                 "this node's own store takes nothing until the next start: the past of locks is not kept"
@@ -240,11 +216,11 @@ impl<R: Runtime> Inner<R> {
     /// With data in the folder the list of first members adds nobody to the cluster: whoever thinks so is told.
     fn contradicted_settings(&self) -> Option<String> {
         self.effects.progress.get().cluster?;
-        let roll = self.roll();
+        let membership = self.consensus.membership();
         let listed = self.bootstrap.first_members.keys();
         let strangers: Vec<_> =
-            listed.filter(|node| roll.addr(**node).is_none()).map(u64::to_string).collect();
-        (!strangers.is_empty() && roll.addr(self.node_id).is_some()).then(|| {
+            listed.filter(|node| membership.addr(**node).is_none()).map(u64::to_string).collect();
+        (!strangers.is_empty() && membership.addr(self.node.id).is_some()).then(|| {
             format!(
                 "--initial-cluster names node {}, not a member of this cluster: the list founds a cluster and adds nobody to \
                  one. To let a node in, start it with an empty folder and --join; if it was removed, correct the list",
@@ -254,7 +230,8 @@ impl<R: Runtime> Inner<R> {
     }
 
     fn wall_clock_off(&self) -> Option<String> {
-        let ahead = self.wall_clock_ahead_ms().filter(|ahead| ahead.unsigned_abs() > CLOCK_NOTED_MS)?;
+        let ahead =
+            self.clock.wall_clock_ahead_ms().filter(|ahead| ahead.unsigned_abs() > CLOCK_SKEW_WARNING_MS)?;
         let way = if ahead > 0 { "ahead of" } else { "behind" };
         Some(format!(
             "this node's wall clock is {} s {way} the leader's: no lease is concerned, but the times of the past and of \

@@ -1,52 +1,26 @@
 //! One member of a cluster, as its server uses it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
     Answer, AttemptKey, ClusterTime, Fence, Grant, Intervention, Limit, LockList, LockName, LockTable,
-    ManyGrant, Metadata, Op, Outcome, Owner, Place, Rejection, Run, SessionGrant, SessionKey, SessionRef,
-    SnapshotView, Standing, StorageId, Ttl, VersionRange,
+    ManyGrant, Metadata, Op, Owner, Place, Rejection, Run, SessionGrant, SessionKey, SessionRef,
+    SnapshotView, Standing, Ttl,
 };
-use openraft::rt::WatchReceiver;
 use openraft_rt::Select3;
-use tokio::sync::mpsc;
 
-use crate::apply::effects::Effects;
-use crate::leader::background;
-use crate::leader::bootstrap::Bootstrap;
-use crate::leader::members::Turns;
-use crate::leader::other_clusters::OtherClusters;
-use crate::leader::stalled_followers::FollowerProgress;
-use crate::network::PeerStats;
 use crate::propose::error::{CallFailure, Unanswered};
-use crate::propose::queue::Proposals;
-use crate::raft::leadership::{Leader, Leadership};
-use crate::raft::snapshots::SnapshotStore;
-use crate::raft::state_machine::Machine;
-use crate::raft::types::Raft;
 use crate::requests::acquire::{self, Delivery};
-use crate::requests::backup::BackupRoom;
 use crate::requests::calls::{Acquired, Attempt, Consistency, ManyAttempt, Released};
+use crate::requests::components::Components;
 use crate::requests::peer_service::SharedService;
-use crate::requests::read_index::Reads;
-use crate::runtime::env::{Disk, NodeId, PeerService, Runtime, Transport};
-use crate::runtime::metrics::Metrics;
-use crate::runtime::request_timing::{self, StepKind};
-use crate::runtime::settings::{CALL_TIMEOUT, Housekeeping, Timing};
-use crate::runtime::tasks::Tasks;
-use crate::runtime::watch::Watched;
-use crate::start::directory::LeadersLogs;
-use crate::storage::disk::DiskStats;
-use crate::storage::lineage::Lineage;
-use crate::storage::log::Log;
-use crate::storage::node_store::NodeStore;
-use crate::storage::space::Space;
+use crate::runtime::env::{NodeId, PeerService, Runtime};
+use crate::runtime::settings::CALL_TIMEOUT;
 
 /// One member of a cluster. Cheap to clone.
-pub struct Replica<R: Runtime>(pub(crate) Arc<Inner<R>>);
+pub struct Replica<R: Runtime>(pub(crate) Arc<Components<R>>);
 
 impl<R: Runtime> Clone for Replica<R> {
     fn clone(&self) -> Self {
@@ -56,128 +30,7 @@ impl<R: Runtime> Clone for Replica<R> {
 
 impl<R: Runtime> std::fmt::Debug for Replica<R> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Replica({})", self.0.node_id)
-    }
-}
-
-/// What a node tells others of itself.
-#[derive(Clone, Debug)]
-pub(crate) struct About {
-    pub(crate) client_url: String,
-    pub(crate) version: String,
-    pub(crate) storage: StorageId,
-    /// The cluster that the folder belonged to at the start.
-    pub(crate) cluster: Option<String>,
-}
-
-/// What the parts of a replica share.
-pub(crate) struct Inner<R: Runtime> {
-    pub(crate) node_id: NodeId,
-    pub(crate) boot: u32,
-    pub(crate) about: About,
-    /// The cluster versions that this program speaks.
-    pub(crate) speaks: VersionRange,
-    pub(crate) raft: Raft<R>,
-    pub(crate) machine: Machine<R>,
-    pub(crate) effects: Arc<Effects>,
-    pub(crate) leadership: Arc<Leadership<R>>,
-    pub(crate) proposals: Proposals<R>,
-    pub(crate) reads: Reads<R>,
-    pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) disk: Arc<dyn Disk>,
-    pub(crate) log_disk_stats: Arc<DiskStats>,
-    pub(crate) peer_stats: Arc<PeerStats>,
-    pub(crate) measures: Arc<Metrics>,
-    pub(crate) timing: Timing,
-    pub(crate) node_store: Arc<dyn NodeStore>,
-    pub(crate) log: Log,
-    pub(crate) snapshots: SnapshotStore<R>,
-    pub(crate) tasks: Tasks<R>,
-    pub(crate) housekeeping: Housekeeping,
-    pub(crate) backups: BackupRoom,
-    pub(crate) errands: mpsc::UnboundedSender<Op>,
-    pub(crate) next_call: AtomicU32,
-    /// The state machine is at least as far as before the restart.
-    pub(crate) has_recovered: AtomicBool,
-    /// The cluster has its identity, and this node's id is tied to this folder.
-    pub(crate) has_settled: AtomicBool,
-    pub(crate) space: Space,
-    /// No new calls are taken, and those that wait are sent elsewhere.
-    pub(crate) is_draining: Watched<bool>,
-    /// Of this node, in milliseconds since 1970: for people only.
-    pub(crate) wall_clock: fn() -> u64,
-    /// The last term whose leader has had the time to tell its clock on the wall.
-    pub(crate) wall_clock_told_in: AtomicU64,
-    /// How often a node that has less of the log has asked whether this one would vote for it.
-    pub(crate) outdone: Watched<u64>,
-    /// Whose turn it is to change the members.
-    pub(crate) turns: Turns,
-    /// How this node's cluster begins.
-    pub(crate) bootstrap: Bootstrap,
-    /// Where its folder comes from, and whom it has met.
-    pub(crate) lineage: Watched<Lineage>,
-    pub(crate) leaders_logs: LeadersLogs,
-    pub(crate) follower_progress: FollowerProgress<R>,
-    pub(crate) other_clusters: OtherClusters<R>,
-    /// Why this node is no member any more, if it was told so.
-    pub(crate) removed: Watched<Option<String>>,
-    /// Why this replica must stop, if it must.
-    pub(crate) failure: Watched<Option<String>>,
-}
-
-impl<R: Runtime> Inner<R> {
-    pub(crate) fn check_open(&self) -> Result<(), Unanswered> {
-        if self.is_draining.get() {
-            return Err(Unanswered::Closing);
-        }
-        // The cluster may have begun since this node last looked at what was in its way.
-        self.bootstrap.check().or_else(|refused| match self.leadership.leader() {
-            Leader::Nobody(_) => Err(refused),
-            _ => Ok(()),
-        })
-    }
-
-    /// Whether something new may be taken.
-    pub(crate) fn check_space(&self) -> Result<(), Unanswered> {
-        match self.space.is_short() {
-            true => Err(Unanswered::NoSpace(format!("node {} has nearly none left", self.node_id))),
-            false => Ok(()),
-        }
-    }
-
-    /// Whether anything can be put into the log of this node, if that is where it has to go.
-    fn check_room(&self) -> Result<(), Unanswered> {
-        match self.space.is_full() && self.leadership.leading().is_some() {
-            true => Err(Unanswered::NoSpace(format!("node {} leads and has none left", self.node_id))),
-            false => Ok(()),
-        }
-    }
-
-    /// Why this replica has stopped by itself, if it has: of several reasons the one that the others follow from.
-    pub(crate) fn failure_by_now(&self) -> Option<String> {
-        let told = || self.failure.get().or_else(|| background::core_failure(&self.raft));
-        self.log_disk_stats.lost().or_else(told).or_else(|| self.tasks.lost_by_now())
-    }
-
-    /// Resolves once this node takes no more calls.
-    pub(crate) async fn drained(&self) {
-        self.is_draining.wait_for(|draining| *draining).await;
-    }
-
-    /// Proposes a command that nobody waits for.
-    pub(crate) fn run_errand(&self, op: Op) {
-        let _ = self.errands.send(op); // Closed only once the replica is.
-    }
-
-    pub(crate) async fn wait_until_applied(&self, index: u64, patience: Duration) -> bool {
-        let reached = self.effects.progress.wait_for(|progress| progress.position.index >= index);
-        R::timeout(patience, reached).await.is_ok()
-    }
-
-    async fn propose(&self, op: Op) -> Result<Outcome, Unanswered> {
-        self.check_open()?;
-        self.check_room()?;
-        self.proposals.propose(&op, CALL_TIMEOUT).await
+        write!(f, "Replica({})", self.0.node.id)
     }
 }
 
@@ -201,9 +54,10 @@ impl<R: Runtime> Replica<R> {
         ttl: Option<Ttl>,
     ) -> Result<Grant, CallFailure> {
         if planted(Bug::RenewalAnsweredBeforeCommit)
-            && let Standing::Held(grant) = self.0.machine.look(|state| state.table.standing(&lock, &key))
+            && let Standing::Held(grant) =
+                self.0.consensus.machine.read(|state| state.table.standing(&lock, &key))
         {
-            self.0.run_errand(Op::Renew { lock, key, ttl });
+            self.0.proposals.defer(Op::Renew { lock, key, ttl });
             return Ok(grant);
         }
         match self.0.propose(Op::Renew { lock, key, ttl }).await?? {
@@ -215,8 +69,8 @@ impl<R: Runtime> Replica<R> {
     /// About how much is left of a lease, in thousandths of its TTL, as far as this node knows; none if it knows of no
     /// such lease, or a session keeps the hold. For numbers only.
     pub fn lease_margin(&self, place: &Place) -> Option<u64> {
-        let now = self.0.leadership.about_now(&self.0.effects.progress.get());
-        let (left_ms, ttl) = self.0.machine.look(|state| state.table.lease_left(place, now))?;
+        let now = self.0.consensus.leadership.estimated_now(&self.0.effects.progress.get());
+        let (left_ms, ttl) = self.0.consensus.machine.read(|state| state.table.lease_left(place, now))?;
         Some((left_ms * 1_000 / ttl.ms()).min(1_000))
     }
 
@@ -227,16 +81,17 @@ impl<R: Runtime> Replica<R> {
         locks: impl IntoIterator<Item = &'a LockName>,
     ) -> Option<(LockName, Rejection)> {
         let is_held = |rejection: &Rejection| matches!(rejection, Rejection::Held { holder: Some(_), .. });
-        self.0.machine.look(|state| {
-            let mut told = locks.into_iter().map(|lock| (lock.clone(), state.table.held(lock))).peekable();
-            let first = told.peek().cloned();
-            told.find(|(_, rejection)| is_held(rejection)).or(first)
+        self.0.consensus.machine.read(|state| {
+            let mut reported =
+                locks.into_iter().map(|lock| (lock.clone(), state.table.held(lock))).peekable();
+            let first = reported.peek().cloned();
+            reported.find(|(_, rejection)| is_held(rejection)).or(first)
         })
     }
 
     /// What an attempt at many locks holds or waits for, as far as this node knows.
     pub fn places_of_many(&self, key: &AttemptKey) -> Vec<Place> {
-        self.0.machine.look(|state| state.table.places_of_many(key).unwrap_or_default().to_vec())
+        self.0.consensus.machine.read(|state| state.table.places_of_many(key).unwrap_or_default().to_vec())
     }
 
     /// Frees the lock, or takes the attempt out of the queue (then there is no fence).
@@ -336,9 +191,9 @@ impl<R: Runtime> Replica<R> {
     async fn force(&self, op: Op, done_already: Rejection) -> Result<Answer, CallFailure> {
         self.0.check_open()?;
         self.0.check_room()?;
-        let told = self.0.proposals.propose_and_tell(&op, CALL_TIMEOUT).await?;
-        let answer = told.outcome??;
-        match answer.is_of_repetition() && !told.is_repeated {
+        let reported = self.0.proposals.propose_for_reply(&op, CALL_TIMEOUT).await?;
+        let answer = reported.outcome??;
+        match answer.is_of_repetition() && !reported.is_repeated {
             true => Err(done_already.into()),
             false => Ok(answer),
         }
@@ -420,22 +275,22 @@ impl<R: Runtime> Replica<R> {
         self.0.check_open()?;
         let now = match consistency {
             Consistency::Linearizable => self.0.read_now().await?,
-            Consistency::Stale if !self.0.has_recovered.load(Ordering::Relaxed) => {
+            Consistency::Stale if !self.0.node.has_recovered.load(Ordering::Relaxed) => {
                 return Err(Unanswered::NoLeader("this node is still catching up after its start".into()));
             }
             Consistency::Stale => ClusterTime(0), // Never ahead of the table's own.
         };
-        Ok(self.0.machine.look(|state| look(&state.table, now.max(state.table.now()))))
+        Ok(self.0.consensus.machine.read(|state| look(&state.table, now.max(state.table.now()))))
     }
 
     /// Index of the last applied entry and the whole state at it, to be hashed at leisure.
     pub fn state(&self) -> (u64, SnapshotView) {
-        self.0.machine.look(|state| (state.position().index, state.table.snapshot()))
+        self.0.consensus.machine.read(|state| (state.position().index, state.table.snapshot()))
     }
 
     /// This node's id.
     pub fn node_id(&self) -> NodeId {
-        self.0.node_id
+        self.0.node.id
     }
 
     /// What this replica answers to its peers.
@@ -446,67 +301,36 @@ impl<R: Runtime> Replica<R> {
     /// Resolves once the loop of the consensus has taken a question and answered it, and the state could be looked at.
     /// False if the consensus has stopped.
     pub async fn is_responsive(&self) -> bool {
-        let is_answered = self.0.raft.with_raft_state(|_| ()).await.is_ok();
-        self.0.machine.look(|_| ());
+        let is_answered = self.0.consensus.raft.with_raft_state(|_| ()).await.is_ok();
+        self.0.consensus.machine.read(|_| ());
         is_answered
     }
 
     /// Resolves when the replica has stopped by itself (a broken disk, a bug), with the reason: the process must exit.
     pub async fn failed(&self) -> String {
-        let told = async {
-            let failure = self.0.failure.wait_for(Option::is_some).await;
+        let reported = async {
+            let failure = self.0.node.failure.wait_for(Option::is_some).await;
             failure.expect("that is what was waited for")
         };
-        let why = match R::select3(told, self.core_stopped(), self.0.tasks.lost()).await {
+        let why = match R::select3(reported, self.0.consensus.stopped(), self.0.tasks.failed()).await {
             Select3::First(why) | Select3::Second(why) | Select3::Third(why) => why,
         };
         // What follows from another failure says less than that does: files that are gone, a core that has stopped.
-        self.0.failure_by_now().unwrap_or(why)
-    }
-
-    async fn core_stopped(&self) -> String {
-        let mut metrics = self.0.raft.server_metrics();
-        loop {
-            if let Some(why) = background::core_failure(&self.0.raft) {
-                return why;
-            }
-            if metrics.changed().await.is_err() {
-                return background::core_failure(&self.0.raft)
-                    .unwrap_or_else(|| "the core has stopped".into());
-            }
-        }
+        self.0.failure().unwrap_or(why)
     }
 
     /// Takes no more calls, sends those that wait elsewhere, and hands leadership over if this node leads. Calls that
     /// are under way are still answered. Idempotent.
     pub async fn drain(&self) {
-        self.0.is_draining.set(true);
-        self.0.hand_over().await;
+        self.0.node.is_draining.set(true);
+        self.0.transfer.to_best().await;
     }
 
     /// Drains, then stops everything. Idempotent.
     pub async fn shutdown(&self) {
         self.drain().await;
         self.0.tasks.close().await;
-        let (index, bytes) = self.0.snapshots.newest();
-        self.0.high_water_mark(index, bytes);
-        let _ = self.0.raft.shutdown().await; // It fails only if the core has panicked, which is as good as stopped.
-    }
-}
-
-impl<R: Runtime> Inner<R> {
-    /// Waits until this node's state shows everything that was answered before now; gives the leader's cluster time.
-    pub(crate) async fn read_now(&self) -> Result<ClusterTime, Unanswered> {
-        let reached = async {
-            let asking = request_timing::step::<R>(StepKind::ReadIndex);
-            let point = self.reads.point(false).await?;
-            drop(asking);
-            let _step = request_timing::step::<R>(StepKind::ApplyWait);
-            self.effects.progress.wait_for(|progress| progress.position.index >= point.index).await;
-            Ok(point.now)
-        };
-        R::timeout(CALL_TIMEOUT, reached)
-            .await
-            .unwrap_or_else(|_| Err(Unanswered::NoLeader("no answer came in time".into())))
+        self.0.housekeeper.update_node_store();
+        let _ = self.0.consensus.raft.shutdown().await; // It fails only if the core has panicked, which is as good as stopped.
     }
 }

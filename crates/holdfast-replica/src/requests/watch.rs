@@ -6,7 +6,8 @@ use std::time::Duration;
 use holdfast_core::{ClusterTime, Event, EventHistory, LockName, Wait};
 
 use crate::propose::error::Unanswered;
-use crate::requests::replica::{Inner, Replica};
+use crate::requests::components::Components;
+use crate::requests::replica::Replica;
 use crate::runtime::env::Runtime;
 use crate::runtime::request_timing::{self, StepKind};
 
@@ -37,13 +38,13 @@ pub enum WatchUpdate {
 
 /// The events of locks whose names begin with some text, from some number on.
 pub struct EventStream<R: Runtime> {
-    inner: Arc<Inner<R>>,
+    inner: Arc<Components<R>>,
     prefix: String,
     /// Everything up to this number has been told, or was not asked for.
     seq: u64,
     /// What is told first.
     reset: Option<&'static str>,
-    has_told: bool,
+    has_sent: bool,
 }
 
 impl<R: Runtime> Replica<R> {
@@ -61,7 +62,7 @@ impl<R: Runtime> Replica<R> {
             reset: is_ahead.then_some(
                 "there is no event of that number yet: the cluster was restored, or is another one",
             ),
-            has_told: false,
+            has_sent: false,
         })
     }
 
@@ -86,7 +87,7 @@ impl<R: Runtime> Replica<R> {
             prefix: lock.as_str().to_owned(),
             seq,
             reset: None,
-            has_told: false,
+            has_sent: false,
         };
         let happened = async {
             loop {
@@ -105,16 +106,16 @@ impl<R: Runtime> Replica<R> {
 
     /// What the clock on the wall showed at some moment of cluster time, in milliseconds since 1970: for people only.
     pub fn wall_clock(&self, at: ClusterTime) -> Option<u64> {
-        self.0.machine.look(|state| state.table.wall_clock(at))
+        self.0.consensus.machine.read(|state| state.table.wall_clock(at))
     }
 }
 
-impl<R: Runtime> Inner<R> {
+impl<R: Runtime> Components<R> {
     /// The number of the last event of the cluster, which this node has by then.
     async fn last_event(&self) -> Result<u64, Unanswered> {
         self.check_open()?;
         self.read_now().await?;
-        Ok(self.machine.look(|state| state.table.seq()))
+        Ok(self.consensus.machine.read(|state| state.table.seq()))
     }
 }
 
@@ -132,25 +133,25 @@ impl<R: Runtime> EventStream<R> {
         if let Some(reason) = self.reset.take() {
             return Ok(WatchUpdate::Reset { seq: self.seq, reason });
         }
-        if self.has_told {
+        if self.has_sent {
             R::sleep(COALESCE).await;
-            self.has_told = false;
+            self.has_sent = false;
         }
         loop {
             self.inner.check_open()?;
             let mut last = self.inner.effects.last_event.watch();
             last.take();
-            let history = self.inner.machine.look(|state| state.table.event_history());
-            if let Some(told) = self.look(&history) {
-                self.has_told = true;
-                return Ok(told);
+            let history = self.inner.consensus.machine.read(|state| state.table.event_history());
+            if let Some(update) = self.collect(&history) {
+                self.has_sent = true;
+                return Ok(update);
             }
-            let closing = self.inner.is_draining.wait_for(|draining| *draining);
+            let closing = self.inner.node.is_draining.wait_for(|draining| *draining);
             R::select2(closing, last.changed()).await;
         }
     }
 
-    fn look(&mut self, history: &EventHistory) -> Option<WatchUpdate> {
+    fn collect(&mut self, history: &EventHistory) -> Option<WatchUpdate> {
         let Some(events) = history.after(self.seq) else {
             self.seq = history.seq();
             let reason = "the events since then are not kept any more";

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::runtime::histogram::{Distribution, Histogram, LatencyHistogram, Scale};
 
 /// Upper bounds for the commands in a log entry.
-const GROUP_BOUNDS: [u64; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
+const BATCH_BOUNDS: [u64; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
 /// Upper bounds for how long applying an entry takes, in microseconds.
 const APPLY_BOUNDS_US: [u64; 13] =
     [10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 250_000, 1_000_000];
@@ -28,7 +28,7 @@ pub(crate) struct Metrics {
     /// From the arrival of a read to the index that it has to see.
     pub(crate) read_index: LatencyHistogram,
     /// Commands in the groups that this node has put into the log.
-    pub(crate) batch_len: Histogram<{ GROUP_BOUNDS.len() }>,
+    pub(crate) batch_len: Histogram<{ BATCH_BOUNDS.len() }>,
     forwards: [AtomicU64; ForwardOutcome::ALL.len()],
     snapshots: [SnapshotCounters; SnapshotWork::ALL.len()],
 }
@@ -41,7 +41,7 @@ impl Default for Metrics {
             logged: LatencyHistogram::default(),
             forwarded: LatencyHistogram::default(),
             read_index: LatencyHistogram::default(),
-            batch_len: Histogram::new(Scale::Wholes, &GROUP_BOUNDS),
+            batch_len: Histogram::new(Scale::Wholes, &BATCH_BOUNDS),
             forwards: Default::default(),
             snapshots: Default::default(),
         }
@@ -209,10 +209,10 @@ mod tests {
 
     #[test]
     fn a_snapshot_that_failed_has_neither_a_size_nor_a_time() {
-        let measures = Metrics::default();
-        measures.snapshot::<io::Error>(SnapshotWork::Build, Duration::from_millis(40), Ok(100));
-        measures.snapshot(SnapshotWork::Build, Duration::from_secs(9), Err(io::Error::other("full")));
-        let measured = measures.read(Distribution::default());
+        let metrics = Metrics::default();
+        metrics.snapshot::<io::Error>(SnapshotWork::Build, Duration::from_millis(40), Ok(100));
+        metrics.snapshot(SnapshotWork::Build, Duration::from_secs(9), Err(io::Error::other("full")));
+        let measured = metrics.read(Distribution::default());
         let [build, install, _] = &measured.snapshots[..] else { panic!("{measured:?}") };
         assert_eq!((build.failed, build.bytes, build.times.count(), build.times.sum), (1, 100, 1, 0.04));
         assert_eq!((install.failed, install.times.count()), (0, 0));

@@ -5,8 +5,10 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures_util::FutureExt;
+use openraft_rt::Select2;
 
 use crate::runtime::env::Runtime;
 use crate::runtime::watch::Watched;
@@ -16,6 +18,10 @@ use crate::runtime::watch::Watched;
 pub(crate) struct Closing(Watched<bool>);
 
 impl Closing {
+    async fn cancels<R: Runtime>(self, task: impl Future<Output = ()> + Send) {
+        R::select2(self.closed(), task).await;
+    }
+
     /// Resolves once the replica is closing.
     pub(crate) async fn closed(&self) {
         self.0.wait_for(|closing| *closing).await;
@@ -40,32 +46,36 @@ enum End {
 pub(crate) struct Tasks<R: Runtime> {
     closing: Watched<bool>,
     /// The first task that has ended too early, and why.
-    lost: Watched<Option<String>>,
+    failure: Watched<Option<String>>,
     handles: Arc<Mutex<Vec<R::JoinHandle<()>>>>,
 }
 
 impl<R: Runtime> Tasks<R> {
     pub(crate) fn new() -> Self {
-        Self { closing: Watched::new(false), lost: Watched::new(None), handles: Arc::default() }
+        Self { closing: Watched::new(false), failure: Watched::new(None), handles: Arc::default() }
     }
 
     pub(crate) fn closing(&self) -> Closing {
         Closing(self.closing.clone())
     }
 
-    /// Starts a task that runs until the replica is closing, and ends by itself then. If it ends before, or panics, the
-    /// node must stop: see [`Tasks::lost`].
+    /// Starts a task that must run until the replica closes, which cancels it. See [`Tasks::failed`].
     pub(crate) fn start(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn(name, End::WithReplica, self.closing().cancels::<R>(task));
+    }
+
+    /// Like [`Tasks::start`], for a task that may finish.
+    pub(crate) fn start_finite(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn(name, End::WhenDone, self.closing().cancels::<R>(task));
+    }
+
+    /// Like [`Tasks::start`], for a task that watches [`Closing`] itself in order to clean up.
+    pub(crate) fn start_graceful(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.spawn(name, End::WithReplica, task);
     }
 
-    /// Starts a task that ends once it has done its work, or the replica is closing. If it panics, the node must stop.
-    pub(crate) fn start_finite(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.spawn(name, End::WhenDone, task);
-    }
-
     fn spawn(&self, name: &'static str, end: End, task: impl Future<Output = ()> + Send + 'static) {
-        let (closing, lost) = (self.closing.clone(), self.lost.clone());
+        let (closing, failure) = (self.closing.clone(), self.failure.clone());
         let handle = R::spawn(async move {
             let ended = AssertUnwindSafe(task).catch_unwind().await;
             let why = match &ended {
@@ -75,9 +85,9 @@ impl<R: Runtime> Tasks<R> {
                 }
                 Ok(()) => return,
             };
-            lost.change(|lost| {
-                let is_first = lost.is_none();
-                lost.get_or_insert(format!("{why}. That is a bug in this program. Start the node again"));
+            failure.change(|failure| {
+                let is_first = failure.is_none();
+                failure.get_or_insert(format!("{why}. That is a bug in this program. Start the node again"));
                 is_first
             });
             if let Err(panic) = ended {
@@ -88,14 +98,14 @@ impl<R: Runtime> Tasks<R> {
     }
 
     /// Resolves once a task has ended that must not have, with the reason.
-    pub(crate) async fn lost(&self) -> String {
-        let lost = self.lost.wait_for(Option::is_some).await;
-        lost.expect("that is what was waited for")
+    pub(crate) async fn failed(&self) -> String {
+        let failure = self.failure.wait_for(Option::is_some).await;
+        failure.expect("that is what was waited for")
     }
 
     /// The same, as it is now.
-    pub(crate) fn lost_by_now(&self) -> Option<String> {
-        self.lost.get()
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.failure.get()
     }
 
     /// Tells all tasks to end and waits until they have.
@@ -117,6 +127,11 @@ fn text_of(panic: &(dyn Any + Send)) -> &str {
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no reason given")
 }
 
+/// Sleeps, unless the replica closes. False if it does.
+pub(crate) async fn pause<R: Runtime>(closing: &Closing, span: Duration) -> bool {
+    matches!(R::select2(closing.closed(), R::sleep(span)).await, Select2::Second(()))
+}
+
 #[cfg(test)]
 mod tests {
     use openraft_rt_tokio::TokioRuntime;
@@ -131,7 +146,7 @@ mod tests {
     async fn a_task_that_panics_is_noted_with_its_name_and_reason() {
         let tasks = tasks();
         tasks.start("ticks", async { panic!("there is no {}", "time") });
-        let why = tasks.lost().await;
+        let why = tasks.failed().await;
         assert!(why.starts_with("the task `ticks` has panicked: there is no time."), "{why}");
         tasks.close().await;
     }
@@ -140,7 +155,7 @@ mod tests {
     async fn a_task_that_must_go_on_and_ends_is_noted() {
         let tasks = tasks();
         tasks.start("ticks", async {});
-        let why = tasks.lost().await;
+        let why = tasks.failed().await;
         assert!(why.starts_with("the task `ticks` has ended by itself."), "{why}");
     }
 
@@ -148,16 +163,17 @@ mod tests {
     async fn a_task_that_ends_in_time_is_not_noted() {
         let tasks = tasks();
         let closing = tasks.closing();
-        tasks.start("ticks", async move { closing.closed().await });
-        tasks.start_finite("settling in", async {});
+        tasks.start("claims", std::future::pending());
+        tasks.start_graceful("ticks", async move { closing.closed().await });
+        tasks.start_finite("registration", async {});
         tasks.close().await;
-        assert_eq!(tasks.lost_by_now(), None);
+        assert_eq!(tasks.failure(), None);
     }
 
     #[tokio::test]
     async fn a_task_that_panics_before_its_work_is_done_is_noted() {
         let tasks = tasks();
-        tasks.start_finite("settling in", async { panic!("no") });
-        assert!(tasks.lost().await.starts_with("the task `settling in` has panicked: no."));
+        tasks.start_finite("registration", async { panic!("no") });
+        assert!(tasks.failed().await.starts_with("the task `registration` has panicked: no."));
     }
 }

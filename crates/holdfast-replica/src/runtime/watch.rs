@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
+#[derive(Default)]
 struct State<T> {
     value: T,
     version: u64,
@@ -15,6 +16,7 @@ struct State<T> {
 }
 
 /// Holds the value. Cheap to clone: all clones hold the same.
+#[derive(Default)]
 pub(crate) struct Watched<T>(Arc<Mutex<State<T>>>);
 
 impl<T> Clone for Watched<T> {

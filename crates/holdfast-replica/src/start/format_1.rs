@@ -41,7 +41,8 @@ use crate::requests::calls::Consistency;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{CallError, CallKind, Disk, DiskLane, DiskOp, PeerAddress, PeerLane, Transport};
 use crate::runtime::settings::{Housekeeping, Timing};
-use crate::start::open::{OpenFolder, ReplicaParts};
+use crate::start::open::OpenFolder;
+use crate::start::wiring::ReplicaParts;
 use crate::storage::disk::{DiskStats, MemoryDisk, run};
 use crate::storage::identity::Identity;
 use crate::storage::log::{Log, LogLimits, LogPoint};
@@ -87,7 +88,7 @@ fn acquire(lock: &str, number: u8, wait_ms: u64) -> Op {
     })
 }
 
-fn first_group() -> Batch {
+fn first_batch() -> Batch {
     let ops = vec![
         Op::Found { cluster: ClusterId(CLUSTER) },
         Op::Register { node: CoreNodeId(1), storage: StorageId(STORAGE) },
@@ -96,13 +97,13 @@ fn first_group() -> Batch {
     Batch { now: ClusterTime(1_000), ops }
 }
 
-fn second_group() -> Batch {
+fn second_batch() -> Batch {
     Batch { now: ClusterTime(2_000), ops: vec![acquire("behind the snapshot", 2, 0)] }
 }
 
-fn bytes_of(group: &Batch) -> BatchBytes {
-    let mut encoder = BatchEncoder::new(group.now);
-    group.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
+fn bytes_of(batch: &Batch) -> BatchBytes {
+    let mut encoder = BatchEncoder::new(batch.now);
+    batch.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
     BatchBytes(encoder.finish().into())
 }
 
@@ -128,9 +129,9 @@ async fn write_folder() -> MemoryDisk {
     let entries = [
         entry(0, EntryPayload::Membership(membership())),
         entry(1, EntryPayload::Blank),
-        entry(2, EntryPayload::Normal(bytes_of(&first_group()))),
+        entry(2, EntryPayload::Normal(bytes_of(&first_batch()))),
         entry(3, EntryPayload::Blank),
-        entry(4, EntryPayload::Normal(bytes_of(&second_group()))),
+        entry(4, EntryPayload::Normal(bytes_of(&second_batch()))),
         entry(5, EntryPayload::Blank),
     ];
     let records = entries.iter().map(codec::encode_entry::<R>).collect();
@@ -138,7 +139,7 @@ async fn write_folder() -> MemoryDisk {
     durable(|done| log.truncate_after(Some(4), done)).await.unwrap();
     log.set_committed(codec::encode_committed::<R>(&codec::new_log_id::<R>(1, 4)));
     let mut table = LockTable::default();
-    table.apply(&first_group());
+    table.apply(&first_batch());
     let (files, _) = SnapshotFiles::open(disk.clone()).await.unwrap();
     let term = codec::encode_term::<R>(&codec::new_log_id::<R>(1, 3));
     let mut snapshot = files
@@ -333,9 +334,9 @@ async fn files_of_a_later_format_are_told_apart_from_damaged_ones() {
 async fn a_command_of_a_later_version_in_the_log_is_never_passed_over() {
     let disk = folder_of_the_first_day(|_, _| {}).await;
     let (log, _) = Log::open(disk.clone(), STORAGE).await.unwrap();
-    let mut group = BatchEncoder::new(ClusterTime(3_000)).finish();
-    group.extend([99, 1, 2, 3]);
-    let unknown = entry(5, EntryPayload::Normal(BatchBytes(group.into())));
+    let mut batch = BatchEncoder::new(ClusterTime(3_000)).finish();
+    batch.extend([99, 1, 2, 3]);
+    let unknown = entry(5, EntryPayload::Normal(BatchBytes(batch.into())));
     durable(|done| log.append(vec![codec::encode_entry::<R>(&unknown)], done)).await.unwrap();
     drop(log);
     let refused = open(&disk, range(1, 1)).await.err().unwrap();
@@ -357,7 +358,7 @@ fn hello() -> Hello {
 }
 
 fn operate(request: OperatorRequest) -> Bytes {
-    messages::encode(&OperateCall { may_pass_on: true, patience_ms: 4_500, request })
+    messages::encode(&OperateCall { may_forward: true, timeout_ms: 4_500, request })
 }
 
 /// One of everything that nodes say to each other.
@@ -368,7 +369,7 @@ fn said() -> Vec<(&'static str, Bytes)> {
         prev_log_id: log_id(6),
         entries: vec![
             entry(7, EntryPayload::Blank),
-            entry(8, EntryPayload::Normal(bytes_of(&second_group()))),
+            entry(8, EntryPayload::Normal(bytes_of(&second_batch()))),
             entry(9, EntryPayload::Membership(membership())),
         ],
         leader_commit: log_id(5),
@@ -396,7 +397,7 @@ fn said() -> Vec<(&'static str, Bytes)> {
         is_draining: false,
         storage: StorageId(STORAGE),
         heard_ms: vec![(1, Some(30)), (3, None)],
-        fitness: None,
+        disk_health: None,
         speaks: range(1, 1),
         stalled: Vec::new(),
         plain_callers: Vec::new(),
@@ -435,7 +436,7 @@ fn said() -> Vec<(&'static str, Bytes)> {
         ("chunk failed", messages::encode(&ChunkReply::Failed("full".into()))),
         ("propose", {
             let ops = vec![EncodedOp::new(&acquire("db", 3, 100)), EncodedOp::new(&acquire("web", 4, 0))];
-            messages::encode(&ProposeCall { patience_ms: 4_500, ops })
+            messages::encode(&ProposeCall { timeout_ms: 4_500, ops })
         }),
         ("propose answer", {
             let done = vec![Forwarded::Done(Ok(Answer::Done)), Forwarded::Done(Err(Rejection::NotHolder))];
@@ -492,7 +493,7 @@ fn what_nodes_said_on_the_first_day_is_understood() {
     let accepted = Reply::Accepted { version: ClusterVersion(1), hello: hello() };
     assert_eq!(Reply::decode(&body("accepted")), Ok(accepted));
     let appends = messages::decode::<AppendEntriesRequest<Types<R>>>(&said_then("append")[9..]).unwrap();
-    assert_eq!(appends.entries[1].payload, EntryPayload::Normal(bytes_of(&second_group())));
+    assert_eq!(appends.entries[1].payload, EntryPayload::Normal(bytes_of(&second_batch())));
     let asks = messages::decode::<VoteRequest<Types<R>>>(&said_then("vote")).unwrap();
     assert_eq!(asks.vote, VoteOf::<R>::new(4, 2));
     let call = messages::decode::<ProposeCall>(&said_then("propose")).unwrap();

@@ -10,15 +10,16 @@ use holdfast_tls::NodeTls;
 use openraft_rt_tokio::TokioRuntime;
 
 use crate::apply::metric_prefixes::MetricPrefixes;
-use crate::leader::own_membership::{Promotion, SeatWish};
+use crate::leader::own_membership::Promotion;
 use crate::network::{self, AddressBook, Peering, TcpTransport};
 use crate::requests::replica::Replica;
 use crate::requests::watch::EventStream;
 use crate::runtime::env::{Disk, DiskLane, NodeId};
 use crate::runtime::settings::{Housekeeping, Timing};
 use crate::start::directory::Directory;
-use crate::start::open::{OpenError, OpenFolder, ReplicaParts};
+use crate::start::open::{OpenError, OpenFolder};
 use crate::start::recover;
+use crate::start::wiring::ReplicaParts;
 use crate::storage::disk::{FolderDisk, OpenFolderError};
 use crate::storage::node_store::SledNodeStore;
 
@@ -115,19 +116,17 @@ pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
     directory.follow(&replica);
     let tasks = &replica.0.tasks;
     let (service, closing) = (replica.service(), tasks.closing());
-    tasks.start("peers", async move { network::serve(peering, listener, service, closing.closed()).await });
-    let wish = SeatWish { addr: options.announced, promotion: options.promotion };
-    let (seated, closing) = (replica.clone(), tasks.closing());
-    tasks.start_finite("seat", async move { seated.take_seat(wish, closing).await });
-    let (seated, closing) = (replica.clone(), tasks.closing());
-    tasks.start("membership", async move { seated.ask_about_seat(closing).await });
-    let (followed, closing) = (replica.clone(), tasks.closing());
-    tasks.start("identity", async move {
-        tokio::select! {
-            () = closing.closed() => {}
-            () = followed.update_identity(&identity) => {}
-        }
+    tasks.start_graceful("peers", async move {
+        network::serve(peering, listener, service, closing.closed()).await
     });
+    let members = &replica.0.members;
+    tasks.start_finite(
+        "own membership",
+        members.clone().update_own_membership(options.announced, options.promotion),
+    );
+    tasks.start("removal check", members.clone().detect_removal());
+    let followed = replica.clone();
+    tasks.start("identity", async move { followed.update_identity(&identity).await });
     Ok(replica)
 }
 

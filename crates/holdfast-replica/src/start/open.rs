@@ -2,56 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::Arc;
 
-use holdfast_core::{
-    Batch, ClusterId, ClusterVersion, DecodeError, NodeId as CoreNodeId, Op, Rejection, StorageId,
-    VersionRange,
-};
-use openraft_rt::Select2;
+use holdfast_core::{Batch, ClusterVersion, DecodeError, Op, StorageId, VersionRange};
 use rand::Rng as _;
-use tokio::sync::{broadcast, mpsc};
 
-use crate::apply::claims::Claims;
-use crate::apply::effects::Effects;
-use crate::apply::lock_counters::LockCounters;
-use crate::apply::metric_prefixes::MetricPrefixes;
-use crate::apply::waiters::Waiters;
-use crate::leader::bootstrap::Bootstrap;
-use crate::leader::members::Turns;
-use crate::leader::other_clusters::OtherClusters;
-use crate::leader::stalled_followers::FollowerProgress;
 use crate::network::compatibility::{START_ANOTHER, unsupported_version};
-use crate::network::{BootRecord, Hello, PeerIdentity, PeerStats};
-use crate::propose::driver::Driver;
+use crate::network::{BootRecord, Hello, PeerIdentity};
 use crate::raft::codec::{self, raised_by};
-use crate::raft::config::config;
-use crate::raft::leadership::Leadership;
-use crate::raft::listener::OnApplied;
-use crate::raft::log_store::{LogStore, durable};
-use crate::raft::network::Network;
-use crate::raft::pacing::Pace;
-use crate::raft::snapshots::{SnapshotStore, version_of};
-use crate::raft::state_machine::Machine;
-use crate::raft::types::Raft;
-use crate::requests::backup::BackupRoom;
-use crate::requests::read_index::Rounds;
-use crate::requests::replica::{About, Inner, Replica};
-use crate::runtime::env::{Disk, NodeId, Runtime, Transport, random_u128};
-use crate::runtime::metrics::Metrics;
-use crate::runtime::settings::{CALL_TIMEOUT, Housekeeping, Timing};
-use crate::runtime::tasks::Tasks;
+use crate::raft::log_store::durable;
+use crate::raft::snapshots::version_of;
+use crate::runtime::env::{Disk, NodeId, Runtime, random_u128};
 use crate::runtime::watch::Watched;
-use crate::start::directory::LeadersLogs;
-use crate::storage::disk::DiskStats;
 use crate::storage::identity::{Identity, IdentityError};
 use crate::storage::lineage::Lineage;
 use crate::storage::log::{Log, LogError, LogLimits, LogPoint, TrimmedTail, WHAT_TO_DO};
 use crate::storage::node_store::{NodeStore, check_high_water_mark};
 use crate::storage::snapshot_files::{FoundSnapshot, SnapshotFiles, Unsound};
-use crate::storage::space::Space;
 
 /// How much of the log is looked through at a time.
 const LOG_READ_BYTES: usize = 4 << 20;
@@ -121,7 +88,7 @@ impl OpenFolder {
             Some(identity) => identity,
             None => Identity::create(&*disk, node_id, random_u128::<R>()).await.map_err(damaged)?,
         };
-        check_spoken(identity.version, speaks)?;
+        check_supported(identity.version, speaks)?;
         let (log, report) =
             Log::open_with(disk.clone(), identity.storage_id, limits).await.map_err(bad_log)?;
         if report.fresh && identity.cluster_id.is_some() {
@@ -147,16 +114,16 @@ impl OpenFolder {
         if let Some(file) = snapshots.newest() {
             codec::decode_meta::<R>(file.meta()).map_err(damaged)?;
             version = version.max(version_of(&file).map_err(damaged)?);
-            check_spoken(version, speaks)?;
+            check_supported(version, speaks)?;
         }
         let mut registered = BTreeMap::new();
-        look_through(&log, |group| {
-            registered.extend(group.ops.iter().filter_map(|op| match op {
+        scan_batches(&log, |batch| {
+            registered.extend(batch.ops.iter().filter_map(|op| match op {
                 Op::Register { node, storage } => Some((node.0, *storage)),
                 _ => None,
             }));
             // Also what is not committed yet: better not to start than to stop in the middle.
-            raised_by(group).filter(|to| *to > version).try_for_each(|to| check_spoken(to, speaks))
+            raised_by(batch).filter(|to| *to > version).try_for_each(|to| check_supported(to, speaks))
         })?;
         let mut lineage = Lineage::load(&*disk);
         lineage.open(BootRecord { boot: log.boot(), mark: R::thread_rng().next_u64().max(1) });
@@ -186,7 +153,7 @@ impl OpenFolder {
 }
 
 /// Shows every group of the log, in order, until one is refused.
-fn look_through(log: &Log, mut look: impl FnMut(&Batch) -> Result<(), OpenError>) -> Result<(), OpenError> {
+fn scan_batches(log: &Log, mut look: impl FnMut(&Batch) -> Result<(), OpenError>) -> Result<(), OpenError> {
     let end = log.last().map_or(0, |last| last.index + 1);
     let mut next = log.first_index();
     while next < end {
@@ -201,11 +168,11 @@ fn look_through(log: &Log, mut look: impl FnMut(&Batch) -> Result<(), OpenError>
     Ok(())
 }
 
-fn damaged(error: impl std::fmt::Display) -> OpenError {
+pub(super) fn damaged(error: impl std::fmt::Display) -> OpenError {
     OpenError::Damaged(error.to_string())
 }
 
-fn check_spoken(version: ClusterVersion, speaks: VersionRange) -> Result<(), OpenError> {
+fn check_supported(version: ClusterVersion, speaks: VersionRange) -> Result<(), OpenError> {
     match speaks.contains(version) {
         true => Ok(()),
         false => Err(OpenError::OtherVersion(unsupported_version(
@@ -283,285 +250,6 @@ async fn align_log(log: &Log, snapshots: &SnapshotFiles) -> io::Result<()> {
     durable(|done| log.purge(index, id, done)).await
 }
 
-/// What a replica is made of.
-pub struct ReplicaParts {
-    /// Its folder.
-    pub folder: OpenFolder,
-    /// The way to its peers.
-    pub transport: Arc<dyn Transport>,
-    /// Names peers whose connections have ended, as those of a process do that was killed.
-    pub lost_peers: broadcast::Receiver<NodeId>,
-    /// The first members, by id with `HOST:PORT` for peers: whom a node without a cluster founds one with. Without any, it
-    /// waits until the leader of a cluster lets it in.
-    pub initial_cluster: BTreeMap<NodeId, String>,
-    /// What the disk has counted, for metrics.
-    pub log_disk_stats: Arc<DiskStats>,
-    /// What the network between the nodes has counted, for metrics.
-    pub peer_stats: Arc<PeerStats>,
-    /// How quickly a lost leader is noticed.
-    pub timing: Timing,
-    /// When the log is shortened.
-    pub housekeeping: Housekeeping,
-    /// Hears of everything that is applied, if anybody wants to.
-    pub on_applied: Option<OnApplied>,
-    /// Base URL that clients reach it by.
-    pub client_url: String,
-    /// Version of the program.
-    pub version: String,
-    /// What locks are counted by.
-    pub metric_prefixes: Arc<MetricPrefixes>,
-    /// This node's clock on the wall, in milliseconds since 1970. Only people are shown what it says.
-    pub wall_clock: fn() -> u64,
-}
-
-impl<R: Runtime> Replica<R> {
-    /// Starts a replica.
-    ///
-    /// # Errors
-    /// If the folder cannot be used, or the timing makes no sense.
-    pub async fn start(parts: ReplicaParts) -> Result<Self, OpenError> {
-        let OpenFolder { disk, node_store, identity, log, snapshots, speaks, lineage, .. } = parts.folder;
-        let node_id = identity.node_id;
-        let measures = Arc::<Metrics>::default();
-        let boot = u32::try_from(log.boot()).unwrap_or(u32::MAX);
-        let snapshots = SnapshotStore::<R>::new(snapshots, measures.clone());
-        let (errands, errands_in) = mpsc::unbounded_channel();
-        let core_id = CoreNodeId(node_id);
-        let waiters = Waiters::new(core_id, boot, errands.clone());
-        let counters = LockCounters::new(parts.metric_prefixes, log.last().map_or(0, |last| last.index));
-        let pace = Arc::<Pace>::default();
-        let effects = Arc::new(Effects::new(waiters, Claims::new(core_id, boot), counters, pace.clone()));
-        let failure = Watched::new(None);
-        let machine = Machine::open(
-            snapshots.clone(),
-            effects.clone(),
-            parts.on_applied,
-            speaks,
-            parts.housekeeping.ended_at_once,
-            failure.clone(),
-        )
-        .await
-        .map_err(damaged)?;
-        let slot = Arc::new(OnceLock::new());
-        let network = Network::new(parts.transport.clone(), slot.clone(), measures.clone(), pace.clone());
-        let config = config(parts.timing).map_err(OpenError::Refused)?;
-        let log_store = LogStore::new(log.clone(), measures.clone(), node_id, pace);
-        let raft =
-            Raft::<R>::new(node_id, config, network, log_store, machine.clone()).await.map_err(damaged)?;
-        let leadership = Arc::new(Leadership::new(node_id, parts.timing, raft.clone(), parts.wall_clock));
-        let _ = slot.set(Arc::downgrade(&leadership)); // The slot was made a few lines above.
-        let (proposals, driver) = Driver::new(
-            raft.clone(),
-            parts.transport.clone(),
-            leadership.clone(),
-            effects.clone(),
-            measures.clone(),
-        );
-        let (reads, rounds) =
-            Rounds::new(raft.clone(), parts.transport.clone(), leadership.clone(), measures.clone());
-        let inner = Arc::new(Inner {
-            node_id,
-            boot,
-            about: About {
-                client_url: parts.client_url,
-                version: parts.version,
-                storage: StorageId(identity.storage_id),
-                cluster: identity.cluster_id.clone(),
-            },
-            speaks,
-            raft,
-            machine,
-            effects,
-            leadership,
-            proposals,
-            reads,
-            transport: parts.transport,
-            disk,
-            log_disk_stats: parts.log_disk_stats,
-            peer_stats: parts.peer_stats,
-            measures,
-            timing: parts.timing,
-            node_store,
-            log,
-            snapshots,
-            tasks: Tasks::new(),
-            housekeeping: parts.housekeeping,
-            backups: BackupRoom::default(),
-            errands,
-            next_call: AtomicU32::new(1),
-            has_recovered: AtomicBool::new(false),
-            has_settled: AtomicBool::new(false),
-            space: Space::default(),
-            is_draining: Watched::new(false),
-            wall_clock: parts.wall_clock,
-            wall_clock_told_in: AtomicU64::new(0),
-            outdone: Watched::new(0),
-            turns: Turns::default(),
-            bootstrap: Bootstrap::new(parts.initial_cluster),
-            lineage,
-            leaders_logs: LeadersLogs::default(),
-            follower_progress: FollowerProgress::default(),
-            other_clusters: OtherClusters::default(),
-            removed: Watched::new(None),
-            failure,
-        });
-        start_tasks(&inner, driver, rounds, errands_in, identity);
-        let (me, closing, lost) = (inner.clone(), inner.tasks.closing(), parts.lost_peers);
-        inner.tasks.start("succession", async move {
-            let _ = R::select2(closing.closed(), me.watch_leader(lost)).await;
-        });
-        Ok(Self(inner))
-    }
-
-    /// Keeps the cluster id and the cluster version in `identity` up to date. Never returns.
-    pub async fn update_identity(&self, identity: &PeerIdentity) {
-        let formed = async {
-            if let Err(error) = identity.set_cluster(self.formed().await.0) {
-                self.0.failure.set(Some(error.to_string()));
-            }
-            std::future::pending::<()>().await;
-        };
-        let raised = async {
-            let mut version = ClusterVersion::FIRST;
-            loop {
-                identity.raise_version(version);
-                version = self.0.effects.version.wait_for(|now| *now > version).await;
-            }
-        };
-        R::select2(formed, raised).await;
-    }
-
-    /// Waits until the cluster id is known.
-    pub async fn formed(&self) -> ClusterId {
-        let progress = self.0.effects.progress.wait_for(|progress| progress.cluster.is_some()).await;
-        progress.cluster.expect("that is what was waited for")
-    }
-
-    /// The folder that a node has registered, as far as this replica knows.
-    pub fn storage_of(&self, node: NodeId) -> Option<StorageId> {
-        self.0.machine.look(|state| state.table.storage_of(CoreNodeId(node)))
-    }
-}
-
-fn start_tasks<R: Runtime>(
-    inner: &Arc<Inner<R>>,
-    driver: Driver<R>,
-    rounds: Rounds<R>,
-    errands: mpsc::UnboundedReceiver<Op>,
-    identity: Identity,
-) {
-    let tasks = &inner.tasks;
-    tasks.start("proposals", driver.run(tasks.closing()));
-    tasks.start("reads", rounds.run(tasks.closing()));
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start("leadership", async move { me.leadership.follow(&me.effects, closing).await });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start("heartbeats", async move { me.keep_in_touch(closing).await });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start("ticks", async move { me.tick(closing).await });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start("vouches", async move { me.vouch(closing).await });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start("claims", async move { me.check_claims(closing).await });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start("errands", async move { me.run_errands(errands, closing).await });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start("wall clock", async move { me.tell_wall_clock(closing).await });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start_finite("past", async move { me.append_history(closing).await });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start("housekeeping", async move { me.keep_house(closing).await });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start_finite("settling in", async move {
-        let _ = R::select2(closing.closed(), me.settle_in(identity)).await;
-    });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start_finite("beginning", async move {
-        let begun = R::select2(closing.closed(), me.begin_cluster()).await;
-        if let Select2::Second(Err(error)) = begun {
-            me.failure.set(Some(format!("the cluster cannot be founded: {error}")));
-        }
-    });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start_finite("lineage", async move {
-        let _ = R::select2(closing.closed(), me.keep_lineage()).await;
-    });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start("other clusters", async move { me.look_for_other_clusters(closing).await });
-    let (me, closing) = (inner.clone(), tasks.closing());
-    tasks.start("starts", async move { me.follow_starts(closing).await });
-    if inner.version() < inner.speaks.newest {
-        let (me, closing) = (inner.clone(), tasks.closing());
-        tasks.start_finite("version", async move { me.raise_version(closing).await });
-    }
-}
-
-impl<R: Runtime> Inner<R> {
-    /// What a node has to get done once after each start: recover, give the cluster its identity, say whose folder
-    /// this is.
-    async fn settle_in(&self, mut identity: Identity) {
-        let recovered = async {
-            while self.raft.wait_for_recovery(Some(Duration::from_secs(60))).await.is_err() {
-                if crate::leader::background::core_failure(&self.raft).is_some() {
-                    std::future::pending::<()>().await;
-                }
-            }
-            self.has_recovered.store(true, Ordering::Relaxed);
-        };
-        recovered.await;
-        let cluster = self.find_cluster().await;
-        if let Err(error) = identity.set_cluster_id(&*self.disk, &cluster.to_string()).await {
-            self.failure.set(Some(error.to_string()));
-            return;
-        }
-        let (index, bytes) = self.snapshots.newest();
-        self.high_water_mark(index, bytes); // A cluster begins with a snapshot.
-        if self.register(StorageId(identity.storage_id)).await {
-            self.has_settled.store(true, Ordering::Relaxed);
-            self.note_version(&mut identity).await;
-        }
-    }
-
-    /// The cluster's identity; the first leader makes it.
-    async fn find_cluster(&self) -> ClusterId {
-        let mut progress = self.effects.progress.watch();
-        loop {
-            if let Some(cluster) = progress.take().cluster {
-                return cluster;
-            }
-            if self.leadership.leading().is_some() {
-                let found = Op::Found { cluster: ClusterId(random_u128::<R>()) };
-                let _ = self.proposals.propose(&found, CALL_TIMEOUT).await; // Tried until somebody's is applied.
-            }
-            let pause = R::sleep(Duration::from_millis(100));
-            R::select2(progress.changed(), pause).await;
-        }
-    }
-
-    /// Ties this node's id to its folder, and stops the node if the id is tied to another one: then it is false.
-    async fn register(&self, storage: StorageId) -> bool {
-        let register = Op::Register { node: CoreNodeId(self.node_id), storage };
-        loop {
-            let known = self.machine.look(|state| state.table.storage_of(CoreNodeId(self.node_id)));
-            if known == Some(storage) {
-                return true;
-            }
-            match self.proposals.propose(&register, CALL_TIMEOUT).await {
-                Ok(Ok(_)) => return true,
-                Ok(Err(Rejection::ForeignStorage)) => {
-                    self.failure.set(Some(format!(
-                        "node id {} belongs to another data folder. Remove that node from the cluster, then let \
-                         this one join with an id that was never used",
-                        self.node_id
-                    )));
-                    return false;
-                }
-                Ok(Err(_)) | Err(_) => R::sleep(Duration::from_millis(200)).await,
-            }
-        }
-    }
-}
-
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -587,9 +275,12 @@ mod tests {
 
     use super::*;
     use crate::raft::founding::meta_of;
+    use crate::raft::snapshots::SnapshotStore;
     use crate::raft::types::{Entry, VoteOf};
     use crate::storage::disk::MemoryDisk;
     use crate::storage::log::LogRecord;
+    use holdfast_core::{ClusterId, NodeId as CoreNodeId};
+    use std::time::Duration;
 
     /// A log of entries 0 to 9 from term "b", and a snapshot up to 7 whose last entry is from term `id`.
     async fn opened(id: &'static str) -> (Log, SnapshotFiles) {

@@ -22,13 +22,13 @@ use crate::runtime::env::{Disk, DiskLane, DiskOp};
 
 /// Runs one job and waits until it is over.
 pub async fn run(disk: &dyn Disk, lane: DiskLane, ops: Vec<DiskOp>) -> io::Result<()> {
-    let (tell, told) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     let done = Box::new(move |result| {
         // Nobody listens any more if the waiting future was dropped; the job is done all the same.
-        let _ = tell.send(result);
+        let _ = sender.send(result);
     });
     disk.submit(lane, ops, done);
-    told.await.unwrap_or_else(|_| Err(io::Error::other("the disk dropped a job without an answer")))
+    receiver.await.unwrap_or_else(|_| Err(io::Error::other("the disk dropped a job without an answer")))
 }
 
 /// Reads exactly `len` bytes from `offset`.

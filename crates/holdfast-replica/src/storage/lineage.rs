@@ -200,16 +200,17 @@ mod tests {
 
     const STORAGE: StorageId = 7;
 
-    fn starts(marks: &[(u64, u64)]) -> Vec<BootRecord> {
+    fn last_boots(marks: &[(u64, u64)]) -> Vec<BootRecord> {
         marks.iter().map(|(boot, mark)| BootRecord { boot: *boot, mark: *mark }).collect()
     }
 
     /// What a node with these starts is to somebody who knows the last of those.
     fn judged(known: &[(u64, u64)], now: &[(u64, u64)]) -> BootOrder {
         let mut lineage = Lineage::default();
-        let boot = |starts: &[(u64, u64)]| starts.last().unwrap().0;
-        let marked =
-            |all: &[(u64, u64)]| starts(all).into_iter().filter(|start| start.mark != 0).collect::<Vec<_>>();
+        let boot = |last_boots: &[(u64, u64)]| last_boots.last().unwrap().0;
+        let marked = |all: &[(u64, u64)]| {
+            last_boots(all).into_iter().filter(|start| start.mark != 0).collect::<Vec<_>>()
+        };
         lineage.note_peer(1, STORAGE, boot(known), &marked(known));
         lineage.judge(1, STORAGE, boot(now), &marked(now))
     }
@@ -219,9 +220,9 @@ mod tests {
         let disk = MemoryDisk::new();
         assert_eq!(Lineage::load(&disk), Lineage::default());
         let mut lineage =
-            Lineage { ancestors: vec![3, 1], boots: starts(&[(1, 5), (2, 6)]), ..Lineage::default() };
+            Lineage { ancestors: vec![3, 1], boots: last_boots(&[(1, 5), (2, 6)]), ..Lineage::default() };
         lineage.former_members.insert(2, "10.0.0.2:7201".into());
-        lineage.note_peer(3, STORAGE, 9, &starts(&[(9, u64::MAX)]));
+        lineage.note_peer(3, STORAGE, 9, &last_boots(&[(9, u64::MAX)]));
         lineage.save(&disk).now_or_never().unwrap().unwrap();
         assert_eq!(Lineage::load(&disk), lineage);
         disk.flip(FILE, 30, 1);

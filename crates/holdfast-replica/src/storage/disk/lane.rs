@@ -87,11 +87,11 @@ impl Worker {
             while let Some(job) = taken.next() {
                 match appended_file(&job.ops).map(str::to_owned) {
                     Some(file) => {
-                        let mut group = vec![job];
+                        let mut batch = vec![job];
                         while let Some(next) = taken.next_if(|next| appended_file(&next.ops) == Some(&file)) {
-                            group.push(next);
+                            batch.push(next);
                         }
-                        self.run_group(&file, group);
+                        self.run_batch(&file, batch);
                     }
                     None => self.run_alone(job),
                 }
@@ -100,14 +100,14 @@ impl Worker {
     }
 
     /// Runs jobs that all append to one file and sync it, as one write and one sync.
-    fn run_group(&mut self, file: &str, group: Vec<Job>) {
+    fn run_batch(&mut self, file: &str, batch: Vec<Job>) {
         let result = self.open_for_work().and_then(|()| {
             let buffers =
-                group.iter().flat_map(|job| &job.ops).filter_map(appended_bytes).collect::<Vec<_>>();
+                batch.iter().flat_map(|job| &job.ops).filter_map(appended_bytes).collect::<Vec<_>>();
             let appended = self.append(file, &buffers).and_then(|()| self.sync(file));
             self.note(appended)
         });
-        for job in group {
+        for job in batch {
             (job.done)(again(&result));
         }
     }

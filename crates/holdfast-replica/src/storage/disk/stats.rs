@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::runtime::histogram::{Distribution, LatencyHistogram};
 
-/// A sync weighs so little in [`DiskStats::sync_lately`]: it takes some eight of them until it has changed.
+/// A sync weighs so little in [`DiskStats::recent_sync_time`]: it takes some eight of them until it has changed.
 const WEIGHT: u64 = 8;
 
 /// Running counters of one lane.
@@ -16,7 +16,7 @@ pub struct DiskStats {
     appends: AtomicU64,
     bytes: AtomicU64,
     syncs: LatencyHistogram,
-    lately_micros: AtomicU64,
+    recent_micros: AtomicU64,
     stuck: Mutex<Option<Stuck>>,
     lost: OnceLock<String>,
 }
@@ -64,8 +64,8 @@ impl DiskStats {
     }
 
     /// How long a sync takes of late: a mean in which the last ones weigh most.
-    pub fn sync_lately(&self) -> Duration {
-        Duration::from_micros(self.lately_micros.load(Ordering::Relaxed))
+    pub fn recent_sync_time(&self) -> Duration {
+        Duration::from_micros(self.recent_micros.load(Ordering::Relaxed))
     }
 
     /// What the lane waits for, if it cannot write for now.
@@ -97,9 +97,9 @@ impl DiskStats {
     pub(super) fn synced(&self, took: Duration) {
         self.syncs.count_span(took);
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX / WEIGHT);
-        let before = self.lately_micros.load(Ordering::Relaxed);
+        let before = self.recent_micros.load(Ordering::Relaxed);
         let lately = before - before / WEIGHT + micros / WEIGHT;
-        self.lately_micros.store(lately, Ordering::Relaxed);
+        self.recent_micros.store(lately, Ordering::Relaxed);
     }
 }
 
@@ -124,7 +124,7 @@ mod tests {
         let stats = DiskStats::default();
         let sync = |ms: u64, times: usize| {
             (0..times).for_each(|_| stats.synced(Duration::from_millis(ms)));
-            stats.sync_lately()
+            stats.recent_sync_time()
         };
         assert!(sync(1, 50) <= Duration::from_millis(1));
         assert!(sync(200, 1) < Duration::from_millis(30));

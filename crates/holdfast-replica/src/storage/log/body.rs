@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::{LogPoint, LogRecord};
+use super::entry::{LogPoint, LogRecord};
 
 /// One record of the log. The numbers of the kinds are on disk and never change their meaning.
 #[derive(Clone, Debug, PartialEq, Eq)]

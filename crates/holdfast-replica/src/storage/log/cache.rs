@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::LogRecord;
+use super::entry::LogRecord;
 
 /// So many purged entries stay readable while there is room: whoever applies entries may still be about to read some
 /// that a purge has just overtaken.

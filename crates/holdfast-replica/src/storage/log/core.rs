@@ -8,12 +8,12 @@ use bytes::{Bytes, BytesMut};
 
 use super::body::{HardState, Record};
 use super::cache::Cache;
+use super::entry::{LogFile, LogLimits, LogPoint, LogRecord};
+use super::error::invalid;
 use super::index::{Index, Location};
-use super::invalid;
 use super::read::ReadPlan;
 use super::record::{BODY_LEN_MAX, HEADER_LEN, Seal};
 use super::segment::{self, Segment};
-use super::{LogFile, LogLimits, LogPoint, LogRecord};
 use crate::runtime::env::DiskOp;
 use crate::storage::identity::StorageId;
 

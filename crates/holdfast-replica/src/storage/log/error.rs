@@ -72,3 +72,7 @@ pub struct TrimmedTail {
 fn near(index: &Option<u64>) -> String {
     index.map_or_else(|| "no entry is known".to_owned(), |index| format!("near entry {index}"))
 }
+
+pub(super) fn invalid(text: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, text)
+}

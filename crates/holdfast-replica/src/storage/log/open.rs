@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::LogLimits;
 use super::body::Record;
 use super::core::Core;
+use super::entry::LogLimits;
 use super::error::{LogError, OpenReport, TrimmedTail};
 use super::replay::{Rest, SegmentFile};
 use super::segment;

@@ -4,8 +4,8 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::LogRecord;
 use super::body::Record;
+use super::entry::LogRecord;
 use super::error::WHAT_TO_DO;
 use super::index::Location;
 use super::record::Seal;

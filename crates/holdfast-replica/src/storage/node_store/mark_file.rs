@@ -76,10 +76,10 @@ impl MarkFile {
     /// Ignores an older entry than the one that is known.
     pub(super) fn set(&self, high_water_mark: HighWaterMark) {
         let mut state = self.shared.state();
-        let is_news = state.newest.as_ref().is_none_or(|known| {
+        let is_new = state.newest.as_ref().is_none_or(|known| {
             known.point.index <= high_water_mark.point.index && *known != high_water_mark
         });
-        if is_news {
+        if is_new {
             state.newest = Some(high_water_mark);
             state.is_written = false;
             self.shared.changed.notify_one();

@@ -80,11 +80,11 @@ impl SledNodeStore {
         let (state, changed, history) = (Mutex::default(), Condvar::new(), OnceLock::new());
         let shared = Arc::new(Shared { state, changed, history });
         let worker = Worker::new(folder, shared.clone());
-        let (tell, opened) = channel();
+        let (sender, opened) = channel();
         let thread = thread::Builder::new().name("node-store".to_owned()).spawn(move || {
             let store = worker.open();
             // The opener may have given up; then `closing` is set.
-            let _ = tell.send(());
+            let _ = sender.send(());
             if let Some(store) = store {
                 worker.work(&store);
             }

@@ -19,8 +19,8 @@ use crate::storage::disk::owner::create_folder;
 /// Pause between two writes.
 const PAUSE: Duration = Duration::from_secs(1);
 /// For how long a store that was just closed may be locked.
-const LOCK_PATIENCE: Duration = Duration::from_secs(10);
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_EVERY: Duration = Duration::from_millis(10);
 /// The store is small.
 const CACHE_BYTES: u64 = 1 << 20;
 /// Of sled, within the data folder.
@@ -180,8 +180,8 @@ fn open_once_unlocked(config: &sled::Config) -> sled::Result<sled::Db> {
     let begun = Instant::now();
     loop {
         match config.open() {
-            Err(sled::Error::Io(error)) if is_locked(&error) && begun.elapsed() < LOCK_PATIENCE => {
-                thread::sleep(LOOK_AGAIN);
+            Err(sled::Error::Io(error)) if is_locked(&error) && begun.elapsed() < LOCK_TIMEOUT => {
+                thread::sleep(POLL_EVERY);
             }
             opened => return opened,
         }

@@ -1,0 +1,110 @@
+//! Tracks the last boot of each member, to detect copied and rolled-back data folders.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use holdfast_core::planted::{Bug, planted};
+
+use crate::network::{Hello, Refusal, RefusalReason};
+use crate::raft::consensus::Consensus;
+use crate::runtime::env::{NodeId, Runtime};
+use crate::runtime::local_node::LocalNode;
+use crate::storage::lineage::{BootOrder, KnownPeer, Lineage};
+use crate::storage::stores::Storage;
+
+/// A crash may cost a node the last few entries that it had stored. Its leader sends them again, and it does not vote before.
+const LOST_ENTRIES_MAX: u64 = 8;
+
+/// Checks a member's boot against its earlier ones.
+pub(crate) struct BootTracker<R: Runtime> {
+    pub(crate) node: Arc<LocalNode>,
+    pub(crate) consensus: Arc<Consensus<R>>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) leaders_logs: LeadersLogs,
+}
+
+impl<R: Runtime> BootTracker<R> {
+    /// Whether a member's folder is the one that goes on from what is known of it, and not a copy or an older state.
+    pub(crate) fn check_boot(&self, hello: &Hello) -> Result<(), Refusal> {
+        let Hello { node, storage, boot, boots, .. } = hello;
+        if planted(Bug::OlderCopyLetIn) {
+            return Ok(());
+        }
+        match self.storage.lineage.get().judge(*node, *storage, *boot, boots) {
+            BootOrder::Same => return Ok(()),
+            BootOrder::OlderCopy(known) => {
+                return Err(Refusal::new(RefusalReason::OlderCopy, older_copy(*node, *boot, known)));
+            }
+            BootOrder::Later => {}
+        }
+        let stored = self.stored_by(*node).unwrap_or(0);
+        if let Some(last) = hello.last_index.filter(|last| last + LOST_ENTRIES_MAX < stored) {
+            let text = format!(
+                "node {node} had stored the log up to entry {stored}, and now has it only up to entry {last}: its disk was \
+                 set back to an older state. Remove the node from the cluster, then let it join with an empty data \
+                 folder and an id that was never used"
+            );
+            return Err(Refusal::new(RefusalReason::LostEntries, text));
+        }
+        let leads = self.consensus.leadership.leading().is_some();
+        self.storage.lineage.change(|lineage| {
+            if leads {
+                lineage.note_peer(*node, *storage, *boot, boots);
+            }
+            lineage.learn_ancestors(&hello.ancestors) || leads
+        });
+        Ok(())
+    }
+
+    /// Why this node has to stop, if another node knows of a start of its folder that this folder does not.
+    pub(crate) fn newer_copy_in(&self, last_boots: &BTreeMap<NodeId, KnownPeer>) -> Option<String> {
+        let boots = self.storage.lineage.get().boots;
+        let boot = boots.last()?.boot;
+        let told = Lineage { peers: last_boots.clone(), ..Lineage::default() };
+        match told.judge(self.node.id, self.node.storage.0, boot, &boots) {
+            BootOrder::OlderCopy(known) if !planted(Bug::OlderCopyLetIn) => {
+                Some(older_copy(self.node.id, boot, known))
+            }
+            _ => None,
+        }
+    }
+
+    /// The last starts of all members, as this node knows them, its own included.
+    pub(crate) fn last_boots(&self) -> BTreeMap<NodeId, KnownPeer> {
+        let lineage = self.storage.lineage.get();
+        let mut last_boots = lineage.peers;
+        if let Some(record) = lineage.boots.last() {
+            let own = KnownPeer { storage: self.node.storage.0, record: *record };
+            last_boots.insert(self.node.id, own);
+        }
+        last_boots
+    }
+
+    /// Up to which committed entry a member had its log on its disk, as far as this node was told.
+    pub(crate) fn stored_by(&self, node: NodeId) -> Option<u64> {
+        self.consensus.leadership.stored_at(node).max(self.leaders_logs.get(node))
+    }
+}
+
+/// Up to which entry those who have led this node had their log on their disks.
+#[derive(Debug, Default)]
+pub(crate) struct LeadersLogs(Mutex<BTreeMap<NodeId, u64>>);
+
+impl LeadersLogs {
+    pub(crate) fn note(&self, leader: NodeId, stored: u64) {
+        self.0.lock().expect("no code panics while it holds this").insert(leader, stored);
+    }
+
+    fn get(&self, leader: NodeId) -> Option<u64> {
+        self.0.lock().expect("no code panics while it holds this").get(&leader).copied()
+    }
+}
+
+fn older_copy(node: NodeId, boot: u64, known: KnownPeer) -> String {
+    format!(
+        "node {node}'s data folder is an older copy: another copy of it was started since (start {}, this one is start \
+         {boot}). Stop the node that has this one, and delete the folder. If it is the one to keep, remove node {node} \
+         from the cluster and let it join with an empty folder and an id that was never used",
+        known.record.boot
+    )
+}

@@ -1,0 +1,87 @@
+//! Status reports that nodes ask of each other.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use openraft::rt::WatchReceiver;
+use openraft_rt::Instant as _;
+
+use crate::apply::effects::Effects;
+use crate::leader::stalled_followers::FollowerProgress;
+use crate::network::PeerStats;
+use crate::network::messages::{DiskHealth, NodeReport};
+use crate::raft::consensus::Consensus;
+use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
+use crate::runtime::local_node::LocalNode;
+use crate::storage::stores::Storage;
+
+/// A member that does not answer within this time is shown without what only it knows.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Builds this node's report and fetches those of its peers.
+pub(crate) struct Reports<R: Runtime> {
+    pub(crate) node: Arc<LocalNode>,
+    pub(crate) consensus: Arc<Consensus<R>>,
+    pub(crate) effects: Arc<Effects>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) peer_stats: Arc<PeerStats>,
+    pub(crate) followers: FollowerProgress<R>,
+}
+
+impl<R: Runtime> Reports<R> {
+    /// What this node says of itself.
+    pub(crate) fn own(&self) -> NodeReport {
+        NodeReport {
+            client_url: self.node.client_url.clone(),
+            version: self.node.version.clone(),
+            applied_index: self.effects.progress.get().position.index,
+            leads: self.consensus.raft.is_leader(),
+            is_draining: self.node.is_draining.get(),
+            storage: self.node.storage,
+            heard_ms: self.heard_ms(),
+            speaks: self.node.speaks,
+            disk_health: Some(self.disk_health()),
+            stalled: self.followers.stalled(),
+            plain_callers: self.peer_stats.plain_callers.list(),
+        }
+    }
+
+    /// What another node says of itself; none if it does not answer.
+    pub(crate) async fn of(&self, peer: &PeerAddress) -> Option<NodeReport> {
+        if peer.node == self.node.id {
+            return Some(self.own());
+        }
+        let (lane, kind) = (PeerLane::Forward, CallKind::Status);
+        let answer = self.transport.call(peer, lane, kind, Bytes::new(), REPORT_TIMEOUT).await;
+        NodeReport::decode(&answer.ok()?)
+    }
+
+    /// How long ago this node has heard from each of the others, if it leads.
+    fn heard_ms(&self) -> Vec<(NodeId, Option<u64>)> {
+        let metrics = self.consensus.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let now = R::Instant::now();
+        let ago =
+            |at: R::Instant| u64::try_from(now.saturating_duration_since(at).as_millis()).unwrap_or(u64::MAX);
+        let others = metrics.heartbeat.iter().flatten().filter(|(node, _)| **node != self.node.id);
+        others.map(|(node, at)| (*node, at.as_ref().map(|at| ago(**at)))).collect()
+    }
+
+    /// How long ago each of the others has answered, if this node leads; for how long it has led if one has not yet.
+    pub(crate) fn follower_silence(&self) -> BTreeMap<NodeId, Duration> {
+        let Some(leading) = self.consensus.leadership.leading() else { return BTreeMap::new() };
+        let heard = self.heard_ms().into_iter();
+        heard.map(|(node, ms)| (node, ms.map_or_else(|| leading.span(), Duration::from_millis))).collect()
+    }
+
+    pub(crate) fn disk_health(&self) -> DiskHealth {
+        let sync = self.storage.log_disk_stats.recent_sync_time();
+        DiskHealth {
+            is_stuck: self.storage.log_disk_stats.stuck().is_some(),
+            sync_us: u64::try_from(sync.as_micros()).unwrap_or(u64::MAX),
+        }
+    }
+}

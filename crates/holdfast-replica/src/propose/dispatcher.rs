@@ -1,0 +1,54 @@
+//! What a batch needs once it has left the driver, and its way back for a retry.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::planted::{Bug, planted};
+use tokio::sync::mpsc;
+
+use crate::propose::queue::{Pending, ProposalStats};
+use crate::raft::leadership::Leadership;
+use crate::raft::state_machine::Raft;
+use crate::runtime::env::{Runtime, Transport};
+use crate::runtime::metrics::Metrics;
+
+/// What the ways out of the driver need.
+pub(super) struct Dispatcher<R: Runtime> {
+    pub(super) raft: Raft<R>,
+    pub(super) transport: Arc<dyn Transport>,
+    pub(super) leadership: Arc<Leadership<R>>,
+    pub(super) retries: mpsc::UnboundedSender<Vec<Pending<R>>>,
+    pub(super) stats: Arc<ProposalStats>,
+    pub(super) metrics: Arc<Metrics>,
+}
+
+impl<R: Runtime> Clone for Dispatcher<R> {
+    fn clone(&self) -> Self {
+        Self {
+            raft: self.raft.clone(),
+            transport: self.transport.clone(),
+            leadership: self.leadership.clone(),
+            retries: self.retries.clone(),
+            stats: self.stats.clone(),
+            metrics: self.metrics.clone(),
+        }
+    }
+}
+
+impl<R: Runtime> Dispatcher<R> {
+    /// Commands that have got no answer try again, in their order, until their deadline.
+    pub(super) fn retry(&self, mut batch: Vec<Pending<R>>, is_tried: bool) {
+        batch.retain(Pending::is_awaited);
+        for pending in &mut batch {
+            pending.is_tried |= is_tried && !planted(Bug::UnknownTakenForNoEffect);
+        }
+        // The driver is gone only when the replica closes: dropping them tells their callers.
+        let _ = self.retries.send(batch);
+    }
+
+    /// Whoever leads is out of reach, or does not lead, or not yet: the next try waits until that may have changed.
+    pub(super) async fn retry_after_pause(&self, batch: Vec<Pending<R>>, is_tried: bool) {
+        R::sleep(Duration::from_millis(10)).await;
+        self.retry(batch, is_tried);
+    }
+}

@@ -1,0 +1,124 @@
+//! The running Raft instance, and queries on its state.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use holdfast_core::{NodeId as CoreNodeId, StorageId};
+use openraft::Membership;
+use openraft::impls::BasicNode;
+use openraft::rt::WatchReceiver;
+
+use crate::network::messages::OperatorRequest;
+use crate::raft::leadership::Leadership;
+use crate::raft::snapshots::SnapshotStore;
+use crate::raft::state_machine::{Raft, StateMachine};
+use crate::raft::types::LogId;
+use crate::runtime::env::{NodeId, PeerAddress, Runtime};
+
+/// openraft together with its state machine and snapshots.
+pub(crate) struct Consensus<R: Runtime> {
+    pub(crate) id: NodeId,
+    pub(crate) raft: Raft<R>,
+    pub(crate) machine: StateMachine<R>,
+    pub(crate) snapshots: SnapshotStore<R>,
+    pub(crate) leadership: Arc<Leadership<R>>,
+}
+
+impl<R: Runtime> Consensus<R> {
+    /// Why openraft has stopped, if it has.
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.raft.metrics().borrow_watched().running_state.as_ref().err().map(ToString::to_string)
+    }
+
+    /// The data folder that is registered for `node`.
+    pub(crate) fn storage_of(&self, node: NodeId) -> Option<StorageId> {
+        self.machine.read(|state| state.table.storage_of(CoreNodeId(node)))
+    }
+
+    /// All members except this node.
+    pub(crate) fn others(&self) -> Vec<PeerAddress> {
+        self.membership().peers().filter(|peer| peer.node != self.id).collect()
+    }
+
+    pub(crate) fn membership(&self) -> MemberList {
+        let metrics = self.raft.metrics();
+        MemberList(metrics.borrow_watched().membership_config.membership().clone())
+    }
+
+    /// Whether a node was a member and is none any more. Its id never comes back.
+    pub(crate) fn was_removed(&self, node: NodeId) -> bool {
+        self.machine.read(|state| {
+            state.table.storage_of(CoreNodeId(node)).is_some()
+                && state.membership.membership().get_node(&node).is_none()
+        })
+    }
+
+    pub(crate) fn lag_of(&self, node: NodeId) -> Option<u64> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let matching = metrics.replication.as_ref()?.get(&node)?.as_ref()?.index;
+        Some(metrics.last_log_index.unwrap_or(0).saturating_sub(matching))
+    }
+
+    /// Whether this node has voted for another one in this term, or in a later one for anybody.
+    pub(crate) fn never_leads_in(&self, term: u64) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let voted = openraft::vote::RaftVote::leader_id(&metrics.vote);
+        voted.term > term || (voted.term == term && voted.voted_for != self.id)
+    }
+
+    /// How far this node is, of what it knows to be committed anywhere.
+    pub(crate) fn applied_of_committed(&self) -> (u64, u64) {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let index = |at: &Option<LogId<R>>| at.as_ref().map_or(0, |at| at.index);
+        let applied = index(&metrics.last_applied);
+        (applied, index(&metrics.cluster_committed).max(applied))
+    }
+
+    pub(crate) async fn stopped(&self) -> String {
+        let mut metrics = self.raft.server_metrics();
+        loop {
+            if let Some(why) = self.failure() {
+                return why;
+            }
+            if metrics.changed().await.is_err() {
+                return self.failure().unwrap_or_else(|| "the core has stopped".into());
+            }
+        }
+    }
+}
+
+/// The members as this node has them.
+pub(crate) struct MemberList(Membership<NodeId, BasicNode>);
+
+impl MemberList {
+    /// Voters and learners, ordered by id.
+    pub(crate) fn peers(&self) -> impl Iterator<Item = PeerAddress> {
+        self.0.nodes().map(|(node, known)| PeerAddress { node: *node, addr: known.addr.clone() })
+    }
+
+    pub(crate) fn addr(&self, node: NodeId) -> Option<&str> {
+        self.0.get_node(&node).map(|known| known.addr.as_str())
+    }
+
+    pub(crate) fn is_joint(&self) -> bool {
+        self.0.get_joint_config().len() > 1
+    }
+
+    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
+        self.0.voter_ids().collect()
+    }
+
+    /// Whether this very change was begun and is not finished: while it is, the old voters and the new ones both count.
+    pub(crate) fn is_in_progress(&self, request: &OperatorRequest) -> bool {
+        let configs = self.0.get_joint_config();
+        let [before, after] = &configs[..] else { return false };
+        match request {
+            OperatorRequest::Remove { node, .. } => before.contains(node) && !after.contains(node),
+            OperatorRequest::Promote { node } => !before.contains(node) && after.contains(node),
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Both sides of a claim: the leader confirms a grant from the queue before the client hears of it.
+
+use std::time::Duration;
+
+use crate::network::messages::{self, ClaimCall, ClaimReply};
+use crate::raft::leadership::Leader;
+use crate::requests::components::Components;
+use crate::runtime::env::{CallKind, PeerLane, Runtime};
+
+/// One try to claim a grant; another follows.
+const CLAIM_TIMEOUT: Duration = Duration::from_millis(700);
+/// How long a leader waits to be as far as the node that claims a grant.
+const APPLY_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl<R: Runtime> Components<R> {
+    pub(crate) async fn claim_once(&self, call: &ClaimCall) -> ClaimReply {
+        match self.consensus.leadership.leader() {
+            Leader::Me(_) => self.answer_claim(call).await,
+            Leader::Other(leader) => {
+                let body = messages::encode(call);
+                let lane = PeerLane::Forward;
+                let answer = self.transport.call(&leader, lane, CallKind::Claim, body, CLAIM_TIMEOUT).await;
+                answer.ok().and_then(|bytes| messages::decode(&bytes)).unwrap_or(ClaimReply::NotLeader)
+            }
+            Leader::Nobody(_) => ClaimReply::NotLeader,
+        }
+    }
+
+    /// Whether a grant from the queue stands, as the leader knows it (see [`crate::apply::claims`]).
+    pub(crate) async fn answer_claim(&self, call: &ClaimCall) -> ClaimReply {
+        let Some(leading) = self.consensus.leadership.leading() else { return ClaimReply::NotLeader };
+        if !self.effects.wait_until_applied::<R>(call.index, APPLY_TIMEOUT).await {
+            return ClaimReply::NotLeader;
+        }
+        // With the state locked: a grant that is looked up here cannot be taken back in between.
+        self.consensus.machine.read(|state| {
+            if state.position().term > leading.term {
+                return ClaimReply::NotLeader;
+            }
+            let stands =
+                state.table.is_held_by(&call.lock, call.fence) && self.effects.claims.confirm(call.fence);
+            if stands { ClaimReply::Confirmed } else { ClaimReply::Refused }
+        })
+    }
+}

@@ -1,0 +1,212 @@
+//! The members and the health of the cluster, as this node sees them.
+
+use futures_util::future::join_all;
+use holdfast_core::{ClusterVersion, VersionRange};
+use openraft::rt::WatchReceiver;
+
+use crate::leader::versions::{self, Upgrade};
+use crate::network::PlainCaller;
+use crate::network::messages::{NodeReport, Stalled};
+use crate::raft::leadership::Leader;
+use crate::requests::readiness::LAG_WARNING;
+use crate::requests::replica::Replica;
+use crate::runtime::env::{NodeId, PeerAddress, Runtime};
+
+/// The cluster, as this node sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterStatus {
+    /// 32 hexadecimal digits; None before the cluster is born.
+    pub cluster_id: Option<String>,
+    /// This node.
+    pub node_id: NodeId,
+    /// The leader, if one is known.
+    pub leader_id: Option<NodeId>,
+    /// This node's term.
+    pub term: u64,
+    /// What the cluster is at, as far as this node has applied.
+    pub version: ClusterVersion,
+    /// The version that it will be raised to, if a member speaks a newer one.
+    pub upgrade: Option<Upgrade>,
+    /// All members, by id.
+    pub members: Vec<Member>,
+    /// How well it can do its work.
+    pub health: ClusterHealth,
+}
+
+/// One member of the cluster, as this node knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    /// Its id.
+    pub id: NodeId,
+    /// Its role; None where it did not answer.
+    pub role: Option<Role>,
+    /// Whether it has a vote.
+    pub voter: bool,
+    /// `HOST:PORT` for peers.
+    pub peer_addr: String,
+    /// Base URL for clients; None where it did not answer.
+    pub client_url: Option<String>,
+    /// Version of its program; None where it did not answer.
+    pub version: Option<String>,
+    /// The cluster versions that its program speaks; None where it did not answer.
+    pub speaks: Option<VersionRange>,
+    /// The last log index that it has applied; None where it did not answer.
+    pub applied_index: Option<u64>,
+    /// How many log entries it has applied less than the leader; None where one of them did not answer.
+    pub lag: Option<u64>,
+    /// How long ago the leader has last heard from it, in milliseconds; None where that is not known.
+    pub last_seen_ms: Option<u64>,
+    /// Who connects to it without TLS although it has certificates.
+    pub plain_callers: Vec<PlainCaller>,
+}
+
+/// The role of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It leads.
+    Leader,
+    /// It votes and follows.
+    Follower,
+    /// It follows and has no vote.
+    Learner,
+    /// It asks for votes.
+    Candidate,
+}
+
+/// How the cluster is, and why.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterHealth {
+    /// In a word.
+    pub status: HealthStatus,
+    /// For people; empty if all is well.
+    pub reasons: Vec<String>,
+}
+
+/// How well the cluster can do its work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HealthStatus {
+    /// All members do their part.
+    Ok,
+    /// It serves, but something is wrong.
+    Degraded,
+    /// It does not serve, as far as this node knows.
+    Down,
+}
+
+impl<R: Runtime> Replica<R> {
+    /// The cluster as this node sees it; asks the members what they say of themselves, for half a second at most.
+    pub async fn cluster(&self) -> ClusterStatus {
+        let inner = &self.0;
+        // Not whom openraft remembers: a leader that has lost its majority leads nobody.
+        let leader_id = match inner.consensus.leadership.leader() {
+            Leader::Me(_) => Some(inner.node.id),
+            Leader::Other(leader) => Some(leader.node),
+            Leader::Nobody(_) => None,
+        };
+        let term = inner.consensus.raft.metrics().borrow_watched().current_term;
+        let membership = inner.consensus.membership();
+        let (is_changing, voters) = (membership.is_joint(), membership.voters());
+        let peers: Vec<_> =
+            membership.peers().map(|peer| (peer.clone(), voters.contains(&peer.node))).collect();
+        let reports = join_all(peers.iter().map(|(peer, _)| inner.reports.of(peer))).await;
+        let of_leader = peers.iter().zip(&reports).find(|((peer, _), _)| Some(peer.node) == leader_id);
+        let of_leader = of_leader.and_then(|(_, report)| report.clone());
+        let members: Vec<_> = peers
+            .into_iter()
+            .zip(&reports)
+            .map(|((peer, voter), report)| {
+                member(peer, voter, report.as_ref(), of_leader.as_ref(), leader_id)
+            })
+            .collect();
+        let mut others = inner.other_clusters.reasons();
+        others.extend(of_leader.iter().flat_map(|leader| &leader.stalled).map(Stalled::describe));
+        let health = health(inner.obstacle(), leader_id, is_changing, others, &members, &reports);
+        let cluster = inner.effects.progress.get().cluster;
+        let spoken: Vec<_> = members.iter().map(|member| (member.id, member.speaks)).collect();
+        ClusterStatus {
+            cluster_id: cluster.map(|id| id.to_string()),
+            node_id: inner.node.id,
+            leader_id,
+            term,
+            version: inner.effects.version.get(),
+            upgrade: versions::upgrade(inner.effects.version.get(), &spoken),
+            members,
+            health,
+        }
+    }
+}
+
+fn member(
+    peer: PeerAddress,
+    voter: bool,
+    report: Option<&NodeReport>,
+    of_leader: Option<&NodeReport>,
+    leader_id: Option<NodeId>,
+) -> Member {
+    let leads = leader_id == Some(peer.node);
+    let role = match report {
+        None => None,
+        Some(report) if report.leads && leads => Some(Role::Leader),
+        Some(_) if voter => Some(Role::Follower),
+        Some(_) => Some(Role::Learner),
+    };
+    let heard = of_leader.and_then(|leader| leader.heard_ms.iter().find(|(node, _)| *node == peer.node));
+    let applied = |report: &NodeReport| report.applied_index;
+    Member {
+        id: peer.node,
+        role,
+        voter,
+        peer_addr: peer.addr,
+        plain_callers: report.map(|report| report.plain_callers.clone()).unwrap_or_default(),
+        client_url: report.map(|report| report.client_url.clone()),
+        version: report.map(|report| report.version.clone()),
+        speaks: report.map(|report| report.speaks),
+        applied_index: report.map(applied),
+        lag: report.map(applied).zip(of_leader.map(applied)).map(|(own, leads)| leads.saturating_sub(own)),
+        last_seen_ms: if leads { report.map(|_| 0) } else { heard.and_then(|(_, ms)| *ms) },
+    }
+}
+
+/// What keeps the cluster from being as well as it could be.
+fn health(
+    obstacle: Option<String>,
+    leader_id: Option<NodeId>,
+    is_changing: bool,
+    more: Vec<String>,
+    members: &[Member],
+    reports: &[Option<NodeReport>],
+) -> ClusterHealth {
+    let mut reasons = Vec::new();
+    if leader_id.is_none() {
+        reasons.push(obstacle.unwrap_or_else(|| "no leader with a majority is known".into()));
+    }
+    if is_changing {
+        reasons.push("a change of the members is under way".into());
+    }
+    reasons.extend(more);
+    for (member, report) in members.iter().zip(reports) {
+        let (id, what) = (member.id, if member.voter { "node" } else { "learner" });
+        match report {
+            None => {
+                let since = member.last_seen_ms.map(|ms| format!(", last heard of {} s ago", ms / 1000));
+                reasons.push(format!("{what} {id} does not answer{}", since.unwrap_or_default()));
+            }
+            Some(report) if report.is_draining => reasons.push(format!("{what} {id} is shutting down")),
+            Some(_) => {}
+        }
+        if let Some(lag) = member.lag.filter(|lag| *lag > LAG_WARNING) {
+            reasons.push(format!("{what} {id} is {lag} log entries behind the leader"));
+        }
+    }
+    let voters = || members.iter().filter(|member| member.voter);
+    let answering = voters().filter(|member| member.role.is_some()).count();
+    if answering < voters().count() && answering == voters().count() / 2 + 1 {
+        reasons.push("if one more voter fails, the cluster stops".into());
+    }
+    let status = match (leader_id, reasons.is_empty()) {
+        (None, _) => HealthStatus::Down,
+        (Some(_), false) => HealthStatus::Degraded,
+        (Some(_), true) => HealthStatus::Ok,
+    };
+    ClusterHealth { status, reasons }
+}

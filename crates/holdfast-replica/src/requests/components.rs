@@ -1,0 +1,114 @@
+//! The components that requests use, and the checks that all requests share.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+
+use holdfast_core::{ClusterTime, Op, Outcome};
+use tokio::sync::Semaphore;
+
+use crate::apply::effects::Effects;
+use crate::leader::background::Housekeeper;
+use crate::leader::boots::BootTracker;
+use crate::leader::bootstrap::Bootstrap;
+use crate::leader::clock::LeaderClock;
+use crate::leader::fast_election::FastElection;
+use crate::leader::leader_transfer::LeaderTransfer;
+use crate::leader::members::Members;
+use crate::leader::other_clusters::OtherClusters;
+use crate::leader::reports::Reports;
+use crate::network::PeerStats;
+use crate::propose::error::Unanswered;
+use crate::propose::queue::Proposals;
+use crate::raft::consensus::Consensus;
+use crate::raft::leadership::Leader;
+use crate::requests::read_index::Reads;
+use crate::runtime::env::{Runtime, Transport};
+use crate::runtime::local_node::LocalNode;
+use crate::runtime::metrics::Metrics;
+use crate::runtime::request_timing::{self, StepKind};
+use crate::runtime::settings::CALL_TIMEOUT;
+use crate::runtime::tasks::Tasks;
+use crate::storage::stores::Storage;
+
+/// Handles to the lower layers. Only `requests` and `start` see all of them.
+pub(crate) struct Components<R: Runtime> {
+    pub(crate) node: Arc<LocalNode>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) consensus: Arc<Consensus<R>>,
+    pub(crate) effects: Arc<Effects>,
+    pub(crate) proposals: Proposals<R>,
+    pub(crate) reads: Reads<R>,
+    pub(crate) clock: Arc<LeaderClock<R>>,
+    pub(crate) reports: Arc<Reports<R>>,
+    pub(crate) transfer: Arc<LeaderTransfer<R>>,
+    pub(crate) members: Arc<Members<R>>,
+    pub(crate) boots: Arc<BootTracker<R>>,
+    pub(crate) bootstrap: Arc<Bootstrap<R>>,
+    pub(crate) election: Arc<FastElection<R>>,
+    pub(crate) other_clusters: Arc<OtherClusters<R>>,
+    pub(crate) housekeeper: Arc<Housekeeper<R>>,
+    pub(crate) peer_stats: Arc<PeerStats>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) tasks: Tasks<R>,
+    /// Limits concurrent backups.
+    pub(crate) backups: Arc<Semaphore>,
+    /// Numbers the acquire calls. Wraps around.
+    pub(crate) next_call: AtomicU32,
+}
+
+impl<R: Runtime> Components<R> {
+    pub(crate) fn check_open(&self) -> Result<(), Unanswered> {
+        if self.node.is_draining.get() {
+            return Err(Unanswered::Closing);
+        }
+        // The cluster may have begun since this node last looked at what was in its way.
+        self.bootstrap.check().or_else(|refused| match self.consensus.leadership.leader() {
+            Leader::Nobody(_) => Err(refused),
+            _ => Ok(()),
+        })
+    }
+
+    /// Whether something new may be taken.
+    pub(crate) fn check_space(&self) -> Result<(), Unanswered> {
+        match self.storage.space.is_short() {
+            true => Err(Unanswered::NoSpace(format!("node {} has nearly none left", self.node.id))),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether anything can be put into the log of this node, if that is where it has to go.
+    pub(crate) fn check_room(&self) -> Result<(), Unanswered> {
+        match self.storage.space.is_full() && self.consensus.leadership.leading().is_some() {
+            true => Err(Unanswered::NoSpace(format!("node {} leads and has none left", self.node.id))),
+            false => Ok(()),
+        }
+    }
+
+    /// Why this replica has stopped by itself, if it has: of several reasons the one that the others follow from.
+    pub(crate) fn failure(&self) -> Option<String> {
+        let reported = || self.node.failure.get().or_else(|| self.consensus.failure());
+        self.storage.log_disk_stats.lost().or_else(reported).or_else(|| self.tasks.failure())
+    }
+
+    pub(crate) async fn propose(&self, op: Op) -> Result<Outcome, Unanswered> {
+        self.check_open()?;
+        self.check_room()?;
+        self.proposals.propose(&op, CALL_TIMEOUT).await
+    }
+
+    /// Waits until this node's state shows everything that was answered before now; gives the leader's cluster time.
+    pub(crate) async fn read_now(&self) -> Result<ClusterTime, Unanswered> {
+        let reached = async {
+            let asking = request_timing::step::<R>(StepKind::ReadIndex);
+            let point = self.reads.point(false).await?;
+            drop(asking);
+            let _step = request_timing::step::<R>(StepKind::ApplyWait);
+            self.effects.progress.wait_for(|progress| progress.position.index >= point.index).await;
+            Ok(point.now)
+        };
+        R::timeout(CALL_TIMEOUT, reached)
+            .await
+            .unwrap_or_else(|_| Err(Unanswered::NoLeader("no answer came in time".into())))
+    }
+}

@@ -1,0 +1,60 @@
+//! The local node: its fixed properties and its lifecycle.
+
+use std::sync::atomic::AtomicBool;
+
+use holdfast_core::{StorageId, VersionRange};
+
+use crate::runtime::env::NodeId;
+use crate::runtime::settings::Timing;
+use crate::runtime::watch::Watched;
+
+/// The properties and lifecycle flags of this node.
+pub(crate) struct LocalNode {
+    pub(crate) id: NodeId,
+    /// How often the data folder has been opened.
+    pub(crate) boot: u32,
+    pub(crate) storage: StorageId,
+    pub(crate) cluster_at_start: Option<String>,
+    pub(crate) client_url: String,
+    pub(crate) version: String,
+    /// The cluster versions that this program supports.
+    pub(crate) speaks: VersionRange,
+    pub(crate) timing: Timing,
+    /// Unix time in milliseconds. For display only.
+    pub(crate) wall_clock: fn() -> u64,
+    /// The state machine has applied at least as much as before the restart.
+    pub(crate) has_recovered: AtomicBool,
+    /// The cluster has an id, and has registered this node's data folder.
+    pub(crate) is_registered: AtomicBool,
+    /// New calls are refused, and waiting calls are told to retry at another node.
+    pub(crate) is_draining: Watched<bool>,
+    /// The message for the operator, once the node knows that it was removed from the cluster.
+    pub(crate) removed: Watched<Option<String>>,
+    /// Why the node must stop.
+    pub(crate) failure: Watched<Option<String>>,
+}
+
+impl LocalNode {
+    /// Stops the node. The first reason is kept.
+    pub(crate) fn fail(&self, why: impl Into<String>) {
+        self.failure.change(|failure| failure.is_none() && failure.replace(why.into()).is_none());
+    }
+
+    /// Resolves once this node takes no more calls.
+    pub(crate) async fn drained(&self) {
+        self.is_draining.wait_for(|draining| *draining).await;
+    }
+
+    /// The others have let this node go.
+    pub(crate) fn note_removal(&self) {
+        let why = format!(
+            "node {} was removed from the cluster. Stop it; its folder is of no more use. To let the machine in again, \
+             start it with an empty folder, an id that was never used, and --join",
+            self.id
+        );
+        if self.removed.get().is_none() {
+            tracing::error!("{why}");
+            self.removed.set(Some(why));
+        }
+    }
+}

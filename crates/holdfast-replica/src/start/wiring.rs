@@ -1,0 +1,307 @@
+//! Builds the components of a replica, layer by layer, and starts their tasks.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use holdfast_core::{NodeId as CoreNodeId, Op, StorageId};
+use tokio::sync::{Semaphore, broadcast, mpsc};
+
+use crate::apply::claims::Claims;
+use crate::apply::effects::Effects;
+use crate::apply::history_store;
+use crate::apply::lock_counters::LockCounters;
+use crate::apply::metric_prefixes::MetricPrefixes;
+use crate::apply::waiters::Waiters;
+use crate::leader::background::Housekeeper;
+use crate::leader::boots::{BootTracker, LeadersLogs};
+use crate::leader::bootstrap::{Bootstrap, BootstrapState};
+use crate::leader::clock::LeaderClock;
+use crate::leader::fast_election::FastElection;
+use crate::leader::leader_transfer::LeaderTransfer;
+use crate::leader::members::{ChangeLock, Members};
+use crate::leader::other_clusters::OtherClusters;
+use crate::leader::reports::Reports;
+use crate::leader::stalled_followers::FollowerProgress;
+use crate::leader::{heartbeats, waiter_liveness};
+use crate::network::PeerStats;
+use crate::propose::deferred;
+use crate::propose::driver::Driver;
+use crate::raft::config::config;
+use crate::raft::consensus::Consensus;
+use crate::raft::leadership::Leadership;
+use crate::raft::listener::OnApplied;
+use crate::raft::log_store::LogStore;
+use crate::raft::network::Network;
+use crate::raft::snapshots::SnapshotStore;
+use crate::raft::state_machine::{Raft, StateMachine};
+use crate::requests::backup::BACKUPS_AT_ONCE_MAX;
+use crate::requests::components::Components;
+use crate::requests::read_index::Rounds;
+use crate::requests::replica::Replica;
+use crate::runtime::env::{NodeId, Runtime, Transport};
+use crate::runtime::local_node::LocalNode;
+use crate::runtime::metrics::Metrics;
+use crate::runtime::settings::{Housekeeping, Timing};
+use crate::runtime::tasks::Tasks;
+use crate::runtime::watch::Watched;
+use crate::start::open::{OpenError, OpenFolder, damaged};
+use crate::storage::disk::DiskStats;
+use crate::storage::space::Space;
+use crate::storage::stores::Storage;
+
+/// What a replica is made of.
+pub struct ReplicaParts {
+    /// Its folder.
+    pub folder: OpenFolder,
+    /// The way to its peers.
+    pub transport: Arc<dyn Transport>,
+    /// Names peers whose connections have ended, as those of a process do that was killed.
+    pub lost_peers: broadcast::Receiver<NodeId>,
+    /// The first members, by id with `HOST:PORT` for peers: whom a node without a cluster founds one with. Without any, it
+    /// waits until the leader of a cluster lets it in.
+    pub initial_cluster: BTreeMap<NodeId, String>,
+    /// What the disk has counted, for metrics.
+    pub log_disk_stats: Arc<DiskStats>,
+    /// What the network between the nodes has counted, for metrics.
+    pub peer_stats: Arc<PeerStats>,
+    /// How quickly a lost leader is noticed.
+    pub timing: Timing,
+    /// When the log is shortened.
+    pub housekeeping: Housekeeping,
+    /// Hears of everything that is applied, if anybody wants to.
+    pub on_applied: Option<OnApplied>,
+    /// Base URL that clients reach it by.
+    pub client_url: String,
+    /// Version of the program.
+    pub version: String,
+    /// What locks are counted by.
+    pub metric_prefixes: Arc<MetricPrefixes>,
+    /// This node's clock on the wall, in milliseconds since 1970. Only people are shown what it says.
+    pub wall_clock: fn() -> u64,
+}
+
+impl<R: Runtime> Replica<R> {
+    /// Starts a replica.
+    ///
+    /// # Errors
+    /// If the data folder cannot be used, or the timing is invalid.
+    pub async fn start(parts: ReplicaParts) -> Result<Self, OpenError> {
+        let node = Arc::new(local_node(&parts));
+        let metrics = Arc::<Metrics>::default();
+        let (defer, deferred) = mpsc::unbounded_channel();
+        let last_index = parts.folder.log.last().map_or(0, |last| last.index);
+        let effects = Arc::new(Effects::new(
+            Waiters::new(CoreNodeId(node.id), node.boot, defer),
+            Claims::new(CoreNodeId(node.id), node.boot),
+            LockCounters::new(parts.metric_prefixes.clone(), last_index),
+            Arc::default(),
+        ));
+        let consensus = Arc::new(start_raft(&parts, &node, &effects, &metrics).await?);
+        let components = Arc::new(assemble(&parts, node, consensus, effects, metrics));
+        start_tasks(&components, parts, deferred);
+        Ok(Self(components))
+    }
+}
+
+fn local_node(parts: &ReplicaParts) -> LocalNode {
+    let OpenFolder { identity, log, speaks, .. } = &parts.folder;
+    LocalNode {
+        id: identity.node_id,
+        boot: u32::try_from(log.boot()).unwrap_or(u32::MAX),
+        storage: StorageId(identity.storage_id),
+        cluster_at_start: identity.cluster_id.clone(),
+        client_url: parts.client_url.clone(),
+        version: parts.version.clone(),
+        speaks: *speaks,
+        timing: parts.timing,
+        wall_clock: parts.wall_clock,
+        has_recovered: false.into(),
+        is_registered: false.into(),
+        is_draining: Watched::new(false),
+        removed: Watched::new(None),
+        failure: Watched::new(None),
+    }
+}
+
+async fn start_raft<R: Runtime>(
+    parts: &ReplicaParts,
+    node: &LocalNode,
+    effects: &Arc<Effects>,
+    metrics: &Arc<Metrics>,
+) -> Result<Consensus<R>, OpenError> {
+    let snapshots = SnapshotStore::new(parts.folder.snapshots.clone(), metrics.clone());
+    let machine = StateMachine::open(
+        snapshots.clone(),
+        effects.clone(),
+        parts.on_applied.clone(),
+        node.speaks,
+        parts.housekeeping.ended_at_once,
+        node.failure.clone(),
+    );
+    let machine = machine.await.map_err(damaged)?;
+    let slot = Arc::new(OnceLock::new());
+    let network =
+        Network::new(parts.transport.clone(), slot.clone(), metrics.clone(), effects.pacing.clone());
+    let config = config(node.timing).map_err(OpenError::Refused)?;
+    let log_store = LogStore::new(parts.folder.log.clone(), metrics.clone(), node.id, effects.pacing.clone());
+    let raft = Raft::<R>::new(node.id, config, network, log_store, machine.clone()).await.map_err(damaged)?;
+    let leadership = Arc::new(Leadership::new(node.id, node.timing, raft.clone(), node.wall_clock));
+    slot.get_or_init(|| Arc::downgrade(&leadership));
+    Ok(Consensus { id: node.id, raft, machine, snapshots, leadership })
+}
+
+/// Gives each component the ones that it uses.
+fn assemble<R: Runtime>(
+    parts: &ReplicaParts,
+    node: Arc<LocalNode>,
+    consensus: Arc<Consensus<R>>,
+    effects: Arc<Effects>,
+    metrics: Arc<Metrics>,
+) -> Components<R> {
+    let (transport, tasks) = (parts.transport.clone(), Tasks::new());
+    let OpenFolder { disk, log, node_store, lineage, .. } = &parts.folder;
+    let storage = Arc::new(Storage {
+        disk: disk.clone(),
+        log: log.clone(),
+        node_store: node_store.clone(),
+        lineage: lineage.clone(),
+        log_disk_stats: parts.log_disk_stats.clone(),
+        space: Space::default(),
+    });
+    let Consensus { raft, leadership, .. } = &*consensus;
+    let (proposals, driver) =
+        Driver::new(raft.clone(), transport.clone(), leadership.clone(), effects.clone(), metrics.clone());
+    tasks.start_graceful("proposals", driver.run(tasks.closing()));
+    let (reads, rounds) = Rounds::new(raft.clone(), transport.clone(), leadership.clone(), metrics.clone());
+    tasks.start("reads", rounds.run());
+    let clock = Arc::new(LeaderClock {
+        node: node.clone(),
+        consensus: consensus.clone(),
+        effects: effects.clone(),
+        proposals: proposals.clone(),
+        wall_clock_term: 0.into(),
+        leader_changes: 0.into(),
+    });
+    let reports = Arc::new(Reports {
+        node: node.clone(),
+        consensus: consensus.clone(),
+        effects: effects.clone(),
+        storage: storage.clone(),
+        transport: transport.clone(),
+        peer_stats: parts.peer_stats.clone(),
+        followers: FollowerProgress::new(consensus.clone()),
+    });
+    let transfer = Arc::new(LeaderTransfer {
+        consensus: consensus.clone(),
+        effects: effects.clone(),
+        proposals: proposals.clone(),
+        reports: reports.clone(),
+    });
+    let members = Arc::new(Members {
+        node: node.clone(),
+        consensus: consensus.clone(),
+        effects: effects.clone(),
+        transport: transport.clone(),
+        proposals: proposals.clone(),
+        reports: reports.clone(),
+        transfer: transfer.clone(),
+        change_lock: ChangeLock::default(),
+    });
+    let boots = Arc::new(BootTracker {
+        node: node.clone(),
+        consensus: consensus.clone(),
+        storage: storage.clone(),
+        leaders_logs: LeadersLogs::default(),
+    });
+    let bootstrap = Arc::new(Bootstrap {
+        node: node.clone(),
+        consensus: consensus.clone(),
+        effects: effects.clone(),
+        storage: storage.clone(),
+        transport: transport.clone(),
+        boots: boots.clone(),
+        first_members: parts.initial_cluster.clone(),
+        state: BootstrapState::default(),
+    });
+    let election = Arc::new(FastElection {
+        node: node.clone(),
+        consensus: consensus.clone(),
+        reports: reports.clone(),
+        bootstrap: bootstrap.clone(),
+        outdated_candidates: Watched::new(0),
+    });
+    let other_clusters = Arc::new(OtherClusters {
+        consensus: consensus.clone(),
+        effects: effects.clone(),
+        storage: storage.clone(),
+        bootstrap: bootstrap.clone(),
+        seen: Mutex::default(),
+    });
+    let housekeeper = Arc::new(Housekeeper {
+        node: node.clone(),
+        consensus: consensus.clone(),
+        effects: effects.clone(),
+        storage: storage.clone(),
+        reports: reports.clone(),
+        transfer: transfer.clone(),
+        members: members.clone(),
+        housekeeping: parts.housekeeping,
+    });
+    Components {
+        node,
+        storage,
+        transport,
+        consensus,
+        effects,
+        proposals,
+        reads,
+        clock,
+        reports,
+        transfer,
+        members,
+        boots,
+        bootstrap,
+        election,
+        other_clusters,
+        housekeeper,
+        peer_stats: parts.peer_stats.clone(),
+        metrics,
+        tasks,
+        backups: Arc::new(Semaphore::new(BACKUPS_AT_ONCE_MAX)),
+        next_call: 1.into(),
+    }
+}
+
+fn start_tasks<R: Runtime>(
+    components: &Arc<Components<R>>,
+    parts: ReplicaParts,
+    deferred: mpsc::UnboundedReceiver<Op>,
+) {
+    let Components { tasks, node, storage, consensus, effects, proposals, clock, bootstrap, .. } =
+        &**components;
+    tasks.start("leadership", clock.clone().follow_elections());
+    tasks.start("heartbeats", heartbeats::run(node.clone(), consensus.clone()));
+    tasks.start("ticks", clock.clone().tick());
+    let task = waiter_liveness::send_node_heartbeats(node.clone(), effects.clone(), proposals.clone());
+    tasks.start("node heartbeats", task);
+    let task = waiter_liveness::revoke_unclaimed(
+        consensus.clone(),
+        effects.clone(),
+        proposals.clone(),
+        tasks.closing(),
+    );
+    tasks.start("claims", task);
+    let task = deferred::run(deferred, proposals.clone(), consensus.leadership.clone(), tasks.closing());
+    tasks.start("deferred commands", task);
+    tasks.start("wall clock", clock.clone().publish_wall_clock());
+    let task = history_store::record(consensus.machine.clone(), storage.node_store.clone(), node.wall_clock);
+    tasks.start_finite("history", task);
+    tasks.start("housekeeping", components.housekeeper.clone().run());
+    tasks.start_finite("registration", components.clone().complete_start(parts.folder.identity));
+    tasks.start_finite("bootstrap", bootstrap.clone().run());
+    tasks.start_finite("lineage", storage.clone().save_lineage());
+    tasks.start("other clusters", components.other_clusters.clone().run());
+    tasks.start("boots", bootstrap.clone().sync_boots());
+    tasks.start_finite("version", components.members.clone().raise_version());
+    tasks.start("fast election", components.election.clone().run(parts.lost_peers));
+}

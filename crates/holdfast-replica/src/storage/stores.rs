@@ -1,0 +1,35 @@
+//! The open stores of a data folder.
+
+use std::sync::Arc;
+
+use crate::runtime::env::Disk;
+use crate::runtime::watch::Watched;
+use crate::storage::disk::DiskStats;
+use crate::storage::lineage::Lineage;
+use crate::storage::log::Log;
+use crate::storage::node_store::NodeStore;
+use crate::storage::space::Space;
+
+/// Handles to the stores in a running node's data folder.
+pub(crate) struct Storage {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) log: Log,
+    pub(crate) log_disk_stats: Arc<DiskStats>,
+    pub(crate) node_store: Arc<dyn NodeStore>,
+    pub(crate) lineage: Watched<Lineage>,
+    pub(crate) space: Space,
+}
+
+impl Storage {
+    /// Writes down whom this node has met, until the replica closes.
+    pub(crate) async fn save_lineage(self: Arc<Self>) {
+        let mut lineage = self.lineage.watch();
+        loop {
+            lineage.changed().await;
+            if let Err(error) = lineage.take().save(&*self.disk).await {
+                tracing::warn!(%error, "the other members' last starts cannot be noted");
+                return;
+            }
+        }
+    }
+}
