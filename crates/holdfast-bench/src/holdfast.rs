@@ -1,44 +1,48 @@
-//! Holdfast as a target: one kept-alive HTTP connection for each client.
+//! Holdfast as a target: one keep-alive HTTP connection for each client.
 
 mod client;
 mod connection;
+mod endpoint;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use holdfast_api::Cluster;
-use hyper::Uri;
+use holdfast_client::Credentials;
 
 pub use self::client::HoldfastClient;
 use self::connection::Connection;
+pub use self::endpoint::{Endpoint, Stream};
 use crate::target::{Placement, Settings, Target, TargetError};
-
-/// How long a node may take to accept a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A cluster of Holdfast nodes.
 #[derive(Clone, Debug)]
 pub struct Holdfast {
-    /// `HOST:PORT` of the nodes that clients talk to, at least one.
-    addresses: Arc<[String]>,
+    /// The nodes that the clients use. Never empty.
+    endpoints: Arc<[Endpoint]>,
 }
 
 impl Holdfast {
-    /// Takes the cluster with these base URLs, such as `http://127.0.0.1:7101`.
-    ///
-    /// # Errors
-    /// No or malformed URLs; unless the clients are spread also a cluster that cannot be asked, or has no such node.
+    /// Like [`Holdfast::open_with`], without credentials.
     pub async fn open(urls: &[String], placement: Placement) -> Result<Self, TargetError> {
-        let mut addresses = urls.iter().map(|url| address(url)).collect::<Result<Vec<_>, _>>()?;
-        if addresses.is_empty() {
-            return Err(TargetError::Refused("at least one endpoint is needed".into()));
-        }
-        match placement {
-            Placement::All => {}
-            Placement::Leader => addresses = vec![leader(&addresses).await?],
-            Placement::Follower => addresses = vec![follower(&addresses).await?],
-        }
-        Ok(Self { addresses: addresses.into() })
+        Self::open_with(urls, placement, &Credentials::default()).await
+    }
+
+    /// Checks the base URLs. For any placement but [`Placement::All`], it asks the cluster for its leader.
+    pub async fn open_with(
+        urls: &[String],
+        placement: Placement,
+        credentials: &Credentials,
+    ) -> Result<Self, TargetError> {
+        let all = urls.iter().map(|url| Endpoint::parse(url, credentials)).collect::<Result<Vec<_>, _>>()?;
+        let endpoints = match placement {
+            _ if all.is_empty() => {
+                return Err(TargetError::Refused("at least one endpoint is needed".into()));
+            }
+            Placement::All => all,
+            Placement::Leader => vec![leader(&all, credentials).await?],
+            Placement::Follower => vec![follower(&all).await?],
+        };
+        Ok(Self { endpoints: endpoints.into() })
     }
 }
 
@@ -50,94 +54,54 @@ impl Target for Holdfast {
     }
 
     async fn connect(&self, settings: Settings) -> Result<HoldfastClient, TargetError> {
-        let address = &self.addresses[settings.number % self.addresses.len()];
-        Ok(HoldfastClient::new(connect(address).await?, settings))
+        let endpoint = &self.endpoints[settings.number % self.endpoints.len()];
+        Ok(HoldfastClient::new(Connection::open(endpoint).await?, settings))
     }
 }
 
-async fn connect(address: &str) -> Result<Connection, TargetError> {
-    match tokio::time::timeout(CONNECT_TIMEOUT, Connection::open(address)).await {
-        Ok(result) => result,
-        Err(_) => Err(TargetError::Unreachable { address: address.into(), why: "it takes too long".into() }),
-    }
-}
-
-/// `HOST:PORT` of a base URL.
-fn address(url: &str) -> Result<String, TargetError> {
-    let malformed =
-        || TargetError::Refused(format!("`{url}` is no endpoint: it should look like http://127.0.0.1:7101"));
-    let uri: Uri = url.parse().map_err(|_| malformed())?;
-    match (uri.scheme_str(), uri.host()) {
-        (Some("http"), Some(host)) => Ok(format!("{host}:{}", uri.port_u16().unwrap_or(80))),
-        _ => Err(malformed()),
-    }
-}
-
-/// Asks the nodes in turn who leads.
-async fn leader(addresses: &[String]) -> Result<String, TargetError> {
+/// The leader's advertised address, with the scheme of the endpoint that named it: a node may serve both schemes.
+async fn leader(endpoints: &[Endpoint], credentials: &Credentials) -> Result<Endpoint, TargetError> {
     let mut last = TargetError::Refused("the cluster has no leader".into());
-    for asked in addresses {
-        match leader_known_to(asked).await {
-            Ok(Some(url)) => return address(&url),
-            Ok(None) => {}
-            Err(error) => last = error,
+    for endpoint in endpoints {
+        let Ok(cluster) = cluster(endpoint).await.map_err(|error| last = error) else { continue };
+        let leader = cluster.members.iter().find(|member| Some(member.id) == cluster.leader_id);
+        if let Some((_, address)) = leader.and_then(|member| member.client_url.as_ref()?.split_once("://")) {
+            let scheme = if endpoint.is_tls() { "https" } else { "http" };
+            return Endpoint::parse(&format!("{scheme}://{address}"), credentials);
         }
     }
     Err(last)
 }
 
-async fn leader_known_to(address: &str) -> Result<Option<String>, TargetError> {
-    let cluster = ask(address).await?;
-    let leader = cluster.members.into_iter().find(|member| Some(member.id) == cluster.leader_id);
-    Ok(leader.and_then(|member| member.client_url))
-}
-
-/// The first node that does not lead.
-async fn follower(addresses: &[String]) -> Result<String, TargetError> {
-    for address in addresses {
-        let cluster = ask(address).await?;
-        if cluster.leader_id != Some(cluster.node_id) {
-            return Ok(address.clone());
+/// The first node that is not the leader.
+async fn follower(endpoints: &[Endpoint]) -> Result<Endpoint, TargetError> {
+    for endpoint in endpoints {
+        if !is_leader(endpoint).await? {
+            return Ok(endpoint.clone());
         }
     }
     Err(TargetError::Refused("none of the endpoints follows a leader".into()))
 }
 
-/// Whether the node with this URL leads.
-///
-/// # Errors
-/// It cannot be asked.
+/// Asks the node with this URL whether it is the leader.
 pub async fn leads(url: &str) -> Result<bool, TargetError> {
-    let cluster = ask(&address(url)?).await?;
-    Ok(cluster.leader_id == Some(cluster.node_id))
+    is_leader(&Endpoint::parse(url, &Credentials::default())?).await
 }
 
-/// What the node with this URL answers to a GET of `path`, which must be a success.
-///
-/// # Errors
-/// It does not answer, or refuses.
+/// The body of a successful `GET` of `path` at the node with this URL.
 pub async fn get(url: &str, path: &str) -> Result<Vec<u8>, TargetError> {
-    connect(&address(url)?).await?.get(path).await.map(<[u8]>::to_vec)
+    Connection::open(&Endpoint::parse(url, &Credentials::default())?)
+        .await?
+        .get(path)
+        .await
+        .map(<[u8]>::to_vec)
 }
 
-async fn ask(address: &str) -> Result<Cluster, TargetError> {
-    let mut connection = connect(address).await?;
-    let answer = connection.get("/v1/cluster").await?;
-    serde_json::from_slice(answer)
-        .map_err(|error| TargetError::Refused(format!("{address} does not answer as Holdfast does: {error}")))
+async fn is_leader(endpoint: &Endpoint) -> Result<bool, TargetError> {
+    cluster(endpoint).await.map(|cluster| cluster.leader_id == Some(cluster.node_id))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_endpoint_is_a_url_with_a_scheme_that_is_spoken() {
-        assert_eq!(address("http://127.0.0.1:7101").unwrap(), "127.0.0.1:7101");
-        assert_eq!(address("http://[::1]:7101/").unwrap(), "[::1]:7101");
-        assert_eq!(address("http://n1").unwrap(), "n1:80");
-        for url in ["127.0.0.1:7101", "https://n1", "n1", ""] {
-            assert!(address(url).unwrap_err().to_string().contains("no endpoint"), "{url}");
-        }
-    }
+async fn cluster(endpoint: &Endpoint) -> Result<Cluster, TargetError> {
+    serde_json::from_slice(Connection::open(endpoint).await?.get("/v1/cluster").await?)
+        .map_err(|error| TargetError::Refused(format!("{} is no Holdfast node: {error}", endpoint.url)))
 }

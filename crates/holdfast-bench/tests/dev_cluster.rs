@@ -97,7 +97,7 @@ async fn a_node_that_is_not_there_is_named() {
     let address = listener.local_addr().unwrap();
     drop(listener);
     let target = Holdfast::open(&[format!("http://{address}")], Placement::All).await.unwrap();
-    let error = target.connect(settings(0)).await.unwrap_err();
+    let error = target.connect(settings(0)).await.err().unwrap();
     assert!(matches!(&error, TargetError::Unreachable { .. }), "{error}");
     assert!(error.to_string().contains(&address.to_string()), "{error}");
 }

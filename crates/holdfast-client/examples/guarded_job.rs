@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use holdfast_client::{AcquireError, Client, ReleaseError};
+use holdfast_client::{AcquireError, Client, Credentials, ReleaseError};
 
 /// One step of the job. Whatever it writes to carries the fence along and refuses lower ones.
 async fn step(number: u32, fence: u64) {
@@ -23,9 +23,9 @@ async fn job(fence: u64) {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let client = Client::builder()
-        .endpoints(["http://127.0.0.1:7101", "http://127.0.0.1:7102", "http://127.0.0.1:7103"])
-        .build()?;
+    let endpoints = std::env::var("HOLDFAST_ENDPOINTS").unwrap_or_else(|_| "http://127.0.0.1:7101".into());
+    let client =
+        Client::builder().endpoints(endpoints.split(',')).credentials(Credentials::from_env()?).build()?;
 
     let request = client.lock("reports/nightly").ttl(Duration::from_secs(10)).owner("report job");
     let mut guard = match request.wait(Duration::from_secs(60)).acquire().await {

@@ -1,326 +1,233 @@
-//! The client: endpoints, a pool of connections, and one method for each call of the API.
+//! The client, its builder and its retry loop.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::{
-    Cluster, Fenced, Grant, GrantMany, LimitSet, Lock, LockList, ReleaseManyRequest, Released, ReleasedMany,
-    RenewManyRequest, SetLimitRequest, Token,
-};
+use holdfast_api::Fenced;
+use holdfast_tls::Certificates;
+use reqwest::Response;
+use serde::de::DeserializeOwned;
 
-use holdfast_core::Run;
-
-use crate::above::holds_above;
-use crate::acquire::{checked_name, whole_ms};
-use crate::call::{Answer, Pace};
-use crate::clock::{Clock, Moment};
-use crate::endpoint::{EndpointError, Endpoints};
-use crate::error::CallError;
-use crate::path::{lock_path, query_value};
-use crate::request::LockRequest;
-use crate::session::SessionRequest;
-use crate::target::Target;
-use crate::transport::{Outgoing, Transport};
+use crate::http::classify::Failure;
+use crate::http::credentials::{ApiKey, Credentials};
+use crate::http::endpoint::{EndpointError, Endpoints};
+use crate::http::request::Request;
+use crate::http::retry::{Retries, RetryPolicy};
+use crate::http::transport::{Transport, number_header, read_body, within};
+use crate::model::answer::Answer;
+use crate::model::error::{CallError, Unanswered};
+use crate::model::outer_holds::outer_holds;
+use crate::time::clock::{Clock, Moment};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Below what proxies and load balancers let a quiet request take unless they are told otherwise: 30 s, 50 s, 60 s.
+/// Below the usual idle timeouts of proxies and load balancers: 30 s, 50 s, 60 s.
 const DEFAULT_LONG_POLL: Duration = Duration::from_secs(25);
 const LONG_POLL_MIN: Duration = Duration::from_secs(1);
-/// Some time before the longest wait of one request is over.
+/// Below the service's longest wait for one request.
 const LONG_POLL_MAX: Duration = Duration::from_secs(570);
 
-/// Talks to a cluster. Clones share connections and the memory of which endpoint works.
+/// A client of one cluster. Clones share the connections and the current endpoint.
+///
+/// Every call can fail with a [`CallError`]. The documentation of a method names only its special refusals.
 #[derive(Clone, Debug)]
 pub struct Client {
-    inner: Arc<Inner>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 #[derive(Debug)]
-struct Inner {
-    endpoints: Endpoints,
-    transport: Transport,
+pub(crate) struct Shared {
+    pub(crate) endpoints: Endpoints,
+    pub(crate) transport: Transport,
+    pub(crate) api_key: Option<ApiKey>,
+    pub(crate) timeout: Duration,
+    pub(crate) long_poll: Duration,
     clock: Clock,
-    timeout: Duration,
-    long_poll: Duration,
-    /// What this program runs under.
-    above: Vec<Fenced>,
+    outer_holds: Vec<Fenced>,
 }
 
-/// Makes a [`Client`].
+/// Builds a [`Client`].
 #[derive(Clone, Debug)]
 pub struct ClientBuilder {
     endpoints: Vec<String>,
+    credentials: Credentials,
     clock: Clock,
     timeout: Duration,
     long_poll: Duration,
-    above: Option<Vec<Fenced>>,
+    outer_holds: Option<Vec<Fenced>>,
 }
 
 impl ClientBuilder {
-    /// The nodes, as base URLs like `http://127.0.0.1:7101`. Any node serves any call: name several.
+    /// The base URLs of the nodes, such as `https://n1:7101`. Any node serves any call, so name several.
     #[must_use]
-    pub fn endpoints<S: Into<String>>(mut self, endpoints: impl IntoIterator<Item = S>) -> Self {
-        self.endpoints = endpoints.into_iter().map(Into::into).collect();
+    pub fn endpoints<S: Into<String>>(self, endpoints: impl IntoIterator<Item = S>) -> Self {
+        Self { endpoints: endpoints.into_iter().map(Into::into).collect(), ..self }
+    }
+
+    /// Sets both the certificates and the API key, usually from [`Credentials::from_env`].
+    #[must_use]
+    pub fn credentials(self, credentials: Credentials) -> Self {
+        Self { credentials, ..self }
+    }
+
+    /// The certificates for `https://` endpoints. New connections use renewed files without a restart.
+    #[must_use]
+    pub fn certificates(mut self, certificates: Certificates) -> Self {
+        self.credentials.certificates = Some(certificates);
         self
     }
 
-    /// How long a call goes on trying while no endpoint gives a usable answer. Default 10 s.
+    /// The API key to send with every request.
     #[must_use]
-    pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
+    pub fn api_key(mut self, key: ApiKey) -> Self {
+        self.credentials.api_key = Some(key);
         self
     }
 
-    /// How long a request that waits for a lock may be quiet before the client asks again with the same token, which keeps the
-    /// place in the queue: less than what a load balancer in between cuts quiet requests after. 1 s to 570 s; a span beyond
-    /// that counts as the nearest one. Default 25 s.
+    /// How long a call retries while no endpoint gives a usable answer. The default is 10 s.
     #[must_use]
-    pub fn long_poll(mut self, long_poll: Duration) -> Self {
-        self.long_poll = long_poll.clamp(LONG_POLL_MIN, LONG_POLL_MAX);
-        self
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
-    /// The holds that this program runs under. A wait for one of these locks would never end, and is refused as a deadlock.
-    /// Default: what `holdfast lock` says in the environment of its command.
+    /// How often a waiting request is replaced by a new one, which keeps the place in the queue. Set it below the idle
+    /// timeout of your load balancer. It is clamped to between 1 s and 570 s. The default is 25 s.
     #[must_use]
-    pub fn running_under(mut self, holds: impl IntoIterator<Item = Fenced>) -> Self {
-        self.above = Some(holds.into_iter().collect());
-        self
+    pub fn long_poll(self, long_poll: Duration) -> Self {
+        Self { long_poll: long_poll.clamp(LONG_POLL_MIN, LONG_POLL_MAX), ..self }
     }
 
-    /// The clock that leases are measured with. For tests of programs; default is the system's.
+    /// The holds that a parent process has for this program. A wait for one of them is refused as a deadlock. The default
+    /// comes from the environment that `holdfast lock` sets.
     #[must_use]
-    pub fn clock(mut self, clock: Clock) -> Self {
-        self.clock = clock;
-        self
+    pub fn running_under(self, holds: impl IntoIterator<Item = Fenced>) -> Self {
+        Self { outer_holds: Some(holds.into_iter().collect()), ..self }
     }
 
-    /// Checks the endpoints. Connects to none yet.
-    ///
-    /// # Errors
-    /// An endpoint that is no `http://` URL, or none at all.
+    /// Replaces the clock that measures leases, for tests.
+    #[must_use]
+    pub fn clock(self, clock: Clock) -> Self {
+        Self { clock, ..self }
+    }
+
+    /// Checks the endpoints. It does not connect yet.
     pub fn build(self) -> Result<Client, EndpointError> {
+        let Self { credentials, clock, timeout, long_poll, .. } = self;
         let endpoints = Endpoints::parse(&self.endpoints)?;
-        let transport = Transport::new();
-        let Self { clock, timeout, long_poll, above, .. } = self;
-        let above = above.unwrap_or_else(|| holds_above(|name| std::env::var(name).ok()));
-        let inner = Inner { endpoints, transport, clock, timeout, long_poll, above };
-        Ok(Client { inner: Arc::new(inner) })
+        let tls = match endpoints.first_https() {
+            Some(url) => Some(credentials.tls_config().map_err(|error| {
+                let why =
+                    format!("no CA is known ({error}): name a folder with ca.crt (--certs, HOLDFAST_CERTS)");
+                EndpointError::malformed(url, why)
+            })?),
+            // Members may advertise https:// URLs, which `member_metrics` reads.
+            None => credentials.certificates.as_ref().map(Certificates::client_config),
+        };
+        let (transport, api_key) = (Transport::new(tls, endpoints.connect_timeout()), credentials.api_key);
+        let outer_holds = self.outer_holds.unwrap_or_else(|| outer_holds(|name| std::env::var(name).ok()));
+        let shared = Shared { endpoints, transport, api_key, timeout, long_poll, clock, outer_holds };
+        Ok(Client { shared: Arc::new(shared) })
     }
-}
-
-/// Which page of the list of locks.
-#[derive(Clone, Debug, Default)]
-pub struct Page {
-    /// Only names that begin so.
-    pub prefix: Option<String>,
-    /// Only names behind this one.
-    pub after: Option<String>,
-    /// Most locks in the page, 1 to 1000. The service's default is 100.
-    pub limit: Option<usize>,
-}
-
-/// How fresh a read must be.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Consistency {
-    /// As of now, for the whole cluster.
-    #[default]
-    Linearizable,
-    /// What the node that answers has, which may be old. It needs no majority.
-    Stale,
 }
 
 impl Client {
-    /// Begins to make a client.
+    /// Starts to build a client.
     pub fn builder() -> ClientBuilder {
         ClientBuilder {
             endpoints: Vec::new(),
+            credentials: Credentials::default(),
             clock: Clock::system(),
             timeout: DEFAULT_TIMEOUT,
             long_poll: DEFAULT_LONG_POLL,
-            above: None,
+            outer_holds: None,
         }
     }
 
-    /// Begins to acquire a lock that renews itself and knows when it is lost.
-    pub fn lock(&self, name: impl Into<String>) -> LockRequest {
-        LockRequest::new(self.clone(), name.into())
-    }
-
-    /// Begins to acquire many locks, all or none: 1 to 64 different ones.
-    pub fn lock_many<S: Into<String>>(&self, names: impl IntoIterator<Item = S>) -> LockRequest {
-        LockRequest::many(self.clone(), names.into_iter().map(Into::into).collect())
-    }
-
-    /// Begins to open a session: one keep-alive for many locks.
-    pub fn session(&self) -> SessionRequest {
-        SessionRequest::new(self.clone())
-    }
-
-    /// Sets what is left of a lease to its TTL, or to a new one.
-    ///
-    /// # Errors
-    /// `lease_expired`, `lease_released`, `lease_forced` and `not_holder` mean that nothing is held.
-    pub async fn renew(
-        &self,
-        name: &str,
-        token: &Token,
-        ttl: Option<Duration>,
-    ) -> Result<Answer<Grant>, CallError> {
-        let outgoing = Target::One(checked_name(name)?).renew(token, ttl);
-        self.renew_at_pace(&outgoing, token, self.usual_pace()).await
-    }
-
-    /// The same for many locks of one token: those that are named, or all that it holds.
-    ///
-    /// # Errors
-    /// As [`Client::renew`], if any of those that are named is not held: then nothing is renewed.
-    pub async fn renew_many(
-        &self,
-        token: &Token,
-        names: Option<&[&str]>,
-        ttl: Option<Duration>,
-    ) -> Result<Answer<GrantMany>, CallError> {
-        let (names, ttl_ms) = (checked_names(names)?, ttl.map(whole_ms));
-        let request = RenewManyRequest { token: token.expose().into(), names, ttl_ms };
-        self.renew_at_pace(&Outgoing::post("/v1/renew".into(), &request), token, self.usual_pace()).await
-    }
-
-    /// Frees a lock that this token holds, or takes the attempt out of the queue. Safe to repeat.
-    ///
-    /// # Errors
-    /// `lease_expired`, `lease_forced` and `not_holder` mean that there was nothing left to release.
-    pub async fn release(&self, name: &str, token: &Token) -> Result<Answer<Released>, CallError> {
-        let outgoing = Target::One(checked_name(name)?).give_back(token);
-        self.call(&outgoing, self.usual_pace()).await
-    }
-
-    /// The same, and the run that the lock was taken for is completed: with `once` there is
-    /// no other until its period is over.
-    ///
-    /// # Errors
-    /// As [`Client::release`].
-    pub async fn release_done(&self, name: &str, token: &Token) -> Result<Answer<Released>, CallError> {
-        let outgoing = Target::One(checked_name(name)?).release(token, Run::Done);
-        self.call(&outgoing, self.usual_pace()).await
-    }
-
-    /// The same for many locks of one token: those that are named, or all that it holds or waits for.
-    ///
-    /// # Errors
-    /// As [`Client::release`], if any of those that are named is not held: then nothing is released.
-    pub async fn release_many(
-        &self,
-        token: &Token,
-        names: Option<&[&str]>,
-    ) -> Result<Answer<ReleasedMany>, CallError> {
-        let request = ReleaseManyRequest { token: token.expose().into(), names: checked_names(names)? };
-        self.call(&Outgoing::post("/v1/release".into(), &request), self.usual_pace()).await
-    }
-
-    /// Changes how many permits a lock has, while anybody holds some or waits for some. For operators.
-    ///
-    /// # Errors
-    /// `no_limit` means that nobody does.
-    pub async fn set_limit(&self, name: &str, limit: u32) -> Result<Answer<LimitSet>, CallError> {
-        let path = lock_path(checked_name(name)?.as_str(), Some("limit"));
-        let request = SetLimitRequest { limit: limit.into() };
-        self.call(&Outgoing::post(path, &request), self.usual_pace()).await
-    }
-
-    /// Looks at a lock. A name that was never used is a free lock.
-    ///
-    /// # Errors
-    /// As every call.
-    pub async fn get(&self, name: &str, consistency: Consistency) -> Result<Answer<Lock>, CallError> {
-        let path = lock_path(checked_name(name)?.as_str(), None);
-        let query = query([("consistency", consistency.as_query())]);
-        self.call(&Outgoing::get(path + &query), self.usual_pace()).await
-    }
-
-    /// Lists the locks that somebody holds or waits for, by name.
-    ///
-    /// # Errors
-    /// As every call.
-    pub async fn list(&self, page: &Page, consistency: Consistency) -> Result<Answer<LockList>, CallError> {
-        let query = query([
-            ("prefix", page.prefix.clone()),
-            ("after", page.after.clone()),
-            ("limit", page.limit.map(|limit| limit.to_string())),
-            ("consistency", consistency.as_query()),
-        ]);
-        self.call(&Outgoing::get(format!("/v1/locks{query}")), self.usual_pace()).await
-    }
-
-    /// The cluster, as the node that answers sees it.
-    ///
-    /// # Errors
-    /// As every call.
-    pub async fn cluster(&self) -> Result<Answer<Cluster>, CallError> {
-        self.call(&Outgoing::get("/v1/cluster".into()), self.usual_pace()).await
-    }
-
-    /// Whether the node at an endpoint says that it serves.
-    pub(crate) async fn is_ready(&self, at: usize, within: Duration) -> bool {
-        let url = self.endpoints().get(at).url("/readyz");
-        let answer = self.transport().exchange(url, &Outgoing::get(String::new()), within).await;
-        // Whatever else a proxy makes of this path is no reason to leave the node behind it.
-        answer.is_ok_and(|incoming| incoming.status < 500)
-    }
-
-    pub(crate) fn endpoints(&self) -> &Endpoints {
-        &self.inner.endpoints
-    }
-
-    pub(crate) fn transport(&self) -> &Transport {
-        &self.inner.transport
-    }
-
-    /// The clock that leases are measured with.
+    /// The clock that measures leases.
     pub fn clock(&self) -> &Clock {
-        &self.inner.clock
+        &self.shared.clock
     }
 
-    pub(crate) fn timeout(&self) -> Duration {
-        self.inner.timeout
-    }
-
-    pub(crate) fn long_poll(&self) -> Duration {
-        self.inner.long_poll
-    }
-
-    /// The holds that this program runs under.
+    /// See [`ClientBuilder::running_under`].
     pub fn running_under(&self) -> &[Fenced] {
-        &self.inner.above
+        &self.shared.outer_holds
     }
 
-    pub(crate) fn usual_pace(&self) -> Pace {
-        Pace::usual(self.after(self.timeout()))
+    pub(crate) fn now(&self) -> Moment {
+        self.clock().now()
     }
 
-    pub(crate) fn after(&self, span: Duration) -> Moment {
-        self.clock().now().after(span)
+    /// The default policy for a call that starts now.
+    pub(crate) fn policy(&self) -> RetryPolicy {
+        RetryPolicy::until(self.now().after(self.shared.timeout))
     }
-}
 
-fn checked_names(names: Option<&[&str]>) -> Result<Option<Vec<String>>, CallError> {
-    let checked = |name: &&str| checked_name(name).map(|name| name.as_str().to_owned());
-    names.map(|names| names.iter().map(checked).collect()).transpose()
-}
+    /// Retries a request until it gets a definite answer or times out. All requests of the API are idempotent.
+    pub(crate) async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<Answer<T>, CallError> {
+        self.call_with(request, self.policy()).await
+    }
 
-impl Consistency {
-    pub(crate) fn as_query(self) -> Option<String> {
-        match self {
-            Self::Linearizable => None,
-            Self::Stale => Some("stale".into()),
+    pub(crate) async fn call_with<T: DeserializeOwned>(
+        &self,
+        request: Request,
+        policy: RetryPolicy,
+    ) -> Result<Answer<T>, CallError> {
+        self.retry(policy, |at| self.exchange(at, &request)).await
+    }
+
+    /// Retries a read until the head of its response arrives. Also returns the index of the endpoint.
+    pub(crate) async fn open_stream(&self, request: &Request) -> Result<(usize, Response), CallError> {
+        let policy = RetryPolicy { first_timeout: RetryPolicy::TIMEOUT_MAX, ..self.policy() };
+        let opened = self.retry(policy, |at| async move { Ok((at, self.send(at, request).await?)) }).await;
+        opened.map_err(|error| match error {
+            CallError::Unanswered(read) => {
+                CallError::Unanswered(Unanswered { may_have_happened: false, ..read })
+            }
+            error => error,
+        })
+    }
+
+    async fn retry<T, F>(&self, policy: RetryPolicy, try_at: impl Fn(usize) -> F) -> Result<T, CallError>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let time_left = || policy.until.since(self.now());
+        let mut retries = Retries::new(&self.shared.endpoints, policy.pause_max);
+        let mut timeout = policy.first_timeout;
+        while !time_left().is_zero() {
+            let at = self.shared.endpoints.current();
+            let pause = match within(timeout.min(time_left()), try_at(at)).await {
+                Ok(answer) => return Ok(answer),
+                Err(failure) => retries.record(at, failure, time_left())?,
+            };
+            timeout = (timeout * 2).min(policy.timeout_max);
+            tokio::time::sleep(pause).await;
+        }
+        Err(retries.unanswered())
+    }
+
+    /// Sends one request to one endpoint, and parses the answer. Unknown fields are ignored.
+    pub(crate) async fn exchange<T: DeserializeOwned>(
+        &self,
+        at: usize,
+        request: &Request,
+    ) -> Result<Answer<T>, Failure> {
+        let sent = self.now();
+        let json = read_body(self.send(at, request).await?).await?;
+        match serde_json::from_slice(&json) {
+            Ok(value) => Ok(Answer { value, json, sent }),
+            Err(error) => Err(Failure::Protocol(format!("status 200 with an unexpected body ({error})"))),
         }
     }
-}
 
-/// The query of those parameters that have a value; empty if none has.
-pub(crate) fn query<const N: usize>(parameters: [(&str, Option<String>); N]) -> String {
-    let given =
-        parameters.into_iter().filter_map(|(key, value)| Some(format!("{key}={}", query_value(&value?))));
-    let joined = given.collect::<Vec<_>>().join("&");
-    if joined.is_empty() { joined } else { format!("?{joined}") }
+    /// Returns a response with status 200.
+    async fn send(&self, at: usize, request: &Request) -> Result<Response, Failure> {
+        let Shared { endpoints, transport, api_key, .. } = &*self.shared;
+        let response = transport.send(endpoints.url(at), request, api_key.as_ref()).await?;
+        endpoints.record_answer(at, self.now());
+        let retry_after = number_header(&response, "retry-after").map(Duration::from_secs);
+        match response.status().as_u16() {
+            200 => Ok(response),
+            status => Err(Failure::of_answer(status, retry_after, &read_body(response).await?)),
+        }
+    }
 }

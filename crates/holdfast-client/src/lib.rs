@@ -1,68 +1,56 @@
-//! The client library of Holdfast: guards that renew themselves and know when they are lost.
+//! The client library of Holdfast.
 //!
-//! [`Client::lock`] is what most programs want: it acquires a lock and returns a [`Guard`]. Whoever holds many opens a
-//! [`Session`] ([`Client::session`]), which keeps them all. The methods named
-//! after the calls of the API ([`Client::acquire`], [`Client::renew`], [`Client::release`], [`Client::get`],
-//! [`Client::list`], [`Client::cluster`] and those of many locks at once) are what it is made of.
+//! | to | use |
+//! | --- | --- |
+//! | hold a lock that renews itself and reports its loss | [`Client::lock`], which returns a [`Guard`] |
+//! | hold many locks with one renewal | [`Client::session`] |
+//! | elect a leader | [`Client::election`] |
+//! | follow events without gaps | [`Client::watch`] |
+//! | make single calls of the HTTP API | [`Client::acquire`], [`Client::renew`], [`Client::get`] and so on |
+//! | connect with TLS or an API key | [`Credentials`] |
 //!
-//! [`Client::election`] is the same for the job of leading: see [`Election`] and [`Leadership`].
-//!
-//! [`Client::watch`] tells what happens to locks, without a hole.
-//!
-//! All calls go to any endpoint, stay with one that works, and hide a leader change or a node's death by repeating
-//! the request with the same token. A lease is counted from the moment its request was *sent*, on a clock that also
-//! runs while the machine is suspended; see [`safety_margin`].
+//! A client stays with an endpoint until it fails, then retries at the next one with the same token. It counts a lease
+//! from the moment the request was *sent*, on a clock that runs while the machine is suspended: see [`safety_margin`].
 
-mod above;
-mod acquire;
-mod attempt;
-mod backoff;
-mod backup;
-mod call;
+// The layers, from the top: guards, calls, client, http, model, time. Each imports only those below it.
+mod calls;
 mod client;
-mod clock;
-mod election;
-mod endpoint;
-mod error;
-mod grant;
-mod guard;
-mod judge;
-mod keeping;
-mod leadership;
-mod lease;
-mod membership;
-mod path;
-mod request;
-mod schedule;
-mod session;
-mod session_calls;
-mod sse;
-mod standing;
-mod status;
-mod steering;
-mod target;
-mod terms;
-mod transport;
-mod watch;
+mod guards;
+mod http;
+mod model;
+mod time;
 
-pub use above::{HOLDS_VARIABLE, holds_text};
-pub use acquire::{Acquire, Share, Wait, fresh_token};
-pub use backup::BackupStream;
-pub use call::Answer;
-pub use client::{Client, ClientBuilder, Consistency, Page};
-pub use clock::{Clock, Moment};
-pub use election::{Election, OBSERVE_EVERY, Observer};
-pub use endpoint::EndpointError;
-pub use error::{CallError, Refusal, Unanswered};
-pub use guard::{Guard, ReleaseError};
+pub use calls::events::{Watch, WatchItem};
+pub use calls::operating::BackupStream;
+pub use calls::probe::{status_of, text_of};
+pub use client::{Client, ClientBuilder};
+pub use guards::election::{Election, OBSERVE_EVERY, Observer};
+pub use guards::error::{AcquireError, HandOverError, LossReason, ReleaseError};
+pub use guards::guard::Guard;
+pub use guards::leadership::Leadership;
+pub use guards::lease::LeaseState;
+pub use guards::request::{LockRequest, WaitNotice};
+pub use guards::session::{Session, SessionRequest};
 pub use holdfast_api as api;
-pub use leadership::{HandOverError, Leadership};
-pub use lease::safety_margin;
-pub use request::{AcquireError, LockRequest, WaitNotice};
-pub use schedule::{schedule_period, schedule_tolerance};
-pub use session::{Session, SessionRequest};
-pub use session_calls::{SessionPage, SessionRef};
-pub use standing::{LossReason, Standing};
-pub use status::{status_of, text_of};
-pub use terms::{AlreadyDone, Terms};
-pub use watch::{Watch, Watched};
+pub use holdfast_tls::Certificates;
+pub use http::credentials::{ApiKey, Credentials, CredentialsError};
+pub use http::endpoint::EndpointError;
+pub use model::answer::Answer;
+pub use model::error::{AlreadyDone, CallError, Refusal, Unanswered};
+pub use model::options::{
+    Acquire, Consistency, HoldOptions, Page, SessionPage, SessionRef, Share, Wait, fresh_token,
+};
+pub use model::outer_holds::{HOLDS_VARIABLE, holds_text};
+pub use time::clock::{Clock, Moment};
+pub use time::margin::safety_margin;
+pub use time::schedule::{schedule_period, schedule_tolerance};
+
+// The old names of enums are re-exports, because `use Standing::Held` does not compile with a type alias.
+#[deprecated(note = "renamed to `LeaseState`")]
+pub use LeaseState as Standing;
+#[deprecated(note = "renamed to `WatchItem`")]
+pub use WatchItem as Watched;
+
+/// The old name of [`HoldOptions`].
+#[deprecated(note = "renamed to `HoldOptions`")]
+pub type Terms = HoldOptions;

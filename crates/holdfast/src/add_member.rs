@@ -74,7 +74,7 @@ pub(crate) fn run(args: AddMemberArgs) -> Result<(), Failure> {
 
 /// Until the node is a voter and up to date.
 async fn wait(client: &Client, args: &AddMemberArgs) -> Result<Member, Failure> {
-    let endpoints = args.client.endpoints.join(",");
+    let endpoints = args.client.connection.endpoints.join(",");
     let begun = Instant::now();
     let (mut told_at, mut told, mut learner_since) = (begun, String::new(), None);
     loop {

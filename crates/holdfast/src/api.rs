@@ -1,16 +1,24 @@
 //! The commands that are one call of the API each.
 
+use std::time::Duration;
+
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use holdfast_client::api::{ErrorCode, HeldBy, Token};
-use holdfast_client::{Acquire, Answer, CallError, Client, Consistency, Page, Refusal, Wait};
+use holdfast_client::{
+    Acquire, Answer, CallError, Client, ClientBuilder, Consistency, Credentials, Page, Refusal, Wait,
+    fresh_token,
+};
 use serde_json::{Map, Value};
 
 use crate::args::{
-    AcquireArgs, ClientArgs, GetArgs, LimitArgs, ListArgs, OutputArgs, ReadArgs, ReleaseArgs, RenewArgs,
+    AcquireArgs, ClientArgs, ConnectionArgs, CredentialArgs, GetArgs, LimitArgs, ListArgs, OutputArgs,
+    ReadArgs, ReleaseArgs, RenewArgs,
 };
 use crate::exit::{Failure, already_done};
 use crate::{duration, output, print, runtime, session};
+
+const ACCESS_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) fn acquire(args: AcquireArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     let is_token_inherited = is_token_inherited(matches);
@@ -162,12 +170,28 @@ pub(crate) fn call<T>(
 
 /// The client that the arguments ask for.
 pub(crate) fn client(args: &ClientArgs) -> Result<Client, Failure> {
-    Client::builder()
-        .endpoints(args.endpoints.clone())
-        .timeout(args.timeout)
-        .long_poll(args.long_poll)
-        .build()
-        .map_err(|error| Failure::usage(format!("--endpoints (HOLDFAST_ENDPOINTS): {error}")))
+    let builder = Client::builder().timeout(args.timeout).long_poll(args.long_poll);
+    build(builder, &args.connection, credentials(&args.connection.credentials)?)
+}
+
+fn build(builder: ClientBuilder, args: &ConnectionArgs, credentials: Credentials) -> Result<Client, Failure> {
+    let client = builder.endpoints(&args.endpoints).credentials(credentials).build();
+    client.map_err(|error| Failure::usage(format!("--endpoints (HOLDFAST_ENDPOINTS): {error}")))
+}
+
+pub(crate) fn credentials(args: &CredentialArgs) -> Result<Credentials, Failure> {
+    Credentials::from_paths_or_env(args.certs.as_deref(), args.api_key_file.as_deref())
+        .map_err(|error| Failure::usage(error.to_string()))
+}
+
+/// Loads the credentials of a load generator, and fails if they may not hold `lock`. An outage is no failure here.
+pub(crate) fn checked_credentials(args: &ConnectionArgs, lock: &str) -> Result<Credentials, Failure> {
+    let credentials = credentials(&args.credentials)?;
+    let client = build(Client::builder().timeout(ACCESS_CHECK_TIMEOUT), args, credentials.clone())?;
+    match runtime::calling()?.block_on(client.look_up(lock, &fresh_token())) {
+        Err(CallError::Refused(refusal)) if refusal.is_access_denied() => Err(Failure::of_refusal(&refusal)),
+        _ => Ok(credentials),
+    }
 }
 
 /// An empty text in the environment is as good as none.

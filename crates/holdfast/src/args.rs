@@ -5,6 +5,7 @@ mod backup;
 mod bench;
 mod chaos;
 mod check;
+mod connection;
 mod election;
 mod generated;
 mod lock;
@@ -14,19 +15,17 @@ mod session;
 mod steering;
 mod top;
 
-use std::time::Duration;
-
-use clap::builder::FalseyValueParser;
 use clap::{Args, Parser, Subcommand};
 
 pub(crate) use self::api::{
-    AcquireArgs, AddMemberArgs, ClusterCommand, GetArgs, HealthcheckArgs, LimitArgs, ListArgs, ReadArgs,
-    ReleaseArgs, RemoveMemberArgs, RenewArgs, ShareArgs, StatusArgs, TermsArgs, TransferArgs,
+    AcquireArgs, AddMemberArgs, ClusterCommand, GetArgs, HealthcheckArgs, HoldOptionArgs, LimitArgs,
+    ListArgs, ReadArgs, ReleaseArgs, RemoveMemberArgs, RenewArgs, ShareArgs, StatusArgs, TransferArgs,
 };
 pub(crate) use self::backup::{BackupArgs, RecoverArgs, RestoreArgs};
 pub(crate) use self::bench::{BenchArgs, BenchWorkload};
 pub(crate) use self::chaos::ChaosArgs;
 pub(crate) use self::check::CheckArgs;
+pub(crate) use self::connection::{ClientArgs, ConnectionArgs, CredentialArgs, OutputArgs};
 pub(crate) use self::election::{ElectionCommand, HandOverArgs, ProclaimArgs};
 pub(crate) use self::generated::{CompletionsArgs, ManArgs};
 pub(crate) use self::lock::{ElectArgs, LockArgs, RunArgs};
@@ -40,7 +39,6 @@ pub(crate) use self::steering::{
     WhyArgs,
 };
 pub(crate) use self::top::TopArgs;
-use crate::duration;
 use crate::exit::STATUSES_HELP;
 
 /// A replicated lock service: leases with fencing tokens, over HTTP.
@@ -157,33 +155,4 @@ pub(crate) enum Command {
     ConfigReference,
     /// Print the version
     Version,
-}
-
-/// Which cluster, and how patiently.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct ClientArgs {
-    /// Base URLs of the nodes, separated by commas; all of them are tried
-    #[arg(
-        long,
-        env = "HOLDFAST_ENDPOINTS",
-        value_name = "URL,URL,…",
-        value_delimiter = ',',
-        default_value = "http://127.0.0.1:7101"
-    )]
-    pub(crate) endpoints: Vec<String>,
-    /// How long to go on trying while no node gives a usable answer
-    #[arg(long, env = "HOLDFAST_TIMEOUT", value_name = "DURATION", default_value = "10s", value_parser = duration::parse)]
-    pub(crate) timeout: Duration,
-    /// How long a request that waits may be quiet before it is asked again, which keeps its place in the queue: less than what
-    /// a load balancer in between cuts quiet requests after, 1s to 9m30s
-    #[arg(long, env = "HOLDFAST_LONG_POLL", value_name = "DURATION", default_value = "25s", value_parser = duration::parse_long_poll)]
-    pub(crate) long_poll: Duration,
-}
-
-/// How an answer is printed.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct OutputArgs {
-    /// Print the API's JSON answer unchanged; a refusal too
-    #[arg(long, env = "HOLDFAST_JSON", value_parser = FalseyValueParser::new())]
-    pub(crate) json: bool,
 }

@@ -55,7 +55,7 @@ async fn download(
     mut destination: Destination,
 ) -> Result<Result<Summary, BadBackup>, Failure> {
     let mut stream = client.backup().await.map_err(|error| Failure::of_call(&error))?;
-    while let Some(piece) = stream.piece().await {
+    while let Some(piece) = stream.chunk().await {
         if let Err(error) = destination.write(&piece) {
             return Ok(Err(error.into()));
         }

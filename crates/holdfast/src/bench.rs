@@ -1,17 +1,17 @@
 //! `holdfast bench`: the load generator.
 
-use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_bench::holdfast::Holdfast;
 use holdfast_bench::memory::{self, MemoryPlan};
 use holdfast_bench::{Failures, Placement, Plan, Progress, Report, Workload, measure, table};
+use holdfast_client::Credentials;
 use serde_json::json;
 
 use crate::args::{BenchArgs, BenchWorkload};
-use crate::exit::{Failure, UNREACHABLE};
-use crate::{output, runtime};
+use crate::exit::{Failure, UNREACHABLE, note};
+use crate::{api, output, runtime};
 
 /// How long the nodes may come to rest before they are weighed.
 const SETTLE: Duration = Duration::from_secs(5);
@@ -25,12 +25,13 @@ pub(crate) fn run(args: &BenchArgs) -> Result<(), Failure> {
             "memory needs --pids (HOLDFAST_PIDS): the nodes' processes on this machine",
         ));
     }
-    runtime::single_threaded()?.block_on(run_all(args))
+    let credentials = api::checked_credentials(&args.connection, "bench.access")?;
+    runtime::single_threaded()?.block_on(run_all(args, &credentials))
 }
 
-async fn run_all(args: &BenchArgs) -> Result<(), Failure> {
+async fn run_all(args: &BenchArgs, credentials: &Credentials) -> Result<(), Failure> {
     let placement = if args.leader { Placement::Leader } else { args.placement.into() };
-    let target = Holdfast::open(&args.endpoints, placement).await;
+    let target = Holdfast::open_with(&args.connection.endpoints, placement, credentials).await;
     let target = Arc::new(target.map_err(Failure::unreachable)?);
     let mut reports = Vec::new();
     for workload in chosen(&args.workload) {
@@ -92,10 +93,4 @@ async fn weigh(args: &BenchArgs, target: &Arc<Holdfast>) -> Result<(), Failure> 
 fn say(title: &str, progress: Progress) {
     let Progress { elapsed, operations, failures } = progress;
     note(&format!("{title}: {:.0} s, {operations} operations, {failures} failures", elapsed.as_secs_f64()));
-}
-
-/// A word for whoever waits.
-fn note(text: &str) {
-    // If nobody takes it, the measurement goes on.
-    let _ = writeln!(std::io::stderr(), "holdfast: {text}");
 }

@@ -11,25 +11,27 @@ use std::fs::File;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_bench::holdfast::Endpoint;
 use holdfast_client::fresh_token;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use self::client::Client;
-use self::connection::Endpoint;
 use self::recorder::{Recorder, clock_name};
 use crate::args::ChaosArgs;
 use crate::exit::Failure;
 use crate::stop::StopSignals;
-use crate::{output, runtime};
+use crate::{api, output, runtime};
 
 /// A call that is still open at the end is given up after this, and its outcome is unknown.
 const LAST_CALLS: Duration = Duration::from_secs(2);
 
 /// Runs the clients to the end of their time.
 pub(crate) fn run(args: &ChaosArgs) -> Result<(), Failure> {
-    let endpoints = args.endpoints.iter().map(|text| Endpoint::parse(text)).collect::<Result<Vec<_>, _>>();
-    let endpoints = endpoints.map_err(Failure::usage)?;
+    let credentials = api::checked_credentials(&args.connection, "chaos-access")?;
+    let endpoints = args.connection.endpoints.iter().map(|url| Endpoint::parse(url, &credentials));
+    let endpoints =
+        endpoints.collect::<Result<Vec<_>, _>>().map_err(|error| Failure::usage(error.to_string()))?;
     let path = args.history.display();
     let cannot = |error: std::io::Error| Failure::other(format!("cannot write {path}: {error}"));
     let file = File::create(&args.history).map_err(cannot)?;

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use holdfast_client::api::Cluster;
 use holdfast_client::{Answer, CallError, Client, Unanswered};
 
-use crate::args::{ClientArgs, ClusterCommand, RemoveMemberArgs, StatusArgs, TransferArgs};
+use crate::args::{ClientArgs, ClusterCommand, ConnectionArgs, RemoveMemberArgs, StatusArgs, TransferArgs};
 use crate::exit::{Failure, UNREACHABLE, note};
 use crate::{add_member, api, backup, print, runtime};
 
@@ -73,14 +73,14 @@ impl Clients {
     fn new(args: &ClientArgs) -> Result<Self, Failure> {
         let of_one = |endpoint: &String| {
             api::client(&ClientArgs {
-                endpoints: vec![endpoint.clone()],
+                connection: ConnectionArgs { endpoints: vec![endpoint.clone()], ..args.connection.clone() },
                 timeout: args.timeout.min(LOOK_TIMEOUT),
                 ..args.clone()
             })
         };
         Ok(Self {
             all: api::client(args)?,
-            each: args.endpoints.iter().map(of_one).collect::<Result<_, _>>()?,
+            each: args.connection.endpoints.iter().map(of_one).collect::<Result<_, _>>()?,
         })
     }
 

@@ -21,6 +21,8 @@ pub(crate) const SYSTEM: u8 = 71;
 pub(crate) const BUSY: u8 = 75;
 /// The lock is lost: expired, released, forced, or never held (`EX_PROTOCOL`).
 pub(crate) const LOST: u8 = 76;
+/// A certificate or the API key was refused, or the caller lacks a right (`EX_NOPERM`).
+pub(crate) const DENIED: u8 = 77;
 /// What was asked for does not fit how the lock is used, or the cluster as it is (`EX_CONFIG`).
 pub(crate) const CONFLICT: u8 = 78;
 
@@ -31,8 +33,9 @@ Exit status:
   1   something else went wrong
   64  the command line or the request is not valid
   69  the cluster cannot be reached or has no leader
-  75  the lock is busy, the wait for it is over or would close a cycle of waits, or it was done already (--once)
-  76  the lock or the session is not held (any more): expired, released, forced, or another's";
+  75  the lock is busy, the wait is over or would deadlock, it was done already (--once), or a quota is used up
+  76  the lock or the session is not held (any more): expired, released, forced, or another's
+  77  access is denied: a certificate, the API key or a right";
 
 /// The same for `holdfast cluster status`.
 pub(crate) const STATUS_STATUSES_HELP: &str = "\
@@ -40,7 +43,8 @@ Exit status:
   0   a leader with a majority is known; with --check: and all is well
   1   with --check: the cluster serves, but something is wrong, as a node that does not answer
   64  the command line is not valid
-  69  no leader with a majority is known, or no node answers";
+  69  no leader with a majority is known, or no node answers
+  77  access is denied: a certificate, the API key or a right";
 
 /// An unhappy end: a status for programs, a message for people.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,6 +109,7 @@ impl Failure {
             Some(ErrorCode::TokenConflict) => {
                 ". Use a new token for another owner, TTL, session, metadata, delay, least or longest hold, or period"
             }
+            Some(ErrorCode::Unauthenticated) => ". Check --certs, --api-key-file and HOLDFAST_API_KEY",
             _ => "",
         };
         let detail = refusal.detail.trim_end_matches('.');
@@ -143,6 +148,8 @@ fn refusal_status(refusal: &Refusal) -> u8 {
             ErrorCode::Held
             | ErrorCode::WaitTimeout
             | ErrorCode::QueueFull
+            | ErrorCode::QuotaFull
+            | ErrorCode::RateLimited
             | ErrorCode::Deadlock
             | ErrorCode::AlreadyDone,
         ) => BUSY,
@@ -156,6 +163,7 @@ fn refusal_status(refusal: &Refusal) -> u8 {
             | ErrorCode::SessionNotYours,
         ) => LOST,
         Some(ErrorCode::InvalidArgument | ErrorCode::TooLarge) => USAGE,
+        _ if refusal.is_access_denied() => DENIED,
         _ => OTHER,
     }
 }

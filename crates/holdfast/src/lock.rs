@@ -19,8 +19,8 @@ use std::time::Duration;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use holdfast_client::{
-    AcquireError, AlreadyDone, Client, Guard, Leadership, LockRequest, LossReason, Refusal, ReleaseError,
-    Terms, WaitNotice,
+    AcquireError, AlreadyDone, Client, Guard, HoldOptions, Leadership, LossReason, Refusal, ReleaseError,
+    WaitNotice,
 };
 use serde_json::Value;
 
@@ -44,7 +44,7 @@ const LATE_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 /// What is asked for before the command runs.
 enum Plea {
     /// The lock, and others with it.
-    Lock(ShareArgs, Vec<String>, Terms),
+    Lock(ShareArgs, Vec<String>, HoldOptions),
     /// The lead, with what the leader says.
     Lead(Value),
 }
@@ -87,7 +87,7 @@ enum Outcome {
 impl Plea {
     /// Whether a command that succeeds is the run of its period.
     fn is_once(&self) -> bool {
-        matches!(self, Self::Lock(_, _, Terms { once: Some(_), .. }))
+        matches!(self, Self::Lock(_, _, HoldOptions { once: Some(_), .. }))
     }
 }
 
@@ -134,11 +134,11 @@ struct WaitNotes {
 impl WaitNotes {
     fn take(&self, notice: WaitNotice) {
         match notice {
-            WaitNotice::Begun { lock, holder } if !self.is_quiet => {
+            WaitNotice::Waiting { lock, holder } if !self.is_quiet => {
                 say(&format!("waiting for {lock:?}, held by {:?} (fence {})", holder.owner, holder.fence));
             }
-            WaitNotice::Begun { .. } => {}
-            WaitNotice::InVain { lock, holder } => {
+            WaitNotice::Waiting { .. } => {}
+            WaitNotice::NotGranted { lock, holder } => {
                 let held = format!("{lock:?} is held by {:?} (fence {})", holder.owner, holder.fence);
                 *self.in_vain.lock().expect("nothing panics while it holds this") = Some(held);
             }
@@ -194,7 +194,7 @@ async fn acquire(
             for name in also.iter().filter(|name| !name.is_empty()) {
                 request = request.also(name, share);
             }
-            let request = on_terms(request, terms);
+            let request = request.hold_options(*terms);
             let request = match waiting {
                 Waiting::No => request,
                 Waiting::AtMost(wait) => request.wait(wait),
@@ -212,22 +212,6 @@ async fn acquire(
             election.campaign_until(value.clone(), stop).await.map(Leadership::into_guard)
         }
     }
-}
-
-fn on_terms(mut request: LockRequest, terms: &Terms) -> LockRequest {
-    if let Some(delay) = terms.delay {
-        request = request.delay(delay);
-    }
-    if let Some(min_hold) = terms.min_hold {
-        request = request.min_hold(min_hold);
-    }
-    if let Some(max_hold) = terms.max_hold {
-        request = request.max_hold(max_hold);
-    }
-    if let Some(period) = terms.once {
-        request = request.once(period);
-    }
-    request
 }
 
 fn not_acquired(

@@ -3,7 +3,7 @@
 use holdfast_client::api::{
     AttemptState, AttemptStatus, FenceCheck, ForceLeft, ForceReleased, LockEvent, PastHold, PastHolds, Why,
 };
-use holdfast_client::{Watch, Watched};
+use holdfast_client::{Watch, WatchItem};
 
 use crate::api::{answer, client, required_token};
 use crate::args::{
@@ -26,12 +26,12 @@ async fn follow(mut watch: Watch, is_json: bool) -> Result<(), Failure> {
     loop {
         let watched = watch.next().await.map_err(|error| Failure::of_call(&error))?;
         let line = match (&watched, is_json) {
-            (Watched::Event { json, .. }, true) => String::from_utf8_lossy(json).into_owned(),
-            (Watched::Reset(reset), true) => {
+            (WatchItem::Event { json, .. }, true) => String::from_utf8_lossy(json).into_owned(),
+            (WatchItem::Reset(reset), true) => {
                 serde_json::to_string(reset).expect("a reset has text keys only")
             }
-            (Watched::Event { kind, event, .. }, false) => event_line(kind, event),
-            (Watched::Reset(reset), false) => {
+            (WatchItem::Event { kind, event, .. }, false) => event_line(kind, event),
+            (WatchItem::Reset(reset), false) => {
                 format!("{}  reset: {}. Read again what you know", reset.seq, reset.reason)
             }
         };

@@ -13,7 +13,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use holdfast_client::Client;
+use holdfast_client::{CallError, Client, Consistency, Page};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
@@ -38,8 +38,13 @@ pub(crate) fn run(mut args: TopArgs) -> Result<ExitCode, Failure> {
     let client = api::client(&args.client)?;
     let is_terminal = std::io::stdout().is_terminal() && std::io::stdin().is_terminal();
     runtime::calling()?.block_on(async {
+        // Without the right to read all locks, the view would look like that of an idle cluster.
+        let one_lock = Page { limit: Some(1), ..Page::default() };
         let mut gatherer = Gatherer::new(client.clone());
-        let first = gatherer.look().await;
+        let (first, list) = tokio::join!(gatherer.look(), client.list(&one_lock, Consistency::Stale));
+        if let Err(CallError::Refused(refusal)) = list {
+            return Err(Failure::of_refusal(&refusal));
+        }
         if let Err(why) = &first.cluster {
             return Err(Failure::unreachable(why));
         }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
-use stage::ClusterArgs;
+use stage::{ClusterArgs, CredentialArgs};
 
 use crate::worker::Post;
 
@@ -39,6 +39,9 @@ pub(crate) struct WorkArgs {
         default_value = "http://127.0.0.1:7101"
     )]
     pub(crate) endpoints: Vec<String>,
+    /// For a secured cluster.
+    #[command(flatten)]
+    pub(crate) credentials: CredentialArgs,
     /// SQLite file with the decisions of all leaders
     #[arg(long, value_name = "FILE")]
     db: PathBuf,

@@ -23,7 +23,7 @@ const ASK_EVERY: Duration = Duration::from_millis(20);
 
 /// Plays the whole demo.
 pub(crate) async fn play(stage: &mut Stage, endpoints: &[String], ttl: Duration) -> Result<(), Trouble> {
-    let client = Client::builder().endpoints(endpoints).build().map_err(Trouble::other)?;
+    let client = stage.credentials.client(endpoints)?;
     let db = stage.folder().join("decisions.db");
     let scene = Scene { client, endpoints: endpoints.join(","), db, ttl };
     if scene.election().await?.leader.is_some() {

@@ -12,7 +12,6 @@ mod worker;
 use std::process::ExitCode;
 
 use clap::Parser;
-use holdfast_client::Client;
 use stage::asked_to_stop;
 
 use crate::args::{Cli, Command, WorkArgs};
@@ -31,10 +30,10 @@ async fn main() -> ExitCode {
 }
 
 async fn work(args: WorkArgs) -> ExitCode {
-    let client = match Client::builder().endpoints(&args.endpoints).build() {
+    let client = match args.credentials.client(&args.endpoints) {
         Ok(client) => client,
         Err(error) => {
-            eprintln!("leader: --endpoints: {error}");
+            eprintln!("leader: {error}");
             return ExitCode::from(worker::EXIT_USAGE);
         }
     };

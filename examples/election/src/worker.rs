@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use holdfast_client::{AcquireError, Client, Leadership, LossReason, Moment, Standing};
+use holdfast_client::{AcquireError, Client, Leadership, LeaseState, LossReason, Moment};
 use tokio::task::block_in_place;
 use tokio::time::MissedTickBehavior;
 
@@ -139,7 +139,7 @@ impl<'a> Term<'a> {
     /// Takes one decision. Returns why the term is over, if it is.
     fn decide(&mut self) -> Result<Option<End>, WorkError> {
         // A look at the lead saves useless work. That no late decision counts is the store's business.
-        if let Standing::Lost(reason) = self.lead.standing() {
+        if let LeaseState::Lost(reason) = self.lead.state() {
             return Ok(Some(End::Lost(reason)));
         }
         let fence = self.lead.fence();
@@ -155,8 +155,8 @@ impl<'a> Term<'a> {
 
     /// Tells how long the lead can be believed in. Returns why the term is over, if it is.
     fn tell_belief(&mut self) -> Option<End> {
-        match self.lead.standing() {
-            Standing::Held { deadline } => {
+        match self.lead.state() {
+            LeaseState::Held { deadline } => {
                 Report::Believes(self.belief_that_ends(deadline)).say();
                 if self.has_told_belief {
                     Report::Renewed { fence: self.lead.fence() }.say();
@@ -164,8 +164,8 @@ impl<'a> Term<'a> {
                 self.has_told_belief = true;
                 None
             }
-            Standing::Lost(reason) => Some(End::Lost(reason)),
-            Standing::Released => unreachable!("only the end of the term releases the lock"),
+            LeaseState::Lost(reason) => Some(End::Lost(reason)),
+            LeaseState::Released => unreachable!("only the end of the term releases the lock"),
         }
     }
 

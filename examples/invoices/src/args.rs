@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
-use stage::ClusterArgs;
+use stage::{ClusterArgs, CredentialArgs};
 
 use crate::job::Job;
 use crate::month::Month;
@@ -41,6 +41,9 @@ pub struct RunArgs {
         default_value = "http://127.0.0.1:7101"
     )]
     pub endpoints: Vec<String>,
+    /// For a secured cluster.
+    #[command(flatten)]
+    pub credentials: CredentialArgs,
     /// Where the invoices are kept: an SQLite file, or a postgres:// URL
     #[arg(long, value_name = "FILE|URL")]
     pub db: String,

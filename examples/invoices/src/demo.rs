@@ -14,7 +14,7 @@ use self::paused::one_is_paused_beyond_its_lease;
 /// # Errors
 /// It could not be played to its end.
 pub async fn play(stage: &mut Stage, endpoints: &[String], db: Option<&str>) -> Result<(), Trouble> {
-    let client = holdfast_client::Client::builder().endpoints(endpoints).build().map_err(Trouble::other)?;
+    let client = stage.credentials.client(endpoints)?;
     let file = stage.folder().join("invoices.db").to_string_lossy().into_owned();
     let scene = Scene { client, endpoints: endpoints.join(","), db: db.unwrap_or(&file).to_owned() };
     two_start_at_once(stage, &scene).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_client::{AcquireError, Client, Guard, LossReason, Standing};
+use holdfast_client::{AcquireError, Client, Guard, LeaseState, LossReason};
 use tokio::task::block_in_place;
 
 use crate::month::Month;
@@ -127,10 +127,10 @@ fn work(client: &Client, guard: &Guard, job: &Job) -> Result<(u32, u32), JobErro
 ///
 /// A courtesy to whoever waits, and no protection: anything can happen between this look and the write.
 fn time_left(client: &Client, guard: &Guard) -> Result<Duration, JobError> {
-    match guard.standing() {
-        Standing::Held { deadline } => Ok(deadline.since(client.clock().now())),
-        Standing::Lost(reason) => Err(JobError::Lost(reason)),
-        Standing::Released => unreachable!("only the end of the run releases the lock"),
+    match guard.state() {
+        LeaseState::Held { deadline } => Ok(deadline.since(client.clock().now())),
+        LeaseState::Lost(reason) => Err(JobError::Lost(reason)),
+        LeaseState::Released => unreachable!("only the end of the run releases the lock"),
     }
 }
 

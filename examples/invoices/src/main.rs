@@ -5,7 +5,6 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use holdfast_client::Client;
 use invoices::args::{Cli, Command, RunArgs};
 use invoices::{demo, job};
 
@@ -23,10 +22,10 @@ async fn main() -> ExitCode {
 }
 
 async fn run_once(args: RunArgs) -> ExitCode {
-    let client = match Client::builder().endpoints(&args.endpoints).build() {
+    let client = match args.credentials.client(&args.endpoints) {
         Ok(client) => client,
         Err(error) => {
-            eprintln!("invoices: --endpoints: {error}");
+            eprintln!("invoices: {error}");
             return ExitCode::from(job::EXIT_USAGE);
         }
     };

@@ -6,6 +6,7 @@ use std::process::Command;
 use clap::Args;
 
 use crate::actor::Actor;
+use crate::credentials::CredentialArgs;
 use crate::stage::Stage;
 use crate::trouble::Trouble;
 
@@ -21,6 +22,8 @@ pub struct ClusterArgs {
         required_unless_present = "dev"
     )]
     endpoints: Vec<String>,
+    #[command(flatten)]
+    credentials: CredentialArgs,
     /// Start a cluster of three nodes on free ports, and stop it at the end
     #[arg(long)]
     dev: bool,
@@ -38,6 +41,7 @@ impl Cluster {
         if args.dev {
             return Self::start(stage).await;
         }
+        stage.credentials = args.credentials.clone();
         Ok(Self { endpoints: args.endpoints.clone(), own: None })
     }
 

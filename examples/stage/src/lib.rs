@@ -5,6 +5,7 @@
 
 mod actor;
 mod cluster;
+mod credentials;
 mod pause;
 mod performance;
 mod signals;
@@ -14,6 +15,7 @@ mod trouble;
 
 pub use actor::Actor;
 pub use cluster::{Cluster, ClusterArgs};
+pub use credentials::CredentialArgs;
 pub use pause::stop_here;
 pub use performance::perform;
 pub use signals::asked_to_stop;

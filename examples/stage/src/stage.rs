@@ -9,6 +9,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::sync::mpsc;
 
 use crate::actor::{Actor, Voice};
+use crate::credentials::CredentialArgs;
 use crate::story::Story;
 use crate::trouble::Trouble;
 
@@ -59,6 +60,8 @@ enum Heard {
 pub struct Stage {
     /// What is told of it.
     pub story: Story,
+    /// The credentials of the demo and its workers.
+    pub credentials: CredentialArgs,
     started: usize,
     said: Vec<Said>,
     silent: Vec<usize>,
@@ -84,8 +87,8 @@ impl Stage {
     pub fn open() -> Result<Self, Trouble> {
         let (mouth, ear) = mpsc::channel(UNHEARD_MAX);
         let folder = tempfile::Builder::new().prefix("holdfast-demo-").tempdir()?;
-        let (said, silent) = Default::default();
-        Ok(Self { story: Story::begin(), started: 0, said, silent, mouth, ear, folder })
+        let (said, silent, credentials) = Default::default();
+        Ok(Self { story: Story::begin(), credentials, started: 0, said, silent, mouth, ear, folder })
     }
 
     /// The demo's folder.
@@ -97,7 +100,8 @@ impl Stage {
     ///
     /// # Errors
     /// The program cannot be started.
-    pub fn start(&mut self, name: &str, command: Command) -> Result<Actor, Trouble> {
+    pub fn start(&mut self, name: &str, mut command: Command) -> Result<Actor, Trouble> {
+        self.credentials.pass_to(&mut command);
         let id = self.started;
         let (actor, voice) = Actor::start(id, name, command)?;
         self.started += 1;

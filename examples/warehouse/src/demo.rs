@@ -23,7 +23,7 @@ const GAVE_UP: i32 = 75;
 
 /// Plays the whole demo.
 pub(crate) async fn play(stage: &mut Stage, endpoints: &[String]) -> Result<(), Trouble> {
-    let client = Client::builder().endpoints(endpoints).build().map_err(Trouble::other)?;
+    let client = stage.credentials.client(endpoints)?;
     let scene = Scene { client, endpoints: endpoints.join(","), db: stage.folder().join("stock.db") };
     if !scene.is_free().await? {
         return Err(Trouble::Other(format!("somebody holds {LOCK} already")));

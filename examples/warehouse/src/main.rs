@@ -12,7 +12,6 @@ mod sync;
 use std::process::ExitCode;
 
 use clap::Parser;
-use holdfast_client::Client;
 
 use crate::args::{Cli, Command, SyncArgs};
 
@@ -25,10 +24,10 @@ async fn main() -> ExitCode {
 }
 
 async fn run_sync(args: SyncArgs) -> ExitCode {
-    let client = match Client::builder().endpoints(&args.endpoints).build() {
+    let client = match args.credentials.client(&args.endpoints) {
         Ok(client) => client,
         Err(error) => {
-            eprintln!("warehouse: --endpoints: {error}");
+            eprintln!("warehouse: {error}");
             return ExitCode::from(sync::EXIT_USAGE);
         }
     };

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use holdfast_client::{Client, Watched};
+use holdfast_client::{Client, WatchItem};
 use holdfast_replica::backup::check_file;
 use holdfast_tests::{Attempt, Cluster, PATIENCE, Setup, eventually, holdfast, let_pass, new_token};
 use serde_json::{Value, json};
@@ -136,7 +136,7 @@ async fn a_cluster_is_restored_with_its_holds_queues_sessions_and_runs_and_its_f
     let endpoints = new.nodes().iter().map(|node| node.client().url().to_owned());
     let client = Client::builder().endpoints(endpoints).build().unwrap();
     let first = tokio::time::timeout(PATIENCE, client.watch("", Some(seq)).next()).await.unwrap().unwrap();
-    assert!(matches!(first, Watched::Reset(_)), "{first:?}");
+    assert!(matches!(first, WatchItem::Reset(_)), "{first:?}");
 
     let roamer = new.roamer(0);
     assert_eq!(roamer.renew(&alice).await.ok().fence(), fence);

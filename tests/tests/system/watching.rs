@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_client::api::LockEvent;
-use holdfast_client::{Client, Watch, Watched};
+use holdfast_client::{Client, Watch, WatchItem};
 use holdfast_core::EVENTS_KEPT;
 use holdfast_tests::{Attempt, Cluster, PATIENCE};
 use hyper::Method;
@@ -14,14 +14,14 @@ fn client_of(cluster: &Cluster, nodes: &[u64]) -> Client {
     Client::builder().endpoints(endpoints).build().unwrap()
 }
 
-async fn next(watch: &mut Watch) -> Watched {
+async fn next(watch: &mut Watch) -> WatchItem {
     tokio::time::timeout(PATIENCE, watch.next()).await.expect("something happens").unwrap()
 }
 
 async fn next_event(watch: &mut Watch) -> (String, LockEvent) {
     match next(watch).await {
-        Watched::Event { kind, event, .. } => (kind, *event),
-        Watched::Reset(reset) => panic!("a hole: {reset:?}"),
+        WatchItem::Event { kind, event, .. } => (kind, *event),
+        WatchItem::Reset(reset) => panic!("a hole: {reset:?}"),
     }
 }
 
@@ -158,7 +158,7 @@ async fn what_cannot_be_told_any_more_is_told_as_a_reset() {
     let cluster = Cluster::start(3).await;
     let client = client_of(&cluster, &cluster.ids());
     let mut ahead = client.watch("", Some(1_000_000));
-    let Watched::Reset(reset) = next(&mut ahead).await else { panic!("there is no such number yet") };
+    let WatchItem::Reset(reset) = next(&mut ahead).await else { panic!("there is no such number yet") };
     assert_eq!(reset.seq, 0);
     // It goes on from there.
     cluster.client(1).acquire(&Attempt::at("a")).await.unwrap().ok();
@@ -176,7 +176,7 @@ async fn what_cannot_be_told_any_more_is_told_as_a_reset() {
     for node in cluster.ids() {
         let client = client_of(&cluster, &[node]);
         let mut late = client.watch("", Some(oldest - 1));
-        assert_eq!(next(&mut late).await, Watched::Reset(reset_of(seq, &mut late)));
+        assert_eq!(next(&mut late).await, WatchItem::Reset(reset_of(seq, &mut late)));
         let mut in_time = client.watch("", Some(oldest));
         assert_eq!(next_event(&mut in_time).await.1.seq, oldest + 1);
     }

@@ -10,7 +10,6 @@ use super::connection::Connection;
 use crate::target::{LockClient, Settings, TargetError};
 
 /// A client with a connection of its own.
-#[derive(Debug)]
 pub struct HoldfastClient {
     connection: Connection,
     settings: Settings,

@@ -5,24 +5,25 @@
 
 use std::io::Write;
 use std::ops::Range;
+use std::time::Duration;
 
 use holdfast_api::Problem;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
+use super::endpoint::{Endpoint, Stream, explain};
 use crate::target::TargetError;
 
 /// A node answers with a dozen.
 const HEADERS_MAX: usize = 32;
 /// What is read at once. Most answers are shorter.
 const READ_LEN: usize = 4_096;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const OK: u16 = 200;
 
 /// Dropping it closes the connection, also with a request on its way.
-#[derive(Debug)]
 pub(crate) struct Connection {
-    stream: TcpStream,
-    address: String,
+    stream: Box<dyn Stream>,
+    endpoint: Endpoint,
     outgoing: Vec<u8>,
     incoming: Vec<u8>,
 }
@@ -36,18 +37,9 @@ struct Answer {
 }
 
 impl Connection {
-    /// Connects to `HOST:PORT`.
-    pub(crate) async fn open(address: &str) -> Result<Self, TargetError> {
-        let connected = async {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
-            Ok(stream)
-        };
-        let stream = connected.await.map_err(|error: std::io::Error| TargetError::Unreachable {
-            address: address.into(),
-            why: error.to_string(),
-        })?;
-        Ok(Self { stream, address: address.into(), outgoing: Vec::new(), incoming: Vec::new() })
+    pub(crate) async fn open(endpoint: &Endpoint) -> Result<Self, TargetError> {
+        let stream = endpoint.connect(CONNECT_TIMEOUT).await?;
+        Ok(Self { stream, endpoint: endpoint.clone(), outgoing: Vec::new(), incoming: Vec::new() })
     }
 
     /// Sends a GET and reads the answer, which must be a success.
@@ -64,13 +56,19 @@ impl Connection {
         self.outgoing.clear();
         write!(
             self.outgoing,
-            "{method} {path} HTTP/1.1\r\nhost: {}\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n",
-            self.address,
+            "{method} {path} HTTP/1.1\r\nhost: {}\r\ncontent-type: application/json\r\ncontent-length: {}\r\n",
+            self.endpoint.address,
             body.len()
         )
         .expect("a vector takes everything");
+        if let Some(key) = &self.endpoint.api_key {
+            write!(self.outgoing, "authorization: Bearer {}\r\n", key.expose())
+                .expect("a vector takes everything");
+        }
+        self.outgoing.extend_from_slice(b"\r\n");
         self.outgoing.extend_from_slice(body);
-        self.stream.write_all(&self.outgoing).await.map_err(|error| broken(&error.to_string()))?;
+        self.stream.write_all(&self.outgoing).await.map_err(|error| broken(&explain(&error)))?;
+        self.stream.flush().await.map_err(|error| broken(&explain(&error)))?;
         let answer = self.answer().await?;
         let body = &self.incoming[answer.body];
         if answer.status == OK { Ok(body) } else { Err(refused(answer.status, body)) }
@@ -83,7 +81,7 @@ impl Connection {
             match self.stream.read_buf(&mut self.incoming).await {
                 Ok(0) => return Err(broken("the node closed the connection")),
                 Ok(_) => {}
-                Err(error) => return Err(broken(&error.to_string())),
+                Err(error) => return Err(broken(&explain(&error))),
             }
             if let Some(answer) = parse(&self.incoming)? {
                 return Ok(answer);

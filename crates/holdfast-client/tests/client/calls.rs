@@ -6,7 +6,7 @@ use holdfast_client::api::ErrorCode;
 use holdfast_client::{Acquire, CallError, Client, Consistency, fresh_token};
 use tokio::io::AsyncWriteExt;
 
-use crate::fake::{Fake, Reply, agree, grant, problem};
+use crate::fake::{Fake, Reply, grant, problem};
 use crate::{agreeing, client};
 
 #[tokio::test]
@@ -148,17 +148,24 @@ async fn each_refusal_keeps_its_own_code() {
 
 #[tokio::test]
 async fn every_name_reaches_its_own_path_as_one_segment() {
-    let fake = Fake::start(|seen| agree(seen, 1_000)).await;
+    let fake = Fake::start(|_| problem(404, "not_found")).await;
     let client = client(&[&fake]);
-    let names = ["/a", "a/", "a//b", "a%2Fb", "../a", ".", "..", "a b", "a+b", "a?b", "a#b", "ü", "😀"];
-    for name in names {
-        client.release(name, &fresh_token()).await.unwrap();
-    }
-    let paths: std::collections::BTreeSet<_> = fake.all().into_iter().map(|seen| seen.path).collect();
-    assert_eq!(paths.len(), names.len());
-    for path in paths {
-        let parts: Vec<_> = path.split('/').collect();
-        assert_eq!((parts.len(), parts[1], parts[2], parts[4]), (5, "v1", "locks", "release"), "{path}");
+    for (name, target) in [
+        ("-", "-?"),
+        ("/a//b/", "%2Fa%2F%2Fb%2F?"),
+        ("../a", "..%2Fa?"),
+        ("%2E", "%252E?"),
+        ("...", "...?"),
+        ("a b+ü?#\\", "a%20b%2B%C3%BC%3F%23%5C?"),
+        (".", "-?name=.&"),
+        ("..", "-?name=..&"),
+    ] {
+        client.get(name, Consistency::Stale).await.unwrap_err();
+        let seen = fake.all().pop().unwrap();
+        assert_eq!(
+            format!("{}?{}", seen.path, seen.query.unwrap()),
+            format!("/v1/locks/{target}consistency=stale")
+        );
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_client::api::ErrorCode;
-use holdfast_client::{AcquireError, HandOverError, Leadership, LossReason, OBSERVE_EVERY, Standing};
+use holdfast_client::{AcquireError, HandOverError, Leadership, LeaseState, LossReason, OBSERVE_EVERY};
 use serde_json::{Value, json};
 
 use crate::fake::{Fake, Reply, agree, handed_over, problem};
@@ -30,7 +30,7 @@ async fn a_campaign_waits_says_its_value_and_keeps_the_lead() {
     fake.until_seen("renew", 2).await;
     assert!(lead.is_held());
     lead.resign().await.unwrap();
-    assert_eq!(lead.standing(), Standing::Released);
+    assert_eq!(lead.state(), LeaseState::Released);
 }
 
 #[tokio::test]
@@ -118,7 +118,7 @@ async fn a_hand_over_that_nobody_answers_ends_with_the_lead() {
     let fake = answering("hand-over", Reply::Hang).await;
     let mut lead = leads(&fake, ttl).await;
     assert!(matches!(lead.hand_over("other").await, Err(HandOverError::NotConfirmed(_))));
-    assert_eq!(lead.standing(), Standing::Lost(LossReason::Deadline));
+    assert_eq!(lead.state(), LeaseState::Lost(LossReason::Deadline));
 }
 
 fn look(leader: &Value) -> Reply {

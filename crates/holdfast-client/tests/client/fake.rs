@@ -2,20 +2,24 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use holdfast_tls::{Authority, NodeTls, RoleNames, Subject, TlsMode, Validity};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio_rustls::TlsAcceptor;
 
 /// A request, as it came in.
 #[derive(Clone, Debug)]
@@ -23,6 +27,10 @@ pub(crate) struct Seen {
     /// The last part of the path: `acquire`, `renew`, `release` and so on, or a lock's name.
     pub(crate) action: String,
     pub(crate) path: String,
+    pub(crate) query: Option<String>,
+    pub(crate) authorization: Option<String>,
+    /// The name in the client's certificate.
+    pub(crate) certificate: Option<String>,
     pub(crate) body: Value,
     pub(crate) at: Instant,
 }
@@ -44,6 +52,8 @@ pub(crate) enum Reply {
     Body(u16, String),
     /// Another reply, but later.
     Later(Duration, Box<Reply>),
+    /// Status 307 with this location.
+    Redirect(String),
     /// No answer, ever.
     Hang,
     /// The connection is closed without an answer.
@@ -127,9 +137,28 @@ pub(crate) fn agree(seen: &Seen, ttl_ms: u64) -> Reply {
     }
 }
 
+/// A CA with a node's folder and the folder of the client `billing`.
+pub(crate) struct Pki(tempfile::TempDir);
+
+impl Pki {
+    pub(crate) fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let ca = Authority::create(folder.path(), Validity::days(2)).unwrap();
+        for subject in [Subject::node("n1", &[]).unwrap(), Subject::client("billing").unwrap()] {
+            ca.issue(&subject, Validity::days(1), &folder.path().join(subject.name())).unwrap();
+        }
+        Self(folder)
+    }
+
+    pub(crate) fn client_folder(&self) -> PathBuf {
+        self.0.path().join("billing")
+    }
+}
+
 type Script = Box<dyn FnMut(&Seen) -> Reply + Send>;
 
 struct State {
+    tls: Option<NodeTls>,
     script: Mutex<Script>,
     seen: Mutex<Vec<Seen>>,
     count: watch::Sender<usize>,
@@ -146,10 +175,21 @@ pub(crate) struct Fake {
 
 impl Fake {
     pub(crate) async fn start(script: impl FnMut(&Seen) -> Reply + Send + 'static) -> Self {
+        Self::listen(None, Box::new(script)).await
+    }
+
+    pub(crate) async fn start_tls(pki: &Pki, script: impl FnMut(&Seen) -> Reply + Send + 'static) -> Self {
+        let tls = NodeTls::open(&pki.0.path().join("n1"), TlsMode::Only, RoleNames::default()).unwrap();
+        Self::listen(Some(tls), Box::new(script)).await
+    }
+
+    async fn listen(tls: Option<NodeTls>, script: Script) -> Self {
+        let scheme = if tls.is_some() { "https" } else { "http" };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
+        let url = format!("{scheme}://{}", listener.local_addr().unwrap());
         let state = Arc::new(State {
-            script: Mutex::new(Box::new(script)),
+            tls,
+            script: Mutex::new(script),
             seen: Mutex::default(),
             count: watch::Sender::new(0),
             open: AtomicUsize::new(0),
@@ -223,19 +263,42 @@ async fn accept(listener: TcpListener, state: Arc<State>) {
 async fn serve(stream: TcpStream, state: Arc<State>) {
     let open = state.open.fetch_add(1, Ordering::SeqCst) + 1;
     state.open_max.fetch_max(open, Ordering::SeqCst);
-    let service = service_fn(|request| answer(request, &state));
-    // An error is a connection that a script or the client has closed.
-    let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
+    match &state.tls {
+        None => serve_http(stream, None, &state).await,
+        Some(tls) => match TlsAcceptor::from(tls.server_config()).accept(stream).into_fallible().await {
+            Ok(stream) => {
+                let name = tls.identity_of(stream.get_ref().1).map(|identity| identity.name);
+                serve_http(stream, name, &state).await;
+            }
+            // Closing with unread bytes would reset the connection before the client has read the alert.
+            Err((_, mut stream)) => drop(tokio::io::copy(&mut stream, &mut tokio::io::sink()).await),
+        },
+    }
     state.open.fetch_sub(1, Ordering::SeqCst);
 }
 
+async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin, certificate: Option<String>, state: &State) {
+    let service = service_fn(|request| answer(request, certificate.clone(), state));
+    // An error is a connection that a script or the client has closed.
+    let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
+}
+
 /// An error of the service makes hyper close the connection.
-async fn answer(request: Request<Incoming>, state: &State) -> Result<Response<Full<Bytes>>, std::io::Error> {
+async fn answer(
+    request: Request<Incoming>,
+    certificate: Option<String>,
+    state: &State,
+) -> Result<Response<Full<Bytes>>, std::io::Error> {
     let path = request.uri().path().to_owned();
+    let query = request.uri().query().map(String::from);
+    let authorization = request.headers().get("authorization").map(|value| value.to_str().unwrap().into());
     let body = request.into_body().collect().await.map_err(std::io::Error::other)?.to_bytes();
     let seen = Seen {
         action: path.rsplit('/').next().unwrap_or("").into(),
         path,
+        query,
+        authorization,
+        certificate,
         body: serde_json::from_slice(&body).unwrap_or(Value::Null),
         at: Instant::now(),
     };
@@ -259,6 +322,9 @@ async fn carry_out(reply: Reply) -> Result<Response<Full<Bytes>>, std::io::Error
         Reply::Later(after, reply) => {
             tokio::time::sleep(after).await; // A slow server is what is tested.
             Box::pin(carry_out(*reply)).await
+        }
+        Reply::Redirect(url) => {
+            Ok(Response::builder().status(307).header("location", url).body(Full::default()).unwrap())
         }
         Reply::Hang => match std::future::pending::<Infallible>().await {},
         Reply::HangUp => Err(std::io::Error::other("the script hangs up")),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use holdfast_client::{Client, Clock, LossReason, Standing};
+use holdfast_client::{Client, Clock, LeaseState, LossReason};
 
 use crate::fake::{Fake, Reply, agree, problem};
 use crate::{LONG, SHORT, agreeing, client, hold};
@@ -80,7 +80,7 @@ async fn a_loss_is_told_once_and_never_taken_back() {
     fake.now(|seen| agree(seen, 400));
     assert!(guard.release().await.is_err());
     assert!(!standing.has_changed().unwrap());
-    assert_eq!(guard.standing(), Standing::Lost(LossReason::Deadline));
+    assert_eq!(guard.state(), LeaseState::Lost(LossReason::Deadline));
     assert_eq!(guard.lost().await, Some(LossReason::Deadline));
 }
 

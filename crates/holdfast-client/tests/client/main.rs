@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may")]
 
+mod access;
 mod acquiring;
 mod calls;
 mod elections;

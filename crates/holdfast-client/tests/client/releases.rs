@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_client::{Client, LossReason, ReleaseError, Standing};
+use holdfast_client::{Client, LeaseState, LossReason, ReleaseError};
 
 use crate::fake::{Fake, Reply, agree, problem};
 use crate::{LONG, SHORT, client, hold};
@@ -32,7 +32,7 @@ async fn a_loss_that_only_the_release_brings_to_light_is_told_by_it() {
     .await;
     let mut guard = hold(&client(&[&fake]), LONG).await;
     assert_eq!(guard.release().await, Err(ReleaseError::Lost(LossReason::Forced)));
-    assert_eq!(guard.standing(), Standing::Lost(LossReason::Forced));
+    assert_eq!(guard.state(), LeaseState::Lost(LossReason::Forced));
     assert_eq!(fake.seen("release").len(), 1);
 }
 
@@ -53,7 +53,7 @@ async fn a_release_that_failed_can_be_repeated_and_stops_the_renewals_all_the_sa
     fake.now(|seen| agree(seen, 2_000));
     guard.release().await.unwrap();
     assert_eq!(lost.await, None);
-    assert_eq!(guard.standing(), Standing::Released);
+    assert_eq!(guard.state(), LeaseState::Released);
     assert!(fake.seen("renew").is_empty());
 }
 

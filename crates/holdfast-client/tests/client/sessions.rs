@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_client::api::ErrorCode;
-use holdfast_client::{AcquireError, Client, HandOverError, LossReason, ReleaseError, Session, Standing};
+use holdfast_client::{AcquireError, Client, HandOverError, LeaseState, LossReason, ReleaseError, Session};
 use serde_json::json;
 
 use crate::fake::{Fake, Reply, Seen, agree, problem, released};
@@ -50,7 +50,7 @@ async fn one_renewal_keeps_all_locks_of_a_session() {
     first.release().await.unwrap();
     assert_eq!(session.end().await.unwrap(), 2);
     assert_eq!((second.lost().await, session.lost().await), (Some(LossReason::Session), None));
-    assert_eq!(first.standing(), Standing::Released);
+    assert_eq!(first.state(), LeaseState::Released);
 }
 
 #[tokio::test]
@@ -84,7 +84,7 @@ async fn a_session_that_cannot_be_renewed_is_lost_with_all_its_locks_before_it_i
     fake.now(|_| Reply::Hang);
     let last_good = fake.all().last().unwrap().at;
     assert_eq!(guard.lost().await, Some(LossReason::Session));
-    assert_eq!(session.standing(), Standing::Lost(LossReason::Deadline));
+    assert_eq!(session.state(), LeaseState::Lost(LossReason::Deadline));
     assert!(last_good.elapsed() < SHORT, "told after {:?}", last_good.elapsed());
 }
 
@@ -112,7 +112,7 @@ async fn an_end_that_is_not_confirmed_may_be_asked_for_again() {
     assert!(session.is_alive());
     fake.now(|seen| keep(seen, LONG));
     assert_eq!(session.end().await.unwrap(), 2);
-    assert_eq!(session.standing(), Standing::Released);
+    assert_eq!(session.state(), LeaseState::Released);
 }
 
 #[tokio::test]

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use clap::builder::FalseyValueParser;
 use clap::{Args, Subcommand};
-use holdfast_client::{Share, Terms, schedule_period};
+use holdfast_client::{HoldOptions, Share, schedule_period};
 
 use super::session::parse_list_limit;
-use super::{BackupArgs, ClientArgs, OutputArgs, RestoreArgs};
+use super::{BackupArgs, ClientArgs, CredentialArgs, OutputArgs, RestoreArgs};
 use crate::duration;
 use crate::exit::{STATUS_STATUSES_HELP, STATUSES_HELP};
 
@@ -37,7 +37,7 @@ pub(crate) struct AcquireArgs {
     #[command(flatten)]
     pub(crate) share: ShareArgs,
     #[command(flatten)]
-    pub(crate) terms: TermsArgs,
+    pub(crate) terms: HoldOptionArgs,
     /// The id of the session that is to keep the lock, instead of a TTL
     #[arg(long, env = "HOLDFAST_SESSION", value_name = "ID")]
     pub(crate) session: Option<String>,
@@ -79,7 +79,7 @@ impl ShareArgs {
 
 /// What to agree on beside the TTL.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct TermsArgs {
+pub(crate) struct HoldOptionArgs {
     /// After the lock was lost (expired, or ended by an operator), nobody is granted it for this long, at most 5m
     #[arg(long, env = "HOLDFAST_DELAY", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) delay: Option<Duration>,
@@ -96,12 +96,12 @@ pub(crate) struct TermsArgs {
     pub(crate) once: Option<Duration>,
 }
 
-impl TermsArgs {
-    pub(crate) fn terms(&self) -> Terms {
+impl HoldOptionArgs {
+    pub(crate) fn terms(&self) -> HoldOptions {
         let Self { delay, min_hold, max_hold, once } = *self;
         // A longer one is refused, with the number that was given.
         let min_hold = min_hold.map(|span| if span <= MIN_HOLD_MAX { schedule_period(span) } else { span });
-        Terms { delay, min_hold, max_hold, once }
+        HoldOptions { delay, min_hold, max_hold, once }
     }
 }
 
@@ -276,4 +276,6 @@ pub(crate) struct HealthcheckArgs {
     /// What to ask, such as http://127.0.0.1:7101/readyz
     #[arg(long, env = "HOLDFAST_URL", value_name = "URL")]
     pub(crate) url: String,
+    #[command(flatten)]
+    pub(crate) credentials: CredentialArgs,
 }

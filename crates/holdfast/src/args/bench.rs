@@ -4,6 +4,8 @@ use clap::builder::FalseyValueParser;
 use clap::{Args, ValueEnum};
 use holdfast_bench::{Placement, Workload};
 
+use super::ConnectionArgs;
+
 /// More than any measurement needs, and fewer than a process may have open files at first.
 const CLIENTS_MAX: usize = 1_024;
 
@@ -30,15 +32,8 @@ pub(crate) struct BenchArgs {
     /// What to measure
     #[arg(value_enum)]
     pub(crate) workload: Vec<BenchWorkload>,
-    /// Base URLs of the nodes, separated by commas
-    #[arg(
-        long,
-        env = "HOLDFAST_ENDPOINTS",
-        value_name = "URL,URL,…",
-        value_delimiter = ',',
-        default_value = "http://127.0.0.1:7101"
-    )]
-    pub(crate) endpoints: Vec<String>,
+    #[command(flatten)]
+    pub(crate) connection: ConnectionArgs,
     /// Which of them the clients talk to
     #[arg(long, env = "HOLDFAST_PLACEMENT", value_enum, default_value = "all")]
     pub(crate) placement: PlacementArg,

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::FalseyValueParser;
 
+use super::ConnectionArgs;
+
 const AFTER_HELP: &str = "\
 The clients take locks, wait, renew, read, release, hang up, and ask again elsewhere with the same token, through every
 endpoint, and write down what they were told (docs/history-format.md). Half of the locks are held alone; the others in
@@ -17,15 +19,8 @@ to the cluster, `healthy TEXT` when nothing is any more and a leader serves, `no
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct ChaosArgs {
-    /// Base URLs of the nodes, separated by commas; not a proxy in front of several
-    #[arg(
-        long,
-        env = "HOLDFAST_ENDPOINTS",
-        value_name = "URL,URL,…",
-        value_delimiter = ',',
-        default_value = "http://127.0.0.1:7101"
-    )]
-    pub(crate) endpoints: Vec<String>,
+    #[command(flatten)]
+    pub(crate) connection: ConnectionArgs,
     /// The file to write; one that is there is overwritten
     #[arg(long, env = "HOLDFAST_HISTORY", value_name = "FILE")]
     pub(crate) history: PathBuf,

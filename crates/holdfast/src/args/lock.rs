@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::FalseyValueParser;
 
-use super::{ClientArgs, ShareArgs, TermsArgs};
+use super::{ClientArgs, HoldOptionArgs, ShareArgs};
 use crate::duration;
 use crate::exit::BUSY;
 
@@ -21,8 +21,10 @@ Exit status: CMD's own (128+n if signal n ended it, 126 if it cannot be run, 127
   64  the command line or the request is not valid
   69  the cluster cannot be reached or has no leader
   71  this machine cannot run what is needed, as when it has no room for another process
-  75  the lock is busy (--no-wait), or the wait for it is over (both: see --busy-exit) or would never end; CMD was not run
+  75  the lock is busy (--no-wait), or the wait for it is over (both: see --busy-exit) or would never end, or a quota
+      is used up; CMD was not run
   76  the lock was lost; CMD was stopped, or not run
+  77  access is denied: a certificate, the API key or a right; CMD was not run
   78  the lock is in use with another --limit, or the cluster is too old for what was asked for; CMD was not run
   128+n  signal n came while waiting for the lock; CMD was not run";
 
@@ -45,7 +47,7 @@ pub(crate) struct LockArgs {
     #[command(flatten)]
     pub(crate) share: ShareArgs,
     #[command(flatten)]
-    pub(crate) terms: TermsArgs,
+    pub(crate) terms: HoldOptionArgs,
     /// With --once: the exit status if it was done already; CMD is not run then [default: 0]
     #[arg(long, env = "HOLDFAST_ONCE_EXIT", value_name = "N")]
     pub(crate) once_exit: Option<u8>,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_api::{AcquireRequest, ForceReleaseRequest, ReleaseRequest, RenewRequest, SetLimitRequest};
+use holdfast_bench::holdfast::Endpoint;
 use holdfast_client::fresh_token;
 use holdfast_history::{Answer, Code, Mode, Outcome, Refusal, Request};
 use hyper::Method;
@@ -14,7 +15,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::Instant;
 
 use super::answer::outcome_of;
-use super::connection::{Connection, Endpoint};
+use super::connection::Connection;
 use super::holding::{Holding, Wish};
 use super::recorder::Recorder;
 use crate::args::ChaosArgs;

@@ -4,7 +4,7 @@ use std::ffi::c_int;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use holdfast_client::{Clock, Guard, Moment, Standing};
+use holdfast_client::{Clock, Guard, LeaseState, Moment};
 
 use super::lease::LastMoments;
 use super::say;
@@ -121,8 +121,8 @@ impl<'a> Supervision<'a> {
     /// Stops the group in time if the lease is not renewed, and at once if it is lost already.
     fn heed_lease(&mut self) {
         let now = self.clock.now();
-        match self.guard.standing() {
-            Standing::Held { deadline } => {
+        match self.guard.state() {
+            LeaseState::Held { deadline } => {
                 let LastMoments { terminate_at, kill_at } = self.last_moments(deadline);
                 if !self.progress.lost && self.progress.unstoppable != Some(deadline) && now >= terminate_at {
                     self.stop_in_time(deadline, kill_at);
@@ -132,7 +132,7 @@ impl<'a> Supervision<'a> {
                     sentinel.order(group, LastMoments { terminate_at, kill_at }, is_told);
                 }
             }
-            Standing::Lost(reason) => {
+            LeaseState::Lost(reason) => {
                 let reach = self.tell_to_stop(libc::SIGTERM, now);
                 if !self.progress.lost {
                     say(&match reach {
@@ -146,7 +146,7 @@ impl<'a> Supervision<'a> {
                 }
                 self.progress.lost = true;
             }
-            Standing::Released => {}
+            LeaseState::Released => {}
         }
     }
 
@@ -173,10 +173,10 @@ impl<'a> Supervision<'a> {
 
     /// Whether this program has been stopped beyond the last moments of the lease: the sentinel has done its work.
     fn is_late(&self) -> bool {
-        match self.guard.standing() {
-            Standing::Held { deadline } => self.clock.now() >= self.last_moments(deadline).kill_at,
-            Standing::Lost(_) => true,
-            Standing::Released => false,
+        match self.guard.state() {
+            LeaseState::Held { deadline } => self.clock.now() >= self.last_moments(deadline).kill_at,
+            LeaseState::Lost(_) => true,
+            LeaseState::Released => false,
         }
     }
 
@@ -207,8 +207,8 @@ impl<'a> Supervision<'a> {
     /// When the clock alone makes something due; none if nothing does.
     fn wake_at(&self) -> Option<Moment> {
         let kill_at = self.progress.kill_at.filter(|_| !self.progress.killed);
-        let terminate_at = match self.guard.standing() {
-            Standing::Held { deadline }
+        let terminate_at = match self.guard.state() {
+            LeaseState::Held { deadline }
                 if !self.progress.lost && self.progress.unstoppable != Some(deadline) =>
             {
                 Some(self.last_moments(deadline).terminate_at)

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use holdfast_client::api::{Cluster, LockEvent};
-use holdfast_client::{Client, Consistency, Page, Watched, text_of};
+use holdfast_client::{Client, Consistency, Page, WatchItem};
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 
 use super::model::Sample;
 use super::numbers::Numbers;
@@ -15,6 +15,8 @@ use super::numbers::Numbers;
 const PAGE_LEN: usize = 500;
 /// A node that does not tell its numbers within this time is shown without.
 const NUMBERS_TIMEOUT: Duration = Duration::from_millis(900);
+/// A refusal comes back at once, so a retry needs a pause.
+const WATCH_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Where the looks come from.
 #[derive(Debug)]
@@ -36,7 +38,7 @@ impl Gatherer {
         let cluster = cluster.map(|answer| answer.value).map_err(|error| error.to_string());
         let (mut nodes, mut page) = (BTreeMap::new(), None);
         if let Ok(cluster) = &cluster {
-            nodes = numbers(cluster).await;
+            nodes = numbers(&self.client, cluster).await;
             page = self.page().await;
         }
         Sample { at: self.begun.elapsed(), cluster, nodes, page }
@@ -52,15 +54,11 @@ impl Gatherer {
 }
 
 /// Of all members that tell them.
-async fn numbers(cluster: &Cluster) -> BTreeMap<u64, Numbers> {
-    let mut asked = JoinSet::new();
-    for member in &cluster.members {
-        let Some(url) = &member.client_url else { continue };
-        let (id, url) = (member.id, format!("{url}/metrics"));
-        asked.spawn(async move { (id, text_of(&url, NUMBERS_TIMEOUT).await) });
-    }
-    let told = asked.join_all().await;
-    told.into_iter().filter_map(|(id, text)| Some((id, Numbers::parse(&text.ok()?)))).collect()
+async fn numbers(client: &Client, cluster: &Cluster) -> BTreeMap<u64, Numbers> {
+    let reads = cluster.members.iter().map(async |member| {
+        Some((member.id, Numbers::parse(&client.member_metrics(member, NUMBERS_TIMEOUT).await.ok()?)))
+    });
+    join_all(reads).await.into_iter().flatten().collect()
 }
 
 /// Passes on what happens from now on, until nobody listens.
@@ -68,13 +66,14 @@ pub(super) async fn follow(client: Client, tell: mpsc::Sender<(String, LockEvent
     let mut watch = client.watch("", None);
     while !tell.is_closed() {
         match watch.next().await {
-            Ok(Watched::Event { kind, event, .. }) => {
+            Ok(WatchItem::Event { kind, event, .. }) => {
                 if tell.send((kind, *event)).await.is_err() {
                     return;
                 }
             }
-            // What was missed shows at the next look. Without an answer it tries again: see `Watch::next`.
-            Ok(Watched::Reset(_)) | Err(_) => {}
+            // The next sample shows what was missed.
+            Ok(WatchItem::Reset(_)) => {}
+            Err(_) => tokio::time::sleep(WATCH_RETRY_PAUSE).await,
         }
     }
 }

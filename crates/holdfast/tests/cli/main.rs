@@ -4,6 +4,7 @@
 
 mod check;
 mod commands;
+mod credentials;
 mod dev;
 mod elections;
 mod environment;

@@ -1,0 +1,103 @@
+//! Opens plain or TLS connections to one node.
+
+use std::fmt::Debug;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_client::{ApiKey, Credentials};
+use hyper::Uri;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
+
+use crate::target::TargetError;
+
+/// A TCP connection, with or without TLS.
+pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}
+
+/// One node, for clients that manage their own connections.
+#[derive(Clone, Debug)]
+pub struct Endpoint {
+    /// The base URL, without a trailing slash.
+    pub url: Arc<str>,
+    /// `HOST:PORT`.
+    pub address: Arc<str>,
+    /// The key to send with each request.
+    pub api_key: Option<ApiKey>,
+    tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
+}
+
+impl Endpoint {
+    /// Parses `http://HOST[:PORT]` or `https://HOST[:PORT]`. A path is ignored.
+    pub fn parse(url: &str, credentials: &Credentials) -> Result<Self, TargetError> {
+        if url.contains('@') {
+            return Err(TargetError::Refused("a URL with credentials is no endpoint".into()));
+        }
+        let url = url.trim().trim_end_matches('/');
+        let malformed = || {
+            TargetError::Refused(format!("`{url}` is no endpoint: it should look like http://127.0.0.1:7101"))
+        };
+        let uri: Uri = url.parse().map_err(|_| malformed())?;
+        let host = uri.host().ok_or_else(malformed)?;
+        let (tls, default_port) = match uri.scheme_str() {
+            Some("http") => (None, 80),
+            Some("https") => {
+                let config =
+                    credentials.tls_config().map_err(|error| TargetError::Refused(error.to_string()))?;
+                let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
+                    .map_err(|_| malformed())?;
+                (Some((Arc::new(config), name)), 443)
+            }
+            _ => return Err(malformed()),
+        };
+        let address = format!("{host}:{}", uri.port_u16().unwrap_or(default_port)).into();
+        Ok(Self { url: url.into(), address, api_key: credentials.api_key.clone(), tls })
+    }
+
+    pub(crate) fn is_tls(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    /// Connects, and completes the TLS handshake if there is one.
+    pub async fn connect(&self, timeout: Duration) -> Result<Box<dyn Stream>, TargetError> {
+        let opened = tokio::time::timeout(timeout, self.open()).await.unwrap_or_else(|late| Err(late.into()));
+        opened.map_err(|error| TargetError::Unreachable {
+            address: self.address.to_string(),
+            why: explain(&error),
+        })
+    }
+
+    async fn open(&self) -> io::Result<Box<dyn Stream>> {
+        let stream = TcpStream::connect(&*self.address).await?;
+        stream.set_nodelay(true)?;
+        Ok(match self.tls.clone() {
+            Some((config, name)) => Box::new(TlsConnector::from(config).connect(name, stream).await?),
+            None => Box::new(stream),
+        })
+    }
+}
+
+pub(crate) fn explain(error: &io::Error) -> String {
+    holdfast_tls::explain(error).unwrap_or_else(|| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_endpoint_is_an_http_url_without_credentials() {
+        let address = |url| Endpoint::parse(url, &Credentials::default()).map(|endpoint| endpoint.address);
+        assert_eq!(&*address("http://[::1]:7101/").unwrap(), "[::1]:7101");
+        assert_eq!(&*address("http://n1").unwrap(), "n1:80");
+        for url in ["127.0.0.1:7101", "ftp://n1", "http://me:secret@n1", "n1", ""] {
+            let error = address(url).unwrap_err().to_string();
+            assert!(error.contains("no endpoint") && !error.contains("secret"), "{error}");
+        }
+    }
+}

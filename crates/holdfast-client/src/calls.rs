@@ -1,0 +1,12 @@
+//! The calls of the HTTP API, as methods of the client.
+
+pub(crate) mod acquire;
+pub(crate) mod attempt;
+pub(crate) mod elections;
+pub(crate) mod events;
+pub(crate) mod grant;
+pub(crate) mod locks;
+pub(crate) mod operating;
+pub(crate) mod probe;
+pub(crate) mod sessions;
+pub(crate) mod target;

@@ -1,0 +1,138 @@
+//! Acquires locks, with a new attempt if a token becomes unusable.
+
+use holdfast_api::{ErrorCode, Grant, GrantMany, Holder, Lock, Mode, Problem, Token};
+
+use super::attempt::Attempt;
+use super::grant::GrantBody;
+use super::target::Target;
+use crate::client::Client;
+use crate::http::request::lock_name;
+use crate::model::answer::Answer;
+use crate::model::error::CallError;
+use crate::model::options::{Acquire, Consistency, HoldOptions, Share, Wait, fresh_token};
+use crate::time::backoff::{self, Backoff};
+use crate::time::clock::Moment;
+
+impl Client {
+    /// Acquires a lock, or repeats the acquire of a given token. Nothing renews the lease: see [`Client::lock`].
+    ///
+    /// A busy lock is refused with `held` or `wait_timeout`. An unanswered call may have taken the lock: repeat it with
+    /// the same token, or release that token.
+    pub async fn acquire(&self, name: &str, acquire: &Acquire) -> Result<Answer<Grant>, CallError> {
+        self.acquire_target(&Target::One(lock_name(name)?), acquire, &mut None).await
+    }
+
+    /// Acquires all of these locks or none. `acquire.share` is ignored. Metadata, a session and hold options are refused.
+    pub async fn acquire_many(
+        &self,
+        locks: &[(&str, Share)],
+        acquire: &Acquire,
+    ) -> Result<Answer<GrantMany>, CallError> {
+        self.acquire_target(&Target::many(locks.iter().copied())?, acquire, &mut None).await
+    }
+
+    /// Stores each token in `in_use` before sending it, so that a caller that cancels can release it.
+    pub(crate) async fn acquire_target<T: GrantBody>(
+        &self,
+        target: &Target,
+        acquire: &Acquire,
+        in_use: &mut Option<Token>,
+    ) -> Result<Answer<T>, CallError> {
+        if let (Target::Many(_), Some(detail)) = (target, invalid_for_many(acquire)) {
+            return Err(CallError::invalid_argument(detail));
+        }
+        let started = self.now();
+        let until = acquire.wait.until(started);
+        let mut backoff = Backoff::up_to(backoff::PAUSE_MAX);
+        let attempts = async {
+            loop {
+                let token = in_use.insert(acquire.token.clone().unwrap_or_else(fresh_token));
+                match Attempt::new(self, target, token, acquire, started).run().await {
+                    Err(error) if acquire.token.is_none() && self.can_start_over(&error, started, until) => {}
+                    result => return result,
+                }
+                tokio::time::sleep(backoff.pause()).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            result = attempts => result,
+            Some(deadlock) = self.find_self_deadlock(target, acquire), if acquire.wait != Wait::No => Err(deadlock),
+        }
+    }
+
+    fn can_start_over(&self, error: &CallError, started: Moment, until: Option<Moment>) -> bool {
+        let CallError::Refused(refusal) = error else { return false };
+        let is_waiting = until.is_none_or(|until| self.now() < until);
+        match refusal.code {
+            // The answer with the grant was lost, and the hold has ended since.
+            Some(ErrorCode::LeaseReleased | ErrorCode::LeaseExpired) => {
+                is_waiting || self.now() < started.after(self.shared.timeout)
+            }
+            // The place in the queue was lost before the end of the wait.
+            Some(ErrorCode::WaitTimeout) => is_waiting,
+            _ => false,
+        }
+    }
+
+    /// Asks the service whether a hold of this program's parent blocks the attempt.
+    async fn find_self_deadlock(&self, target: &Target, acquire: &Acquire) -> Option<CallError> {
+        for (name, share) in target.shares(acquire.share) {
+            for outer in self.running_under().iter().filter(|outer| outer.name == name) {
+                let Some(lock) = self.get_without_timeout(name).await else { continue };
+                if lock
+                    .holders
+                    .iter()
+                    .any(|holder| holder.fence == outer.fence && blocks(holder, share, &lock))
+                {
+                    let detail = format!(
+                        "This program runs under {name:?} already (fence {}), and would wait for itself. Leave the inner \
+                         lock out, or give it another name.",
+                        outer.fence
+                    );
+                    let cycle = Some(vec![name.to_owned()]);
+                    return Some(CallError::local(&Problem {
+                        cycle,
+                        ..Problem::new(ErrorCode::Deadlock, detail)
+                    }));
+                }
+            }
+        }
+        None
+    }
+
+    /// Reads a lock, and retries for as long as the cluster is unreachable.
+    pub(crate) async fn get_without_timeout(&self, name: &str) -> Option<Answer<Lock>> {
+        loop {
+            match self.get(name, Consistency::Linearizable).await {
+                Err(CallError::Unanswered(_)) => tokio::time::sleep(backoff::PAUSE_MAX).await,
+                result => return result.ok(),
+            }
+        }
+    }
+}
+
+fn invalid_for_many(acquire: &Acquire) -> Option<&'static str> {
+    if !acquire.metadata.is_empty() {
+        Some("many locks at once have no metadata")
+    } else if acquire.session.is_some() {
+        Some("a session keeps locks that are acquired one by one, not many at once")
+    } else if acquire.terms != HoldOptions::default() {
+        Some("a delay, a least or longest hold and a period are of a single lock, not of many at once")
+    } else {
+        None
+    }
+}
+
+/// Whether the share cannot be granted until this holder releases.
+fn blocks(holder: &Holder, share: Share, lock: &Lock) -> bool {
+    match share {
+        _ if holder.releasing => false,
+        Share::Exclusive => true,
+        Share::Shared => holder.mode != Mode::Shared,
+        // If the lock has another limit or none, the service refuses at once.
+        Share::Permits { permits, .. } => {
+            lock.limit.zip(holder.permits).is_some_and(|(limit, taken)| permits > limit.saturating_sub(taken))
+        }
+    }
+}

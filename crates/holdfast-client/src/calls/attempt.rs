@@ -1,0 +1,195 @@
+//! One attempt: one token, and as many requests and endpoints as it takes.
+//!
+//! A waiting request is replaced when its node fails a readiness probe, or when the long poll is over. The old request
+//! stays open for a while, because closing it before the new one has arrived would give up the place in the queue. Only
+//! the answer to the newest request counts, because closing that request would give the grant back.
+
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, select_all};
+use holdfast_api::{ErrorCode, Problem, Token};
+
+use super::grant::{GrantBody, verify};
+use super::target::Target;
+use crate::client::Client;
+use crate::http::classify::Failure;
+use crate::http::retry::{Retries, RetryPolicy};
+use crate::http::transport::within;
+use crate::model::answer::Answer;
+use crate::model::error::CallError;
+use crate::model::options::Acquire;
+use crate::time::backoff;
+use crate::time::clock::Moment;
+
+/// The service's longest wait for one request.
+const WAIT_MAX: Duration = Duration::from_secs(600);
+/// How long a replaced request stays open.
+const OVERLAP: Duration = Duration::from_secs(5);
+/// The time after a deadline in which the answer that ends the wait may still arrive.
+pub(crate) const DEADLINE_GRACE: Duration = Duration::from_secs(1);
+const PROBE_EVERY: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// An endless wait tolerates an outage of this many client timeouts, once it has seen a ready node.
+const TIMEOUTS_AFTER_CONTACT: u32 = 6;
+
+pub(crate) struct Attempt<'a, T> {
+    client: &'a Client,
+    target: &'a Target,
+    token: &'a Token,
+    acquire: &'a Acquire,
+    started: Moment,
+    /// The later of the wait's end and the client's timeout. An endless wait has none.
+    deadline: Option<Moment>,
+    /// At most two, the newest last.
+    requests: Vec<InFlight<'a, T>>,
+    retries: Retries<'a>,
+    failing_since: Option<Moment>,
+    had_contact: bool,
+    /// The timeout of the next request, if that does not wait.
+    timeout: Duration,
+}
+
+struct InFlight<'a, T> {
+    at: usize,
+    sent: Moment,
+    wait: Duration,
+    answer: BoxFuture<'a, Result<Answer<T>, Failure>>,
+}
+
+impl<'a, T: GrantBody> Attempt<'a, T> {
+    pub(crate) fn new(
+        client: &'a Client,
+        target: &'a Target,
+        token: &'a Token,
+        acquire: &'a Acquire,
+        started: Moment,
+    ) -> Self {
+        Self {
+            client,
+            target,
+            token,
+            acquire,
+            started,
+            deadline: acquire
+                .wait
+                .until(started)
+                .map(|until| until.max(started.after(client.shared.timeout))),
+            requests: Vec::new(),
+            retries: Retries::new(&client.shared.endpoints, backoff::PAUSE_MAX),
+            failing_since: None,
+            had_contact: false,
+            timeout: RetryPolicy::FIRST_TIMEOUT,
+        }
+    }
+
+    /// Returns by the caller's deadline, whatever the service does.
+    pub(crate) async fn run(mut self) -> Result<Answer<T>, CallError> {
+        let (client, Some(deadline)) = (self.client, self.deadline) else { return self.retry().await };
+        tokio::select! {
+            result = self.retry() => return result,
+            () = client.clock().sleep_until(deadline.after(DEADLINE_GRACE)) => {}
+        }
+        if self.had_contact && self.failing_since.is_none() {
+            let detail = "The wait is over. The node is ready, but did not answer in time.";
+            return Err(CallError::local(&Problem::new(ErrorCode::WaitTimeout, detail)));
+        }
+        self.retries.record_deadline(client.now().since(self.started));
+        Err(self.retries.unanswered())
+    }
+
+    async fn retry(&mut self) -> Result<Answer<T>, CallError> {
+        loop {
+            let at = self.send();
+            let failure = match self.newest_answer().await {
+                Some(Ok(answer)) => return Ok(answer),
+                Some(Err(failure)) => failure,
+                None if self.has_timed_out() => return Err(self.retries.unanswered()),
+                None => continue,
+            };
+            let now = self.client.now();
+            self.failing_since = match failure {
+                Failure::RateLimited { .. } if self.deadline.is_none() => None,
+                _ => self.failing_since.or(Some(now)),
+            };
+            let (failure, queue_full) = match failure {
+                Failure::Refused(refusal) if refusal.is(ErrorCode::QueueFull) => {
+                    (Failure::Transient { may_have_happened: false, why: refusal.to_string() }, Some(refusal))
+                }
+                failure => (failure, None),
+            };
+            let time_left = self.deadline.map_or(Duration::MAX, |deadline| deadline.since(now));
+            tokio::time::sleep(self.retries.record(at, failure, time_left)?).await;
+            if self.has_timed_out() {
+                return Err(queue_full.map_or_else(|| self.retries.unanswered(), CallError::Refused));
+            }
+        }
+    }
+
+    /// Starts a request to the current endpoint, and returns the index of that endpoint.
+    fn send(&mut self) -> usize {
+        let (client, token, now) = (self.client, self.token, self.client.now());
+        let wait = self.acquire.wait.until(self.started).map_or(WAIT_MAX, |end| end.since(now).min(WAIT_MAX));
+        let left = self.started.after(client.shared.timeout).since(now);
+        let timeout = match (wait.is_zero(), left.is_zero()) {
+            (true, true) => self.timeout,
+            (true, false) => self.timeout.min(left),
+            (false, _) => wait + RetryPolicy::TIMEOUT_MAX,
+        };
+        self.timeout = (self.timeout * 2).min(RetryPolicy::TIMEOUT_MAX);
+        let (at, request) =
+            (client.shared.endpoints.current(), self.target.acquire(self.acquire, token, wait));
+        let answer = Box::pin(async move {
+            verify(within(timeout, client.exchange(at, &request)).await?, token).map_err(Failure::Protocol)
+        });
+        if self.requests.len() > 1 {
+            self.requests.remove(0);
+        }
+        self.requests.push(InFlight { at, sent: now, wait, answer });
+        at
+    }
+
+    /// Waits for the result of the newest request. Returns `None` when its long poll is over.
+    async fn newest_answer(&mut self) -> Option<Result<Answer<T>, Failure>> {
+        let (client, clock, long_poll) = (self.client, self.client.clock(), self.client.shared.long_poll);
+        loop {
+            let newest = self.requests.len() - 1;
+            let InFlight { at, sent, wait, .. } = self.requests[newest];
+            let any_answer = async {
+                let answers = self.requests.iter_mut().map(|request| &mut request.answer);
+                let (result, index, _) = select_all(answers.collect::<Vec<_>>()).await;
+                (result, index)
+            };
+            tokio::select! {
+                biased;
+                (result, index) = any_answer => {
+                    self.requests.remove(index);
+                    if index == newest {
+                        return Some(result);
+                    }
+                }
+                () = clock.sleep_until(sent.after(long_poll)), if wait > long_poll => return None,
+                () = clock.sleep_until(sent.after(OVERLAP)), if newest > 0 => drop(self.requests.remove(0)),
+                is_ready = next_probe(client, at), if wait > PROBE_EVERY => match is_ready {
+                    true => (self.failing_since, self.had_contact) = (None, true),
+                    false => return Some(Err(Failure::unknown_outcome("the node is not ready"))),
+                },
+            }
+        }
+    }
+
+    /// A bounded wait retries until its deadline. An endless wait gives up after a long outage.
+    fn has_timed_out(&self) -> bool {
+        let timeouts = if self.had_contact { TIMEOUTS_AFTER_CONTACT } else { 1 };
+        let outage_max = self.client.shared.timeout.saturating_mul(timeouts);
+        self.failing_since
+            .is_some_and(|since| self.client.now() >= self.deadline.unwrap_or(since.after(outage_max)))
+    }
+}
+
+/// Sleeps, then returns whether the node is ready. A node that has answered another call meanwhile is not probed.
+async fn next_probe(client: &Client, at: usize) -> bool {
+    tokio::time::sleep(PROBE_EVERY).await;
+    client.shared.endpoints.answered_since(at, client.now().before(PROBE_EVERY))
+        || client.is_ready(at, PROBE_TIMEOUT).await
+        || client.is_ready(at, PROBE_TIMEOUT).await
+}

@@ -1,0 +1,61 @@
+//! The common form of the grants of a lock, of several locks and of an election.
+
+use holdfast_api::{Fenced, Grant, GrantMany, Leadership, Token};
+use serde::de::DeserializeOwned;
+
+use crate::model::answer::Answer;
+use crate::time::clock::Moment;
+
+/// A confirmed acquire or renewal.
+pub(crate) struct Granted {
+    /// When the request was sent.
+    pub(crate) sent: Moment,
+    /// A grant of several locks names no owner.
+    pub(crate) owner: Option<String>,
+    pub(crate) token: Token,
+    pub(crate) ttl_ms: u64,
+    /// The rest of the maximum hold, if there is one.
+    pub(crate) max_left_ms: Option<u64>,
+    pub(crate) grants: Vec<Fenced>,
+}
+
+/// The body of the answer to an acquire or a renewal.
+pub(crate) trait GrantBody: Clone + DeserializeOwned + Send + 'static {
+    fn into_granted(self, sent: Moment) -> Granted;
+}
+
+impl GrantBody for Grant {
+    fn into_granted(self, sent: Moment) -> Granted {
+        let Self { name, owner, token, fence, ttl_ms, max_left_ms, .. } = self;
+        Granted { sent, owner: Some(owner), token, ttl_ms, max_left_ms, grants: vec![Fenced { name, fence }] }
+    }
+}
+
+impl GrantBody for Leadership {
+    fn into_granted(self, sent: Moment) -> Granted {
+        Grant::from(self).into_granted(sent)
+    }
+}
+
+impl GrantBody for GrantMany {
+    fn into_granted(self, sent: Moment) -> Granted {
+        let Self { token, ttl_ms, grants, .. } = self;
+        Granted { sent, owner: None, token, ttl_ms, max_left_ms: None, grants }
+    }
+}
+
+pub(crate) fn granted(answer: Answer<impl GrantBody>) -> Granted {
+    answer.value.into_granted(answer.sent)
+}
+
+/// Rejects a grant that belongs to another request, as a faulty proxy or cache may send.
+pub(crate) fn verify<T: GrantBody>(answer: Answer<T>, token: &Token) -> Result<Answer<T>, String> {
+    let granted = granted(answer.clone());
+    if granted.token != *token {
+        return Err("a grant of another token".into());
+    }
+    if granted.grants.is_empty() || granted.grants.iter().any(|grant| grant.fence == 0) {
+        return Err("a grant without a fence".into());
+    }
+    Ok(answer)
+}

@@ -1,0 +1,103 @@
+//! The calls of operators: forced ends, limits, members and backups.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_api::{
+    Cluster, ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased, JoinRequest, Joined, LimitSet,
+    MemberRemoved, RemoveMemberRequest, SetLimitRequest, TransferRequest, Transferred,
+};
+use reqwest::{Method, Response};
+
+use crate::client::Client;
+use crate::http::request::{Request, lock_name, lock_path};
+use crate::http::transport::next_chunk;
+use crate::model::answer::Answer;
+use crate::model::error::CallError;
+
+/// A node uses the same timeout for a client that stops reading a backup.
+const BACKUP_READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Client {
+    /// Ends the hold with this fence, or is refused with `not_holder`. Events and the history show `by` and `reason`.
+    pub async fn force_release(
+        &self,
+        name: &str,
+        fence: u64,
+        by: Option<&str>,
+        reason: &str,
+    ) -> Result<Answer<ForceReleased>, CallError> {
+        let body = ForceReleaseRequest { fence, reason: reason.into(), by: by.map(Into::into) };
+        self.call(Request::post(lock_path(&lock_name(name)?, "/force-release"), &body)).await
+    }
+
+    /// Removes all waiters of an owner from a queue. `not_holder` means that there are none.
+    pub async fn force_leave(
+        &self,
+        name: &str,
+        owner: &str,
+        by: Option<&str>,
+        reason: &str,
+    ) -> Result<Answer<ForceLeft>, CallError> {
+        let body = ForceLeaveRequest { owner: owner.into(), reason: reason.into(), by: by.map(Into::into) };
+        self.call(Request::post(lock_path(&lock_name(name)?, "/force-leave"), &body)).await
+    }
+
+    /// Changes a lock's number of permits. `no_limit` means that nobody holds or waits for any.
+    pub async fn set_limit(&self, name: &str, limit: u32) -> Result<Answer<LimitSet>, CallError> {
+        let body = SetLimitRequest { limit: limit.into() };
+        self.call(Request::post(lock_path(&lock_name(name)?, "/limit"), &body)).await
+    }
+
+    /// Reads the state of the cluster, as the answering node sees it.
+    pub async fn cluster(&self) -> Result<Answer<Cluster>, CallError> {
+        self.call(Request::get("/v1/cluster")).await
+    }
+
+    /// Adds a node as a learner, as `holdfast serve --join` does. `unsafe` is final; retry after `change_in_progress`.
+    pub async fn join_cluster(&self, request: &JoinRequest) -> Result<Answer<Joined>, CallError> {
+        self.call(Request::post("/v1/cluster/members", request)).await
+    }
+
+    /// Removes a member, running or not. `unsafe` means that the remaining reachable nodes would be no quorum.
+    pub async fn remove_member(&self, id: u64) -> Result<Answer<MemberRemoved>, CallError> {
+        self.call(removal(id, &RemoveMemberRequest { force: false })).await
+    }
+
+    /// Removes a member even if the cluster loses its quorum until others return. The last voter is never removed.
+    pub async fn force_remove_member(&self, id: u64) -> Result<Answer<MemberRemoved>, CallError> {
+        self.call(removal(id, &RemoveMemberRequest { force: true })).await
+    }
+
+    /// Transfers leadership to this node, or to the best one, and returns when it serves. `unsafe` means that no
+    /// reachable node can take over.
+    pub async fn transfer(&self, to: Option<u64>) -> Result<Answer<Transferred>, CallError> {
+        self.call(Request::post("/v1/cluster/transfer", &TransferRequest { to })).await
+    }
+
+    /// Starts a backup. It contains every write that was answered before this call.
+    pub async fn backup(&self) -> Result<BackupStream, CallError> {
+        Ok(BackupStream(self.open_stream(&Request::get("/v1/cluster/backup")).await?.1))
+    }
+}
+
+fn removal(id: u64, body: &RemoveMemberRequest) -> Request {
+    Request::new(Method::DELETE, format!("/v1/cluster/members/{id}"), body)
+}
+
+/// The bytes of a backup, as they arrive.
+#[derive(Debug)]
+pub struct BackupStream(Response);
+
+impl BackupStream {
+    /// The next chunk, or `None` if the stream has ended or failed. The backup's trailer shows whether it is complete.
+    pub async fn chunk(&mut self) -> Option<Bytes> {
+        next_chunk(&mut self.0, BACKUP_READ_TIMEOUT).await
+    }
+
+    /// The old name of [`BackupStream::chunk`].
+    #[deprecated(note = "renamed to `chunk`")]
+    pub async fn piece(&mut self) -> Option<Bytes> {
+        self.chunk().await
+    }
+}

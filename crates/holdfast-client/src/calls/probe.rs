@@ -1,0 +1,78 @@
+//! Single `GET` requests without retries: health checks and metrics.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_api::Member;
+
+use crate::client::Client;
+use crate::http::credentials::{ApiKey, Credentials};
+use crate::http::endpoint::parse_url;
+use crate::http::request::Request;
+use crate::http::transport::{Transport, read_body, within};
+
+/// The HTTP status of a `GET` without credentials, or why there is none: see [`Credentials::probe`].
+pub async fn status_of(url: &str, within: Duration) -> Result<u16, String> {
+    Credentials::default().probe(url, within).await
+}
+
+/// The body of a `GET` of an `http://` URL, or why there is none. Any status but 200 is an error.
+pub async fn text_of(url: &str, within: Duration) -> Result<String, String> {
+    text(url, get(&Transport::new(None, within), url, None, within).await?)
+}
+
+impl Credentials {
+    /// The HTTP status of a `GET` with these credentials, or why there is none.
+    ///
+    /// Without any credentials the server's certificate is not verified, as in the probes of Kubernetes.
+    pub async fn probe(&self, url: &str, timeout: Duration) -> Result<u16, String> {
+        let tls = match self {
+            _ if !is_https(url) => None,
+            Self { certificates: None, api_key: None } => Some(holdfast_tls::probe_client_config()),
+            _ => Some(self.tls_config().map_err(|error| error.to_string())?),
+        };
+        Ok(get(&Transport::new(tls, timeout), url, self.api_key.as_ref(), timeout).await?.0)
+    }
+}
+
+impl Client {
+    /// The Prometheus metrics of one member, read at its advertised URL, or why they cannot be read.
+    pub async fn member_metrics(&self, member: &Member, timeout: Duration) -> Result<String, String> {
+        let url = format!("{}/metrics", member.client_url.as_ref().ok_or("the member advertises no URL")?);
+        // A client that uses TLS never sends its key in plain text to an address that it was not given.
+        let is_downgrade = self.shared.endpoints.first_https().is_some() && !is_https(&url);
+        let key = self.shared.api_key.as_ref().filter(|_| !is_downgrade);
+        text(&url, get(&self.shared.transport, &url, key, timeout).await?)
+    }
+
+    /// Whether the node at an endpoint is ready. A 4xx counts as ready: a proxy may not forward this path.
+    pub(crate) async fn is_ready(&self, at: usize, timeout: Duration) -> bool {
+        let url = format!("{}/readyz", self.shared.endpoints.url(at));
+        get(&self.shared.transport, &url, None, timeout).await.is_ok_and(|(status, _)| status < 500)
+    }
+}
+
+fn is_https(url: &str) -> bool {
+    parse_url(url).is_ok_and(|url| url.scheme() == "https")
+}
+
+async fn get(
+    transport: &Transport,
+    url: &str,
+    key: Option<&ApiKey>,
+    timeout: Duration,
+) -> Result<(u16, Bytes), String> {
+    parse_url(url).map_err(|error| error.to_string())?;
+    let exchange = async {
+        let response = transport.send(url, &Request::get(""), key).await?;
+        Ok((response.status().as_u16(), read_body(response).await?))
+    };
+    within(timeout, exchange).await.map_err(|failure| format!("{url} is not answered: {failure}"))
+}
+
+fn text(url: &str, (status, body): (u16, Bytes)) -> Result<String, String> {
+    match status {
+        200 => Ok(String::from_utf8_lossy(&body).into_owned()),
+        _ => Err(format!("{url} is answered with status {status}")),
+    }
+}

@@ -1,0 +1,10 @@
+//! Locks, sessions and leaderships that renew themselves and report their loss.
+
+pub(crate) mod election;
+pub(crate) mod error;
+pub(crate) mod guard;
+pub(crate) mod leadership;
+pub(crate) mod lease;
+pub(crate) mod renewal;
+pub(crate) mod request;
+pub(crate) mod session;

@@ -1,0 +1,136 @@
+//! The errors of guards.
+
+use std::time::Duration;
+
+use holdfast_api::{ErrorCode, HeldBy};
+
+use crate::model::error::{AlreadyDone, CallError, Refusal, Unanswered};
+
+/// Why a lock was not acquired. The protected work must not start in any of these cases.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AcquireError {
+    /// The lock is busy, and the attempt does not wait.
+    #[error("the lock is {}", busy_text(.holder.as_ref(), *.delay))]
+    Busy {
+        /// The holder, if the service named one.
+        holder: Option<HeldBy>,
+        /// The number of waiters.
+        queue_length: u64,
+        /// The rest of the delay after a lost holder.
+        delay: Option<Duration>,
+    },
+    /// Waiting would deadlock. Release these locks and take them again, all at once if possible.
+    #[error("the wait would close a cycle of waits: {}", .cycle.join(", "))]
+    Deadlock {
+        /// The requested lock, the lock that its holder waits for, and so on.
+        cycle: Vec<String>,
+    },
+    /// The run of this period is completed: see [`LockRequest::once`](crate::LockRequest::once).
+    #[error("{0}")]
+    AlreadyDone(AlreadyDone),
+    /// The wait ended without a grant.
+    #[error("the wait ended without a grant")]
+    WaitTimeout,
+    /// The hold had ended when the grant arrived.
+    #[error("the lock was granted but lost before it could be used: {0}")]
+    Lost(LossReason),
+    /// The request's session has ended.
+    #[error("the session is over")]
+    SessionOver,
+    /// The caller's `stop` future completed first.
+    #[error("the attempt was given up")]
+    Stopped,
+    /// Any other refusal, such as a missing right or a full quota.
+    #[error("{0}")]
+    Refused(Box<Refusal>),
+    /// The cluster was unreachable, or had no leader, until the call timed out.
+    #[error("{0}")]
+    Unreachable(Unanswered),
+    /// The answer is not one of the Holdfast API.
+    #[error("unexpected answer: {0}")]
+    Protocol(String),
+}
+
+fn busy_text(holder: Option<&HeldBy>, delay: Option<Duration>) -> String {
+    match (holder, delay) {
+        (_, Some(delay)) => format!("granted to nobody for {delay:?}, after its holder was lost"),
+        (Some(holder), None) => format!("held by {:?} (fence {})", holder.owner, holder.fence),
+        (None, None) => "held".into(),
+    }
+}
+
+/// Why a release was not confirmed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReleaseError {
+    /// The hold had ended before, so some of the work may have been unprotected.
+    #[error("the lock was lost: {0}")]
+    Lost(LossReason),
+    /// The outcome is unknown. Release again, or let the lease expire.
+    #[error("the release was not confirmed: {0}")]
+    Unanswered(Unanswered),
+    /// Any other refusal.
+    #[error("the release was refused: {0}")]
+    Refused(Box<Refusal>),
+    /// The answer is not one of the Holdfast API.
+    #[error("the release was not confirmed: unexpected answer: {0}")]
+    Protocol(String),
+}
+
+/// Why a hand-over was not confirmed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HandOverError {
+    /// No candidate of that owner waits. The caller still leads.
+    #[error("no such candidate waits")]
+    NoSuchCandidate,
+    /// The leadership has ended in another way.
+    #[error("the lead was lost: {0}")]
+    Lost(LossReason),
+    /// The call failed. If its outcome is unknown, the next renewal or another hand-over shows it.
+    #[error("the hand-over was not confirmed: {0}")]
+    NotConfirmed(CallError),
+}
+
+/// Why a hold is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LossReason {
+    /// No renewal was confirmed before the local deadline. Another client may get the lock a moment later.
+    #[error("no renewal was confirmed before the local deadline")]
+    Deadline,
+    /// The service reports that the lease has expired.
+    #[error("the lease is over")]
+    Expired,
+    /// Somebody else released the hold with its token.
+    #[error("it was released with its token")]
+    Released,
+    /// An operator ended the hold.
+    #[error("an operator ended it")]
+    Forced,
+    /// The service does not know the hold.
+    #[error("the service knows of no such hold")]
+    NotHolder,
+    /// The guard was dropped without a release, so nothing renews the lease.
+    #[error("its guard was dropped without a release")]
+    Dropped,
+    /// The maximum hold is over.
+    #[error("it was held for as long as it may be")]
+    MaxHold,
+    /// The hold's session has ended or is lost.
+    #[error("its session is over")]
+    Session,
+}
+
+impl LossReason {
+    /// The loss that an error proves. After any other error, 401 and 403 included, the lock may still be held.
+    pub(crate) fn proven_by(error: &CallError) -> Option<Self> {
+        let CallError::Refused(refusal) = error else { return None };
+        match refusal.code? {
+            ErrorCode::LeaseExpired | ErrorCode::SessionExpired => Some(Self::Expired),
+            ErrorCode::LeaseReleased => Some(Self::Released),
+            ErrorCode::LeaseForced => Some(Self::Forced),
+            ErrorCode::NotHolder | ErrorCode::SessionNotFound | ErrorCode::SessionNotYours => {
+                Some(Self::NotHolder)
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The holder's view of a lease: held until a deadline, lost or released.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::error::LossReason;
+use crate::client::Client;
+use crate::time::clock::Moment;
+use crate::time::margin::local_deadline;
+
+/// The state of a hold or a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseState {
+    /// The lease is valid.
+    Held {
+        /// The local deadline. Renewals extend it.
+        deadline: Moment,
+    },
+    /// Another client may hold the lock. This state is final.
+    Lost(LossReason),
+    /// The holder has released the lock. This state is final.
+    Released,
+}
+
+/// The state that a guard or a session shares with its background tasks.
+#[derive(Debug)]
+pub(crate) struct Lease {
+    pub(crate) client: Client,
+    pub(crate) ttl: Duration,
+    /// The session's lease, which this one follows instead of being renewed.
+    pub(crate) session: Option<Arc<Lease>>,
+    state: watch::Sender<LeaseState>,
+    /// The end of the maximum hold. No renewal extends the deadline beyond it.
+    max_deadline: Mutex<Option<Moment>>,
+}
+
+impl Lease {
+    pub(crate) fn new(
+        client: &Client,
+        ttl: Duration,
+        deadline: Moment,
+        session: Option<Arc<Self>>,
+    ) -> Arc<Self> {
+        let state = watch::Sender::new(LeaseState::Held { deadline });
+        Arc::new(Self { client: client.clone(), ttl, session, state, max_deadline: Mutex::new(None) })
+    }
+
+    /// Reads the clock, so the result is right even if the background tasks are late.
+    pub(crate) fn state(&self) -> LeaseState {
+        match self.session.as_ref().map(|session| session.deadline()) {
+            Some(Some(deadline)) => self.raise_deadline(deadline),
+            Some(None) => self.lose(LossReason::Session),
+            None => {}
+        }
+        let state = *self.state.borrow();
+        match state {
+            LeaseState::Held { deadline } if self.client.now() >= deadline => {
+                let is_max = self.max_deadline().is_some_and(|max| max <= deadline);
+                self.lose(if is_max { LossReason::MaxHold } else { LossReason::Deadline });
+                *self.state.borrow()
+            }
+            _ => state,
+        }
+    }
+
+    /// The local deadline, unless the lease has ended.
+    pub(crate) fn deadline(&self) -> Option<Moment> {
+        match self.state() {
+            LeaseState::Held { deadline } => Some(deadline),
+            LeaseState::Lost(_) | LeaseState::Released => None,
+        }
+    }
+
+    pub(crate) fn subscribe(&self) -> watch::Receiver<LeaseState> {
+        self.state.subscribe()
+    }
+
+    /// Completes when the lease ends, with the reason if it is lost.
+    pub(crate) fn lost(&self) -> impl Future<Output = Option<LossReason>> + Send + 'static {
+        let mut states = self.subscribe();
+        async move {
+            match states.wait_for(|state| !matches!(state, LeaseState::Held { .. })).await.map(|end| *end) {
+                Ok(LeaseState::Lost(reason)) => Some(reason),
+                Ok(LeaseState::Held { .. } | LeaseState::Released) => None,
+                Err(_) => Some(LossReason::Dropped),
+            }
+        }
+    }
+
+    pub(crate) fn lose(&self, reason: LossReason) {
+        self.end(LeaseState::Lost(reason));
+    }
+
+    /// Sets the final state, unless the lease has ended already.
+    pub(crate) fn end(&self, end: LeaseState) {
+        self.state.send_if_modified(|state| {
+            let is_held = matches!(state, LeaseState::Held { .. });
+            if is_held {
+                *state = end;
+            }
+            is_held
+        });
+    }
+
+    /// Extends the deadline, unless it has passed.
+    pub(crate) fn extend(&self, deadline: Moment) {
+        if self.deadline().is_some() {
+            self.raise_deadline(deadline);
+        }
+    }
+
+    pub(crate) fn max_deadline(&self) -> Option<Moment> {
+        *self.max_deadline.lock().expect("no holder panics")
+    }
+
+    /// Records the rest of the maximum hold, from the answer to a request that was sent at `sent`.
+    pub(crate) fn set_max_hold(&self, sent: Moment, max_left_ms: Option<u64>) {
+        if let Some(left) = max_left_ms.map(Duration::from_millis) {
+            *self.max_deadline.lock().expect("no holder panics") = Some(local_deadline(sent, left));
+        }
+    }
+
+    fn raise_deadline(&self, new: Moment) {
+        let new = self.max_deadline().map_or(new, |max| new.min(max));
+        self.state.send_if_modified(|state| match state {
+            LeaseState::Held { deadline } if *deadline < new => {
+                *deadline = new;
+                true
+            }
+            _ => false,
+        });
+    }
+}

@@ -1,0 +1,374 @@
+//! Acquires a lock and turns the grant into a guard.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_api::{ErrorCode, Grant, GrantMany, HeldBy, Leadership, Token};
+use serde_json::{Map, Value};
+
+use super::error::{AcquireError, LossReason};
+use super::guard::Guard;
+use super::lease::Lease;
+use super::session::Session;
+use crate::calls::grant::{Granted, granted};
+use crate::calls::target::Target;
+use crate::client::Client;
+use crate::http::request::lock_name;
+use crate::http::retry::RetryPolicy;
+use crate::model::error::CallError;
+use crate::model::options::{Acquire, HoldOptions, Share, Wait};
+use crate::time::margin::local_deadline;
+
+/// The timeout for releasing an attempt that is given up.
+const ABANDON_TIMEOUT: Duration = Duration::from_millis(800);
+/// Shorter waits cause no [`WaitNotice::Waiting`].
+const NOTICE_AFTER: Duration = Duration::from_millis(500);
+
+impl Client {
+    /// Prepares to acquire a lock as a [`Guard`].
+    pub fn lock(&self, name: impl Into<String>) -> LockRequest {
+        LockRequest { is_many: false, ..self.lock_many([name]) }
+    }
+
+    /// Prepares to acquire 1 to 64 different locks, all or none.
+    pub fn lock_many<S: Into<String>>(&self, names: impl IntoIterator<Item = S>) -> LockRequest {
+        LockRequest {
+            client: self.clone(),
+            locks: names.into_iter().map(|name| (name.into(), None)).collect(),
+            is_many: true,
+            acquire: Acquire::default(),
+            session: None,
+            accepts_any_limit: false,
+            listener: None,
+        }
+    }
+}
+
+/// What to acquire and how. It can be reused: each acquire is a new attempt.
+#[derive(Clone, Debug)]
+pub struct LockRequest {
+    pub(super) client: Client,
+    /// A lock without a share of its own uses `acquire.share`.
+    locks: Vec<(String, Option<Share>)>,
+    /// Whether to use the calls for several locks. If not, `locks` has exactly one.
+    is_many: bool,
+    acquire: Acquire,
+    session: Option<Arc<Lease>>,
+    accepts_any_limit: bool,
+    listener: Option<Listener>,
+}
+
+/// Names the holder that blocks an attempt: see [`LockRequest::on_wait`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WaitNotice {
+    /// The attempt has waited for half a second.
+    Waiting {
+        /// The first lock that is held.
+        lock: String,
+        /// Its holder.
+        holder: HeldBy,
+    },
+    /// The attempt has ended without a grant.
+    NotGranted {
+        /// The first lock that was held.
+        lock: String,
+        /// Its holder.
+        holder: HeldBy,
+    },
+}
+
+#[derive(Clone)]
+struct Listener(Arc<dyn Fn(WaitNotice) + Send + Sync>);
+
+impl fmt::Debug for Listener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Listener")
+    }
+}
+
+impl LockRequest {
+    /// Adds a lock with its own share, up to 64 in all. Several locks take no metadata, session or [`HoldOptions`].
+    #[must_use]
+    pub fn also(mut self, name: impl Into<String>, share: Share) -> Self {
+        self.locks.push((name.into(), Some(share)));
+        Self { is_many: true, ..self }
+    }
+
+    /// How long the lease lasts without a renewal, 100 ms to 24 h. The default is 30 s.
+    #[must_use]
+    pub fn ttl(mut self, ttl: Duration) -> Self {
+        self.acquire.ttl = Some(ttl);
+        self
+    }
+
+    /// How long to wait for a busy lock. By default the attempt does not wait.
+    #[must_use]
+    pub fn wait(mut self, wait: Duration) -> Self {
+        self.acquire.wait = if wait.is_zero() { Wait::No } else { Wait::AtMost(wait) };
+        self
+    }
+
+    /// Waits until the lock is granted.
+    #[must_use]
+    pub fn wait_forever(mut self) -> Self {
+        self.acquire.wait = Wait::Forever;
+        self
+    }
+
+    /// A public label of 1 to 256 bytes. The default is `anonymous`.
+    #[must_use]
+    pub fn owner(mut self, owner: impl Into<String>) -> Self {
+        self.acquire.owner = Some(owner.into());
+        self
+    }
+
+    /// Public data about the holder, at most 1024 bytes of JSON.
+    #[must_use]
+    pub fn metadata(mut self, metadata: Map<String, Value>) -> Self {
+        self.acquire.metadata = metadata;
+        self
+    }
+
+    /// Uses the session's lease, so set no TTL. The guard is lost with the session. If an operator ends only this hold,
+    /// the release reports it.
+    #[must_use]
+    pub fn session(mut self, session: &Session) -> Self {
+        self.acquire.session = Some(session.session.clone());
+        Self { session: Some(session.lease.clone()), ..self }
+    }
+
+    /// How much to take of each lock that has no share of its own. The default is exclusive.
+    #[must_use]
+    pub fn share(mut self, share: Share) -> Self {
+        self.acquire.share = share;
+        self
+    }
+
+    /// Takes the lock together with other shared holders.
+    #[must_use]
+    pub fn shared(self) -> Self {
+        self.share(Share::Shared)
+    }
+
+    /// Takes 1 to `limit` permits. All users of the lock must give the same limit, 1 to 1,000,000.
+    #[must_use]
+    pub fn permits(self, permits: u32, limit: u32) -> Self {
+        self.share(Share::Permits { limit, permits })
+    }
+
+    /// Accepts the current limit of a single lock that is in use. This avoids refusals while a rollout changes the limit.
+    #[must_use]
+    pub fn any_limit(self) -> Self {
+        Self { accepts_any_limit: true, ..self }
+    }
+
+    /// Calls `notify` with the holder after half a second of waiting, and when the attempt ends without a grant.
+    #[must_use]
+    pub fn on_wait(self, notify: impl Fn(WaitNotice) + Send + Sync + 'static) -> Self {
+        Self { listener: Some(Listener(Arc::new(notify))), ..self }
+    }
+
+    /// Blocks the lock for up to 5 minutes after an expiry or a forced end, for work that may outlast its lock.
+    #[must_use]
+    pub fn delay(mut self, delay: Duration) -> Self {
+        self.acquire.terms.delay = Some(delay);
+        self
+    }
+
+    /// A release takes effect no earlier than this long after the grant. At most 24 h.
+    #[must_use]
+    pub fn min_hold(mut self, min_hold: Duration) -> Self {
+        self.acquire.terms.min_hold = Some(min_hold);
+        self
+    }
+
+    /// The guard is lost this long after the grant, despite renewals. 100 ms to 366 days.
+    #[must_use]
+    pub fn max_hold(mut self, max_hold: Duration) -> Self {
+        self.acquire.terms.max_hold = Some(max_hold);
+        self
+    }
+
+    /// Allows one completed run in each interval of a schedule, up to 366 days. After [`Guard::release_done`], acquires end
+    /// with [`AcquireError::AlreadyDone`] for the [`schedule_period`](crate::schedule_period), counted from that run's grant.
+    #[must_use]
+    pub fn once(mut self, interval: Duration) -> Self {
+        self.acquire.terms.once = Some(interval);
+        self
+    }
+
+    /// Sets `delay`, `min_hold`, `max_hold` and `once` together.
+    #[must_use]
+    pub fn hold_options(mut self, options: HoldOptions) -> Self {
+        self.acquire.terms = options;
+        self
+    }
+
+    /// Acquires the lock. After an error it is not held.
+    ///
+    /// Cancelling closes the connection, so the service ends the attempt. A grant that was in flight expires with its TTL.
+    pub async fn acquire(&self) -> Result<Guard, AcquireError> {
+        self.acquire_until(std::future::pending()).await
+    }
+
+    /// Acquires the lock, unless `stop` completes first. In that case it releases the place in the queue or a grant in
+    /// flight, and returns [`AcquireError::Stopped`] within a second.
+    pub async fn acquire_until(&self, stop: impl Future<Output = ()>) -> Result<Guard, AcquireError> {
+        let share = self.acquire.share;
+        let target = match self.is_many {
+            true => Target::many(self.locks.iter().map(|(name, own)| (name.as_str(), own.unwrap_or(share)))),
+            false => lock_name(&self.locks[0].0).map(Target::One),
+        };
+        self.run(target.map_err(|error| self.acquire_error(error))?, stop).await
+    }
+
+    pub(super) async fn run(
+        &self,
+        target: Target,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Guard, AcquireError> {
+        let mut in_use = None;
+        let acquire = async {
+            let granted =
+                self.grant(&target, &mut in_use).await.map_err(|error| self.acquire_error(error))?;
+            self.guard(&target, granted).await
+        };
+        let notify = async {
+            self.notify_waiting(&target).await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            () = stop => {}
+            result = acquire => return result,
+            () = notify => {}
+        }
+        if let Some(token) = in_use {
+            self.client.abandon(&target, &token, ABANDON_TIMEOUT).await;
+        }
+        Err(AcquireError::Stopped)
+    }
+
+    async fn notify_waiting(&self, target: &Target) {
+        let Some(Listener(notify)) = self.listener.as_ref().filter(|_| self.waits()) else { return };
+        tokio::time::sleep(NOTICE_AFTER).await;
+        for (name, _) in target.shares(self.acquire.share) {
+            #[derive(serde::Deserialize)]
+            struct Holders {
+                holders: Vec<HeldBy>,
+            }
+            let lock = self.client.get_without_timeout(name).await;
+            let lock = lock.and_then(|lock| serde_json::from_slice::<Holders>(&lock.json).ok());
+            if let Some(holder) = lock.and_then(|lock| lock.holders.into_iter().next()) {
+                return notify(WaitNotice::Waiting { lock: name.into(), holder });
+            }
+        }
+    }
+
+    fn waits(&self) -> bool {
+        self.acquire.wait != Wait::No
+    }
+
+    /// Acquires, and starts over with the lock's current limit if [`LockRequest::any_limit`] allows it.
+    async fn grant(&self, target: &Target, in_use: &mut Option<Token>) -> Result<Granted, CallError> {
+        let (client, mut acquire) = (&self.client, self.acquire.clone());
+        let until = acquire.wait.until(client.now());
+        loop {
+            let result = match target {
+                Target::One(_) => client.acquire_target::<Grant>(target, &acquire, in_use).await.map(granted),
+                Target::Election(..) => {
+                    client.acquire_target::<Leadership>(target, &acquire, in_use).await.map(granted)
+                }
+                Target::Many(_) => {
+                    client.acquire_target::<GrantMany>(target, &acquire, in_use).await.map(granted)
+                }
+            };
+            let (Err(CallError::Refused(refusal)), true) = (&result, self.accepts_any_limit) else {
+                return result;
+            };
+            let Some(share) = acquire.share.under_limit_in_force(refusal) else { return result };
+            acquire.share = share;
+            if let (Wait::AtMost(_), Some(until)) = (acquire.wait, until) {
+                acquire.wait = Wait::AtMost(until.since(client.now()));
+            }
+        }
+    }
+
+    /// Makes a guard if the lease is certainly still valid, and releases the grant otherwise.
+    async fn guard(&self, target: &Target, mut granted: Granted) -> Result<Guard, AcquireError> {
+        let max_left = |granted: &Granted| granted.max_left_ms.map_or(Duration::MAX, Duration::from_millis);
+        let own_ttl = Duration::from_millis(granted.ttl_ms).min(self.acquire.ttl.unwrap_or(Duration::MAX));
+        let ttl = self.session.as_ref().map_or(own_ttl, |session| session.ttl).min(max_left(&granted));
+        // A grant from the queue may arrive long after its request was sent. A renewal gives a later moment to count from.
+        let needs_renewal = match &self.session {
+            Some(session) => granted.max_left_ms.is_some() && session.deadline().is_some(),
+            None => local_deadline(granted.sent, ttl).since(self.client.now()) < ttl / 2,
+        };
+        if self.waits() && needs_renewal {
+            self.confirm(target, &mut granted, ttl).await?;
+        }
+        let deadline_after = |span| local_deadline(granted.sent, span);
+        let deadline = match &self.session {
+            Some(session) => session.deadline().map(|own| own.min(deadline_after(max_left(&granted)))),
+            None => Some(deadline_after(ttl.min(max_left(&granted)))).filter(|end| self.client.now() < *end),
+        };
+        let Some(deadline) = deadline else {
+            self.client.abandon(target, &granted.token, ABANDON_TIMEOUT).await;
+            let reason = if self.session.is_some() { LossReason::Session } else { LossReason::Deadline };
+            return Err(AcquireError::Lost(reason));
+        };
+        granted.owner = granted.owner.or_else(|| self.acquire.owner.clone());
+        Ok(Guard::new(target.clone(), granted, Lease::new(&self.client, ttl, deadline, self.session.clone())))
+    }
+
+    /// Renews a grant. It stays unchanged if the renewal is not answered in time.
+    async fn confirm(
+        &self,
+        target: &Target,
+        granted: &mut Granted,
+        ttl: Duration,
+    ) -> Result<(), AcquireError> {
+        let until = local_deadline(self.client.now(), ttl).min(self.client.policy().until);
+        match self.client.renew_target(target, &granted.token, RetryPolicy::renewal(until, ttl)).await {
+            Ok(renewed) => {
+                (granted.sent, granted.max_left_ms) = (renewed.sent, renewed.max_left_ms);
+                Ok(())
+            }
+            Err(error) => LossReason::proven_by(&error).map_or(Ok(()), |loss| Err(AcquireError::Lost(loss))),
+        }
+    }
+
+    /// Converts the error, and informs the listener and the session of what concerns them.
+    pub(super) fn acquire_error(&self, error: CallError) -> AcquireError {
+        let refusal = match error {
+            CallError::Refused(refusal) => refusal,
+            CallError::Unanswered(unanswered) => return AcquireError::Unreachable(unanswered),
+            CallError::Protocol(what) => return AcquireError::Protocol(what),
+        };
+        if let (Some(Listener(notify)), Some(holder)) = (&self.listener, refusal.field("holder")) {
+            let lock = refusal.lock().unwrap_or_else(|| self.locks[0].0.clone());
+            notify(WaitNotice::NotGranted { lock, holder });
+        }
+        match refusal.code {
+            Some(ErrorCode::Held) if !self.waits() => AcquireError::Busy {
+                holder: refusal.holder,
+                queue_length: refusal.queue_length.unwrap_or(0),
+                delay: refusal.delay,
+            },
+            Some(ErrorCode::Held | ErrorCode::WaitTimeout) => AcquireError::WaitTimeout,
+            Some(ErrorCode::Deadlock) => AcquireError::Deadlock { cycle: refusal.cycle },
+            Some(ErrorCode::AlreadyDone) => {
+                refusal.already_done.clone().map_or(AcquireError::Refused(refusal), AcquireError::AlreadyDone)
+            }
+            Some(ErrorCode::LeaseExpired) => AcquireError::Lost(LossReason::Expired),
+            Some(ErrorCode::LeaseReleased) => AcquireError::Lost(LossReason::Released),
+            Some(ErrorCode::LeaseForced) => AcquireError::Lost(LossReason::Forced),
+            Some(ErrorCode::SessionExpired) => {
+                self.session.iter().for_each(|session| session.lose(LossReason::Expired));
+                AcquireError::SessionOver
+            }
+            _ => AcquireError::Refused(refusal),
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! HTTP: endpoints, credentials, single requests and the rules for retries.
+
+pub(crate) mod classify;
+pub(crate) mod credentials;
+pub(crate) mod endpoint;
+pub(crate) mod request;
+pub(crate) mod retry;
+pub(crate) mod sse;
+pub(crate) mod transport;

@@ -1,0 +1,102 @@
+//! Sorts failed requests by whether a retry can help.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_api::ErrorCode;
+
+use crate::model::error::Refusal;
+
+/// The pause after a 429 that names none.
+const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);
+
+/// Why one request gave no result.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Failure {
+    /// The request was not sent.
+    #[error("{0}")]
+    NotConnected(String),
+    /// One side refused the TLS handshake. Only another endpoint can help.
+    #[error("{0}")]
+    Tls(String),
+    /// The request may succeed later or at another endpoint.
+    #[error("{why}")]
+    Transient { may_have_happened: bool, why: String },
+    /// The answer is not one of the Holdfast API. Only another endpoint can help.
+    #[error("{0}")]
+    Protocol(String),
+    /// The caller has exceeded its rate limit.
+    #[error("{refusal}")]
+    RateLimited { retry_after: Duration, refusal: Box<Refusal> },
+    /// The service gave a definite answer.
+    #[error("{0}")]
+    Refused(Box<Refusal>),
+}
+
+impl Failure {
+    pub(crate) fn unknown_outcome(why: impl Into<String>) -> Self {
+        Self::Transient { may_have_happened: true, why: why.into() }
+    }
+
+    pub(crate) fn timed_out(after: Duration) -> Self {
+        Self::unknown_outcome(format!("no answer within {} ms", after.as_millis()))
+    }
+
+    /// Classifies an answer whose status is not 200. The content type is ignored.
+    pub(crate) fn of_answer(status: u16, retry_after: Option<Duration>, body: &Bytes) -> Self {
+        let Some(refusal) = Refusal::parse(status, body) else {
+            return match status {
+                408 | 429 | 500.. => Self::unknown_outcome(format!("status {status} from a proxy")),
+                _ => Self::Protocol(format!("status {status} without a problem document")),
+            };
+        };
+        if status == 429 {
+            let exact = refusal.field("retry_after_ms").map(Duration::from_millis);
+            return Self::RateLimited {
+                retry_after: exact.or(retry_after).unwrap_or(RETRY_AFTER_DEFAULT),
+                refusal,
+            };
+        }
+        let may_have_happened = match refusal.code {
+            Some(ErrorCode::NoLeader | ErrorCode::NoSpace | ErrorCode::RequestTimeout) => false,
+            Some(ErrorCode::UnknownOutcome | ErrorCode::Internal) => true,
+            None if status >= 500 => true,
+            _ => return Self::Refused(refusal),
+        };
+        // Later sentences describe the effect of this one request. `Unanswered` describes that of all of them.
+        let cause = refusal.detail.split(". ").next().unwrap_or_default().trim_end_matches('.');
+        Self::Transient { may_have_happened, why: format!("{cause} ({})", refusal.code_text) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn classify(status: u16, body: &'static str) -> Failure {
+        Failure::of_answer(status, None, &body.into())
+    }
+
+    #[test]
+    fn transient_failures_say_whether_the_request_may_have_taken_effect() {
+        for (status, body, expected) in [
+            (503, r#"{"code":"no_leader"}"#, false),
+            (504, r#"{"code":"unknown_outcome"}"#, true),
+            (502, "<html>Bad gateway</html>", true),
+        ] {
+            let Failure::Transient { may_have_happened, .. } = classify(status, body) else {
+                panic!("{body}")
+            };
+            assert_eq!(may_have_happened, expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_code_is_a_refusal_and_an_error_page_is_not() {
+        let Failure::Refused(refusal) = classify(409, r#"{"code":"of_the_future"}"#) else {
+            panic!("no refusal")
+        };
+        assert_eq!((refusal.code, refusal.code_text.as_str()), (None, "of_the_future"));
+        assert!(matches!(classify(404, "<html>Nothing</html>"), Failure::Protocol(_)));
+    }
+}

@@ -1,0 +1,113 @@
+//! Certificates and API keys.
+
+use std::fmt;
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use holdfast_tls::Certificates;
+use holdfast_tls::rustls::{self, ClientConfig};
+
+/// Longer text is no key. The limit also ends the read of a file that was named by mistake.
+const KEY_LEN_MAX: usize = 1024;
+
+/// What a client needs for a secured cluster. The default has nothing.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Credentials {
+    /// The CA to trust and, if the folder has one, the client's certificate. Without it, the system's CAs are trusted.
+    pub certificates: Option<Certificates>,
+    /// Sent with every request. If the client has a certificate too, the key decides who the caller is.
+    pub api_key: Option<ApiKey>,
+}
+
+/// Why credentials cannot be used. The text names the file or variable, and never contains a key.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct CredentialsError(String);
+
+impl Credentials {
+    /// Reads `HOLDFAST_CERTS`, and `HOLDFAST_API_KEY_FILE` or else `HOLDFAST_API_KEY`. An empty variable counts as unset.
+    pub fn from_env() -> Result<Self, CredentialsError> {
+        Self::from_paths_or_env(None, None)
+    }
+
+    /// Like [`Credentials::from_env`], but a path that is given overrides its variable.
+    pub fn from_paths_or_env(
+        certs: Option<&Path>,
+        api_key_file: Option<&Path>,
+    ) -> Result<Self, CredentialsError> {
+        let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+        let path = |given: Option<&Path>, name| {
+            given.map(PathBuf::from).or_else(|| variable(name).map(PathBuf::from))
+        };
+        let certificates = path(certs, "HOLDFAST_CERTS").map(|folder| Certificates::open(&folder));
+        let certificates = certificates.transpose().map_err(|error| CredentialsError(error.to_string()))?;
+        let api_key = match (path(api_key_file, "HOLDFAST_API_KEY_FILE"), variable("HOLDFAST_API_KEY")) {
+            (Some(file), _) => Some(ApiKey::from_file(&file)?),
+            (None, Some(key)) => Some(ApiKey::parse(&key.to_string_lossy(), "HOLDFAST_API_KEY")?),
+            (None, None) => None,
+        };
+        Ok(Self { certificates, api_key })
+    }
+
+    /// The TLS configuration for `https://` endpoints. It fails if it needs the system's CAs and there are none.
+    pub fn tls_config(&self) -> Result<ClientConfig, rustls::Error> {
+        match &self.certificates {
+            Some(certificates) => Ok(certificates.client_config()),
+            None => holdfast_tls::system_client_config(),
+        }
+    }
+}
+
+/// An API key, as `holdfast access key` prints it. `Debug` does not show it.
+#[derive(Clone)]
+pub struct ApiKey(String);
+
+impl ApiKey {
+    /// Checks the form of a key. Surrounding white space and a byte order mark are ignored.
+    pub fn new(text: impl AsRef<str>) -> Result<Self, CredentialsError> {
+        Self::parse(text.as_ref(), "the text")
+    }
+
+    /// Reads a file that contains only the key.
+    pub fn from_file(path: &Path) -> Result<Self, CredentialsError> {
+        let mut bytes = Vec::new();
+        let name = path.to_string_lossy();
+        match File::open(path).and_then(|file| file.take(2 * KEY_LEN_MAX as u64).read_to_end(&mut bytes)) {
+            Ok(_) => Self::parse(&String::from_utf8_lossy(&bytes), &name),
+            Err(_) if name.contains("hfk_") => Err(CredentialsError(
+                "the name of the API key file looks like a key. Put the key into a file, or into HOLDFAST_API_KEY".into(),
+            )),
+            Err(error) => Err(CredentialsError(format!("cannot read the API key file {name}: {error}"))),
+        }
+    }
+
+    /// The secret text.
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+
+    fn parse(text: &str, source: &str) -> Result<Self, CredentialsError> {
+        let key = text.trim_start_matches('\u{feff}').trim();
+        let problem = match key {
+            "" => "it is empty",
+            _ if key.contains('\0') => "it is binary or UTF-16, not UTF-8",
+            _ if key.starts_with("sha256:") => "it is the hash of a key, which belongs in the access text",
+            _ if !key.starts_with("hfk_") => "it does not begin with hfk_",
+            _ if key.len() > KEY_LEN_MAX || !key.bytes().all(|byte| byte.is_ascii_graphic()) => {
+                "it has more text than the key"
+            }
+            _ => return Ok(Self(key.into())),
+        };
+        Err(CredentialsError(format!(
+            "{source} is no API key: {problem}. Use only the key that `holdfast access key NAME` printed"
+        )))
+    }
+}
+
+impl fmt::Debug for ApiKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ApiKey(…)")
+    }
+}

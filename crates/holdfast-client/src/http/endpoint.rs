@@ -1,0 +1,134 @@
+//! The endpoints of a client, and failover between them.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use reqwest::Url;
+
+use crate::time::clock::Moment;
+
+/// Why the endpoints cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EndpointError {
+    /// The list is empty.
+    #[error("at least one endpoint is needed, such as http://127.0.0.1:7101")]
+    None,
+    /// An endpoint is not a usable `http://` or `https://` URL.
+    #[error("`{given}` is no endpoint: {why}; it should look like http://127.0.0.1:7101")]
+    Malformed {
+        /// The text, without the parts that may contain a secret.
+        given: String,
+        /// What is wrong with it.
+        why: String,
+    },
+}
+
+impl EndpointError {
+    pub(crate) fn malformed(text: &str, why: impl ToString) -> Self {
+        let text = text.rsplit_once('@').map_or_else(|| text.to_owned(), |(_, host)| format!("…@{host}"));
+        let given = text.find(['?', '#']).map_or_else(|| text.clone(), |at| format!("{}…", &text[..=at]));
+        Self::Malformed { given, why: why.to_string() }
+    }
+}
+
+/// Parses an `http://` or `https://` URL without credentials.
+pub(crate) fn parse_url(text: &str) -> Result<Url, EndpointError> {
+    let has_scheme = ["http://", "https://"].iter().any(|scheme| text.to_lowercase().starts_with(scheme));
+    let why = match Url::parse(text) {
+        _ if !has_scheme => "it must begin with http:// or https://".into(),
+        Ok(url) if url.username().is_empty() && url.password().is_none() => return Ok(url),
+        Ok(_) => "a URL must not contain credentials (put an API key into a file or HOLDFAST_API_KEY)".into(),
+        Err(error) => error.to_string(),
+    };
+    Err(EndpointError::malformed(text, why))
+}
+
+/// The base URLs of nodes or proxies. All calls use the current one until it fails.
+#[derive(Debug)]
+pub(crate) struct Endpoints {
+    urls: Vec<Url>,
+    current: AtomicUsize,
+    last_answers: Mutex<Vec<Option<Moment>>>,
+}
+
+impl Endpoints {
+    pub(crate) fn parse(texts: &[impl AsRef<str>]) -> Result<Self, EndpointError> {
+        let parse = |text: &str| match parse_url(text)? {
+            url if url.query().is_none() && url.fragment().is_none() => Ok(url),
+            _ => Err(EndpointError::malformed(text, "it must have no query")),
+        };
+        let urls = texts.iter().map(|text| parse(text.as_ref().trim())).collect::<Result<Vec<_>, _>>()?;
+        if urls.is_empty() {
+            return Err(EndpointError::None);
+        }
+        Ok(Self { last_answers: Mutex::new(vec![None; urls.len()]), urls, current: AtomicUsize::new(0) })
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.urls.len()
+    }
+
+    /// The index of the endpoint to use.
+    pub(crate) fn current(&self) -> usize {
+        self.current.load(Ordering::Relaxed)
+    }
+
+    /// The base URL, without a trailing slash.
+    pub(crate) fn url(&self, at: usize) -> &str {
+        self.urls[at].as_str().trim_end_matches('/')
+    }
+
+    pub(crate) fn first_https(&self) -> Option<&str> {
+        self.urls.iter().position(|url| url.scheme() == "https").map(|at| self.url(at))
+    }
+
+    /// The timeout covers name resolution and the TLS handshake, so it is longer where these are needed.
+    pub(crate) fn connect_timeout(&self) -> Duration {
+        let is_tcp_only = self.urls.iter().all(|url| url.scheme() == "http" && url.domain().is_none());
+        Duration::from_secs(if is_tcp_only { 1 } else { 3 })
+    }
+
+    /// Moves on from endpoint `at`, unless another call has done so already.
+    pub(crate) fn fail_over(&self, at: usize) {
+        let _ =
+            self.current.compare_exchange(at, (at + 1) % self.len(), Ordering::Relaxed, Ordering::Relaxed);
+    }
+
+    pub(crate) fn record_answer(&self, at: usize, now: Moment) {
+        self.last_answers.lock().expect("no holder panics")[at] = Some(now);
+    }
+
+    pub(crate) fn answered_since(&self, at: usize, moment: Moment) -> bool {
+        self.last_answers.lock().expect("no holder panics")[at] > Some(moment)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bad_endpoint_is_refused_with_an_example_and_without_its_secrets() {
+        for text in
+            ["", "a:7101", "ftp://a", "http://", "http://a/?key=secret", "https://u:secret@a", "secret@a"]
+        {
+            let error = Endpoints::parse(&[text]).unwrap_err().to_string();
+            assert!(error.contains("http://127.0.0.1:7101") && !error.contains("secret"), "{text}: {error}");
+        }
+        assert_eq!(Endpoints::parse(&[""; 0]).unwrap_err(), EndpointError::None);
+    }
+
+    #[test]
+    fn a_path_before_the_api_is_kept() {
+        assert_eq!(Endpoints::parse(&["http://proxy:81/locks/"]).unwrap().url(0), "http://proxy:81/locks");
+    }
+
+    #[test]
+    fn two_calls_that_fail_at_one_endpoint_fail_over_once() {
+        let endpoints = Endpoints::parse(&["http://a", "http://b", "http://c"]).unwrap();
+        endpoints.fail_over(0);
+        endpoints.fail_over(0);
+        assert_eq!(endpoints.current(), 1);
+    }
+}

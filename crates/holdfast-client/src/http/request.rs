@@ -1,0 +1,86 @@
+//! Requests and their paths.
+
+use std::fmt::Write;
+
+use bytes::Bytes;
+use holdfast_core::LockName;
+use reqwest::Method;
+use serde::Serialize;
+
+use crate::model::error::CallError;
+use crate::model::options::Consistency;
+
+/// A request that can be sent to any endpoint, any number of times.
+pub(crate) struct Request {
+    pub(crate) method: Method,
+    /// Path and query, percent-encoded.
+    pub(crate) path: String,
+    pub(crate) json: Option<Bytes>,
+}
+
+impl Request {
+    pub(crate) fn get(path: impl Into<String>) -> Self {
+        Self { method: Method::GET, path: path.into(), json: None }
+    }
+
+    pub(crate) fn post(path: impl Into<String>, body: &impl Serialize) -> Self {
+        Self::new(Method::POST, path, body)
+    }
+
+    pub(crate) fn new(method: Method, path: impl Into<String>, body: &impl Serialize) -> Self {
+        let json = serde_json::to_vec(body).expect("requests of the API have string keys only");
+        Self { method, path: path.into(), json: Some(json.into()) }
+    }
+
+    /// Adds a query parameter, if it has a value.
+    pub(crate) fn query(mut self, key: &str, value: Option<impl ToString>) -> Self {
+        if let Some(value) = value {
+            let separator = if self.path.contains('?') { '&' } else { '?' };
+            self.path += &format!("{separator}{key}={}", encode(&value.to_string()));
+        }
+        self
+    }
+
+    pub(crate) fn consistency(self, consistency: Consistency) -> Self {
+        self.query("consistency", (consistency == Consistency::Stale).then_some("stale"))
+    }
+}
+
+/// Checks a name before it becomes part of a path.
+pub(crate) fn lock_name(name: &str) -> Result<LockName, CallError> {
+    LockName::new(name).map_err(|error| CallError::invalid_argument(format!("the lock's name {error}")))
+}
+
+/// The path of a lock. `action` is empty or begins with a slash.
+pub(crate) fn lock_path(name: &LockName, action: &str) -> String {
+    path("locks", name, action)
+}
+
+pub(crate) fn election_path(name: &LockName, action: &str) -> String {
+    path("elections", name, action)
+}
+
+/// URL parsers remove the segments `.` and `..`, even encoded, so these two names go into the query. All other names stay
+/// in the path, because nodes of version 0.1 do not know the parameter.
+fn path(collection: &str, name: &LockName, action: &str) -> String {
+    match name.as_str() {
+        name @ ("." | "..") => format!("/v1/{collection}/-{action}?name={name}"),
+        name => format!("/v1/{collection}/{}{action}", encode(name)),
+    }
+}
+
+/// No session has the id `.`, `..` or `-`, so the service gives the same answer for all three.
+pub(crate) fn session_path(id: &str, action: &str) -> String {
+    format!("/v1/sessions/{}{action}", encode(if matches!(id, "." | "..") { "-" } else { id }))
+}
+
+fn encode(text: &str) -> String {
+    text.bytes().fold(String::with_capacity(text.len()), |mut encoded, byte| {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            write!(encoded, "%{byte:02X}").expect("writing to a string cannot fail");
+        }
+        encoded
+    })
+}

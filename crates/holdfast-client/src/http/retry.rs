@@ -1,0 +1,121 @@
+//! Decides whether, when and where a failed request is retried.
+
+use std::time::Duration;
+
+use super::classify::Failure;
+use super::endpoint::Endpoints;
+use crate::model::error::{CallError, Unanswered};
+use crate::time::backoff::{self, Backoff};
+use crate::time::clock::Moment;
+
+/// The timing of one call.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RetryPolicy {
+    /// The deadline of the call.
+    pub(crate) until: Moment,
+    /// The timeout of the first request. It doubles with each retry, up to `timeout_max`.
+    pub(crate) first_timeout: Duration,
+    pub(crate) timeout_max: Duration,
+    pub(crate) pause_max: Duration,
+}
+
+impl RetryPolicy {
+    pub(crate) const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
+    /// A running node answers within 5 s, whatever happens to the cluster.
+    pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(6);
+
+    pub(crate) fn until(until: Moment) -> Self {
+        let (first_timeout, timeout_max) = (Self::FIRST_TIMEOUT, Self::TIMEOUT_MAX);
+        Self { until, first_timeout, timeout_max, pause_max: backoff::PAUSE_MAX }
+    }
+
+    /// Shorter timeouts and pauses, so that several requests fit into the rest of a lease.
+    pub(crate) fn renewal(until: Moment, ttl: Duration) -> Self {
+        Self {
+            first_timeout: (ttl / 10).clamp(Duration::from_millis(30), Self::FIRST_TIMEOUT),
+            pause_max: (ttl / 10).clamp(Duration::from_millis(10), backoff::PAUSE_MAX),
+            ..Self::until(until)
+        }
+    }
+}
+
+/// The failures of one call so far.
+pub(crate) struct Retries<'a> {
+    endpoints: &'a Endpoints,
+    backoff: Backoff,
+    /// The last failure of each endpoint, in the order of the first try.
+    failures: Vec<(usize, Failure)>,
+    protocol_errors: usize,
+    may_have_happened: bool,
+}
+
+impl<'a> Retries<'a> {
+    pub(crate) fn new(endpoints: &'a Endpoints, pause_max: Duration) -> Self {
+        let backoff = Backoff::up_to(pause_max);
+        Self { endpoints, backoff, failures: Vec::new(), protocol_errors: 0, may_have_happened: false }
+    }
+
+    /// Records a failure at endpoint `at`. Returns the pause before the retry, or the error that ends the call.
+    pub(crate) fn record(
+        &mut self,
+        at: usize,
+        failure: Failure,
+        time_left: Duration,
+    ) -> Result<Duration, CallError> {
+        let mut pause = self.backoff.pause();
+        match &failure {
+            Failure::Refused(refusal) => return Err(CallError::Refused(refusal.clone())),
+            Failure::RateLimited { retry_after, refusal } => {
+                pause = pause.saturating_add(*retry_after);
+                if pause >= time_left && !self.may_have_happened {
+                    return Err(CallError::Refused(refusal.clone()));
+                }
+            }
+            Failure::Protocol(why) => {
+                self.protocol_errors += 1;
+                self.may_have_happened = true;
+                if self.protocol_errors >= self.endpoints.len() {
+                    return Err(CallError::Protocol(format!("{} gave {why}", self.endpoints.url(at))));
+                }
+            }
+            Failure::Transient { may_have_happened, .. } => self.may_have_happened |= may_have_happened,
+            Failure::NotConnected(_) | Failure::Tls(_) => {}
+        }
+        if !matches!(failure, Failure::RateLimited { .. }) {
+            self.endpoints.fail_over(at);
+        }
+        match self.failures.iter_mut().find(|(known, _)| *known == at) {
+            Some((_, last)) => *last = failure,
+            None => self.failures.push((at, failure)),
+        }
+        self.tls_error().map_or(Ok(pause.min(time_left)), Err)
+    }
+
+    /// An error if TLS has failed at every endpoint that can be reached.
+    fn tls_error(&self) -> Option<CallError> {
+        let (at, why) = self.failures.iter().find(|(_, failure)| matches!(failure, Failure::Tls(_)))?;
+        let unusable = self
+            .failures
+            .iter()
+            .filter(|(_, last)| matches!(last, Failure::Tls(_) | Failure::NotConnected(_)));
+        (unusable.count() == self.endpoints.len()).then(|| match self.may_have_happened {
+            true => self.unanswered(),
+            false => CallError::tls_failed(&format!("{}: {why}", self.endpoints.url(*at))),
+        })
+    }
+
+    /// Records that the deadline passed while a request was in flight.
+    pub(crate) fn record_deadline(&mut self, elapsed: Duration) {
+        let at = self.endpoints.current();
+        if self.failures.iter().all(|(known, _)| *known != at) {
+            self.failures.push((at, Failure::timed_out(elapsed)));
+        }
+        self.may_have_happened = true;
+    }
+
+    pub(crate) fn unanswered(&self) -> CallError {
+        let said =
+            self.failures.iter().map(|(at, last)| (self.endpoints.url(*at).to_owned(), last.to_string()));
+        CallError::Unanswered(Unanswered { may_have_happened: self.may_have_happened, said: said.collect() })
+    }
+}

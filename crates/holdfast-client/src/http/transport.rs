@@ -1,0 +1,108 @@
+//! Sends one HTTP request, without retries.
+
+use std::error::Error;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_tls::rustls::ClientConfig;
+use reqwest::Response;
+use reqwest::header::{ACCEPT, CONTENT_TYPE};
+
+use super::classify::Failure;
+use super::credentials::ApiKey;
+use super::request::Request;
+
+/// The largest body that is read. A full page of locks with full queues fits.
+const BODY_LEN_MAX: usize = 64 * 1024 * 1024;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+const IDLE_CONNECTIONS_MAX: usize = 8;
+/// TCP keepalive detects a vanished node after about this time, also during a long wait.
+const DEAD_PEER_AFTER: Duration = Duration::from_secs(5);
+
+/// A connection pool. Dropping a request closes its connection, which makes the service cancel a wait.
+#[derive(Debug)]
+pub(crate) struct Transport(reqwest::Client);
+
+impl Transport {
+    /// Without `tls` no CA is trusted, so plain HTTP needs no CA files.
+    pub(crate) fn new(tls: Option<ClientConfig>, connect_timeout: Duration) -> Self {
+        let builder = reqwest::Client::builder()
+            .user_agent(concat!("holdfast-client/", env!("CARGO_PKG_VERSION")))
+            // Tokens and keys go to the endpoints only, and the caller must know of every request that was sent.
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .retry(reqwest::retry::never())
+            // Each request in flight has its own connection, so a renewal never queues behind a wait.
+            .http1_only()
+            .connect_timeout(connect_timeout)
+            .tcp_keepalive(DEAD_PEER_AFTER / 2)
+            .tcp_keepalive_interval(DEAD_PEER_AFTER / 4)
+            .tcp_keepalive_retries(2)
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
+        #[cfg(any(target_os = "android", target_os = "fuchsia", target_os = "linux"))]
+        let builder = builder.tcp_user_timeout(DEAD_PEER_AFTER);
+        let builder = match tls {
+            Some(config) => builder.tls_backend_preconfigured(config),
+            None => builder.tls_certs_only([]),
+        };
+        Self(builder.build().expect("these settings are valid and read no files"))
+    }
+
+    /// Returns when the head of the response has arrived.
+    pub(crate) async fn send(
+        &self,
+        base: &str,
+        request: &Request,
+        key: Option<&ApiKey>,
+    ) -> Result<Response, Failure> {
+        let url = format!("{base}{}", request.path);
+        let mut builder = self.0.request(request.method.clone(), url).header(ACCEPT, "application/json");
+        if let Some(key) = key {
+            builder = builder.bearer_auth(key.expose());
+        }
+        if let Some(json) = &request.json {
+            builder = builder.header(CONTENT_TYPE, "application/json").body(json.clone());
+        }
+        builder.send().await.map_err(|error| match holdfast_tls::explain(&error) {
+            Some(why) => Failure::Tls(why),
+            None if error.is_connect() || error.is_builder() => Failure::NotConnected(causes(&error)),
+            None => Failure::unknown_outcome(causes(&error)),
+        })
+    }
+}
+
+pub(crate) async fn read_body(mut response: Response) -> Result<Bytes, Failure> {
+    let mut body = Vec::new();
+    while let Some(chunk) =
+        response.chunk().await.map_err(|error| Failure::unknown_outcome(causes(&error)))?
+    {
+        if body.len() + chunk.len() > BODY_LEN_MAX {
+            return Err(Failure::unknown_outcome(format!("an answer of more than {BODY_LEN_MAX} bytes")));
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body.into())
+}
+
+pub(crate) fn number_header(response: &Response, name: &str) -> Option<u64> {
+    response.headers().get(name)?.to_str().ok()?.parse().ok()
+}
+
+/// The next chunk of a stream, unless the stream has ended, failed or timed out.
+pub(crate) async fn next_chunk(response: &mut Response, timeout: Duration) -> Option<Bytes> {
+    tokio::time::timeout(timeout, response.chunk()).await.ok()?.ok()?
+}
+
+pub(crate) async fn within<T>(
+    timeout: Duration,
+    exchange: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|_| Err(Failure::timed_out(timeout)))
+}
+
+/// The causes on one line. The error's own text only repeats the URL.
+fn causes(error: &reqwest::Error) -> String {
+    let chain = std::iter::successors(Some(error.source().unwrap_or(error)), |&cause| cause.source());
+    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}

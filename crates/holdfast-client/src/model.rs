@@ -1,0 +1,6 @@
+//! The arguments, results and errors of calls. No IO.
+
+pub(crate) mod answer;
+pub(crate) mod error;
+pub(crate) mod options;
+pub(crate) mod outer_holds;

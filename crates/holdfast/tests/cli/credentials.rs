@@ -1,0 +1,114 @@
+//! Certificates and keys in every client command, and the exit statuses of access control.
+
+use std::process::Output;
+
+use crate::fake::{Fake, Pki, Reply, agree, problem};
+use crate::processes::{Notes, agreeing, holdfast, run, stderr};
+
+/// One command for each way in which the program connects.
+const COMMANDS: [&str; 9] = [
+    "lock db -- true",
+    "elect db -- true",
+    "get db",
+    "watch",
+    "cluster status",
+    "cluster backup @backup",
+    "top --once",
+    "bench single --seconds 1 --warm-up-seconds 0 --repetitions 1",
+    "chaos --seconds 2 --clients 2 --history @history",
+];
+
+async fn run_secured(fake: &Fake, pki: &Pki, line: &str) -> Output {
+    let (notes, mut command) = (Notes::new(), holdfast(&fake.url()));
+    command.args(notes.script(line).split(' '));
+    command.env("HOLDFAST_CERTS", pki.client_folder()).env("HOLDFAST_API_KEY", "hfk_secret");
+    command.env("HOLDFAST_LOG_LEVEL", "trace");
+    let output = run(command).await;
+    assert!(!format!("{output:?}").contains("hfk_secret"), "{output:?}");
+    output
+}
+
+fn assert_all_had_credentials(fake: &Fake) {
+    for seen in fake.all().iter().filter(|seen| seen.path != "/readyz") {
+        assert_eq!(seen.certificate.as_deref(), Some("billing"), "{seen:?}");
+        assert_eq!(seen.authorization.as_deref(), Some("Bearer hfk_secret"), "{seen:?}");
+    }
+}
+
+#[tokio::test]
+async fn every_command_exits_with_77_when_its_right_or_the_nodes_certificate_is_refused() {
+    let (ours, theirs) = (Pki::new(), Pki::new());
+    let fake = Fake::start_tls(&ours, |_| problem(403, "forbidden")).await;
+    for line in COMMANDS {
+        for (pki, cause) in [(&ours, "(forbidden)"), (&theirs, "not issued by a trusted CA")] {
+            let output = run_secured(&fake, pki, line).await;
+            assert!(
+                output.status.code() == Some(77) && stderr(&output).contains(cause),
+                "{line}: {output:?}"
+            );
+        }
+    }
+    assert_all_had_credentials(&fake);
+}
+
+#[tokio::test]
+async fn the_load_generators_use_the_credentials_on_their_own_connections() {
+    let pki = Pki::new();
+    for line in &COMMANDS[7..] {
+        let fake = Fake::start_tls(&pki, |seen| agree(seen, 30_000)).await;
+        let output = run_secured(&fake, &pki, line).await;
+        assert!(output.status.success() && fake.all().len() > 1, "{line}: {output:?}");
+        assert_all_had_credentials(&fake);
+    }
+}
+
+#[tokio::test]
+async fn a_health_check_verifies_the_node_only_if_it_has_credentials() {
+    let pki = Pki::new();
+    let fake = Fake::start_tls(&pki, |_| Reply::Body(200, String::new())).await;
+    let line = format!("healthcheck --url {}/readyz", fake.url());
+    assert!(run_secured(&fake, &pki, &line).await.status.success());
+    assert_eq!(run_secured(&fake, &Pki::new(), &line).await.status.code(), Some(1));
+    let mut plain = holdfast(&fake.url());
+    plain.args(line.split(' '));
+    assert!(run(plain).await.status.success());
+}
+
+#[tokio::test]
+async fn a_key_file_overrides_the_variable_and_a_missing_one_is_a_usage_error() {
+    let (fake, notes) = (agreeing(30_000).await, Notes::new());
+    std::fs::write(notes.path("key"), "hfk_file\r\n").unwrap();
+    for (file, status) in [("key", 0), ("missing", 64)] {
+        let mut command = holdfast(&fake.url());
+        command
+            .args(["acquire", "db", "--api-key-file"])
+            .arg(notes.path(file))
+            .env("HOLDFAST_API_KEY", "hfk_variable");
+        assert_eq!(run(command).await.status.code(), Some(status));
+    }
+    assert_eq!(fake.all()[0].authorization.as_deref(), Some("Bearer hfk_file"));
+}
+
+#[tokio::test]
+async fn a_used_up_quota_exits_with_75_and_is_never_hidden_like_a_busy_lock() {
+    for (status, code) in [(409, "quota_full"), (429, "rate_limited")] {
+        let body = format!(r#"{{"code":"{code}","limit":3,"retry_after_ms":60000}}"#);
+        let fake = Fake::replying([Reply::Body(status, body)]).await;
+        let output =
+            run(crate::processes::lock(&fake, &["--no-wait", "--quiet", "--busy-exit", "0"], "true")).await;
+        assert_eq!(output.status.code(), Some(75));
+        assert!(stderr(&output).contains(code) && !stderr(&output).contains("--any-limit"), "{output:?}");
+    }
+}
+
+#[tokio::test]
+async fn plain_http_ignores_proxy_variables_and_needs_no_ca_files() {
+    let (fake, proxy, notes) = (agreeing(30_000).await, agreeing(30_000).await, Notes::new());
+    let mut command = holdfast(&fake.url());
+    command
+        .args(["acquire", "db"])
+        .envs(["http_proxy", "HTTP_PROXY", "ALL_PROXY"].map(|name| (name, proxy.url())));
+    command.envs(["SSL_CERT_FILE", "SSL_CERT_DIR"].map(|name| (name, notes.path("missing"))));
+    assert!(run(command).await.status.success());
+    assert!(proxy.all().is_empty());
+}
