@@ -42,7 +42,7 @@ fn release(lock: LockName, number: u64) -> Op {
     Op::Release { lock, key: key(number) }
 }
 
-fn group(now: u64, ops: Vec<Op>) -> Batch {
+fn batch(now: u64, ops: Vec<Op>) -> Batch {
     Batch { now: ClusterTime(now), ops }
 }
 
@@ -51,12 +51,12 @@ fn full_table() -> LockTable {
     let mut table = LockTable::default();
     for first in (0..LOCKS).step_by(500) {
         let ops = (first..first + 500).map(|n| attempt(name(n), n, 0)).collect();
-        table.apply(&group(0, ops));
+        table.apply(&batch(0, ops));
     }
     table
 }
 
-/// Acquire and release of a lock of one's own, in groups of 128 operations. One item is one pair.
+/// Acquire and release of a lock of one's own, in batches of 128 operations. One item is one pair.
 #[divan::bench]
 fn own_lock_pair(bencher: Bencher) {
     let mut table = full_table();
@@ -70,12 +70,12 @@ fn own_lock_pair(bencher: Bencher) {
             now += 1;
             let taken: Vec<_> = numbers.clone().map(|n| attempt(name(n), n, 0)).collect();
             let given: Vec<_> = numbers.map(|n| release(name(n), n)).collect();
-            (group(now, taken), group(now, given))
+            (batch(now, taken), batch(now, given))
         })
         .bench_local_values(|(taken, given)| (table.apply(&taken), table.apply(&given)));
 }
 
-/// Renewal of a held lock, in groups of 128.
+/// Renewal of a held lock, in batches of 128.
 #[divan::bench]
 fn renewal(bencher: Bencher) {
     let mut table = full_table();
@@ -89,9 +89,9 @@ fn renewal(bencher: Bencher) {
             let ops = (next..next + GROUP_LEN)
                 .map(|n| Op::Renew { lock: name(n % LOCKS), key: key(n % LOCKS), ttl: None })
                 .collect();
-            group(now, ops)
+            batch(now, ops)
         })
-        .bench_local_refs(|group| table.apply(group));
+        .bench_local_refs(|batch| table.apply(batch));
 }
 
 /// One lock that many wait for: its holder releases it, and queues again at the end. One item is one hand-over.
@@ -100,7 +100,7 @@ fn hand_over(bencher: Bencher, waiters: u64) {
     let hot = LockName::new("hot").expect("it is short");
     let mut table = full_table();
     for n in 0..=waiters {
-        table.apply(&group(0, vec![attempt(hot.clone(), LOCKS + n, 600_000)]));
+        table.apply(&batch(0, vec![attempt(hot.clone(), LOCKS + n, 600_000)]));
     }
     let mut first = LOCKS;
     bencher
@@ -108,9 +108,9 @@ fn hand_over(bencher: Bencher, waiters: u64) {
             let last = first + waiters + 1;
             let ops = vec![release(hot.clone(), first), attempt(hot.clone(), last, 600_000)];
             first += 1;
-            group(1, ops)
+            batch(1, ops)
         })
-        .bench_local_refs(|group| table.apply(group));
+        .bench_local_refs(|batch| table.apply(batch));
 }
 
 /// One acquire that does not wait, on a lock that many wait for.
@@ -119,9 +119,9 @@ fn busy_try(bencher: Bencher, waiters: u64) {
     let hot = LockName::new("hot").expect("it is short");
     let mut table = LockTable::default();
     for n in 0..=waiters {
-        table.apply(&group(0, vec![attempt(hot.clone(), n, 600_000)]));
+        table.apply(&batch(0, vec![attempt(hot.clone(), n, 600_000)]));
     }
-    let op = group(1, vec![attempt(hot, u64::MAX, 0)]);
+    let op = batch(1, vec![attempt(hot, u64::MAX, 0)]);
     bencher.bench_local(|| table.apply(&op));
 }
 
@@ -130,7 +130,7 @@ fn deserted(waiters: u64) -> LockTable {
     let hot = LockName::new("hot").expect("it is short");
     let mut table = LockTable::default();
     for n in 0..=waiters {
-        table.apply(&group(0, vec![attempt(hot.clone(), n, 60_000)]));
+        table.apply(&batch(0, vec![attempt(hot.clone(), n, 60_000)]));
     }
     table
 }
@@ -140,14 +140,14 @@ fn deserted(waiters: u64) -> LockTable {
 fn hand_over_past_the_absent(bencher: Bencher, absent: u64) {
     let hot = LockName::new("hot").expect("it is short");
     let mut table = deserted(absent);
-    table.apply(&group(2_000, vec![release(hot.clone(), 0)]));
+    table.apply(&batch(2_000, vec![release(hot.clone(), 0)]));
     let mut next = absent + 1;
     bencher
         .with_inputs(|| {
             next += 1;
-            group(2_000, vec![attempt(hot.clone(), next, 0), release(hot.clone(), next)])
+            batch(2_000, vec![attempt(hot.clone(), next, 0), release(hot.clone(), next)])
         })
-        .bench_local_refs(|group| table.apply(group));
+        .bench_local_refs(|batch| table.apply(batch));
 }
 
 /// The waits of many who are absent are over in one entry, while the lock is free.
@@ -157,11 +157,11 @@ fn waits_over_at_once(bencher: Bencher, absent: u64) {
     bencher
         .with_inputs(|| {
             let mut table = deserted(absent);
-            table.apply(&group(2_000, vec![release(hot.clone(), 0)]));
+            table.apply(&batch(2_000, vec![release(hot.clone(), 0)]));
             table
         })
         .bench_local_values(|mut table| {
-            table.apply(&group(60_000, Vec::new()));
+            table.apply(&batch(60_000, Vec::new()));
             table
         });
 }
@@ -208,7 +208,7 @@ fn digest(bencher: Bencher) {
     bencher.counter(ItemsCount::new(LOCKS)).bench_local(|| table.digest());
 }
 
-/// Decoding a group of 128 acquires.
+/// Decoding a batch of 128 acquires.
 #[divan::bench]
 fn group_decode(bencher: Bencher) {
     let mut encoder = BatchEncoder::new(ClusterTime(1));
@@ -222,11 +222,11 @@ fn group_decode(bencher: Bencher) {
 /// The entry in which 100,000 leases are over, in steps, as a node applies it.
 #[divan::bench(sample_count = 10, sample_size = 1)]
 fn leases_over_at_once(bencher: Bencher) {
-    let group = group(Ttl::default().ms(), Vec::new());
+    let batch = batch(Ttl::default().ms(), Vec::new());
     bencher.with_inputs(full_table).bench_local_refs(|table| {
-        let mut steps = table.apply_in_steps(&group, 500).expect("very many are due");
+        let mut steps = table.apply_in_steps(&batch, 500).expect("very many are due");
         while steps.step() {}
-        steps.finish(&group)
+        steps.finish(&batch)
     });
 }
 
@@ -237,12 +237,12 @@ fn first_entry_after_a_pause(bencher: Bencher) {
         .with_inputs(|| {
             let mut table = full_table();
             for n in 0..LOCKS {
-                table.apply(&group(n / 50, vec![release(name(n), n)]));
+                table.apply(&batch(n / 50, vec![release(name(n), n)]));
             }
             table
         })
         .bench_local_values(|mut table| {
-            table.apply(&group(1_000_000, Vec::new()));
+            table.apply(&batch(1_000_000, Vec::new()));
             table
         });
 }

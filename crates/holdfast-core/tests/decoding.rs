@@ -116,11 +116,11 @@ fn one_of_each() -> Vec<Op> {
         Op::Acquire(acquire) => Op::AcquireInSession(acquire, Share::Exclusive, session),
         _ => unreachable!("an attempt is an acquire"),
     };
-    let on_terms = |name: &str, number, session| match attempt(name, number, 60_000) {
+    let with_options = |name: &str, number, session| match attempt(name, number, 60_000) {
         Op::Acquire(acquire) => {
-            let terms = HoldOptions::new(200_000, 60_000, Some(70_000), Some(80_000)).unwrap();
+            let options = HoldOptions::new(200_000, 60_000, Some(70_000), Some(80_000)).unwrap();
             let share = Share::Shared;
-            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, terms }))
+            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, options }))
         }
         _ => unreachable!("an attempt is an acquire"),
     };
@@ -147,15 +147,15 @@ fn one_of_each() -> Vec<Op> {
         many(&["second", "db"], 31, 60_000),
         Op::RenewMany { key: AttemptKey([20; 16]), named: Some(named.clone()), ttl: None },
         Op::ReleaseMany { key: AttemptKey([40; 16]), named: Some(named) },
-        on_terms("run", 51, None),
+        with_options("run", 51, None),
         Op::ReleaseDone { lock: LockName::new("run").unwrap(), key: AttemptKey([51; 16]) },
-        on_terms("run", 52, Some(session)),
-        on_terms("db", 53, None),
+        with_options("run", 52, Some(session)),
+        with_options("db", 53, None),
         Op::RaiseVersion { to: ClusterVersion::FIRST },
     ]
 }
 
-fn group_bytes() -> Vec<u8> {
+fn batch_bytes() -> Vec<u8> {
     let mut encoder = BatchEncoder::new(ClusterTime(u64::MAX - 1));
     one_of_each().iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
     encoder.finish()
@@ -196,7 +196,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 5_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_bytes_are_a_group_or_none(mut bytes in prop::collection::vec(any::<u8>(), 0..400)) {
+    fn any_bytes_are_a_batch_or_none(mut bytes in prop::collection::vec(any::<u8>(), 0..400)) {
         drop(within_reason(bytes.len(), || Batch::decode(&bytes)));
         if let Some(format) = bytes.first_mut() {
             *format = Batch::FORMAT;
@@ -205,11 +205,11 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_group_is_refused_or_means_something_that_can_be_written_again(bytes in damaged(group_bytes())) {
-        if let Ok(group) = within_reason(bytes.len(), || Batch::decode(&bytes)) {
-            let mut encoder = BatchEncoder::new(group.now);
-            group.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
-            prop_assert_eq!(Batch::decode(&encoder.finish()), Ok(group));
+    fn a_damaged_batch_is_refused_or_means_something_that_can_be_written_again(bytes in damaged(batch_bytes())) {
+        if let Ok(batch) = within_reason(bytes.len(), || Batch::decode(&bytes)) {
+            let mut encoder = BatchEncoder::new(batch.now);
+            batch.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
+            prop_assert_eq!(Batch::decode(&encoder.finish()), Ok(batch));
         }
     }
 
@@ -220,7 +220,7 @@ proptest! {
 
     /// What was checked as an operation stays that one operation in the log.
     #[test]
-    fn an_operation_that_decodes_is_one_operation_of_a_group(
+    fn an_operation_that_decodes_is_one_operation_of_a_batch(
         op in prop::sample::select(one_of_each()),
         tail in prop::collection::vec(any::<u8>(), 0..4),
     ) {

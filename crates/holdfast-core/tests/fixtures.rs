@@ -1,6 +1,6 @@
 //! What was written once has to be readable for ever: a log, and a snapshot of the table that it leads to.
 //!
-//! `fixtures/format-1.log` is a sequence of groups, each behind its length (u32, little endian).
+//! `fixtures/format-1.log` is a sequence of batches, each behind its length (u32, little endian).
 //! `fixtures/format-1.snapshot` is the stream of a snapshot. `fixtures/format-1.txt` tells what both mean.
 
 #![allow(clippy::unwrap_used, reason = "what a test cannot go on without has to be there")]
@@ -63,14 +63,14 @@ fn history() -> Vec<Batch> {
     };
     let by =
         |reason: &str| Intervention { by: Owner::new("uma").unwrap(), reason: Reason::new(reason).unwrap() };
-    let on_terms = |spans: (u64, u64, Option<u64>, Option<u64>), acquire: Op| match acquire {
+    let with_options = |spans: (u64, u64, Option<u64>, Option<u64>), acquire: Op| match acquire {
         Op::Acquire(acquire) => {
-            let terms = HoldOptions::try_from(spans).unwrap();
+            let options = HoldOptions::try_from(spans).unwrap();
             Op::AcquireWithOptions(Box::new(AcquireWithOptions {
                 acquire,
                 share: Share::Exclusive,
                 session: None,
-                terms,
+                options,
             }))
         }
         other => panic!("no acquire: {other:?}"),
@@ -178,14 +178,17 @@ fn history() -> Vec<Batch> {
         at(
             4_900,
             vec![
-                on_terms((300_000, 0, None, None), acquire("delayed", 61, "rose", 100, 0, "{}")),
+                with_options((300_000, 0, None, None), acquire("delayed", 61, "rose", 100, 0, "{}")),
                 acquire("delayed", 62, "sam", 30_000, 400_000, "{}"),
-                on_terms(
+                with_options(
                     (0, 60_000, Some(90_000), None),
                     acquire("bounded", 63, "tess", 80_000_000, 0, "{}"),
                 ),
-                on_terms((0, 0, None, Some(86_000_000)), acquire("once", 64, "uma", 30_000, 0, "{}")),
-                on_terms((0, 0, None, Some(86_000_000)), acquire("led", 65, "uma", 30_000, 300_000, "{}")),
+                with_options((0, 0, None, Some(86_000_000)), acquire("once", 64, "uma", 30_000, 0, "{}")),
+                with_options(
+                    (0, 0, None, Some(86_000_000)),
+                    acquire("led", 65, "uma", 30_000, 300_000, "{}"),
+                ),
                 Op::ReleaseDone { lock: name("once"), key: key(64) },
                 Op::Release { lock: name("bounded"), key: key(63) },
             ],
@@ -197,11 +200,11 @@ fn history() -> Vec<Batch> {
     ]
 }
 
-fn written(groups: &[Batch]) -> Vec<u8> {
+fn written(batches: &[Batch]) -> Vec<u8> {
     let mut log = Vec::new();
-    for group in groups {
-        let mut encoder = BatchEncoder::new(group.now);
-        group.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
+    for batch in batches {
+        let mut encoder = BatchEncoder::new(batch.now);
+        batch.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
         let bytes = encoder.finish();
         log.extend((bytes.len() as u32).to_le_bytes());
         log.extend(bytes);
@@ -210,18 +213,18 @@ fn written(groups: &[Batch]) -> Vec<u8> {
 }
 
 fn read(mut log: &[u8]) -> Vec<Batch> {
-    let mut groups = Vec::new();
+    let mut batches = Vec::new();
     while let Some((len, rest)) = log.split_first_chunk::<4>() {
         let (bytes, tail) = rest.split_at(u32::from_le_bytes(*len) as usize);
-        groups.push(Batch::decode(bytes).unwrap());
+        batches.push(Batch::decode(bytes).unwrap());
         log = tail;
     }
-    groups
+    batches
 }
 
-fn table_of(groups: &[Batch]) -> LockTable {
+fn table_of(batches: &[Batch]) -> LockTable {
     let mut table = LockTable::default();
-    groups.iter().for_each(|group| drop(table.apply(group)));
+    batches.iter().for_each(|batch| drop(table.apply(batch)));
     table
 }
 
@@ -299,7 +302,7 @@ fn meaning(table: &LockTable) -> String {
         }
         _ => vec![],
     };
-    let attempts = history().into_iter().flat_map(|group| group.ops).flat_map(attempts);
+    let attempts = history().into_iter().flat_map(|batch| batch.ops).flat_map(attempts);
     for (lock, key, owner) in attempts {
         let standing = match table.standing(&lock, &key) {
             Standing::Held(grant) => format!("holds it with fence {}", grant.fence),
@@ -336,8 +339,8 @@ fn the_future_of_the_snapshot_is_the_future_of_the_log() {
     // Every wait, and the last lease of a day.
     for now in (5_500..700_000).step_by(500).chain([86_500_000]) {
         let ops = vec![Op::NodeHeartbeat { node: NodeId(3), boot: 1 }];
-        let group = Batch { now: ClusterTime(now), ops };
-        assert_eq!(restored.apply(&group).events, replayed.apply(&group).events);
+        let batch = Batch { now: ClusterTime(now), ops };
+        assert_eq!(restored.apply(&batch).events, replayed.apply(&batch).events);
     }
     assert_eq!(restored.digest(), replayed.digest());
     assert!(!restored.is_busy());

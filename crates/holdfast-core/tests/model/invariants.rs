@@ -10,7 +10,7 @@ use holdfast_core::{
 use crate::script::{LOCKS, lock_name};
 
 /// A hold, as events and answers have told of it.
-struct Told {
+struct KnownHold {
     key: AttemptKey,
     deadline: ClusterTime,
 }
@@ -19,7 +19,7 @@ struct Told {
 pub(crate) struct Invariants {
     seq: u64,
     fence: Fence0,
-    holds: BTreeMap<Fence, (LockName, Told)>,
+    holds: BTreeMap<Fence, (LockName, KnownHold)>,
     permits_out: BTreeMap<LockName, u64>,
     delayed_until: BTreeMap<LockName, ClusterTime>,
     /// How many hold each lock and how many wait for it, counted by events.
@@ -32,11 +32,11 @@ type Fence0 = u64;
 impl Invariants {
     pub(crate) fn check(
         &mut self,
-        group: &Batch,
+        batch: &Batch,
         applied: &Applied,
         table: &LockTable,
     ) -> Result<(), String> {
-        if applied.outcomes.len() != group.ops.len() {
+        if applied.outcomes.len() != batch.ops.len() {
             return Err("not one outcome for each operation".into());
         }
         for event in &applied.events {
@@ -49,14 +49,14 @@ impl Invariants {
             let (holders, waiters) = self.crowds.entry(event.lock.clone()).or_default();
             (*holders, *waiters) = (*holders + change.holders, *waiters + change.waiters);
         }
-        self.check_crowds(table)?;
-        self.follow_answers(group, applied, table);
+        self.check_occupancy(table)?;
+        self.follow_answers(batch, applied, table);
         self.check_deadlines(table)?;
-        self.check_locks(group, table)
+        self.check_locks(batch, table)
     }
 
     /// Whoever counts events knows how many hold each lock, and how many wait.
-    fn check_crowds(&mut self, table: &LockTable) -> Result<(), String> {
+    fn check_occupancy(&mut self, table: &LockTable) -> Result<(), String> {
         self.crowds.retain(|_, crowd| *crowd != (0, 0));
         let signed = |n: u64| i64::try_from(n).unwrap();
         let there = table.crowds();
@@ -69,13 +69,13 @@ impl Invariants {
     }
 
     /// Those who hold a lock fit beside each other, and nobody who is present waits for a free one.
-    fn check_locks(&mut self, group: &Batch, table: &LockTable) -> Result<(), String> {
+    fn check_locks(&mut self, batch: &Batch, table: &LockTable) -> Result<(), String> {
         let is_free = |name: LockName| {
             let view = table.view(&name, table.now());
             view.holders.is_empty() && view.delay_ms.is_none()
         };
         let all_are_free = (0..LOCKS.len()).map(lock_name).all(is_free);
-        let limit_changes = group.ops.iter().any(|op| matches!(op, Op::SetLimit { .. }));
+        let limit_changes = batch.ops.iter().any(|op| matches!(op, Op::SetLimit { .. }));
         for name in (0..LOCKS.len()).map(lock_name) {
             let view = table.view(&name, table.now());
             let shares: Vec<_> = view.holders.iter().map(|holder| holder.share).collect();
@@ -117,7 +117,7 @@ impl Invariants {
                 if self.delayed_until.get(&event.lock).is_some_and(|until| *until > now) {
                     return Err(format!("fence {fence} in the delay of {}", event.lock));
                 }
-                let told = Told { key: event.key, deadline: now.after(*expires_in_ms) };
+                let told = KnownHold { key: event.key, deadline: now.after(*expires_in_ms) };
                 self.holds.insert(*fence, (event.lock.clone(), told));
                 Ok(())
             }
@@ -139,9 +139,9 @@ impl Invariants {
     }
 
     /// Renewals are no events: their answers tell the new deadline.
-    fn follow_answers(&mut self, group: &Batch, applied: &Applied, table: &LockTable) {
+    fn follow_answers(&mut self, batch: &Batch, applied: &Applied, table: &LockTable) {
         let now = table.now();
-        for (op, outcome) in group.ops.iter().zip(&applied.outcomes) {
+        for (op, outcome) in batch.ops.iter().zip(&applied.outcomes) {
             if let Op::AcquireWithOptions(attempt) = op {
                 self.follow_grant(&attempt.acquire.key, outcome, now);
             }
@@ -154,7 +154,7 @@ impl Invariants {
             };
             self.follow_grant(key, outcome, now);
         }
-        // What was given back before its least hold is over stays until then, whatever its lease was.
+        // What was given back before its minimum hold is over stays until then, whatever its lease was.
         for (fence, (lock, told)) in &mut self.holds {
             let holders = table.view(lock, now).holders;
             if let Some(holder) = holders.iter().find(|holder| holder.fence == *fence && holder.is_releasing)

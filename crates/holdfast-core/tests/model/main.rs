@@ -9,10 +9,10 @@ mod cycles;
 mod invariants;
 mod many;
 mod naive;
+mod options;
 mod replay;
 mod script;
 mod sessions;
-mod terms;
 mod versus;
 
 use proptest::test_runner::Config;

@@ -9,7 +9,7 @@ use crate::cycles::Party;
 use crate::naive::{Attempt, Naive, State, told};
 
 /// So long an ending is remembered.
-const KEPT_MS: u64 = 75_000;
+const TOMBSTONE_TTL_MS: u64 = 75_000;
 
 impl Naive {
     /// The live attempts that this one belongs together with, itself included, in their order.
@@ -93,7 +93,7 @@ impl Naive {
                 share: *share,
                 many: Some(new.key),
                 session: None,
-                terms: holdfast_core::HoldOptions::default(),
+                options: holdfast_core::HoldOptions::default(),
                 origins,
                 state: State::Waits { since: self.now, until: self.now + new.wait.ms() },
             });
@@ -104,7 +104,7 @@ impl Naive {
             }
         }
         if busy.is_some() {
-            self.vouch(new.origin.node, new.origin.boot);
+            self.node_heartbeat(new.origin.node, new.origin.boot);
         }
         self.answer_many(new)
     }
@@ -133,7 +133,7 @@ impl Naive {
             }
         }
         let lock = self.attempts[known[0]].asked.lock.clone();
-        self.vouch(new.origin.node, new.origin.boot);
+        self.node_heartbeat(new.origin.node, new.origin.boot);
         self.hand_over(&lock);
         self.answer_many(new)
     }
@@ -220,7 +220,7 @@ impl Naive {
         let parts = self.live_parts(many);
         if parts.is_empty() {
             let mut ends = self.ends_of_many.iter();
-            let end = ends.find(|(key, _, _, at)| key == many && at + KEPT_MS > self.now);
+            let end = ends.find(|(key, _, _, at)| key == many && at + TOMBSTONE_TTL_MS > self.now);
             return Err(end.map(|(_, cause, fence, _)| (*cause, *fence)));
         }
         let place = |part: &usize| {

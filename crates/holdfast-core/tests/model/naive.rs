@@ -12,13 +12,13 @@ use holdfast_core::{
 };
 
 use crate::cycles::Party;
+use crate::options::{Delay, Done, OptionsExt};
 use crate::sessions::Session;
-use crate::terms::{Asked, Delay, Done};
 
-const KEPT_MS: u64 = 75_000;
-const VOUCHED_MS: u64 = 2_000;
+const TOMBSTONE_TTL_MS: u64 = 75_000;
+const PRESENT_MS: u64 = 2_000;
 /// So many calls of an attempt are remembered.
-const HOMES: usize = 8;
+const ORIGINS_MAX: usize = 8;
 
 #[derive(Clone)]
 pub(crate) struct Hold {
@@ -30,7 +30,7 @@ pub(crate) struct Hold {
     pub(crate) metadata: Metadata,
     /// From when until when it waits if nobody claims the grant.
     pub(crate) back_to: Option<(u64, u64)>,
-    /// Released before its least hold.
+    /// Released before its minimum hold.
     pub(crate) is_releasing: bool,
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct Attempt {
     pub(crate) many: Option<AttemptKey>,
     /// What keeps it, if its lease is not its own.
     pub(crate) session: Option<SessionId>,
-    pub(crate) terms: HoldOptions,
+    pub(crate) options: HoldOptions,
     /// Where its clients may be: all that asked while it waited, the one that was told when it holds, none if there may
     /// be several of those.
     pub(super) origins: Vec<Origin>,
@@ -62,7 +62,7 @@ pub(crate) struct Attempt {
 struct Node {
     id: NodeId,
     boot: u32,
-    vouched_until: u64,
+    present_until: u64,
 }
 
 #[derive(Default)]
@@ -91,12 +91,12 @@ pub(crate) struct Naive {
 }
 
 impl Naive {
-    pub(crate) fn apply(&mut self, group: &Batch) -> (Vec<Outcome>, Vec<Event>) {
-        self.now = self.now.max(group.now.0);
+    pub(crate) fn apply(&mut self, batch: &Batch) -> (Vec<Outcome>, Vec<Event>) {
+        self.now = self.now.max(batch.now.0);
         while self.end_first_due() {}
         // Somebody may have become absent meanwhile.
         self.hand_all_over();
-        let outcomes = group.ops.iter().map(|op| self.run(op)).collect();
+        let outcomes = batch.ops.iter().map(|op| self.run(op)).collect();
         (outcomes, std::mem::take(&mut self.events))
     }
 
@@ -141,12 +141,12 @@ impl Naive {
             Op::Mark => Ok(Answer::Done),
             Op::AcquireWithOptions(new) => {
                 new.session.map_or(Ok(()), |session| self.check_session(&session))?;
-                self.acquire(&new.acquire, new.share, new.session.map(|session| session.id), new.terms)
+                self.acquire(&new.acquire, new.share, new.session.map(|session| session.id), new.options)
             }
             Op::ReleaseDone { key, .. } => self.release(key, true),
             Op::Unclaim { lock, fence } => self.unclaim(lock, *fence),
             Op::NodeHeartbeat { node, boot } => {
-                self.vouch(*node, *boot);
+                self.node_heartbeat(*node, *boot);
                 Ok(Answer::Done)
             }
             Op::Register { node, storage } => {
@@ -181,7 +181,7 @@ impl Naive {
                 }
                 let is_again = |event: &Event| {
                     let is_end = matches!(event.what, EventKind::Ended { cause: Cause::Forced, fence: ended, .. } if ended == *fence);
-                    is_end && event.lock == *lock && event.at.0 + KEPT_MS > self.now
+                    is_end && event.lock == *lock && event.at.0 + TOMBSTONE_TTL_MS > self.now
                 };
                 match self.history.iter().any(is_again) {
                     true => Ok(Answer::Left { count: 0 }),
@@ -194,7 +194,7 @@ impl Naive {
                 let is_again = |event: &Event| {
                     event.what == EventKind::Left(Cause::Forced)
                         && (&event.lock, &event.owner, event.by.as_deref()) == (lock, owner, Some(by))
-                        && event.at.0 + KEPT_MS > self.now
+                        && event.at.0 + TOMBSTONE_TTL_MS > self.now
                 };
                 if keys.is_empty() {
                     let is_again = self.history.iter().any(is_again);
@@ -242,7 +242,7 @@ impl Naive {
         let attempt_due = attempt.map(|at| &self.attempts[at]).map(|a| (a.deadline().unwrap(), a.number));
         let now = self.now;
         let session = self.first_due_session();
-        if self.end_kept_before(session.into_iter().chain(attempt_due).map(|(at, _)| at).min()) {
+        if self.end_cooldown_before(session.into_iter().chain(attempt_due).map(|(at, _)| at).min()) {
             return true;
         }
         match (session, attempt) {
@@ -263,10 +263,10 @@ impl Naive {
         new: &Acquire,
         share: Share,
         session: Option<SessionId>,
-        terms: HoldOptions,
+        options: HoldOptions,
     ) -> Outcome {
         self.attempts.retain(|attempt| attempt.asked.key != new.key || attempt.is_known(self.now));
-        let Some(at) = self.find(&new.key) else { return self.acquire_anew(new, share, session, terms) };
+        let Some(at) = self.find(&new.key) else { return self.acquire_anew(new, share, session, options) };
         if self.attempts[at].is_releasing() {
             return Err(Rejection::LeaseReleased);
         }
@@ -285,7 +285,7 @@ impl Naive {
         if share != known.share
             || is_part_of_a_wait
             || session != known.session
-            || terms != known.terms
+            || options != known.options
             || !is_ttl_known
             || !is_metadata_known
             || new.owner != as_before.owner
@@ -296,11 +296,11 @@ impl Naive {
             if !known.origins.contains(&new.origin) {
                 known.origins.push(new.origin);
             }
-            if known.origins.len() > HOMES {
+            if known.origins.len() > ORIGINS_MAX {
                 known.origins.remove(0);
             }
             *until = self.now + new.wait.ms();
-            self.vouch(new.origin.node, new.origin.boot);
+            self.node_heartbeat(new.origin.node, new.origin.boot);
             self.hand_over(&new.lock);
         }
         self.answer(new)
@@ -311,9 +311,9 @@ impl Naive {
         new: &Acquire,
         share: Share,
         session: Option<SessionId>,
-        terms: HoldOptions,
+        options: HoldOptions,
     ) -> Outcome {
-        if let Some(done) = self.done_of(&new.lock).filter(|_| terms.period_ms().is_some()) {
+        if let Some(done) = self.done_of(&new.lock).filter(|_| options.period_ms().is_some()) {
             return Err(done.told(self.now));
         }
         let is_used = self.is_used(&new.lock);
@@ -335,13 +335,13 @@ impl Naive {
         let state = State::Waits { since: self.now, until: self.now + new.wait.ms() };
         let origins = vec![new.origin];
         let (number, asked) = (self.numbers, new.clone());
-        self.attempts.push(Attempt { number, asked, share, many: None, session, terms, origins, state });
+        self.attempts.push(Attempt { number, asked, share, many: None, session, options, origins, state });
         let at = self.attempts.len() - 1;
         if is_free {
             self.grant(at, false, None);
         } else {
             self.tell(at, EventKind::Queued);
-            self.vouch(new.origin.node, new.origin.boot);
+            self.node_heartbeat(new.origin.node, new.origin.boot);
         }
         self.answer(new)
     }
@@ -386,15 +386,15 @@ impl Naive {
         let State::Holds(hold) = &mut attempt.state else { panic!("only a hold is renewed") };
         if attempt.session.is_none() {
             hold.ttl = ttl.unwrap_or(hold.ttl);
-            hold.deadline = attempt.terms.cut(hold.granted_at, self.now + hold.ttl.ms());
+            hold.deadline = attempt.options.cut(hold.granted_at, self.now + hold.ttl.ms());
         }
         let answer = Answer::Granted(attempt.grant(self.now));
-        self.note_claimed(at);
+        self.mark_claimed(at);
         answer
     }
 
     /// Whoever did something about the hold, or another one of the same attempt, knows of its grant.
-    pub(super) fn note_claimed(&mut self, at: usize) {
+    pub(super) fn mark_claimed(&mut self, at: usize) {
         for part in self.parts_of(at) {
             self.attempts[part].origins.clear();
             if let State::Holds(hold) = &mut self.attempts[part].state {
@@ -477,7 +477,7 @@ impl Naive {
             for node in
                 self.nodes.iter_mut().filter(|node| node.id == origin.node && node.boot == origin.boot)
             {
-                node.vouched_until = node.vouched_until.min(self.now);
+                node.present_until = node.present_until.min(self.now);
             }
         }
         let parts = self.parts_of(at);
@@ -507,12 +507,12 @@ impl Naive {
         Ok(Answer::Done)
     }
 
-    pub(super) fn vouch(&mut self, id: NodeId, boot: u32) {
-        let vouched_until = self.now + VOUCHED_MS;
+    pub(super) fn node_heartbeat(&mut self, id: NodeId, boot: u32) {
+        let present_until = self.now + PRESENT_MS;
         match self.nodes.iter_mut().find(|node| node.id == id) {
             Some(node) if boot < node.boot => return,
-            Some(node) => (node.boot, node.vouched_until) = (boot, vouched_until),
-            None => self.nodes.push(Node { id, boot, vouched_until }),
+            Some(node) => (node.boot, node.present_until) = (boot, present_until),
+            None => self.nodes.push(Node { id, boot, present_until }),
         }
         self.hand_all_over();
     }
@@ -579,7 +579,7 @@ impl Naive {
                     *until = self.now; // Nothing to go back to.
                 }
             }
-            Some(rest) => self.note_claimed(rest),
+            Some(rest) => self.mark_claimed(rest),
             None => self.note_end_of(many, cause, fence),
         }
         lock
@@ -596,7 +596,7 @@ impl Naive {
             State::Holds(hold) => {
                 let (fence, held_ms) = (Fence(hold.fence), self.now - hold.granted_at);
                 self.tell(at, EventKind::Ended { fence, cause, held_ms });
-                self.note_delay(&lock, self.attempts[at].terms, cause);
+                self.start_delay(&lock, self.attempts[at].options, cause);
                 Some(fence)
             }
             _ => {
@@ -694,10 +694,10 @@ impl Naive {
         let asked = &self.attempts[at].asked;
         let (asked_ttl, metadata) = (asked.ttl, asked.metadata.clone());
         let session = self.attempts[at].session.map(|session| self.session(session).unwrap());
-        let terms = self.attempts[at].terms;
+        let options = self.attempts[at].options;
         let (ttl, deadline) =
             session.map_or((asked_ttl, self.now + asked_ttl.ms()), |session| (session.ttl, session.deadline));
-        let deadline = terms.cut(self.now, deadline);
+        let deadline = options.cut(self.now, deadline);
         let back_to = from_queue.then_some((since, until));
         let (granted_at, number) = (self.now, self.fence);
         self.attempts[at].state = State::Holds(Hold {
@@ -710,7 +710,7 @@ impl Naive {
             is_releasing: false,
         });
         let (fence, expires_in_ms) = (Fence(number), deadline - self.now);
-        let max_left_ms = terms.max_hold_ms();
+        let max_left_ms = options.max_hold_ms();
         self.tell(
             at,
             EventKind::Acquired { fence, ttl, expires_in_ms, metadata, from_queue, max_left_ms, waited_ms },
@@ -778,7 +778,7 @@ impl Naive {
             && attempt.origins.iter().any(|origin| {
                 let mut nodes = self.nodes.iter();
                 nodes.any(|node| {
-                    node.id == origin.node && node.boot == origin.boot && node.vouched_until > self.now
+                    node.id == origin.node && node.boot == origin.boot && node.present_until > self.now
                 })
             })
     }
@@ -793,7 +793,7 @@ impl Naive {
 impl Naive {
     pub(crate) fn next_due(&self) -> Option<u64> {
         let due = self.first_due().and_then(|at| self.attempts[at].deadline());
-        let lapse = self.nodes.iter().map(|node| node.vouched_until).filter(|until| *until > self.now).min();
+        let lapse = self.nodes.iter().map(|node| node.present_until).filter(|until| *until > self.now).min();
         let has_open = self.attempts.iter().any(|waiter| {
             let lock = &waiter.asked.lock;
             let waits = matches!(waiter.state, State::Waits { .. });
@@ -801,7 +801,7 @@ impl Naive {
             waits && is_open && !self.is_full(lock)
         });
         let session = self.first_due_session().map(|(deadline, _)| deadline);
-        due.into_iter().chain(session).chain(lapse.filter(|_| has_open)).chain(self.next_kept()).min()
+        due.into_iter().chain(session).chain(lapse.filter(|_| has_open)).chain(self.next_cooldown_end()).min()
     }
 
     /// Whether nobody can come in, whatever he wants.
@@ -878,7 +878,7 @@ impl Attempt {
     }
 
     fn is_known(&self, now: u64) -> bool {
-        !matches!(self.state, State::Ended { at, .. } if at + KEPT_MS <= now)
+        !matches!(self.state, State::Ended { at, .. } if at + TOMBSTONE_TTL_MS <= now)
     }
 
     pub(crate) fn grant(&self, now: u64) -> Grant {

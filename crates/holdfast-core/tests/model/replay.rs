@@ -14,17 +14,17 @@ pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
     let (mut first, mut replayed, mut naive) = (LockTable::default(), LockTable::default(), Naive::default());
     let mut restored = None;
     for (number, step) in script.steps.iter().enumerate() {
-        let group = step.group(&naive);
-        naive.apply(&group);
-        let applied = first.apply(&group);
+        let batch = step.batch(&naive);
+        naive.apply(&batch);
+        let applied = first.apply(&batch);
 
-        let again = apply_in_steps(&mut replayed, &through_bytes(&group)?);
+        let again = apply_in_steps(&mut replayed, &through_bytes(&batch)?);
         prop_assert_eq!(&again.outcomes, &applied.outcomes);
         prop_assert_eq!(&again.events, &applied.events);
         prop_assert_eq!(replayed.digest(), first.digest());
 
         if let Some(restored) = &mut restored {
-            let again = LockTable::apply(restored, &group);
+            let again = LockTable::apply(restored, &batch);
             prop_assert_eq!(&again.outcomes, &applied.outcomes, "restored, step {}", number);
             prop_assert_eq!(&again.events, &applied.events, "restored, step {}", number);
             prop_assert_eq!(restored.digest(), first.digest(), "restored, step {}", number);
@@ -38,26 +38,26 @@ pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-fn apply_in_steps(table: &mut LockTable, group: &Batch) -> Applied {
-    let Some(mut steps) = table.apply_in_steps(group, 1) else { return table.apply(group) };
+fn apply_in_steps(table: &mut LockTable, batch: &Batch) -> Applied {
+    let Some(mut steps) = table.apply_in_steps(batch, 1) else { return table.apply(batch) };
     while steps.step() {}
-    let (after, applied) = steps.finish(group);
+    let (after, applied) = steps.finish(batch);
     *table = after;
     applied
 }
 
 /// What a follower reads from the log.
-fn through_bytes(group: &Batch) -> Result<Batch, TestCaseError> {
-    let mut encoder = BatchEncoder::new(group.now);
-    for op in &group.ops {
+fn through_bytes(batch: &Batch) -> Result<Batch, TestCaseError> {
+    let mut encoder = BatchEncoder::new(batch.now);
+    for op in &batch.ops {
         let encoded = EncodedOp::new(op);
         let decoded = encoded.decode();
         prop_assert_eq!(decoded.as_ref(), Ok(op));
         encoder.push(&encoded);
     }
     let decoded = Batch::decode(&encoder.finish());
-    prop_assert_eq!(decoded.as_ref(), Ok(group));
-    Ok(group.clone())
+    prop_assert_eq!(decoded.as_ref(), Ok(batch));
+    Ok(batch.clone())
 }
 
 /// Through the bytes of a snapshot that arrives in pieces of some length.

@@ -19,8 +19,8 @@ const PEOPLE: [&str; 5] = ["alice", "bob", "carol", "dave", "anonymous"];
 /// The first is what an acquire says, the second what an odd one says.
 const VALUES: [&str; 4] = ["{}", "{\"odd\":1}", "null", "\"http://node/\""];
 const TTLS: [u64; 5] = [100, 150, 500, 1_000, 80_000];
-/// Delay, least and longest hold, period.
-const TERMS: [(u64, u64, Option<u64>, Option<u64>); 7] = [
+/// Delay, least and maximum hold, period.
+const OPTIONS: [(u64, u64, Option<u64>, Option<u64>); 7] = [
     (300, 0, None, None),
     (3_000, 400, None, None),
     (0, 0, Some(700), None),
@@ -44,35 +44,35 @@ pub(crate) enum When {
 
 /// Which attempt: a lock and a person, who has one token for it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Who {
+pub(crate) struct Target {
     lock: usize,
     person: usize,
 }
 
 /// What is done in a step.
 #[derive(Clone, Debug)]
-pub(crate) enum Deed {
+pub(crate) enum Action {
     /// `odd` changes what has to stay the same under a token: 1 the owner, 2 the TTL, 3 the metadata, 4 the share,
     /// 5 the terms.
     Acquire {
-        who: Who,
-        session: Option<Shown>,
-        on_terms: bool,
+        who: Target,
+        session: Option<SessionUse>,
+        with_options: bool,
         wait: usize,
         origin: Origin,
         odd: usize,
     },
     Renew {
-        who: Who,
+        who: Target,
         ttl: Option<usize>,
     },
     Release {
-        who: Who,
+        who: Target,
         done: bool,
     },
     /// None: by the attempt's newest call.
     Abandon {
-        who: Who,
+        who: Target,
         origin: Option<Origin>,
     },
     /// `back` 0 is the lock's grant in force, n the n-th last grant of all.
@@ -96,29 +96,29 @@ pub(crate) enum Deed {
         limit: u64,
     },
     Proclaim {
-        who: Who,
+        who: Target,
         value: usize,
     },
     /// To a person; the last number is somebody who never waits.
     HandOver {
-        who: Who,
+        who: Target,
         to: usize,
     },
     /// `odd` as with a single lock, but that nobody has metadata.
     AcquireMany {
-        whos: Whos,
+        targets: ManyTarget,
         wait: usize,
         origin: Origin,
         odd: usize,
     },
     /// `named`: the locks, else all that the attempt holds.
     RenewMany {
-        whos: Whos,
+        targets: ManyTarget,
         named: bool,
         ttl: Option<usize>,
     },
     ReleaseMany {
-        whos: Whos,
+        targets: ManyTarget,
         named: bool,
     },
     /// `odd`: with another TTL than the person's own.
@@ -126,15 +126,15 @@ pub(crate) enum Deed {
         person: usize,
         odd: bool,
     },
-    RenewSession(Shown),
-    EndSession(Shown),
+    RenewSession(SessionUse),
+    EndSession(SessionUse),
     /// `back` as for a grant that is taken back.
     ForceRelease {
         lock: usize,
         back: u64,
     },
     ForceLeave {
-        who: Who,
+        who: Target,
         reason: usize,
     },
     TellWallClock {
@@ -147,15 +147,15 @@ pub(crate) enum Deed {
 
 /// Some of the locks, in some order, and a person, who has the same token for them as for each alone.
 #[derive(Clone, Debug)]
-pub(crate) struct Whos {
+pub(crate) struct ManyTarget {
     locks: Vec<usize>,
     person: usize,
 }
 
-impl Whos {
-    fn each(&self) -> impl Iterator<Item = Who> {
+impl ManyTarget {
+    fn each(&self) -> impl Iterator<Item = Target> {
         let person = self.person;
-        self.locks.iter().map(move |lock| Who { lock: *lock, person })
+        self.locks.iter().map(move |lock| Target { lock: *lock, person })
     }
 
     fn key(&self) -> AttemptKey {
@@ -171,7 +171,7 @@ impl Whos {
     }
 
     fn acquire(&self, wait: usize, origin: Origin, odd: usize) -> AcquireMany {
-        let item = |who: Who| Item {
+        let item = |who: Target| Item {
             place: Place { lock: who.lock(), key: who.key() },
             share: if odd == 4 { permits(2, 1) } else { who.share() },
         };
@@ -188,12 +188,12 @@ impl Whos {
 
 /// The last session of a person, and whose token is shown for it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Shown {
+pub(crate) struct SessionUse {
     of: usize,
     by: usize,
 }
 
-impl Shown {
+impl SessionUse {
     fn session(self, naive: &Naive) -> SessionRef {
         let id = naive.session_of(session_key(self.of)).unwrap_or(SessionId(77_777));
         SessionRef { id, key: session_key(self.by) }
@@ -207,7 +207,7 @@ fn session_key(person: usize) -> SessionKey {
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     when: When,
-    deeds: Vec<Deed>,
+    actions: Vec<Action>,
 }
 
 #[derive(Clone)]
@@ -219,17 +219,17 @@ pub(crate) struct Script {
 
 impl Step {
     /// The log entry that the step is, where the model has got to.
-    pub(crate) fn group(&self, naive: &Naive) -> Batch {
+    pub(crate) fn batch(&self, naive: &Naive) -> Batch {
         let now = match self.when {
             When::After(ms) => naive.now + ms,
             When::Deadline(beside) => naive.next_due().unwrap_or(naive.now).saturating_add_signed(beside),
             When::Before(ms) => naive.now.saturating_sub(ms),
         };
-        Batch { now: ClusterTime(now), ops: self.deeds.iter().map(|deed| deed.op(naive)).collect() }
+        Batch { now: ClusterTime(now), ops: self.actions.iter().map(|action| action.op(naive)).collect() }
     }
 }
 
-impl Who {
+impl Target {
     fn lock(self) -> LockName {
         lock_name(self.lock)
     }
@@ -248,9 +248,9 @@ impl Who {
     }
 
     /// Each person's own at each lock.
-    fn terms(self, odd: usize) -> HoldOptions {
+    fn options(self, odd: usize) -> HoldOptions {
         let at = 2 * self.lock + self.person + usize::from(odd == 5);
-        let (delay_ms, min_hold_ms, max_hold_ms, period_ms) = TERMS[at % TERMS.len()];
+        let (delay_ms, min_hold_ms, max_hold_ms, period_ms) = OPTIONS[at % OPTIONS.len()];
         HoldOptions::new(delay_ms, min_hold_ms, max_hold_ms, period_ms).unwrap()
     }
 
@@ -292,10 +292,10 @@ pub(crate) fn all_attempts() -> impl Iterator<Item = (LockName, AttemptKey)> {
         .flat_map(|lock| (0..PEOPLE.len()).map(move |person| (lock_name(lock), key(lock, person))))
 }
 
-impl Deed {
+impl Action {
     fn op(&self, naive: &Naive) -> Op {
         match self {
-            Self::Acquire { who, session, on_terms, wait, origin, odd } => {
+            Self::Acquire { who, session, with_options, wait, origin, odd } => {
                 let metadata = VALUES[usize::from(*odd == 3)];
                 let acquire = Acquire {
                     lock: who.lock(),
@@ -307,14 +307,14 @@ impl Deed {
                     origin: *origin,
                 };
                 let share = if *odd == 4 { permits(2, 1) } else { who.share() };
-                if *on_terms {
+                if *with_options {
                     let session = session.map(|shown| shown.session(naive));
-                    let terms = who.terms(*odd);
+                    let options = who.options(*odd);
                     return Op::AcquireWithOptions(Box::new(AcquireWithOptions {
                         acquire,
                         share,
                         session,
-                        terms,
+                        options,
                     }));
                 }
                 match (session, share) {
@@ -365,16 +365,16 @@ impl Deed {
             Self::HandOver { who, to } => {
                 Op::HandOver { lock: who.lock(), key: who.key(), to: Owner::new(owner(*to)).unwrap() }
             }
-            Self::AcquireMany { whos, wait, origin, odd } => {
-                Op::AcquireMany(whos.acquire(*wait, *origin, *odd))
+            Self::AcquireMany { targets, wait, origin, odd } => {
+                Op::AcquireMany(targets.acquire(*wait, *origin, *odd))
             }
-            Self::RenewMany { whos, named, ttl } => Op::RenewMany {
-                key: whos.key(),
-                named: whos.named(*named),
+            Self::RenewMany { targets, named, ttl } => Op::RenewMany {
+                key: targets.key(),
+                named: targets.named(*named),
                 ttl: ttl.map(|ttl| Ttl::from_ms(TTLS[ttl]).unwrap()),
             },
-            Self::ReleaseMany { whos, named } => {
-                Op::ReleaseMany { key: whos.key(), named: whos.named(*named) }
+            Self::ReleaseMany { targets, named } => {
+                Op::ReleaseMany { key: targets.key(), named: targets.named(*named) }
             }
             Self::OpenSession { person, odd } => Op::OpenSession {
                 key: session_key(*person),
@@ -393,59 +393,59 @@ fn origins() -> impl Strategy<Value = Origin> {
     (1..=3_u64, boots, 1..=2_u32).prop_map(|(node, boot, call)| Origin { node: NodeId(node), boot, call })
 }
 
-fn whos() -> impl Strategy<Value = Who> {
-    (0..LOCKS.len(), 0..PEOPLE.len()).prop_map(|(lock, person)| Who { lock, person })
+fn targets() -> impl Strategy<Value = Target> {
+    (0..LOCKS.len(), 0..PEOPLE.len()).prop_map(|(lock, person)| Target { lock, person })
 }
 
-fn many_whos() -> impl Strategy<Value = Whos> {
+fn many_targets() -> impl Strategy<Value = ManyTarget> {
     let locks = Just((0..LOCKS.len()).collect::<Vec<_>>()).prop_shuffle();
     let some = prop_oneof![1 => Just(1_usize), 6 => Just(2), 2 => Just(3)];
     (locks, some, 0..PEOPLE.len()).prop_map(|(mut locks, some, person)| {
         locks.truncate(some);
-        Whos { locks, person }
+        ManyTarget { locks, person }
     })
 }
 
 /// Mostly one's own, of the few who have one.
-fn shown() -> impl Strategy<Value = Shown> {
+fn shown() -> impl Strategy<Value = SessionUse> {
     prop_oneof![
-        9 => (0..2_usize).prop_map(|person| Shown { of: person, by: person }),
-        1 => (0..2_usize, 0..2_usize).prop_map(|(of, by)| Shown { of, by }),
+        9 => (0..2_usize).prop_map(|person| SessionUse { of: person, by: person }),
+        1 => (0..2_usize, 0..2_usize).prop_map(|(of, by)| SessionUse { of, by }),
     ]
 }
 
-fn deeds() -> impl Strategy<Value = Deed> {
+fn actions() -> impl Strategy<Value = Action> {
     let odd = prop_oneof![12 => Just(0_usize), 1 => 1..=5_usize];
     let origin = prop_oneof![3 => Just(None), 1 => origins().prop_map(Some)];
     let back = prop_oneof![3 => Just(0_u64), 1 => 1..=4_u64];
     let forced_back = prop_oneof![3 => Just(0_u64), 1 => 1..=4_u64];
     let odd_many = prop_oneof![20 => Just(0_usize), 1 => 1..=4_usize];
     prop_oneof![
-        16 => (whos(), proptest::option::weighted(0.4, shown()), proptest::bool::weighted(0.4), 0..WAITS.len(), origins(), odd)
-            .prop_map(|(who, session, on_terms, wait, origin, odd)| Deed::Acquire { who, session, on_terms, wait, origin, odd }),
+        16 => (targets(), proptest::option::weighted(0.4, shown()), proptest::bool::weighted(0.4), 0..WAITS.len(), origins(), odd)
+            .prop_map(|(who, session, with_options, wait, origin, odd)| Action::Acquire { who, session, with_options, wait, origin, odd }),
         4 => (0..2_usize, proptest::bool::weighted(0.1))
-            .prop_map(|(person, odd)| Deed::OpenSession { person, odd }),
-        2 => shown().prop_map(Deed::RenewSession),
-        2 => shown().prop_map(Deed::EndSession),
-        3 => (whos(), proptest::option::of(0..TTLS.len())).prop_map(|(who, ttl)| Deed::Renew { who, ttl }),
-        8 => (whos(), any::<bool>()).prop_map(|(who, done)| Deed::Release { who, done }),
-        2 => (whos(), origin).prop_map(|(who, origin)| Deed::Abandon { who, origin }),
-        3 => (0..LOCKS.len(), back).prop_map(|(lock, back)| Deed::Unclaim { lock, back }),
-        4 => origins().prop_map(|origin| Deed::NodeHeartbeat { node: origin.node.0, boot: origin.boot }),
-        1 => (1..=3_u64, 1..=2_u128).prop_map(|(node, storage)| Deed::Register { node, storage }),
-        1 => (1..=2_u128).prop_map(|cluster| Deed::Found { cluster }),
-        1 => (0..LOCKS.len(), 1..=5_u64).prop_map(|(lock, limit)| Deed::SetLimit { lock, limit }),
-        2 => (whos(), 0..VALUES.len()).prop_map(|(who, value)| Deed::Proclaim { who, value }),
-        3 => (whos(), 0..=PEOPLE.len()).prop_map(|(who, to)| Deed::HandOver { who, to }),
-        6 => (many_whos(), 0..WAITS.len(), origins(), odd_many)
-            .prop_map(|(whos, wait, origin, odd)| Deed::AcquireMany { whos, wait, origin, odd }),
-        2 => (many_whos(), any::<bool>(), proptest::option::of(0..TTLS.len()))
-            .prop_map(|(whos, named, ttl)| Deed::RenewMany { whos, named, ttl }),
-        3 => (many_whos(), any::<bool>()).prop_map(|(whos, named)| Deed::ReleaseMany { whos, named }),
-        2 => (0..LOCKS.len(), forced_back).prop_map(|(lock, back)| Deed::ForceRelease { lock, back }),
-        2 => (whos(), 0..2_usize).prop_map(|(who, reason)| Deed::ForceLeave { who, reason }),
-        1 => any::<u32>().prop_map(|ms| Deed::TellWallClock { unix_ms: ms.into() }),
-        1 => (0..4_u16).prop_map(|to| Deed::RaiseVersion { to }),
+            .prop_map(|(person, odd)| Action::OpenSession { person, odd }),
+        2 => shown().prop_map(Action::RenewSession),
+        2 => shown().prop_map(Action::EndSession),
+        3 => (targets(), proptest::option::of(0..TTLS.len())).prop_map(|(who, ttl)| Action::Renew { who, ttl }),
+        8 => (targets(), any::<bool>()).prop_map(|(who, done)| Action::Release { who, done }),
+        2 => (targets(), origin).prop_map(|(who, origin)| Action::Abandon { who, origin }),
+        3 => (0..LOCKS.len(), back).prop_map(|(lock, back)| Action::Unclaim { lock, back }),
+        4 => origins().prop_map(|origin| Action::NodeHeartbeat { node: origin.node.0, boot: origin.boot }),
+        1 => (1..=3_u64, 1..=2_u128).prop_map(|(node, storage)| Action::Register { node, storage }),
+        1 => (1..=2_u128).prop_map(|cluster| Action::Found { cluster }),
+        1 => (0..LOCKS.len(), 1..=5_u64).prop_map(|(lock, limit)| Action::SetLimit { lock, limit }),
+        2 => (targets(), 0..VALUES.len()).prop_map(|(who, value)| Action::Proclaim { who, value }),
+        3 => (targets(), 0..=PEOPLE.len()).prop_map(|(who, to)| Action::HandOver { who, to }),
+        6 => (many_targets(), 0..WAITS.len(), origins(), odd_many)
+            .prop_map(|(targets, wait, origin, odd)| Action::AcquireMany { targets, wait, origin, odd }),
+        2 => (many_targets(), any::<bool>(), proptest::option::of(0..TTLS.len()))
+            .prop_map(|(targets, named, ttl)| Action::RenewMany { targets, named, ttl }),
+        3 => (many_targets(), any::<bool>()).prop_map(|(targets, named)| Action::ReleaseMany { targets, named }),
+        2 => (0..LOCKS.len(), forced_back).prop_map(|(lock, back)| Action::ForceRelease { lock, back }),
+        2 => (targets(), 0..2_usize).prop_map(|(who, reason)| Action::ForceLeave { who, reason }),
+        1 => any::<u32>().prop_map(|ms| Action::TellWallClock { unix_ms: ms.into() }),
+        1 => (0..4_u16).prop_map(|to| Action::RaiseVersion { to }),
     ]
 }
 
@@ -462,7 +462,7 @@ fn whens() -> impl Strategy<Value = When> {
 }
 
 fn steps() -> impl Strategy<Value = Step> {
-    (whens(), prop::collection::vec(deeds(), 0..4)).prop_map(|(when, deeds)| Step { when, deeds })
+    (whens(), prop::collection::vec(actions(), 0..4)).prop_map(|(when, actions)| Step { when, actions })
 }
 
 pub(crate) fn scripts() -> impl Strategy<Value = Script> {
@@ -474,8 +474,8 @@ impl fmt::Debug for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (number, step) in self.steps.iter().enumerate() {
             write!(f, "\n  step {number}, {}:", step.when)?;
-            for deed in &step.deeds {
-                write!(f, " {deed};")?;
+            for action in &step.actions {
+                write!(f, " {action};")?;
             }
         }
         write!(f, "\n  snapshot after step {}", self.snapshot_after)
@@ -493,7 +493,7 @@ impl fmt::Display for When {
     }
 }
 
-impl fmt::Display for Whos {
+impl fmt::Display for ManyTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<_> = self.locks.iter().map(|lock| LOCKS[*lock]).collect();
         write!(f, "{} [{}]", PEOPLE[self.person], names.join(", "))
@@ -504,14 +504,15 @@ fn all_or(named: bool) -> &'static str {
     if named { "these" } else { "all" }
 }
 
-impl fmt::Display for Deed {
+impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let subject = |who: &Who| format!("{} {}", PEOPLE[who.person], LOCKS[who.lock]);
+        let subject = |who: &Target| format!("{} {}", PEOPLE[who.person], LOCKS[who.lock]);
         let place =
             |origin: &Origin| format!("node {} start {} call {}", origin.node, origin.boot, origin.call);
         match self {
-            Self::Acquire { who, session, on_terms, wait, origin, odd } => {
-                let terms = on_terms.then(|| format!(" on {:?}", who.terms(*odd))).unwrap_or_default();
+            Self::Acquire { who, session, with_options, wait, origin, odd } => {
+                let options =
+                    with_options.then(|| format!(" on {:?}", who.options(*odd))).unwrap_or_default();
                 let odds = [
                     "",
                     ", other owner",
@@ -525,7 +526,7 @@ impl fmt::Display for Deed {
                 let session = session.map(|shown| format!(" in {shown}")).unwrap_or_default();
                 write!(
                     f,
-                    "{} acquire ttl {ttl} wait {wait}{session}{terms} at {}{odd}",
+                    "{} acquire ttl {ttl} wait {wait}{session}{options} at {}{odd}",
                     subject(who),
                     place(origin)
                 )
@@ -540,20 +541,20 @@ impl fmt::Display for Deed {
             }
             Self::Unclaim { lock, back: 0 } => write!(f, "unclaim the grant of {}", LOCKS[*lock]),
             Self::Unclaim { lock, back } => write!(f, "unclaim the {back}-last grant on {}", LOCKS[*lock]),
-            Self::NodeHeartbeat { node, boot } => write!(f, "node {node} start {boot} vouches"),
+            Self::NodeHeartbeat { node, boot } => write!(f, "node {node} start {boot} sends a heartbeat"),
             Self::Register { node, storage } => write!(f, "node {node} registers folder {storage}"),
             Self::Found { cluster } => write!(f, "found cluster {cluster}"),
             Self::SetLimit { lock, limit } => write!(f, "the limit of {} is {limit}", LOCKS[*lock]),
             Self::Proclaim { who, value } => write!(f, "{} proclaim {}", subject(who), VALUES[*value]),
             Self::HandOver { who, to } => write!(f, "{} hand over to {}", subject(who), owner(*to)),
-            Self::AcquireMany { whos, wait, origin, odd } => {
+            Self::AcquireMany { targets, wait, origin, odd } => {
                 let odd = ["", ", other owner", ", other TTL", "", ", other share"][*odd];
-                write!(f, "{whos} acquire wait {} at {}{odd}", WAITS[*wait], place(origin))
+                write!(f, "{targets} acquire wait {} at {}{odd}", WAITS[*wait], place(origin))
             }
-            Self::RenewMany { whos, named, ttl } => {
-                write!(f, "{whos} renew {} ttl {:?}", all_or(*named), ttl.map(|ttl| TTLS[ttl]))
+            Self::RenewMany { targets, named, ttl } => {
+                write!(f, "{targets} renew {} ttl {:?}", all_or(*named), ttl.map(|ttl| TTLS[ttl]))
             }
-            Self::ReleaseMany { whos, named } => write!(f, "{whos} release {}", all_or(*named)),
+            Self::ReleaseMany { targets, named } => write!(f, "{targets} release {}", all_or(*named)),
             Self::OpenSession { person, odd: false } => write!(f, "{} opens a session", PEOPLE[*person]),
             Self::OpenSession { person, odd: true } => {
                 write!(f, "{} opens a session, other TTL", PEOPLE[*person])
@@ -571,7 +572,7 @@ impl fmt::Display for Deed {
     }
 }
 
-impl fmt::Display for Shown {
+impl fmt::Display for SessionUse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the session of {} with the token of {}", PEOPLE[self.of], PEOPLE[self.by])
     }

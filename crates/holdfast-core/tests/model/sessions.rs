@@ -5,9 +5,9 @@ use holdfast_core::{
 };
 
 use crate::naive::{Naive, State};
-use crate::terms::Asked;
+use crate::options::OptionsExt;
 
-const KEPT_MS: u64 = 75_000;
+const TOMBSTONE_TTL_MS: u64 = 75_000;
 
 #[derive(Clone)]
 pub(crate) struct Session {
@@ -22,7 +22,7 @@ pub(crate) struct Session {
 
 impl Session {
     fn is_known(&self, now: u64) -> bool {
-        self.ended.is_none_or(|(_, _, at)| at + KEPT_MS > now)
+        self.ended.is_none_or(|(_, _, at)| at + TOMBSTONE_TTL_MS > now)
     }
 
     pub(crate) fn lives(&self) -> bool {
@@ -75,7 +75,7 @@ impl Naive {
         let Session { id, owner, ttl, deadline, .. } = session.clone();
         for attempt in self.attempts.iter_mut().filter(|attempt| attempt.session == Some(id)) {
             if let State::Holds(hold) = &mut attempt.state {
-                hold.deadline = attempt.terms.cut(hold.granted_at, deadline);
+                hold.deadline = attempt.options.cut(hold.granted_at, deadline);
             }
         }
         Ok(Answer::Session(SessionGrant { id, owner, ttl, expires_in_ms: ttl.ms() }))

@@ -16,15 +16,15 @@ pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
     let (mut table, mut naive, mut invariants) =
         (LockTable::default(), Naive::default(), Invariants::default());
     for (number, step) in script.steps.iter().enumerate() {
-        let group = step.group(&naive);
-        let applied = table.apply(&group);
-        let (outcomes, events) = naive.apply(&group);
+        let batch = step.batch(&naive);
+        let applied = table.apply(&batch);
+        let (outcomes, events) = naive.apply(&batch);
         let at = format!("step {number}, cluster time {}", naive.now);
-        let told = applied.outcomes.iter().zip(&group.ops).map(|(outcome, op)| without_cycle(outcome, op));
+        let told = applied.outcomes.iter().zip(&batch.ops).map(|(outcome, op)| without_cycle(outcome, op));
         same(&at, "outcomes", &told.collect::<Result<Vec<_>, _>>()?, &outcomes)?;
         same(&at, "events", &applied.events, &events)?;
         same_state(&at, &table, &naive)?;
-        invariants.check(&group, &applied, &table).map_err(|broken| fail(&at, &broken))?;
+        invariants.check(&batch, &applied, &table).map_err(|broken| fail(&at, &broken))?;
     }
     Ok(())
 }

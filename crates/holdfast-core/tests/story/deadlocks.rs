@@ -2,8 +2,8 @@
 
 use holdfast_core::{Answer, Rejection};
 
-use crate::deed::{ALICE, BOB, CAROL, DAVE, Person, acquire, open_session, release};
-use crate::many_deed::acquire_many;
+use crate::action::{ALICE, BOB, CAROL, DAVE, Person, acquire, open_session, release};
+use crate::many_action::acquire_many;
 use crate::story::Story;
 
 const WAIT_MS: u64 = 60_000;

@@ -2,12 +2,12 @@
 
 use holdfast_core::{Answer, Cause, EventKind, Rejection, Standing};
 
-use crate::deed::{
-    ALICE, BOB, CAROL, DAVE, Deed, Person, abandon, acquire, hand_over, proclaim, release, renew, unclaim,
+use crate::action::{
+    ALICE, Action, BOB, CAROL, DAVE, Person, abandon, acquire, hand_over, proclaim, release, renew, unclaim,
 };
 use crate::story::Story;
 
-fn campaign(who: Person) -> Deed {
+fn campaign(who: Person) -> Action {
     acquire(who, "job").ttl_ms(600_000).wait_ms(60_000)
 }
 
@@ -61,13 +61,13 @@ fn a_waiting_campaign_keeps_its_value() {
 #[test]
 fn only_the_token_that_leads_proclaims_and_hands_over() {
     let mut story = alice_leads();
-    for deed in [proclaim(ALICE, "job", "1"), hand_over(ALICE, "job", "bob")] {
-        assert_eq!(story.refuses(1, deed.token("another")), Rejection::NotHolder);
+    for action in [proclaim(ALICE, "job", "1"), hand_over(ALICE, "job", "bob")] {
+        assert_eq!(story.refuses(1, action.token("another")), Rejection::NotHolder);
     }
     assert_eq!(story.refuses(1, hand_over(BOB, "job", "carol")), Rejection::NotHolder);
     story.releases(2, release(ALICE, "job"));
-    for deed in [proclaim(ALICE, "job", "1"), hand_over(ALICE, "job", "carol")] {
-        assert_eq!(story.refuses(3, deed), Rejection::LeaseReleased);
+    for action in [proclaim(ALICE, "job", "1"), hand_over(ALICE, "job", "carol")] {
+        assert_eq!(story.refuses(3, action), Rejection::LeaseReleased);
     }
     assert_eq!((story.holder("job").as_deref(), value(&story).as_str()), (Some("bob"), "{}"));
 }
@@ -80,7 +80,7 @@ fn a_hand_over_goes_past_those_who_wait_in_front_and_they_keep_their_places() {
     let carol = story.so_far().grant_to(CAROL);
     assert!(carol.fence > alice && carol.at_ms == 500);
     assert_eq!((story.holder("job").as_deref(), story.queue("job")), (Some("carol"), vec!["bob".into()]));
-    assert_eq!(story.so_far().endings_of(ALICE), [(500, alice, Cause::HandedOver)]);
+    assert_eq!(story.so_far().hold_ends_of(ALICE), [(500, alice, Cause::HandedOver)]);
     assert_eq!(story.lock("job").holders[0].expires_in_ms, 600_000);
 }
 
@@ -100,10 +100,10 @@ fn a_repeated_hand_over_is_the_same_success_and_the_old_leader_is_told_what_it_d
     let seq = story.table.seq();
     assert_eq!(story.releases(2, hand_over(ALICE, "job", "carol")), fence);
     assert_eq!(story.releases(2, release(ALICE, "job")), fence);
-    for deed in
+    for action in
         [hand_over(ALICE, "job", "bob"), renew(ALICE, "job"), proclaim(ALICE, "job", "1"), campaign(ALICE)]
     {
-        assert_eq!(story.refuses(3, deed), Rejection::HandedOver);
+        assert_eq!(story.refuses(3, action), Rejection::HandedOver);
     }
     assert_eq!((story.table.seq(), story.holder("job").as_deref()), (seq, Some("carol")));
 }

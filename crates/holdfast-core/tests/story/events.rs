@@ -2,7 +2,7 @@
 
 use holdfast_core::{Cause, EventKind, Fence, Metadata, Ttl};
 
-use crate::deed::{ALICE, BOB, CAROL, abandon, acquire, release, renew, unclaim};
+use crate::action::{ALICE, BOB, CAROL, abandon, acquire, release, renew, unclaim};
 use crate::story::Story;
 
 /// Everything that happened to one person's attempts.

@@ -2,7 +2,7 @@
 
 use holdfast_core::{Fence, LockName, LockTable, Op, Rejection, SnapshotReader};
 
-use crate::deed::{ALICE, BOB, CAROL, abandon, acquire, release, renew};
+use crate::action::{ALICE, BOB, CAROL, abandon, acquire, release, renew};
 use crate::story::Story;
 
 fn restored(table: &LockTable) -> LockTable {
@@ -127,6 +127,6 @@ fn the_last_fence_is_the_last_grant() {
     // Nobody gets it, and nothing else goes wrong: the wait ends in its time.
     assert_eq!((story.holder("db"), story.queue("db")), (None, vec!["carol".to_owned()]));
     story.leader_does(3, Op::NodeHeartbeat { node: holdfast_core::NodeId(2), boot: 1 }).unwrap();
-    assert_eq!(story.tick(5_000).leavings_of(CAROL).len(), 1);
+    assert_eq!(story.tick(5_000).wait_ends_of(CAROL).len(), 1);
     assert_eq!(story.table.last_fence(), Fence::MAX.0);
 }

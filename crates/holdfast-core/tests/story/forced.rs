@@ -5,7 +5,7 @@ use holdfast_core::{
     Standing,
 };
 
-use crate::deed::{self, ALICE, BOB, CAROL, acquire, open_session, release, renew};
+use crate::action::{self, ALICE, BOB, CAROL, acquire, open_session, release, renew};
 use crate::story::Story;
 
 fn by(reason: &str) -> Intervention {
@@ -13,7 +13,7 @@ fn by(reason: &str) -> Intervention {
 }
 
 fn force_release(story: &mut Story, at_ms: u64, lock: &str, fence: Fence) -> Outcome {
-    story.leader_does(at_ms, deed::force_release(lock, fence))
+    story.leader_does(at_ms, action::force_release(lock, fence))
 }
 
 fn force_leave(story: &mut Story, at_ms: u64, lock: &str, owner: &str) -> Outcome {

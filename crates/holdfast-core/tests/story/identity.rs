@@ -2,7 +2,7 @@
 
 use holdfast_core::{Answer, ClusterId, NodeId, Op, Rejection, StorageId};
 
-use crate::deed::{ALICE, BOB, acquire, release};
+use crate::action::{ALICE, BOB, acquire, release};
 use crate::story::Story;
 
 fn register(node: u64, storage: u128) -> Op {

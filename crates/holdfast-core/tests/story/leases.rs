@@ -2,7 +2,7 @@
 
 use holdfast_core::{Cause, ClusterTime, LockName, Rejection};
 
-use crate::deed::{ALICE, BOB, CAROL, acquire, release, renew};
+use crate::action::{ALICE, BOB, CAROL, acquire, release, renew};
 use crate::story::Story;
 
 #[test]
@@ -14,7 +14,7 @@ fn a_lease_lasts_its_whole_ttl_and_not_a_millisecond_longer() {
         story.queues(7, acquire(BOB, "db").wait_ms(600_000));
         assert!(story.tick(7 + ttl_ms - 1).is_nothing());
         let then = story.tick(7 + ttl_ms);
-        assert_eq!(then.endings_of(ALICE), [(7 + ttl_ms, grant.fence, Cause::Expired)]);
+        assert_eq!(then.hold_ends_of(ALICE), [(7 + ttl_ms, grant.fence, Cause::Expired)]);
         assert_eq!(then.grant_to(BOB).at_ms, 7 + ttl_ms);
     }
 }
@@ -49,7 +49,7 @@ fn a_renewal_can_bring_a_longer_or_a_shorter_ttl_which_stays_in_force() {
     assert_eq!(story.renews(500, renew(ALICE, "db").ttl_ms(60_000)).expires_in_ms, 60_000);
     assert_eq!(story.renews(1_000, renew(ALICE, "db")).ttl.ms(), 60_000);
     assert_eq!(story.renews(2_000, renew(ALICE, "db").ttl_ms(200)).expires_in_ms, 200);
-    assert_eq!(story.tick(2_200).endings_of(ALICE).len(), 1);
+    assert_eq!(story.tick(2_200).hold_ends_of(ALICE).len(), 1);
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn an_entry_stamped_in_the_past_moves_nothing() {
     let grant = story.grants(4, acquire(BOB, "web").ttl_ms(1_000));
     assert_eq!(grant.expires_in_ms, 1_000);
     assert!(story.leap(50_999).is_nothing());
-    assert_eq!(story.leap(51_000).endings_of(ALICE).len(), 1);
+    assert_eq!(story.leap(51_000).hold_ends_of(ALICE).len(), 1);
 }
 
 /// Time stands still without a leader; the first entry afterwards ends what is due by then, earliest deadline first.
@@ -170,7 +170,7 @@ fn a_lease_granted_from_the_queue_begins_at_the_grant() {
     story.queues(0, acquire(BOB, "db").ttl_ms(1_000).wait_ms(60_000));
     story.releases(40_000, release(ALICE, "db"));
     assert_eq!(story.lock("db").holders[0].expires_in_ms, 1_000);
-    assert_eq!(story.tick(41_000).endings_of(BOB).len(), 1);
+    assert_eq!(story.tick(41_000).hold_ends_of(BOB).len(), 1);
 }
 
 /// Even if the entry that made the grant came long after the former lease was over.
@@ -181,7 +181,7 @@ fn a_late_grant_still_lasts_its_whole_ttl() {
     story.queues(0, acquire(BOB, "db").ttl_ms(700).wait_ms(60_000));
     assert_eq!(story.leap(1_900).grant_to(BOB).at_ms, 1_900);
     assert!(story.leap(2_599).is_nothing());
-    assert_eq!(story.leap(2_600).endings_of(BOB).len(), 1);
+    assert_eq!(story.leap(2_600).hold_ends_of(BOB).len(), 1);
 }
 
 /// Commands of one entry come after its time: a lease that is over cannot take part in them.

@@ -2,28 +2,28 @@
 
 #![allow(clippy::unwrap_used, reason = "what a story cannot go on without has to be there")]
 
+mod action;
 mod deadlocks;
-mod deed;
 mod elections;
+mod event_log;
 mod events;
 mod fences;
 mod forced;
-mod happened;
 mod identity;
 mod leases;
 mod many;
-mod many_deed;
+mod many_action;
 mod names_and_limits;
 mod once;
+mod options;
 mod presence;
 mod queue;
-mod refounded;
+mod reseed;
 mod sessions;
-mod sessions_beside;
+mod sessions_combined;
 mod sharing;
 mod snapshot;
 mod story;
-mod terms;
 mod tokens;
 mod versions;
 mod watched;

@@ -2,31 +2,31 @@
 
 use holdfast_core::{Answer, Cause, Fence, ManyGrant, Rejection, Standing};
 
-use crate::deed::{
-    ALICE, BOB, CAROL, DAVE, Deed, abandon, acquire, force_release, release, renew, set_limit, unclaim,
+use crate::action::{
+    ALICE, Action, BOB, CAROL, DAVE, abandon, acquire, force_release, release, renew, set_limit, unclaim,
 };
-use crate::many_deed::{ManyDeed, acquire_many, release_many, renew_many};
+use crate::many_action::{ManyAction, acquire_many, release_many, renew_many};
 use crate::story::Story;
 
 const WAIT_MS: u64 = 60_000;
 
 #[track_caller]
-fn granted(story: &mut Story, at_ms: u64, deed: ManyDeed) -> ManyGrant {
-    match story.does_many(at_ms, &deed) {
+fn granted(story: &mut Story, at_ms: u64, action: ManyAction) -> ManyGrant {
+    match story.does_many(at_ms, &action) {
         Ok(Answer::GrantedMany(grant)) => grant,
-        other => panic!("not granted: {other:?}\n{deed:?}"),
+        other => panic!("not granted: {other:?}\n{action:?}"),
     }
 }
 
 #[track_caller]
-fn queued(story: &mut Story, at_ms: u64, deed: ManyDeed) {
-    let outcome = story.does_many(at_ms, &deed);
-    assert!(matches!(outcome, Ok(Answer::Queued { .. })), "not queued: {outcome:?}\n{deed:?}");
+fn queued(story: &mut Story, at_ms: u64, action: ManyAction) {
+    let outcome = story.does_many(at_ms, &action);
+    assert!(matches!(outcome, Ok(Answer::Queued { .. })), "not queued: {outcome:?}\n{action:?}");
 }
 
 #[track_caller]
-fn refused(story: &mut Story, at_ms: u64, deed: ManyDeed) -> Rejection {
-    story.does_many(at_ms, &deed).expect_err("it is refused")
+fn refused(story: &mut Story, at_ms: u64, action: ManyAction) -> Rejection {
+    story.does_many(at_ms, &action).expect_err("it is refused")
 }
 
 /// The lock that the refusal is about, and what is said of it.
@@ -47,10 +47,10 @@ fn all_of_them_are_granted_in_one_entry_each_with_a_fence_of_its_own() {
     let grant = granted(&mut story, 0, acquire_many(ALICE, &["b", "a", "c"]).ttl_ms(1_000));
     assert_eq!(fences(&grant), [("b", 1), ("a", 2), ("c", 3)]);
     assert_eq!((grant.ttl.ms(), grant.expires_in_ms), (1_000, 1_000));
-    let happened = story.tick(1_000);
+    let event_log = story.tick(1_000);
     assert_eq!(
-        happened
-            .endings_of(ALICE)
+        event_log
+            .hold_ends_of(ALICE)
             .iter()
             .filter(|(at, _, cause)| (*at, *cause) == (1_000, Cause::Expired))
             .count(),
@@ -174,7 +174,7 @@ fn an_end_of_the_wait_ends_it_in_all_queues() {
         queued(&mut story, 0, acquire_many(BOB, &["a", "b"]).wait_ms(500));
         story.queues(0, acquire(CAROL, "a").wait_ms(WAIT_MS));
         end(&mut story);
-        let left: Vec<_> = story.so_far().leavings_of(BOB).into_iter().map(|(_, cause)| cause).collect();
+        let left: Vec<_> = story.so_far().wait_ends_of(BOB).into_iter().map(|(_, cause)| cause).collect();
         assert_eq!(left, [cause, cause]);
         assert_eq!(story.holder("a").as_deref(), Some("carol"), "{cause:?}");
         assert_eq!(story.queue("b"), Vec::<String>::new());
@@ -182,23 +182,23 @@ fn an_end_of_the_wait_ends_it_in_all_queues() {
     }
 }
 
-fn key_of_bob() -> Deed {
+fn key_of_bob() -> Action {
     acquire(BOB, "a")
 }
 
 #[test]
 fn a_repeat_gets_the_same_grants_or_the_same_places() {
     let mut story = Story::default();
-    let deed = acquire_many(ALICE, &["a", "b"]).ttl_ms(1_000);
-    let first = granted(&mut story, 0, deed.clone());
-    let again = granted(&mut story, 900, deed.clone().through(2));
+    let action = acquire_many(ALICE, &["a", "b"]).ttl_ms(1_000);
+    let first = granted(&mut story, 0, action.clone());
+    let again = granted(&mut story, 900, action.clone().through(2));
     assert_eq!((&again.fences, again.expires_in_ms), (&first.fences, 1_000));
     for other in [
         acquire_many(ALICE, &["a", "b", "c"]).ttl_ms(1_000),
         acquire_many(ALICE, &["a"]).ttl_ms(1_000),
         acquire_many(ALICE, &["b", "a"]).ttl_ms(1_000),
         acquire_many(ALICE, &["a", "b"]).ttl_ms(2_000),
-        deed.clone().shared(),
+        action.clone().shared(),
     ] {
         let why = refused(&mut story, 900, other);
         assert!(why == Rejection::TokenConflict || parts(why).1 == Rejection::TokenConflict);
@@ -262,7 +262,7 @@ fn each_of_them_can_be_renewed_and_released_alone() {
     let mut story = Story::default();
     let grant = granted(&mut story, 0, acquire_many(ALICE, &["a", "b"]).ttl_ms(1_000));
     assert_eq!(story.renews(500, renew(ALICE, "b")).fence, grant.fences[1].1);
-    assert_eq!(story.tick(1_000).endings_of(ALICE).len(), 1);
+    assert_eq!(story.tick(1_000).hold_ends_of(ALICE).len(), 1);
     assert_eq!(story.releases(1_000, release(ALICE, "b")), Some(grant.fences[1].1));
 }
 
@@ -352,7 +352,7 @@ fn a_limit_that_is_lowered_below_one_of_them_ends_the_whole_wait() {
     queued(&mut story, 0, acquire_many(BOB, &["a", "pool"]).permits_of("pool", 3, 3).wait_ms(WAIT_MS));
     story.queues(0, acquire(CAROL, "a").wait_ms(WAIT_MS));
     story.leader_does(1, set_limit("pool", 2)).unwrap();
-    assert_eq!(story.so_far().leavings_of(BOB).len(), 2);
+    assert_eq!(story.so_far().wait_ends_of(BOB).len(), 2);
     assert_eq!(story.holder("a").as_deref(), Some("carol"));
     let (lock, why) =
         parts(refused(&mut story, 2, acquire_many(DAVE, &["d", "pool"]).permits_of("pool", 1, 3)));

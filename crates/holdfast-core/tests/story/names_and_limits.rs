@@ -2,7 +2,7 @@
 
 use holdfast_core::{LockName, LockTable, Metadata, NameError, Owner, Ttl, Wait};
 
-use crate::deed::{ALICE, BOB, CAROL, acquire, release};
+use crate::action::{ALICE, BOB, CAROL, acquire, release};
 use crate::story::Story;
 
 const NAMES: [&str; 6] = ["a", "a/", "a/1", "a1", "ab", "a/b/c"];

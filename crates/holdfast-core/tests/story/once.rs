@@ -2,12 +2,12 @@
 
 use holdfast_core::{Answer, Cause, Rejection};
 
-use crate::deed::{ALICE, BOB, CAROL, DAVE, Deed, Person, acquire, release, unclaim};
+use crate::action::{ALICE, Action, BOB, CAROL, DAVE, Person, acquire, release, unclaim};
 use crate::story::Story;
 
 const HOUR: u64 = 3_600_000;
 
-fn run(who: Person) -> Deed {
+fn run(who: Person) -> Action {
     acquire(who, "nightly").ttl_ms(600_000).once_ms(HOUR)
 }
 
@@ -58,7 +58,7 @@ fn whoever_waits_to_make_the_run_is_told_at_once_that_it_is_done() {
     story.does(5_000, &release(ALICE, "nightly").done()).unwrap();
     let left = [(5_000, Cause::AlreadyDone)];
     assert_eq!(
-        (story.so_far().leavings_of(BOB), story.so_far().leavings_of(DAVE)),
+        (story.so_far().wait_ends_of(BOB), story.so_far().wait_ends_of(DAVE)),
         (left.into(), left.into())
     );
     // Who asks for no period is not affected.
@@ -93,7 +93,7 @@ fn with_a_least_hold_it_is_done_from_the_release_on() {
     story.queues(0, acquire(CAROL, "nightly").wait_ms(600_000));
     let done = Answer::ReleasedWithOptions { fence, effective_in_ms: 55_000, is_done: true };
     assert_eq!(story.does(5_000, &release(ALICE, "nightly").done()), Ok(done));
-    assert_eq!(story.so_far().leavings_of(BOB), [(5_000, Cause::AlreadyDone)]);
+    assert_eq!(story.so_far().wait_ends_of(BOB), [(5_000, Cause::AlreadyDone)]);
     let told = story.refuses(6_000, run(DAVE));
     assert_eq!(done_by(&mut story, 6_000, told), ("alice".into(), HOUR - 6_000, 1_000));
     assert_eq!(story.tick(60_000).grant_to(CAROL).at_ms, 60_000);
@@ -122,7 +122,7 @@ fn a_grant_that_is_taken_back_after_the_run_was_made_waits_for_nothing() {
     let granted = story.so_far().grant_to(CAROL).fence;
     story.does(20, &release(ALICE, "nightly").done()).unwrap();
     story.leader_does(600, unclaim("nightly", granted)).unwrap();
-    assert_eq!(story.so_far().leavings_of(CAROL), [(600, Cause::AlreadyDone)]);
+    assert_eq!(story.so_far().wait_ends_of(CAROL), [(600, Cause::AlreadyDone)]);
     assert_eq!(story.names(), [""; 0]);
 }
 

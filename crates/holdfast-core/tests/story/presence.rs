@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use holdfast_core::{Answer, Cause, Fence, NODE_HEARTBEAT_MS, NodeId, Op, Origin, Rejection};
 
-use crate::deed::{ALICE, BOB, CAROL, DAVE, abandon, acquire, release, renew, unclaim};
+use crate::action::{ALICE, BOB, CAROL, DAVE, abandon, acquire, release, renew, unclaim};
 use crate::story::Story;
 
-fn vouch(node: u64, boot: u32) -> Op {
+fn node_heartbeat(node: u64, boot: u32) -> Op {
     Op::NodeHeartbeat { node: NodeId(node), boot }
 }
 
@@ -78,7 +78,7 @@ fn an_absent_waiter_is_present_again_when_its_node_is() {
 fn an_absent_waiters_wait_ends_in_its_time() {
     let mut story = bob_and_carol_wait();
     story.kill(2);
-    assert_eq!(story.tick(60_000).leavings_of(BOB), [(60_000, Cause::WaitTimeout)]);
+    assert_eq!(story.tick(60_000).wait_ends_of(BOB), [(60_000, Cause::WaitTimeout)]);
 }
 
 #[test]
@@ -97,11 +97,11 @@ fn a_late_word_of_a_nodes_former_start_counts_for_nothing() {
     let mut story = bob_and_carol_wait();
     story.restart(2);
     story.tick(500);
-    assert_eq!(story.leader_does(600, vouch(2, 1)), Ok(Answer::Done));
+    assert_eq!(story.leader_does(600, node_heartbeat(2, 1)), Ok(Answer::Done));
     assert_eq!(story.queue("db"), ["carol"]);
     // It does not take the word of the present start back either.
     story.queues(700, acquire(DAVE, "db").wait_ms(9_000).through(2));
-    story.leader_does(800, vouch(2, 1)).unwrap();
+    story.leader_does(800, node_heartbeat(2, 1)).unwrap();
     assert_eq!(story.queue("db"), ["carol", "dave"]);
 }
 
@@ -153,13 +153,13 @@ fn a_node_that_is_back_serves_all_locks_that_waited_for_it() {
     for name in ["a", "b", "c"] {
         story.releases(5_000, release(ALICE, name));
     }
-    story.leader_does(6_000, vouch(2, 1)).unwrap();
+    story.leader_does(6_000, node_heartbeat(2, 1)).unwrap();
     assert!(["a", "b", "c"].iter().all(|name| story.holder(name).as_deref() == Some("bob")));
 }
 
 /// A call from a node is as good as its word: whoever else waits there is present, too.
 #[test]
-fn a_call_that_waits_vouches_for_its_node() {
+fn a_call_that_waits_is_a_heartbeat_of_its_node() {
     let mut story = bob_and_carol_wait();
     story.kill(2);
     story.kill(3);
@@ -174,7 +174,7 @@ fn a_call_that_waits_vouches_for_its_node() {
 fn a_waiter_whose_client_hangs_up_gives_its_place_to_the_next() {
     let mut story = bob_and_carol_wait();
     story.abandons(1, abandon(BOB, "db"));
-    assert_eq!(story.so_far().leavings_of(BOB), [(1, Cause::Abandoned)]);
+    assert_eq!(story.so_far().wait_ends_of(BOB), [(1, Cause::Abandoned)]);
     assert_eq!(story.queue("db"), ["carol"]);
 }
 
@@ -184,7 +184,7 @@ fn a_grant_whose_client_hangs_up_before_the_answer_is_free_again_at_once() {
     let fence = story.grants(0, acquire(ALICE, "db")).fence;
     story.queues(0, acquire(BOB, "db").wait_ms(9_000));
     story.abandons(5, abandon(ALICE, "db"));
-    assert_eq!(story.so_far().endings_of(ALICE), [(5, fence, Cause::Abandoned)]);
+    assert_eq!(story.so_far().hold_ends_of(ALICE), [(5, fence, Cause::Abandoned)]);
     assert_eq!(story.so_far().grant_to(BOB).at_ms, 5);
     // To its client it looks like a release: nobody else can have ended it.
     assert_eq!(story.releases(6, release(ALICE, "db")), Some(fence));
@@ -275,7 +275,7 @@ fn a_grant_that_nobody_claims_goes_to_the_next_who_is_present() {
     let (mut story, fence) = bob_does_not_claim();
     story.kill(2);
     assert_eq!(story.leader_does(1_300, unclaim("db", fence)), Ok(Answer::Done));
-    assert_eq!(story.so_far().endings_of(BOB), [(1_300, fence, Cause::Unclaimed)]);
+    assert_eq!(story.so_far().hold_ends_of(BOB), [(1_300, fence, Cause::Unclaimed)]);
     assert_eq!(story.so_far().grant_to(CAROL).at_ms, 1_300);
     assert!(story.so_far().grant_to(CAROL).fence > fence);
 }
@@ -292,7 +292,7 @@ fn an_attempt_that_did_not_claim_is_back_at_its_place_with_what_was_left_of_its_
     story.tick(2_000);
     let queue = story.lock("db").queue;
     assert_eq!((queue[0].owner.as_str(), queue[0].waiting_ms), ("bob", 2_000)); // As if nothing had been.
-    assert_eq!(story.tick(60_000).leavings_of(BOB), [(60_000, Cause::WaitTimeout)]);
+    assert_eq!(story.tick(60_000).wait_ends_of(BOB), [(60_000, Cause::WaitTimeout)]);
 }
 
 #[test]
@@ -315,7 +315,7 @@ fn an_unclaimed_grant_of_a_wait_that_is_over_leaves_nothing_behind() {
     story.releases(50, release(ALICE, "db"));
     let fence = story.so_far().grant_to(BOB).fence;
     story.leader_does(100, unclaim("db", fence)).unwrap();
-    assert_eq!(story.so_far().leavings_of(BOB), [(100, Cause::WaitTimeout)]);
+    assert_eq!(story.so_far().wait_ends_of(BOB), [(100, Cause::WaitTimeout)]);
     assert_eq!((story.holder("db"), story.table.is_busy()), (None, false));
 }
 

@@ -2,16 +2,16 @@
 
 use holdfast_core::{Answer, Cause, Fence, Outcome, QUEUE_LEN_MAX, Rejection};
 
-use crate::deed::{ALICE, BOB, CAROL, DAVE, Deed, abandon, acquire, release, renew};
+use crate::action::{ALICE, Action, BOB, CAROL, DAVE, abandon, acquire, release, renew};
 use crate::story::Story;
 
 /// The n-th of many who wait, through one of three nodes.
-fn waiter(n: u64) -> Deed {
+fn waiter(n: u64) -> Action {
     let who = [ALICE, BOB, CAROL][(n % 3) as usize];
     acquire(who, "db").owner(&format!("w{n}")).token(&format!("waiter {n}")).wait_ms(600_000)
 }
 
-fn release_of_waiter(n: u64) -> Deed {
+fn release_of_waiter(n: u64) -> Action {
     release(ALICE, "db").token(&format!("waiter {n}"))
 }
 
@@ -113,7 +113,7 @@ fn those_who_gave_up_never_hold_the_lock_and_hold_nobody_up() {
     story.refuses(0, acquire(DAVE, "db"));
     story.queues(0, acquire(DAVE, "db").token("patient").owner("erin").wait_ms(50_000));
     story.abandons(500, abandon(CAROL, "db"));
-    assert_eq!(story.tick(1_000).leavings_of(BOB), [(1_000, Cause::WaitTimeout)]);
+    assert_eq!(story.tick(1_000).wait_ends_of(BOB), [(1_000, Cause::WaitTimeout)]);
     assert_eq!(story.queue("db"), ["erin"]);
     story.releases(5_000, release(ALICE, "db"));
     assert_eq!(story.holder("db").as_deref(), Some("erin"));
@@ -148,8 +148,8 @@ fn a_wait_lasts_as_long_as_was_asked_for_however_often_the_lock_changes_hands() 
         story.releases((n + 1) * 200, release_of_waiter(n));
     }
     assert_eq!(story.queue("db").last().map(String::as_str), Some("dave"));
-    assert!(story.tick(29_999).leavings_of(DAVE).is_empty());
-    assert_eq!(story.tick(30_000).leavings_of(DAVE), [(30_000, Cause::WaitTimeout)]);
+    assert!(story.tick(29_999).wait_ends_of(DAVE).is_empty());
+    assert_eq!(story.tick(30_000).wait_ends_of(DAVE), [(30_000, Cause::WaitTimeout)]);
 }
 
 #[test]
@@ -176,8 +176,8 @@ fn a_repeated_wait_is_set_anew_longer_or_shorter_and_keeps_its_place() {
     assert_eq!(story.queues(5_000, acquire(BOB, "db").wait_ms(10_000)), 1);
     assert_eq!(story.queues(6_000, acquire(CAROL, "db").wait_ms(1_000)), 2);
     let then = story.tick(20_000);
-    assert_eq!(then.leavings_of(BOB), [(15_000, Cause::WaitTimeout)]);
-    assert_eq!(then.leavings_of(CAROL), [(7_000, Cause::WaitTimeout)]);
+    assert_eq!(then.wait_ends_of(BOB), [(15_000, Cause::WaitTimeout)]);
+    assert_eq!(then.wait_ends_of(CAROL), [(7_000, Cause::WaitTimeout)]);
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn a_repeat_that_does_not_wait_gives_up_the_place() {
     let rejection = story.refuses(1, acquire(BOB, "db"));
     assert!(matches!(rejection, Rejection::Held { queue_length: 1, .. }), "{rejection:?}");
     assert_eq!(story.queue("db"), ["carol"]);
-    assert_eq!(story.so_far().leavings_of(BOB), [(1, Cause::WaitTimeout)]);
+    assert_eq!(story.so_far().wait_ends_of(BOB), [(1, Cause::WaitTimeout)]);
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn a_release_takes_an_attempt_out_of_the_queue_and_the_others_move_up() {
         story.queues(0, acquire(who, "db").wait_ms(10_000));
     }
     assert_eq!(story.releases(1, release(CAROL, "db")), None);
-    assert_eq!(story.so_far().leavings_of(CAROL), [(1, Cause::Released)]);
+    assert_eq!(story.so_far().wait_ends_of(CAROL), [(1, Cause::Released)]);
     assert_eq!(story.queue("db"), ["bob", "dave"]);
     assert_eq!(story.queues(2, acquire(DAVE, "db").wait_ms(10_000)), 2);
 }
@@ -237,7 +237,7 @@ fn a_lease_that_is_over_before_the_wait_lets_the_waiter_in() {
     story.queues(0, acquire(BOB, "db").wait_ms(499));
     story.queues(0, acquire(CAROL, "db").wait_ms(501));
     let then = story.leap(1_000);
-    assert_eq!(then.leavings_of(BOB), [(1_000, Cause::WaitTimeout)]);
+    assert_eq!(then.wait_ends_of(BOB), [(1_000, Cause::WaitTimeout)]);
     assert_eq!(then.grants(), [("carol", "db")]);
 }
 

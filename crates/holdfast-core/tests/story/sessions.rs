@@ -4,7 +4,7 @@ use holdfast_core::{
     Answer, Cause, Op, Rejection, SESSION_LEN_MAX, SessionId, SessionRef, Standing, TOMBSTONE_TTL_MS,
 };
 
-use crate::deed::{
+use crate::action::{
     ALICE, BOB, CAROL, DAVE, abandon, acquire, end_session, open_session, release, renew, renew_session,
     session_key, unclaim,
 };
@@ -41,13 +41,13 @@ fn one_renewal_keeps_everything_that_the_session_holds_and_waits_for() {
 fn a_session_that_is_over_frees_all_that_it_holds_and_ends_all_its_waits_at_one_moment() {
     let (mut story, id) = alice_keeps_three();
     story.queues(0, acquire(CAROL, "a").wait_ms(60_000));
-    let happened = story.tick(1_000);
-    assert_eq!(happened.leavings_of(ALICE), [(1_000, Cause::SessionExpired)]);
-    let endings: Vec<_> = happened.endings_of(ALICE).iter().map(|(at, _, cause)| (*at, *cause)).collect();
+    let event_log = story.tick(1_000);
+    assert_eq!(event_log.wait_ends_of(ALICE), [(1_000, Cause::SessionExpired)]);
+    let endings: Vec<_> = event_log.hold_ends_of(ALICE).iter().map(|(at, _, cause)| (*at, *cause)).collect();
     assert_eq!(endings, [(1_000, Cause::SessionExpired); 2]);
     assert_eq!((story.holder("a").as_deref(), story.holder("b")), (Some("carol"), None));
     assert_eq!(story.session(id), None);
-    assert_eq!(story.tick(200_000).endings_of(ALICE), []);
+    assert_eq!(story.tick(200_000).hold_ends_of(ALICE), []);
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn ending_a_session_frees_everything_in_one_entry_and_says_how_much_however_ofte
             Ok(Answer::SessionEnded { released: 2 })
         );
     }
-    assert_eq!(story.so_far().leavings_of(ALICE), [(500, Cause::SessionEnded)]);
+    assert_eq!(story.so_far().wait_ends_of(ALICE), [(500, Cause::SessionEnded)]);
     assert_eq!(story.so_far().grant_to(CAROL).at_ms, 500);
     assert_eq!(story.holder("a"), None);
 }
@@ -89,8 +89,8 @@ fn a_waiter_whose_session_is_over_is_not_granted_what_was_free_before() {
         story.queues(0, acquire(ALICE, lock).session(alice).wait_ms(60_000));
         story.queues(0, acquire(DAVE, lock).wait_ms(60_000));
     }
-    let happened = story.leap(1_500);
-    assert_eq!(happened.leavings_of(ALICE), [(1_500, Cause::SessionExpired); 2]);
+    let event_log = story.leap(1_500);
+    assert_eq!(event_log.wait_ends_of(ALICE), [(1_500, Cause::SessionExpired); 2]);
     story.tick(2_000);
     assert_eq!(story.so_far().grants().iter().filter(|(owner, _)| *owner == "alice").count(), 0);
     assert_eq!(
@@ -175,7 +175,7 @@ fn a_hold_of_a_session_is_not_renewed_by_itself_and_is_released_by_itself() {
     assert_eq!(story.kept_by(id), (vec!["b".into()], vec![]));
     story.tick(1_000);
     assert_eq!(
-        story.so_far().endings_of(ALICE).last().map(|(at, _, cause)| (*at, *cause)),
+        story.so_far().hold_ends_of(ALICE).last().map(|(at, _, cause)| (*at, *cause)),
         Some((1_000, Cause::SessionExpired))
     );
 }
@@ -209,7 +209,7 @@ fn a_waiter_of_a_session_gets_the_lock_for_as_long_as_the_session_lives() {
     story.releases(300, release(BOB, "busy"));
     assert_eq!(story.kept_by(id), (vec!["a".into(), "b".into(), "busy".into()], vec![]));
     assert_eq!(story.grants(400, acquire(ALICE, "busy").session(id)).expires_in_ms, 600);
-    assert_eq!(story.tick(1_000).endings_of(ALICE).len(), 3);
+    assert_eq!(story.tick(1_000).hold_ends_of(ALICE).len(), 3);
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn a_grant_in_a_session_that_nobody_claims_goes_back_to_its_place_in_the_session
     story.kill(1);
     story.leader_does(200, unclaim("busy", fence)).unwrap();
     assert_eq!(story.kept_by(id), (vec!["a".into(), "b".into()], vec!["busy".into()]));
-    assert_eq!(story.tick(1_000).leavings_of(ALICE), [(1_000, Cause::SessionExpired)]);
+    assert_eq!(story.tick(1_000).wait_ends_of(ALICE), [(1_000, Cause::SessionExpired)]);
     assert_eq!(story.lock("busy").queue_length, 0);
 }
 

@@ -2,7 +2,7 @@
 
 use holdfast_core::{Answer, Cause, Rejection};
 
-use crate::deed::{ALICE, BOB, CAROL, DAVE, acquire, release, renew, set_limit, unclaim};
+use crate::action::{ALICE, BOB, CAROL, DAVE, acquire, release, renew, set_limit, unclaim};
 use crate::story::Story;
 
 #[test]
@@ -13,7 +13,7 @@ fn readers_hold_a_lock_together_each_with_a_fence_and_a_lease_of_its_own() {
     assert!(bob.fence > alice.fence);
     assert_eq!(story.holders("db"), ["alice", "bob"]);
     assert!(matches!(story.refuses(0, acquire(CAROL, "db")), Rejection::Held { .. }));
-    assert_eq!(story.tick(1_000).endings_of(ALICE), [(1_000, alice.fence, Cause::Expired)]);
+    assert_eq!(story.tick(1_000).hold_ends_of(ALICE), [(1_000, alice.fence, Cause::Expired)]);
     assert_eq!(story.renews(1_000, renew(BOB, "db")).fence, bob.fence);
     assert_eq!(story.holders("db"), ["bob"]);
     assert_eq!(story.releases(1_000, release(BOB, "db")), Some(bob.fence));
@@ -39,7 +39,7 @@ fn a_waiting_writer_keeps_later_readers_out_and_they_come_in_together_after_it()
 fn readers_behind_a_writer_that_gives_up_come_in_at_once() {
     let gives_up: [fn(&mut Story); 3] = [
         |story| assert_eq!(story.releases(10, release(BOB, "db")), None),
-        |story| story.abandons(10, crate::deed::abandon(BOB, "db")),
+        |story| story.abandons(10, crate::action::abandon(BOB, "db")),
         |story| drop(story.tick(500)),
     ];
     for give_up in gives_up {
@@ -134,7 +134,7 @@ fn a_limit_that_is_lowered_takes_nothing_from_holders_and_ends_waits_for_more_th
     story.queues(0, acquire(BOB, "pool").permits(3, 3).wait_ms(60_000));
     story.queues(0, acquire(CAROL, "pool").permits(1, 3).wait_ms(60_000));
     story.leader_does(1, set_limit("pool", 2)).unwrap();
-    assert_eq!(story.so_far().leavings_of(BOB), [(1, Cause::LimitChanged)]);
+    assert_eq!(story.so_far().wait_ends_of(BOB), [(1, Cause::LimitChanged)]);
     assert_eq!((story.holders("pool"), story.queue("pool")), (vec!["alice".into()], vec!["carol".into()]));
     story.releases(2, release(ALICE, "pool"));
     assert_eq!(story.holders("pool"), ["carol"]);
@@ -174,6 +174,6 @@ fn a_grant_that_is_taken_back_does_not_wait_for_more_than_a_lowered_limit() {
     let fence = story.so_far().grant_to(BOB).fence;
     story.leader_does(2, set_limit("pool", 2)).unwrap();
     story.leader_does(3, unclaim("pool", fence)).unwrap();
-    assert_eq!(story.so_far().leavings_of(BOB), [(3, Cause::LimitChanged)]);
+    assert_eq!(story.so_far().wait_ends_of(BOB), [(3, Cause::LimitChanged)]);
     assert_eq!(story.holders("pool"), ["carol"]);
 }

@@ -5,7 +5,7 @@ use holdfast_core::{
     TOMBSTONE_TTL_MS, VersionRange,
 };
 
-use crate::deed::{
+use crate::action::{
     ALICE, BOB, CAROL, DAVE, acquire, end_session, open_session, release, renew, renew_session,
 };
 use crate::story::Story;

@@ -7,16 +7,16 @@ use holdfast_core::{
     LockView, NodeId, Op, Origin, Outcome, Rejection, SessionDetail, SessionGrant, SessionId, Standing,
 };
 
-use crate::deed::Deed;
-use crate::happened::Happened;
-use crate::many_deed::ManyDeed;
+use crate::action::Action;
+use crate::event_log::EventLog;
+use crate::many_action::ManyAction;
 
-/// How often a living node vouches for those who wait at it.
-const VOUCH_EVERY_MS: u64 = 500;
+/// How often a living node sends heartbeats for those who wait at it.
+const HEARTBEAT_EVERY_MS: u64 = 500;
 
 /// Nodes 1 to 3, their leader's clock, and the table.
 ///
-/// The leader speaks at every deadline, as it has to, and living nodes vouch for their waiters. Every command goes
+/// The leader speaks at every deadline, as it has to, and living nodes send heartbeats for their waiters. Every command goes
 /// through its encoding, and the numbers of events and grants are checked throughout.
 pub(crate) struct Story {
     pub(crate) table: LockTable,
@@ -26,7 +26,7 @@ pub(crate) struct Story {
     starts: BTreeMap<NodeId, u32>,
     calls: u32,
     last_origins: BTreeMap<AttemptKey, Origin>,
-    happened: Happened,
+    event_log: EventLog,
 }
 
 impl Default for Story {
@@ -39,35 +39,35 @@ impl Default for Story {
             starts: nodes,
             calls: 0,
             last_origins: BTreeMap::new(),
-            happened: Happened::default(),
+            event_log: EventLog::default(),
         }
     }
 }
 
 impl Story {
     /// Somebody does something, and the rules say what comes of it.
-    pub(crate) fn does(&mut self, at_ms: u64, deed: &Deed) -> Outcome {
+    pub(crate) fn does(&mut self, at_ms: u64, action: &Action) -> Outcome {
         self.pass_until(at_ms);
-        let op = self.op(deed);
+        let op = self.op(action);
         self.entry(at_ms, vec![op]).remove(0)
     }
 
     /// Somebody does something to many locks.
-    pub(crate) fn does_many(&mut self, at_ms: u64, deed: &ManyDeed) -> Outcome {
+    pub(crate) fn does_many(&mut self, at_ms: u64, action: &ManyAction) -> Outcome {
         self.pass_until(at_ms);
         self.calls += 1;
-        let node = NodeId(deed.node());
+        let node = NodeId(action.node());
         let origin = Origin { node, boot: self.starts[&node], call: self.calls };
-        if deed.is_acquire() {
-            self.last_origins.extend(deed.keys().into_iter().map(|key| (key, origin)));
+        if action.is_acquire() {
+            self.last_origins.extend(action.keys().into_iter().map(|key| (key, origin)));
         }
-        self.entry(at_ms, vec![deed.op(origin)]).remove(0)
+        self.entry(at_ms, vec![action.op(origin)]).remove(0)
     }
 
     /// Several people do something in the same entry.
-    pub(crate) fn do_together(&mut self, at_ms: u64, deeds: &[Deed]) -> Vec<Outcome> {
+    pub(crate) fn do_together(&mut self, at_ms: u64, actions: &[Action]) -> Vec<Outcome> {
         self.pass_until(at_ms);
-        let ops = deeds.iter().map(|deed| self.op(deed)).collect();
+        let ops = actions.iter().map(|action| self.op(action)).collect();
         self.entry(at_ms, ops)
     }
 
@@ -79,34 +79,34 @@ impl Story {
 
     /// An acquire that is granted at once.
     #[track_caller]
-    pub(crate) fn grants(&mut self, at_ms: u64, deed: Deed) -> Grant {
-        match self.does(at_ms, &deed) {
+    pub(crate) fn grants(&mut self, at_ms: u64, action: Action) -> Grant {
+        match self.does(at_ms, &action) {
             Ok(Answer::Granted(grant)) => grant,
-            other => panic!("not granted: {other:?}\n{deed:?}"),
+            other => panic!("not granted: {other:?}\n{action:?}"),
         }
     }
 
     /// A renewal that is accepted.
     #[track_caller]
-    pub(crate) fn renews(&mut self, at_ms: u64, deed: Deed) -> Grant {
-        self.grants(at_ms, deed)
+    pub(crate) fn renews(&mut self, at_ms: u64, action: Action) -> Grant {
+        self.grants(at_ms, action)
     }
 
     /// An acquire that is queued: its place, from 1.
     #[track_caller]
-    pub(crate) fn queues(&mut self, at_ms: u64, deed: Deed) -> u64 {
-        match self.does(at_ms, &deed) {
+    pub(crate) fn queues(&mut self, at_ms: u64, action: Action) -> u64 {
+        match self.does(at_ms, &action) {
             Ok(Answer::Queued { place }) => place,
-            other => panic!("not queued: {other:?}\n{deed:?}"),
+            other => panic!("not queued: {other:?}\n{action:?}"),
         }
     }
 
     /// A release that is accepted: the fence of the hold, none for a place in the queue.
     #[track_caller]
-    pub(crate) fn releases(&mut self, at_ms: u64, deed: Deed) -> Option<Fence> {
-        match self.does(at_ms, &deed) {
+    pub(crate) fn releases(&mut self, at_ms: u64, action: Action) -> Option<Fence> {
+        match self.does(at_ms, &action) {
             Ok(Answer::Released { fence }) => fence,
-            other => panic!("not released: {other:?}\n{deed:?}"),
+            other => panic!("not released: {other:?}\n{action:?}"),
         }
     }
 
@@ -133,38 +133,38 @@ impl Story {
 
     /// Anything that is refused.
     #[track_caller]
-    pub(crate) fn refuses(&mut self, at_ms: u64, deed: Deed) -> Rejection {
-        match self.does(at_ms, &deed) {
+    pub(crate) fn refuses(&mut self, at_ms: u64, action: Action) -> Rejection {
+        match self.does(at_ms, &action) {
             Err(rejection) => rejection,
-            other => panic!("not refused: {other:?}\n{deed:?}"),
+            other => panic!("not refused: {other:?}\n{action:?}"),
         }
     }
 
     /// A client hangs up. There is nobody to be told of the outcome.
-    pub(crate) fn abandons(&mut self, at_ms: u64, deed: Deed) {
-        assert_eq!(self.does(at_ms, &deed), Ok(Answer::Done));
+    pub(crate) fn abandons(&mut self, at_ms: u64, action: Action) {
+        assert_eq!(self.does(at_ms, &action), Ok(Answer::Done));
     }
 
     /// Time passes: what happens until then?
-    pub(crate) fn tick(&mut self, at_ms: u64) -> Happened {
-        let before = self.happened.0.len();
+    pub(crate) fn tick(&mut self, at_ms: u64) -> EventLog {
+        let before = self.event_log.0.len();
         self.pass_until(at_ms);
-        Happened(self.happened.0[before..].to_vec())
+        EventLog(self.event_log.0[before..].to_vec())
     }
 
     /// The leader was silent until then, and so were the nodes: one entry brings it all.
-    pub(crate) fn leap(&mut self, at_ms: u64) -> Happened {
-        let before = self.happened.0.len();
+    pub(crate) fn leap(&mut self, at_ms: u64) -> EventLog {
+        let before = self.event_log.0.len();
         self.entry(at_ms, Vec::new());
-        Happened(self.happened.0[before..].to_vec())
+        EventLog(self.event_log.0[before..].to_vec())
     }
 
     /// Everything that has happened so far.
-    pub(crate) fn so_far(&self) -> &Happened {
-        &self.happened
+    pub(crate) fn so_far(&self) -> &EventLog {
+        &self.event_log
     }
 
-    /// A node dies: it vouches for nobody any more.
+    /// A node dies: it sends heartbeats for nobody any more.
     pub(crate) fn kill(&mut self, node: u64) {
         self.living.remove(&NodeId(node)).expect("a living node");
     }
@@ -182,8 +182,8 @@ impl Story {
     }
 
     /// The call that the last command was made by.
-    pub(crate) fn last_call_of(&self, deed: &Deed) -> Origin {
-        self.last_origins[&deed.key()]
+    pub(crate) fn last_call_of(&self, action: &Action) -> Origin {
+        self.last_origins[&action.key()]
     }
 
     /// The lock as readers see it now.
@@ -214,17 +214,17 @@ impl Story {
         self.lock(name).queue.iter().map(|waiter| waiter.owner.to_string()).collect()
     }
 
-    pub(crate) fn standing(&self, deed: &Deed, lock: &str) -> Standing {
-        self.table.standing(&LockName::new(lock).unwrap(), &deed.key())
+    pub(crate) fn standing(&self, action: &Action, lock: &str) -> Standing {
+        self.table.standing(&LockName::new(lock).unwrap(), &action.key())
     }
 
-    fn op(&mut self, deed: &Deed) -> Op {
+    fn op(&mut self, action: &Action) -> Op {
         self.calls += 1;
-        let boot = self.starts[&deed.node()];
-        let origin = Origin { node: deed.node(), boot, call: self.calls };
-        let op = deed.op(origin, &self.last_origins);
-        if deed.is_acquire() {
-            self.last_origins.insert(deed.key(), origin);
+        let boot = self.starts[&action.node()];
+        let origin = Origin { node: action.node(), boot, call: self.calls };
+        let op = action.op(origin, &self.last_origins);
+        if action.is_acquire() {
+            self.last_origins.insert(action.key(), origin);
         }
         op
     }
@@ -234,13 +234,13 @@ impl Story {
         while self.now_ms < at_ms {
             let due = self.table.next_due().map_or(at_ms, |due| due.0);
             let (_, waiting) = self.table.counts();
-            let vouch = if waiting > 0 { self.now_ms + VOUCH_EVERY_MS } else { at_ms };
-            let vouches = self
+            let node_heartbeat = if waiting > 0 { self.now_ms + HEARTBEAT_EVERY_MS } else { at_ms };
+            let heartbeats = self
                 .living
                 .iter()
                 .map(|(node, boot)| Op::NodeHeartbeat { node: *node, boot: *boot })
                 .collect();
-            self.entry(at_ms.min(due).min(vouch), vouches);
+            self.entry(at_ms.min(due).min(node_heartbeat), heartbeats);
         }
     }
 
@@ -248,17 +248,17 @@ impl Story {
         self.now_ms = self.now_ms.max(now_ms);
         let mut encoder = BatchEncoder::new(ClusterTime(now_ms));
         ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
-        let group = Batch::decode(&encoder.finish()).unwrap();
-        assert_eq!(group.ops, ops);
+        let batch = Batch::decode(&encoder.finish()).unwrap();
+        assert_eq!(batch.ops, ops);
         let seq = self.table.seq();
-        let applied = self.table.apply(&group);
+        let applied = self.table.apply(&batch);
         let numbers: Vec<_> = applied.events.iter().map(|event| event.seq).collect();
         assert_eq!(
             numbers,
             (seq + 1..=self.table.seq()).collect::<Vec<_>>(),
             "events are numbered one by one"
         );
-        self.happened.0.extend(applied.events.into_iter().map(|event| (self.now_ms, event)));
+        self.event_log.0.extend(applied.events.into_iter().map(|event| (self.now_ms, event)));
         applied.outcomes
     }
 }

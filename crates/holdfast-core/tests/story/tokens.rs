@@ -2,7 +2,7 @@
 
 use holdfast_core::{Cause, Rejection, Standing, TOMBSTONE_TTL_MS};
 
-use crate::deed::{ALICE, BOB, CAROL, Deed, abandon, acquire, release, renew};
+use crate::action::{ALICE, Action, BOB, CAROL, abandon, acquire, release, renew};
 use crate::story::Story;
 
 #[test]
@@ -12,7 +12,7 @@ fn a_repeated_acquire_gets_the_same_grant_and_the_whole_ttl_again() {
     let again = story.grants(4_000, acquire(ALICE, "db").ttl_ms(10_000).metadata(r#"{"job":7}"#).through(2));
     assert_eq!(again, first);
     assert!(story.tick(13_999).is_nothing());
-    assert_eq!(story.tick(14_000).endings_of(ALICE).len(), 1);
+    assert_eq!(story.tick(14_000).hold_ends_of(ALICE).len(), 1);
 }
 
 #[test]
@@ -126,8 +126,11 @@ fn a_repeat_may_name_the_first_ttl_or_the_one_of_the_last_renewal() {
 
 #[test]
 fn a_token_in_use_with_other_parameters_is_a_conflict_and_changes_nothing() {
-    let changed: [fn(Deed) -> Deed; 3] =
-        [|deed| deed.owner("mallory"), |deed| deed.ttl_ms(29_999), |deed| deed.metadata(r#"{"a":1}"#)];
+    let changed: [fn(Action) -> Action; 3] = [
+        |action| action.owner("mallory"),
+        |action| action.ttl_ms(29_999),
+        |action| action.metadata(r#"{"a":1}"#),
+    ];
     for change in changed {
         let mut story = Story::default();
         story.grants(0, acquire(ALICE, "db"));
@@ -135,7 +138,7 @@ fn a_token_in_use_with_other_parameters_is_a_conflict_and_changes_nothing() {
         assert_eq!(story.refuses(5_000, change(acquire(ALICE, "db"))), Rejection::TokenConflict);
         assert_eq!(story.refuses(5_000, change(acquire(BOB, "db").wait_ms(9_000))), Rejection::TokenConflict);
         assert_eq!(story.lock("db").holders[0].expires_in_ms, 25_000);
-        assert_eq!(story.tick(9_000).leavings_of(BOB).len(), 1);
+        assert_eq!(story.tick(9_000).wait_ends_of(BOB).len(), 1);
     }
 }
 
@@ -175,7 +178,7 @@ fn releasing_again_is_a_success_that_touches_nobody() {
     story.grants(3, acquire(BOB, "db"));
     assert_eq!(story.releases(4, release(ALICE, "db")), Some(fence));
     assert_eq!(story.holder("db").as_deref(), Some("bob"));
-    assert_eq!(story.so_far().endings_of(ALICE).len(), 1);
+    assert_eq!(story.so_far().hold_ends_of(ALICE).len(), 1);
 }
 
 /// Whatever somebody knows of a hold, be it its owner or its fence: only its token ends it.

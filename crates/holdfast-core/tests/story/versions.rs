@@ -2,7 +2,7 @@
 
 use holdfast_core::{Answer, ClusterVersion, Op};
 
-use crate::deed::{ALICE, BOB, acquire, release};
+use crate::action::{ALICE, BOB, acquire, release};
 use crate::story::Story;
 
 fn raise(to: u16) -> Op {

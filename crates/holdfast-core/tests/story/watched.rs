@@ -2,7 +2,7 @@
 
 use holdfast_core::{Batch, EVENTS_KEPT, Event, Fence, LockName, Op, SnapshotReader};
 
-use crate::deed::{ALICE, BOB, acquire, release};
+use crate::action::{ALICE, BOB, acquire, release};
 use crate::story::Story;
 
 fn numbers<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<u64> {
@@ -12,11 +12,11 @@ fn numbers<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<u64> {
 /// So many grants and releases, a hundred to an entry.
 fn busy(story: &mut Story, rounds: usize) {
     for round in 0..rounds as u64 {
-        let deeds: Vec<_> =
+        let actions: Vec<_> =
             (0..50).map(|n| n.to_string()).flat_map(|n| [acquire(ALICE, &n), release(ALICE, &n)]).collect();
         // The token of a released attempt is spent: another one for each round.
-        let deeds: Vec<_> = deeds.into_iter().map(|deed| deed.token(&round.to_string())).collect();
-        story.do_together(round, &deeds);
+        let actions: Vec<_> = actions.into_iter().map(|action| action.token(&round.to_string())).collect();
+        story.do_together(round, &actions);
     }
 }
 
@@ -50,12 +50,12 @@ fn of_an_entry_in_which_more_happens_than_is_kept_the_last_events_stay() {
     let mut story = Story::default();
     busy(&mut story, 1);
     let names = (0..EVENTS_KEPT / 2 + 10).map(|n| n.to_string());
-    let deeds: Vec<_> = names.flat_map(|n| [acquire(BOB, &n), release(BOB, &n)]).collect();
-    story.do_together(1, &deeds);
+    let actions: Vec<_> = names.flat_map(|n| [acquire(BOB, &n), release(BOB, &n)]).collect();
+    story.do_together(1, &actions);
     let history = story.table.event_history();
     let last = history.seq();
     let first = last - EVENTS_KEPT as u64;
-    assert_eq!(last, 100 + deeds.len() as u64);
+    assert_eq!(last, 100 + actions.len() as u64);
     assert!(history.after(first - 1).is_none());
     assert_eq!(numbers(history.after(first).unwrap()), Vec::from_iter(first + 1..=last));
 }
@@ -91,6 +91,6 @@ fn what_the_clock_on_the_wall_showed_is_told_with_a_past_moment() {
     story.leader_does(1_000, Op::TellWallClock { unix_ms: 1_700_000_000_000 }).unwrap();
     story.tick(5_000);
     assert_eq!(story.table.wall_clock(holdfast_core::ClusterTime(4_000)), Some(1_700_000_003_000));
-    let group = Batch { now: story.table.now(), ops: Vec::new() };
-    assert_eq!(story.table.apply(&group).events, []);
+    let batch = Batch { now: story.table.now(), ops: Vec::new() };
+    assert_eq!(story.table.apply(&batch).events, []);
 }

@@ -1,0 +1,4 @@
+//! The input and the output of the state machine.
+
+pub(crate) mod op;
+pub(crate) mod outcome;

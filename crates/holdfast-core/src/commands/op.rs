@@ -1,0 +1,295 @@
+//! The commands of the replicated log.
+
+use serde::{Deserialize, Serialize};
+
+use crate::events::event::Intervention;
+use crate::time::hold_options::HoldOptions;
+use crate::time::units::{ClusterTime, Ttl, Wait};
+use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};
+use crate::values::lock_list::{Item, LockList, Place};
+use crate::values::share::{Limit, Share};
+use crate::values::text::{LockName, Metadata, Owner};
+use crate::values::version::ClusterVersion;
+
+/// A command. The order of the variants is the encoding: append, never insert or reorder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Op {
+    /// Take the lock if it is free; else wait, if the attempt waits.
+    Acquire(Acquire),
+    /// Set what is left of the lease to the TTL.
+    Renew {
+        /// The lock.
+        lock: LockName,
+        /// The attempt that holds it.
+        key: AttemptKey,
+        /// A new TTL; none keeps the one in force.
+        ttl: Option<Ttl>,
+    },
+    /// Free the lock, or give up the wait: of this attempt only.
+    Release {
+        /// The lock.
+        lock: LockName,
+        /// The attempt.
+        key: AttemptKey,
+    },
+    /// The client of this call disconnected before the answer: give up its wait or its hold.
+    Abandon {
+        /// The lock.
+        lock: LockName,
+        /// The attempt.
+        key: AttemptKey,
+        /// The call. The attempt stays while it has another call.
+        origin: Origin,
+    },
+    /// Nobody has claimed this grant from the queue: the attempt goes back to its place, and its node counts as absent.
+    ///
+    /// Only the leader that made the grant may propose this, in the same term, before it has confirmed the grant. It
+    /// is rejected if the grant was delivered in the meantime.
+    Unclaim {
+        /// The lock.
+        lock: LockName,
+        /// The grant.
+        fence: Fence,
+    },
+    /// Keep all waiters of this node present.
+    NodeHeartbeat {
+        /// The node.
+        node: NodeId,
+        /// The node's boot count.
+        boot: u32,
+    },
+    /// This node uses this data folder, for ever.
+    Register {
+        /// The node.
+        node: NodeId,
+        /// Its folder.
+        storage: StorageId,
+    },
+    /// The cluster has this identity, unless it has one already.
+    Found {
+        /// The identity.
+        cluster: ClusterId,
+    },
+    /// Like [`Op::Acquire`], but not all of the lock.
+    AcquireShare(Acquire, Share),
+    /// Change the number of permits of a lock that has a limit.
+    SetLimit {
+        /// The lock.
+        lock: LockName,
+        /// The new limit.
+        limit: Limit,
+    },
+    /// Replace the holder's metadata.
+    Proclaim {
+        /// The lock.
+        lock: LockName,
+        /// The attempt that holds it.
+        key: AttemptKey,
+        /// The new metadata.
+        metadata: Metadata,
+    },
+    /// Pass the lock from its holder to a chosen waiter, ahead of the queue.
+    HandOver {
+        /// The lock.
+        lock: LockName,
+        /// The attempt that holds it.
+        key: AttemptKey,
+        /// The first present waiter with this label gets the lock.
+        to: Owner,
+    },
+    /// Take all of these locks if they are free; else wait for all of them, if the attempt waits.
+    AcquireMany(AcquireMany),
+    /// Like [`Op::Renew`], of many locks.
+    RenewMany {
+        /// The attempt at several locks.
+        key: AttemptKey,
+        /// Which of them; none: all that it holds.
+        named: Option<LockList<Place>>,
+        /// A new TTL; none keeps those in force.
+        ttl: Option<Ttl>,
+    },
+    /// Like [`Op::Release`], of many locks.
+    ReleaseMany {
+        /// The attempt at several locks.
+        key: AttemptKey,
+        /// Which of them; none: all that it holds or waits for.
+        named: Option<LockList<Place>>,
+    },
+    /// Like [`Op::AcquireShare`], but the session's lease replaces the attempt's TTL.
+    AcquireInSession(Acquire, Share, SessionRef),
+    /// Open a session, or find the one that this key has opened.
+    OpenSession {
+        /// Which one; repeating it is safe.
+        key: SessionKey,
+        /// Public label.
+        owner: Owner,
+        /// How long it lives without renewal.
+        ttl: Ttl,
+    },
+    /// Set what is left of the session to its TTL.
+    RenewSession(SessionRef),
+    /// Free all that the session holds and give up all that it waits for.
+    EndSession(SessionRef),
+    /// An operator ends a hold.
+    ForceRelease {
+        /// The lock.
+        lock: LockName,
+        /// Only this grant.
+        fence: Fence,
+        /// Who, and why.
+        by: Intervention,
+    },
+    /// An operator removes an owner's waiters from the queue.
+    ForceLeave {
+        /// The lock.
+        lock: LockName,
+        /// All of this owner's attempts that wait.
+        owner: Owner,
+        /// Who, and why.
+        by: Intervention,
+    },
+    /// Record the leader's wall clock. It is used for display only.
+    TellWallClock {
+        /// In milliseconds since 1970.
+        unix_ms: u64,
+    },
+    /// Like [`Op::AcquireShare`] or [`Op::AcquireInSession`], with options.
+    AcquireWithOptions(Box<AcquireWithOptions>),
+    /// Like [`Op::Release`], and the holder has done what it took the lock for.
+    ReleaseDone {
+        /// The lock.
+        lock: LockName,
+        /// The attempt.
+        key: AttemptKey,
+    },
+    /// From here on the cluster is at this version, if it was at an older one: every member speaks it.
+    RaiseVersion {
+        /// Which one.
+        to: ClusterVersion,
+    },
+    /// The wall clock of a reseeded cluster's first leader, which bounds how long the old cluster may have run. It
+    /// applies before the rest of its batch. Only the first one has an effect.
+    Reopen {
+        /// In milliseconds since 1970.
+        unix_ms: u64,
+    },
+    /// Nothing: it only stands for what a later version may bring.
+    #[cfg(feature = "next-version")]
+    Mark,
+}
+
+/// An attempt that asks for more than a TTL.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcquireWithOptions {
+    /// The attempt. A session replaces its TTL.
+    pub acquire: Acquire,
+    /// How much of the lock.
+    pub share: Share,
+    /// The session that keeps the hold, if any.
+    pub session: Option<SessionRef>,
+    /// The options.
+    pub options: HoldOptions,
+}
+
+/// A session's id, with the proof that the client owns it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SessionRef {
+    /// Its number.
+    pub id: SessionId,
+    /// The hash of the token that was shown.
+    pub key: SessionKey,
+}
+
+/// One attempt to acquire a lock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Acquire {
+    /// The lock.
+    pub lock: LockName,
+    /// Which attempt; repeating it is safe.
+    pub key: AttemptKey,
+    /// Public label.
+    pub owner: Owner,
+    /// The TTL of the lease.
+    pub ttl: Ttl,
+    /// How long to wait in the queue, from the moment the leader took the request.
+    pub wait: Wait,
+    /// The holder's metadata.
+    pub metadata: Metadata,
+    /// Where the client is connected.
+    pub origin: Origin,
+}
+
+/// One attempt to acquire many locks, all or none.
+///
+/// To abandon it, or to take back its grant, its first lock is named.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcquireMany {
+    /// Which attempt; repeating it is safe. Another key than those it has at its locks.
+    pub key: AttemptKey,
+    /// The locks.
+    pub items: LockList<Item>,
+    /// Public label.
+    pub owner: Owner,
+    /// The TTL of the leases.
+    pub ttl: Ttl,
+    /// How long to wait in the queues, from the moment the leader took the request.
+    pub wait: Wait,
+    /// Where the client is connected.
+    pub origin: Origin,
+}
+
+/// One entry of the replicated log: what to do, and when the leader took it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Batch {
+    /// The leader's cluster time. Replicas never read a clock of their own.
+    pub now: ClusterTime,
+    /// In this order.
+    pub ops: Vec<Op>,
+}
+
+impl Op {
+    /// The cluster version that introduced the command. The command must not enter the log before it.
+    ///
+    /// A new variant of a type inside a command needs its version here, too.
+    pub fn since(&self) -> ClusterVersion {
+        match self {
+            Self::Acquire(_)
+            | Self::Renew { .. }
+            | Self::Release { .. }
+            | Self::Abandon { .. }
+            | Self::Unclaim { .. }
+            | Self::NodeHeartbeat { .. }
+            | Self::Register { .. }
+            | Self::Found { .. }
+            | Self::AcquireShare(..)
+            | Self::SetLimit { .. }
+            | Self::Proclaim { .. }
+            | Self::HandOver { .. }
+            | Self::AcquireMany(_)
+            | Self::RenewMany { .. }
+            | Self::ReleaseMany { .. }
+            | Self::AcquireInSession(..)
+            | Self::OpenSession { .. }
+            | Self::RenewSession(_)
+            | Self::EndSession(_)
+            | Self::ForceRelease { .. }
+            | Self::ForceLeave { .. }
+            | Self::TellWallClock { .. }
+            | Self::AcquireWithOptions(_)
+            | Self::ReleaseDone { .. }
+            | Self::RaiseVersion { .. }
+            | Self::Reopen { .. } => ClusterVersion::FIRST,
+            #[cfg(feature = "next-version")]
+            Self::Mark => ClusterVersion::NEXT,
+        }
+    }
+}
+
+/// Whether a releasing holder has completed its run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Run {
+    /// The run may be incomplete, so another attempt may make it.
+    Open,
+    /// It is done.
+    Done,
+}

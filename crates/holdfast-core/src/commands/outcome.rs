@@ -1,0 +1,237 @@
+//! The results of commands.
+
+use serde::{Deserialize, Serialize};
+
+use crate::time::units::Ttl;
+use crate::values::ids::{Fence, SessionId};
+use crate::values::text::{LockName, Metadata, Owner};
+
+/// Accepted or rejected: both are decided by the rules, the same on every replica.
+pub type Outcome = Result<Answer, Rejection>;
+
+/// A hold, as reported to its holder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Grant {
+    /// The grant's fence.
+    pub fence: Fence,
+    /// The holder's label.
+    pub owner: Owner,
+    /// The current TTL.
+    pub ttl: Ttl,
+    /// What is left of the lease, in milliseconds.
+    pub expires_in_ms: u64,
+    /// The holder's metadata.
+    pub metadata: Metadata,
+    /// Milliseconds until the maximum hold ends; none if there is no maximum.
+    pub max_left_ms: Option<u64>,
+}
+
+/// A session, as reported to its owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SessionGrant {
+    /// The session's number.
+    pub id: SessionId,
+    /// Its public label.
+    pub owner: Owner,
+    /// The current TTL.
+    pub ttl: Ttl,
+    /// What is left of it, in milliseconds.
+    pub expires_in_ms: u64,
+}
+
+/// The command was accepted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Answer {
+    /// The attempt holds the lock.
+    Granted(Grant),
+    /// The attempt waits; `place` 1 is the next in turn.
+    Queued {
+        /// How many are in front of it, itself included.
+        place: u64,
+    },
+    /// The attempt holds nothing and waits for nothing (any more).
+    Released {
+        /// None for an attempt that was only queued.
+        fence: Option<Fence>,
+    },
+    /// The command has no result.
+    Done,
+    /// The attempt holds all of these locks.
+    GrantedMany(ManyGrant),
+    /// The attempt holds none of these locks and waits for none of them (any more).
+    ReleasedMany {
+        /// The locks with their fences; none for one that was only waited for.
+        fences: Vec<(LockName, Option<Fence>)>,
+    },
+    /// The session lives.
+    Session(SessionGrant),
+    /// The session has ended.
+    SessionEnded {
+        /// How many locks it held.
+        released: u64,
+    },
+    /// An operator removed waiters from the queue.
+    Left {
+        /// How many; 0 for a repeated command.
+        count: u64,
+    },
+    /// The attempt is over, or will be.
+    ReleasedWithOptions {
+        /// The fence of its hold.
+        fence: Fence,
+        /// Milliseconds until the minimum hold ends and the lock is free.
+        effective_in_ms: u64,
+        /// Whether it counts as the run that was completed in its period.
+        is_done: bool,
+    },
+}
+
+impl Answer {
+    /// Whether an operator's command had been carried out before, by a try whose answer was lost or by another
+    /// operator.
+    pub fn is_of_repetition(&self) -> bool {
+        *self == Self::Left { count: 0 }
+    }
+}
+
+/// The holds of an attempt at several locks, as reported to their holder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ManyGrant {
+    /// The locks with the numbers of their grants, in the order in which they were named.
+    pub fences: Vec<(LockName, Fence)>,
+    /// The shortest in force.
+    pub ttl: Ttl,
+    /// What is left of the lease that is over first, in milliseconds.
+    pub expires_in_ms: u64,
+}
+
+/// The holder that blocks an attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HolderSummary {
+    /// The holder's label.
+    pub owner: Owner,
+    /// The holder's fence.
+    pub fence: Fence,
+    /// What is left of its lease, in milliseconds.
+    pub expires_in_ms: u64,
+}
+
+/// The rules refused the command. No lock has changed, except that a waiter which repeats its call without a wait
+/// leaves the queue.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Rejection {
+    /// The lock is busy, and the attempt does not wait.
+    #[error("the lock is held")]
+    Held {
+        /// The first holder. None if the lock is reserved for a waiter that needs other locks as well.
+        holder: Option<HolderSummary>,
+        /// How many wait.
+        queue_length: u64,
+    },
+    /// This attempt's lease was over.
+    #[error("the lease of this token is over")]
+    LeaseExpired,
+    /// This attempt was released.
+    #[error("the hold of this token was released")]
+    LeaseReleased,
+    /// An operator ended this attempt's hold.
+    #[error("the hold of this token was ended by an operator")]
+    LeaseForced,
+    /// This attempt does not hold the lock and nothing is known of it.
+    #[error("this token does not hold the lock")]
+    NotHolder,
+    /// The token is in use with another owner, TTL or metadata.
+    #[error("this token is in use with other parameters")]
+    TokenConflict,
+    /// The lock's queue has no room.
+    #[error("the queue of the lock is full")]
+    QueueFull,
+    /// The fence counter has reached its maximum.
+    #[error("the cluster has no fences left")]
+    FencesExhausted,
+    /// The node's number is in use with another data folder.
+    #[error("this node id belongs to another data folder")]
+    ForeignStorage,
+    /// The lock is in use with another limit, or without one.
+    #[error("the lock is in use {}", in_use(.limit))]
+    LimitConflict {
+        /// In force; none if the lock is in use and counts no permits.
+        limit: Option<u32>,
+    },
+    /// There is no limit to change: nobody who counts permits holds the lock or waits for it.
+    #[error("nobody holds the lock or waits for it with a limit")]
+    NoLimit,
+    /// This attempt handed its lock over.
+    #[error("the holder of this token has handed the lock over")]
+    HandedOver,
+    /// There is nobody to hand over to; the holder keeps what it has.
+    #[error("no attempt of that owner waits for the lock with its client there")]
+    NoSuchCandidate,
+    /// The wait would close a cycle of waits.
+    #[error("the wait would close a cycle of waits")]
+    Deadlock {
+        /// The requested lock, then the lock that its holder waits for, and so on. The requester holds the last one.
+        cycle: Vec<LockName>,
+    },
+    /// A rejection that concerns one of several locks.
+    #[error("{why}: {lock:?}")]
+    Of {
+        /// The lock.
+        lock: LockName,
+        /// The rejection.
+        why: Box<Rejection>,
+    },
+    /// The session was over or was ended.
+    #[error("the session is over")]
+    SessionExpired,
+    /// Nothing is known of the session.
+    #[error("there is no such session")]
+    SessionNotFound,
+    /// The session has another token.
+    #[error("the session has another token")]
+    SessionNotYours,
+    /// The session has reached its limit of holds and waits.
+    #[error("the session has no room")]
+    SessionFull,
+    /// Nobody of that label waits for the lock.
+    #[error("nobody of that owner waits for the lock")]
+    NoSuchWaiter,
+    /// After a holder was lost, nobody is granted the lock for a while, and the attempt does not wait.
+    #[error("the lock is in the delay that a lost holder had asked for")]
+    Delayed {
+        /// The first remaining holder.
+        holder: Option<HolderSummary>,
+        /// How many wait.
+        queue_length: u64,
+        /// What is left of the delay, in milliseconds.
+        delay_ms: u64,
+    },
+    /// In this period the run was completed.
+    #[error(
+        "it was done already, {done_ms_ago} ms ago by {owner:?} with fence {fence}; the next run is due in {next_in_ms} ms"
+    )]
+    AlreadyDone {
+        /// Who did it.
+        owner: Owner,
+        /// The grant's fence.
+        fence: Fence,
+        /// When the period is over, in milliseconds.
+        next_in_ms: u64,
+        /// When its holder said that it was done, in milliseconds.
+        done_ms_ago: u64,
+    },
+}
+
+fn in_use(limit: &Option<u32>) -> String {
+    match limit {
+        Some(limit) => format!("with a limit of {limit}: name the same"),
+        None => "without a limit: leave `limit` out, or use another name".to_owned(),
+    }
+}
+
+impl Rejection {
+    /// Attributes the rejection to one of several locks.
+    pub(crate) fn at(self, lock: &LockName) -> Self {
+        Self::Of { lock: lock.clone(), why: Box::new(self) }
+    }
+}

@@ -1,0 +1,102 @@
+//! Why a hold or a wait ended.
+
+use serde::{Deserialize, Serialize};
+
+/// Why a hold or a wait came to its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Cause {
+    /// The holder released it, or a waiter gave up its attempt.
+    Released,
+    /// The lease was over.
+    Expired,
+    /// An operator ended it.
+    Forced,
+    /// The client hung up before it was told of its grant, or while it waited.
+    Abandoned,
+    /// The wait was over.
+    WaitTimeout,
+    /// The client's node did not answer for a grant from the queue.
+    Unclaimed,
+    /// The lock's limit was changed to less than the attempt waited for.
+    LimitChanged,
+    /// The holder handed the lock over to somebody who waited for it.
+    HandedOver,
+    /// The session that kept it was over.
+    SessionExpired,
+    /// The session that kept it was ended.
+    SessionEnded,
+    /// Somebody else has completed the run that the attempt waited to make.
+    AlreadyDone,
+}
+
+impl Cause {
+    /// All of them.
+    pub const ALL: [Self; 11] = [
+        Self::Released,
+        Self::Expired,
+        Self::Forced,
+        Self::Abandoned,
+        Self::WaitTimeout,
+        Self::Unclaimed,
+        Self::LimitChanged,
+        Self::HandedOver,
+        Self::SessionExpired,
+        Self::SessionEnded,
+        Self::AlreadyDone,
+    ];
+
+    /// The name in the API, in logs and in metrics.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Released => "released",
+            Self::Expired => "expired",
+            Self::Forced => "forced",
+            Self::Abandoned => "abandoned",
+            Self::WaitTimeout => "wait_timeout",
+            Self::Unclaimed => "unclaimed",
+            Self::LimitChanged => "limit_changed",
+            Self::HandedOver => "handed_over",
+            Self::SessionExpired => "session_expired",
+            Self::SessionEnded => "session_ended",
+            Self::AlreadyDone => "already_done",
+        }
+    }
+
+    /// Whether a hold can end that way.
+    pub fn ends_holds(self) -> bool {
+        match self {
+            Self::Released | Self::Expired | Self::Forced | Self::Abandoned | Self::Unclaimed => true,
+            Self::HandedOver | Self::SessionExpired | Self::SessionEnded => true,
+            Self::WaitTimeout | Self::LimitChanged | Self::AlreadyDone => false,
+        }
+    }
+
+    /// Whether a wait can end that way.
+    pub fn ends_waits(self) -> bool {
+        match self {
+            Self::Released | Self::Forced | Self::Abandoned | Self::WaitTimeout | Self::LimitChanged => true,
+            Self::SessionExpired | Self::SessionEnded | Self::AlreadyDone => true,
+            Self::Expired | Self::Unclaimed | Self::HandedOver => false,
+        }
+    }
+
+    /// Whether a wait that ends this way leaves a tombstone.
+    pub(crate) fn leaves_waiter_tombstone(self) -> bool {
+        matches!(self, Self::Released | Self::Forced | Self::SessionExpired | Self::SessionEnded)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_list_of_causes_is_complete_and_in_their_order() {
+        let decoded = |at: usize| postcard::from_bytes::<Cause>(&[u8::try_from(at).expect("there are few")]);
+        for (at, cause) in Cause::ALL.into_iter().enumerate() {
+            assert_eq!((decoded(at), cause as usize), (Ok(cause), at));
+        }
+        assert!(decoded(Cause::ALL.len()).is_err(), "there are more causes");
+        assert!(Cause::ALL.into_iter().all(|cause| cause.ends_holds() || cause.ends_waits()));
+    }
+}

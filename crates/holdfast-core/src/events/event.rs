@@ -1,0 +1,158 @@
+//! Events: the changes of locks, in order, for waiters and watchers.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::events::cause::Cause;
+use crate::time::units::{ClusterTime, Ttl};
+use crate::values::ids::{AttemptKey, Fence, Origin};
+use crate::values::share::Share;
+use crate::values::text::{LockName, Metadata, Owner, Reason};
+
+/// One change of one lock, numbered by one replicated counter.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Event {
+    /// The same on every replica; goes up by one with each event.
+    pub seq: u64,
+    /// When it happened.
+    pub at: ClusterTime,
+    /// The lock.
+    pub lock: LockName,
+    /// Whose attempt it concerns.
+    pub owner: Owner,
+    /// Which attempt it concerns. Never shown to anyone.
+    pub key: AttemptKey,
+    /// The call that just queued or was granted; none if the attempt may have several calls.
+    pub origin: Option<Origin>,
+    /// How much of the lock it holds, held or waits for.
+    pub share: Share,
+    /// What happened to it.
+    pub what: EventKind,
+    /// Set if an operator caused the event.
+    pub by: Option<Arc<Intervention>>,
+}
+
+impl Event {
+    /// The event's name in event streams.
+    pub fn kind(&self) -> &'static str {
+        match &self.what {
+            EventKind::Queued => "queued",
+            EventKind::Left(_) => "left",
+            EventKind::Acquired { .. } => "acquired",
+            EventKind::Changed { .. } => "changed",
+            EventKind::Ended { cause, .. } => match cause {
+                Cause::Expired | Cause::SessionExpired => "expired",
+                Cause::Forced => "forced",
+                Cause::HandedOver => "handed_over",
+                _ => "released",
+            },
+        }
+    }
+
+    /// Why something ended; none where nothing did.
+    pub fn cause(&self) -> Option<Cause> {
+        match &self.what {
+            EventKind::Left(cause) | EventKind::Ended { cause, .. } => Some(*cause),
+            EventKind::Queued | EventKind::Acquired { .. } | EventKind::Changed { .. } => None,
+        }
+    }
+
+    /// How long a new hold had waited; none where there is none, or it did not wait.
+    pub fn waited_ms(&self) -> Option<u64> {
+        match self.what {
+            EventKind::Acquired { waited_ms, .. } => waited_ms,
+            EventKind::Queued | EventKind::Left(_) | EventKind::Ended { .. } | EventKind::Changed { .. } => {
+                None
+            }
+        }
+    }
+
+    /// The hold's fence; none for an event about a wait.
+    pub fn fence(&self) -> Option<Fence> {
+        match &self.what {
+            EventKind::Acquired { fence, .. }
+            | EventKind::Ended { fence, .. }
+            | EventKind::Changed { fence, .. } => Some(*fence),
+            EventKind::Queued | EventKind::Left(_) => None,
+        }
+    }
+}
+
+impl EventKind {
+    /// How the event changes the numbers of holders and waiters.
+    pub fn change(&self) -> Change {
+        let (holders, waiters) = match self {
+            Self::Queued => (0, 1),
+            Self::Left(_) => (0, -1),
+            Self::Acquired { waited_ms: None, .. } => (1, 0),
+            Self::Acquired { waited_ms: Some(_), .. } => (1, -1),
+            Self::Ended { cause: Cause::Unclaimed, .. } => (-1, 1),
+            Self::Ended { .. } => (-1, 0),
+            Self::Changed { .. } => (0, 0),
+        };
+        Change { holders, waiters }
+    }
+}
+
+/// The change of a lock's numbers of holders and waiters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// Added to the holders.
+    pub holders: i64,
+    /// Added to those who wait.
+    pub waiters: i64,
+}
+
+/// The operator and the reason of a forced end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Intervention {
+    /// Who.
+    pub by: Owner,
+    /// Why.
+    pub reason: Reason,
+}
+
+/// What can happen to an attempt. The order of the variants is the encoding: append, never insert or reorder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventKind {
+    /// It took its place in the queue.
+    Queued,
+    /// It left the queue without a grant.
+    Left(Cause),
+    /// It got the lock.
+    Acquired {
+        /// The grant's fence.
+        fence: Fence,
+        /// The current TTL.
+        ttl: Ttl,
+        /// What is left of the lease, in milliseconds: the TTL, or what is left of the session.
+        expires_in_ms: u64,
+        /// The holder's metadata.
+        metadata: Metadata,
+        /// Whether the node must claim the grant before it answers the client. Of several locks granted together,
+        /// only the first is claimed.
+        from_queue: bool,
+        /// As in [`crate::Grant`].
+        max_left_ms: Option<u64>,
+        /// How long it had waited in the queue, in milliseconds of cluster time; none if it did not wait. After
+        /// [`Cause::Unclaimed`], since the attempt took its place.
+        waited_ms: Option<u64>,
+    },
+    /// Its hold ended. After [`Cause::Unclaimed`] the attempt is back in the queue, at its place.
+    Ended {
+        /// The grant's fence.
+        fence: Fence,
+        /// How it ended.
+        cause: Cause,
+        /// How long it had been held, in milliseconds of cluster time.
+        held_ms: u64,
+    },
+    /// Its holder replaced the metadata.
+    Changed {
+        /// The grant's fence.
+        fence: Fence,
+        /// The new metadata.
+        metadata: Metadata,
+    },
+}

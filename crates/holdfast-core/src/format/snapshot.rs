@@ -1,0 +1,443 @@
+//! The whole table as bytes, and back.
+//!
+//! A snapshot is a stream of records, each a length (u32, little endian) and a postcard-encoded [`Record`]; the first
+//! is the header. The stream may be cut into pieces anywhere.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use imbl::{OrdMap, Vector};
+use serde::{Deserialize, Serialize};
+use triomphe::Arc;
+
+use crate::events::event::Event;
+use crate::events::history::EventHistory;
+use crate::locks::cooldown::CooldownTimers;
+use crate::locks::lock::Lock;
+use crate::locks::many::{Many, ManyIndex};
+use crate::locks::presence::Nodes;
+use crate::locks::tombstone::{Tombstone, Tombstones};
+use crate::locks::wait_index::Waits;
+use crate::planted::{Bug, planted};
+use crate::sessions::registry::Sessions;
+use crate::sessions::session::{EndedSession, Session};
+use crate::table::LockTable;
+use crate::time::timers::Timers;
+use crate::time::units::ClusterTime;
+use crate::time::wall_clock::WallClock;
+use crate::values::ids::{AttemptKey, ClusterId, SessionId};
+use crate::values::text::LockName;
+use crate::values::version::{ClusterVersion, VersionRange};
+
+/// A piece is handed out once it has this many bytes.
+const PIECE_LEN: usize = 256 * 1024;
+/// No record is longer: a lock with a full queue of the longest labels and metadata.
+const RECORD_LEN_MAX: usize = 512 * 1024 * 1024;
+
+/// The order of the variants is the encoding: append, never insert or reorder.
+#[derive(Debug, Serialize, Deserialize)]
+enum Record {
+    Header(Header),
+    Lock(LockName, Arc<Lock>),
+    Tombstone(AttemptKey, Tombstone),
+    Many(AttemptKey, Arc<Many>),
+    Session(SessionId, Session),
+    EndedSession(SessionId, EndedSession),
+    Event(Event),
+    /// See [`LockTable::reopens_since`]; most tables have none.
+    ReopensSince(u64),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Header {
+    /// The cluster version, which determines the format of the stream.
+    version: ClusterVersion,
+    now: ClusterTime,
+    cluster: Option<ClusterId>,
+    fence: u64,
+    ticket: u64,
+    seq: u64,
+    nodes: Nodes,
+    /// How many records of each kind follow, so that a stream that lacks its end is found out.
+    locks: u64,
+    tombstones: u64,
+    many: u64,
+    sessions: u64,
+    ended_sessions: u64,
+    events: u64,
+    wall_clock: WallClock,
+}
+
+/// Why a snapshot cannot be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SnapshotError {
+    /// This program does not speak the snapshot's cluster version.
+    #[error("the snapshot is of a cluster at version {found}, this program speaks {speaks}")]
+    Version {
+        /// The snapshot's version.
+        found: ClusterVersion,
+        /// The versions of this program.
+        speaks: VersionRange,
+    },
+    /// Not what this program writes.
+    #[error("the snapshot is malformed")]
+    Malformed,
+    /// The stream ended early.
+    #[error("the snapshot is incomplete")]
+    Incomplete,
+}
+
+/// What comes next in the stream.
+#[derive(Clone, Debug)]
+enum Position {
+    Header,
+    LocksAfter(Option<LockName>),
+    EndingsAfter(Option<AttemptKey>),
+    ManyAfter(Option<AttemptKey>),
+    SessionsAfter(Option<SessionId>),
+    EndedSessionsAfter(Option<SessionId>),
+    /// How many of them are written.
+    EventsFrom(usize),
+    ReopensSince,
+    End,
+}
+
+/// An immutable copy of the table that is encoded piece by piece.
+///
+/// Making one costs the same for a million locks as for none: it shares its memory with the table.
+#[derive(Clone, Debug)]
+pub struct SnapshotView {
+    header: Header,
+    locks: OrdMap<LockName, Arc<Lock>>,
+    tombstones: OrdMap<AttemptKey, Tombstone>,
+    many: OrdMap<AttemptKey, Arc<Many>>,
+    sessions: OrdMap<SessionId, Session>,
+    ended_sessions: OrdMap<SessionId, EndedSession>,
+    events: Vector<Event>,
+    reopens_since: Option<u64>,
+    position: Position,
+}
+
+impl SnapshotView {
+    /// The next piece of the stream; none after the last.
+    pub fn next_piece(&mut self) -> Option<Vec<u8>> {
+        let mut piece = Vec::new();
+        while piece.len() < PIECE_LEN && !matches!(self.position, Position::End) {
+            self.position = self.write_at_position(&mut piece);
+        }
+        (!piece.is_empty()).then_some(piece)
+    }
+
+    /// A hash of the whole state: equal on every replica that has applied the same log (FNV-1a, 64 bits).
+    pub fn digest(mut self) -> u64 {
+        let mut hash = 0xcbf2_9ce4_8422_2325_u64;
+        while let Some(piece) = self.next_piece() {
+            hash = piece
+                .iter()
+                .fold(hash, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3));
+        }
+        hash
+    }
+
+    /// Writes records of one kind until the piece is full or there are no more, and returns where it goes on.
+    fn write_at_position(&self, piece: &mut Vec<u8>) -> Position {
+        match &self.position {
+            Position::Header => {
+                write_record(piece, &Record::Header(self.header.clone()));
+                Position::LocksAfter(None)
+            }
+            Position::LocksAfter(last) => match write_after(piece, &self.locks, last, Record::Lock) {
+                Some(last) => Position::LocksAfter(Some(last)),
+                None => Position::EndingsAfter(None),
+            },
+            Position::EndingsAfter(last) => {
+                match write_after(piece, &self.tombstones, last, Record::Tombstone) {
+                    Some(last) => Position::EndingsAfter(Some(last)),
+                    None => Position::ManyAfter(None),
+                }
+            }
+            Position::ManyAfter(last) => match write_after(piece, &self.many, last, Record::Many) {
+                Some(last) => Position::ManyAfter(Some(last)),
+                None => Position::SessionsAfter(None),
+            },
+            Position::SessionsAfter(last) => {
+                match write_after(piece, &self.sessions, last, Record::Session) {
+                    Some(last) => Position::SessionsAfter(Some(last)),
+                    None => Position::EndedSessionsAfter(None),
+                }
+            }
+            Position::EndedSessionsAfter(last) => {
+                match write_after(piece, &self.ended_sessions, last, Record::EndedSession) {
+                    Some(last) => Position::EndedSessionsAfter(Some(last)),
+                    None => Position::EventsFrom(0),
+                }
+            }
+            Position::EventsFrom(at) => match self.events.get(*at) {
+                Some(event) => {
+                    write_record(piece, &Record::Event(event.clone()));
+                    Position::EventsFrom(at + 1)
+                }
+                None => Position::ReopensSince,
+            },
+            Position::ReopensSince => {
+                if let Some(unix_ms) = self.reopens_since {
+                    write_record(piece, &Record::ReopensSince(unix_ms));
+                }
+                Position::End
+            }
+            Position::End => Position::End,
+        }
+    }
+}
+
+/// Writes what comes after `last` until the piece is full; returns the last key written then, or none at the end.
+fn write_after<K: Ord + Clone, V: Clone>(
+    piece: &mut Vec<u8>,
+    map: &OrdMap<K, V>,
+    last: &Option<K>,
+    record: impl Fn(K, V) -> Record,
+) -> Option<K> {
+    let from = last.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+    for (key, value) in map.range::<(Bound<&K>, Bound<&K>), K>((from, Bound::Unbounded)) {
+        write_record(piece, &record(key.clone(), value.clone()));
+        if piece.len() >= PIECE_LEN {
+            return Some(key.clone());
+        }
+    }
+    None
+}
+
+fn write_record(piece: &mut Vec<u8>, record: &Record) {
+    let start = piece.len();
+    piece.extend_from_slice(&[0; 4]);
+    let taken = std::mem::take(piece);
+    *piece = postcard::to_extend(record, taken).expect("records contain nothing that postcard cannot encode");
+    let len = u32::try_from(piece.len() - start - 4).expect("a record is shorter than RECORD_LEN_MAX");
+    piece[start..start + 4].copy_from_slice(&len.to_le_bytes());
+}
+
+/// Builds a table from a stream of pieces, cut in any way.
+#[derive(Debug, Default)]
+pub struct SnapshotReader {
+    speaks: VersionRange,
+    buffer: Vec<u8>,
+    header: Option<Header>,
+    locks: OrdMap<LockName, Arc<Lock>>,
+    tombstones: OrdMap<AttemptKey, Tombstone>,
+    many: OrdMap<AttemptKey, Arc<Many>>,
+    sessions: OrdMap<SessionId, Session>,
+    ended_sessions: OrdMap<SessionId, EndedSession>,
+    events: Vector<Event>,
+    reopens_since: Option<u64>,
+}
+
+impl SnapshotReader {
+    /// A reader that accepts these cluster versions. The default accepts those of this program.
+    pub fn speaking(speaks: VersionRange) -> Self {
+        Self { speaks, ..Self::default() }
+    }
+
+    /// Reads the cluster version from the first bytes of a snapshot; none if they are not a header.
+    pub fn version_of(begin: &[u8]) -> Option<ClusterVersion> {
+        version_of_header(begin.get(4..)?)
+    }
+
+    /// Takes the next piece.
+    pub fn push(&mut self, piece: &[u8]) -> Result<(), SnapshotError> {
+        let mut buffer = std::mem::take(&mut self.buffer);
+        buffer.extend_from_slice(piece);
+        let mut rest = buffer.as_slice();
+        while let Some((len, body)) = rest.split_first_chunk::<4>() {
+            let len = u32::from_le_bytes(*len) as usize;
+            if len > RECORD_LEN_MAX {
+                return Err(SnapshotError::Malformed);
+            }
+            let Some((record, tail)) = body.split_at_checked(len) else { break };
+            self.take(record)?;
+            rest = tail;
+        }
+        let taken = buffer.len() - rest.len();
+        buffer.drain(..taken);
+        self.buffer = buffer;
+        Ok(())
+    }
+
+    fn take(&mut self, record: &[u8]) -> Result<(), SnapshotError> {
+        if self.header.is_none() {
+            self.header = Some(read_header(record, self.speaks)?);
+            return Ok(());
+        }
+        match decode(record)? {
+            Record::Header(_) => return Err(SnapshotError::Malformed),
+            Record::Lock(_, lock) if !lock.is_in_order() => return Err(SnapshotError::Malformed),
+            Record::Lock(name, lock) => drop(self.locks.insert(name, lock)),
+            Record::Tombstone(key, tombstone) => drop(self.tombstones.insert(key, tombstone)),
+            Record::Many(key, many) => drop(self.many.insert(key, many)),
+            Record::Session(id, session) => drop(self.sessions.insert(id, session)),
+            Record::EndedSession(id, ended) => drop(self.ended_sessions.insert(id, ended)),
+            Record::Event(event) => self.events.push_back(event),
+            Record::ReopensSince(unix_ms) => self.reopens_since = Some(unix_ms),
+        }
+        Ok(())
+    }
+
+    /// The table, once every piece was taken.
+    pub fn finish(self) -> Result<LockTable, SnapshotError> {
+        let header = self.header.ok_or(SnapshotError::Incomplete)?;
+        let complete = self.buffer.is_empty()
+            && self.locks.len() as u64 == header.locks
+            && self.tombstones.len() as u64 == header.tombstones
+            && self.many.len() as u64 == header.many
+            && self.sessions.len() as u64 == header.sessions
+            && self.ended_sessions.len() as u64 == header.ended_sessions
+            && self.events.len() as u64 == header.events;
+        if !complete {
+            return Err(SnapshotError::Incomplete);
+        }
+        let (tombstones, many) = (Tombstones::restore(self.tombstones), ManyIndex::restore(self.many));
+        let mut sessions = Sessions::restore(self.sessions, self.ended_sessions);
+        let are_known = self.locks.iter().all(|(name, lock)| sessions.restore_contents(name, lock));
+        if !are_known || !many.is_of(&self.locks) {
+            return Err(SnapshotError::Malformed);
+        }
+        let history = EventHistory::restore(self.events, header.seq).ok_or(SnapshotError::Malformed)?;
+        let reopens_since = self.reopens_since;
+        Ok(LockTable {
+            history,
+            reopens_since,
+            ..LockTable::restore(header, self.locks, tombstones, many, sessions)
+        })
+    }
+}
+
+/// Checks the version first, because the rest of the header depends on it.
+fn read_header(record: &[u8], speaks: VersionRange) -> Result<Header, SnapshotError> {
+    if let Some(found) = version_of_header(record).filter(|found| !speaks.contains(*found)) {
+        return Err(SnapshotError::Version { found, speaks });
+    }
+    match decode(record)? {
+        Record::Header(header) => Ok(header),
+        _ => Err(SnapshotError::Malformed),
+    }
+}
+
+/// The version has the same position in every format.
+fn version_of_header(record: &[u8]) -> Option<ClusterVersion> {
+    match postcard::take_from_bytes::<(u32, ClusterVersion)>(record) {
+        Ok(((0, version), _)) => Some(version),
+        _ => None,
+    }
+}
+
+fn decode(record: &[u8]) -> Result<Record, SnapshotError> {
+    match postcard::take_from_bytes(record) {
+        Ok((record, [])) => Ok(record),
+        _ => Err(SnapshotError::Malformed),
+    }
+}
+
+impl LockTable {
+    /// The table as it is now, for writing it out.
+    pub fn snapshot(&self) -> SnapshotView {
+        let header = Header {
+            version: self.version,
+            now: self.now,
+            cluster: self.cluster,
+            fence: if planted(Bug::FenceKeptInMemory) { self.highest_held() } else { self.fence },
+            ticket: self.ticket,
+            seq: self.seq,
+            nodes: self.nodes.clone(),
+            locks: self.locks.len() as u64,
+            tombstones: self.tombstones.map().len() as u64,
+            many: self.many.records().len() as u64,
+            sessions: self.sessions.live().len() as u64,
+            ended_sessions: self.sessions.ended_map().len() as u64,
+            events: self.history.kept().len() as u64,
+            wall_clock: self.wall_clock.clone(),
+        };
+        SnapshotView {
+            header,
+            locks: self.locks.clone(),
+            tombstones: self.tombstones.map().clone(),
+            many: self.many.records().clone(),
+            sessions: self.sessions.live().clone(),
+            ended_sessions: self.sessions.ended_map().clone(),
+            events: self.history.kept().clone(),
+            reopens_since: self.reopens_since,
+            position: Position::Header,
+        }
+    }
+
+    /// A hash of the whole replicated state: equal on every replica that has applied the same log.
+    ///
+    /// It takes about a second for a million locks; [`SnapshotView::digest`] needs the table for a moment only.
+    pub fn digest(&self) -> u64 {
+        self.snapshot().digest()
+    }
+
+    fn restore(
+        header: Header,
+        mut locks: OrdMap<LockName, Arc<Lock>>,
+        tombstones: Tombstones,
+        many: ManyIndex,
+        sessions: Sessions,
+    ) -> Self {
+        if planted(Bug::WaiterLostInSnapshot)
+            || planted(Bug::LimitLostInSnapshot)
+            || planted(Bug::PermitsLostInSnapshot)
+            || planted(Bug::DelayLostInSnapshot)
+            || planted(Bug::DoneLostInSnapshot)
+        {
+            locks = locks.iter().map(|(name, lock)| (name.clone(), Arc::new(lock.with_losses()))).collect();
+        }
+        let mut timers = Timers::default();
+        let mut waits = Waits::default();
+        let mut to_reindex = BTreeSet::new();
+        let mut deadlines = 0;
+        let mut cooldown = CooldownTimers::default();
+        for (name, lock) in &locks {
+            for hold in lock.holders.iter() {
+                if let Some(at) = hold.own_deadline() {
+                    timers.set(at, hold.ticket, name);
+                    deadlines += 1;
+                }
+            }
+            for waiter in lock.waiters() {
+                if many.has_timer_at(&waiter.key) {
+                    timers.set(waiter.waiting.until, waiter.ticket, name);
+                }
+                waits.insert(name, waiter, &many);
+            }
+            if let Some(of_lock) = &lock.extras.cooldown {
+                cooldown.restore(name, of_lock);
+            }
+            if lock.extras.queue.is_some() || lock.extras.cooldown.is_some() {
+                to_reindex.insert(name.clone());
+            }
+        }
+        for (id, session) in sessions.live() {
+            timers.set_session(session.span.deadline, *id);
+        }
+        let mut table = Self {
+            now: header.now,
+            cluster: header.cluster,
+            version: header.version,
+            fence: if planted(Bug::FenceResetBySnapshot) { 0 } else { header.fence },
+            ticket: header.ticket,
+            seq: header.seq,
+            locks,
+            tombstones,
+            nodes: header.nodes,
+            wall_clock: header.wall_clock,
+            sessions,
+            timers,
+            many,
+            waits,
+            deadlines,
+            cooldown,
+            ..Self::default()
+        };
+        to_reindex.iter().for_each(|name| table.reindex(name));
+        table
+    }
+}

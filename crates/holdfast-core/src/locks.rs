@@ -1,0 +1,13 @@
+//! The state of the locks: holds, queues, cooldowns and tombstones.
+
+pub(crate) mod boxed_extras;
+pub(crate) mod cooldown;
+pub(crate) mod hold;
+pub(crate) mod holders;
+pub(crate) mod lock;
+pub(crate) mod many;
+pub(crate) mod origins;
+pub(crate) mod presence;
+pub(crate) mod tombstone;
+pub(crate) mod wait_index;
+pub(crate) mod waiter;

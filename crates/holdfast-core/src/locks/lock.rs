@@ -1,0 +1,181 @@
+//! One lock: who holds it and who waits for it.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use crate::commands::outcome::Rejection;
+use crate::locks::boxed_extras::{BoxedExtras, Extras};
+use crate::locks::cooldown::{Cooldown, Done};
+use crate::locks::hold::Hold;
+use crate::locks::holders::Holders;
+use crate::locks::waiter::Waiter;
+use crate::planted::{Bug, planted};
+use crate::time::units::ClusterTime;
+use crate::values::ids::{AttemptKey, Ticket};
+use crate::values::share::Share;
+
+/// Most attempts that can wait for one lock.
+pub const QUEUE_LEN_MAX: usize = 100_000;
+
+/// A lock with holders, waiters or a cooldown. Other locks have no record.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lock {
+    pub(crate) holders: Holders,
+    pub(crate) extras: BoxedExtras<LockExtras>,
+}
+
+/// The rarely used fields of a lock.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LockExtras {
+    /// First come, first served: in the order of the tickets. None if nobody waits.
+    pub(crate) queue: Option<VecDeque<Waiter>>,
+    /// The number of permits, while the lock is used as a semaphore.
+    pub(crate) limit: Option<u32>,
+    pub(crate) cooldown: Option<Box<Cooldown>>,
+}
+
+impl Extras for LockExtras {
+    const NONE: &'static Self = &Self { queue: None, limit: None, cooldown: None };
+}
+
+impl Lock {
+    pub(crate) fn hold(&self, key: &AttemptKey) -> Option<&Hold> {
+        self.holders.iter().find(|hold| hold.key == *key)
+    }
+
+    pub(crate) fn hold_mut(&mut self, key: &AttemptKey) -> Option<&mut Hold> {
+        self.holders.iter_mut().find(|hold| hold.key == *key)
+    }
+
+    pub(crate) fn waiters(&self) -> impl Iterator<Item = &Waiter> {
+        self.extras.queue.as_ref().map(VecDeque::iter).unwrap_or_default()
+    }
+
+    pub(crate) fn waiters_mut(&mut self) -> impl Iterator<Item = &mut Waiter> {
+        self.extras.get_mut().into_iter().flat_map(|extras| extras.queue.iter_mut()).flatten()
+    }
+
+    pub(crate) fn waiter(&self, ticket: Ticket) -> Option<&Waiter> {
+        self.extras.queue.as_ref()?.get(self.place_of(ticket)?)
+    }
+
+    pub(crate) fn waiter_mut(&mut self, ticket: Ticket) -> Option<&mut Waiter> {
+        let at = self.place_of(ticket)?;
+        self.extras.get_mut()?.queue.as_mut()?.get_mut(at)
+    }
+
+    pub(crate) fn queue_len(&self) -> usize {
+        self.extras.queue.as_ref().map_or(0, |queue| queue.len())
+    }
+
+    /// Where a waiter stands in the queue, from 0.
+    pub(crate) fn place_of(&self, ticket: Ticket) -> Option<usize> {
+        self.extras.queue.as_ref()?.binary_search_by_key(&ticket, |waiter| waiter.ticket).ok()
+    }
+
+    /// Takes a waiter out of the queue; an empty queue takes no memory.
+    pub(crate) fn remove_waiter(&mut self, ticket: Ticket) -> Option<Waiter> {
+        let at = self.place_of(ticket)?;
+        self.extras.change(|extras| {
+            let waiter = extras.queue.as_mut()?.remove(at);
+            extras.queue.take_if(|queue| queue.is_empty());
+            waiter
+        })
+    }
+
+    /// Puts a waiter at the place that its ticket gives it.
+    pub(crate) fn enqueue(&mut self, waiter: Waiter) {
+        self.extras.change(|extras| {
+            let queue = extras.queue.get_or_insert_default();
+            let at = queue.partition_point(|other| other.ticket < waiter.ticket);
+            queue.insert(at, waiter);
+        });
+    }
+
+    /// The first attempt that names a limit sets it.
+    pub(crate) fn adopt_limit(&mut self, share: Share) {
+        if let (None, Some(limit)) = (self.extras.limit, share.limit()) {
+            self.extras.change(|extras| extras.limit = Some(limit));
+        }
+    }
+
+    /// Whether the queue is sorted by ticket, as the binary search requires.
+    pub(crate) fn is_in_order(&self) -> bool {
+        self.waiters().map(|waiter| waiter.ticket).is_sorted_by(|one, next| one < next)
+    }
+
+    /// Whether this share fits beside the current holders.
+    pub(crate) fn has_room_for(&self, share: Share) -> bool {
+        self.is_let_in_wrongly(share) || !self.is_delayed() && self.fits(share)
+    }
+
+    fn fits(&self, share: Share) -> bool {
+        match share {
+            Share::Exclusive => self.holders.is_empty(),
+            Share::Shared => self.holders.iter().all(|hold| hold.share == Share::Shared),
+            Share::Permits(permits) => {
+                // An unused lock takes the limit of the next attempt.
+                let limit = self.extras.limit.unwrap_or(permits.limit());
+                self.permits_out() + u64::from(permits.taken()) <= u64::from(limit)
+            }
+        }
+    }
+
+    /// Whether no share of any size fits.
+    pub(crate) fn is_full(&self) -> bool {
+        if planted(Bug::WritersShare) || planted(Bug::PermitsCountedByHolders) {
+            return false;
+        }
+        if self.is_delayed() {
+            return true;
+        }
+        match self.extras.limit {
+            Some(limit) => self.permits_out() >= u64::from(limit),
+            None => self.holders.iter().any(|hold| hold.share == Share::Exclusive),
+        }
+    }
+
+    /// How many permits are held.
+    pub(crate) fn permits_out(&self) -> u64 {
+        self.holders.iter().map(|hold| u64::from(hold.share.permits())).sum()
+    }
+
+    /// Rejects a share whose limit differs from that of the lock's current users.
+    pub(crate) fn check_limit(&self, share: Share) -> Result<(), Rejection> {
+        match self.extras.limit != share.limit() && !self.is_unused() {
+            true => Err(Rejection::LimitConflict { limit: self.extras.limit }),
+            false => Ok(()),
+        }
+    }
+
+    /// The only hold, if neither it nor the lock has extras.
+    pub(crate) fn sole_hold(&self) -> Option<&Hold> {
+        match &self.holders {
+            Holders::One(hold) if self.extras.is_none() && hold.extras.is_none() => Some(hold),
+            _ => None,
+        }
+    }
+
+    /// Whether the lock has no holder and no waiter.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.holders.is_empty() && self.extras.queue.is_none()
+    }
+
+    /// The end of the running delay.
+    pub(crate) fn delayed_until(&self) -> Option<ClusterTime> {
+        self.extras.cooldown.as_ref()?.delayed_until
+    }
+
+    pub(crate) fn is_delayed(&self) -> bool {
+        self.delayed_until().is_some()
+    }
+
+    pub(crate) fn done(&self) -> Option<&Done> {
+        self.extras.cooldown.as_ref()?.done.as_ref()
+    }
+
+    pub(crate) fn change_cooldown(&mut self, change: impl FnOnce(&mut Cooldown)) {
+        self.extras.change(|extras| change(extras.cooldown.get_or_insert_default()));
+    }
+}

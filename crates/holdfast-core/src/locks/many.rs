@@ -1,0 +1,96 @@
+//! The index of attempts at several locks.
+
+use std::collections::BTreeMap;
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+use triomphe::Arc;
+
+use crate::locks::lock::Lock;
+use crate::values::ids::AttemptKey;
+use crate::values::lock_list::Place;
+use crate::values::text::LockName;
+
+/// The locks that an attempt waits for, or those that it still holds: one at least.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Many {
+    pub(crate) places: Vec<Place>,
+}
+
+/// All attempts at many locks that wait or hold something.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ManyIndex {
+    records: OrdMap<AttemptKey, Arc<Many>>,
+    /// Maps an attempt's key at one lock to the key of the whole attempt. Derived.
+    of: BTreeMap<AttemptKey, AttemptKey>,
+}
+
+impl ManyIndex {
+    pub(crate) fn restore(records: OrdMap<AttemptKey, Arc<Many>>) -> Self {
+        let of = records.iter().flat_map(|(key, many)| many.places.iter().map(|place| (place.key, *key)));
+        Self { of: of.collect(), records }
+    }
+
+    pub(crate) fn records(&self) -> &OrdMap<AttemptKey, Arc<Many>> {
+        &self.records
+    }
+
+    /// Validates a snapshot: each attempt waits for all its locks or holds all of them, and no two share a place.
+    pub(crate) fn is_of(&self, locks: &OrdMap<LockName, Arc<Lock>>) -> bool {
+        let is_hold =
+            |place: &Place| locks.get(&place.lock).is_some_and(|lock| lock.hold(&place.key).is_some());
+        let is_wait = |place: &Place| {
+            locks.get(&place.lock).is_some_and(|lock| lock.waiters().any(|waiter| waiter.key == place.key))
+        };
+        let places = self.records.values().map(|many| many.places.len()).sum();
+        self.of.len() == places
+            && self.records.values().all(|many| {
+                !many.places.is_empty()
+                    && (many.places.iter().all(is_hold) || many.places.iter().all(is_wait))
+            })
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    pub(crate) fn get(&self, key: &AttemptKey) -> Option<&Arc<Many>> {
+        self.records.get(key)
+    }
+
+    /// The whole attempt, by its key at one of its locks.
+    pub(crate) fn of(&self, key: &AttemptKey) -> Option<&Arc<Many>> {
+        self.records.get(self.of.get(key)?)
+    }
+
+    /// Whether the wait's timer belongs to this place. Only an attempt's first place has one.
+    pub(crate) fn has_timer_at(&self, key: &AttemptKey) -> bool {
+        self.of(key).is_none_or(|many| many.places[0].key == *key)
+    }
+
+    pub(crate) fn insert(&mut self, key: AttemptKey, places: Vec<Place>) {
+        self.of.extend(places.iter().map(|place| (place.key, key)));
+        self.records.insert(key, Arc::new(Many { places }));
+    }
+
+    pub(crate) fn remove_whole(&mut self, key: &AttemptKey) -> Option<(AttemptKey, Arc<Many>)> {
+        let whole = *self.of.get(key)?;
+        let many = self.records.remove(&whole)?;
+        for place in &many.places {
+            self.of.remove(&place.key);
+        }
+        Some((whole, many))
+    }
+
+    /// Removes one place. Returns the attempt's key and its first remaining place.
+    pub(crate) fn remove_place(&mut self, key: &AttemptKey) -> Option<(AttemptKey, Option<Place>)> {
+        let whole = self.of.remove(key)?;
+        let many = Arc::make_mut(self.records.get_mut(&whole)?);
+        many.places.retain(|place| place.key != *key);
+        let first = many.places.first().cloned();
+        if first.is_none() {
+            self.records.remove(&whole);
+        }
+        Some((whole, first))
+    }
+}

@@ -1,0 +1,32 @@
+//! An attempt that waits for a lock.
+
+use serde::{Deserialize, Serialize};
+
+use crate::locks::origins::Origins;
+use crate::time::hold_options::HoldOptions;
+use crate::time::lease::LeaseRequest;
+use crate::time::units::ClusterTime;
+use crate::values::ids::{AttemptKey, Ticket};
+use crate::values::share::Share;
+use crate::values::text::{Metadata, Owner};
+
+/// An attempt that waits for a lock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Waiter {
+    pub(crate) ticket: Ticket,
+    pub(crate) key: AttemptKey,
+    pub(crate) owner: Owner,
+    pub(crate) requested: LeaseRequest,
+    pub(crate) waiting: Waiting,
+    pub(crate) share: Share,
+    pub(crate) origins: Origins,
+    pub(crate) metadata: Metadata,
+    pub(crate) options: Option<Box<HoldOptions>>,
+}
+
+/// From when until when an attempt waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Waiting {
+    pub(crate) since: ClusterTime,
+    pub(crate) until: ClusterTime,
+}

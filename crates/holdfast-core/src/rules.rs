@@ -1,0 +1,19 @@
+//! The rules: everything that changes the table. Start reading at `apply`.
+
+pub(crate) mod acquire;
+pub(crate) mod acquire_many;
+pub(crate) mod apply;
+pub(crate) mod cooldown;
+pub(crate) mod deadlock;
+pub(crate) mod election;
+pub(crate) mod force;
+pub(crate) mod hold_options;
+pub(crate) mod incremental;
+pub(crate) mod many;
+pub(crate) mod planted_bugs;
+pub(crate) mod queue;
+pub(crate) mod release;
+pub(crate) mod release_many;
+pub(crate) mod reseed;
+pub(crate) mod sessions;
+pub(crate) mod transitions;

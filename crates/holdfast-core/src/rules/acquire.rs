@@ -1,0 +1,277 @@
+//! Acquire and renew.
+
+use crate::commands::op::Acquire;
+use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::events::cause::Cause;
+use crate::locks::hold::{Hold, HoldExtras};
+use crate::locks::lock::{Lock, QUEUE_LEN_MAX};
+use crate::locks::origins::Origins;
+use crate::locks::wait_index::Party;
+use crate::locks::waiter::{Waiter, Waiting};
+use crate::planted::{Bug, planted};
+use crate::table::{Arrival, LockTable};
+use crate::time::hold_options::HoldOptions;
+use crate::time::lease::{Lease, LeaseRequest};
+use crate::time::units::Ttl;
+use crate::values::ids::{AttemptKey, Origin, Ticket};
+use crate::values::share::{Limit, Share};
+use crate::values::text::{LockName, Metadata, Owner};
+
+impl LockTable {
+    pub(crate) fn acquire(
+        &mut self,
+        attempt: &Acquire,
+        share: Share,
+        requested: LeaseRequest,
+        options: Option<HoldOptions>,
+    ) -> Outcome {
+        let lock = self.locks.get(&attempt.lock);
+        if let Some(hold) = lock.and_then(|lock| lock.hold(&attempt.key)) {
+            if hold.is_releasing() {
+                return Err(Rejection::LeaseReleased);
+            }
+            let is_same_kind =
+                share == hold.share && hold.matches_lease(requested) && options == hold.options();
+            if !is_same_kind || !is_same(attempt, &hold.owner, &hold.known_metadata()) {
+                return Err(Rejection::TokenConflict);
+            }
+            return self.repeat_held(attempt);
+        }
+        if let Some(waiter) = self.waiter(&attempt.lock, &attempt.key) {
+            // A wait for several locks cannot be repeated as a wait for one.
+            let is_same_kind = share == waiter.share
+                && requested == waiter.requested
+                && options.as_ref() == waiter.options.as_deref();
+            let is_alone = self.many.of(&attempt.key).is_none();
+            if !is_same_kind || !is_alone || !is_same(attempt, &waiter.owner, &[&waiter.metadata]) {
+                return Err(Rejection::TokenConflict);
+            }
+            let ticket = waiter.ticket;
+            return self.repeat_queued(attempt, ticket);
+        }
+        if let Some(tombstone) = self.tombstones.get(&attempt.key, self.now) {
+            return Err(tombstone.rejection());
+        }
+        self.check_not_done(&attempt.lock, options.as_ref())?;
+        self.check_room_in(requested)?;
+        let Some(lock) = lock else { return self.acquire_free(attempt, share, requested, options) };
+        if !planted(Bug::LimitConflictUnnoticed) {
+            lock.check_limit(share)?;
+        }
+        // A new attempt never overtakes a present waiter, even if its share fits.
+        let passes = planted(Bug::ReaderPassesWriter) && share == Share::Shared;
+        let nobody_can_wait = lock.holders.is_empty() && self.many.is_empty();
+        let is_next = || nobody_can_wait || passes || self.present_waiters(lock).next().is_none();
+        match lock.has_room_for(share) && is_next() {
+            true => self.acquire_free(attempt, share, requested, options),
+            false => self.acquire_busy(attempt, share, requested, options),
+        }
+    }
+
+    /// Returns the same grant and renews its lease.
+    fn repeat_held(&mut self, attempt: &Acquire) -> Outcome {
+        if planted(Bug::RepeatedAcquireGrantsAnew) {
+            self.grant_anew(&attempt.lock, &attempt.key);
+        }
+        let is_same_call = |hold: &Hold| hold.origin() == Some(attempt.origin);
+        let hold = self.locks.get(&attempt.lock).and_then(|lock| lock.hold(&attempt.key));
+        let delivered_to = hold.is_some_and(is_same_call).then_some(attempt.origin);
+        Ok(self.extend(&attempt.lock, &attempt.key, None, delivered_to))
+    }
+
+    /// Keeps the place in the queue, restarts the wait and adds the call.
+    fn repeat_queued(&mut self, attempt: &Acquire, ticket: Ticket) -> Outcome {
+        let until = self.now.after(attempt.wait.ms());
+        let waiter = self
+            .lock_mut(&attempt.lock)
+            .and_then(|lock| lock.waiter_mut(ticket))
+            .expect("the caller has seen the waiter");
+        let former = std::mem::replace(&mut waiter.waiting.until, until);
+        waiter.origins.add(attempt.origin);
+        let requested = waiter.requested;
+        if planted(Bug::SessionExtendedByWaiter) {
+            self.extend_session_of(requested);
+        }
+        self.timers.clear(former, ticket);
+        self.timers.set(until, ticket, &attempt.lock);
+        self.arrive(attempt.key, attempt.origin);
+        self.answer_waiter(attempt, ticket)
+    }
+
+    fn acquire_free(
+        &mut self,
+        attempt: &Acquire,
+        share: Share,
+        requested: LeaseRequest,
+        options: Option<HoldOptions>,
+    ) -> Outcome {
+        let fence = self.next_fence().ok_or(Rejection::FencesExhausted)?;
+        let lease = Lease::begin(requested, self.now);
+        let hold = Hold {
+            ticket: self.next_ticket(),
+            key: attempt.key,
+            owner: attempt.owner.clone(),
+            fence,
+            lease,
+            requested_ttl: self.span(lease).ttl,
+            granted_at: self.now,
+            share,
+            delivered_to: Some(attempt.origin).into(),
+            extras: HoldExtras {
+                metadata: attempt.metadata.clone(),
+                options: Hold::options_state(options),
+                ..HoldExtras::default()
+            }
+            .into(),
+        };
+        let grant = self.grant_of(&hold);
+        self.begin_hold(&attempt.lock, hold, false, None);
+        Ok(Answer::Granted(grant))
+    }
+
+    fn acquire_busy(
+        &mut self,
+        attempt: &Acquire,
+        share: Share,
+        requested: LeaseRequest,
+        options: Option<HoldOptions>,
+    ) -> Outcome {
+        let lock = self.locks.get(&attempt.lock).expect("a busy lock has a record");
+        if attempt.wait.ms() == 0 {
+            return Err(self.held(&attempt.lock));
+        }
+        if lock.queue_len() >= QUEUE_LEN_MAX {
+            return Err(Rejection::QueueFull);
+        }
+        self.check_cycle(Party::of(&attempt.owner, requested.session()), &[(&attempt.lock, share)])?;
+        let ticket = self.next_ticket();
+        let waiter = Waiter {
+            ticket,
+            key: attempt.key,
+            owner: attempt.owner.clone(),
+            requested,
+            waiting: Waiting { since: self.now, until: self.now.after(attempt.wait.ms()) },
+            share,
+            origins: Origins::of(attempt.origin),
+            metadata: attempt.metadata.clone(),
+            options: options.map(Box::new),
+        };
+        self.emit_queued(&attempt.lock, &waiter);
+        self.enqueue(&attempt.lock, waiter);
+        self.arrive(attempt.key, attempt.origin);
+        self.answer_waiter(attempt, ticket)
+    }
+
+    /// Records that a call joined a waiting attempt. This counts as a heartbeat of its node.
+    pub(crate) fn arrive(&mut self, key: AttemptKey, origin: Origin) {
+        self.arrivals.push(Arrival { key, origin, events_before: self.events.len() });
+        if self.nodes.node_heartbeat(origin.node, origin.boot, self.now) {
+            self.grant_stalled();
+        }
+    }
+
+    /// Answers an attempt that was just queued. Its node's heartbeat may already have led to a grant.
+    fn answer_waiter(&mut self, attempt: &Acquire, ticket: Ticket) -> Outcome {
+        self.grant_next(&attempt.lock);
+        let record = self.lock_mut(&attempt.lock).expect("somebody holds the lock or waits for it");
+        if let Some(hold) = record.hold_mut(&attempt.key) {
+            hold.mark_delivered(hold.origin()); // This call delivers the grant.
+            let hold = hold.clone();
+            return Ok(Answer::Granted(self.grant_of(&hold)));
+        }
+        let ahead = record.place_of(ticket).expect("it waits, as it was not granted");
+        if attempt.wait.ms() == 0 {
+            return self.stop_waiting(&attempt.lock, ticket);
+        }
+        Ok(Answer::Queued { place: ahead as u64 + 1 })
+    }
+
+    /// A repeated attempt that does not want to wait any more.
+    fn stop_waiting(&mut self, name: &LockName, ticket: Ticket) -> Outcome {
+        let record = self.lock_mut(name).expect("the attempt waits for it");
+        let waiter = record.remove_waiter(ticket).expect("the attempt waits");
+        self.end_wait(name, waiter, Cause::WaitTimeout);
+        self.grant_next(name);
+        Err(match self.locks.get(name).filter(|lock| !lock.holders.is_empty() || lock.is_delayed()) {
+            Some(_) => self.held(name),
+            // Free, and still not granted: this is a late call from a former start of its node, or fences have run out.
+            None => Rejection::NotHolder,
+        })
+    }
+
+    pub(crate) fn renew(&mut self, lock: &LockName, key: &AttemptKey, ttl: Option<Ttl>) -> Outcome {
+        if planted(Bug::RenewalRevivesExpiredLease) {
+            self.revive(lock, key, Cause::Expired);
+        }
+        if planted(Bug::ForcedHoldRenewed) {
+            self.revive(lock, key, Cause::Forced);
+        }
+        if self.locks.get(lock).and_then(|lock| lock.hold(key)).is_none() {
+            return Err(self.why_not_held(key));
+        }
+        self.check_not_releasing(lock, key)?;
+        // A renewal proves that the client knows of the grant.
+        Ok(self.extend(lock, key, ttl, None))
+    }
+
+    /// Restarts the lease. For `delivered_to`, see [`Hold::delivered_to`].
+    pub(crate) fn extend(
+        &mut self,
+        lock: &LockName,
+        key: &AttemptKey,
+        ttl: Option<Ttl>,
+        delivered_to: Option<Origin>,
+    ) -> Answer {
+        let now = self.now;
+        let hold =
+            self.lock_mut(lock).and_then(|lock| lock.hold_mut(key)).expect("the caller has seen the hold");
+        hold.mark_delivered(delivered_to);
+        let Some(former) = hold.lease.own() else {
+            let hold = hold.clone(); // Its session is renewed by its own calls alone.
+            return Answer::Granted(self.grant_of(&hold));
+        };
+        let renewed = former.renewed(now, ttl);
+        let span = if planted(Bug::MaxHoldPassedByRenewal) { renewed } else { hold.within_max(renewed) };
+        hold.lease = span.into();
+        let (ticket, grant) = (hold.ticket, hold.grant(span, now));
+        self.timers.clear(former.deadline, ticket);
+        self.timers.set(span.deadline, ticket, lock);
+        self.claim_with(key);
+        Answer::Granted(grant)
+    }
+
+    /// Changes the number of permits. Waiters that need more than the new limit leave the queue.
+    pub(crate) fn set_limit(&mut self, name: &LockName, limit: Limit) -> Outcome {
+        let counts = |lock: &&mut Lock| lock.extras.limit.is_some();
+        let lock = self.lock_mut(name).filter(counts).ok_or(Rejection::NoLimit)?;
+        lock.extras.change(|extras| extras.limit = Some(limit.get()));
+        let too_large: Vec<_> = lock
+            .waiters()
+            .filter(|waiter| waiter.share.permits() > limit.get())
+            .map(|waiter| waiter.ticket)
+            .collect();
+        for ticket in too_large {
+            let waiter = self.lock_mut(name).and_then(|lock| lock.remove_waiter(ticket));
+            self.end_wait(name, waiter.expect("it was there a moment ago"), Cause::LimitChanged);
+        }
+        self.grant_next(name);
+        Ok(Answer::Done)
+    }
+
+    /// The rejection for an attempt that finds the lock busy and does not wait.
+    pub fn held(&self, name: &LockName) -> Rejection {
+        let lock = self.locks.get(name);
+        let holder = lock.and_then(|lock| lock.holders.first());
+        let holder = holder.map(|hold| hold.summary(self.span_of(hold), self.now));
+        let queue_length = lock.map_or(0, |lock| self.present_waiters(lock).count()) as u64;
+        match lock.and_then(|lock| lock.delayed_until()) {
+            Some(until) => Rejection::Delayed { holder, queue_length, delay_ms: until.since(self.now) },
+            None => Rejection::Held { holder, queue_length },
+        }
+    }
+}
+
+/// Whether a repeated acquire has the same owner and one of the known values of the metadata.
+fn is_same(attempt: &Acquire, owner: &Owner, metadata: &[&Metadata]) -> bool {
+    attempt.owner == *owner && metadata.contains(&&attempt.metadata)
+}

@@ -1,0 +1,201 @@
+//! Acquire of many locks.
+
+use crate::commands::op::AcquireMany;
+use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::events::cause::Cause;
+use crate::locks::boxed_extras::BoxedExtras;
+use crate::locks::hold::Hold;
+use crate::locks::lock::QUEUE_LEN_MAX;
+use crate::locks::many::Many;
+use crate::locks::origins::Origins;
+use crate::locks::tombstone::Tombstone;
+use crate::locks::wait_index::Party;
+use crate::locks::waiter::{Waiter, Waiting};
+use crate::table::LockTable;
+use crate::time::lease::{Lease, LeaseRequest};
+use crate::values::lock_list::{Item, LockList, Place};
+use crate::values::text::Metadata;
+
+impl LockTable {
+    pub(crate) fn acquire_many(&mut self, attempt: &AcquireMany) -> Outcome {
+        if let Some(many) = self.many.get(&attempt.key).cloned() {
+            return match self.waits.ticket(&many.places[0].key) {
+                Some(_) => self.repeat_queued_many(attempt, &many),
+                None => self.repeat_held_many(attempt, &many),
+            };
+        }
+        for item in attempt.items.iter() {
+            self.check_new(item).map_err(|rejection| rejection.at(&item.place.lock))?;
+        }
+        let Some(busy) = attempt.items.iter().find(|item| !self.is_free_for(item)) else {
+            return self.acquire_many_free(attempt);
+        };
+        if attempt.wait.ms() == 0 {
+            return Err(self.held(&busy.place.lock).at(&busy.place.lock));
+        }
+        self.acquire_many_busy(attempt)
+    }
+
+    /// Whether an attempt can be made with this token, and this share, at this lock.
+    fn check_new(&self, item: &Item) -> Result<(), Rejection> {
+        let Item { place: Place { lock: name, key }, share } = item;
+        let lock = self.locks.get(name);
+        if lock.is_some_and(|lock| lock.hold(key).is_some()) || self.waiter(name, key).is_some() {
+            return Err(Rejection::TokenConflict); // It is used for this lock alone.
+        }
+        if let Some(tombstone) = self.tombstones.get(key, self.now) {
+            return Err(tombstone.rejection());
+        }
+        lock.map_or(Ok(()), |lock| lock.check_limit(*share))
+    }
+
+    fn is_free_for(&self, item: &Item) -> bool {
+        self.locks
+            .get(&item.place.lock)
+            .is_none_or(|lock| lock.has_room_for(item.share) && self.present_waiters(lock).next().is_none())
+    }
+
+    fn acquire_many_free(&mut self, attempt: &AcquireMany) -> Outcome {
+        if !self.has_fences(attempt.items.iter().len()) {
+            return Err(Rejection::FencesExhausted);
+        }
+        for (at, item) in attempt.items.iter().enumerate() {
+            let hold = Hold {
+                ticket: self.next_ticket(),
+                key: item.place.key,
+                owner: attempt.owner.clone(),
+                fence: self.next_fence().expect("there are enough of them"),
+                lease: Lease::begin(LeaseRequest::Ttl(attempt.ttl), self.now),
+                requested_ttl: attempt.ttl,
+                granted_at: self.now,
+                share: item.share,
+                delivered_to: (at == 0).then_some(attempt.origin).into(),
+                extras: BoxedExtras::default(),
+            };
+            self.begin_hold(&item.place.lock, hold, false, None);
+        }
+        let places = places_of(&attempt.items);
+        let answer = self.granted_many(&places);
+        self.many.insert(attempt.key, places);
+        answer
+    }
+
+    fn acquire_many_busy(&mut self, attempt: &AcquireMany) -> Outcome {
+        let is_full = |item: &&Item| {
+            self.locks.get(&item.place.lock).is_some_and(|lock| lock.queue_len() >= QUEUE_LEN_MAX)
+        };
+        if let Some(full) = attempt.items.iter().find(is_full) {
+            return Err(Rejection::QueueFull.at(&full.place.lock));
+        }
+        let wanted: Vec<_> = attempt.items.iter().map(|item| (&item.place.lock, item.share)).collect();
+        self.check_cycle(Party::of(&attempt.owner, None), &wanted)?;
+        self.many.insert(attempt.key, places_of(&attempt.items));
+        for item in attempt.items.iter() {
+            let waiter = Waiter {
+                ticket: self.next_ticket(),
+                key: item.place.key,
+                owner: attempt.owner.clone(),
+                requested: LeaseRequest::Ttl(attempt.ttl),
+                waiting: Waiting { since: self.now, until: self.now.after(attempt.wait.ms()) },
+                share: item.share,
+                origins: Origins::of(attempt.origin),
+                metadata: Metadata::default(),
+                options: None,
+            };
+            self.emit_queued(&item.place.lock, &waiter);
+            self.enqueue(&item.place.lock, waiter);
+            self.reindex(&item.place.lock);
+        }
+        self.arrive(attempt.items.first().place.key, attempt.origin);
+        self.answer_many_waiter(attempt)
+    }
+
+    /// Returns the same grants and renews their leases.
+    fn repeat_held_many(&mut self, attempt: &AcquireMany, many: &Many) -> Outcome {
+        for Item { place, share } in attempt.items.iter() {
+            let Some(hold) = self.hold(place).filter(|_| many.places.contains(place)) else {
+                let ended = self.tombstones.get(&place.key, self.now).map(Tombstone::rejection);
+                return Err(ended.unwrap_or(Rejection::TokenConflict).at(&place.lock));
+            };
+            let is_known_ttl = hold.matches_lease(LeaseRequest::Ttl(attempt.ttl));
+            if *share != hold.share || attempt.owner != hold.owner || !is_known_ttl {
+                return Err(Rejection::TokenConflict.at(&place.lock));
+            }
+        }
+        if places_of(&attempt.items) != many.places {
+            return Err(Rejection::TokenConflict);
+        }
+        let first = &many.places[0];
+        let is_same_call = self.hold(first).is_some_and(|hold| hold.origin() == Some(attempt.origin));
+        self.extend_all(&many.places, None);
+        if is_same_call {
+            self.hold_mut(first).mark_delivered(Some(attempt.origin));
+        }
+        self.granted_many(&places_of(&attempt.items))
+    }
+
+    /// Keeps the places in the queues, restarts the wait and adds the call.
+    fn repeat_queued_many(&mut self, attempt: &AcquireMany, many: &Many) -> Outcome {
+        let is_same = |Item { place, share }: &Item| {
+            let waiter = self.waiter(&place.lock, &place.key);
+            waiter.is_some_and(|waiter| {
+                let requested = LeaseRequest::Ttl(attempt.ttl);
+                (waiter.share, waiter.requested, &waiter.owner) == (*share, requested, &attempt.owner)
+            })
+        };
+        // In the same order, too: the first of them is the one that calls wait for.
+        if places_of(&attempt.items) != many.places || !attempt.items.iter().all(is_same) {
+            return Err(Rejection::TokenConflict);
+        }
+        let until = self.now.after(attempt.wait.ms());
+        for place in &many.places {
+            let waiter = self.waiter_mut(place);
+            waiter.origins.add(attempt.origin);
+            let former = std::mem::replace(&mut waiter.waiting.until, until);
+            let ticket = waiter.ticket;
+            if self.many.has_timer_at(&place.key) {
+                self.timers.clear(former, ticket);
+                self.timers.set(until, ticket, &place.lock);
+            }
+        }
+        self.arrive(attempt.items.first().place.key, attempt.origin);
+        self.answer_many_waiter(attempt)
+    }
+
+    /// Answers an attempt that was just queued.
+    fn answer_many_waiter(&mut self, attempt: &AcquireMany) -> Outcome {
+        let places = places_of(&attempt.items);
+        let first = &attempt.items.first().place;
+        self.grant_next(&first.lock);
+        if self.hold(first).is_some() {
+            let hold = self.hold_mut(first);
+            hold.mark_delivered(hold.origin()); // This call delivers the grant.
+            return self.granted_many(&places);
+        }
+        if attempt.wait.ms() == 0 {
+            return self.stop_waiting_for_many(attempt);
+        }
+        let place_of = |place: &Place| {
+            let ticket = self.waits.ticket(&place.key)?;
+            self.locks.get(&place.lock)?.place_of(ticket)
+        };
+        let ahead = places.iter().filter_map(place_of).max().expect("it waits, as it was not granted");
+        Ok(Answer::Queued { place: ahead as u64 + 1 })
+    }
+
+    /// A repeated attempt that does not want to wait any more.
+    fn stop_waiting_for_many(&mut self, attempt: &AcquireMany) -> Outcome {
+        let first = &attempt.items.first().place;
+        self.leave(first, Cause::WaitTimeout);
+        self.grant_next(&first.lock);
+        Err(match attempt.items.iter().find(|item| !self.is_free_for(item)) {
+            Some(Item { place, .. }) => self.held(&place.lock).at(&place.lock),
+            // See [`LockTable::stop_waiting`].
+            None => Rejection::NotHolder,
+        })
+    }
+}
+
+fn places_of(items: &LockList<Item>) -> Vec<Place> {
+    items.iter().map(|item| item.place.clone()).collect()
+}

@@ -1,0 +1,90 @@
+//! The rules of the delay after a lost hold, and of runs that happen once per period.
+
+use crate::commands::outcome::Rejection;
+use crate::events::cause::Cause;
+use crate::locks::cooldown::{Cooldown, Done};
+use crate::locks::hold::Hold;
+use crate::table::LockTable;
+use crate::time::hold_options::HoldOptions;
+use crate::values::ids::{AttemptKey, Fence};
+use crate::values::text::LockName;
+
+impl LockTable {
+    /// Starts the delay that a hold requested, if the hold expired or was ended by force.
+    pub(crate) fn start_delay(&mut self, name: &LockName, hold: &Hold, cause: Cause) {
+        let delay_ms = hold.options().map_or(0, |options| options.delay_ms());
+        let is_unwanted = matches!(cause, Cause::Expired | Cause::SessionExpired | Cause::Forced);
+        if delay_ms == 0 || !is_unwanted {
+            return;
+        }
+        let until = self.now.after(delay_ms);
+        let lock = self.lock_entry(name);
+        let former = lock.delayed_until();
+        if former.is_none_or(|former| former < until) {
+            lock.change_cooldown(|cooldown| cooldown.delayed_until = Some(until));
+            self.cooldown.delays.extend([(until, name.clone())]);
+            former.map(|former| self.cooldown.delays.remove(&(former, name.clone())));
+        }
+    }
+
+    /// Records a completed run until its period ends. Waiters for the same run leave the queue.
+    pub(crate) fn start_period(&mut self, name: &LockName, key: &AttemptKey) {
+        let hold =
+            self.locks.get(name).and_then(|lock| lock.hold(key)).expect("the caller has seen the hold");
+        let Some(period_ms) = hold.options().and_then(|options| options.period_ms()) else { return };
+        let until = hold.granted_at.after(period_ms);
+        let done = Done { owner: hold.owner.clone(), fence: hold.fence, at: self.now, until };
+        let former = self.locks.get(name).and_then(|lock| lock.done()).map(|done| done.until);
+        if until <= self.now || former.is_some_and(|former| former > until) {
+            return;
+        }
+        let lock = self.lock_entry(name);
+        lock.change_cooldown(|cooldown| cooldown.done = Some(done));
+        let is_one = |options: &HoldOptions| options.period_ms().is_some();
+        let waiting = lock.waiters().filter(|waiter| waiter.options.as_deref().is_some_and(is_one));
+        let finished: Vec<_> = waiting.map(|waiter| waiter.ticket).collect();
+        former.map(|former| self.cooldown.periods.remove(&(former, name.clone())));
+        self.cooldown.periods.extend([(until, name.clone())]);
+        for ticket in finished {
+            let waiter = self.lock_mut(name).and_then(|lock| lock.remove_waiter(ticket));
+            self.end_wait(name, waiter.expect("it was there a moment ago"), Cause::AlreadyDone);
+        }
+    }
+
+    /// Rejects an attempt with a period while a completed run's period lasts.
+    pub(crate) fn check_not_done(
+        &self,
+        name: &LockName,
+        options: Option<&HoldOptions>,
+    ) -> Result<(), Rejection> {
+        match self.already_done(name).filter(|_| options.is_some_and(|options| options.period_ms().is_some()))
+        {
+            Some(rejection) => Err(rejection),
+            None => Ok(()),
+        }
+    }
+
+    /// The rejection that describes the lock's completed run, while its period lasts.
+    pub fn already_done(&self, name: &LockName) -> Option<Rejection> {
+        self.locks.get(name)?.done().map(|done| done.rejection(self.now))
+    }
+
+    /// Whether this is the grant of the run that was completed.
+    pub(crate) fn is_done_by(&self, name: &LockName, fence: Fence) -> bool {
+        self.locks.get(name).and_then(|lock| lock.done()).is_some_and(|done| done.fence == fence)
+    }
+
+    /// Ends the earliest cooldown.
+    pub(crate) fn end_first_cooldown(&mut self) {
+        let Some((at, name)) = self.cooldown.pop() else { return };
+        let Some(lock) = self.lock_mut(&name) else { return };
+        lock.extras.change(|extras| {
+            if let Some(cooldown) = &mut extras.cooldown {
+                cooldown.delayed_until = cooldown.delayed_until.filter(|until| *until > at);
+                cooldown.done = cooldown.done.take().filter(|done| done.until > at);
+            }
+            extras.cooldown.take_if(|cooldown| **cooldown == Cooldown::default());
+        });
+        self.grant_next(&name);
+    }
+}

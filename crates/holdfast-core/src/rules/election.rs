@@ -1,0 +1,88 @@
+//! Elections: a holder replaces its metadata, or hands the lock over to a chosen waiter.
+
+use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::events::cause::Cause;
+use crate::events::event::EventKind;
+use crate::locks::hold::Hold;
+use crate::locks::lock::Lock;
+use crate::locks::waiter::Waiter;
+use crate::planted::{Bug, planted};
+use crate::table::LockTable;
+use crate::values::ids::{AttemptKey, Fence, Ticket};
+use crate::values::share::Share;
+use crate::values::text::{LockName, Metadata, Owner};
+
+impl LockTable {
+    /// Replaces the holder's metadata without renewing the lease.
+    pub(crate) fn proclaim(&mut self, name: &LockName, key: &AttemptKey, metadata: &Metadata) -> Outcome {
+        self.check_not_releasing(name, key)?;
+        if planted(Bug::ProclaimRenews) && self.locks.get(name).is_some_and(|lock| lock.hold(key).is_some()) {
+            drop(self.extend(name, key, None, None));
+        }
+        let Some(hold) = self.lock_mut(name).and_then(|lock| lock.hold_mut(key)) else {
+            return Err(self.why_not_held(key));
+        };
+        // A proclamation proves that the client knows of the grant.
+        hold.mark_delivered(None);
+        let is_news = hold.extras.metadata != *metadata;
+        if is_news {
+            hold.set_metadata(metadata.clone());
+        }
+        let hold = hold.clone();
+        let grant = self.grant_of(&hold);
+        if is_news {
+            let what = EventKind::Changed { fence: grant.fence, metadata: metadata.clone() };
+            self.emit(name, (hold.owner, *key, hold.share), None, what);
+        }
+        Ok(Answer::Granted(grant))
+    }
+
+    /// Ends the hold and grants the lock to a candidate, in one step: nobody else comes in between, and where there is no
+    /// candidate nothing changes.
+    pub(crate) fn hand_over(&mut self, name: &LockName, key: &AttemptKey, to: &Owner) -> Outcome {
+        self.check_not_releasing(name, key)?;
+        let lock = self.locks.get(name);
+        let Some((lock, hold)) = lock.and_then(|lock| Some((lock, lock.hold(key)?))) else {
+            return self.repeat_hand_over(key, to);
+        };
+        let fence = hold.fence;
+        let candidate = self.candidate(lock, hold, to).ok_or(Rejection::NoSuchCandidate)?;
+        if self.fence >= Fence::MAX.0 {
+            return Err(Rejection::FencesExhausted);
+        }
+        let candidate = self.take_waiter(name, candidate);
+        if !planted(Bug::HandOverKeepsOldLeader) {
+            let hold = self.lock_mut(name).and_then(|lock| lock.holders.remove(|hold| hold.key == *key));
+            self.end_hold(name, hold.expect("it was there a moment ago"), Cause::HandedOver);
+            self.tombstones.set_successor(key, to);
+        }
+        self.grant_from_queue(name, candidate);
+        self.grant_next(name);
+        Ok(Answer::Released { fence: Some(fence) })
+    }
+
+    /// The owner's first present waiter that needs only this lock. Both the hold and the waiter must be exclusive.
+    fn candidate(&self, lock: &Lock, hold: &Hold, to: &Owner) -> Option<Ticket> {
+        let leads = |share: Share| share == Share::Exclusive;
+        let can_lead = |waiter: &Waiter| leads(waiter.share) && self.many.of(&waiter.key).is_none();
+        let mut candidates = self.present_waiters(lock).filter(|_| leads(hold.share));
+        let is_chosen = |waiter: &Waiter| waiter.owner == *to || planted(Bug::HandOverToAnyCandidate);
+        candidates.find(|waiter| can_lead(waiter) && is_chosen(waiter)).map(|waiter| waiter.ticket)
+    }
+
+    /// A repeated hand-over to the same owner succeeds again.
+    fn repeat_hand_over(&self, key: &AttemptKey, to: &Owner) -> Outcome {
+        match self.tombstones.get(key, self.now) {
+            Some(tombstone) if tombstone.successor.as_deref() == Some(to) => {
+                Ok(Answer::Released { fence: tombstone.fence() })
+            }
+            _ => Err(self.why_not_held(key)),
+        }
+    }
+
+    /// The rejection for an attempt that does not hold the lock.
+    pub(crate) fn why_not_held(&self, key: &AttemptKey) -> Rejection {
+        let ended = self.tombstones.get(key, self.now).filter(|tombstone| tombstone.fence().is_some());
+        ended.map_or(Rejection::NotHolder, |tombstone| tombstone.rejection())
+    }
+}

@@ -1,0 +1,87 @@
+//! Operators end holds and waits by force.
+
+use std::sync::Arc;
+
+use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::events::cause::Cause;
+use crate::events::event::{Event, EventKind, Intervention};
+use crate::locks::hold::Hold;
+use crate::locks::tombstone::TOMBSTONE_TTL_MS;
+use crate::planted::{Bug, planted};
+use crate::table::LockTable;
+use crate::values::ids::Fence;
+use crate::values::text::{LockName, Owner};
+
+impl LockTable {
+    /// Ends the hold with this fence. A recent identical command is reported as such ([`Answer::is_of_repetition`]),
+    /// so that a retry learns what its first try did.
+    pub(crate) fn force_release(&mut self, name: &LockName, fence: Fence, by: &Intervention) -> Outcome {
+        let first = self.events.len();
+        let is_it = |hold: &&Hold| hold.fence == fence || planted(Bug::ForceIgnoresFence);
+        let hold = self.locks.get(name).and_then(|lock| lock.holders.iter().find(is_it));
+        match hold.map(|hold| hold.key) {
+            Some(key) => drop(self.give_up(name, &key, Cause::Forced)),
+            None if self.was_forced(name, |what| is_forced_end(what, fence), None) => {
+                return Ok(Answer::Left { count: 0 });
+            }
+            None => return Err(Rejection::NotHolder),
+        }
+        self.attribute_events(first, by);
+        Ok(Answer::Released { fence: Some(fence) })
+    }
+
+    /// Takes all attempts of an owner out of the queue. Repetitions are answered as by [`LockTable::force_release`].
+    pub(crate) fn force_leave(&mut self, name: &LockName, owner: &Owner, by: &Intervention) -> Outcome {
+        let first = self.events.len();
+        let waiters = self.locks.get(name).into_iter().flat_map(|lock| lock.waiters());
+        let tickets: Vec<_> =
+            waiters.filter(|waiter| waiter.owner == *owner).map(|waiter| waiter.ticket).collect();
+        if tickets.is_empty() {
+            let is_theirs = |what: &EventKind| *what == EventKind::Left(Cause::Forced);
+            return match self.was_forced(name, is_theirs, Some((owner, by))) {
+                true => Ok(Answer::Left { count: 0 }),
+                false => Err(Rejection::NoSuchWaiter),
+            };
+        }
+        let count = tickets.len() as u64;
+        for ticket in tickets {
+            let waiter = self.lock_mut(name).and_then(|lock| lock.remove_waiter(ticket));
+            self.end_wait(name, waiter.expect("it was there a moment ago"), Cause::Forced);
+        }
+        self.grant_next(name);
+        self.attribute_events(first, by);
+        Ok(Answer::Left { count })
+    }
+
+    /// Whether a recent event shows that the command is a repetition.
+    fn was_forced(
+        &self,
+        name: &LockName,
+        is_it: impl Fn(&EventKind) -> bool,
+        of: Option<(&Owner, &Intervention)>,
+    ) -> bool {
+        let is_recent = |event: &&Event| event.at.after(TOMBSTONE_TTL_MS) > self.now;
+        let is_of = |event: &Event| {
+            of.is_none_or(|(owner, by)| event.owner == *owner && event.by.as_deref() == Some(by))
+        };
+        let kept = self.history.kept().iter().rev().take_while(is_recent);
+        let mut events = self.events.iter().chain(kept).filter(|event| event.lock == *name);
+        events.any(|event| is_it(&event.what) && is_of(event))
+    }
+
+    /// Attaches the operator to the forced ends from event `first` on.
+    fn attribute_events(&mut self, first: usize, by: &Intervention) {
+        let by = Arc::new(by.clone());
+        for event in self.events[first..].iter_mut().filter(|event| is_forced(&event.what)) {
+            event.by = Some(by.clone());
+        }
+    }
+}
+
+fn is_forced(what: &EventKind) -> bool {
+    matches!(what, EventKind::Ended { cause: Cause::Forced, .. } | EventKind::Left(Cause::Forced))
+}
+
+fn is_forced_end(what: &EventKind, of: Fence) -> bool {
+    matches!(what, EventKind::Ended { cause: Cause::Forced, fence, .. } if *fence == of)
+}

@@ -1,0 +1,86 @@
+//! The rules of holds with a minimum or a maximum duration.
+
+use crate::commands::op::{AcquireWithOptions, Run};
+use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::events::cause::Cause;
+use crate::locks::hold::Hold;
+use crate::planted::{Bug, planted};
+use crate::table::LockTable;
+use crate::time::lease::{Lease, LeaseRequest};
+use crate::values::ids::{AttemptKey, Fence};
+use crate::values::text::LockName;
+
+impl LockTable {
+    pub(crate) fn acquire_with_options(&mut self, attempt: &AcquireWithOptions) -> Outcome {
+        let AcquireWithOptions { acquire, share, session, options } = attempt;
+        let requested = match session {
+            Some(session) => {
+                self.check_session(session)?;
+                LeaseRequest::Session(session.id)
+            }
+            None => LeaseRequest::Ttl(acquire.ttl),
+        };
+        self.acquire(acquire, *share, requested, Some(*options).filter(|options| !options.is_plain()))
+    }
+
+    /// Rejects a hold that was released and only waits for its minimum to pass.
+    pub(crate) fn check_not_releasing(&self, name: &LockName, key: &AttemptKey) -> Result<(), Rejection> {
+        let hold = self.locks.get(name).and_then(|lock| lock.hold(key));
+        match hold.is_some_and(Hold::is_releasing) && !planted(Bug::GivenBackRenewed) {
+            true => Err(Rejection::LeaseReleased),
+            false => Ok(()),
+        }
+    }
+
+    /// Releases a hold that has options. Returns none if the attempt has no such hold.
+    pub(crate) fn release_with_options(
+        &mut self,
+        name: &LockName,
+        key: &AttemptKey,
+        run: Run,
+    ) -> Option<Answer> {
+        let hold = self.locks.get(name)?.hold(key)?;
+        let (fence, is_first) = (hold.fence, !hold.is_releasing());
+        let left_ms = hold.granted_at.after(hold.options()?.min_hold_ms()).since(self.now);
+        if is_first && run == Run::Done && !planted(Bug::DoneNotNoted) {
+            self.start_period(name, key);
+        }
+        if left_ms == 0 || planted(Bug::LeastHoldIgnored) {
+            let hold = self.lock_mut(name).and_then(|lock| lock.holders.remove(|hold| hold.key == *key));
+            self.end_hold(name, hold.expect("it was there a moment ago"), Cause::Released);
+        } else if is_first {
+            self.hold_until_minimum(name, key);
+        }
+        self.grant_next(name);
+        Some(self.released(name, Some(fence), left_ms))
+    }
+
+    /// Detaches a released hold from its holder and its session, and keeps it until its minimum has passed.
+    fn hold_until_minimum(&mut self, name: &LockName, key: &AttemptKey) {
+        let hold =
+            self.locks.get(name).and_then(|lock| lock.hold(key)).expect("the caller has seen the hold");
+        let (former, session, ticket) = (hold.own_deadline(), hold.lease.session(), hold.ticket);
+        let ttl = self.span(hold.lease).ttl;
+        let hold = self.lock_mut(name).and_then(|lock| lock.hold_mut(key)).expect("it is there");
+        let options = hold.extras.get_mut().and_then(|extras| extras.options.as_mut());
+        let options = options.expect("only a hold on terms has a least hold");
+        options.is_releasing = true;
+        let deadline = hold.granted_at.after(options.options.min_hold_ms());
+        hold.lease = Lease::Own { ttl, deadline };
+        hold.mark_delivered(None);
+        self.sessions.remove(session, ticket);
+        self.clear_deadline(former, ticket);
+        self.set_deadline(Some(deadline), ticket, name);
+    }
+
+    /// The answer to a release.
+    pub(crate) fn released(&self, name: &LockName, fence: Option<Fence>, effective_in_ms: u64) -> Answer {
+        let is_done = fence.is_some_and(|fence| self.is_done_by(name, fence));
+        match fence {
+            Some(fence) if is_done || effective_in_ms > 0 => {
+                Answer::ReleasedWithOptions { fence, effective_in_ms, is_done }
+            }
+            _ => Answer::Released { fence },
+        }
+    }
+}

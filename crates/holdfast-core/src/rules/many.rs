@@ -1,0 +1,136 @@
+//! Attempts at many locks: all of them or none.
+//!
+//! At each lock the attempt is an ordinary waiter or hold with its own key and lease. One record links them. Its
+//! tickets are consecutive, so two such attempts have the same order in all queues and never wait for each other.
+//!
+//! The first lock has the timer of the wait, and its hold tracks the calls that may deliver the grant.
+
+use crate::commands::outcome::{Answer, ManyGrant, Outcome};
+use crate::events::cause::Cause;
+use crate::locks::hold::Hold;
+use crate::locks::many::Many;
+use crate::locks::tombstone::Tombstone;
+use crate::locks::waiter::Waiter;
+use crate::planted::{Bug, planted};
+use crate::table::LockTable;
+use crate::values::ids::{AttemptKey, Fence};
+use crate::values::lock_list::Place;
+
+impl LockTable {
+    /// The answer for an attempt that holds all these places.
+    pub(crate) fn granted_many(&self, places: &[Place]) -> Outcome {
+        let hold = |place| self.hold(place).expect("all of them are held");
+        let options = places.iter().map(|place| self.span_of(hold(place)));
+        Ok(Answer::GrantedMany(ManyGrant {
+            fences: places.iter().map(|place| (place.lock.clone(), hold(place).fence)).collect(),
+            ttl: options.clone().map(|span| span.ttl).min().expect("there is one at least"),
+            expires_in_ms: options.map(|span| span.left_ms(self.now)).min().unwrap_or(0),
+        }))
+    }
+
+    /// Whether a waiter that is first in one queue is first, with room, in all the others that it has to be.
+    pub(crate) fn is_in_turn_elsewhere(&self, key: &AttemptKey) -> bool {
+        let is_next_at = |place: &Place| {
+            self.locks.get(&place.lock).is_some_and(|lock| {
+                let next = self.present_waiters(lock).next();
+                next.is_some_and(|next| next.key == place.key && lock.has_room_for(next.share))
+            })
+        };
+        self.many.of(key).is_none_or(|many| many.places.iter().all(is_next_at))
+    }
+
+    /// Grants an attempt all that it has waited for. False if there are not enough fences left: it stays where it was.
+    pub(crate) fn grant_many_from_queue(&mut self, many: &Many) -> bool {
+        if !self.has_fences(many.places.len()) {
+            return false;
+        }
+        for (at, place) in many.places.iter().enumerate() {
+            let waiter = self.take_place(place);
+            if planted(Bug::ManyGrantedInHalf) && at > 0 {
+                self.many.remove_place(&place.key);
+                self.end_wait(&place.lock, waiter, Cause::WaitTimeout);
+                continue;
+            }
+            let fence = self.next_fence().expect("there are enough of them");
+            self.grant_waiter(&place.lock, waiter, fence, at == 0);
+            self.grant_pending.push_back(place.lock.clone());
+        }
+        true
+    }
+
+    pub(crate) fn has_fences(&self, count: usize) -> bool {
+        self.fence + count as u64 <= Fence::MAX.0
+    }
+
+    /// Removes an attempt from its other queues after it left one.
+    pub(crate) fn leave_with(&mut self, key: &AttemptKey, cause: Cause) {
+        let Some((whole, many)) = self.many.remove_whole(key) else { return };
+        for place in many.places.iter().filter(|place| place.key != *key) {
+            let waiter = self.take_place(place);
+            self.end_wait(&place.lock, waiter, cause);
+            self.grant_pending.push_back(place.lock.clone());
+        }
+        if matches!(cause, Cause::Released | Cause::Forced) {
+            self.tombstones.insert(whole, Tombstone::new(cause, None, self.now));
+        }
+    }
+
+    /// Removes an ended hold from its attempt, which keeps the others. Unless an operator ended it, the grant counts
+    /// as delivered.
+    pub(crate) fn drop_place(&mut self, ended: &mut Hold, tombstone: Tombstone) {
+        match self.many.remove_place(&ended.key) {
+            Some((_, Some(first))) if tombstone.cause == Cause::Forced => self.leave_unclaimed(&first, ended),
+            Some((_, Some(first))) => self.mark_claimed(&first),
+            Some((whole, None)) => self.tombstones.insert(whole, tombstone),
+            None => {}
+        }
+    }
+
+    /// The remaining holds can still be taken back, but the attempt cannot resume its wait without the ended one.
+    fn leave_unclaimed(&mut self, first: &Place, ended: &mut Hold) {
+        let now = self.now;
+        let hold = self.hold_mut(first);
+        if ended.ticket < hold.ticket {
+            hold.delivered_to = ended.delivered_to; // It was the first of them.
+            let unclaimed = ended.take_unclaimed();
+            hold.extras.change(|extras| extras.unclaimed = unclaimed);
+        }
+        if let Some(unclaimed) = hold.unclaimed_mut() {
+            unclaimed.waiting.until = now;
+        }
+    }
+
+    /// The fence by which a grant from the queue is claimed: that of the attempt's first lock.
+    pub fn claimed_by(&self, key: &AttemptKey, fence: Fence) -> Fence {
+        let first = self.many.of(key).and_then(|many| self.hold(&many.places[0]));
+        first.map_or(fence, |first| first.fence)
+    }
+
+    /// Marks the whole grant as delivered after one of its holds was renewed.
+    pub(crate) fn claim_with(&mut self, key: &AttemptKey) {
+        if let Some(first) = self.many.of(key).map(|many| many.places[0].clone()) {
+            self.mark_claimed(&first);
+        }
+    }
+
+    fn mark_claimed(&mut self, first: &Place) {
+        let hold = self.hold_mut(first);
+        hold.mark_delivered(None);
+    }
+
+    /// Takes an attempt out of the queue, by one of its places.
+    pub(crate) fn leave(&mut self, place: &Place, cause: Cause) {
+        let waiter = self.take_place(place);
+        self.end_wait(&place.lock, waiter, cause);
+    }
+
+    fn take_place(&mut self, place: &Place) -> Waiter {
+        let ticket = self.waits.ticket(&place.key).expect("the attempt waits");
+        self.take_waiter(&place.lock, ticket)
+    }
+
+    /// The locks that an attempt holds, or waits for.
+    pub fn places_of_many(&self, key: &AttemptKey) -> Option<&[Place]> {
+        self.many.get(key).map(|many| many.places.as_slice())
+    }
+}

@@ -1,0 +1,108 @@
+//! Grants a lock to its waiters, in order of arrival.
+
+use crate::locks::hold::{Hold, HoldExtras, Unclaimed};
+use crate::locks::origins::SoleOrigin;
+use crate::locks::waiter::Waiter;
+use crate::planted::{Bug, planted};
+use crate::table::LockTable;
+use crate::time::lease::Lease;
+use crate::values::ids::{AttemptKey, Fence, Ticket};
+use crate::values::text::LockName;
+
+impl LockTable {
+    /// Grants a lock to its first present waiters while they fit, and drops the record of an unused lock.
+    ///
+    /// A grant of several locks changes other queues, which are served next. Each grant shortens a queue, so this
+    /// ends.
+    pub(crate) fn grant_next(&mut self, name: &LockName) {
+        self.grant_waiters(name);
+        while let Some(name) = self.grant_pending.pop_front() {
+            self.grant_waiters(&name);
+        }
+    }
+
+    /// Serves all queues with room after a node became present.
+    pub(crate) fn grant_stalled(&mut self) {
+        let stalled = std::mem::take(&mut self.stalled);
+        self.open.extend(stalled);
+        self.grant_open();
+    }
+
+    /// Serves all queues with room after a node became absent.
+    pub(crate) fn grant_open(&mut self) {
+        for lock in std::mem::take(&mut self.open) {
+            self.grant_next(&lock);
+        }
+    }
+
+    fn grant_waiters(&mut self, name: &LockName) {
+        while let Some((next, key)) = self.next_in_turn(name) {
+            if let Some(many) = self.many.of(&key).cloned() {
+                if !self.grant_many_from_queue(&many) {
+                    break;
+                }
+                continue;
+            }
+            let waiter = self.take_waiter(name, next);
+            if planted(Bug::WaiterGrantedTwice) && waiter.goes_on_waiting(self.now) {
+                self.enqueue(name, waiter.clone());
+            }
+            if !self.grant_from_queue(name, waiter) {
+                break;
+            }
+        }
+        self.reindex(name);
+    }
+
+    /// The first present waiter, if its share fits here and at its other locks.
+    fn next_in_turn(&self, name: &LockName) -> Option<(Ticket, AttemptKey)> {
+        let lock = self.locks.get(name).filter(|lock| !lock.is_full())?;
+        let mut waiters = self.present_waiters(lock);
+        let next = if planted(Bug::QueueServedLastFirst) {
+            waiters.last()
+        } else if planted(Bug::SmallRequestsServedFirst) {
+            waiters.find(|next| lock.has_room_for(next.share))
+        } else {
+            waiters.next()
+        };
+        let next = next.filter(|next| lock.has_room_for(next.share))?;
+        self.is_in_turn_elsewhere(&next.key).then_some((next.ticket, next.key))
+    }
+
+    /// False if there are no fences left: the waiter stays where it was.
+    pub(crate) fn grant_from_queue(&mut self, name: &LockName, waiter: Waiter) -> bool {
+        let Some(fence) = self.next_fence() else {
+            self.enqueue(name, waiter);
+            return false;
+        };
+        self.grant_waiter(name, waiter, fence, true);
+        true
+    }
+
+    /// Turns a waiter into a hold. `needs_claim` marks the grant that the attempt's node has to claim.
+    pub(crate) fn grant_waiter(&mut self, name: &LockName, waiter: Waiter, fence: Fence, needs_claim: bool) {
+        let begin = if planted(Bug::LeaseBeginsWithTheWait) { waiter.waiting.since } else { self.now };
+        let lease = Lease::begin(waiter.requested, begin);
+        let hold = Hold {
+            ticket: waiter.ticket,
+            key: waiter.key,
+            owner: waiter.owner,
+            fence,
+            lease,
+            requested_ttl: self.span(lease).ttl,
+            granted_at: self.now,
+            share: waiter.share,
+            delivered_to: SoleOrigin::NONE,
+            extras: HoldExtras {
+                unclaimed: needs_claim
+                    .then_some(Unclaimed { waiting: waiter.waiting, origins: waiter.origins }),
+                metadata: waiter.metadata,
+                requested_metadata: None,
+                options: Hold::options_state(waiter.options.as_deref().copied()),
+            }
+            .into(),
+        };
+        let waited_ms = self.now.since(waiter.waiting.since);
+        self.begin_hold(name, hold, needs_claim, Some(waited_ms));
+    }
+}

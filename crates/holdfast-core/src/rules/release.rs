@@ -1,0 +1,132 @@
+//! Release, and the cleanup after clients that disconnected: abandon and unclaim.
+
+use crate::commands::op::Run;
+use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::events::cause::Cause;
+use crate::locks::hold::{Hold, Unclaimed};
+use crate::planted::{Bug, planted};
+use crate::table::LockTable;
+use crate::values::ids::{AttemptKey, Fence, Origin};
+use crate::values::text::LockName;
+
+impl LockTable {
+    /// Frees the lock for the attempt that holds it, or takes the attempt out of the queue.
+    pub(crate) fn release(&mut self, lock: &LockName, key: &AttemptKey, run: Run) -> Outcome {
+        if let Some(fence) = self.give_up(lock, key, Cause::Released) {
+            return Ok(Answer::Released { fence });
+        }
+        if let Some(answer) = self.release_with_options(lock, key, run) {
+            return Ok(answer);
+        }
+        match self.tombstones.get(key, self.now) {
+            Some(tombstone)
+                if matches!(tombstone.rejection(), Rejection::LeaseReleased | Rejection::HandedOver) =>
+            {
+                Ok(self.released(lock, tombstone.fence(), 0))
+            }
+            Some(tombstone) => Err(tombstone.rejection()),
+            None => Err(Rejection::NotHolder),
+        }
+    }
+
+    /// Releases one of several locks. The result is that of [`Self::give_up`].
+    pub(crate) fn release_place(&mut self, lock: &LockName, key: &AttemptKey) -> Option<Option<Fence>> {
+        self.give_up(lock, key, Cause::Released).or_else(|| {
+            match self.release_with_options(lock, key, Run::Open)? {
+                Answer::ReleasedWithOptions { fence, .. } => Some(Some(fence)),
+                Answer::Released { fence } => Some(fence),
+                _ => None,
+            }
+        })
+    }
+
+    /// Removes a call whose client disconnected. The attempt stays while another of its calls may need it.
+    pub(crate) fn abandon(&mut self, lock: &LockName, key: &AttemptKey, origin: Origin) -> Outcome {
+        if let Some(many) = self.many.of(key).cloned() {
+            self.abandon_many(&many, origin);
+            return Ok(Answer::Done);
+        }
+        let ticket = self.waits.ticket(key);
+        let Some(record) = self.lock_mut(lock) else { return Ok(Answer::Done) };
+        let is_given_up = match record.hold_mut(key) {
+            Some(hold) => hold.is_given_up_by(origin),
+            None => ticket
+                .and_then(|ticket| record.waiter_mut(ticket))
+                .is_some_and(|waiter| waiter.origins.remove(origin)),
+        };
+        if is_given_up || planted(Bug::AnyCallAbandons) {
+            self.give_up(lock, key, Cause::Abandoned);
+        } else {
+            self.grant_next(lock); // The calls that are left may be at absent nodes.
+        }
+        Ok(Answer::Done)
+    }
+
+    /// Ends a hold or a wait, and returns the fence, which a wait lacks. Returns none if the attempt has neither, or
+    /// if [`Self::release_with_options`] has to release it.
+    pub(crate) fn give_up(
+        &mut self,
+        lock: &LockName,
+        key: &AttemptKey,
+        cause: Cause,
+    ) -> Option<Option<Fence>> {
+        let ticket = self.waits.ticket(key);
+        let record = self.lock_mut(lock)?;
+        if cause == Cause::Released && record.hold(key).is_some_and(|hold| hold.extras.options.is_some()) {
+            return None;
+        }
+        let fence =
+            if let Some(hold) = record.holders.remove(|hold| hold.key == *key || hold.is_taken_for(key)) {
+                let fence = hold.fence;
+                self.end_hold(lock, hold, cause);
+                self.grant_next(lock);
+                Some(fence)
+            } else {
+                let waiter = record.remove_waiter(ticket?)?;
+                self.end_wait(lock, waiter, cause);
+                self.grant_next(lock);
+                None
+            };
+        Some(fence)
+    }
+
+    /// Takes back a grant that was not delivered. The attempt resumes its place and its wait.
+    ///
+    /// The grant stays if a call delivered it after the leader proposed this command.
+    pub(crate) fn unclaim(&mut self, lock: &LockName, fence: Fence) -> Outcome {
+        let record = self.locks.get(lock);
+        let is_it = |hold: &Hold| hold.fence == fence && hold.extras.unclaimed.is_some();
+        let hold = record.and_then(|record| record.holders.iter().find(|hold| is_it(hold)));
+        let key = hold.ok_or(Rejection::NotHolder)?.key;
+        match self.many.of(&key).cloned() {
+            Some(many) => self.unclaim_many(&many),
+            None => self.unclaim_one(lock, &key),
+        }
+        self.grant_next(lock);
+        // The attempt's nodes are absent now.
+        self.grant_open();
+        Ok(Answer::Done)
+    }
+
+    fn unclaim_one(&mut self, lock: &LockName, key: &AttemptKey) {
+        let record = self.lock_mut(lock).expect("the caller has seen the hold");
+        let mut hold = record.holders.remove(|hold| hold.key == *key).expect("the caller has seen the hold");
+        let Unclaimed { waiting, origins } = hold.take_unclaimed().expect("only such a hold was taken out");
+        for origin in origins.iter() {
+            self.nodes.mark_absent(origin, self.now);
+        }
+        let waiter = hold.to_waiter(waiting, origins);
+        self.end_hold(lock, hold, Cause::Unclaimed);
+        // Meanwhile its wait may have run out, the limit may have been lowered, and its run may have been made.
+        let is_too_large = self.limit_of(lock).is_some_and(|limit| waiter.share.permits() > limit);
+        if waiter.waiting.until <= self.now {
+            self.end_wait(lock, waiter, Cause::WaitTimeout);
+        } else if is_too_large {
+            self.end_wait(lock, waiter, Cause::LimitChanged);
+        } else if self.check_not_done(lock, waiter.options.as_deref()).is_err() {
+            self.end_wait(lock, waiter, Cause::AlreadyDone);
+        } else {
+            self.enqueue(lock, waiter);
+        }
+    }
+}

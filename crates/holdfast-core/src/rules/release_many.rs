@@ -1,0 +1,128 @@
+//! Renew, release, abandon and unclaim for attempts at several locks.
+
+use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::events::cause::Cause;
+use crate::locks::hold::Unclaimed;
+use crate::locks::many::Many;
+use crate::locks::tombstone::Tombstone;
+use crate::planted::{Bug, planted};
+use crate::table::LockTable;
+use crate::time::units::Ttl;
+use crate::values::ids::{AttemptKey, Origin};
+use crate::values::lock_list::{LockList, Place};
+
+impl LockTable {
+    /// Sets what is left of all the leases to the TTL: of those that are named, else of all that the attempt holds.
+    pub(crate) fn renew_many(
+        &mut self,
+        key: &AttemptKey,
+        named: Option<&LockList<Place>>,
+        ttl: Option<Ttl>,
+    ) -> Outcome {
+        let places = self.places_for(key, named).ok_or_else(|| self.why_not_held(key))?;
+        for Place { lock, key } in &places {
+            self.check_not_releasing(lock, key).map_err(|rejection| rejection.at(lock))?;
+        }
+        if let Some(lost) = places.iter().find(|place| self.hold(place).is_none()) {
+            return Err(self.why_not_held(&lost.key).at(&lost.lock));
+        }
+        self.extend_all(&places, ttl);
+        self.granted_many(&places)
+    }
+
+    pub(crate) fn extend_all(&mut self, places: &[Place], ttl: Option<Ttl>) {
+        let few = if planted(Bug::RenewalOfManyRenewsFirst) { 1 } else { places.len() };
+        for Place { lock, key } in &places[..few] {
+            self.extend(lock, key, ttl, None);
+        }
+    }
+
+    /// Frees the locks, or takes the attempt out of all queues.
+    pub(crate) fn release_many(&mut self, key: &AttemptKey, named: Option<&LockList<Place>>) -> Outcome {
+        let Some(places) = self.places_for(key, named) else {
+            self.released_before(key)?;
+            return Ok(Answer::ReleasedMany { fences: Vec::new() });
+        };
+        for place in &places {
+            let is_present = self.hold(place).is_some() || self.waiter(&place.lock, &place.key).is_some();
+            if !is_present {
+                self.released_before(&place.key).map_err(|rejection| rejection.at(&place.lock))?;
+            }
+        }
+        let released = |place: &Place| {
+            let fence = match self.release_place(&place.lock, &place.key) {
+                Some(fence) => fence,
+                None => self.tombstones.get(&place.key, self.now).and_then(|tombstone| tombstone.fence()),
+            };
+            (place.lock.clone(), fence)
+        };
+        Ok(Answer::ReleasedMany { fences: places.iter().map(released).collect() })
+    }
+
+    /// Releasing again is a success.
+    fn released_before(&self, key: &AttemptKey) -> Result<(), Rejection> {
+        match self.tombstones.get(key, self.now).map(Tombstone::rejection) {
+            Some(Rejection::LeaseReleased) => Ok(()),
+            other => Err(other.unwrap_or(Rejection::NotHolder)),
+        }
+    }
+
+    fn places_for(&self, key: &AttemptKey, named: Option<&LockList<Place>>) -> Option<Vec<Place>> {
+        match named {
+            Some(places) => Some(places.iter().cloned().collect()),
+            None => self.places_of_many(key).map(<[Place]>::to_vec),
+        }
+    }
+
+    /// The client of a call has gone: see [`LockTable::abandon`].
+    pub(crate) fn abandon_many(&mut self, many: &Many, origin: Origin) {
+        let first = &many.places[0];
+        if self.hold(first).is_some() {
+            if self.hold_mut(first).is_given_up_by(origin) {
+                for Place { lock, key } in &many.places {
+                    self.give_up(lock, key, Cause::Abandoned);
+                }
+            }
+            return;
+        }
+        let is_last = |place: &Place| self.waiter_mut(place).origins.remove(origin);
+        if many.places.iter().map(is_last).fold(false, |is_last, too| is_last | too) {
+            self.leave(first, Cause::Abandoned);
+            self.grant_next(&first.lock);
+        } else {
+            // The remaining calls may all be at absent nodes.
+            many.places.iter().for_each(|place| self.grant_next(&place.lock));
+        }
+    }
+
+    /// Takes back grants that were not delivered. The attempt resumes its places and its wait.
+    pub(crate) fn unclaim_many(&mut self, many: &Many) {
+        let Some(Unclaimed { waiting, origins }) = self.hold_mut(&many.places[0]).take_unclaimed() else {
+            return;
+        };
+        for origin in origins.iter() {
+            self.nodes.mark_absent(origin, self.now);
+        }
+        for place in &many.places {
+            let hold =
+                self.lock_mut(&place.lock).and_then(|lock| lock.holders.remove(|hold| hold.key == place.key));
+            let hold = hold.expect("all of them are held as long as none was claimed");
+            let waiter = hold.to_waiter(waiting, origins.clone());
+            self.end_hold(&place.lock, hold, Cause::Unclaimed);
+            self.enqueue(&place.lock, waiter);
+            self.grant_pending.push_back(place.lock.clone());
+        }
+        // Meanwhile its wait may have run out, and a limit may have been lowered.
+        if waiting.until <= self.now {
+            self.leave(&many.places[0], Cause::WaitTimeout);
+        } else if many.places.iter().any(|place| self.wants_too_much(place)) {
+            self.leave(&many.places[0], Cause::LimitChanged);
+        }
+    }
+
+    fn wants_too_much(&self, place: &Place) -> bool {
+        let limit = self.limit_of(&place.lock);
+        let waiter = self.waiter(&place.lock, &place.key);
+        waiter.zip(limit).is_some_and(|(waiter, limit)| waiter.share.permits() > limit)
+    }
+}

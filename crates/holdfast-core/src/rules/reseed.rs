@@ -1,0 +1,200 @@
+//! A new cluster from the state of another one: after a restore from a backup, or the loss of a majority.
+//!
+//! The old cluster may have run on. So fences, tickets (also the ids of sessions) and event numbers continue far
+//! above anything it can have reached. The first jump happens here, identically on every member. The second covers
+//! the time until the new cluster starts: its first leader reports that in [`Op::Reopen`], before any grant.
+//!
+//! The fences of all clusters are on one scale: a cluster begins with at least [`FENCES_PER_MS`] for each millisecond since
+//! 1970, which is more than any cluster grants. So whichever cluster begins later has the higher fences, whatever state
+//! it was made of. Only a clock that is plainly wrong is left out of it.
+
+use triomphe::Arc;
+
+use crate::commands::op::{Batch, Op};
+use crate::events::event::Intervention;
+use crate::locks::lock::Lock;
+use crate::locks::origins::{Origins, SoleOrigin};
+use crate::locks::presence::Nodes;
+use crate::planted::{Bug, planted};
+use crate::table::LockTable;
+use crate::time::lease::LeaseSpan;
+use crate::values::ids::{ClusterId, Fence, NodeId, StorageId};
+use crate::values::text::LockName;
+
+/// How far tickets and the numbers of events jump at least, and fences where the clock is wrong.
+pub const JUMP: u64 = 1 << 32;
+/// More grants than a cluster can make in a millisecond.
+pub const FENCES_PER_MS: u64 = 256;
+/// A clock that shows a time outside of the years 2020 to 2200 is wrong.
+const PLAUSIBLE_UNIX_MS: std::ops::Range<u64> = 1_577_836_800_000..7_258_118_400_000;
+/// The largest jump for elapsed time, whatever the clock says: 34 years.
+const JUMP_FOR_TIME_MAX: u64 = 1 << 48;
+
+/// What a reseed does with the holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Holds {
+    /// Their tokens stay valid, and their TTLs restart.
+    Kept,
+    /// They are ended by force.
+    Ended(Intervention),
+}
+
+/// What a new cluster begins with, beside the state of the old one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reseed {
+    /// Its identity.
+    pub cluster: ClusterId,
+    /// The wall clock time of the old state, in milliseconds since 1970.
+    pub since_unix_ms: u64,
+    /// The last fence that is known to have been handed out by a majority. Holds with a higher one get a new one, as the
+    /// old cluster may have given the same to somebody else. None: all of them are known.
+    pub last_known_fence: Option<Fence>,
+    /// What becomes of holds.
+    pub holds: Holds,
+}
+
+/// There are too few fences left for a jump.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the last fence is {0}: there is no room for a jump of {JUMP} below the last fence there is, {max}", max = Fence::MAX)]
+pub struct FencesUsedUp(pub Fence);
+
+/// The first fence of a cluster that starts at this time; none for an implausible time.
+fn first_fence(unix_ms: u64) -> Option<u64> {
+    PLAUSIBLE_UNIX_MS.contains(&unix_ms).then(|| unix_ms * FENCES_PER_MS)
+}
+
+impl LockTable {
+    /// The initial state of a cluster: its identity, its first members with their folders, and its first fence.
+    pub fn bootstrap(
+        cluster: ClusterId,
+        members: impl IntoIterator<Item = (NodeId, StorageId)>,
+        unix_ms: u64,
+    ) -> Self {
+        let mut table = Self {
+            cluster: Some(cluster),
+            fence: first_fence(unix_ms).filter(|_| !planted(Bug::FencesBeginAtOne)).unwrap_or(0),
+            // It has not begun, and there is nothing to jump over when it does.
+            reopens_since: Some(u64::MAX),
+            ..Self::default()
+        };
+        for (node, storage) in members {
+            table.nodes.register(node, storage);
+        }
+        table
+    }
+
+    /// Makes it the state of a new cluster.
+    ///
+    /// Holds, waits and sessions stay, and their TTLs restart. Waiters are absent until their clients retry. Watchers
+    /// see a gap.
+    ///
+    /// # Errors
+    /// If the fences would not suffice. Nothing is changed then.
+    pub fn reseed(&mut self, reseed: &Reseed) -> Result<(), FencesUsedUp> {
+        if self.fence > Fence::MAX.0 - 2 * JUMP {
+            return Err(FencesUsedUp(Fence(self.fence)));
+        }
+        let last_known = reseed.last_known_fence.unwrap_or(Fence(self.fence));
+        self.jump(reseed.since_unix_ms);
+        self.cluster = Some(reseed.cluster);
+        self.nodes = Nodes::default();
+        let names: Vec<LockName> = self.locks.keys().cloned().collect();
+        names.iter().for_each(|name| self.restart_leases(name, last_known));
+        self.restart_sessions();
+        if let Holds::Ended(by) = &reseed.holds {
+            names.iter().for_each(|name| self.end_holds_of(name, by));
+        }
+        self.grant_open();
+        Ok(())
+    }
+
+    /// The wall clock time of the state that the cluster was seeded with, in milliseconds since 1970; none once it
+    /// has started.
+    pub fn reopens_since(&self) -> Option<u64> {
+        self.reopens_since
+    }
+
+    /// Makes the second jump, from the first leader's wall clock.
+    pub(crate) fn reopen(&mut self, batch: &Batch) {
+        let unix_ms = batch.ops.iter().find_map(|op| match op {
+            Op::Reopen { unix_ms } => Some(*unix_ms),
+            _ => None,
+        });
+        let Some((since, now)) = self.reopens_since.zip(unix_ms) else { return };
+        self.reopens_since = None;
+        let by = now.saturating_sub(since).saturating_mul(FENCES_PER_MS).min(JUMP_FOR_TIME_MAX);
+        self.fence = self.fence.saturating_add(by).min(Fence::MAX.0);
+        self.shift_numbers(by);
+    }
+
+    /// Makes the first jump, to the first fence of the time `since`.
+    fn jump(&mut self, since: u64) {
+        match first_fence(since).filter(|first| *first > self.fence) {
+            Some(first) => {
+                self.fence = first;
+                self.reopens_since = Some(since);
+            }
+            // The clock is behind the fences or implausible, so jump by a fixed distance.
+            None => {
+                self.fence += JUMP;
+                self.reopens_since.get_or_insert(since);
+            }
+        }
+        self.shift_numbers(JUMP);
+    }
+
+    fn shift_numbers(&mut self, by: u64) {
+        self.ticket += by;
+        self.seq += by;
+        self.history.shift(by);
+    }
+
+    fn restart_leases(&mut self, name: &LockName, last_known: Fence) {
+        let Self { locks, timers, fence: last_fence, now, .. } = self;
+        let lock = Arc::make_mut(locks.get_mut(name).expect("it was there a moment ago"));
+        for hold in lock.holders.iter_mut() {
+            hold.delivered_to = SoleOrigin::NONE;
+            if let Some(unclaimed) = hold.unclaimed_mut() {
+                unclaimed.origins = Origins::none();
+            }
+            if hold.fence > last_known && *last_fence < Fence::MAX.0 {
+                *last_fence += 1;
+                let former = std::mem::replace(&mut hold.fence, Fence(*last_fence));
+                let cooldown = lock.extras.get_mut().and_then(|extras| extras.cooldown.as_mut());
+                let done = cooldown.and_then(|cooldown| cooldown.done.as_mut());
+                done.filter(|done| done.fence == former).into_iter().for_each(|done| done.fence = hold.fence);
+            }
+            let former = hold.own_deadline();
+            if let Some(own) = hold.lease.own().filter(|_| !hold.is_releasing()) {
+                hold.lease = hold.within_max(LeaseSpan::begin(*now, own.ttl)).into();
+            }
+            former.into_iter().for_each(|at| timers.clear(at, hold.ticket));
+            hold.own_deadline().into_iter().for_each(|at| timers.set(at, hold.ticket, name));
+        }
+        lock.waiters_mut().for_each(|waiter| waiter.origins = Origins::none());
+    }
+
+    fn restart_sessions(&mut self) {
+        let ids: Vec<_> = self.sessions.live().keys().copied().collect();
+        for id in ids {
+            let span = &mut self.sessions.get_mut(id).expect("it lives").span;
+            let former = std::mem::replace(span, LeaseSpan::begin(self.now, span.ttl));
+            let deadline = span.deadline;
+            self.timers.clear_session(former.deadline, id);
+            self.timers.set_session(deadline, id);
+        }
+    }
+
+    fn end_holds_of(&mut self, name: &LockName, by: &Intervention) {
+        let fences = |lock: &Arc<Lock>| lock.holders.iter().map(|hold| hold.fence).collect::<Vec<_>>();
+        let holders = self.locks.get(name).map(fences);
+        for fence in holders.unwrap_or_default() {
+            self.force_release(name, fence, by).expect("it holds the lock");
+        }
+        let events = std::mem::take(&mut self.events);
+        self.history.extend(&events);
+    }
+}
+
+#[cfg(test)]
+mod tests;

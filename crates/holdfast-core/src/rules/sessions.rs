@@ -1,0 +1,126 @@
+//! Sessions: one lease for everything that a client holds, and for its places in queues.
+//!
+//! A hold of a session has no deadline of its own. When the session is over or is ended, everything that it waits for
+//! and holds goes in the same entry, before anybody else gets any of it.
+
+use std::collections::BTreeSet;
+
+use crate::commands::op::{Acquire, SessionRef};
+use crate::commands::outcome::{Answer, Outcome, Rejection, SessionGrant};
+use crate::events::cause::Cause;
+use crate::locks::hold::Hold;
+use crate::planted::{Bug, planted};
+use crate::sessions::session::{EndedSession, Session};
+use crate::table::LockTable;
+use crate::time::lease::{LeaseRequest, LeaseSpan};
+use crate::time::units::Ttl;
+use crate::values::ids::{SessionId, SessionKey};
+use crate::values::share::Share;
+use crate::values::text::Owner;
+
+/// Most locks that one session can hold and wait for, so that one entry can end them all.
+pub const SESSION_LEN_MAX: usize = 10_000;
+
+impl LockTable {
+    /// Opens a session, or renews the one that this key opened.
+    pub(crate) fn open_session(&mut self, key: SessionKey, owner: &Owner, ttl: Ttl) -> Outcome {
+        let Some(id) = self.sessions.id_of(&key, self.now) else {
+            let id = SessionId(self.next_ticket().0);
+            let session = Session { key, owner: owner.clone(), span: LeaseSpan::begin(self.now, ttl) };
+            self.timers.set_session(session.span.deadline, id);
+            self.sessions.open(id, session);
+            return Ok(self.session_answer(id));
+        };
+        let session = self.sessions.get(id).ok_or(Rejection::SessionExpired)?;
+        if session.owner != *owner || session.span.ttl != ttl {
+            return Err(Rejection::TokenConflict);
+        }
+        self.renew_session(&SessionRef { id, key })
+    }
+
+    pub(crate) fn renew_session(&mut self, session: &SessionRef) -> Outcome {
+        self.check_session(session)?;
+        let now = self.now;
+        let span = &mut self.sessions.get_mut(session.id).expect("it was checked").span;
+        let former = std::mem::replace(span, span.renewed(now, None));
+        let deadline = span.deadline;
+        self.timers.clear_session(former.deadline, session.id);
+        self.timers.set_session(deadline, session.id);
+        Ok(self.session_answer(session.id))
+    }
+
+    /// Ends a session. A repeated call gets the same answer.
+    pub(crate) fn end_session(&mut self, session: &SessionRef) -> Outcome {
+        match (self.check_session(session), self.sessions.ended(session.id, self.now)) {
+            (Err(Rejection::SessionExpired), Some(ended)) if ended.cause == Cause::SessionEnded => {
+                Ok(Answer::SessionEnded { released: ended.released })
+            }
+            (checked, _) => {
+                checked?;
+                Ok(Answer::SessionEnded { released: self.close_session(session.id, Cause::SessionEnded) })
+            }
+        }
+    }
+
+    /// Ends all waits and holds of a session, and only then grants their locks. Returns the number of holds.
+    pub(crate) fn close_session(&mut self, id: SessionId, cause: Cause) -> u64 {
+        let ended_before =
+            if planted(Bug::SessionEndLetsItselfIn) { self.end_holds_first(id, cause) } else { 0 };
+        if planted(Bug::SessionEndFreesHalf) {
+            let ttl = self.sessions.get(id).expect("only a session that lives is closed").span.ttl;
+            self.let_all_but_one_go_on(id, ttl);
+        }
+        let (session, contents) = self.sessions.take(id).expect("only a session that lives is closed");
+        self.timers.clear_session(session.span.deadline, id);
+        let released = ended_before + contents.holds.len() as u64;
+        let mut changed = BTreeSet::new();
+        for (ticket, lock) in contents.waits {
+            let waiter = self.lock_mut(&lock).and_then(|lock| lock.remove_waiter(ticket));
+            self.end_wait(&lock, waiter.expect("the session waits for it"), cause);
+            changed.insert(lock);
+        }
+        for (ticket, lock) in contents.holds {
+            let is_it = |hold: &Hold| hold.ticket == ticket && hold.lease.session() == Some(id);
+            let hold = self.lock_mut(&lock).and_then(|lock| lock.holders.remove(is_it));
+            self.end_hold(&lock, hold.expect("the session holds it"), cause);
+            changed.insert(lock);
+        }
+        self.sessions.insert_ended(id, EndedSession { key: session.key, cause, released, at: self.now });
+        changed.iter().for_each(|lock| self.grant_next(lock));
+        released
+    }
+
+    pub(crate) fn acquire_in(&mut self, session: &SessionRef, attempt: &Acquire, share: Share) -> Outcome {
+        self.check_session(session)?;
+        self.acquire(attempt, share, LeaseRequest::Session(session.id), None)
+    }
+
+    pub(crate) fn check_session(&self, session: &SessionRef) -> Result<(), Rejection> {
+        let live = self.sessions.get(session.id).map(|live| live.key);
+        let ended = self.sessions.ended(session.id, self.now).map(|ended| ended.key);
+        match live.or(ended) {
+            None => Err(Rejection::SessionNotFound),
+            Some(key) if key != session.key => Err(Rejection::SessionNotYours),
+            Some(_) if live.is_none() => Err(Rejection::SessionExpired),
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// Rejects a new attempt in a full session.
+    pub(crate) fn check_room_in(&self, requested: LeaseRequest) -> Result<(), Rejection> {
+        match requested.session() {
+            Some(session) if self.sessions.len_of(session) >= SESSION_LEN_MAX => Err(Rejection::SessionFull),
+            _ => Ok(()),
+        }
+    }
+
+    fn session_answer(&self, id: SessionId) -> Answer {
+        let session = self.sessions.get(id).expect("the caller has seen it");
+        Answer::Session(SessionGrant {
+            id,
+            owner: session.owner.clone(),
+            ttl: session.span.ttl,
+            expires_in_ms: session.span.left_ms(self.now),
+        })
+    }
+}

@@ -1,0 +1,159 @@
+//! The start and the end of a hold or a wait. Each step updates the indexes and emits its event.
+
+use std::collections::BTreeSet;
+
+use crate::events::cause::Cause;
+use crate::events::event::{Event, EventKind};
+use crate::locks::hold::Hold;
+use crate::locks::tombstone::Tombstone;
+use crate::locks::waiter::Waiter;
+use crate::table::LockTable;
+use crate::time::units::ClusterTime;
+use crate::values::ids::{AttemptKey, Origin, Ticket};
+use crate::values::share::Share;
+use crate::values::text::{LockName, Owner};
+
+impl LockTable {
+    /// Adds a hold to a lock that has room. For `waited_ms`, see [`EventKind::Acquired`].
+    pub(crate) fn begin_hold(
+        &mut self,
+        name: &LockName,
+        mut hold: Hold,
+        from_queue: bool,
+        waited_ms: Option<u64>,
+    ) {
+        if let Some(own) = hold.lease.own() {
+            hold.lease = hold.within_max(own).into();
+        }
+        self.set_deadline(hold.own_deadline(), hold.ticket, name);
+        self.sessions.add_hold(hold.lease.session(), hold.ticket, name);
+        let span = self.span_of(&hold);
+        let what = EventKind::Acquired {
+            fence: hold.fence,
+            ttl: span.ttl,
+            expires_in_ms: span.left_ms(self.now),
+            metadata: hold.extras.metadata.clone(),
+            from_queue,
+            max_left_ms: hold.max_left_ms(self.now),
+            waited_ms,
+        };
+        self.emit(name, (hold.owner.clone(), hold.key, hold.share), hold.origin(), what);
+        let lock = self.lock_entry(name);
+        lock.adopt_limit(hold.share);
+        lock.holders.push(hold);
+        self.reindex(name);
+    }
+
+    /// Finishes a hold that was already removed from its lock.
+    pub(crate) fn end_hold(&mut self, name: &LockName, mut hold: Hold, cause: Cause) {
+        self.clear_deadline(hold.own_deadline(), hold.ticket);
+        self.start_delay(name, &hold, cause);
+        self.sessions.remove(hold.lease.session(), hold.ticket);
+        let held_ms = self.now.since(hold.granted_at);
+        let tombstone = Tombstone::new(cause, Some(hold.fence), self.now);
+        if cause != Cause::Unclaimed {
+            self.tombstones.insert(hold.key, tombstone.clone());
+            self.drop_place(&mut hold, tombstone);
+        }
+        let what = EventKind::Ended { fence: hold.fence, cause, held_ms };
+        self.emit(name, (hold.owner, hold.key, hold.share), None, what);
+    }
+
+    pub(crate) fn enqueue(&mut self, name: &LockName, waiter: Waiter) {
+        if self.many.has_timer_at(&waiter.key) {
+            self.timers.set(waiter.waiting.until, waiter.ticket, name);
+        }
+        self.waits.insert(name, &waiter, &self.many);
+        self.sessions.add_wait(waiter.requested.session(), waiter.ticket, name);
+        let lock = self.lock_entry(name);
+        lock.adopt_limit(waiter.share);
+        lock.enqueue(waiter);
+    }
+
+    pub(crate) fn emit_queued(&mut self, name: &LockName, waiter: &Waiter) {
+        let origin = waiter.origins.sole();
+        let who = (waiter.owner.clone(), waiter.key, waiter.share);
+        self.emit(name, who, origin, EventKind::Queued);
+    }
+
+    /// Removes a waiter from its queue and from the indexes, without an event.
+    pub(crate) fn take_waiter(&mut self, name: &LockName, ticket: Ticket) -> Waiter {
+        let record = self.lock_mut(name).expect("the waiter waits for it");
+        let waiter = record.remove_waiter(ticket).expect("the waiter was there a moment ago");
+        self.unindex_waiter(name, &waiter);
+        waiter
+    }
+
+    /// Finishes a wait that was already removed from its queue.
+    pub(crate) fn end_wait(&mut self, name: &LockName, waiter: Waiter, cause: Cause) {
+        self.unindex_waiter(name, &waiter);
+        if cause.leaves_waiter_tombstone() {
+            let tombstone = Tombstone::new(cause, None, self.now);
+            self.tombstones.insert(waiter.key, tombstone);
+        }
+        let who = (waiter.owner, waiter.key, waiter.share);
+        self.emit(name, who, None, EventKind::Left(cause));
+        self.leave_with(&waiter.key, cause);
+    }
+
+    /// Removes a waiter from the indexes.
+    fn unindex_waiter(&mut self, name: &LockName, waiter: &Waiter) {
+        self.timers.clear(waiter.waiting.until, waiter.ticket);
+        self.waits.remove(name, waiter);
+        self.sessions.remove(waiter.requested.session(), waiter.ticket);
+    }
+
+    pub(crate) fn emit(
+        &mut self,
+        lock: &LockName,
+        (owner, key, share): (Owner, AttemptKey, Share),
+        origin: Option<Origin>,
+        what: EventKind,
+    ) {
+        self.seq += 1;
+        let (seq, at, lock) = (self.seq, self.now, lock.clone());
+        self.events.push(Event { seq, at, lock, owner, key, origin, share, what, by: None });
+    }
+
+    /// Updates the indexes after a change of a lock.
+    pub(crate) fn reindex(&mut self, name: &LockName) {
+        let Some(lock) = self.locks.get(name) else { return };
+        let (is_unused, is_free) = (lock.is_unused(), lock.holders.is_empty());
+        // A free lock has a present waiter only if that waiter needs other locks too.
+        let is_waited_for = || !self.many.is_empty() && self.present_waiters(lock).next().is_some();
+        let is_open = lock.extras.queue.is_some() && !lock.is_full() && (!is_free || is_waited_for());
+        let is_cooling_down = is_unused && lock.extras.cooldown.is_some();
+        if is_cooling_down && lock.extras.limit.is_some() {
+            self.lock_entry(name).extras.change(|extras| extras.limit = None); // The next attempt sets it.
+        } else if is_unused && !is_cooling_down {
+            self.locks.remove(name);
+        }
+        set_in(&mut self.cooling_down, name, is_cooling_down);
+        set_in(&mut self.stalled, name, is_free && !is_unused);
+        set_in(&mut self.open, name, is_open);
+    }
+
+    /// Sets the timer of a hold.
+    pub(crate) fn set_deadline(&mut self, at: Option<ClusterTime>, ticket: Ticket, name: &LockName) {
+        if let Some(at) = at {
+            self.timers.set(at, ticket, name);
+            self.deadlines += 1;
+        }
+    }
+
+    pub(crate) fn clear_deadline(&mut self, at: Option<ClusterTime>, ticket: Ticket) {
+        if let Some(at) = at {
+            self.timers.clear(at, ticket);
+            self.deadlines -= 1;
+        }
+    }
+}
+
+/// Puts a name into a set, or takes it out.
+fn set_in(names: &mut BTreeSet<LockName>, name: &LockName, is_in: bool) {
+    if !is_in {
+        names.remove(name);
+    } else if !names.contains(name) {
+        names.insert(name.clone());
+    }
+}

@@ -1,0 +1,4 @@
+//! The state of the sessions.
+
+pub(crate) mod registry;
+pub(crate) mod session;

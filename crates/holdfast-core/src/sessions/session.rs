@@ -1,0 +1,34 @@
+//! A live session, and the tombstone of an ended one.
+
+use serde::{Deserialize, Serialize};
+
+use crate::events::cause::Cause;
+use crate::locks::tombstone::Timestamped;
+use crate::time::lease::LeaseSpan;
+use crate::time::units::ClusterTime;
+use crate::values::ids::SessionKey;
+use crate::values::text::Owner;
+
+/// A live session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Session {
+    pub(crate) key: SessionKey,
+    pub(crate) owner: Owner,
+    pub(crate) span: LeaseSpan,
+}
+
+/// The tombstone of a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EndedSession {
+    pub(crate) key: SessionKey,
+    pub(crate) cause: Cause,
+    /// How many locks it held.
+    pub(crate) released: u64,
+    pub(crate) at: ClusterTime,
+}
+
+impl Timestamped for EndedSession {
+    fn at(&self) -> ClusterTime {
+        self.at
+    }
+}

@@ -1,0 +1,104 @@
+//! How long a hold lives.
+
+use serde::{Deserialize, Serialize};
+
+use crate::planted::{Bug, planted};
+use crate::time::units::{ClusterTime, Ttl};
+use crate::values::ids::SessionId;
+
+/// A hold's own lease, or the session whose lease it shares.
+///
+/// [`crate::LockTable::span`] resolves both to a TTL and a deadline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Lease {
+    /// Over at the deadline unless it is renewed before.
+    Own {
+        /// In force: as asked for at first, or by the last renewal that named one.
+        ttl: Ttl,
+        deadline: ClusterTime,
+    },
+    /// It lives as long as the session.
+    Session(SessionId),
+}
+
+/// The lease that an acquire requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LeaseRequest {
+    Ttl(Ttl),
+    Session(SessionId),
+}
+
+impl LeaseRequest {
+    pub(crate) fn session(self) -> Option<SessionId> {
+        match self {
+            Self::Ttl(_) => None,
+            Self::Session(session) => Some(session),
+        }
+    }
+}
+
+impl Lease {
+    pub(crate) fn begin(requested: LeaseRequest, now: ClusterTime) -> Self {
+        match requested {
+            LeaseRequest::Ttl(ttl) => LeaseSpan::begin(now, ttl).into(),
+            LeaseRequest::Session(session) => Self::Session(session),
+        }
+    }
+
+    /// Its span, if it is the hold's own.
+    pub(crate) fn own(self) -> Option<LeaseSpan> {
+        match self {
+            Self::Own { ttl, deadline } => Some(LeaseSpan { ttl, deadline }),
+            Self::Session(_) => None,
+        }
+    }
+
+    pub(crate) fn session(self) -> Option<SessionId> {
+        match self {
+            Self::Own { .. } => None,
+            Self::Session(session) => Some(session),
+        }
+    }
+}
+
+impl From<LeaseSpan> for Lease {
+    fn from(LeaseSpan { ttl, deadline }: LeaseSpan) -> Self {
+        Self::Own { ttl, deadline }
+    }
+}
+
+/// The TTL and the deadline of a lease or a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LeaseSpan {
+    /// The current TTL.
+    pub(crate) ttl: Ttl,
+    pub(crate) deadline: ClusterTime,
+}
+
+impl LeaseSpan {
+    pub(crate) fn begin(now: ClusterTime, ttl: Ttl) -> Self {
+        Self { ttl, deadline: now.after(ttl.ms()) }
+    }
+
+    /// Sets what is left to the TTL; it never adds.
+    #[must_use]
+    pub(crate) fn renewed(self, now: ClusterTime, ttl: Option<Ttl>) -> Self {
+        let from = if planted(Bug::RenewalAddsTtl) { self.deadline } else { now };
+        Self::begin(from, ttl.unwrap_or(self.ttl))
+    }
+
+    pub(crate) fn left_ms(self, now: ClusterTime) -> u64 {
+        self.deadline.since(now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nearly every hold has a lease of its own, and pays nothing for the others.
+    #[test]
+    fn a_lease_takes_no_more_memory_than_what_an_own_one_needs() {
+        assert_eq!(size_of::<Lease>(), size_of::<LeaseSpan>());
+    }
+}

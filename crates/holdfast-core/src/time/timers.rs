@@ -1,0 +1,187 @@
+//! The ordered index of all deadlines.
+//!
+//! Every held lock has a deadline here, and most deadlines are the latest of all when they are set. A B-tree leaves its
+//! nodes half empty then; here the pages behind the last one are full.
+
+use std::collections::BTreeMap;
+
+use crate::time::units::ClusterTime;
+use crate::values::ids::{SessionId, Ticket};
+use crate::values::text::LockName;
+
+/// Most deadlines in one page.
+const PAGE_LEN: usize = 32;
+
+/// The sort key of a deadline.
+type Moment = (ClusterTime, Ticket);
+
+/// Before all deadlines.
+const BEGIN: Moment = (ClusterTime(0), Ticket(0));
+
+/// Deadlines of leases, waits and sessions, in order of (deadline, ticket). Derived: not part of a snapshot.
+#[derive(Clone, Debug)]
+pub(crate) struct Timers {
+    /// Each page is keyed by a lower bound of its deadlines. The page at [`BEGIN`] always exists, and only it may be
+    /// empty.
+    pages: BTreeMap<Moment, Vec<Timer>>,
+    len: usize,
+}
+
+#[derive(Clone, Debug)]
+struct Timer {
+    at: Moment,
+    /// A session, whose id comes out of the same counter as the tickets, has none.
+    lock: Option<LockName>,
+}
+
+/// The owner of a deadline that has passed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Due {
+    Attempt(Ticket, LockName),
+    Session(SessionId),
+}
+
+impl Default for Timers {
+    fn default() -> Self {
+        Self { pages: BTreeMap::from([(BEGIN, Vec::new())]), len: 0 }
+    }
+}
+
+impl Timers {
+    pub(crate) fn set(&mut self, at: ClusterTime, ticket: Ticket, lock: &LockName) {
+        self.insert(Timer { at: (at, ticket), lock: Some(lock.clone()) });
+    }
+
+    pub(crate) fn clear(&mut self, at: ClusterTime, ticket: Ticket) {
+        self.remove((at, ticket));
+    }
+
+    pub(crate) fn set_session(&mut self, at: ClusterTime, session: SessionId) {
+        self.insert(Timer { at: (at, Ticket(session.0)), lock: None });
+    }
+
+    pub(crate) fn clear_session(&mut self, at: ClusterTime, session: SessionId) {
+        self.clear(at, Ticket(session.0));
+    }
+
+    pub(crate) fn next_due(&self) -> Option<ClusterTime> {
+        self.first().map(|(at, _)| at)
+    }
+
+    /// Takes the first deadline that `now` has reached.
+    pub(crate) fn pop_due(&mut self, now: ClusterTime) -> Option<Due> {
+        let first = self.first().filter(|(at, _)| *at <= now)?;
+        let Timer { at: (_, ticket), lock } = self.remove(first)?;
+        Some(match lock {
+            Some(lock) => Due::Attempt(ticket, lock),
+            None => Due::Session(SessionId(ticket.0)),
+        })
+    }
+
+    /// Whether at least `count` deadlines are due. `count` is at least one.
+    pub(crate) fn are_due(&self, now: ClusterTime, count: usize) -> bool {
+        // Asked before every entry: it ends at the first that is not due.
+        let mut due = self.pages.values().flatten().take_while(|timer| timer.at.0 <= now);
+        due.nth(count - 1).is_some()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    fn first(&self) -> Option<Moment> {
+        self.pages.values().find_map(|page| page.first()).map(|timer| timer.at)
+    }
+
+    /// The page that a moment belongs to, and where it begins. The last one is asked for most, and found without a search.
+    fn page_mut(&mut self, at: Moment) -> (Moment, &mut Vec<Timer>) {
+        let is_in_last = self.pages.last_key_value().is_some_and(|(begin, _)| *begin <= at);
+        let page = match is_in_last {
+            true => self.pages.iter_mut().next_back(),
+            false => self.pages.range_mut(..=at).next_back(),
+        };
+        let (begin, page) = page.expect("the first page is always there");
+        (*begin, page)
+    }
+
+    fn insert(&mut self, timer: Timer) {
+        let (_, page) = self.page_mut(timer.at);
+        match page.binary_search_by_key(&timer.at, |timer| timer.at) {
+            Ok(at) => {
+                page[at] = timer;
+                return;
+            }
+            Err(at) if page.len() < PAGE_LEN => page.insert(at, timer),
+            Err(PAGE_LEN) => drop(self.pages.insert(timer.at, vec![timer])),
+            Err(at) => {
+                let mut rest = page.split_off(PAGE_LEN / 2);
+                match at.checked_sub(PAGE_LEN / 2) {
+                    None | Some(0) => page.insert(at, timer),
+                    Some(at) => rest.insert(at, timer),
+                }
+                self.pages.insert(rest[0].at, rest);
+            }
+        }
+        self.len += 1;
+    }
+
+    fn remove(&mut self, at: Moment) -> Option<Timer> {
+        let (begin, page) = self.page_mut(at);
+        let place = page.binary_search_by_key(&at, |timer| timer.at).ok()?;
+        let timer = page.remove(place);
+        if page.len() <= PAGE_LEN / 4 && begin != BEGIN {
+            self.join(begin);
+        }
+        self.len -= 1;
+        Some(timer)
+    }
+
+    /// Merges a nearly empty page into its predecessor, if that has room.
+    fn join(&mut self, begin: Moment) {
+        let mut pages = self.pages.range_mut(..=begin).map(|(_, page)| page);
+        let (Some(page), Some(before)) = (pages.next_back(), pages.next_back()) else { return };
+        if page.is_empty() || page.len() + before.len() <= PAGE_LEN / 2 {
+            before.append(page);
+            self.pages.remove(&begin);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        /// Few moments, so that they meet; many steps, so that pages are cut and joined.
+        #[test]
+        fn deadlines_come_in_the_order_of_a_plain_map(
+            steps in prop::collection::vec((0..4_u8, 0..300_u64, 0..3_u64), 0..2_000),
+        ) {
+            let (mut timers, mut naive) = (Timers::default(), std::collections::BTreeSet::new());
+            let lock = LockName::new("a").unwrap();
+            for (step, at, ticket) in steps {
+                let (at, ticket) = (ClusterTime(at), Ticket(ticket));
+                match step {
+                    0 | 1 => {
+                        timers.set(at, ticket, &lock);
+                        naive.insert((at, ticket));
+                    }
+                    2 => {
+                        timers.clear(at, ticket);
+                        naive.remove(&(at, ticket));
+                    }
+                    _ => {
+                        let due = naive.first().copied().filter(|first| first.0.0 <= at.0 / 8);
+                        naive.retain(|moment| Some(*moment) != due);
+                        let popped = timers.pop_due(ClusterTime(at.0 / 8));
+                        prop_assert_eq!(popped, due.map(|due| Due::Attempt(due.1, lock.clone())));
+                    }
+                }
+                prop_assert_eq!((timers.next_due(), timers.len()), (naive.first().map(|first| first.0), naive.len()));
+                prop_assert!(timers.pages.values().skip(1).all(|page| (1..=PAGE_LEN).contains(&page.len())));
+            }
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Identifiers and validated values.
+
+pub(crate) mod ids;
+pub(crate) mod lock_list;
+pub(crate) mod share;
+pub(crate) mod text;
+pub(crate) mod version;

@@ -1,0 +1,102 @@
+//! Cluster versions, which let old and new programs work in one cluster.
+//!
+//! A program speaks a [`VersionRange`]. The cluster is at one replicated [`ClusterVersion`], which rises once every
+//! member speaks the next one and never goes back. A new command, record or rule is used only from its version on.
+//! Until then each member can return to its previous program.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The version of a cluster's formats and rules, from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ClusterVersion(pub u16);
+
+impl ClusterVersion {
+    /// The oldest version.
+    pub const FIRST: Self = Self(1);
+    /// Only for tests, which need something that comes after what there is.
+    #[cfg(feature = "next-version")]
+    pub const NEXT: Self = Self(2);
+}
+
+impl Default for ClusterVersion {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}
+
+impl fmt::Display for ClusterVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The cluster versions that a program speaks: all from the oldest to the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VersionRange {
+    /// The lowest.
+    pub oldest: ClusterVersion,
+    /// The highest.
+    pub newest: ClusterVersion,
+}
+
+impl VersionRange {
+    /// What this program speaks.
+    #[cfg(not(feature = "next-version"))]
+    pub const HERE: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::FIRST };
+    /// What this program speaks.
+    #[cfg(feature = "next-version")]
+    pub const HERE: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::NEXT };
+
+    /// Whether it has this version.
+    pub fn contains(self, version: ClusterVersion) -> bool {
+        (self.oldest..=self.newest).contains(&version)
+    }
+
+    /// The highest version that both have; none if they have none in common.
+    pub fn common(self, other: Self) -> Option<ClusterVersion> {
+        let chosen = self.newest.min(other.newest);
+        (self.contains(chosen) && other.contains(chosen)).then_some(chosen)
+    }
+}
+
+impl Default for VersionRange {
+    fn default() -> Self {
+        Self::HERE
+    }
+}
+
+impl fmt::Display for VersionRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.oldest == self.newest {
+            true => write!(f, "version {}", self.oldest),
+            false => write!(f, "versions {} to {}", self.oldest, self.newest),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn range(oldest: u16, newest: u16) -> VersionRange {
+        VersionRange { oldest: ClusterVersion(oldest), newest: ClusterVersion(newest) }
+    }
+
+    #[test]
+    fn the_common_version_is_the_highest_that_both_have() {
+        let numbers = || 0..6_u16;
+        for (a, b) in numbers().flat_map(|a| numbers().map(move |b| (a, b))) {
+            for (c, d) in numbers().flat_map(|c| numbers().map(move |d| (c, d))) {
+                let highest = (a..=b).rev().find(|version| (c..=d).contains(version));
+                assert_eq!(
+                    range(a, b).common(range(c, d)),
+                    highest.map(ClusterVersion),
+                    "{a}..={b} {c}..={d}"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! Read-only queries of the table.
+
+pub(crate) mod attempts;
+pub(crate) mod locks;
+pub(crate) mod sessions;

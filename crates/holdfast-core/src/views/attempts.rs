@@ -1,0 +1,103 @@
+//! The state of one attempt, for the client that knows its token.
+
+use crate::commands::outcome::Grant;
+use crate::events::cause::Cause;
+use crate::events::event::EventKind;
+use crate::table::LockTable;
+use crate::time::units::ClusterTime;
+use crate::values::ids::{AttemptKey, Fence};
+use crate::values::text::LockName;
+
+/// The state of an attempt, as reported to its client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lookup {
+    /// It waits; `place` 1 is the next in turn.
+    Queued {
+        /// How many are in front of it, itself included.
+        place: u64,
+    },
+    /// It holds the lock.
+    Held {
+        /// The grant's fence.
+        fence: Fence,
+        /// What is left of the lease, in milliseconds.
+        expires_in_ms: u64,
+    },
+    /// It has ended.
+    Ended {
+        /// How.
+        cause: Cause,
+        /// None if it has only waited.
+        fence: Option<Fence>,
+        /// How long ago, in milliseconds.
+        ago_ms: u64,
+    },
+    /// Nothing is known of it (any more).
+    Unknown,
+}
+
+/// The state of an attempt, as its node needs it to answer waiting calls.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// It holds the lock.
+    Held(Grant),
+    /// It waits for the lock.
+    Queued,
+    /// It ended that way.
+    Ended(Cause),
+    /// Nothing is known of it (any more).
+    Unknown,
+}
+
+impl LockTable {
+    /// Looks an attempt up; `now` as for [`LockTable::view`].
+    pub fn look_up(&self, name: &LockName, key: &AttemptKey, now: ClusterTime) -> Lookup {
+        let now = now.max(self.now);
+        let lock = self.locks.get(name);
+        if let Some(hold) = lock.and_then(|lock| lock.hold(key)) {
+            if hold.is_releasing() {
+                // The hold still blocks the lock, but its holder has released it.
+                return Lookup::Ended { cause: Cause::Released, fence: Some(hold.fence), ago_ms: 0 };
+            }
+            let expires_in_ms = self.span_of(hold).left_ms(now);
+            return Lookup::Held { fence: hold.fence, expires_in_ms };
+        }
+        let ticket = self.waits.ticket(key);
+        if let Some(ahead) = ticket.and_then(|ticket| lock?.place_of(ticket)) {
+            return Lookup::Queued { place: ahead as u64 + 1 };
+        }
+        if let Some(tombstone) = self.tombstones.get(key, now) {
+            let ago_ms = now.since(tombstone.at);
+            return Lookup::Ended { cause: tombstone.cause, fence: tombstone.fence(), ago_ms };
+        }
+        self.look_up_past_wait(name, key, now)
+    }
+
+    /// A wait that timed out leaves no tombstone, so its end is looked up in the events.
+    fn look_up_past_wait(&self, name: &LockName, key: &AttemptKey, now: ClusterTime) -> Lookup {
+        let last = self.history.of_lock(name).find(|event| event.key == *key);
+        match last.map(|event| (&event.what, event.at)) {
+            Some((EventKind::Left(cause), at)) => {
+                Lookup::Ended { cause: *cause, fence: None, ago_ms: now.since(at) }
+            }
+            _ => Lookup::Unknown,
+        }
+    }
+
+    /// The state of an attempt after the last applied entry.
+    pub fn standing(&self, name: &LockName, key: &AttemptKey) -> Standing {
+        let lock = self.locks.get(name);
+        if let Some(hold) = lock.and_then(|lock| lock.hold(key)) {
+            return match hold.is_releasing() {
+                true => Standing::Ended(Cause::Released),
+                false => Standing::Held(self.grant_of(hold)),
+            };
+        }
+        if self.waiter(name, key).is_some() {
+            return Standing::Queued;
+        }
+        self.tombstones
+            .get(key, self.now)
+            .map_or(Standing::Unknown, |tombstone| Standing::Ended(tombstone.cause))
+    }
+}

@@ -1,0 +1,230 @@
+//! The public views of locks.
+
+use std::ops::Bound;
+
+use serde::{Deserialize, Serialize};
+
+use crate::locks::lock::Lock;
+use crate::table::LockTable;
+use crate::time::units::{ClusterTime, Ttl};
+use crate::values::ids::{Fence, SessionId};
+use crate::values::lock_list::Place;
+use crate::values::share::Share;
+use crate::values::text::{LockName, Metadata, Owner};
+
+/// Most waiters that a view lists by name.
+pub const WAITERS_LISTED_MAX: usize = 100;
+
+/// A holder, as everybody may see it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HolderView {
+    /// Public label.
+    pub owner: Owner,
+    /// The grant's fence.
+    pub fence: Fence,
+    /// The current TTL.
+    pub ttl: Ttl,
+    /// What is left of the lease, in milliseconds.
+    pub expires_in_ms: u64,
+    /// Since the grant, in milliseconds.
+    pub held_ms: u64,
+    /// How much of the lock it holds.
+    pub share: Share,
+    /// The session that keeps it; none if it has a lease of its own.
+    pub session: Option<SessionId>,
+    /// The holder's metadata.
+    pub metadata: Metadata,
+    /// As in [`Grant`].
+    pub max_left_ms: Option<u64>,
+    /// It was released, and goes once its minimum hold is over.
+    pub is_releasing: bool,
+}
+
+/// A waiter, as everybody may see it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WaiterView {
+    /// Public label.
+    pub owner: Owner,
+    /// Since it took its place, in milliseconds.
+    pub waiting_ms: u64,
+}
+
+/// A lock, as everybody may see it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockView {
+    /// Its name.
+    pub name: LockName,
+    /// Those who hold it; none if it is free.
+    pub holders: Vec<HolderView>,
+    /// How many permits it has; none if nobody uses it so.
+    pub limit: Option<u32>,
+    /// The first [`WAITERS_LISTED_MAX`] present waiters.
+    pub queue: Vec<WaiterView>,
+    /// The number of present waiters.
+    pub queue_length: u64,
+    /// The number of the last event that this view includes.
+    pub seq: u64,
+    /// For how long nobody is granted it, in milliseconds; none: there is no delay.
+    pub delay_ms: Option<u64>,
+}
+
+/// One page of locks, in the order of their names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockPage {
+    /// At most as many as were asked for.
+    pub locks: Vec<LockView>,
+    /// Where the next page begins: after this name. None on the last page.
+    pub next: Option<LockName>,
+    /// The number of the last event that this view includes.
+    pub seq: u64,
+}
+
+impl LockView {
+    /// How many permits are held; 0 where there is no limit.
+    pub fn permits_out(&self) -> u64 {
+        self.holders.iter().map(|holder| u64::from(holder.share.permits())).sum()
+    }
+}
+
+/// A run that was completed, as everybody may see it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DoneView {
+    /// Whose it was.
+    pub owner: Owner,
+    /// The fence of its hold.
+    pub fence: Fence,
+    /// When the period is over, in milliseconds.
+    pub next_in_ms: u64,
+    /// How long ago it was completed, in milliseconds.
+    pub done_ms_ago: u64,
+}
+
+impl LockTable {
+    /// One lock; a name that was never used is free.
+    ///
+    /// `now` is the leader's present cluster time; where it is behind the table's, the table's counts.
+    pub fn view(&self, name: &LockName, now: ClusterTime) -> LockView {
+        let now = now.max(self.now);
+        match self.locks.get(name) {
+            Some(lock) => self.view_of(name, lock, now),
+            None => LockView {
+                name: name.clone(),
+                holders: Vec::new(),
+                limit: None,
+                queue: Vec::new(),
+                queue_length: 0,
+                seq: self.seq,
+                delay_ms: None,
+            },
+        }
+    }
+
+    /// Locks that somebody holds or waits for, or that are in a delay, whose names begin with `prefix` and come after `after`.
+    pub fn list(&self, prefix: &str, after: Option<&str>, limit: usize, now: ClusterTime) -> LockPage {
+        let now = now.max(self.now);
+        let from = match after {
+            Some(name) if name >= prefix => Bound::Excluded(name),
+            _ => Bound::Included(prefix),
+        };
+        let mut matching = self
+            .locks
+            .range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded))
+            .take_while(|(name, _)| name.as_str().starts_with(prefix))
+            .filter(|(_, lock)| !lock.is_unused() || lock.is_delayed());
+        let locks: Vec<_> =
+            matching.by_ref().take(limit).map(|(name, lock)| self.view_of(name, lock, now)).collect();
+        let next = matching.next().and_then(|_| locks.last()).map(|last| last.name.clone());
+        LockPage { locks, next, seq: self.seq }
+    }
+
+    /// The fence of the exclusive holder, if there is one.
+    pub fn sole_holder(&self, name: &LockName) -> Option<Fence> {
+        let holders = &self.locks.get(name)?.holders;
+        holders.first().filter(|hold| hold.share == Share::Exclusive).map(|hold| hold.fence)
+    }
+
+    /// The highest fence of those who hold the lock.
+    pub fn highest_of_holders(&self, name: &LockName) -> Option<Fence> {
+        self.locks.get(name)?.holders.iter().map(|hold| hold.fence).max()
+    }
+
+    /// Whether somebody holds the lock and others wait for it.
+    pub fn is_waited_for(&self, name: &LockName) -> bool {
+        self.locks.get(name).is_some_and(|lock| !lock.holders.is_empty() && lock.queue_len() > 0)
+    }
+
+    /// How many locks are held, and how many attempts wait.
+    pub fn counts(&self) -> (u64, u64) {
+        let held = self.locks.len() - self.stalled.len() - self.cooling_down.len();
+        let waiting = self.timers.len() - self.deadlines - self.sessions.live().len();
+        (held as u64, waiting as u64)
+    }
+
+    /// The numbers of holders and of waiters, present or not, of each lock in use.
+    pub fn crowds(&self) -> impl Iterator<Item = (&LockName, u64, u64)> {
+        let used = self.locks.iter().filter(|(_, lock)| !lock.is_unused());
+        used.map(|(name, lock)| (name, lock.holders.len() as u64, lock.queue_len() as u64))
+    }
+
+    /// What is left of the hold's own lease at the leader's time `now`, and its TTL, in milliseconds; none if the attempt
+    /// does not hold the lock, or a session keeps it.
+    pub fn lease_left(&self, place: &Place, now: ClusterTime) -> Option<(u64, Ttl)> {
+        let own = self.hold(place)?.lease.own()?;
+        Some((own.deadline.since(now.max(self.now)), own.ttl))
+    }
+
+    fn view_of(&self, name: &LockName, lock: &Lock, now: ClusterTime) -> LockView {
+        let mut present = self.present_waiters(lock);
+        let queue: Vec<_> = present
+            .by_ref()
+            .take(WAITERS_LISTED_MAX)
+            .map(|waiter| WaiterView {
+                owner: waiter.owner.clone(),
+                waiting_ms: now.since(waiter.waiting.since),
+            })
+            .collect();
+        let queue_length = (queue.len() + present.count()) as u64;
+        let holders = lock
+            .holders
+            .iter()
+            .map(|hold| {
+                let span = self.span_of(hold);
+                HolderView {
+                    owner: hold.owner.clone(),
+                    fence: hold.fence,
+                    ttl: span.ttl,
+                    expires_in_ms: span.left_ms(now),
+                    held_ms: now.since(hold.granted_at),
+                    share: hold.share,
+                    session: hold.lease.session(),
+                    metadata: hold.extras.metadata.clone(),
+                    max_left_ms: hold.max_left_ms(now),
+                    is_releasing: hold.is_releasing(),
+                }
+            })
+            .collect();
+        let delay_ms = lock.delayed_until().map(|until| until.since(now)).filter(|left| *left > 0);
+        LockView {
+            name: name.clone(),
+            holders,
+            limit: lock.extras.limit,
+            queue,
+            queue_length,
+            seq: self.seq,
+            delay_ms,
+        }
+    }
+
+    /// The completed run of a lock, while its period lasts; `now` as for [`LockTable::view`].
+    pub fn done_run(&self, name: &LockName, now: ClusterTime) -> Option<DoneView> {
+        let now = now.max(self.now);
+        let done =
+            self.locks.get(name)?.extras.cooldown.as_ref()?.done.as_ref().filter(|done| done.until > now)?;
+        Some(DoneView {
+            owner: done.owner.clone(),
+            fence: done.fence,
+            next_in_ms: done.until.since(now),
+            done_ms_ago: now.since(done.at),
+        })
+    }
+}

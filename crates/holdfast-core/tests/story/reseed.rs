@@ -1,0 +1,211 @@
+//! A new cluster from the state of another one.
+
+use std::collections::BTreeMap;
+
+use holdfast_core::{
+    Answer, Batch, ClusterId, ClusterTime, FENCES_PER_MS, Fence, FencesUsedUp, Holds, Intervention, JUMP,
+    LockName, LockTable, NodeId, Op, Origin, Outcome, Owner, Reason, Rejection, Reseed, StorageId,
+};
+
+use crate::action::{ALICE, Action, BOB, CAROL, acquire, open_session, release, renew, renew_session};
+use crate::story::Story;
+
+/// A new cluster of its own, whose first leader has not spoken yet.
+struct Anew {
+    table: LockTable,
+    calls: u32,
+}
+
+impl Anew {
+    fn of(story: &Story, holds: Holds, last_known_fence: Option<Fence>) -> Self {
+        let mut table = story.table.clone();
+        let reseed = Reseed { cluster: ClusterId(2), since_unix_ms: 1_000, last_known_fence, holds };
+        table.reseed(&reseed).unwrap();
+        Self { table, calls: 0 }
+    }
+
+    /// So long after the last entry.
+    fn does(&mut self, after_ms: u64, action: &Action) -> Outcome {
+        self.calls += 1;
+        let op = action.op(Origin { node: action.node(), boot: 9, call: self.calls }, &BTreeMap::new());
+        self.apply(after_ms, vec![op]).remove(0)
+    }
+
+    fn apply(&mut self, after_ms: u64, ops: Vec<Op>) -> Vec<Outcome> {
+        let now = ClusterTime(self.table.now().0 + after_ms);
+        self.table.apply(&Batch { now, ops }).outcomes
+    }
+
+    fn fence_of(&mut self, after_ms: u64, action: &Action) -> u64 {
+        match self.does(after_ms, action) {
+            Ok(Answer::Granted(grant)) => grant.fence.0,
+            other => panic!("not granted: {other:?}"),
+        }
+    }
+}
+
+#[test]
+fn fences_jump_once_at_the_restore_and_once_more_for_the_time_that_has_passed() {
+    let mut story = Story::default();
+    let before = story.grants(0, acquire(ALICE, "db")).fence.0;
+    let first_after = |unix_ms: u64| {
+        let mut anew = Anew::of(&story, Holds::Kept, None);
+        assert_eq!(anew.table.reopens_since(), Some(1_000));
+        // Its place in the batch does not matter.
+        let origin = Origin { node: NodeId(1), boot: 1, call: 1 };
+        let outcomes =
+            anew.apply(0, vec![acquire(BOB, "new").op(origin, &BTreeMap::new()), Op::Reopen { unix_ms }]);
+        let Ok(Answer::Granted(grant)) = &outcomes[0] else { panic!("not granted: {outcomes:?}") };
+        assert_eq!(anew.table.reopens_since(), None);
+        // Later ones change nothing.
+        anew.apply(0, vec![Op::Reopen { unix_ms: unix_ms.saturating_add(10_000) }]);
+        assert_eq!(anew.table.last_fence(), grant.fence.0);
+        grant.fence.0
+    };
+    let (early, late) = (first_after(2_000), first_after(3_000));
+    assert!(early > before + JUMP, "{before} {early}");
+    assert!(late - early >= 1_000 * 200, "{early} {late}");
+    // A clock that shows nonsense costs neither safety nor all fences.
+    assert!(first_after(0) > before + JUMP);
+    assert!(first_after(u64::MAX) < Fence::MAX.0 / 8);
+}
+
+/// 2026-12-24.
+const TODAY_MS: u64 = 1_798_070_400_000;
+
+/// A cluster that is made of this state at this time, and begins a second later: its first fence.
+fn first_fence_of_a_successor(table: &LockTable, unix_ms: u64) -> (LockTable, u64) {
+    let mut table = table.clone();
+    let holds = Holds::Kept;
+    let reseed = Reseed { cluster: ClusterId(2), since_unix_ms: unix_ms, last_known_fence: None, holds };
+    table.reseed(&reseed).unwrap();
+    table.apply(&Batch { now: table.now(), ops: vec![Op::Reopen { unix_ms: unix_ms + 1_000 }] });
+    let fence = table.last_fence() + 1;
+    (table, fence)
+}
+
+#[test]
+fn whichever_cluster_begins_later_has_the_higher_fences_whatever_it_was_made_of() {
+    let born = LockTable::bootstrap(ClusterId(1), [(NodeId(1), StorageId(1))], TODAY_MS);
+    // One state, out of which one node makes a cluster twice, and then another node makes one.
+    let (once, first) = first_fence_of_a_successor(&born, TODAY_MS + 10_000);
+    let (_, second) = first_fence_of_a_successor(&once, TODAY_MS + 20_000);
+    let (_, third) = first_fence_of_a_successor(&born, TODAY_MS + 30_000);
+    // And one that is born anew, with nothing.
+    let anew = LockTable::bootstrap(ClusterId(3), [(NodeId(1), StorageId(2))], TODAY_MS + 40_000);
+    let fences = [born.last_fence(), first, second, third, anew.last_fence()];
+    assert!(fences.is_sorted_by(|a, b| a < b), "{fences:?}");
+    assert!(anew.last_fence() >= FENCES_PER_MS * (TODAY_MS + 40_000));
+    assert!(anew.last_fence() < Fence::MAX.0 / 8);
+}
+
+#[test]
+fn a_clock_that_was_set_back_does_not_set_fences_back() {
+    let born = LockTable::bootstrap(ClusterId(1), [(NodeId(1), StorageId(1))], TODAY_MS);
+    for unix_ms in [0, TODAY_MS - 3_600_000, u64::MAX - 1_000] {
+        let (_, fence) = first_fence_of_a_successor(&born, unix_ms);
+        assert!(fence > born.last_fence() + JUMP, "{unix_ms}: {fence}");
+    }
+}
+
+#[test]
+fn a_cluster_without_fences_for_a_jump_is_not_made() {
+    let mut story = Story::default();
+    story.grants(0, acquire(ALICE, "db"));
+    let mut table = story.table.clone();
+    let reseed =
+        Reseed { cluster: ClusterId(2), since_unix_ms: 0, last_known_fence: None, holds: Holds::Kept };
+    let mut times = 0;
+    while table.last_fence() < Fence::MAX.0 - 2 * JUMP {
+        table.reseed(&reseed).unwrap();
+        table.apply(&Batch { now: ClusterTime(0), ops: vec![Op::Reopen { unix_ms: u64::MAX }] });
+        times += 1;
+    }
+    let digest = table.digest();
+    assert_eq!(table.reseed(&reseed), Err(FencesUsedUp(Fence(table.last_fence()))));
+    assert_eq!(table.digest(), digest);
+    assert!(times >= 30, "{times}");
+}
+
+#[test]
+fn holders_and_sessions_have_their_tokens_and_their_whole_ttl_from_when_time_runs_again() {
+    let mut story = Story::default();
+    let fence = story.grants(0, acquire(ALICE, "db").ttl_ms(5_000)).fence;
+    let session = story.keeps(0, open_session(BOB, 5_000)).id;
+    story.grants(0, acquire(BOB, "in session").session(session));
+    story.tick(4_900);
+    let mut anew = Anew::of(&story, Holds::Kept, None);
+    anew.apply(0, vec![Op::Reopen { unix_ms: 2_000 }]);
+    anew.apply(4_900, Vec::new());
+    assert_eq!(anew.fence_of(0, &renew(ALICE, "db")), fence.0);
+    anew.apply(0, vec![renew_session(BOB, session)]).remove(0).unwrap();
+    anew.apply(5_000, Vec::new());
+    assert!(matches!(anew.does(0, &renew(ALICE, "db")), Err(Rejection::LeaseExpired)));
+    assert!(anew.table.session(session, anew.table.now()).is_none());
+}
+
+#[test]
+fn a_place_in_the_queue_is_kept_and_nobody_waits_for_who_is_not_back() {
+    let mut story = Story::default();
+    story.grants(0, acquire(ALICE, "db").ttl_ms(60_000));
+    story.queues(0, acquire(BOB, "db").wait_ms(60_000));
+    story.queues(0, acquire(CAROL, "db").wait_ms(60_000));
+    let mut anew = Anew::of(&story, Holds::Kept, None);
+    // Their nodes have the same ids in the new cluster, and the calls may have the same numbers: they are others.
+    let heartbeats = (1..=3).map(|node| Op::NodeHeartbeat { node: NodeId(node), boot: 1 }).collect();
+    anew.apply(0, heartbeats);
+    anew.does(0, &release(ALICE, "db")).unwrap();
+    let name = LockName::new("db").unwrap();
+    assert!(anew.table.view(&name, anew.table.now()).holders.is_empty());
+    let heartbeats = (1..=3).map(|node| Op::NodeHeartbeat { node: NodeId(node), boot: 9 }).collect();
+    anew.apply(0, heartbeats);
+    let carols = anew.fence_of(0, &acquire(CAROL, "db").wait_ms(60_000));
+    assert!(carols > JUMP);
+    assert_eq!(anew.does(0, &acquire(BOB, "db").wait_ms(60_000)), Ok(Answer::Queued { place: 1 }));
+}
+
+#[test]
+fn holds_are_ended_by_force_where_that_is_asked_for() {
+    let mut story = Story::default();
+    story.grants(0, acquire(ALICE, "db").delay_ms(2_000));
+    story.queues(0, acquire(BOB, "db").wait_ms(60_000));
+    let by = Intervention { by: Owner::new("op").unwrap(), reason: Reason::new("a new start").unwrap() };
+    let mut anew = Anew::of(&story, Holds::Ended(by), None);
+    assert_eq!(anew.does(0, &renew(ALICE, "db")), Err(Rejection::LeaseForced));
+    let history = anew.table.event_history();
+    let last = history.after(anew.table.seq() - 1).unwrap().last().unwrap();
+    assert_eq!(last.by.as_ref().map(|by| by.reason.as_str()), Some("a new start"));
+    // Whoever asks for a delay after a lost holder gets it here, too.
+    assert!(matches!(anew.does(0, &acquire(CAROL, "db")), Err(Rejection::Delayed { .. })));
+}
+
+#[test]
+fn a_hold_whose_fence_may_have_been_given_to_somebody_else_gets_a_new_one() {
+    let mut story = Story::default();
+    let known = story.grants(0, acquire(ALICE, "known")).fence;
+    let unknown = story.grants(0, acquire(BOB, "unknown")).fence;
+    let mut anew = Anew::of(&story, Holds::Kept, Some(known));
+    assert_eq!(anew.fence_of(0, &renew(ALICE, "known")), known.0);
+    let now = anew.fence_of(0, &renew(BOB, "unknown"));
+    assert!(now > unknown.0 + JUMP);
+    assert!(anew.fence_of(0, &acquire(CAROL, "new")) > now);
+}
+
+#[test]
+fn whoever_watches_is_told_that_something_is_missing_and_no_number_means_two_things() {
+    let mut story = Story::default();
+    story.grants(0, acquire(ALICE, "db"));
+    let (seq, kept) = (story.table.seq(), story.table.event_history());
+    let mut anew = Anew::of(&story, Holds::Kept, None);
+    anew.apply(0, vec![Op::Reopen { unix_ms: 2_000 }]);
+    anew.fence_of(0, &acquire(BOB, "new"));
+    let history = anew.table.event_history();
+    for since in [0, seq, seq + 1, seq + 1_000_000] {
+        assert!(history.after(since).is_none(), "{since}");
+    }
+    let events: Vec<_> = history.after(anew.table.seq() - 1).unwrap().collect();
+    assert_eq!(events.len(), 1);
+    // What is known of the past stays known.
+    let name = LockName::new("db").unwrap();
+    assert_eq!(history.highest_fence(&name), kept.highest_fence(&name));
+}
