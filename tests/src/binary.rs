@@ -19,22 +19,6 @@ pub fn holdfast() -> PathBuf {
     path
 }
 
-/// The same program with one version more than there is, for tests of upgrades: `HOLDFAST_NEXT_BIN`, or what
-/// `scripts/build-next` has put next to the other one.
-///
-/// # Panics
-/// If it is not there.
-pub fn holdfast_next() -> PathBuf {
-    let named = std::env::var_os("HOLDFAST_NEXT_BIN").map(PathBuf::from);
-    let path = named.unwrap_or_else(|| beside_the_test().with_file_name("holdfast-next"));
-    assert!(
-        path.is_file(),
-        "there is no {}: build it with scripts/build-next, or name another one in HOLDFAST_NEXT_BIN",
-        path.display()
-    );
-    path
-}
-
 /// Tests lie in `target/PROFILE/deps`, programs in `target/PROFILE`.
 fn beside_the_test() -> PathBuf {
     let mut path = std::env::current_exe().expect("the system knows which program runs");

@@ -17,7 +17,7 @@ pub mod sim;
 
 pub use crate::answer::{Answer, NoAnswer, Reply};
 pub use crate::attempt::{Attempt, new_token};
-pub use crate::binary::{holdfast, holdfast_next};
+pub use crate::binary::holdfast;
 pub use crate::client::{Client, encode_segment};
 pub use crate::cluster::{Cluster, ClusterView, Setup};
 pub use crate::eventually::{PATIENCE, eventually, let_pass, median};

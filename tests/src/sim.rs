@@ -28,6 +28,7 @@ pub mod sometimes;
 mod stage;
 #[cfg(test)]
 mod successions;
+mod usage;
 mod watchers;
 
 pub use self::executor::Trace;

@@ -34,8 +34,8 @@ pub use membership::{JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, Tr
 pub use problem::Problem;
 pub use request::{AcquireRequest, InvalidArgument, Once, ReleaseRequest, RenewRequest, SetLimitRequest};
 pub use session::{
-    OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionSummary, SessionTokenRequest,
-    parse_session_id,
+    OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary,
+    SessionTokenRequest, parse_session_id,
 };
 pub use steering::{
     AttemptRequest, AttemptState, AttemptStatus, CheckRequest, FenceCheck, ForceLeaveRequest, ForceLeft,

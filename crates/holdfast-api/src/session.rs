@@ -4,6 +4,7 @@ use holdfast_core::{Owner, SessionId, Ttl};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::answer::Fenced;
 use crate::body::{Field, Presence, RequestBody};
 use crate::request::{InvalidArgument, OWNER, TOKEN, TTL, parse_owner_or_default, parse_token, parse_ttl};
 use crate::token::Token;
@@ -95,6 +96,17 @@ pub struct Session {
     pub ttl_ms: u64,
     /// What is left of it, as the leader counts.
     pub expires_in_ms: u64,
+}
+
+/// A renewed session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SessionRenewed {
+    /// The session.
+    #[serde(flatten)]
+    pub session: Session,
+    /// Its holds that an operator has recently ended. Left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forced: Vec<Fenced>,
 }
 
 /// A session that has ended.

@@ -12,6 +12,7 @@
 // The switch of the planted bugs, which only the simulation is built with.
 #![cfg_attr(feature = "planted-bugs", allow(clippy::disallowed_macros, clippy::disallowed_types))]
 
+mod callers;
 mod commands;
 mod events;
 mod format;
@@ -38,14 +39,19 @@ pub use rules::apply::Applied;
 pub use rules::incremental::AppliedInSteps;
 pub use rules::reseed::{FENCES_PER_MS, FencesUsedUp, Holds, JUMP, Reseed};
 pub use rules::sessions::SESSION_LEN_MAX;
+pub use sessions::registry::FORCED_REPORTED_MAX;
 pub use table::{Arrival, LockTable};
 pub use time::hold_options::{HoldOptions, HoldOptionsError};
 pub use time::units::{ClusterTime, RangeError, Ttl, Wait};
+pub use values::access::{AccessPolicy, AccessText};
+pub use values::caller::{Caller, CallerName, Quota, QuotaKind, Usage};
 pub use values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};
 pub use values::lock_list::{Item, LockList, LockListError, MANY_MAX, OfLock, Place};
+pub use values::owner::Owner;
 pub use values::share::{LIMIT_MAX, Limit, Permits, PermitsError, Share};
-pub use values::text::{LockName, Metadata, NameError, Owner, Reason};
+pub use values::text::{LockName, Metadata, NameError, Reason};
 pub use values::version::{ClusterVersion, VersionRange};
 pub use views::attempts::{Lookup, Standing};
 pub use views::locks::{DoneView, HolderView, LockPage, LockView, WAITERS_LISTED_MAX, WaiterView};
 pub use views::sessions::{SessionDetail, SessionPage, SessionView};
+pub use views::token_search::{TokenPlaces, TokenSearch};

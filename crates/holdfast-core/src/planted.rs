@@ -3,10 +3,21 @@
 //! Without the feature `planted-bugs` there are none: [`planted`] is false at compile time and leaves nothing behind. With
 //! it a thread that simulates can choose one; the program that serves refuses to be built with it.
 
-/// A bug that can be planted. Each stands for an error that is easily made.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "the names say it")]
-pub enum Bug {
+macro_rules! bugs {
+    ($($name:ident,)*) => {
+        /// A bug that can be planted. Each stands for an error that is easily made.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[allow(missing_docs, reason = "the names say it")]
+        pub enum Bug { $($name,)* }
+
+        impl Bug {
+            /// All of them.
+            pub const ALL: [Self; [$(Bug::$name,)*].len()] = [$(Self::$name,)*];
+        }
+    };
+}
+
+bugs! {
     FenceResetBySnapshot,
     FenceKeptInMemory,
     WaiterGrantedTwice,
@@ -67,72 +78,10 @@ pub enum Bug {
     FoundedWithoutAll,
     OlderCopyLetIn,
     FencesBeginAtOne,
-}
-
-impl Bug {
-    /// All of them.
-    pub const ALL: [Self; 60] = [
-        Self::FenceResetBySnapshot,
-        Self::FenceKeptInMemory,
-        Self::WaiterGrantedTwice,
-        Self::WaiterLostInSnapshot,
-        Self::ReleaseMatchedByOwner,
-        Self::RenewalRevivesExpiredLease,
-        Self::TokenForgottenTooEarly,
-        Self::QueueServedLastFirst,
-        Self::WaitDeadlineIgnored,
-        Self::RenewalAddsTtl,
-        Self::GoneWaitersNeverSkipped,
-        Self::LeaseBeginsWithTheWait,
-        Self::RepeatedAcquireGrantsAnew,
-        Self::AnyCallAbandons,
-        Self::VoteNotSynced,
-        Self::LogAcknowledgedBeforeSync,
-        Self::PurgeBeyondSnapshot,
-        Self::SnapshotInstalledAmidApply,
-        Self::LeaseJudgedByWallClock,
-        Self::DeposedLeaderExpires,
-        Self::OldLeaderReadsStale,
-        Self::ClaimNotConfirmed,
-        Self::LeaderClockFromZero,
-        Self::UnclaimedNeverTakenBack,
-        Self::RenewalAnsweredBeforeCommit,
-        Self::UnknownTakenForNoEffect,
-        Self::LastDeadlineForAll,
-        Self::WritersShare,
-        Self::WriterBesideReaders,
-        Self::ReaderPassesWriter,
-        Self::PermitsCountedByHolders,
-        Self::PermitsLostInSnapshot,
-        Self::LimitLostInSnapshot,
-        Self::SmallRequestsServedFirst,
-        Self::LimitConflictUnnoticed,
-        Self::ExpiryEndsAllShares,
-        Self::SessionEndFreesHalf,
-        Self::SessionEndLetsItselfIn,
-        Self::SessionExtendedByWaiter,
-        Self::ManyGrantedInHalf,
-        Self::RenewalOfManyRenewsFirst,
-        Self::CycleSeenInOneOrder,
-        Self::CyclesThroughManyUnseen,
-        Self::HandOverKeepsOldLeader,
-        Self::HandOverToAnyCandidate,
-        Self::ProclaimRenews,
-        Self::EventLostInSnapshot,
-        Self::EventRepeatedAfterSnapshot,
-        Self::RestOfEntryUntold,
-        Self::ForcedHoldRenewed,
-        Self::ForceIgnoresFence,
-        Self::DelayLostInSnapshot,
-        Self::DoneLostInSnapshot,
-        Self::DoneNotNoted,
-        Self::MaxHoldPassedByRenewal,
-        Self::LeastHoldIgnored,
-        Self::GivenBackRenewed,
-        Self::FoundedWithoutAll,
-        Self::OlderCopyLetIn,
-        Self::FencesBeginAtOne,
-    ];
+    OtherClusterLetIn,
+    OtherClusterUnreported,
+    RecoveryIgnoresLiveVoters,
+    RestoredClusterSkipsClock,
 }
 
 /// Whether bugs can be planted in this build.

@@ -1,5 +1,6 @@
 //! The rules: everything that changes the table. Start reading at `apply`.
 
+pub(crate) mod access;
 pub(crate) mod acquire;
 pub(crate) mod acquire_many;
 pub(crate) mod apply;

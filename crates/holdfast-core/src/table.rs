@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use imbl::OrdMap;
 use triomphe::Arc;
 
+use crate::callers::Callers;
 use crate::commands::outcome::Grant;
 use crate::events::event::Event;
 use crate::events::history::EventHistory;
@@ -22,6 +23,8 @@ use crate::time::lease::{Lease, LeaseRequest, LeaseSpan};
 use crate::time::timers::Timers;
 use crate::time::units::ClusterTime;
 use crate::time::wall_clock::WallClock;
+use crate::values::access::AccessPolicy;
+use crate::values::caller::Usage;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, StorageId, Ticket};
 use crate::values::lock_list::Place;
 use crate::values::text::LockName;
@@ -45,6 +48,8 @@ pub struct LockTable {
     pub(crate) tombstones: Tombstones,
     pub(crate) nodes: Nodes,
     pub(crate) sessions: Sessions,
+    pub(crate) access: AccessPolicy,
+    pub(crate) callers: Callers,
     pub(crate) history: EventHistory,
     pub(crate) wall_clock: WallClock,
     /// See [`LockTable::reopens_since`].
@@ -120,6 +125,21 @@ impl LockTable {
     /// The version that the cluster is at.
     pub fn version(&self) -> ClusterVersion {
         self.version
+    }
+
+    /// The access policy.
+    pub fn access(&self) -> &AccessPolicy {
+        &self.access
+    }
+
+    /// The holds, waits and sessions of a caller.
+    pub fn usage(&self, caller: &str) -> Usage {
+        self.callers.usage(caller)
+    }
+
+    /// The usage of every caller that has any, by name.
+    pub fn usages(&self) -> impl Iterator<Item = (&str, Usage)> {
+        self.callers.usages.iter().map(|(caller, usage)| (&**caller, *usage))
     }
 
     /// The last events, as of now.

@@ -1,7 +1,10 @@
 //! Identifiers and validated values.
 
+pub(crate) mod access;
+pub(crate) mod caller;
 pub(crate) mod ids;
 pub(crate) mod lock_list;
+pub(crate) mod owner;
 pub(crate) mod share;
 pub(crate) mod text;
 pub(crate) mod version;

@@ -3,3 +3,4 @@
 pub(crate) mod attempts;
 pub(crate) mod locks;
 pub(crate) mod sessions;
+pub(crate) mod token_search;

@@ -2,20 +2,25 @@
 //!
 //! `fixtures/format-1.log` is a sequence of batches, each behind its length (u32, little endian).
 //! `fixtures/format-1.snapshot` is the stream of a snapshot. `fixtures/format-1.txt` tells what both mean.
+//! `fixtures/format-2.log` continues that log at version 2. `format-2.outcomes` has its outcomes as a leader sends them to
+//! a follower, and `format-2.snapshot` the resulting table.
 
 #![allow(clippy::unwrap_used, reason = "what a test cannot go on without has to be there")]
 
 use std::fmt::Write;
 
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, BatchEncoder, ClusterId, ClusterTime,
-    ClusterVersion, EncodedOp, Fence, HoldOptions, Intervention, Item, LockList, LockName, LockTable,
-    Metadata, NodeId, Op, Origin, Owner, Place, Reason, SessionId, SessionKey, SessionRef, Share,
-    SnapshotReader, Standing, StorageId, Ttl, Wait,
+    AccessText, Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, Batch, BatchEncoder, Caller,
+    CallerName, ClusterId, ClusterTime, ClusterVersion, EncodedOp, Fence, HoldOptions, Intervention, Item,
+    LockList, LockName, LockTable, Metadata, NodeId, Op, Origin, Owner, Place, Quota, Reason, SessionId,
+    SessionKey, SessionRef, Share, SnapshotError, SnapshotReader, Standing, StorageId, Ttl, Usage, Wait,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-1.log");
 const SNAPSHOT: &[u8] = include_bytes!("fixtures/format-1.snapshot");
+const LOG_2: &[u8] = include_bytes!("fixtures/format-2.log");
+const OUTCOMES_2: &[u8] = include_bytes!("fixtures/format-2.outcomes");
+const SNAPSHOT_2: &[u8] = include_bytes!("fixtures/format-2.snapshot");
 const MEANING: &str = include_str!("fixtures/format-1.txt");
 /// Over the snapshot in format 1.
 const DIGEST: u64 = 0x5b07_d542_c0f6_a2b2;
@@ -351,4 +356,75 @@ fn the_future_of_the_snapshot_is_the_future_of_the_log() {
 fn the_first_format_is_written_as_it_always_was() {
     assert_eq!(written(&history()), LOG);
     assert_eq!(snapshot_of(&table_of(&history())), SNAPSHOT);
+}
+
+/// Every command, outcome, cause and record that version 2 adds.
+fn history_2() -> Batch {
+    let name = |text: &str| LockName::new(text).unwrap();
+    let (owner, ttl) = (Owner::new("vera").unwrap(), Ttl::default());
+    let quota = Quota { holds: Some(1), waits: Some(2), sessions: None };
+    let billing = |op| Op::AsCaller {
+        caller: Caller { name: CallerName::new("billing").unwrap(), quota },
+        op: Box::new(op),
+    };
+    let acquire = |lock: &str, n: u8| {
+        billing(Op::Acquire(Acquire {
+            lock: name(lock),
+            key: AttemptKey([n; 16]),
+            owner: owner.clone(),
+            ttl,
+            wait: Wait::from_ms(9_000).unwrap(),
+            metadata: Metadata::NONE,
+            origin: Origin { node: NodeId(2), boot: 1, call: n.into() },
+        }))
+    };
+    let access = |text| Op::SetAccess { replaces: 0, text: AccessText::new(text).unwrap() };
+    let by = Intervention { by: Owner::new("uma").unwrap(), reason: Reason::new("it hangs").unwrap() };
+    let ops = vec![
+        Op::RaiseVersion { to: ClusterVersion::SECOND },
+        access("[billing]\n"),
+        access("too late"),
+        acquire("abandoned", 7),
+        acquire("over the quota", 71),
+        acquire("warehouse", 72),
+        acquire("of a session", 73),
+        billing(Op::OpenSession { key: SessionKey([3; 16]), owner: owner.clone(), ttl }),
+        Op::ForceRelease { lock: name("of a session"), fence: Fence(16), by },
+        Op::RenewSession(SessionRef { id: SessionId(22), key: SessionKey([1; 16]) }),
+    ];
+    Batch { now: ClusterTime(5_100), ops }
+}
+
+#[test]
+fn the_second_format_is_written_as_it_always_was() {
+    let mut table = restored();
+    let outcomes = table.apply(&history_2()).outcomes;
+    assert_eq!(written(&[history_2()]), LOG_2);
+    assert_eq!(postcard::to_stdvec(&outcomes).unwrap(), OUTCOMES_2);
+    assert_eq!(snapshot_of(&table), SNAPSHOT_2);
+}
+
+#[test]
+fn a_log_and_a_snapshot_of_the_second_format_mean_what_they_always_meant() {
+    let mut reader = SnapshotReader::default();
+    reader.push(SNAPSHOT_2).unwrap();
+    for mut table in [reader.finish().unwrap(), table_of(&read(&[LOG, LOG_2].concat()))] {
+        assert_eq!(snapshot_of(&table), SNAPSHOT_2);
+        assert_eq!((table.access().revision, table.access().text.as_str()), (1, "[billing]\n"));
+        assert_eq!(table.usage("billing"), Usage { holds: 1, waits: 1, sessions: 1 });
+        assert!(meaning(&table).contains("of a session: vera Left(QuotaFull)"));
+        let renewal = Batch { now: table.now(), ops: history_2().ops.pop().into_iter().collect() };
+        let outcome = table.apply(&renewal).outcomes.remove(0);
+        assert!(matches!(outcome, Ok(Answer::SessionWithForced(_, forced)) if forced[0].1 == Fence(16)));
+    }
+}
+
+/// A table that silently lost its access text would be open to everybody.
+#[test]
+fn a_snapshot_of_the_second_format_without_its_last_records_is_refused() {
+    for missing in 1..100 {
+        let mut reader = SnapshotReader::default();
+        reader.push(&SNAPSHOT_2[..SNAPSHOT_2.len() - missing]).unwrap();
+        assert_eq!(reader.finish().err(), Some(SnapshotError::Incomplete));
+    }
 }

@@ -1,5 +1,6 @@
 //! What a server or a peer may ask of a [`Replica`]: acquire and wait, renew, release, read, watch, status.
 
+pub(crate) mod access;
 pub(crate) mod acquire;
 pub(crate) mod backup;
 pub(crate) mod calls;
@@ -16,6 +17,7 @@ pub(crate) mod status;
 pub(crate) mod watch;
 
 pub use crate::propose::error::{CallFailure, Unanswered};
+pub use access::AccessApplied;
 pub use acquire::Delivery;
 pub use calls::{Acquired, Attempt, Consistency, ManyAttempt, Released};
 pub use cluster_status::{ClusterHealth, ClusterStatus, HealthStatus, Member, Role};

@@ -59,6 +59,7 @@ fn attempt(lock: &str, token: u8, wait_ms: u64) -> Attempt {
         wait: Wait::from_ms(wait_ms).unwrap(),
         metadata: Metadata::default(),
         session: None,
+        caller: None,
         terms: holdfast_core::HoldOptions::default(),
         share: Share::Exclusive,
     }

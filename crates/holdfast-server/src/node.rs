@@ -25,10 +25,7 @@ use crate::traces::Traces;
 use crate::{backups, health, routes};
 
 /// What the program says of itself.
-const VERSION: &str = match cfg!(feature = "next-version") {
-    true => concat!(env!("CARGO_PKG_VERSION"), "-next"),
-    false => env!("CARGO_PKG_VERSION"),
-};
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Longest time for the replica to hand leadership over and to answer what is in flight.
 const REPLICA_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(6);
 /// Longest time that a node takes from being told to stop to its end: whoever kills it earlier cuts something off.
@@ -68,12 +65,6 @@ impl Node {
     /// A folder that cannot be used or is damaged, or a listener that tokio cannot use.
     pub async fn start(config: ServeConfig, listeners: Listeners) -> Result<Self, ServeError> {
         let version = VERSION;
-        if cfg!(feature = "next-version") {
-            tracing::warn!(
-                version,
-                "this program is for tests alone: no other one will ever speak what it does"
-            );
-        }
         let bound = listeners.client.local_addr().map_err(|source| listen_error(&config.listen, source))?;
         let peer_bound =
             listeners.peer.local_addr().map_err(|source| listen_error(&config.peer_listen, source))?;

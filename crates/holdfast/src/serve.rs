@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_server::{Listeners, ServeConfig, ServeOptions, TraceConfig, Liveness};
+use holdfast_server::{Listeners, Liveness, ServeConfig, ServeOptions, TraceConfig};
 
 use crate::args::{LogArgs, ServeArgs};
 use crate::exit::Failure;

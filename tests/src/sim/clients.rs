@@ -17,8 +17,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use holdfast_core::{
-    AttemptKey, HoldOptions, LockName, Metadata, Owner, Rejection, Run, SessionKey, SessionRef, Share, Ttl,
-    Wait,
+    AttemptKey, Caller, CallerName, HoldOptions, LockName, Metadata, Owner, Quota, Rejection, Run,
+    SessionKey, SessionRef, Share, Ttl, Wait,
 };
 use holdfast_replica::requests::{Acquired, Attempt, CallFailure, Replica, Unanswered};
 use holdfast_replica::runtime::env::{AsyncRuntime, NodeId};
@@ -99,6 +99,10 @@ impl Wish {
         }
     }
 
+    fn caller(&self) -> Option<Caller> {
+        caller_of(u16::from_be_bytes([self.attempt.0[0], self.attempt.0[1]]).into())
+    }
+
     fn ttl(&self) -> Ttl {
         Ttl::from_ms(self.ttl_ms).expect("within the limits")
     }
@@ -124,8 +128,19 @@ impl Wish {
             session: self.session,
             share: self.share,
             terms: self.terms,
+            caller: self.caller(),
         }
     }
+}
+
+/// Of four clients, one has no caller, two share one without limits, and one has a tight quota.
+fn caller_of(client: u64) -> Option<Caller> {
+    let (name, quota) = match client % 4 {
+        0 => return None,
+        3 => ("limited", Quota { holds: Some(2), waits: Some(3), sessions: Some(2) }),
+        _ => ("unlimited", Quota::default()),
+    };
+    Some(Caller { name: CallerName::new(name).expect("a short name"), quota })
 }
 
 /// What a candidate says.

@@ -236,7 +236,7 @@ impl World {
 
     /// What the program speaks that a node is started with now.
     fn speaks(&self) -> VersionRange {
-        let is_new = self.upgrade.is_some_and(|at| at <= executor::now());
+        let is_new = self.upgrade.is_none_or(|at| at <= executor::now());
         let newest = ClusterVersion(if is_new { 2 } else { 1 });
         VersionRange { oldest: ClusterVersion::FIRST, newest }
     }

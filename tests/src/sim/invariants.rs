@@ -74,6 +74,10 @@ pub(crate) fn check(
     violations.extend(forced::check(journal, lines));
     violations.extend(gone_waiters::check(journal, probes));
     violations.extend(healing::check(probes));
+    let usage = journal.usage.finding.iter();
+    violations.extend(
+        usage.map(|what| Violation::new("callers are counted exactly and stay within their quotas", what)),
+    );
     violations.extend(replicas_equal::check(journal));
     violations
 }

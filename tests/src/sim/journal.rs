@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use holdfast_core::{Batch, Event, EventKind, LockTable, Op, Outcome, Share};
+use holdfast_core::{Answer, Batch, Event, EventKind, LockTable, Op, Outcome, Share};
 use holdfast_replica::raft::{OnApplied, StateChange};
 use holdfast_replica::runtime::env::NodeId;
 
 use super::executor::{self, Nanos, now};
 use super::sometimes::saw;
+use super::usage::UsageCheck;
 
 /// One entry of the log, as the first replica that came to it applied it.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,6 +47,7 @@ pub(crate) struct Journal {
     pub(crate) downs: Vec<(NodeId, Nanos, Nanos)>,
     /// Terms of leaders that were struck while entries up to this index were in their logs and not committed.
     pub(crate) in_flight: Vec<(u64, u64)>,
+    pub(crate) usage: UsageCheck,
 }
 
 /// A hash of the state is taken at every so many entries: it costs more than the entry.
@@ -75,6 +77,7 @@ impl Journal {
         if index == 0 && matches!(change, StateChange::Snapshot) {
             return; // It begins with nothing.
         }
+        self.usage.observe(index, &change, table);
         let reached = self.reached.insert(node, index);
         match change {
             StateChange::Snapshot => {
@@ -107,6 +110,9 @@ impl Journal {
         table: &LockTable,
     ) {
         let ops = group.map_or(&[][..], |group| &group.ops);
+        // Only the check of usage looks at callers. The others see each command and outcome in its plain form.
+        let ops: Vec<_> = ops.iter().map(|op| op.without_caller().clone()).collect();
+        let outcomes: Vec<_> = outcomes.iter().map(without_forced).collect();
         if let Some(known) = self.entries.get(&index) {
             let cluster_ms = table.now().0;
             let is_same = known.term == term
@@ -126,8 +132,8 @@ impl Journal {
             term,
             first_at: now(),
             cluster_ms: table.now().0,
-            ops: ops.to_vec(),
-            outcomes: outcomes.to_vec(),
+            ops,
+            outcomes,
             events: events.to_vec(),
         };
         tell(node, &entry);
@@ -165,6 +171,13 @@ impl Journal {
     /// All events with the entry that they belong to, in their order.
     pub(crate) fn events(&self) -> impl Iterator<Item = (&Entry, &Event)> {
         self.entries.values().flat_map(|entry| entry.events.iter().map(move |event| (entry, event)))
+    }
+}
+
+fn without_forced(outcome: &Outcome) -> Outcome {
+    match outcome {
+        Ok(Answer::SessionWithForced(session, _)) => Ok(Answer::Session(session.clone())),
+        other => other.clone(),
     }
 }
 
@@ -222,6 +235,8 @@ fn show_op(op: &Op) -> String {
         | Op::ForceLeave { .. }
         | Op::TellWallClock { .. }
         | Op::Reopen { .. }
+        | Op::SetAccess { .. }
+        | Op::AsCaller { .. }
         | Op::AcquireWithOptions(_)
         | Op::ReleaseDone { .. }
         | Op::RaiseVersion { .. } => format!("{op:?}"),
@@ -240,7 +255,7 @@ fn show_share(op: &Op) -> String {
 
 fn show_outcome(outcome: &Outcome) -> String {
     match outcome {
-        Ok(holdfast_core::Answer::Granted(grant)) => format!("granted fence {}", grant.fence),
+        Ok(Answer::Granted(grant)) => format!("granted fence {}", grant.fence),
         Ok(answer) => format!("{answer:?}"),
         Err(rejection) => format!("{rejection}"),
     }

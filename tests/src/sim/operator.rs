@@ -260,6 +260,7 @@ impl Operator {
         let Some(replica) = self.world.replica(node) else { return };
         self.attempts += 1;
         let wanted = Attempt {
+            caller: None,
             lock: LockName::new(&format!("lock-{lock}")).expect("it is short"),
             key: AttemptKey(u128::from(self.attempts).to_be_bytes()),
             owner: Owner::default(),

@@ -127,6 +127,7 @@ impl Stage {
             wait: Wait::from_ms(wait_ms).unwrap(),
             metadata: Metadata::default(),
             session: None,
+            caller: None,
             share: holdfast_core::Share::Exclusive,
             terms: holdfast_core::HoldOptions::default(),
         };

@@ -41,6 +41,7 @@ mod terminal;
 mod terms;
 mod top;
 mod traces;
+mod upgrades;
 mod waiters_gone;
 mod waiting;
 mod watching;

@@ -59,7 +59,7 @@ impl Service {
             metadata: Metadata::default(),
             origin: Origin { node: NodeId(1), boot: 1, call: self.jobs },
         };
-        let op = AcquireWithOptions { acquire, share: Share::Exclusive, session: None, terms };
+        let op = AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options: terms };
         let is_granted =
             matches!(self.apply(at_ms, &Op::AcquireWithOptions(Box::new(op))), Ok(Answer::Granted(_)));
         if is_granted {

@@ -1,14 +1,17 @@
 //! The commands of the replicated log.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::events::event::Intervention;
 use crate::time::hold_options::HoldOptions;
 use crate::time::units::{ClusterTime, Ttl, Wait};
+use crate::values::access::AccessText;
+use crate::values::caller::Caller;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};
 use crate::values::lock_list::{Item, LockList, Place};
+use crate::values::owner::Owner;
 use crate::values::share::{Limit, Share};
-use crate::values::text::{LockName, Metadata, Owner};
+use crate::values::text::{LockName, Metadata};
 use crate::values::version::ClusterVersion;
 
 /// A command. The order of the variants is the encoding: append, never insert or reorder.
@@ -173,9 +176,21 @@ pub enum Op {
         /// In milliseconds since 1970.
         unix_ms: u64,
     },
-    /// Nothing: it only stands for what a later version may bring.
-    #[cfg(feature = "next-version")]
-    Mark,
+    /// Replace the access text, if it is still at this revision.
+    SetAccess {
+        /// The revision that the new text replaces.
+        replaces: u64,
+        /// The new text.
+        text: AccessText,
+    },
+    /// An acquire, or the opening of a session, by an authenticated caller.
+    AsCaller {
+        /// The caller and its quota.
+        caller: Caller,
+        /// The command. It must not be another `AsCaller`.
+        #[serde(with = "inner_op")]
+        op: Box<Op>,
+    },
 }
 
 /// An attempt that asks for more than a TTL.
@@ -279,8 +294,27 @@ impl Op {
             | Self::ReleaseDone { .. }
             | Self::RaiseVersion { .. }
             | Self::Reopen { .. } => ClusterVersion::FIRST,
-            #[cfg(feature = "next-version")]
-            Self::Mark => ClusterVersion::NEXT,
+            Self::SetAccess { .. } | Self::AsCaller { .. } => ClusterVersion::SECOND,
+        }
+    }
+
+    /// The command inside an [`Op::AsCaller`], or else the command itself.
+    pub fn without_caller(&self) -> &Self {
+        match self {
+            Self::AsCaller { op, .. } => op,
+            op => op,
+        }
+    }
+
+    /// The owner of the attempt or the session that the command starts.
+    pub(crate) fn owner_mut(&mut self) -> Option<&mut Owner> {
+        match self {
+            Self::Acquire(acquire) | Self::AcquireShare(acquire, _) | Self::AcquireInSession(acquire, ..) => {
+                Some(&mut acquire.owner)
+            }
+            Self::AcquireWithOptions(attempt) => Some(&mut attempt.acquire.owner),
+            Self::AcquireMany(AcquireMany { owner, .. }) | Self::OpenSession { owner, .. } => Some(owner),
+            _ => None,
         }
     }
 }
@@ -292,4 +326,28 @@ pub enum Run {
     Open,
     /// It is done.
     Done,
+}
+
+/// Encodes the command inside [`Op::AsCaller`] as a byte string, so that decoding can refuse nesting before it recurses.
+mod inner_op {
+    use serde::{de, ser};
+
+    use super::{Deserialize, Deserializer, Op, Serializer};
+
+    /// The variant number of [`Op::AsCaller`].
+    const AS_CALLER: u32 = 27;
+
+    pub(super) fn serialize<S: Serializer>(op: &Op, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&postcard::to_stdvec(op).map_err(ser::Error::custom)?)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Op>, D::Error> {
+        let bytes = <&[u8]>::deserialize(deserializer)?;
+        if postcard::from_bytes(bytes) != Ok(AS_CALLER)
+            && let Ok((op, [])) = postcard::take_from_bytes(bytes)
+        {
+            return Ok(op);
+        }
+        Err(de::Error::custom("expected one command without a caller"))
+    }
 }

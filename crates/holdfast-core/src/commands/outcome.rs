@@ -3,8 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::time::units::Ttl;
+use crate::values::caller::QuotaKind;
 use crate::values::ids::{Fence, SessionId};
-use crate::values::text::{LockName, Metadata, Owner};
+use crate::values::owner::Owner;
+use crate::values::text::{LockName, Metadata};
 
 /// Accepted or rejected: both are decided by the rules, the same on every replica.
 pub type Outcome = Result<Answer, Rejection>;
@@ -84,6 +86,8 @@ pub enum Answer {
         /// Whether it counts as the run that was completed in its period.
         is_done: bool,
     },
+    /// The session was renewed, and an operator has recently ended these of its holds.
+    SessionWithForced(SessionGrant, Vec<(LockName, Fence)>),
 }
 
 impl Answer {
@@ -219,6 +223,22 @@ pub enum Rejection {
         next_in_ms: u64,
         /// When its holder said that it was done, in milliseconds.
         done_ms_ago: u64,
+    },
+    /// The command would exceed a quota of its caller.
+    #[error("the caller's quota of {} is {limit}, and {used} are in use", .which.as_str())]
+    QuotaFull {
+        /// The quota.
+        which: QuotaKind,
+        /// Its limit.
+        limit: u64,
+        /// How much of it is in use.
+        used: u64,
+    },
+    /// The access text is not at the revision that the command replaces.
+    #[error("the access text has changed: it is at revision {current}")]
+    RevisionConflict {
+        /// The current revision.
+        current: u64,
     },
 }
 

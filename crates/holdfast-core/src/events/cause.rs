@@ -27,11 +27,13 @@ pub enum Cause {
     SessionEnded,
     /// Somebody else has completed the run that the attempt waited to make.
     AlreadyDone,
+    /// The waiter's turn came while its caller had no quota left for the hold.
+    QuotaFull,
 }
 
 impl Cause {
     /// All of them.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Released,
         Self::Expired,
         Self::Forced,
@@ -43,6 +45,7 @@ impl Cause {
         Self::SessionExpired,
         Self::SessionEnded,
         Self::AlreadyDone,
+        Self::QuotaFull,
     ];
 
     /// The name in the API, in logs and in metrics.
@@ -59,6 +62,7 @@ impl Cause {
             Self::SessionExpired => "session_expired",
             Self::SessionEnded => "session_ended",
             Self::AlreadyDone => "already_done",
+            Self::QuotaFull => "quota_full",
         }
     }
 
@@ -67,7 +71,7 @@ impl Cause {
         match self {
             Self::Released | Self::Expired | Self::Forced | Self::Abandoned | Self::Unclaimed => true,
             Self::HandedOver | Self::SessionExpired | Self::SessionEnded => true,
-            Self::WaitTimeout | Self::LimitChanged | Self::AlreadyDone => false,
+            Self::WaitTimeout | Self::LimitChanged | Self::AlreadyDone | Self::QuotaFull => false,
         }
     }
 
@@ -75,7 +79,7 @@ impl Cause {
     pub fn ends_waits(self) -> bool {
         match self {
             Self::Released | Self::Forced | Self::Abandoned | Self::WaitTimeout | Self::LimitChanged => true,
-            Self::SessionExpired | Self::SessionEnded | Self::AlreadyDone => true,
+            Self::SessionExpired | Self::SessionEnded | Self::AlreadyDone | Self::QuotaFull => true,
             Self::Expired | Self::Unclaimed | Self::HandedOver => false,
         }
     }

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::events::cause::Cause;
 use crate::time::units::{ClusterTime, Ttl};
 use crate::values::ids::{AttemptKey, Fence, Origin};
+use crate::values::owner::Owner;
 use crate::values::share::Share;
-use crate::values::text::{LockName, Metadata, Owner, Reason};
+use crate::values::text::{LockName, Metadata, Reason};
 
 /// One change of one lock, numbered by one replicated counter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

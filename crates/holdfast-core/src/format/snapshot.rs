@@ -10,6 +10,7 @@ use imbl::{OrdMap, Vector};
 use serde::{Deserialize, Serialize};
 use triomphe::Arc;
 
+use crate::callers::Callers;
 use crate::events::event::Event;
 use crate::events::history::EventHistory;
 use crate::locks::cooldown::CooldownTimers;
@@ -20,11 +21,13 @@ use crate::locks::tombstone::{Tombstone, Tombstones};
 use crate::locks::wait_index::Waits;
 use crate::planted::{Bug, planted};
 use crate::sessions::registry::Sessions;
-use crate::sessions::session::{EndedSession, Session};
+use crate::sessions::session::{EndedSession, ForcedHold, Session};
 use crate::table::LockTable;
 use crate::time::timers::Timers;
 use crate::time::units::ClusterTime;
 use crate::time::wall_clock::WallClock;
+use crate::values::access::AccessPolicy;
+use crate::values::caller::CallerName;
 use crate::values::ids::{AttemptKey, ClusterId, SessionId};
 use crate::values::text::LockName;
 use crate::values::version::{ClusterVersion, VersionRange};
@@ -46,6 +49,12 @@ enum Record {
     Event(Event),
     /// See [`LockTable::reopens_since`]; most tables have none.
     ReopensSince(u64),
+    /// From version 2 on.
+    Forced(SessionId, Vec<ForcedHold>),
+    /// From version 2 on.
+    HoldLimit(CallerName, u64),
+    /// From version 2 on, always the last record. It shows that the records which the header does not count are complete.
+    Access(AccessPolicy),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -92,13 +101,15 @@ pub enum SnapshotError {
 enum Position {
     Header,
     LocksAfter(Option<LockName>),
-    EndingsAfter(Option<AttemptKey>),
+    TombstonesAfter(Option<AttemptKey>),
     ManyAfter(Option<AttemptKey>),
     SessionsAfter(Option<SessionId>),
     EndedSessionsAfter(Option<SessionId>),
     /// How many of them are written.
     EventsFrom(usize),
-    ReopensSince,
+    ForcedAfter(Option<SessionId>),
+    HoldLimitsAfter(Option<CallerName>),
+    Trailer,
     End,
 }
 
@@ -114,6 +125,9 @@ pub struct SnapshotView {
     sessions: OrdMap<SessionId, Session>,
     ended_sessions: OrdMap<SessionId, EndedSession>,
     events: Vector<Event>,
+    forced: OrdMap<SessionId, Vec<ForcedHold>>,
+    hold_limits: OrdMap<CallerName, u64>,
+    access: Option<AccessPolicy>,
     reopens_since: Option<u64>,
     position: Position,
 }
@@ -146,42 +160,35 @@ impl SnapshotView {
                 write_record(piece, &Record::Header(self.header.clone()));
                 Position::LocksAfter(None)
             }
-            Position::LocksAfter(last) => match write_after(piece, &self.locks, last, Record::Lock) {
-                Some(last) => Position::LocksAfter(Some(last)),
-                None => Position::EndingsAfter(None),
-            },
-            Position::EndingsAfter(last) => {
-                match write_after(piece, &self.tombstones, last, Record::Tombstone) {
-                    Some(last) => Position::EndingsAfter(Some(last)),
-                    None => Position::ManyAfter(None),
-                }
-            }
-            Position::ManyAfter(last) => match write_after(piece, &self.many, last, Record::Many) {
-                Some(last) => Position::ManyAfter(Some(last)),
-                None => Position::SessionsAfter(None),
-            },
-            Position::SessionsAfter(last) => {
-                match write_after(piece, &self.sessions, last, Record::Session) {
-                    Some(last) => Position::SessionsAfter(Some(last)),
-                    None => Position::EndedSessionsAfter(None),
-                }
-            }
+            Position::LocksAfter(last) => write_after(piece, &self.locks, last, Record::Lock)
+                .map_or(Position::TombstonesAfter(None), |last| Position::LocksAfter(Some(last))),
+            Position::TombstonesAfter(last) => write_after(piece, &self.tombstones, last, Record::Tombstone)
+                .map_or(Position::ManyAfter(None), |last| Position::TombstonesAfter(Some(last))),
+            Position::ManyAfter(last) => write_after(piece, &self.many, last, Record::Many)
+                .map_or(Position::SessionsAfter(None), |last| Position::ManyAfter(Some(last))),
+            Position::SessionsAfter(last) => write_after(piece, &self.sessions, last, Record::Session)
+                .map_or(Position::EndedSessionsAfter(None), |last| Position::SessionsAfter(Some(last))),
             Position::EndedSessionsAfter(last) => {
-                match write_after(piece, &self.ended_sessions, last, Record::EndedSession) {
-                    Some(last) => Position::EndedSessionsAfter(Some(last)),
-                    None => Position::EventsFrom(0),
-                }
+                write_after(piece, &self.ended_sessions, last, Record::EndedSession)
+                    .map_or(Position::EventsFrom(0), |last| Position::EndedSessionsAfter(Some(last)))
             }
             Position::EventsFrom(at) => match self.events.get(*at) {
                 Some(event) => {
                     write_record(piece, &Record::Event(event.clone()));
                     Position::EventsFrom(at + 1)
                 }
-                None => Position::ReopensSince,
+                None => Position::ForcedAfter(None),
             },
-            Position::ReopensSince => {
+            Position::ForcedAfter(last) => write_after(piece, &self.forced, last, Record::Forced)
+                .map_or(Position::HoldLimitsAfter(None), |last| Position::ForcedAfter(Some(last))),
+            Position::HoldLimitsAfter(last) => write_after(piece, &self.hold_limits, last, Record::HoldLimit)
+                .map_or(Position::Trailer, |last| Position::HoldLimitsAfter(Some(last))),
+            Position::Trailer => {
                 if let Some(unix_ms) = self.reopens_since {
                     write_record(piece, &Record::ReopensSince(unix_ms));
+                }
+                if let Some(access) = &self.access {
+                    write_record(piece, &Record::Access(access.clone()));
                 }
                 Position::End
             }
@@ -228,6 +235,9 @@ pub struct SnapshotReader {
     sessions: OrdMap<SessionId, Session>,
     ended_sessions: OrdMap<SessionId, EndedSession>,
     events: Vector<Event>,
+    forced: OrdMap<SessionId, Vec<ForcedHold>>,
+    hold_limits: OrdMap<CallerName, u64>,
+    access: Option<AccessPolicy>,
     reopens_since: Option<u64>,
 }
 
@@ -277,6 +287,9 @@ impl SnapshotReader {
             Record::EndedSession(id, ended) => drop(self.ended_sessions.insert(id, ended)),
             Record::Event(event) => self.events.push_back(event),
             Record::ReopensSince(unix_ms) => self.reopens_since = Some(unix_ms),
+            Record::Forced(id, holds) => drop(self.forced.insert(id, holds)),
+            Record::HoldLimit(caller, limit) => drop(self.hold_limits.insert(caller, limit)),
+            Record::Access(access) => self.access = Some(access),
         }
         Ok(())
     }
@@ -290,7 +303,8 @@ impl SnapshotReader {
             && self.many.len() as u64 == header.many
             && self.sessions.len() as u64 == header.sessions
             && self.ended_sessions.len() as u64 == header.ended_sessions
-            && self.events.len() as u64 == header.events;
+            && self.events.len() as u64 == header.events
+            && (self.access.is_some() || header.version < ClusterVersion::SECOND);
         if !complete {
             return Err(SnapshotError::Incomplete);
         }
@@ -301,12 +315,11 @@ impl SnapshotReader {
             return Err(SnapshotError::Malformed);
         }
         let history = EventHistory::restore(self.events, header.seq).ok_or(SnapshotError::Malformed)?;
-        let reopens_since = self.reopens_since;
-        Ok(LockTable {
-            history,
-            reopens_since,
-            ..LockTable::restore(header, self.locks, tombstones, many, sessions)
-        })
+        sessions.forced = self.forced;
+        let mut table = LockTable::restore(header, self.locks, tombstones, many, sessions);
+        table.callers.hold_limits = self.hold_limits;
+        let access = self.access.unwrap_or_default();
+        Ok(LockTable { history, access, reopens_since: self.reopens_since, ..table })
     }
 }
 
@@ -364,6 +377,9 @@ impl LockTable {
             ended_sessions: self.sessions.ended_map().clone(),
             events: self.history.kept().clone(),
             reopens_since: self.reopens_since,
+            forced: self.sessions.forced.clone(),
+            hold_limits: self.callers.hold_limits.clone(),
+            access: (self.version >= ClusterVersion::SECOND).then(|| self.access.clone()),
             position: Position::Header,
         }
     }
@@ -393,16 +409,19 @@ impl LockTable {
         let mut timers = Timers::default();
         let mut waits = Waits::default();
         let mut to_reindex = BTreeSet::new();
+        let mut callers = Callers::default();
         let mut deadlines = 0;
         let mut cooldown = CooldownTimers::default();
         for (name, lock) in &locks {
             for hold in lock.holders.iter() {
+                callers.count(&hold.owner, |usage| usage.holds += 1);
                 if let Some(at) = hold.own_deadline() {
                     timers.set(at, hold.ticket, name);
                     deadlines += 1;
                 }
             }
             for waiter in lock.waiters() {
+                callers.count(&waiter.owner, |usage| usage.waits += 1);
                 if many.has_timer_at(&waiter.key) {
                     timers.set(waiter.waiting.until, waiter.ticket, name);
                 }
@@ -416,6 +435,7 @@ impl LockTable {
             }
         }
         for (id, session) in sessions.live() {
+            callers.count(&session.owner, |usage| usage.sessions += 1);
             timers.set_session(session.span.deadline, *id);
         }
         let mut table = Self {
@@ -430,6 +450,7 @@ impl LockTable {
             nodes: header.nodes,
             wall_clock: header.wall_clock,
             sessions,
+            callers,
             timers,
             many,
             waits,

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::commands::outcome::Rejection;
 use crate::time::units::ClusterTime;
 use crate::values::ids::Fence;
-use crate::values::text::{LockName, Owner};
+use crate::values::owner::Owner;
+use crate::values::text::LockName;
 
 /// A lock's cooldown. At least one field is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

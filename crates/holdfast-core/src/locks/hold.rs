@@ -11,8 +11,9 @@ use crate::time::hold_options::HoldOptions;
 use crate::time::lease::{Lease, LeaseRequest, LeaseSpan};
 use crate::time::units::{ClusterTime, Ttl};
 use crate::values::ids::{AttemptKey, Fence, Origin, Ticket};
+use crate::values::owner::Owner;
 use crate::values::share::Share;
-use crate::values::text::{Metadata, Owner};
+use crate::values::text::Metadata;
 
 /// An attempt that holds a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

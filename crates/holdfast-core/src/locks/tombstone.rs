@@ -11,7 +11,7 @@ use crate::events::cause::Cause;
 use crate::planted::{Bug, planted};
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Fence};
-use crate::values::text::Owner;
+use crate::values::owner::Owner;
 
 /// How long a tombstone is kept, in milliseconds of cluster time.
 pub const TOMBSTONE_TTL_MS: u64 = 75_000;
@@ -54,7 +54,8 @@ impl Tombstone {
             | Cause::Unclaimed
             | Cause::LimitChanged
             | Cause::SessionEnded
-            | Cause::AlreadyDone => Rejection::LeaseReleased,
+            | Cause::AlreadyDone
+            | Cause::QuotaFull => Rejection::LeaseReleased,
         }
     }
 }
@@ -83,6 +84,18 @@ impl Tombstones {
     pub(crate) fn set_successor(&mut self, key: &AttemptKey, successor: &Owner) {
         let tombstone = self.by_key.get_mut(key).expect("it was remembered a moment ago");
         tombstone.successor = Some(Box::new(successor.clone()));
+    }
+
+    /// Drops the tombstone of an attempt that starts again.
+    pub(crate) fn remove(&mut self, key: &AttemptKey) {
+        self.by_key.remove(key);
+    }
+
+    /// Turns the end of an attempt into a release.
+    pub(crate) fn set_released(&mut self, key: &AttemptKey) {
+        if let Some(tombstone) = self.by_key.get_mut(key) {
+            tombstone.cause = Cause::Released;
+        }
     }
 }
 

@@ -6,7 +6,8 @@ use crate::locks::hold::Hold;
 use crate::locks::many::ManyIndex;
 use crate::locks::waiter::Waiter;
 use crate::values::ids::{AttemptKey, SessionId, Ticket};
-use crate::values::text::{LockName, Owner};
+use crate::values::owner::Owner;
+use crate::values::text::LockName;
 
 /// The unit of deadlock detection. While one attempt of a party waits, the party is assumed to keep its holds.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,8 +7,9 @@ use crate::time::hold_options::HoldOptions;
 use crate::time::lease::LeaseRequest;
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Ticket};
+use crate::values::owner::Owner;
 use crate::values::share::Share;
-use crate::values::text::{Metadata, Owner};
+use crate::values::text::Metadata;
 
 /// An attempt that waits for a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,6 +6,7 @@ use crate::events::cause::Cause;
 use crate::locks::hold::{Hold, HoldExtras};
 use crate::locks::lock::{Lock, QUEUE_LEN_MAX};
 use crate::locks::origins::Origins;
+use crate::locks::tombstone::Tombstone;
 use crate::locks::wait_index::Party;
 use crate::locks::waiter::{Waiter, Waiting};
 use crate::planted::{Bug, planted};
@@ -13,9 +14,12 @@ use crate::table::{Arrival, LockTable};
 use crate::time::hold_options::HoldOptions;
 use crate::time::lease::{Lease, LeaseRequest};
 use crate::time::units::Ttl;
+use crate::values::caller::QuotaKind;
 use crate::values::ids::{AttemptKey, Origin, Ticket};
+use crate::values::owner::Owner;
 use crate::values::share::{Limit, Share};
-use crate::values::text::{LockName, Metadata, Owner};
+use crate::values::text::{LockName, Metadata};
+use crate::values::version::ClusterVersion;
 
 impl LockTable {
     pub(crate) fn acquire(
@@ -49,23 +53,38 @@ impl LockTable {
             let ticket = waiter.ticket;
             return self.repeat_queued(attempt, ticket);
         }
-        if let Some(tombstone) = self.tombstones.get(&attempt.key, self.now) {
+        let tombstone = self.tombstones.get(&attempt.key, self.now);
+        if let Some(tombstone) = tombstone.filter(|tombstone| !self.allows_restart(tombstone)) {
             return Err(tombstone.rejection());
         }
+        let (is_restart, last_ticket) = (tombstone.is_some(), self.ticket);
         self.check_not_done(&attempt.lock, options.as_ref())?;
         self.check_room_in(requested)?;
-        let Some(lock) = lock else { return self.acquire_free(attempt, share, requested, options) };
+        let outcome = match lock.map_or(Ok(true), |lock| self.can_grant_now(lock, share))? {
+            true => self.acquire_free(attempt, share, requested, options),
+            false => self.acquire_busy(attempt, share, requested, options),
+        };
+        // The attempt has started again if it got a ticket.
+        if is_restart && self.ticket > last_ticket {
+            self.tombstones.remove(&attempt.key);
+        }
+        outcome
+    }
+
+    /// Whether a new attempt gets the lock without waiting. It never overtakes a present waiter, even if its share fits.
+    fn can_grant_now(&self, lock: &Lock, share: Share) -> Result<bool, Rejection> {
         if !planted(Bug::LimitConflictUnnoticed) {
             lock.check_limit(share)?;
         }
-        // A new attempt never overtakes a present waiter, even if its share fits.
         let passes = planted(Bug::ReaderPassesWriter) && share == Share::Shared;
         let nobody_can_wait = lock.holders.is_empty() && self.many.is_empty();
         let is_next = || nobody_can_wait || passes || self.present_waiters(lock).next().is_none();
-        match lock.has_room_for(share) && is_next() {
-            true => self.acquire_free(attempt, share, requested, options),
-            false => self.acquire_busy(attempt, share, requested, options),
-        }
+        Ok(lock.has_room_for(share) && is_next())
+    }
+
+    /// Whether the token of an ended attempt may acquire again. It may if its client never learnt of the grant.
+    pub(crate) fn allows_restart(&self, tombstone: &Tombstone) -> bool {
+        tombstone.cause == Cause::Abandoned && self.version >= ClusterVersion::SECOND
     }
 
     /// Returns the same grant and renews its lease.
@@ -105,6 +124,7 @@ impl LockTable {
         requested: LeaseRequest,
         options: Option<HoldOptions>,
     ) -> Outcome {
+        self.callers.check(&attempt.owner, QuotaKind::Holds, 1)?;
         let fence = self.next_fence().ok_or(Rejection::FencesExhausted)?;
         let lease = Lease::begin(requested, self.now);
         let hold = Hold {
@@ -143,6 +163,7 @@ impl LockTable {
         if lock.queue_len() >= QUEUE_LEN_MAX {
             return Err(Rejection::QueueFull);
         }
+        self.callers.check(&attempt.owner, QuotaKind::Waits, 1)?;
         self.check_cycle(Party::of(&attempt.owner, requested.session()), &[(&attempt.lock, share)])?;
         let ticket = self.next_ticket();
         let waiter = Waiter {
@@ -170,16 +191,19 @@ impl LockTable {
         }
     }
 
-    /// Answers an attempt that was just queued. Its node's heartbeat may already have led to a grant.
+    /// Answers an attempt that was just queued. Its node's heartbeat may already have brought its turn: then it
+    /// holds the lock, or has left the queue for lack of quota.
     fn answer_waiter(&mut self, attempt: &Acquire, ticket: Ticket) -> Outcome {
         self.grant_next(&attempt.lock);
-        let record = self.lock_mut(&attempt.lock).expect("somebody holds the lock or waits for it");
+        let Some(record) = self.lock_mut(&attempt.lock) else {
+            return Err(self.quota_rejection(&attempt.key));
+        };
         if let Some(hold) = record.hold_mut(&attempt.key) {
             hold.mark_delivered(hold.origin()); // This call delivers the grant.
             let hold = hold.clone();
             return Ok(Answer::Granted(self.grant_of(&hold)));
         }
-        let ahead = record.place_of(ticket).expect("it waits, as it was not granted");
+        let ahead = record.place_of(ticket).ok_or_else(|| self.quota_rejection(&attempt.key))?;
         if attempt.wait.ms() == 0 {
             return self.stop_waiting(&attempt.lock, ticket);
         }

@@ -13,6 +13,8 @@ use crate::locks::wait_index::Party;
 use crate::locks::waiter::{Waiter, Waiting};
 use crate::table::LockTable;
 use crate::time::lease::{Lease, LeaseRequest};
+use crate::values::caller::QuotaKind;
+use crate::values::ids::AttemptKey;
 use crate::values::lock_list::{Item, LockList, Place};
 use crate::values::text::Metadata;
 
@@ -25,26 +27,38 @@ impl LockTable {
             };
         }
         for item in attempt.items.iter() {
-            self.check_new(item).map_err(|rejection| rejection.at(&item.place.lock))?;
+            self.check_new(&attempt.key, item).map_err(|rejection| rejection.at(&item.place.lock))?;
         }
-        let Some(busy) = attempt.items.iter().find(|item| !self.is_free_for(item)) else {
-            return self.acquire_many_free(attempt);
+        let last_ticket = self.ticket;
+        let outcome = match attempt.items.iter().find(|item| !self.is_free_for(item)) {
+            None => self.acquire_many_free(attempt),
+            Some(Item { place, .. }) if attempt.wait.ms() == 0 => Err(self.held(&place.lock).at(&place.lock)),
+            Some(_) => self.acquire_many_busy(attempt),
         };
-        if attempt.wait.ms() == 0 {
-            return Err(self.held(&busy.place.lock).at(&busy.place.lock));
+        if self.ticket == last_ticket {
+            return outcome; // The attempt has not started.
         }
-        self.acquire_many_busy(attempt)
+        for key in attempt.items.iter().map(|item| &item.place.key).chain([&attempt.key]) {
+            if self.tombstones.get(key, self.now).is_some_and(|tombstone| self.allows_restart(tombstone)) {
+                self.tombstones.remove(key);
+            }
+        }
+        outcome
     }
 
     /// Whether an attempt can be made with this token, and this share, at this lock.
-    fn check_new(&self, item: &Item) -> Result<(), Rejection> {
+    fn check_new(&self, whole: &AttemptKey, item: &Item) -> Result<(), Rejection> {
         let Item { place: Place { lock: name, key }, share } = item;
         let lock = self.locks.get(name);
         if lock.is_some_and(|lock| lock.hold(key).is_some()) || self.waiter(name, key).is_some() {
             return Err(Rejection::TokenConflict); // It is used for this lock alone.
         }
         if let Some(tombstone) = self.tombstones.get(key, self.now) {
-            return Err(tombstone.rejection());
+            // A release without names changes only the tombstone of the whole attempt.
+            let of_whole = self.tombstones.get(whole, self.now).unwrap_or(tombstone);
+            if !self.allows_restart(tombstone) || !self.allows_restart(of_whole) {
+                return Err(tombstone.rejection());
+            }
         }
         lock.map_or(Ok(()), |lock| lock.check_limit(*share))
     }
@@ -56,6 +70,7 @@ impl LockTable {
     }
 
     fn acquire_many_free(&mut self, attempt: &AcquireMany) -> Outcome {
+        self.callers.check(&attempt.owner, QuotaKind::Holds, attempt.items.iter().len())?;
         if !self.has_fences(attempt.items.iter().len()) {
             return Err(Rejection::FencesExhausted);
         }
@@ -88,6 +103,7 @@ impl LockTable {
             return Err(Rejection::QueueFull.at(&full.place.lock));
         }
         let wanted: Vec<_> = attempt.items.iter().map(|item| (&item.place.lock, item.share)).collect();
+        self.callers.check(&attempt.owner, QuotaKind::Waits, wanted.len())?;
         self.check_cycle(Party::of(&attempt.owner, None), &wanted)?;
         self.many.insert(attempt.key, places_of(&attempt.items));
         for item in attempt.items.iter() {
@@ -171,6 +187,9 @@ impl LockTable {
             let hold = self.hold_mut(first);
             hold.mark_delivered(hold.origin()); // This call delivers the grant.
             return self.granted_many(&places);
+        }
+        if self.waits.ticket(&first.key).is_none() {
+            return Err(self.quota_rejection(&first.key));
         }
         if attempt.wait.ms() == 0 {
             return self.stop_waiting_for_many(attempt);

@@ -59,7 +59,7 @@ impl LockTable {
         Applied { outcomes, events }
     }
 
-    fn run(&mut self, op: &Op) -> Outcome {
+    pub(crate) fn run(&mut self, op: &Op) -> Outcome {
         match op {
             Op::Acquire(attempt) => {
                 self.acquire(attempt, Share::Exclusive, LeaseRequest::Ttl(attempt.ttl), None)
@@ -103,8 +103,8 @@ impl LockTable {
                 self.version = self.version.max(*to);
                 Ok(Answer::Done)
             }
-            #[cfg(feature = "next-version")]
-            Op::Mark => Ok(Answer::Done),
+            Op::SetAccess { replaces, text } => self.set_access(*replaces, text),
+            Op::AsCaller { caller, op } => self.run_as(caller, op),
         }
     }
 

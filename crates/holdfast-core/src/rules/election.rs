@@ -9,8 +9,9 @@ use crate::locks::waiter::Waiter;
 use crate::planted::{Bug, planted};
 use crate::table::LockTable;
 use crate::values::ids::{AttemptKey, Fence, Ticket};
+use crate::values::owner::Owner;
 use crate::values::share::Share;
-use crate::values::text::{LockName, Metadata, Owner};
+use crate::values::text::{LockName, Metadata};
 
 impl LockTable {
     /// Replaces the holder's metadata without renewing the lease.
@@ -65,9 +66,13 @@ impl LockTable {
     fn candidate(&self, lock: &Lock, hold: &Hold, to: &Owner) -> Option<Ticket> {
         let leads = |share: Share| share == Share::Exclusive;
         let can_lead = |waiter: &Waiter| leads(waiter.share) && self.many.of(&waiter.key).is_none();
+        let has_quota =
+            |owner: &Owner| owner.caller() == hold.owner.caller() || self.callers.may_hold(owner, 1);
         let mut candidates = self.present_waiters(lock).filter(|_| leads(hold.share));
         let is_chosen = |waiter: &Waiter| waiter.owner == *to || planted(Bug::HandOverToAnyCandidate);
-        candidates.find(|waiter| can_lead(waiter) && is_chosen(waiter)).map(|waiter| waiter.ticket)
+        candidates
+            .find(|waiter| can_lead(waiter) && is_chosen(waiter) && has_quota(&waiter.owner))
+            .map(|waiter| waiter.ticket)
     }
 
     /// A repeated hand-over to the same owner succeeds again.

@@ -10,7 +10,8 @@ use crate::locks::tombstone::TOMBSTONE_TTL_MS;
 use crate::planted::{Bug, planted};
 use crate::table::LockTable;
 use crate::values::ids::Fence;
-use crate::values::text::{LockName, Owner};
+use crate::values::owner::Owner;
+use crate::values::text::LockName;
 
 impl LockTable {
     /// Ends the hold with this fence. A recent identical command is reported as such ([`Answer::is_of_repetition`]),

@@ -13,8 +13,9 @@ use crate::table::LockTable;
 use crate::time::lease::{Lease, LeaseRequest, LeaseSpan};
 use crate::time::units::{ClusterTime, Ttl};
 use crate::values::ids::{AttemptKey, SessionId};
+use crate::values::owner::Owner;
 use crate::values::share::{Permits, Share};
-use crate::values::text::{LockName, Owner};
+use crate::values::text::LockName;
 
 /// Faulty variants of the rules.
 impl LockTable {

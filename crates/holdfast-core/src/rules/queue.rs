@@ -1,12 +1,13 @@
 //! Grants a lock to its waiters, in order of arrival.
 
+use crate::events::cause::Cause;
 use crate::locks::hold::{Hold, HoldExtras, Unclaimed};
 use crate::locks::origins::SoleOrigin;
 use crate::locks::waiter::Waiter;
 use crate::planted::{Bug, planted};
 use crate::table::LockTable;
 use crate::time::lease::Lease;
-use crate::values::ids::{AttemptKey, Fence, Ticket};
+use crate::values::ids::Fence;
 use crate::values::text::LockName;
 
 impl LockTable {
@@ -36,8 +37,14 @@ impl LockTable {
     }
 
     fn grant_waiters(&mut self, name: &LockName) {
-        while let Some((next, key)) = self.next_in_turn(name) {
-            if let Some(many) = self.many.of(&key).cloned() {
+        while let Some(waiter) = self.next_in_turn(name) {
+            let (next, many) = (waiter.ticket, self.many.of(&waiter.key).cloned());
+            if !self.callers.may_hold(&waiter.owner, many.as_ref().map_or(1, |many| many.places.len())) {
+                let waiter = self.take_waiter(name, next);
+                self.end_wait(name, waiter, Cause::QuotaFull);
+                continue;
+            }
+            if let Some(many) = many {
                 if !self.grant_many_from_queue(&many) {
                     break;
                 }
@@ -55,7 +62,7 @@ impl LockTable {
     }
 
     /// The first present waiter, if its share fits here and at its other locks.
-    fn next_in_turn(&self, name: &LockName) -> Option<(Ticket, AttemptKey)> {
+    fn next_in_turn(&self, name: &LockName) -> Option<&Waiter> {
         let lock = self.locks.get(name).filter(|lock| !lock.is_full())?;
         let mut waiters = self.present_waiters(lock);
         let next = if planted(Bug::QueueServedLastFirst) {
@@ -66,7 +73,7 @@ impl LockTable {
             waiters.next()
         };
         let next = next.filter(|next| lock.has_room_for(next.share))?;
-        self.is_in_turn_elsewhere(&next.key).then_some((next.ticket, next.key))
+        self.is_in_turn_elsewhere(&next.key).then_some(next)
     }
 
     /// False if there are no fences left: the waiter stays where it was.

@@ -18,6 +18,7 @@ impl LockTable {
         if let Some(answer) = self.release_with_options(lock, key, run) {
             return Ok(answer);
         }
+        self.forbid_restart(key);
         match self.tombstones.get(key, self.now) {
             Some(tombstone)
                 if matches!(tombstone.rejection(), Rejection::LeaseReleased | Rejection::HandedOver) =>
@@ -26,6 +27,13 @@ impl LockTable {
             }
             Some(tombstone) => Err(tombstone.rejection()),
             None => Err(Rejection::NotHolder),
+        }
+    }
+
+    /// A release is final, also of an abandoned grant: a delayed acquire must not take the lock after it.
+    pub(crate) fn forbid_restart(&mut self, key: &AttemptKey) {
+        if self.tombstones.get(key, self.now).is_some_and(|tombstone| self.allows_restart(tombstone)) {
+            self.tombstones.set_released(key);
         }
     }
 

@@ -41,6 +41,7 @@ impl LockTable {
     pub(crate) fn release_many(&mut self, key: &AttemptKey, named: Option<&LockList<Place>>) -> Outcome {
         let Some(places) = self.places_for(key, named) else {
             self.released_before(key)?;
+            self.forbid_restart(key);
             return Ok(Answer::ReleasedMany { fences: Vec::new() });
         };
         for place in &places {
@@ -50,6 +51,7 @@ impl LockTable {
             }
         }
         let released = |place: &Place| {
+            self.forbid_restart(&place.key);
             let fence = match self.release_place(&place.lock, &place.key) {
                 Some(fence) => fence,
                 None => self.tombstones.get(&place.key, self.now).and_then(|tombstone| tombstone.fence()),

@@ -20,6 +20,7 @@ use crate::table::LockTable;
 use crate::time::lease::LeaseSpan;
 use crate::values::ids::{ClusterId, Fence, NodeId, StorageId};
 use crate::values::text::LockName;
+use crate::values::version::ClusterVersion;
 
 /// How far tickets and the numbers of events jump at least, and fences where the clock is wrong.
 pub const JUMP: u64 = 1 << 32;
@@ -83,6 +84,12 @@ impl LockTable {
         table
     }
 
+    /// Starts a [bootstrapped](Self::bootstrap) cluster at a version that all its first members speak.
+    #[must_use]
+    pub fn at_version(self, version: ClusterVersion) -> Self {
+        Self { version, ..self }
+    }
+
     /// Makes it the state of a new cluster.
     ///
     /// Holds, waits and sessions stay, and their TTLs restart. Waiters are absent until their clients retry. Watchers
@@ -123,7 +130,9 @@ impl LockTable {
         let Some((since, now)) = self.reopens_since.zip(unix_ms) else { return };
         self.reopens_since = None;
         let by = now.saturating_sub(since).saturating_mul(FENCES_PER_MS).min(JUMP_FOR_TIME_MAX);
-        self.fence = self.fence.saturating_add(by).min(Fence::MAX.0);
+        if !planted(Bug::RestoredClusterSkipsClock) {
+            self.fence = self.fence.saturating_add(by).min(Fence::MAX.0);
+        }
         self.shift_numbers(by);
     }
 

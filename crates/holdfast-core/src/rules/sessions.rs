@@ -9,14 +9,16 @@ use crate::commands::op::{Acquire, SessionRef};
 use crate::commands::outcome::{Answer, Outcome, Rejection, SessionGrant};
 use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
+use crate::locks::tombstone::TOMBSTONE_TTL_MS;
 use crate::planted::{Bug, planted};
 use crate::sessions::session::{EndedSession, Session};
 use crate::table::LockTable;
 use crate::time::lease::{LeaseRequest, LeaseSpan};
 use crate::time::units::Ttl;
+use crate::values::caller::QuotaKind;
 use crate::values::ids::{SessionId, SessionKey};
+use crate::values::owner::Owner;
 use crate::values::share::Share;
-use crate::values::text::Owner;
 
 /// Most locks that one session can hold and wait for, so that one entry can end them all.
 pub const SESSION_LEN_MAX: usize = 10_000;
@@ -25,6 +27,8 @@ impl LockTable {
     /// Opens a session, or renews the one that this key opened.
     pub(crate) fn open_session(&mut self, key: SessionKey, owner: &Owner, ttl: Ttl) -> Outcome {
         let Some(id) = self.sessions.id_of(&key, self.now) else {
+            self.callers.check(owner, QuotaKind::Sessions, 1)?;
+            self.callers.count(owner, |usage| usage.sessions += 1);
             let id = SessionId(self.next_ticket().0);
             let session = Session { key, owner: owner.clone(), span: LeaseSpan::begin(self.now, ttl) };
             self.timers.set_session(session.span.deadline, id);
@@ -72,6 +76,7 @@ impl LockTable {
         }
         let (session, contents) = self.sessions.take(id).expect("only a session that lives is closed");
         self.timers.clear_session(session.span.deadline, id);
+        self.callers.count(&session.owner, |usage| usage.sessions -= 1);
         let released = ended_before + contents.holds.len() as u64;
         let mut changed = BTreeSet::new();
         for (ticket, lock) in contents.waits {
@@ -114,13 +119,16 @@ impl LockTable {
         }
     }
 
-    fn session_answer(&self, id: SessionId) -> Answer {
+    fn session_answer(&mut self, id: SessionId) -> Answer {
         let session = self.sessions.get(id).expect("the caller has seen it");
-        Answer::Session(SessionGrant {
+        let grant = SessionGrant {
             id,
             owner: session.owner.clone(),
             ttl: session.span.ttl,
             expires_in_ms: session.span.left_ms(self.now),
-        })
+        };
+        // A client that keeps its session gets at least one answer per TTL, so it misses none of these.
+        let forced = self.sessions.recently_forced(id, grant.ttl.ms().max(TOMBSTONE_TTL_MS), self.now);
+        if forced.is_empty() { Answer::Session(grant) } else { Answer::SessionWithForced(grant, forced) }
     }
 }

@@ -7,11 +7,14 @@ use crate::events::event::{Event, EventKind};
 use crate::locks::hold::Hold;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::waiter::Waiter;
+use crate::sessions::session::ForcedHold;
 use crate::table::LockTable;
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Origin, Ticket};
+use crate::values::owner::Owner;
 use crate::values::share::Share;
-use crate::values::text::{LockName, Owner};
+use crate::values::text::LockName;
+use crate::values::version::ClusterVersion;
 
 impl LockTable {
     /// Adds a hold to a lock that has room. For `waited_ms`, see [`EventKind::Acquired`].
@@ -49,6 +52,12 @@ impl LockTable {
         self.clear_deadline(hold.own_deadline(), hold.ticket);
         self.start_delay(name, &hold, cause);
         self.sessions.remove(hold.lease.session(), hold.ticket);
+        if let (Cause::Forced, Some(session)) = (cause, hold.lease.session())
+            && self.version >= ClusterVersion::SECOND
+        {
+            self.sessions
+                .add_forced(session, ForcedHold { lock: name.clone(), fence: hold.fence, at: self.now });
+        }
         let held_ms = self.now.since(hold.granted_at);
         let tombstone = Tombstone::new(cause, Some(hold.fence), self.now);
         if cause != Cause::Unclaimed {
@@ -103,6 +112,7 @@ impl LockTable {
         self.sessions.remove(waiter.requested.session(), waiter.ticket);
     }
 
+    /// Emits an event, and counts it towards the usage of the attempt's caller.
     pub(crate) fn emit(
         &mut self,
         lock: &LockName,
@@ -110,6 +120,11 @@ impl LockTable {
         origin: Option<Origin>,
         what: EventKind,
     ) {
+        self.callers.count(&owner, |usage| {
+            let change = what.change();
+            usage.holds = usage.holds.saturating_add_signed(change.holders);
+            usage.waits = usage.waits.saturating_add_signed(change.waiters);
+        });
         self.seq += 1;
         let (seq, at, lock) = (self.seq, self.now, lock.clone());
         self.events.push(Event { seq, at, lock, owner, key, origin, share, what, by: None });

@@ -6,10 +6,13 @@ use imbl::OrdMap;
 
 use crate::locks::lock::Lock;
 use crate::locks::tombstone::TombstoneMap;
-use crate::sessions::session::{EndedSession, Session};
+use crate::sessions::session::{EndedSession, ForcedHold, Session};
 use crate::time::units::ClusterTime;
-use crate::values::ids::{SessionId, SessionKey, Ticket};
+use crate::values::ids::{Fence, SessionId, SessionKey, Ticket};
 use crate::values::text::LockName;
+
+/// Most forced ends that a session reports: the latest. With the longest names the answer has about 512 KiB.
+pub const FORCED_REPORTED_MAX: usize = 1_000;
 
 /// The holds and waits of one session. Derived: not part of a snapshot.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +26,8 @@ pub(crate) struct Contents {
 pub(crate) struct Sessions {
     live: OrdMap<SessionId, Session>,
     ended: TombstoneMap<SessionId, EndedSession>,
+    /// The recent forced ends in live sessions, oldest first.
+    pub(crate) forced: OrdMap<SessionId, Vec<ForcedHold>>,
     /// The last session that each token has opened. Derived.
     by_key: BTreeMap<SessionKey, SessionId>,
     /// Derived.
@@ -56,6 +61,7 @@ impl Sessions {
 
     pub(crate) fn take(&mut self, id: SessionId) -> Option<(Session, Contents)> {
         let session = self.live.remove(&id)?;
+        self.forced.remove(&id);
         Some((session, self.contents.remove(&id).unwrap_or_default()))
     }
 
@@ -77,6 +83,26 @@ impl Sessions {
         if let Some(contents) = self.contents_of(session) {
             contents.holds.insert(ticket, lock.clone());
         }
+    }
+
+    pub(crate) fn add_forced(&mut self, id: SessionId, hold: ForcedHold) {
+        let forced = self.forced.entry(id).or_default();
+        if forced.len() >= FORCED_REPORTED_MAX {
+            forced.remove(0);
+        }
+        forced.push(hold);
+    }
+
+    /// Returns the session's forced ends of the last `within_ms`, and drops the older ones.
+    pub(crate) fn recently_forced(
+        &mut self,
+        id: SessionId,
+        within_ms: u64,
+        now: ClusterTime,
+    ) -> Vec<(LockName, Fence)> {
+        let Some(forced) = self.forced.get_mut(&id) else { return Vec::new() };
+        forced.retain(|hold| now.since(hold.at) <= within_ms);
+        forced.iter().map(|hold| (hold.lock.clone(), hold.fence)).collect()
     }
 
     pub(crate) fn add_wait(&mut self, session: Option<SessionId>, ticket: Ticket, lock: &LockName) {
@@ -121,7 +147,7 @@ impl Sessions {
         let live_keys = live.iter().map(|(id, session)| (session.key, *id));
         let by_key = ended_keys.chain(live_keys).collect();
         let contents = live.keys().map(|id| (*id, Contents::default())).collect();
-        Self { live, ended: TombstoneMap::restore(ended), by_key, contents }
+        Self { live, ended: TombstoneMap::restore(ended), forced: OrdMap::new(), by_key, contents }
     }
 
     /// Indexes a lock's holds and waits. Returns false for an unknown session or a repeated ticket.

@@ -6,8 +6,9 @@ use crate::events::cause::Cause;
 use crate::locks::tombstone::Timestamped;
 use crate::time::lease::LeaseSpan;
 use crate::time::units::ClusterTime;
-use crate::values::ids::SessionKey;
-use crate::values::text::Owner;
+use crate::values::ids::{Fence, SessionKey};
+use crate::values::owner::Owner;
+use crate::values::text::LockName;
 
 /// A live session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,4 +32,12 @@ impl Timestamped for EndedSession {
     fn at(&self) -> ClusterTime {
         self.at
     }
+}
+
+/// A hold of a session that an operator has ended.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ForcedHold {
+    pub(crate) lock: LockName,
+    pub(crate) fence: Fence,
+    pub(crate) at: ClusterTime,
 }

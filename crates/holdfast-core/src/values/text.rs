@@ -1,4 +1,4 @@
-//! Lock names, owner labels and metadata: text that users choose, within limits.
+//! Lock names, reasons and metadata: text that users choose, within limits.
 
 use std::fmt;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub enum NameError {
     Control(u32),
 }
 
-fn check(text: &str, max: usize) -> Result<(), NameError> {
+pub(crate) fn check_text(text: &str, max: usize) -> Result<(), NameError> {
     if text.is_empty() {
         return Err(NameError::Empty);
     }
@@ -50,7 +50,7 @@ impl LockName {
 
     /// Checks the limits; the text is not normalised in any way.
     pub fn new(text: &str) -> Result<Self, NameError> {
-        check(text, Self::LEN_MAX)?;
+        check_text(text, Self::LEN_MAX)?;
         Ok(Self(text.into()))
     }
 
@@ -78,47 +78,6 @@ impl std::borrow::Borrow<str> for LockName {
     }
 }
 
-/// The public label of a holder: 1 to 256 bytes of UTF-8 without control characters. It gives no rights.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-#[serde(transparent)]
-pub struct Owner(ArcStr);
-
-impl Owner {
-    /// Longest label, in bytes.
-    pub const LEN_MAX: usize = 256;
-    /// The default label.
-    pub const ANONYMOUS: &'static str = "anonymous";
-
-    /// Checks the limits.
-    pub fn new(text: &str) -> Result<Self, NameError> {
-        check(text, Self::LEN_MAX)?;
-        Ok(Self(text.into()))
-    }
-
-    /// The text as it was given.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl Default for Owner {
-    fn default() -> Self {
-        Self(Self::ANONYMOUS.into())
-    }
-}
-
-impl fmt::Debug for Owner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&*self.0, f)
-    }
-}
-
-impl fmt::Display for Owner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
 /// Why an operator did something: 1 to 512 bytes of UTF-8 without control characters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
@@ -130,7 +89,7 @@ impl Reason {
 
     /// Checks the limits.
     pub fn new(text: &str) -> Result<Self, NameError> {
-        check(text, Self::LEN_MAX)?;
+        check_text(text, Self::LEN_MAX)?;
         Ok(Self(text.into()))
     }
 
@@ -171,7 +130,7 @@ impl Metadata {
 }
 
 /// Validates a text while it is decoded, so that no peer or file can break its limits.
-struct Checked<T>(fn(&str) -> Result<T, NameError>);
+pub(crate) struct Checked<T>(pub(crate) fn(&str) -> Result<T, NameError>);
 
 impl<T> Visitor<'_> for Checked<T> {
     type Value = T;
@@ -205,12 +164,6 @@ impl<'de, T: Default> Visitor<'de> for Optional<T> {
 }
 
 impl<'de> Deserialize<'de> for LockName {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_str(Checked(Self::new))
-    }
-}
-
-impl<'de> Deserialize<'de> for Owner {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_str(Checked(Self::new))
     }

@@ -16,9 +16,9 @@ pub struct ClusterVersion(pub u16);
 impl ClusterVersion {
     /// The oldest version.
     pub const FIRST: Self = Self(1);
-    /// Only for tests, which need something that comes after what there is.
-    #[cfg(feature = "next-version")]
-    pub const NEXT: Self = Self(2);
+    /// Adds the access policy, callers and their quotas, forced ends in a session's renewal, and a new start for an
+    /// attempt whose grant was abandoned.
+    pub const SECOND: Self = Self(2);
 }
 
 impl Default for ClusterVersion {
@@ -44,11 +44,7 @@ pub struct VersionRange {
 
 impl VersionRange {
     /// What this program speaks.
-    #[cfg(not(feature = "next-version"))]
-    pub const HERE: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::FIRST };
-    /// What this program speaks.
-    #[cfg(feature = "next-version")]
-    pub const HERE: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::NEXT };
+    pub const HERE: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::SECOND };
 
     /// Whether it has this version.
     pub fn contains(self, version: ClusterVersion) -> bool {

@@ -9,8 +9,9 @@ use crate::table::LockTable;
 use crate::time::units::{ClusterTime, Ttl};
 use crate::values::ids::{Fence, SessionId};
 use crate::values::lock_list::Place;
+use crate::values::owner::Owner;
 use crate::values::share::Share;
-use crate::values::text::{LockName, Metadata, Owner};
+use crate::values::text::{LockName, Metadata};
 
 /// Most waiters that a view lists by name.
 pub const WAITERS_LISTED_MAX: usize = 100;

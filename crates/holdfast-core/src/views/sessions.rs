@@ -8,7 +8,8 @@ use crate::sessions::session::Session;
 use crate::table::LockTable;
 use crate::time::units::{ClusterTime, Ttl};
 use crate::values::ids::SessionId;
-use crate::values::text::{LockName, Owner};
+use crate::values::owner::Owner;
+use crate::values::text::LockName;
 
 /// A session, as everybody may see it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

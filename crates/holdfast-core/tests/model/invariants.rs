@@ -75,7 +75,7 @@ impl Invariants {
             view.holders.is_empty() && view.delay_ms.is_none()
         };
         let all_are_free = (0..LOCKS.len()).map(lock_name).all(is_free);
-        let limit_changes = batch.ops.iter().any(|op| matches!(op, Op::SetLimit { .. }));
+        let limit_changes = batch.ops.iter().any(|op| matches!(op.without_caller(), Op::SetLimit { .. }));
         for name in (0..LOCKS.len()).map(lock_name) {
             let view = table.view(&name, table.now());
             let shares: Vec<_> = view.holders.iter().map(|holder| holder.share).collect();
@@ -141,7 +141,7 @@ impl Invariants {
     /// Renewals are no events: their answers tell the new deadline.
     fn follow_answers(&mut self, batch: &Batch, applied: &Applied, table: &LockTable) {
         let now = table.now();
-        for (op, outcome) in batch.ops.iter().zip(&applied.outcomes) {
+        for (op, outcome) in batch.ops.iter().map(Op::without_caller).zip(&applied.outcomes) {
             if let Op::AcquireWithOptions(attempt) = op {
                 self.follow_grant(&attempt.acquire.key, outcome, now);
             }

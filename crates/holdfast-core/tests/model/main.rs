@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used, reason = "what a test cannot go on without has to be there")]
 
+mod callers;
 mod cycles;
 mod invariants;
 mod many;

@@ -2,7 +2,7 @@
 
 use holdfast_core::{
     Acquire, AcquireMany, Answer, AttemptKey, Cause, EventKind, Fence, Item, LockName, ManyGrant, Metadata,
-    Outcome, Place, Rejection, Ttl,
+    Outcome, Place, QuotaKind, Rejection, Ttl,
 };
 
 use crate::cycles::Party;
@@ -51,9 +51,13 @@ impl Naive {
                 self.repeat_queued_many(new, &known)
             };
         }
+        let mut ends =
+            self.ends_of_many.iter().filter(|end| end.0 == new.key && end.3 + TOMBSTONE_TTL_MS > self.now);
+        let is_final = ends.any(|end| end.1 != Cause::Abandoned);
         for item in new.items.iter() {
             let (lock, key) = (&item.place.lock, &item.place.key);
-            let refused = match self.find(key).map(|at| &self.attempts[at].state) {
+            let known = self.find(key).filter(|_| is_final || !self.may_restart(key));
+            let refused = match known.map(|at| &self.attempts[at].state) {
                 Some(State::Ended { cause, fence, .. }) => Some(told(*cause, *fence)),
                 Some(_) => Some(Rejection::TokenConflict),
                 None if self.is_used(lock) && self.limit(lock) != item.share.limit() => {
@@ -75,10 +79,14 @@ impl Naive {
             return Err(at(lock, self.held(lock)));
         }
         let wanted: Vec<_> = new.items.iter().map(|item| (&item.place.lock, item.share)).collect();
+        let which = if busy.is_some() { QuotaKind::Waits } else { QuotaKind::Holds };
+        self.check_quota(&new.owner, which, wanted.len())?;
         if busy.is_some() && self.closes_a_cycle(&Party::of(&new.owner, None), &wanted) {
             return Err(Rejection::Deadlock { cycle: Vec::new() });
         }
+        self.ends_of_many.retain(|end| (end.0, end.1) != (new.key, Cause::Abandoned) || self.version.0 < 2);
         for Item { place, share } in new.items.iter() {
+            self.attempts.retain(|attempt| attempt.asked.key != place.key);
             let is_used = self.is_used(&place.lock);
             self.limits.retain(|(lock, _)| is_used || *lock != place.lock);
             if let (false, Some(limit)) = (is_used, share.limit()) {
@@ -168,7 +176,7 @@ impl Naive {
     /// What a live attempt is told.
     fn answer_many(&mut self, new: &AcquireMany) -> Outcome {
         let parts = self.live_parts(&new.key);
-        let first = parts[0];
+        let first = *parts.first().ok_or_else(|| self.quota_rejection(&new.items.first().place.key))?;
         if self.attempts[first].holds() {
             let is_only_call = self.attempts[first].origins == [new.origin];
             for part in &parts {
@@ -266,6 +274,7 @@ impl Naive {
         let places = match self.meant(many, named) {
             Ok(places) => places,
             Err(Some((cause, fence))) if told(cause, fence) == Rejection::LeaseReleased => {
+                self.forbid_restart(many);
                 return Ok(Answer::ReleasedMany { fences: Vec::new() });
             }
             Err(end) => {
@@ -285,10 +294,11 @@ impl Naive {
         }
         let mut fences = Vec::new();
         for place in places {
-            let fence = match self.attempts[self.find(&place.key).unwrap()].state.clone() {
-                State::Holds(hold) => Some(Fence(hold.fence)),
-                State::Ended { fence, .. } => fence,
-                State::Waits { .. } => None,
+            self.forbid_restart(&place.key);
+            let fence = match self.attempt(&place.key).map(|attempt| &attempt.state) {
+                Some(State::Holds(hold)) => Some(Fence(hold.fence)),
+                Some(State::Ended { fence, .. }) => *fence,
+                Some(State::Waits { .. }) | None => None,
             };
             if let Some(at) = self.find_live(&place.key) {
                 if self.attempts[at].holds() {

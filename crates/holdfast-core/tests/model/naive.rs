@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use holdfast_core::{
-    Acquire, Answer, AttemptKey, Batch, Cause, ClusterId, ClusterTime, ClusterVersion, Event, EventKind,
-    Fence, Grant, HoldOptions, HolderSummary, Intervention, LockName, Metadata, NodeId, Op, Origin, Outcome,
-    Owner, Rejection, SessionId, Share, StorageId, Ttl,
+    AccessPolicy, Acquire, Answer, AttemptKey, Batch, Caller, Cause, ClusterId, ClusterTime, ClusterVersion,
+    Event, EventKind, Fence, Grant, HoldOptions, HolderSummary, Intervention, LockName, Metadata, NodeId, Op,
+    Origin, Outcome, Owner, QuotaKind, Rejection, SessionId, Share, StorageId, Ttl,
 };
 
 use crate::cycles::Party;
@@ -74,6 +74,11 @@ pub(crate) struct Naive {
     pub(crate) version: ClusterVersion,
     pub(crate) attempts: Vec<Attempt>,
     pub(crate) numbers: u64,
+    pub(crate) access: AccessPolicy,
+    /// The callers of all commands so far.
+    pub(crate) callers: Vec<Caller>,
+    /// The holds in sessions that were ended by force, and when.
+    pub(crate) forced: Vec<(SessionId, LockName, Fence, u64)>,
     pub(crate) sessions: Vec<Session>,
     /// Of the locks that somebody uses with one.
     pub(super) limits: Vec<(LockName, u32)>,
@@ -100,7 +105,7 @@ impl Naive {
         (outcomes, std::mem::take(&mut self.events))
     }
 
-    fn run(&mut self, op: &Op) -> Outcome {
+    pub(crate) fn run(&mut self, op: &Op) -> Outcome {
         match op {
             Op::Acquire(attempt) => self.acquire(attempt, Share::Exclusive, None, HoldOptions::default()),
             Op::AcquireShare(attempt, share) => self.acquire(attempt, *share, None, HoldOptions::default()),
@@ -137,8 +142,8 @@ impl Naive {
                 }
                 Ok(Answer::Done)
             }
-            #[cfg(feature = "next-version")]
-            Op::Mark => Ok(Answer::Done),
+            Op::SetAccess { replaces, text } => self.set_access(*replaces, text),
+            Op::AsCaller { caller, op } => self.run_as(caller, op),
             Op::AcquireWithOptions(new) => {
                 new.session.map_or(Ok(()), |session| self.check_session(&session))?;
                 self.acquire(&new.acquire, new.share, new.session.map(|session| session.id), new.options)
@@ -174,6 +179,9 @@ impl Naive {
                 if let Some(key) = held {
                     self.operator = Some(Arc::new(by.clone()));
                     let at = self.find_live(&key).unwrap();
+                    if let Some(session) = self.attempts[at].session.filter(|_| self.version.0 >= 2) {
+                        self.forced.push((session, lock.clone(), *fence, self.now));
+                    }
                     let locks = self.conclude(at, Cause::Forced);
                     self.operator = None;
                     self.hand_over_in_turn(locks);
@@ -266,7 +274,9 @@ impl Naive {
         options: HoldOptions,
     ) -> Outcome {
         self.attempts.retain(|attempt| attempt.asked.key != new.key || attempt.is_known(self.now));
-        let Some(at) = self.find(&new.key) else { return self.acquire_anew(new, share, session, options) };
+        let Some(at) = self.find(&new.key).filter(|_| !self.may_restart(&new.key)) else {
+            return self.acquire_anew(new, share, session, options);
+        };
         if self.attempts[at].is_releasing() {
             return Err(Rejection::LeaseReleased);
         }
@@ -328,9 +338,11 @@ impl Naive {
         if !is_free && new.wait.ms() == 0 {
             return Err(self.held(&new.lock));
         }
+        self.check_quota(&new.owner, if is_free { QuotaKind::Holds } else { QuotaKind::Waits }, 1)?;
         if !is_free && self.closes_a_cycle(&Party::of(&new.owner, session), &[(&new.lock, share)]) {
             return Err(Rejection::Deadlock { cycle: Vec::new() });
         }
+        self.attempts.retain(|attempt| attempt.asked.key != new.key);
         self.numbers += 1;
         let state = State::Waits { since: self.now, until: self.now + new.wait.ms() };
         let origins = vec![new.origin];
@@ -348,7 +360,7 @@ impl Naive {
 
     /// What a live attempt is told.
     fn answer(&mut self, new: &Acquire) -> Outcome {
-        let at = self.find_live(&new.key).unwrap();
+        let at = self.find_live(&new.key).ok_or_else(|| self.quota_rejection(&new.key))?;
         if self.attempts[at].holds() {
             // A grant of many is given up as a whole: a call for one of them has been told of it for good.
             let is_only_call = self.attempts[at].origins == [new.origin] && self.attempts[at].many.is_none();
@@ -434,7 +446,12 @@ impl Naive {
         let waiting = self.present_waiters(lock);
         // Who waits for other locks, too, cannot be given this one alone.
         let can_lead = |waiter: &Attempt| is_alone(waiter) && waiter.many.is_none();
-        let mut chosen = waiting.iter().filter(|(waiter, _)| can_lead(waiter) && waiter.asked.owner == *to);
+        let caller = self.attempts[at].asked.owner.caller();
+        let has_quota =
+            |owner: &Owner| owner.caller() == caller || self.check_quota(owner, QuotaKind::Holds, 1).is_ok();
+        let mut chosen = waiting.iter().filter(|(waiter, _)| {
+            can_lead(waiter) && waiter.asked.owner == *to && has_quota(&waiter.asked.owner)
+        });
         let next = chosen.next().map(|(waiter, _)| waiter.asked.key);
         let next = next.filter(|_| is_alone(&self.attempts[at])).ok_or(Rejection::NoSuchCandidate)?;
         self.conclude(at, Cause::HandedOver);
@@ -446,6 +463,7 @@ impl Naive {
     }
 
     fn release(&mut self, key: &AttemptKey, done: bool) -> Outcome {
+        self.forbid_restart(key);
         if let Some(at) = self.find(key).filter(|at| self.attempts[*at].holds()) {
             return Ok(self.release_hold(at, done));
         }
@@ -626,6 +644,11 @@ impl Naive {
                 let parts = self.parts_of(next);
                 if !parts.iter().all(|part| self.next_at(&self.attempts[*part].asked.lock) == Some(*part)) {
                     break;
+                }
+                if self.check_quota(&self.attempts[next].asked.owner, QuotaKind::Holds, parts.len()).is_err()
+                {
+                    locks.extend(self.conclude(next, Cause::QuotaFull).into_iter().skip(1));
+                    continue;
                 }
                 for (nth, part) in parts.iter().enumerate() {
                     if nth > 0 {

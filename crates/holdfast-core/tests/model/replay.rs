@@ -29,6 +29,7 @@ pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
             prop_assert_eq!(&again.events, &applied.events, "restored, step {}", number);
             prop_assert_eq!(restored.digest(), first.digest(), "restored, step {}", number);
             prop_assert_eq!(restored.next_due(), first.next_due(), "restored, step {}", number);
+            prop_assert!(restored.usages().eq(first.usages()), "restored, step {}", number);
             prop_assert_eq!(restored.counts(), first.counts(), "restored, step {}", number);
         }
         if number == script.snapshot_after {

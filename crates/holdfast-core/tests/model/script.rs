@@ -6,15 +6,17 @@
 use std::fmt;
 
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, ClusterId, ClusterTime, ClusterVersion,
-    Fence, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, NodeId, Op, Origin, Owner,
-    Permits, Place, Reason, SessionId, SessionKey, SessionRef, Share, StorageId, Ttl, Wait,
+    AccessText, Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, Caller, CallerName, ClusterId,
+    ClusterTime, ClusterVersion, Fence, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata,
+    NodeId, Op, Origin, Owner, Permits, Place, Quota, Reason, SessionId, SessionKey, SessionRef, Share,
+    StorageId, Ttl, Wait,
 };
 use proptest::prelude::*;
 
 use crate::naive::Naive;
 
 pub(crate) const LOCKS: [&str; 3] = ["a", "b", "c"];
+pub(crate) const CALLERS: [&str; 2] = ["billing", "reports"];
 const PEOPLE: [&str; 5] = ["alice", "bob", "carol", "dave", "anonymous"];
 /// The first is what an acquire says, the second what an odd one says.
 const VALUES: [&str; 4] = ["{}", "{\"odd\":1}", "null", "\"http://node/\""];
@@ -143,6 +145,12 @@ pub(crate) enum Action {
     RaiseVersion {
         to: u16,
     },
+    SetAccess {
+        replaces: u64,
+        text: usize,
+    },
+    /// The caller is left out at version 1, as a node does it.
+    AsCaller(Caller, Box<Action>),
 }
 
 /// Some of the locks, in some order, and a person, who has the same token for them as for each alone.
@@ -347,6 +355,14 @@ impl Action {
                 owner: Owner::new(owner(who.person)).unwrap(),
                 by: intervention(*reason),
             },
+            Self::SetAccess { .. } if naive.version.0 < 2 => Op::RaiseVersion { to: ClusterVersion::SECOND },
+            Self::SetAccess { replaces, text } => {
+                Op::SetAccess { replaces: *replaces, text: AccessText::new(VALUES[*text]).unwrap() }
+            }
+            Self::AsCaller(_, action) if naive.version.0 < 2 => action.op(naive),
+            Self::AsCaller(caller, action) => {
+                Op::AsCaller { caller: caller.clone(), op: Box::new(action.op(naive)) }
+            }
             Self::TellWallClock { unix_ms } => Op::TellWallClock { unix_ms: *unix_ms },
             Self::RaiseVersion { to } => Op::RaiseVersion { to: ClusterVersion(*to) },
             Self::NodeHeartbeat { node, boot } => Op::NodeHeartbeat { node: NodeId(*node), boot: *boot },
@@ -445,6 +461,7 @@ fn actions() -> impl Strategy<Value = Action> {
         2 => (0..LOCKS.len(), forced_back).prop_map(|(lock, back)| Action::ForceRelease { lock, back }),
         2 => (targets(), 0..2_usize).prop_map(|(who, reason)| Action::ForceLeave { who, reason }),
         1 => any::<u32>().prop_map(|ms| Action::TellWallClock { unix_ms: ms.into() }),
+        2 => (0..3_u64, 0..2_usize).prop_map(|(replaces, text)| Action::SetAccess { replaces, text }),
         1 => (0..4_u16).prop_map(|to| Action::RaiseVersion { to }),
     ]
 }
@@ -461,8 +478,20 @@ fn whens() -> impl Strategy<Value = When> {
     ]
 }
 
+fn callers() -> impl Strategy<Value = Caller> {
+    let limits = || proptest::option::of(0..4_u64);
+    (0..CALLERS.len(), limits(), limits(), limits()).prop_map(|(name, holds, waits, sessions)| Caller {
+        name: CallerName::new(CALLERS[name]).unwrap(),
+        quota: Quota { holds, waits, sessions },
+    })
+}
+
 fn steps() -> impl Strategy<Value = Step> {
-    (whens(), prop::collection::vec(actions(), 0..4)).prop_map(|(when, actions)| Step { when, actions })
+    let actions = (actions(), proptest::option::of(callers())).prop_map(|(action, caller)| match caller {
+        Some(caller) => Action::AsCaller(caller, Box::new(action)),
+        None => action,
+    });
+    (whens(), prop::collection::vec(actions, 0..4)).prop_map(|(when, actions)| Step { when, actions })
 }
 
 pub(crate) fn scripts() -> impl Strategy<Value = Script> {
@@ -566,6 +595,10 @@ impl fmt::Display for Action {
                 write!(f, "end the hold of the {back}-last grant on {}", LOCKS[*lock])
             }
             Self::ForceLeave { who, reason } => write!(f, "{} made to leave, reason {reason}", subject(who)),
+            Self::SetAccess { replaces, text } => {
+                write!(f, "access text {text} replaces revision {replaces}")
+            }
+            Self::AsCaller(caller, action) => write!(f, "{action} as {caller:?}"),
             Self::TellWallClock { unix_ms } => write!(f, "the wall clock shows {unix_ms}"),
             Self::RaiseVersion { to } => write!(f, "raise the cluster to version {to}"),
         }

@@ -1,7 +1,7 @@
 //! The rules of sessions in the naive model. Whatever a session keeps has the session's deadline written beside it.
 
 use holdfast_core::{
-    Answer, Cause, Outcome, Owner, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Ttl,
+    Answer, Cause, Outcome, Owner, QuotaKind, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Ttl,
 };
 
 use crate::naive::{Naive, State};
@@ -58,6 +58,7 @@ impl Naive {
             }
             Some(session) => session.id,
             None => {
+                self.check_quota(owner, QuotaKind::Sessions, 1)?;
                 self.numbers += 1;
                 let id = SessionId(self.numbers);
                 let (owner, deadline) = (owner.clone(), self.now + ttl.ms());
@@ -78,7 +79,13 @@ impl Naive {
                 hold.deadline = attempt.options.cut(hold.granted_at, deadline);
             }
         }
-        Ok(Answer::Session(SessionGrant { id, owner, ttl, expires_in_ms: ttl.ms() }))
+        let grant = SessionGrant { id, owner, ttl, expires_in_ms: ttl.ms() };
+        let recent = self
+            .forced
+            .iter()
+            .filter(|(of, .., at)| *of == id && self.now <= at + ttl.ms().max(TOMBSTONE_TTL_MS));
+        let forced: Vec<_> = recent.map(|(_, lock, fence, _)| (lock.clone(), *fence)).collect();
+        Ok(if forced.is_empty() { Answer::Session(grant) } else { Answer::SessionWithForced(grant, forced) })
     }
 
     pub(crate) fn end_session(&mut self, shown: &SessionRef) -> Outcome {

@@ -10,7 +10,7 @@ use proptest::test_runner::TestCaseError;
 
 use crate::invariants::Invariants;
 use crate::naive::{Naive, State};
-use crate::script::{LOCKS, Script, all_attempts, lock_name};
+use crate::script::{CALLERS, LOCKS, Script, all_attempts, lock_name};
 
 pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
     let (mut table, mut naive, mut invariants) =
@@ -23,6 +23,10 @@ pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
         let told = applied.outcomes.iter().zip(&batch.ops).map(|(outcome, op)| without_cycle(outcome, op));
         same(&at, "outcomes", &told.collect::<Result<Vec<_>, _>>()?, &outcomes)?;
         same(&at, "events", &applied.events, &events)?;
+        // Owners compare by their labels alone.
+        for (event, expected) in applied.events.iter().zip(&events) {
+            same(&at, "callers", &event.owner.caller(), &expected.owner.caller())?;
+        }
         same_state(&at, &table, &naive)?;
         invariants.check(&batch, &applied, &table).map_err(|broken| fail(&at, &broken))?;
     }
@@ -32,7 +36,7 @@ pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
 /// The model says whether there is a cycle; of several ones the table tells one, which begins with a lock that is wanted.
 fn without_cycle(outcome: &Outcome, op: &Op) -> Result<Outcome, TestCaseError> {
     let Err(Rejection::Deadlock { cycle }) = outcome else { return Ok(outcome.clone()) };
-    let is_wanted = |name: &LockName| match op {
+    let is_wanted = |name: &LockName| match op.without_caller() {
         Op::Acquire(acquire) | Op::AcquireShare(acquire, _) | Op::AcquireInSession(acquire, ..) => {
             acquire.lock == *name
         }
@@ -52,6 +56,10 @@ fn same_state(at: &str, table: &LockTable, naive: &Naive) -> Result<(), TestCase
     same(at, "cluster version", &table.version(), &naive.version)?;
     same(at, "next deadline", &table.next_due().map(|due| due.0), &naive.next_due())?;
     same(at, "(held, waiting)", &table.counts(), &naive.counts())?;
+    same(at, "access policy", table.access(), &naive.access)?;
+    for caller in CALLERS {
+        same(at, "usage", &table.usage(caller), &naive.usage(caller))?;
+    }
     for node in (1..=3).map(NodeId) {
         same(at, "folder", &table.storage_of(node), &naive.folder(node))?;
     }

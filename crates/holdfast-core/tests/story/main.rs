@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "what a story cannot go on without has to be there")]
 
+mod abandoned;
 mod action;
+mod callers;
 mod deadlocks;
 mod elections;
 mod event_log;
@@ -24,6 +26,7 @@ mod sessions_combined;
 mod sharing;
 mod snapshot;
 mod story;
+mod token_search;
 mod tokens;
 mod versions;
 mod watched;

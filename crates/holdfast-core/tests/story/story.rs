@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::{
-    Answer, AttemptKey, Batch, BatchEncoder, ClusterTime, EncodedOp, Fence, Grant, LockName, LockTable,
-    LockView, NodeId, Op, Origin, Outcome, Rejection, SessionDetail, SessionGrant, SessionId, Standing,
+    Answer, AttemptKey, Batch, BatchEncoder, Caller, ClusterTime, ClusterVersion, EncodedOp, Fence, Grant,
+    LockName, LockTable, LockView, NodeId, Op, Origin, Outcome, Rejection, SessionDetail, SessionGrant,
+    SessionId, Standing,
 };
 
 use crate::action::Action;
@@ -20,6 +21,8 @@ const HEARTBEAT_EVERY_MS: u64 = 500;
 /// through its encoding, and the numbers of events and grants are checked throughout.
 pub(crate) struct Story {
     pub(crate) table: LockTable,
+    /// The caller of the following commands.
+    pub(crate) caller: Option<Caller>,
     now_ms: u64,
     /// Which start of each living node.
     living: BTreeMap<NodeId, u32>,
@@ -34,6 +37,7 @@ impl Default for Story {
         let nodes: BTreeMap<_, _> = (1..=3).map(|node| (NodeId(node), 1)).collect();
         Self {
             table: LockTable::default(),
+            caller: None,
             now_ms: 0,
             living: nodes.clone(),
             starts: nodes,
@@ -45,6 +49,10 @@ impl Default for Story {
 }
 
 impl Story {
+    pub(crate) fn at_version_2() -> Self {
+        Self { table: LockTable::default().at_version(ClusterVersion::SECOND), ..Self::default() }
+    }
+
     /// Somebody does something, and the rules say what comes of it.
     pub(crate) fn does(&mut self, at_ms: u64, action: &Action) -> Outcome {
         self.pass_until(at_ms);
@@ -246,6 +254,11 @@ impl Story {
 
     fn entry(&mut self, now_ms: u64, ops: Vec<Op>) -> Vec<Outcome> {
         self.now_ms = self.now_ms.max(now_ms);
+        let as_caller = |op| match self.caller.clone() {
+            Some(caller) => Op::AsCaller { caller, op: Box::new(op) },
+            None => op,
+        };
+        let ops: Vec<_> = ops.into_iter().map(as_caller).collect();
         let mut encoder = BatchEncoder::new(ClusterTime(now_ms));
         ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
         let batch = Batch::decode(&encoder.finish()).unwrap();

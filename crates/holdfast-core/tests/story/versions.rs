@@ -1,8 +1,8 @@
 //! The version that the cluster is at.
 
-use holdfast_core::{Answer, ClusterVersion, Op};
+use holdfast_core::{Answer, ClusterVersion, FORCED_REPORTED_MAX, LockName, Op};
 
-use crate::action::{ALICE, BOB, acquire, release};
+use crate::action::{ALICE, BOB, acquire, force_release, open_session, release, renew_session};
 use crate::story::Story;
 
 fn raise(to: u16) -> Op {
@@ -33,4 +33,34 @@ fn nobody_who_holds_or_waits_notices_that_the_version_rises() {
     assert_eq!((story.table.seq(), story.table.last_fence()), (seq, fence.0));
     story.releases(10, release(ALICE, "db"));
     assert_eq!(story.holder("db"), Some("bob".to_owned()));
+}
+
+#[test]
+fn from_version_2_on_renewals_of_a_session_report_its_forced_holds_for_a_while() {
+    let mut story = Story::default();
+    let session = story.keeps(0, open_session(ALICE, 60_000));
+    let [a, b, _] =
+        ["a", "b", "c"].map(|lock| story.grants(0, acquire(ALICE, lock).session(session.id)).fence);
+    for op in [force_release("a", a), raise(2), force_release("b", b)] {
+        story.leader_does(0, op).unwrap();
+    }
+    let report = Ok(Answer::SessionWithForced(session.clone(), vec![(LockName::new("b").unwrap(), b)]));
+    for at_ms in [50_000, 75_000] {
+        assert_eq!(story.leader_does(at_ms, renew_session(ALICE, session.id)), report);
+    }
+    story.keeps(75_001, renew_session(ALICE, session.id));
+}
+
+#[test]
+fn a_session_reports_a_bounded_number_of_forced_holds() {
+    let mut story = Story::at_version_2();
+    let id = story.keeps(0, open_session(ALICE, 60_000)).id;
+    for lock in (0..=FORCED_REPORTED_MAX).map(|number| number.to_string()) {
+        let fence = story.grants(0, acquire(ALICE, &lock).session(id)).fence;
+        story.leader_does(0, force_release(&lock, fence)).unwrap();
+    }
+    let Ok(Answer::SessionWithForced(_, forced)) = story.leader_does(0, renew_session(ALICE, id)) else {
+        panic!("nothing is reported")
+    };
+    assert_eq!((forced.len(), forced[0].0.as_str()), (FORCED_REPORTED_MAX, "1"));
 }

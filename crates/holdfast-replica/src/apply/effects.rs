@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::{ClusterTime, ClusterVersion, Event, LockTable};
+use holdfast_core::{AccessPolicy, ClusterTime, ClusterVersion, Event, LockTable};
 
 use crate::apply::claims::Claims;
 use crate::apply::lock_counters::LockCounters;
@@ -40,6 +40,7 @@ pub(crate) struct Effects {
     pub(crate) pacing: Arc<Pacing>,
     /// What the cluster is at.
     pub(crate) version: Watched<ClusterVersion>,
+    pub(crate) access: Watched<AccessPolicy>,
 }
 
 impl Effects {
@@ -54,6 +55,7 @@ impl Effects {
             last_event: Watched::new(0),
             pacing,
             version: Watched::new(ClusterVersion::FIRST),
+            access: Watched::new(AccessPolicy::default()),
         }
     }
 
@@ -63,6 +65,14 @@ impl Effects {
     }
 
     fn advance(&self, position: Position, table: &LockTable) {
+        // Before the progress, so that a node which reports an index also has the policy of that index.
+        self.access.change(|access| {
+            let is_new = access.revision != table.access().revision;
+            if is_new {
+                *access = table.access().clone();
+            }
+            is_new
+        });
         self.progress.change(|progress| {
             if position.term != progress.position.term {
                 progress.term_before = progress.position.term;

@@ -162,6 +162,13 @@ mod tests {
     }
 
     #[test]
+    fn a_block_keeps_the_caller() {
+        let owner = Owner::default().with_caller(&holdfast_core::CallerName::new("billing").unwrap());
+        let blocks = blocks_of([PastHold { owner, ..hold(1, 9) }].into_iter());
+        assert_eq!(read_block(&blocks[0].1)[0].owner.caller(), Some("billing"));
+    }
+
+    #[test]
     fn blocks_are_full_and_read_back() {
         let holds: Vec<_> =
             (1..=200).map(|seq| hold(seq, 20 + usize::try_from(seq % 400).unwrap())).collect();

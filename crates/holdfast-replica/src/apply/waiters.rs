@@ -184,6 +184,8 @@ impl Waiters {
                 let notice = match standing {
                     Standing::Held(grant) => Notice::Acquired { grant, at, from_queue: true },
                     Standing::Queued => continue,
+                    // An earlier call was abandoned. This one starts the attempt again, or gets a rejection.
+                    Standing::Ended(Cause::Abandoned) if !call.has_arrived => continue,
                     Standing::Ended(cause) => Notice::Ended(cause),
                     // It may not have come that far yet, or its wait is over.
                     Standing::Unknown => continue,

@@ -19,7 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{ClusterId, LockTable, NodeId as CoreNodeId, StorageId};
+use holdfast_core::{ClusterId, ClusterVersion, LockTable, NodeId as CoreNodeId, StorageId};
 use openraft::raft::TransferLeaderRequest;
 use openraft::rt::WatchReceiver;
 use openraft::storage::Snapshot;
@@ -71,6 +71,8 @@ pub(crate) struct Introduction {
     you_had_stored: Option<u64>,
     /// The last starts of the members of its cluster.
     pub(crate) last_boots: BTreeMap<NodeId, KnownPeer>,
+    /// The newest cluster version that its program speaks.
+    newest: ClusterVersion,
 }
 
 impl Introduction {
@@ -114,7 +116,7 @@ enum Stage {
 /// What one of the others is to this node's beginning.
 enum Finding {
     /// It is as far.
-    Ready(StorageId),
+    Ready(StorageId, ClusterVersion),
     /// It belongs to this node's cluster, which has begun.
     HasBegun,
     /// Nothing can go on before this has changed.
@@ -251,9 +253,13 @@ impl<R: Runtime> Bootstrap<R> {
         let others = addresses(list, self.node.id);
         let findings = join_all(others.iter().map(|peer| self.check_founder(peer))).await;
         let (mut folders, mut obstacles) = (BTreeMap::from([(self.node.id, self.node.storage)]), Vec::new());
+        let mut version = self.node.speaks.newest;
         for (peer, finding) in others.iter().zip(findings) {
             match finding {
-                Finding::Ready(storage) => drop(folders.insert(peer.node, storage)),
+                Finding::Ready(storage, newest) => {
+                    folders.insert(peer.node, storage);
+                    version = version.min(newest);
+                }
                 Finding::HasBegun => {
                     obstacles.push(format!("node {} is about to let this node in", peer.node))
                 }
@@ -272,7 +278,7 @@ impl<R: Runtime> Bootstrap<R> {
                 folders.into_iter().map(|(node, storage)| (CoreNodeId(node), storage)),
                 (self.node.wall_clock)(),
             );
-            self.install_first_state(&table).await?;
+            self.install_first_state(&table.at_version(version)).await?;
             tracing::info!(%cluster, "founded a cluster");
         }
         Ok(obstacles)
@@ -301,7 +307,7 @@ impl<R: Runtime> Bootstrap<R> {
             Err(why) => return silent(peer, &why),
         };
         match intro.cluster {
-            None if intro.first_members == self.first_members => Finding::Ready(intro.storage),
+            None if intro.first_members == self.first_members => Finding::Ready(intro.storage, intro.newest),
             None if intro.first_members.is_empty() => Finding::Obstacle(format!(
                 "node {node} waits to be let into a cluster and founds none: give it the same list"
             )),
@@ -337,7 +343,7 @@ impl<R: Runtime> Bootstrap<R> {
             .into_iter()
             .filter_map(|finding| match finding {
                 Finding::Obstacle(what) => Some(what),
-                Finding::Ready(_) | Finding::HasBegun => None,
+                Finding::Ready(..) | Finding::HasBegun => None,
             })
             .collect();
         if has_begun || obstacles.is_empty() {
@@ -366,14 +372,14 @@ impl<R: Runtime> Bootstrap<R> {
                     self.node.id
                 )),
                 _ if intro.has_begun => Finding::HasBegun,
-                _ => Finding::Ready(intro.storage),
+                _ => Finding::Ready(intro.storage, intro.newest),
             },
             Some(cluster) => Finding::Obstacle(format!(
                 "node {node} belongs to another cluster, {cluster}: restore the same backup with the same list on all first \
                  members, or stop that cluster for good"
             )),
             None if known == Some(intro.storage) => match self.send_first_state(peer).await {
-                Ok(()) => Finding::Ready(intro.storage),
+                Ok(()) => Finding::Ready(intro.storage, intro.newest),
                 Err(why) => {
                     Finding::Obstacle(format!("node {node} does not take the cluster's first state: {why}"))
                 }
@@ -442,6 +448,7 @@ impl<R: Runtime> Bootstrap<R> {
         let progress = self.effects.progress.get();
         let cluster = progress.cluster;
         Introduction {
+            newest: self.node.speaks.newest,
             storage: self.node.storage,
             cluster,
             ancestors: self.storage.lineage.get().ancestors,
@@ -461,7 +468,7 @@ impl<R: Runtime> Bootstrap<R> {
 /// Whoever does not answer may know better.
 fn silent(peer: &PeerAddress, why: &str) -> Finding {
     if planted(Bug::FoundedWithoutAll) {
-        return Finding::Ready(StorageId(0));
+        return Finding::Ready(StorageId(0), ClusterVersion::FIRST);
     }
     Finding::Obstacle(format!("node {} does not answer at {}: {why}", peer.node, peer.addr))
 }

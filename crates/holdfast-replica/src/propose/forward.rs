@@ -135,7 +135,8 @@ pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCal
 fn reply_within(left: &mut usize, outcome: Outcome) -> Forwarded {
     let is_long = matches!(
         outcome,
-        Ok(Answer::GrantedMany(_) | Answer::ReleasedMany { .. }) | Err(Rejection::Deadlock { .. })
+        Ok(Answer::GrantedMany(_) | Answer::ReleasedMany { .. } | Answer::SessionWithForced(..))
+            | Err(Rejection::Deadlock { .. })
     );
     let len = if is_long { messages::encode(&outcome).len() } else { 0 };
     match left.checked_sub(len) {

@@ -94,6 +94,8 @@ enum Step {
     LimitChanged,
     /// It waited to make a run that somebody else has completed.
     AlreadyDone,
+    /// Its turn came while its caller had no quota left for the hold.
+    QuotaFull,
     /// A grant that has to be claimed first.
     Claim(Grant, Position),
 }
@@ -160,12 +162,13 @@ pub(crate) async fn acquire<R: Runtime>(
     let (share, session, terms) = (attempt.share, attempt.session, attempt.terms);
     let op = match (session, share) {
         _ if !terms.is_plain() => {
-            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, terms }))
+            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, options: terms }))
         }
         (Some(session), share) => Op::AcquireInSession(acquire, share, session),
         (None, Share::Exclusive) => Op::Acquire(acquire),
         (None, share) => Op::AcquireShare(acquire, share),
     };
+    let op = call.inner.as_caller(attempt.caller, op);
     let (acquired, delivery) = run_call(call, &op, attempt.wait, notices).await?;
     Ok((acquired.map(only_grant), delivery))
 }
@@ -186,8 +189,9 @@ pub(crate) async fn acquire_many<R: Runtime>(
     inner.check_space()?;
     let items = attempt.items.clone();
     let (call, notices) = Call::begin(inner.clone(), items.first().place.clone(), attempt.wait);
-    let ManyAttempt { key, items: asked, owner, ttl, wait } = attempt;
+    let ManyAttempt { key, items: asked, owner, ttl, wait, caller } = attempt;
     let op = Op::AcquireMany(AcquireMany { key, items: asked, owner, ttl, wait, origin: call.origin });
+    let op = call.inner.as_caller(caller, op);
     let (acquired, delivery) = run_call(call, &op, wait, notices).await?;
     let acquired = match acquired {
         Acquired::Granted(Answer::GrantedMany(grant)) => Acquired::Granted(grant),
@@ -304,6 +308,10 @@ async fn wait_in_queue<R: Runtime>(
                 let limit = call.inner.consensus.machine.read(|state| state.table.limit_of(&call.lock));
                 return Ok(Acquired::Ended(Rejection::LimitConflict { limit }));
             }
+            Step::QuotaFull => {
+                let full = call.inner.consensus.machine.read(|state| state.table.quota_rejection(&call.key));
+                return Ok(Acquired::Ended(full));
+            }
             Step::AlreadyDone => {
                 let done = call.inner.consensus.machine.read(|state| state.table.already_done(&call.lock));
                 // Its period may be over by now; the attempt has left the queue all the same.
@@ -353,6 +361,7 @@ fn on_notice(notice: Notice) -> Step {
         Notice::Left(Cause::WaitTimeout) => Step::Over(Acquired::WaitTimeout),
         Notice::Left(Cause::LimitChanged) => Step::LimitChanged,
         Notice::Left(Cause::AlreadyDone) => Step::AlreadyDone,
+        Notice::Left(Cause::QuotaFull) => Step::QuotaFull,
         // Its client was told of no grant yet.
         Notice::Left(Cause::SessionExpired | Cause::SessionEnded)
         | Notice::Ended(Cause::SessionExpired | Cause::SessionEnded) => {
@@ -370,7 +379,8 @@ fn on_notice(notice: Notice) -> Step {
             | Cause::Abandoned
             | Cause::WaitTimeout
             | Cause::LimitChanged
-            | Cause::AlreadyDone,
+            | Cause::AlreadyDone
+            | Cause::QuotaFull,
         ) => Step::Over(Acquired::Ended(Rejection::LeaseReleased)),
     }
 }

@@ -1,8 +1,8 @@
 //! The face of a replica: what a server may ask of it.
 
 use holdfast_core::{
-    AttemptKey, Fence, Grant, HoldOptions, Item, LockList, LockName, Metadata, Owner, Rejection, SessionRef,
-    Share, Ttl, Wait,
+    AttemptKey, Caller, Fence, Grant, HoldOptions, Item, LockList, LockName, Metadata, Owner, Rejection,
+    SessionRef, Share, Ttl, Wait,
 };
 
 /// What came of an attempt that was ready to wait.
@@ -46,6 +46,8 @@ pub struct Attempt {
     pub share: Share,
     /// What it asks for beside the TTL.
     pub terms: HoldOptions,
+    /// The authenticated caller, if there is one.
+    pub caller: Option<Caller>,
 }
 
 /// An attempt that was released.
@@ -72,4 +74,6 @@ pub struct ManyAttempt {
     pub ttl: Ttl,
     /// How long to wait.
     pub wait: Wait,
+    /// The authenticated caller, if there is one.
+    pub caller: Option<Caller>,
 }

@@ -1,12 +1,11 @@
 //! One member of a cluster, as its server uses it.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
-    Answer, AttemptKey, ClusterTime, Fence, Grant, Intervention, Limit, LockList, LockName, LockTable,
-    ManyGrant, Metadata, Op, Owner, Place, Rejection, Run, SessionGrant, SessionKey, SessionRef,
+    Answer, AttemptKey, Caller, ClusterTime, Fence, Grant, Intervention, Limit, LockList, LockName,
+    LockTable, ManyGrant, Metadata, Op, Owner, Place, Rejection, Run, SessionGrant, SessionKey, SessionRef,
     SnapshotView, Standing, Ttl,
 };
 use openraft_rt::Select3;
@@ -225,35 +224,32 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Puts what only a later version knows into the log.
-    ///
-    /// # Errors
-    /// [`Unanswered::UpgradePending`] until the cluster is at that version.
-    #[cfg(feature = "next-version")]
-    pub async fn mark(&self) -> Result<(), CallFailure> {
-        self.0.propose(Op::Mark).await??;
-        Ok(())
-    }
-
     /// Opens a session, or finds the one that this key has opened.
     pub async fn open_session(
         &self,
         key: SessionKey,
         owner: Owner,
         ttl: Ttl,
+        caller: Option<Caller>,
     ) -> Result<SessionGrant, CallFailure> {
         self.0.check_space()?;
-        self.keep_session(Op::OpenSession { key, owner, ttl }).await
+        let (session, _) =
+            self.keep_session(self.0.as_caller(caller, Op::OpenSession { key, owner, ttl })).await?;
+        Ok(session)
     }
 
-    /// Sets what is left of a session to its TTL.
-    pub async fn renew_session(&self, session: SessionRef) -> Result<SessionGrant, CallFailure> {
+    /// Restarts a session's TTL. Also returns its holds that an operator has recently ended.
+    pub async fn renew_session(
+        &self,
+        session: SessionRef,
+    ) -> Result<(SessionGrant, Vec<(LockName, Fence)>), CallFailure> {
         self.keep_session(Op::RenewSession(session)).await
     }
 
-    async fn keep_session(&self, op: Op) -> Result<SessionGrant, CallFailure> {
+    async fn keep_session(&self, op: Op) -> Result<(SessionGrant, Vec<(LockName, Fence)>), CallFailure> {
         match self.0.propose(op).await?? {
-            Answer::Session(session) => Ok(session),
+            Answer::Session(session) => Ok((session, Vec::new())),
+            Answer::SessionWithForced(session, forced) => Ok((session, forced)),
             answer => unreachable!("a session is not answered with {answer:?}"),
         }
     }
@@ -275,7 +271,7 @@ impl<R: Runtime> Replica<R> {
         self.0.check_open()?;
         let now = match consistency {
             Consistency::Linearizable => self.0.read_now().await?,
-            Consistency::Stale if !self.0.node.has_recovered.load(Ordering::Relaxed) => {
+            Consistency::Stale if !self.has_recovered() => {
                 return Err(Unanswered::NoLeader("this node is still catching up after its start".into()));
             }
             Consistency::Stale => ClusterTime(0), // Never ahead of the table's own.

@@ -23,7 +23,7 @@ pub(crate) struct LocalNode {
     /// Unix time in milliseconds. For display only.
     pub(crate) wall_clock: fn() -> u64,
     /// The state machine has applied at least as much as before the restart.
-    pub(crate) has_recovered: AtomicBool,
+    pub(crate) has_recovered: Watched<bool>,
     /// The cluster has an id, and has registered this node's data folder.
     pub(crate) is_registered: AtomicBool,
     /// New calls are refused, and waiting calls are told to retry at another node.

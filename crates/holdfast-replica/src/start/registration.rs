@@ -22,7 +22,7 @@ impl<R: Runtime> Components<R> {
                 std::future::pending::<()>().await;
             }
         }
-        self.node.has_recovered.store(true, Ordering::Relaxed);
+        self.node.has_recovered.set(true);
 
         let cluster = self.find_cluster().await;
         if let Err(error) = identity.set_cluster_id(&*self.storage.disk, &cluster.to_string()).await {

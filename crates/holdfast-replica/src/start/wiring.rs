@@ -115,7 +115,7 @@ fn local_node(parts: &ReplicaParts) -> LocalNode {
         speaks: *speaks,
         timing: parts.timing,
         wall_clock: parts.wall_clock,
-        has_recovered: false.into(),
+        has_recovered: Watched::new(false),
         is_registered: false.into(),
         is_draining: Watched::new(false),
         removed: Watched::new(None),

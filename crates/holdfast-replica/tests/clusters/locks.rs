@@ -6,18 +6,7 @@ use holdfast_replica::start::NodeReplica;
 
 /// Takes a lock for ten minutes; its fence.
 pub(crate) async fn hold(node: &NodeReplica, lock: &str) -> u64 {
-    let attempt = Attempt {
-        lock: LockName::new(lock).unwrap(),
-        key: AttemptKey([1; 16]),
-        owner: Owner::new("tester").unwrap(),
-        ttl: Ttl::from_ms(600_000).unwrap(),
-        wait: Wait::NONE,
-        metadata: Metadata::default(),
-        session: None,
-        terms: holdfast_core::HoldOptions::default(),
-        share: Share::Exclusive,
-    };
-    match node.acquire(attempt).await {
+    match node.acquire(attempt(lock)).await {
         Ok((Acquired::Granted(grant), delivery)) => {
             delivery.delivered();
             grant.fence.0
@@ -33,4 +22,20 @@ pub(crate) async fn holder(node: &NodeReplica, lock: &str) -> Option<u64> {
         table.view(&name, now).holders.first().map(|holder| holder.fence.0)
     };
     node.read(Consistency::Linearizable, look).await.unwrap()
+}
+
+/// An attempt that does not wait, with a lease of ten minutes.
+pub(crate) fn attempt(lock: &str) -> Attempt {
+    Attempt {
+        lock: LockName::new(lock).unwrap(),
+        key: AttemptKey([1; 16]),
+        owner: Owner::new("tester").unwrap(),
+        ttl: Ttl::from_ms(600_000).unwrap(),
+        wait: Wait::NONE,
+        metadata: Metadata::default(),
+        session: None,
+        caller: None,
+        terms: holdfast_core::HoldOptions::default(),
+        share: Share::Exclusive,
+    }
 }

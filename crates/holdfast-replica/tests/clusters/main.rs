@@ -6,6 +6,7 @@
 )]
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+mod access;
 mod alone;
 mod locks;
 mod machines;

@@ -10,7 +10,7 @@ use holdfast_replica::start::{NodeReplica, StartMode};
 use crate::locks::{hold, holder};
 use crate::machines::{Machines, end, eventually, is_ready, stop};
 
-const OLD: VersionRange = VersionRange { oldest: ClusterVersion(1), newest: ClusterVersion(1) };
+pub(crate) const OLD: VersionRange = VersionRange { oldest: ClusterVersion(1), newest: ClusterVersion(1) };
 const NEW: VersionRange = VersionRange { oldest: ClusterVersion(1), newest: ClusterVersion(2) };
 /// Within this time a leader would have asked a few times whether all speak it.
 const A_WHILE: Duration = Duration::from_millis(1_500);
@@ -30,7 +30,7 @@ async fn waits_for(node: &NodeReplica) -> Vec<String> {
     eventually("an upgrade is seen", async || Some(node.cluster().await.upgrade?.waits_for)).await
 }
 
-async fn three(speaks: VersionRange) -> (Machines, Vec<NodeReplica>) {
+pub(crate) async fn three(speaks: VersionRange) -> (Machines, Vec<NodeReplica>) {
     let machines = Machines::of(3);
     let mut nodes = Vec::new();
     for id in 1..=3 {

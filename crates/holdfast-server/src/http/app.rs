@@ -40,6 +40,8 @@ pub(crate) struct App {
     pub(super) request_ids: RequestIds,
     pub(super) page_hosts: PageHosts,
     pub(super) log: RequestLog,
+    /// Admits one search for the locks of a token at a time, because each hashes every lock's name.
+    pub(crate) token_searches: Arc<Semaphore>,
     disk_readers: Arc<Semaphore>,
     is_closing: AtomicBool,
 }
@@ -65,6 +67,7 @@ impl App {
             request_ids: RequestIds::new(getrandom::u32().unwrap_or_else(|_| std::process::id())),
             page_hosts,
             log,
+            token_searches: Arc::new(Semaphore::new(1)),
             disk_readers: Arc::new(Semaphore::new(DISK_READERS_MAX)),
             is_closing: AtomicBool::new(false),
         }

@@ -48,6 +48,11 @@ impl ApiError {
                 (problem.next_in_ms, problem.done_ms_ago) = (Some(*next_in_ms), Some(*done_ms_ago));
             }
             Rejection::LimitConflict { limit } => problem.limit = *limit,
+            Rejection::QuotaFull { which, limit, used } => {
+                (problem.which, problem.used) = (Some(which.as_str().into()), Some(*used));
+                problem.limit = u32::try_from(*limit).ok();
+            }
+            Rejection::RevisionConflict { current } => problem.revision = Some(*current),
             Rejection::Deadlock { cycle } => {
                 problem.cycle = Some(cycle.iter().map(ToString::to_string).collect())
             }
@@ -117,6 +122,8 @@ fn code_of(failure: &CallFailure) -> ErrorCode {
             Rejection::SessionNotFound => ErrorCode::SessionNotFound,
             Rejection::SessionNotYours => ErrorCode::SessionNotYours,
             Rejection::SessionFull => ErrorCode::SessionFull,
+            Rejection::QuotaFull { .. } => ErrorCode::QuotaFull,
+            Rejection::RevisionConflict { .. } => ErrorCode::RevisionConflict,
             Rejection::Delayed { .. } => ErrorCode::Held,
             Rejection::AlreadyDone { .. } => ErrorCode::AlreadyDone,
             Rejection::FencesExhausted | Rejection::ForeignStorage => ErrorCode::Internal,
@@ -164,6 +171,8 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::SessionFull => {
             "One session holds and waits for at most 10000 locks. Release some, or open another one."
         }
+        ErrorCode::QuotaFull => "Release something, or ask for a higher quota in the access text.",
+        ErrorCode::RevisionConflict => "Nothing was done. Compare with the current text and apply again.",
         ErrorCode::Unsafe => "Nothing was done.",
         ErrorCode::ChangeInProgress => "Nothing was done; try again once it is over.",
         ErrorCode::QueueFull | ErrorCode::NoSpace => "Nothing was done; try again later.",

@@ -74,7 +74,10 @@ fn admit(app: &App, call: &Call, lock: LockName, request: Acquisition) -> ApiRes
         app.begin_long_call(call)?;
     }
     let key = attempt_key(&lock, &token);
-    Ok((Attempt { key, lock, owner, ttl, session, wait, metadata, share, terms: options }, token))
+    Ok((
+        Attempt { key, lock, owner, ttl, session, wait, metadata, share, terms: options, caller: None },
+        token,
+    ))
 }
 
 fn wait_timeout(app: &App, lock: &LockName) -> ApiError {

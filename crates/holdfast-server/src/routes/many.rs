@@ -1,5 +1,7 @@
 //! Taking, keeping and releasing many locks in one call.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
@@ -7,11 +9,16 @@ use holdfast_api::{
     AcquireManyRequest, ErrorCode, Fenced, GrantMany, InvalidArgument, ReleaseManyRequest, ReleasedLock,
     ReleasedMany, RenewManyRequest, Token,
 };
-use holdfast_core::{Item, LockList, LockListError, LockName, ManyGrant, Place, Rejection, Wait};
-use holdfast_replica::requests::{Acquired, CallFailure, ManyAttempt};
+use holdfast_core::{
+    Item, LockList, LockListError, LockName, MANY_MAX, ManyGrant, Place, Rejection, TokenPlaces, Ttl, Wait,
+};
+use holdfast_replica::requests::{Acquired, CallFailure, Consistency, ManyAttempt};
 
 use super::keys::{attempt_key, many_key, token_or_new};
 use crate::http::{ApiError, ApiResult, App, AppState, Call, Deferred, Valid, grant_response};
+
+/// How long a call waits for its turn to search for the locks of its token.
+const SEARCH_QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Takes up to 64 locks atomically, or waits until all are free.
 #[utoipa::path(post, path = "/v1/acquire", request_body = AcquireManyRequest,
@@ -23,7 +30,14 @@ pub(super) async fn acquire_many(
 ) -> ApiResult<Response> {
     let token = token_or_new(token)?;
     let items = locks.into_iter().map(|(lock, share)| Item { place: place(lock, &token), share });
-    let attempt = ManyAttempt { key: many_key(&token), items: lock_list(items, "locks")?, owner, ttl, wait };
+    let attempt = ManyAttempt {
+        key: many_key(&token),
+        items: lock_list(items, "locks")?,
+        owner,
+        ttl,
+        wait,
+        caller: None,
+    };
     if wait != Wait::NONE {
         app.begin_long_call(&call)?;
     }
@@ -64,19 +78,34 @@ pub(super) async fn renew_many(
     State(app): AppState,
     Valid((token, ttl, names)): Valid<RenewManyRequest>,
 ) -> ApiResult<Json<GrantMany>> {
-    let (key, named) = (many_key(&token), named(names, &token)?);
+    let has_names = names.is_some();
+    let mut renewed = renew(&app, &token, named(names, &token)?, ttl).await;
+    if !has_names && renewed.as_ref().is_err_and(|error| error.code() == ErrorCode::NotHolder) {
+        let TokenPlaces { holds, ended, .. } = search(&app, &token).await?;
+        if let Some(found) = found([holds, ended].concat())? {
+            renewed = renew(&app, &token, Some(found), ttl).await;
+        }
+    }
+    Ok(Json(grant_many(token, &renewed?)))
+}
+
+async fn renew(
+    app: &App,
+    token: &Token,
+    named: Option<LockList<Place>>,
+    ttl: Option<Ttl>,
+) -> ApiResult<ManyGrant> {
+    let key = many_key(token);
     let places = match &named {
         Some(places) => places.iter().cloned().collect(),
         None => app.replica.places_of_many(&key),
     };
     let margins: Vec<_> = places.iter().map(|place| app.replica.lease_margin(place)).collect();
-    let has_names = named.is_some();
-    let renewed = app.replica.renew_many(key, named, ttl).await;
-    let grant = renewed.map_err(|failure| explain_missing_names(failure, has_names))?;
+    let grant = app.replica.renew_many(key, named, ttl).await?;
     for (place, margin) in places.iter().zip(margins) {
         app.lock_metrics.renewed(place.lock.as_str(), margin);
     }
-    Ok(Json(grant_many(token, &grant)))
+    Ok(grant)
 }
 
 /// Releases all locks of a token, or the named ones.
@@ -87,8 +116,14 @@ pub(super) async fn release_many(
     Valid((token, names)): Valid<ReleaseManyRequest>,
 ) -> ApiResult<Json<ReleasedMany>> {
     let has_names = names.is_some();
-    let released = app.replica.release_many(many_key(&token), named(names, &token)?).await;
-    let fences = released.map_err(|failure| explain_missing_names(failure, has_names))?;
+    let mut released = app.replica.release_many(many_key(&token), named(names, &token)?).await;
+    if !has_names && released == Err(CallFailure::Rejected(Rejection::NotHolder)) {
+        let TokenPlaces { holds, waits, ended } = search(&app, &token).await?;
+        if let Some(found) = found([holds, waits, ended].concat())? {
+            released = app.replica.release_many(many_key(&token), Some(found)).await;
+        }
+    }
+    let fences = released?;
     let locks = fences
         .iter()
         .map(|(lock, fence)| ReleasedLock { name: lock.to_string(), fence: fence.map(|fence| fence.0) });
@@ -100,15 +135,28 @@ fn grant_many(token: Token, grant: &ManyGrant) -> GrantMany {
     GrantMany { token, ttl_ms: grant.ttl.ms(), expires_in_ms: grant.expires_in_ms, grants: grants.collect() }
 }
 
-/// A lock that was taken alone cannot be found by its token only. The error says so.
-fn explain_missing_names(failure: CallFailure, has_names: bool) -> ApiError {
-    match failure {
-        CallFailure::Rejected(Rejection::NotHolder) if !has_names => ApiError::new(
-            ErrorCode::NotHolder,
-            "This token has taken no locks together. Name those that it has taken one by one in `names`.",
-        ),
-        other => other.into(),
+/// Finds the locks that a token has acquired one by one, on a blocking thread.
+async fn search(app: &App, token: &Token) -> ApiResult<TokenPlaces> {
+    let turn = tokio::time::timeout(SEARCH_QUEUE_TIMEOUT, app.token_searches.clone().acquire_owned()).await;
+    let busy =
+        "This node is busy with other calls without `names`. Nothing was done. Name the locks, or try again.";
+    let permit = turn.map_err(|_| ApiError::new(ErrorCode::NoLeader, busy))?;
+    let search = app.replica.read(Consistency::Linearizable, |table, _| table.token_search()).await?;
+    let token = token.clone();
+    let found = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        search.run(|lock| attempt_key(lock, &token))
+    });
+    Ok(found.await?)
+}
+
+/// The result of a search as the list of one command; none if it is empty.
+fn found(places: Vec<Place>) -> ApiResult<Option<LockList<Place>>> {
+    if places.len() > MANY_MAX {
+        let why = format!("is needed: the token has {} locks, and one call takes {MANY_MAX}", places.len());
+        return Err(InvalidArgument::new("names", why).into());
     }
+    Ok(LockList::new(places).ok())
 }
 
 fn named(names: Option<Vec<LockName>>, token: &Token) -> Result<Option<LockList<Place>>, ApiError> {

@@ -3,8 +3,8 @@
 use axum::Json;
 use axum::extract::State;
 use holdfast_api::{
-    OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionSummary, SessionTokenRequest,
-    Token, parse_session_id,
+    Fenced, OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed,
+    SessionSummary, SessionTokenRequest, Token, parse_session_id,
 };
 use holdfast_core::{LockName, Rejection, SessionGrant};
 use holdfast_replica::requests::Consistency;
@@ -21,21 +21,22 @@ pub(super) async fn open_session(
     ValidOrDefault((token, owner, ttl)): ValidOrDefault<OpenSessionRequest>,
 ) -> ApiResult<Json<Session>> {
     let token = token_or_new(token)?;
-    let grant = app.replica.open_session(session_key(&token), owner, ttl).await?;
+    let grant = app.replica.open_session(session_key(&token), owner, ttl, None).await?;
     Ok(Json(session(token, &grant)))
 }
 
 /// Resets a session's lease to its TTL.
 #[utoipa::path(post, path = "/v1/sessions/{id}/renew", request_body = SessionTokenRequest,
     params(("id" = String, Path, min_length = 1, description = "The id of the session.")),
-    responses((status = OK, description = "The session.", body = Session)))]
+    responses((status = OK, description = "The session.", body = SessionRenewed)))]
 pub(super) async fn renew_session(
     State(app): AppState,
     Id(id): Id,
     Valid(token): Valid<SessionTokenRequest>,
-) -> ApiResult<Json<Session>> {
-    let grant = app.replica.renew_session(session_ref(&id, &token)?).await?;
-    Ok(Json(session(token, &grant)))
+) -> ApiResult<Json<SessionRenewed>> {
+    let (grant, forced) = app.replica.renew_session(session_ref(&id, &token)?).await?;
+    let forced = forced.iter().map(|(lock, fence)| Fenced { name: lock.to_string(), fence: fence.0 });
+    Ok(Json(SessionRenewed { session: session(token, &grant), forced: forced.collect() }))
 }
 
 /// Ends a session with all its holds and waits, atomically.

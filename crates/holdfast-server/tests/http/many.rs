@@ -188,3 +188,25 @@ async fn what_is_outside_the_limits_is_refused_by_field_and_limit() {
     assert!(service.raw(raw).await.detail("invalid_argument").contains("`locks`"));
     service.stop().await;
 }
+
+#[tokio::test]
+async fn a_token_alone_renews_and_releases_the_locks_of_its_plain_acquires() {
+    let service = Service::start().await;
+    let mine = || json!({"token": token('a')});
+    service.post("/v1/locks/other/acquire", json!({"token": token('b')})).await.ok();
+    service.post("/v1/renew", mine()).await.problem("not_holder");
+    let mut locks = Vec::new();
+    for name in ["x", "y"] {
+        let grant = service.post(&format!("/v1/locks/{name}/acquire"), mine()).await.ok();
+        locks.push(json!({"name": name, "fence": grant["fence"]}));
+    }
+    let renewed = service.post("/v1/renew", json!({"token": token('a'), "ttl_ms": 90_000})).await.ok();
+    assert_eq!((&renewed["grants"], &renewed["ttl_ms"]), (&json!(locks), &json!(90_000)));
+    for _ in 0..2 {
+        assert_eq!(service.post("/v1/release", mine()).await.ok()["locks"], json!(locks));
+    }
+    service.post("/v1/renew", mine()).await.problem("lease_released");
+    assert_eq!(service.get("/v1/locks/y").await.ok()["state"], "free");
+    assert_eq!(service.get("/v1/locks/other").await.ok()["state"], "held");
+    service.stop().await;
+}

@@ -217,3 +217,22 @@ async fn a_wait_that_closes_a_cycle_of_sessions_is_refused() {
     waiter.await.unwrap().ok();
     service.stop().await;
 }
+
+#[tokio::test]
+async fn a_renewal_reports_the_holds_that_an_operator_has_ended() {
+    let service = Service::start().await;
+    let id = id_of(&open(&service, 'a', 60_000).await);
+    let fence = &service.post("/v1/locks/x/acquire", in_session(&id, 'a', json!({}))).await.ok()["fence"];
+    assert_eq!(with_token(&service, &id, "renew", 'a').await.ok().get("forced"), None);
+    service
+        .post("/v1/locks/x/force-release", json!({"fence": fence, "by": "olga", "reason": "stuck"}))
+        .await
+        .ok();
+    for _ in 0..2 {
+        assert_eq!(
+            with_token(&service, &id, "renew", 'a').await.ok()["forced"],
+            json!([{"name": "x", "fence": fence}])
+        );
+    }
+    service.stop().await;
+}

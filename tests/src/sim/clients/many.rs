@@ -34,7 +34,14 @@ impl ManyWish {
         let owner = Wish { attempt: self.key, ..*first }.owner();
         let item = |wish: &Wish| Item { place: place(wish), share: wish.share };
         let items = several(self.wishes.iter().map(item).collect());
-        ManyAttempt { key: self.key, items, owner, ttl: first.ttl(), wait: first.wait() }
+        ManyAttempt {
+            key: self.key,
+            items,
+            owner,
+            ttl: first.ttl(),
+            wait: first.wait(),
+            caller: first.caller(),
+        }
     }
 
     fn places(wishes: &[Wish]) -> LockList<LockPlace> {

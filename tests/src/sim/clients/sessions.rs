@@ -79,14 +79,14 @@ impl Client {
     /// Asked again elsewhere with the same token while nobody knows.
     async fn open_session(&self, key: SessionKey, ttl_ms: u64) -> Option<Session> {
         let ttl = Ttl::from_ms(ttl_ms).expect("within the limits");
-        let owner = client_label(self.id);
+        let (owner, client) = (client_label(self.id), self.id);
         for _ in 0..3 {
             let call = self.begin_all(&[], &Deed::RenewSession);
             let owner = owner.clone();
             let answer = self
                 .ask(&call, CALL_PATIENCE, move |replica| {
                     let owner = owner.clone();
-                    async move { replica.open_session(key, owner, ttl).await }
+                    async move { replica.open_session(key, owner, ttl, super::caller_of(client)).await }
                 })
                 .await;
             if let Ok(Ok(opened)) = &answer {
@@ -190,7 +190,7 @@ impl Client {
             .ask(&call, CALL_PATIENCE, move |replica| async move { replica.renew_session(id).await })
             .await;
         let mut expires_in_ms = None;
-        let came = came_of(answer, |grant| {
+        let came = came_of(answer, |(grant, _)| {
             expires_in_ms = Some(grant.expires_in_ms);
             Came::Unknown
         });

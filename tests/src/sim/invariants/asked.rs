@@ -70,7 +70,7 @@ impl<'a> Asked<'a> {
                     asked.sessions.insert(acquire.key, session.id);
                 }
                 Op::AcquireWithOptions(on) => {
-                    asked.terms.insert(on.acquire.key, on.terms);
+                    asked.terms.insert(on.acquire.key, on.options);
                     asked.sessions.extend(on.session.map(|session| (on.acquire.key, session.id)));
                 }
                 Op::AcquireMany(many) if !asked.parts.contains_key(&many.key) => {

@@ -21,6 +21,8 @@ struct Applied {
     kinds: BTreeSet<Kind>,
     /// Fences of its grants that were not taken back.
     fences: BTreeSet<u64>,
+    /// How many of them were abandoned: after each, the token may acquire again.
+    abandoned: usize,
 }
 
 /// `doubled` are the times at which a call between nodes was sent twice: while a call is under way then, its second copy may
@@ -30,7 +32,7 @@ pub(crate) fn check(journal: &Journal, lines: &[Line], doubled: &[Nanos]) -> Vec
     let nothing = Applied::default();
     let mut violations = Vec::new();
     for (key, applied) in &applied {
-        if applied.fences.len() > 1 {
+        if applied.fences.len() > 1 + applied.abandoned {
             violations.push(Violation::new(NAME, format!("{key:?} was granted twice: {:?}", applied.fences)));
         }
     }
@@ -119,6 +121,9 @@ fn applied(journal: &Journal) -> BTreeMap<AttemptKey, Applied> {
                 EventKind::Ended { fence, cause: Cause::Unclaimed, .. } => {
                     applied.entry(event.key).or_default().fences.remove(&fence.0);
                 }
+                EventKind::Ended { cause: Cause::Abandoned, .. } => {
+                    applied.entry(event.key).or_default().abandoned += 1;
+                }
                 EventKind::Ended { .. }
                 | EventKind::Queued
                 | EventKind::Left(_)
@@ -160,6 +165,8 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::ForceLeave { .. }
         | Op::TellWallClock { .. }
         | Op::Reopen { .. }
+        | Op::SetAccess { .. }
+        | Op::AsCaller { .. }
         | Op::RaiseVersion { .. } => Vec::new(),
     }
 }

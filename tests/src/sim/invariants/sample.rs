@@ -64,7 +64,7 @@ pub(super) fn acquire_on_terms(number: u8, terms: HoldOptions) -> Op {
         acquire,
         share: Share::Exclusive,
         session: None,
-        terms,
+        options: terms,
     }))
 }
 

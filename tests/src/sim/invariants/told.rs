@@ -174,7 +174,7 @@ fn refused(rejection: &Rejection) -> Outcome {
             Outcome::Refused(Refusal { holder: summary.as_ref().map(holder), ..Code::Held.into() })
         }
         // It says nothing of who holds the lock.
-        Rejection::AlreadyDone { .. } => code(Code::InvalidArgument),
+        Rejection::AlreadyDone { .. } | Rejection::QuotaFull { .. } => code(Code::InvalidArgument),
         Rejection::LeaseExpired => code(Code::LeaseExpired),
         Rejection::LeaseReleased | Rejection::HandedOver => code(Code::LeaseReleased),
         Rejection::LeaseForced => code(Code::LeaseForced),
@@ -194,6 +194,7 @@ fn refused(rejection: &Rejection) -> Outcome {
         | Rejection::SessionNotFound
         | Rejection::SessionNotYours
         | Rejection::SessionFull
+        | Rejection::RevisionConflict { .. }
         | Rejection::NoSuchWaiter => Outcome::unknown(rejection.to_string()),
     }
 }

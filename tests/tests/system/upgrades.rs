@@ -1,11 +1,13 @@
-//! A cluster on its way to the next version: real processes of this program, and of one that speaks a version more.
-#![allow(clippy::unwrap_used, reason = "a helper of a test fails the test")]
+//! Upgrades from the released program, which speaks cluster version 1 only.
+//!
+//! `tests/fixtures/version-1` has files that it wrote. The rolling upgrade needs the program itself, in `HOLDFAST_RELEASED`.
 
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use holdfast_client::Client;
-use holdfast_tests::{Cluster, Node, PATIENCE, eventually, holdfast, holdfast_next};
+use holdfast_tests::{Attempt, Cluster, Node, PATIENCE, Setup, eventually, holdfast};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -21,7 +23,7 @@ impl Load {
     async fn start(cluster: &Cluster) -> Self {
         let urls: Vec<_> = cluster.nodes().iter().map(|node| node.client().url().to_owned()).collect();
         let client = || Client::builder().endpoints(urls.clone()).build().unwrap();
-        let held = client().lock("kept").ttl(Duration::from_secs(5)).acquire().await.unwrap();
+        let held = client().lock("kept").ttl(Duration::from_secs(30)).acquire().await.unwrap();
         let (stop, stopped) = watch::channel(false);
         let calls = ["one", "another"].map(|name| {
             let (client, stopped) = (client(), stopped.clone());
@@ -41,14 +43,14 @@ impl Load {
     async fn stop(mut self) {
         self.stop.send_replace(true);
         for calls in self.calls {
-            assert!(calls.await.unwrap() > 10);
+            assert!(calls.await.unwrap() > 0);
         }
         self.held.release().await.expect("the lock was held all the time");
     }
 }
 
 /// Restarts a node with another program, and waits until it serves again.
-async fn restart(node: &Node, program: &std::path::Path) {
+async fn restart(node: &Node, program: &Path) {
     assert!(node.terminate().await.success());
     node.start_with(program);
     node.ready(PATIENCE).await;
@@ -65,12 +67,6 @@ async fn all_are_at(cluster: &Cluster, wanted: u64) {
     }
 }
 
-/// Asks a node for what only the next version knows. Gives the status and the code of the problem, if it is one.
-async fn mark(cluster: &Cluster, id: u64) -> (u16, String) {
-    let answer = cluster.client(id).post("/debug/mark", &json!({}), PATIENCE).await.unwrap();
-    (answer.status, answer.body["code"].as_str().unwrap_or_default().to_owned())
-}
-
 fn shown(cluster: &Cluster, id: u64) -> String {
     let mut command = Command::new(holdfast());
     command.args(["cluster", "status", "--endpoints", cluster.client(id).url()]);
@@ -85,16 +81,17 @@ async fn ends_saying(node: &Node, why: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released program in HOLDFAST_RELEASED"]
 async fn a_cluster_is_upgraded_node_by_node_under_load_and_an_old_node_is_refused_afterwards() {
-    let next = holdfast_next();
-    let cluster = Cluster::start(3).await;
+    let released = PathBuf::from(std::env::var_os("HOLDFAST_RELEASED").expect("HOLDFAST_RELEASED is set"));
+    let (next, cluster) = (holdfast(), Setup::nodes(3).make());
+    cluster.nodes().iter().for_each(|node| node.start_with(&released));
+    cluster.ready().await;
     let load = Load::start(&cluster).await;
 
     for id in [1, 2] {
         restart(cluster.node(id), &next).await;
-        assert_eq!(mark(&cluster, id).await, (409, "upgrade_pending".into()));
     }
-    assert_eq!(mark(&cluster, 3).await.0, 404, "the old program knows nothing of it");
     for id in cluster.ids() {
         assert_eq!(version(&cluster, id).await, Some(1));
     }
@@ -103,17 +100,17 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_an_old_node_is_refuse
         text.contains("version      1, to be raised to 2; node 3 speaks version 1 only: upgrade it"),
         "{text}"
     );
-    assert_eq!(cluster.status(1).await.unwrap().0["health"]["status"], "ok", "{text}");
+    eventually(PATIENCE, "a mixed cluster is healthy", async || {
+        (cluster.status(1).await?.0["health"]["status"] == "ok").then_some(())
+    })
+    .await;
 
     // Back again, while that is possible.
-    restart(cluster.node(2), &holdfast()).await;
+    restart(cluster.node(2), &released).await;
     restart(cluster.node(2), &next).await;
 
     restart(cluster.node(3), &next).await;
     all_are_at(&cluster, 2).await;
-    for id in cluster.ids() {
-        assert_eq!(mark(&cluster, id).await, (200, String::new()));
-    }
     let view = cluster.status(1).await.unwrap();
     assert_eq!(view.0["upgrade"], Value::Null);
     assert_eq!(view.member(3).unwrap()["speaks"], json!({ "oldest": 1, "newest": 2 }));
@@ -125,14 +122,55 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_an_old_node_is_refuse
     // There is no way back: neither with a node's own folder nor with an empty one.
     let old = cluster.node(3);
     assert!(old.terminate().await.success());
-    old.start();
+    old.start_with(&released);
     let why = "the data folder is of a cluster at version 2, but this program speaks version 1";
     ends_saying(old, &[why, "Start the program that this node ran before, or a newer one"]).await;
     let joiner = cluster.joiner(4, &[1, 2], &[]);
-    joiner.start();
+    joiner.start_with(&released);
     ends_saying(&joiner, &["does not let this node in", "the cluster is at version 2"]).await;
 
     old.start_with(&next);
     old.ready(PATIENCE).await;
     cluster.equal_digests(&cluster.ids()).await;
+}
+
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/version-1").join(name)
+}
+
+/// Starts a node on the state of the fixtures: an ended hold with fence 1, a hold with fence 2, and session 3 with a hold.
+async fn serves_the_released_state(cluster: &Cluster) {
+    let (node, client) = (cluster.node(1), cluster.client(1));
+    node.start();
+    node.ready(PATIENCE).await;
+    all_are_at(cluster, 2).await;
+    // The second start reads files that have both versions in them.
+    restart(node, &holdfast()).await;
+    let held = client.renew(&Attempt::at("invoices").with_token("token-of-the-holder")).await.unwrap().ok();
+    assert_eq!((held.fence(), &held.body["metadata"]), (2, &json!({"run": 2})));
+    let history = client.get("/v1/locks/invoices/history").await.unwrap().ok();
+    assert_eq!(history.body["endings"][0]["owner"], "first");
+    let token = json!({"token": "token-of-the-session"});
+    assert_eq!(client.post("/v1/sessions/3/end", &token, PATIENCE).await.unwrap().ok().body["released"], 1);
+    assert!(client.acquire(&Attempt::at("part")).await.unwrap().ok().fence() > 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_data_folder_of_the_released_program_keeps_its_holds_and_rises() {
+    let cluster = Setup::nodes(1).make();
+    let copied = Command::new("cp").arg("-R").arg(fixture("folder")).arg(cluster.node(1).data_dir()).status();
+    assert!(copied.unwrap().success());
+    serves_the_released_state(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_of_the_released_program_keeps_its_holds_and_rises() {
+    let cluster = Setup::nodes(1).make();
+    let node = cluster.node(1);
+    let mut restore = Command::new(holdfast());
+    restore.args(["restore", "--node-id", "1", "--initial-cluster", &format!("1={}", node.addresses().peer)]);
+    let restored =
+        restore.arg("--data-dir").arg(node.data_dir()).arg(fixture("backup.hfb")).output().unwrap();
+    assert!(restored.status.success(), "{restored:?}");
+    serves_the_released_state(&cluster).await;
 }

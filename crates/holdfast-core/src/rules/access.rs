@@ -1,0 +1,45 @@
+//! Changes of the access policy, and commands of authenticated callers.
+
+use crate::commands::op::Op;
+use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::table::LockTable;
+use crate::values::access::{AccessPolicy, AccessText};
+use crate::values::caller::{Caller, Quota, QuotaKind};
+use crate::values::ids::AttemptKey;
+
+impl LockTable {
+    /// Replaces the text by compare-and-set. A repeated command succeeds again.
+    pub(crate) fn set_access(&mut self, replaces: u64, text: &AccessText) -> Outcome {
+        let wanted = AccessPolicy { revision: replaces.saturating_add(1), text: text.clone() };
+        if self.access.revision != replaces && self.access != wanted {
+            return Err(Rejection::RevisionConflict { current: self.access.revision });
+        }
+        self.access = wanted;
+        Ok(Answer::Done)
+    }
+
+    /// The rejection for a waiter that has just left the queue with [`crate::Cause::QuotaFull`].
+    pub fn quota_rejection(&self, key: &AttemptKey) -> Rejection {
+        let last = self.history.kept().iter().chain(&self.events).rfind(|event| event.key == *key);
+        let caller = last.and_then(|event| event.owner.caller()).unwrap_or_default();
+        let used = self.usage(caller).holds;
+        let limit = self.callers.hold_limits.get(caller).copied().unwrap_or(used);
+        Rejection::QuotaFull { which: QuotaKind::Holds, limit, used }
+    }
+
+    /// Runs a command under the caller's name and quota.
+    pub(crate) fn run_as(&mut self, caller: &Caller, op: &Op) -> Outcome {
+        match caller.quota.holds {
+            Some(limit) => self.callers.hold_limits.insert(caller.name.clone(), limit),
+            None => self.callers.hold_limits.remove(&caller.name),
+        };
+        let mut op = op.clone();
+        if let Some(owner) = op.owner_mut() {
+            *owner = owner.with_caller(&caller.name);
+        }
+        self.callers.quota = caller.quota;
+        let outcome = self.run(&op);
+        self.callers.quota = Quota::default();
+        outcome
+    }
+}

@@ -1,0 +1,53 @@
+//! The replicated access policy. The rules store it and never interpret it.
+
+use std::fmt;
+
+use arcstr::ArcStr;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::values::text::{Checked, NameError};
+
+/// The access text of the cluster, with its revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessPolicy {
+    /// Rises by one with each change; 0 until the first text is applied.
+    pub revision: u64,
+    /// The text.
+    pub text: AccessText,
+}
+
+/// An access text: at most 64 KiB of UTF-8. Clones share the memory.
+#[derive(Clone, Default, PartialEq, Eq, Serialize)]
+#[serde(transparent)]
+pub struct AccessText(ArcStr);
+
+impl AccessText {
+    /// Longest text, in bytes.
+    pub const LEN_MAX: usize = 64 * 1024;
+
+    /// Checks the length.
+    pub fn new(text: &str) -> Result<Self, NameError> {
+        if text.len() > Self::LEN_MAX {
+            return Err(NameError::TooLong { len: text.len(), max: Self::LEN_MAX });
+        }
+        Ok(Self(text.into()))
+    }
+
+    /// The text as it was given.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+/// Keeps the hashes of keys out of logs.
+impl fmt::Debug for AccessText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "AccessText({} bytes)", self.0.len())
+    }
+}
+
+impl<'de> Deserialize<'de> for AccessText {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_str(Checked(Self::new))
+    }
+}

@@ -1,0 +1,83 @@
+//! Finds the locks of a token whose client does not name them.
+//!
+//! An attempt's key is a hash of the lock's name and the token, so the search hashes every name. An index by token would
+//! cost every hold memory and every acquire time, for a call that few clients make.
+
+use std::collections::BTreeMap;
+
+use imbl::OrdMap;
+use triomphe::Arc;
+
+use crate::events::history::EventHistory;
+use crate::locks::lock::Lock;
+use crate::locks::tombstone::TOMBSTONE_TTL_MS;
+use crate::table::LockTable;
+use crate::time::units::ClusterTime;
+use crate::values::ids::AttemptKey;
+use crate::values::lock_list::Place;
+use crate::values::text::LockName;
+
+/// An immutable copy of the table for a search. It shares its memory with the table.
+#[derive(Clone, Debug)]
+pub struct TokenSearch {
+    locks: OrdMap<LockName, Arc<Lock>>,
+    history: EventHistory,
+    now: ClusterTime,
+}
+
+/// The places of one token, each list in the order of the names.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TokenPlaces {
+    /// Where it holds a lock that it has not released.
+    pub holds: Vec<Place>,
+    /// Where it waits.
+    pub waits: Vec<Place>,
+    /// If it neither holds nor waits: where it did last, so that a late or repeated call learns how that ended.
+    pub ended: Vec<Place>,
+}
+
+impl LockTable {
+    /// Prepares a search in constant time.
+    pub fn token_search(&self) -> TokenSearch {
+        TokenSearch { locks: self.locks.clone(), history: self.history.clone(), now: self.now }
+    }
+}
+
+impl TokenSearch {
+    /// Searches in time proportional to the table. `key_at` gives the token's key at a lock.
+    pub fn run(&self, key_at: impl Fn(&LockName) -> AttemptKey) -> TokenPlaces {
+        let mut found = TokenPlaces::default();
+        for (name, lock) in &self.locks {
+            let key = key_at(name);
+            let list = match lock.hold(&key) {
+                Some(hold) if hold.is_releasing() => &mut found.ended,
+                Some(_) => &mut found.holds,
+                None if lock.waiters().any(|waiter| waiter.key == key) => &mut found.waits,
+                None => continue,
+            };
+            list.push(Place { lock: name.clone(), key });
+        }
+        if !found.holds.is_empty() || !found.waits.is_empty() {
+            found.ended.clear();
+        } else if found.ended.is_empty() {
+            found.ended = self.last_ended(key_at);
+        }
+        found
+    }
+
+    /// The places that ended together with the token's latest end, while their tombstones last.
+    fn last_ended(&self, key_at: impl Fn(&LockName) -> AttemptKey) -> Vec<Place> {
+        let mut since = ClusterTime(self.now.0.saturating_sub(TOMBSTONE_TTL_MS));
+        let mut ended = BTreeMap::new();
+        for event in self.history.kept().iter().rev() {
+            if event.at < since {
+                break;
+            }
+            if event.cause().is_some() && event.key == key_at(&event.lock) {
+                since = event.at;
+                ended.insert(event.lock.clone(), event.key);
+            }
+        }
+        ended.into_iter().map(|(lock, key)| Place { lock, key }).collect()
+    }
+}
