@@ -47,6 +47,30 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 17m
         exp_samples: [{labels: '{alertname="HoldfastWallClockOff"}', value: 1}]
+  - interval: 1m # HoldfastCertificateExpiring
+    input_series:
+      - {series: 'holdfast_certificate_expires_timestamp_seconds{job="holdfast",instance="n1",file="tls.crt"}', values: '2592600x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="HoldfastCertificateExpiring"}', value: 1}]
+  - interval: 1m # HoldfastCertificateNearlyExpired
+    input_series:
+      - {series: 'holdfast_certificate_expires_timestamp_seconds{job="holdfast",instance="n1",file="tls.crt"}', values: '605400x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="HoldfastCertificateNearlyExpired"}', value: 1}]
+  - interval: 1m # HoldfastCertificateReloadFails
+    input_series:
+      - {series: 'holdfast_certificate_reload_failed{job="holdfast",instance="n1"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="HoldfastCertificateReloadFails"}', value: 1}]
   - interval: 1m # HoldfastClientsCrowded
     input_series:
       - {series: 'holdfast_warning{job="holdfast",instance="n1",about="clients"}', values: '0x10 1x20'}

@@ -81,6 +81,33 @@ groups:
           description: "For {{ $value | humanizePercentage }} of the last 15 minutes connections came in that speak no HTTP or are no peers. They are closed. Find who else reaches these ports, and close the way."
           runbook: docs/alerts.md#holdfaststrangers
 
+  - name: holdfast-certificates
+    rules:
+      - alert: HoldfastCertificateExpiring
+        expr: holdfast_certificate_expires_timestamp_seconds - time() < 30 * 86400 >= 7 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} of {{ $labels.instance }} expires within 30 days"
+          description: "It has {{ $value | humanizeDuration }} left. Run holdfast certs renew and copy the folder to the node, or replace the CA."
+          runbook: docs/alerts.md#holdfastcertificateexpiring
+      - alert: HoldfastCertificateNearlyExpired
+        expr: holdfast_certificate_expires_timestamp_seconds - time() < 7 * 86400
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.file }} of {{ $labels.instance }} expires within 7 days, or has expired"
+          description: "Clients and peers cannot connect to a node whose certificate has expired. Renew it now; the node needs no restart."
+          runbook: docs/alerts.md#holdfastcertificatenearlyexpired
+      - alert: HoldfastCertificateReloadFails
+        expr: holdfast_certificate_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate folder of {{ $labels.instance }} is not valid"
+          description: "The node uses the previous files, but would not start again. Its log names the file and the problem."
+          runbook: docs/alerts.md#holdfastcertificatereloadfails
+
   - name: holdfast-cluster
     rules:
       - alert: HoldfastNotServing

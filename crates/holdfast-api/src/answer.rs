@@ -312,6 +312,23 @@ pub struct Cluster {
     /// How well it can do its work.
     #[serde(default)]
     pub health: ClusterHealth,
+    /// Who came in without TLS within the last day, at members with `tls = "both"`. Left out if nobody did.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub plain_callers: Vec<PlainCaller>,
+}
+
+/// A client or peer that `tls = "only"` would refuse.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PlainCaller {
+    /// The member that it called.
+    pub node_id: u64,
+    /// Its IP address.
+    pub address: String,
+    /// The caller that its API key proved, or `node N` for a peer; null if it showed nothing.
+    #[schema(required)]
+    pub caller: Option<String>,
+    /// How long ago it last did.
+    pub last_seen_ms: u64,
 }
 
 /// How well a cluster can do its work, as one node sees it.

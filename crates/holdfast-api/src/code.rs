@@ -80,11 +80,13 @@ pub enum ErrorCode {
     RateLimited,
     /// The access text is not at the revision that the request replaces; nothing was done.
     RevisionConflict,
+    /// Plain HTTP came to a port that takes only TLS; nothing was done.
+    TlsRequired,
 }
 
 impl ErrorCode {
     /// Every code, for documentation and tests.
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 38] = [
         Self::InvalidArgument,
         Self::ForeignOrigin,
         Self::NotFound,
@@ -122,6 +124,7 @@ impl ErrorCode {
         Self::QuotaFull,
         Self::RateLimited,
         Self::RevisionConflict,
+        Self::TlsRequired,
     ];
 
     /// As it stands in JSON.
@@ -164,13 +167,14 @@ impl ErrorCode {
             Self::QuotaFull => "quota_full",
             Self::RateLimited => "rate_limited",
             Self::RevisionConflict => "revision_conflict",
+            Self::TlsRequired => "tls_required",
         }
     }
 
     /// The HTTP status that it is sent with.
     pub fn status(self) -> u16 {
         match self {
-            Self::InvalidArgument => 400,
+            Self::InvalidArgument | Self::TlsRequired => 400,
             Self::Unauthenticated => 401,
             Self::ForeignOrigin | Self::Forbidden => 403,
             Self::NotFound | Self::SessionNotFound => 404,
@@ -247,6 +251,7 @@ impl ErrorCode {
             Self::QuotaFull => "The quota of the caller is full",
             Self::RateLimited => "The caller makes too many calls",
             Self::RevisionConflict => "The access text has changed",
+            Self::TlsRequired => "This port takes only TLS",
         }
     }
 
@@ -256,6 +261,7 @@ impl ErrorCode {
             Self::UnknownOutcome | Self::Internal | Self::WaitTimeout => false,
             Self::InvalidArgument
             | Self::ForeignOrigin
+            | Self::TlsRequired
             | Self::NotFound
             | Self::MethodNotAllowed
             | Self::RequestTimeout

@@ -19,8 +19,8 @@ mod watching;
 pub use access::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
 pub use answer::{
     Cluster, ClusterHealth, Digest, Fenced, Grant, GrantMany, Health, HeldBy, Holder, LimitSet, Lock,
-    LockList, LockState, Member, Mode, ReadyCheck, ReadyWarning, Released, ReleasedLock, ReleasedMany,
-    Upgrade, VersionRange, Waiter,
+    LockList, LockState, Member, Mode, PlainCaller, ReadyCheck, ReadyWarning, Released, ReleasedLock,
+    ReleasedMany, Upgrade, VersionRange, Waiter,
 };
 pub use body::{BYTE_ORDER_MARK, Field, FieldKind, Presence, RequestBody, read_body};
 pub use code::ErrorCode;

@@ -3,6 +3,7 @@
 mod address;
 mod duration;
 mod options;
+mod tls;
 mod traces;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use holdfast_replica::apply::MetricPrefixes;
 use holdfast_replica::leader::Promotion;
 use holdfast_replica::runtime::Timing;
+use holdfast_tls::NodeTls;
 
 pub use self::options::ServeOptions;
 pub use self::traces::TraceConfig;
@@ -97,6 +99,10 @@ pub struct ServeConfig {
     pub idle_timeout: Duration,
     /// Names of hosts under which the node has pages, beside those that it knows by itself.
     pub page_hosts: Vec<String>,
+    /// The node's certificates, already opened. None: it speaks plain only.
+    pub tls: Option<NodeTls>,
+    /// `HOST:PORT` for probes and metrics over plain HTTP.
+    pub health_listen: Option<String>,
 }
 
 /// The backups that a node takes by itself.
@@ -153,9 +159,10 @@ impl ServeConfig {
         if let Some(url) = &self.advertise {
             return url.clone();
         }
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
         match peer_addr.rsplit_once(':') {
-            Some((host, _)) if bound.ip().is_unspecified() => format!("http://{host}:{}", bound.port()),
-            _ => format!("http://{bound}"),
+            Some((host, _)) if bound.ip().is_unspecified() => format!("{scheme}://{host}:{}", bound.port()),
+            _ => format!("{scheme}://{bound}"),
         }
     }
 }

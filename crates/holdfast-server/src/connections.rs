@@ -3,6 +3,7 @@
 mod acceptor;
 mod connection;
 mod driver;
+mod handshake;
 mod limits;
 mod long_calls;
 mod parked;

@@ -1,5 +1,6 @@
 //! A whole cluster in one process on loopback, for development and tests.
 
+mod certs;
 mod stored;
 
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use self::certs::DevCerts;
 use self::stored::Shape;
 use crate::config::ServeOptions;
 use crate::connections::stop_requested;
@@ -42,11 +44,20 @@ pub struct DevOptions {
     pub timing: Timing,
     /// `PREFIX,PREFIX,…`: what locks are counted by.
     pub metrics_prefixes: Option<String>,
+    /// Whether the nodes take only TLS, with a CA in the data folder.
+    pub secure: bool,
 }
 
 impl Default for DevOptions {
     fn default() -> Self {
-        Self { nodes: 3, base_port: 7101, data_dir: None, timing: Timing::default(), metrics_prefixes: None }
+        Self {
+            nodes: 3,
+            base_port: 7101,
+            data_dir: None,
+            timing: Timing::default(),
+            metrics_prefixes: None,
+            secure: false,
+        }
     }
 }
 
@@ -58,6 +69,7 @@ pub struct DevCluster {
     nodes: JoinSet<Result<(), ServeError>>,
     stop: watch::Sender<bool>,
     temporary: Option<TempDir>,
+    certs: Option<DevCerts>,
 }
 
 /// Starts a cluster. It is usable once [`DevCluster::ready`] has resolved.
@@ -80,8 +92,15 @@ pub async fn dev_cluster(options: DevOptions) -> Result<DevCluster, ServeError> 
     shape.check(folder)?;
     let listeners = listeners(options.nodes, options.base_port)?;
     shape.save(folder)?;
-    let nodes = start_all(listeners, folder, options.timing, options.metrics_prefixes).await?;
-    Ok(run_all(nodes, temporary))
+    let certs = options.secure.then(|| DevCerts::issue(folder)).transpose();
+    let certs = certs.map_err(|error| ServeError::Refused(error.to_string()))?;
+    let shared = ServeOptions {
+        metrics_prefixes: options.metrics_prefixes,
+        certs: certs.as_ref().map(|certs| certs.node.clone()),
+        ..ServeOptions::default()
+    };
+    let nodes = start_all(listeners, folder, options.timing, &shared).await?;
+    Ok(run_all(nodes, temporary, certs))
 }
 
 fn listeners(nodes: u16, base_port: u16) -> Result<Vec<Listeners>, ServeError> {
@@ -97,7 +116,7 @@ fn listeners(nodes: u16, base_port: u16) -> Result<Vec<Listeners>, ServeError> {
 fn pair(port: u16) -> Result<Listeners, ServeError> {
     let peer_port = port.checked_add(PEER_PORT_OFFSET).ok_or_else(no_such_port)?;
     let (client, client_too) = bind_all(&format!("localhost:{port}"))?;
-    Ok(Listeners { client, client_too, peer: loopback(peer_port)? })
+    Ok(Listeners { client, client_too, peer: loopback(peer_port)?, health: Vec::new() })
 }
 
 fn loopback(port: u16) -> Result<std::net::TcpListener, ServeError> {
@@ -115,7 +134,7 @@ fn free_listeners() -> Result<Listeners, ServeError> {
         let (client, client_too) = bind_all("localhost:0")?;
         let port = client.local_addr().map_err(no_address)?.port();
         match port.checked_add(PEER_PORT_OFFSET).ok_or_else(no_such_port).and_then(loopback) {
-            Ok(peer) => return Ok(Listeners { client, client_too, peer }),
+            Ok(peer) => return Ok(Listeners { client, client_too, peer, health: Vec::new() }),
             Err(error) => last = Some(error),
         }
     }
@@ -130,7 +149,7 @@ async fn start_all(
     all: Vec<Listeners>,
     folder: &Path,
     timing: Timing,
-    metrics_prefixes: Option<String>,
+    shared: &ServeOptions,
 ) -> Result<Vec<Node>, ServeError> {
     let mut peers = Vec::new();
     for listeners in &all {
@@ -142,8 +161,7 @@ async fn start_all(
         let options = ServeOptions {
             node_id: Some(node_id),
             data_dir: Some(folder.join(format!("node-{node_id}"))),
-            metrics_prefixes: metrics_prefixes.clone(),
-            ..ServeOptions::default()
+            ..shared.clone()
         };
         let mut config = options.resolve().map_err(|error| ServeError::Refused(error.to_string()))?;
         config.initial_cluster.clone_from(&members);
@@ -153,7 +171,7 @@ async fn start_all(
     try_join_all(starts).await
 }
 
-fn run_all(all: Vec<Node>, temporary: Option<TempDir>) -> DevCluster {
+fn run_all(all: Vec<Node>, temporary: Option<TempDir>, certs: Option<DevCerts>) -> DevCluster {
     let urls = all.iter().map(|node| node.client_url().to_owned()).collect();
     let replicas = all.iter().map(|node| node.replica().clone()).collect();
     let (stop, stopped) = watch::channel(false);
@@ -162,13 +180,18 @@ fn run_all(all: Vec<Node>, temporary: Option<TempDir>) -> DevCluster {
         let mut stopped = stopped.clone();
         nodes.spawn(async move { node.run(stop_requested(&mut stopped)).await });
     }
-    DevCluster { urls, replicas, nodes, stop, temporary }
+    DevCluster { urls, replicas, nodes, stop, temporary, certs }
 }
 
 impl DevCluster {
     /// Base URLs for clients, in the order of the node ids.
     pub fn urls(&self) -> &[String] {
         &self.urls
+    }
+
+    /// An operator's certificate folder, if the cluster is secure. The CA is in the folder above it.
+    pub fn operator_certs(&self) -> Option<&Path> {
+        self.certs.as_ref().map(|certs| certs.operator.as_path())
     }
 
     /// Resolves when every node serves.

@@ -15,6 +15,7 @@ mod metrics;
 mod node;
 mod process;
 mod routes;
+mod tls;
 mod traces;
 
 pub use config::{
@@ -29,6 +30,7 @@ pub use http::with_request;
 pub use listen::Listeners;
 pub use node::{Candidate, Liveness, Node, STOP_TIMEOUT, serve};
 pub use process::{count_dropped_log_lines, raise_descriptor_limit};
+pub use tls::reload_certificates;
 
 const _: () =
     assert!(!holdfast_core::planted::POSSIBLE, "a program that serves is never built with planted bugs");

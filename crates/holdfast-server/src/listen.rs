@@ -24,6 +24,8 @@ pub struct Listeners {
     pub client_too: Vec<TcpListener>,
     /// For peers.
     pub peer: TcpListener,
+    /// For probes and metrics over plain HTTP. Usually empty.
+    pub health: Vec<TcpListener>,
 }
 
 impl Listeners {
@@ -33,7 +35,10 @@ impl Listeners {
     /// An address that is taken, unknown or not allowed.
     pub fn bind(config: &ServeConfig) -> Result<Self, ServeError> {
         let (client, client_too) = bind_all(&config.listen)?;
-        Ok(Self { client, client_too, peer: bind(&config.peer_listen)? })
+        let health = config.health_listen.as_deref().map(bind_all).transpose()?;
+        let health =
+            health.into_iter().flat_map(|(first, others)| [first].into_iter().chain(others)).collect();
+        Ok(Self { client, client_too, peer: bind(&config.peer_listen)?, health })
     }
 }
 

@@ -6,6 +6,7 @@ mod locks;
 mod node;
 mod out;
 mod process;
+mod tls;
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ pub(crate) use self::locks::LockMetrics;
 use self::locks::LockNumbers;
 use self::node::NodeMetrics;
 use self::process::ProcessMetrics;
+pub(crate) use self::tls::TlsMetrics;
 use crate::backups::BackupStats;
 use crate::process::{Process, Stalls};
 
@@ -36,6 +38,7 @@ pub(crate) struct Numbers<'a> {
     pub(crate) locks: &'a Arc<LockMetrics>,
     pub(crate) backups: &'a Arc<BackupStats>,
     pub(crate) http: &'a Arc<HttpMetrics>,
+    pub(crate) tls: &'a Arc<TlsMetrics>,
     /// How often and how long the process stood still.
     pub(crate) stalls: Stalls,
     /// What the node may be warned of, and whether it is now.
@@ -44,12 +47,13 @@ pub(crate) struct Numbers<'a> {
 
 /// All numbers of a node, in Prometheus's text format.
 pub(crate) fn encode(numbers: Numbers<'_>) -> String {
-    let Numbers { status, version, groups, locks, backups, http, stalls, warnings } = numbers;
+    let Numbers { status, version, groups, locks, backups, http, tls, stalls, warnings } = numbers;
     let mut registry = Registry::default();
     registry.register_collector(Box::new(NodeMetrics { status, version: version.into(), stalls, warnings }));
     registry.register_collector(Box::new(LockNumbers { calls: locks.clone(), groups }));
     registry.register_collector(Box::new(BackupMetrics(backups.clone())));
     registry.register_collector(Box::new(http.clone()));
+    registry.register_collector(Box::new(tls.clone()));
     registry.register_collector(Box::new(ProcessMetrics(Process::look())));
     let mut text = String::new();
     prometheus_text::encode(&mut text, &registry).expect("writing to a string does not fail");

@@ -1,7 +1,7 @@
 //! One node: its replica, its listeners, and its life from start to stop.
 
 mod liveness;
-mod startup;
+mod short_calls;
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use holdfast_api::JoinRequest;
 use holdfast_core::VersionRange;
 use holdfast_replica::start::{NodeOptions, NodeReplica, StartMode, open};
+use holdfast_tls::Certificates;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -21,6 +22,7 @@ use crate::connections::{AcceptLoopProbe, ConnectionDriver, Connections, DRAIN_T
 use crate::error::ServeError;
 use crate::http::{App, PageHosts, RequestLog};
 use crate::listen::{ClientListeners, Listeners, listen_error};
+use crate::tls::Transport;
 use crate::traces::Traces;
 use crate::{backups, health, routes};
 
@@ -45,6 +47,8 @@ pub struct Node {
     idle_timeout: Duration,
     probe: AcceptLoopProbe,
     probes: ProbeResponder,
+    /// Reload the certificates and serve the health port, until the node is dropped.
+    tasks: JoinSet<Infallible>,
 }
 
 /// A node that is to join a cluster.
@@ -56,6 +60,8 @@ pub struct Candidate {
     pub request: JoinRequest,
     /// The cluster that its folder belongs to already, if it does; empty if it has not learnt its id yet.
     pub cluster: Option<String>,
+    /// The node's certificates, which give it the right to join.
+    pub certificates: Option<Certificates>,
 }
 
 impl Node {
@@ -73,10 +79,16 @@ impl Node {
         let client_listeners =
             ClientListeners::new([listeners.client].into_iter().chain(listeners.client_too));
         let client_listeners = client_listeners.map_err(|source| listen_error(&config.listen, source))?;
+        let health_listeners = ClientListeners::new(listeners.health);
+        let health_listeners =
+            Arc::new(health_listeners.map_err(|source| listen_error("the health port", source))?);
+        let transport = Arc::new(Transport::new(config.tls.clone(), &[bound, peer_bound]));
+        let mut tasks = JoinSet::new();
+        tasks.spawn(transport.clone().watch_certificates());
         let announced = config.announced(peer_bound);
         let traces = config.traces.as_ref().and_then(|traces| {
             // The exporter also reads variables that all programs of the machine share. None of them is worth a node.
-            Traces::start(traces, config.node_id, version)
+            Traces::start(traces, config.node_id, version, transport.certificates())
                 .inspect_err(|error| {
                     tracing::warn!(error, "traces are off: their exporter cannot be started")
                 })
@@ -86,8 +98,9 @@ impl Node {
         // A task of its own: opening a folder may keep this one busy for seconds.
         let client_listeners = Arc::new(client_listeners);
         let mut meanwhile = JoinSet::new();
-        meanwhile
-            .spawn(startup::serve(client_listeners.clone(), ConnectionDriver::new(routes::startup_router())));
+        let opening = || ConnectionDriver::new(routes::startup_router(), transport.clone());
+        meanwhile.spawn(short_calls::serve_while_opening(client_listeners.clone(), opening()));
+        meanwhile.spawn(short_calls::serve_health_port(health_listeners.clone(), opening()));
         let replica = open(NodeOptions {
             node_id: config.node_id,
             data_dir: config.data_dir,
@@ -102,14 +115,17 @@ impl Node {
             version: version.into(),
             speaks: VersionRange::HERE,
             metric_prefixes: config.metric_prefixes,
-            tls: None,
+            tls: config.tls,
         })
         .await?;
         meanwhile.shutdown().await;
         let client_listeners = Arc::into_inner(client_listeners).expect("the task that shared it has ended");
         let log = RequestLog::new(config.slow_request);
-        let page_hosts = PageHosts::of_node(&client_url, &config.page_hosts).await;
-        let app = Arc::new(App::new(replica.clone(), version, page_hosts, log, traces));
+        let certified = transport.certificates().map(Certificates::dns_names).unwrap_or_default();
+        let page_hosts = PageHosts::of_node(&client_url, &[config.page_hosts, certified].concat()).await;
+        let app = Arc::new(App::new(replica.clone(), version, transport.clone(), page_hosts, log, traces));
+        let health_driver = ConnectionDriver::new(routes::health_router(&app), transport);
+        tasks.spawn(short_calls::serve_health_port(health_listeners, health_driver));
         let (probe, probes) = AcceptLoopProbe::new();
         Ok(Self {
             replica,
@@ -122,6 +138,7 @@ impl Node {
             idle_timeout: config.idle_timeout,
             probe,
             probes,
+            tasks,
         })
     }
 
@@ -145,7 +162,12 @@ impl Node {
         let storage = self.replica.storage().to_string();
         let request = JoinRequest { id: self.replica.node_id(), peer_addr: self.peer_addr.clone(), storage };
         let urls = self.join.clone();
-        (!urls.is_empty()).then(|| Candidate { urls, request, cluster: self.replica.cluster_at_start() })
+        (!urls.is_empty()).then(|| Candidate {
+            urls,
+            request,
+            cluster: self.replica.cluster_at_start(),
+            certificates: self.app.transport.certificates().cloned(),
+        })
     }
 
     /// Serves until `shutdown` resolves; then hands leadership over, answers what is in flight and stops.
@@ -153,10 +175,20 @@ impl Node {
     /// # Errors
     /// The replica has stopped by itself: the process has to exit.
     pub async fn run(self, shutdown: impl Future<Output = ()>) -> Result<(), ServeError> {
-        let Self { replica, app, client_listeners, client_url, probes, backups, idle_timeout, .. } = self;
+        let Self {
+            replica,
+            app,
+            client_listeners,
+            client_url,
+            probes,
+            backups,
+            idle_timeout,
+            tasks: _tasks,
+            ..
+        } = self;
         let (stop, stopped) = watch::channel(false);
         let connections = Arc::new(Connections {
-            driver: ConnectionDriver::new(routes::router(&app)),
+            driver: ConnectionDriver::new(routes::router(&app), app.transport.clone()),
             metrics: app.metrics.clone(),
             long_calls: app.long_calls.clone(),
             idle_timeout,

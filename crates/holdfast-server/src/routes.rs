@@ -110,6 +110,13 @@ pub(crate) fn router(app: &Arc<App>) -> Router {
     router::build(app, table())
 }
 
+/// The router of the port that `health_listen` names.
+pub(crate) fn health_router(app: &Arc<App>) -> Router {
+    let mut table = table();
+    table.retain(|entry| ["/livez", "/readyz", "/metrics"].contains(&entry.path.as_str()));
+    router::build(app, table)
+}
+
 /// Returns the OpenAPI description of this API.
 #[utoipa::path(get, path = "/openapi.json",
     responses((status = OK, description = "An OpenAPI 3.1 document.", body = Object)))]

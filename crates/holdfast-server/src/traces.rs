@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use holdfast_api::ErrorCode;
 use holdfast_replica::runtime::request_timing::{Step, StepKind};
+use holdfast_tls::Certificates;
 use hyper::HeaderMap;
 use opentelemetry::propagation::{Extractor, TextMapPropagator};
 use opentelemetry::trace::{Span, SpanBuilder, SpanKind, Status, TraceContextExt, Tracer, TracerProvider};
@@ -55,7 +56,12 @@ impl Traces {
     ///
     /// # Errors
     /// What is wrong with the configuration.
-    pub(crate) fn start(config: &TraceConfig, node_id: u64, version: &str) -> Result<Self, String> {
+    pub(crate) fn start(
+        config: &TraceConfig,
+        node_id: u64,
+        version: &str,
+        certificates: Option<&Certificates>,
+    ) -> Result<Self, String> {
         let resource = Resource::builder_empty()
             .with_attributes([
                 KeyValue::new("service.name", "holdfast"),
@@ -66,7 +72,7 @@ impl Traces {
             .build();
         let sampler = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(config.sample_ratio())));
         let provider = SdkTracerProvider::builder()
-            .with_batch_exporter(exporter(config)?)
+            .with_batch_exporter(exporter(config, certificates)?)
             .with_sampler(sampler)
             .with_resource(resource)
             .build();

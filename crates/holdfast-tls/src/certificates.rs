@@ -97,6 +97,11 @@ impl Certificates {
         self.current().own.as_ref().map(|own| own.identity.clone())
     }
 
+    /// The DNS names in `tls.crt`.
+    pub fn dns_names(&self) -> Vec<String> {
+        self.current().own.as_ref().map(|own| own.dns_names.clone()).unwrap_or_default()
+    }
+
     /// When the certificate in use and its CA expire.
     pub fn expiries(&self) -> Vec<Expiry> {
         let material = self.current();

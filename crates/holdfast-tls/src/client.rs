@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::sign::CertifiedKey;
-use rustls::{ClientConfig, ConfigBuilder, SignatureScheme, WantsVerifier};
-use rustls_platform_verifier::BuilderVerifierExt;
+use rustls::{ClientConfig, ConfigBuilder, RootCertStore, SignatureScheme, WantsVerifier};
+use rustls_platform_verifier::{BuilderVerifierExt, Verifier};
 
 use crate::certificates::Certificates;
 use crate::material::PROVIDER;
@@ -36,6 +36,21 @@ pub fn system_client_config() -> Result<ClientConfig, rustls::Error> {
     let builder =
         ClientConfig::builder_with_provider(PROVIDER.clone()).with_safe_default_protocol_versions()?;
     Ok(builder.with_platform_verifier()?.with_no_client_auth())
+}
+
+/// For a service outside the cluster: trusts the CAs of the operating system, and those that `ca.crt` has now.
+///
+/// Without any CA, every handshake fails.
+pub fn service_client_config(certificates: Option<&Certificates>) -> ClientConfig {
+    let own = certificates.and_then(|certificates| certificates.current().files.ca.certificates().ok());
+    let builder = ClientConfig::builder_with_provider(PROVIDER.clone())
+        .with_safe_default_protocol_versions()
+        .expect("the provider supports the default versions");
+    let builder = match Verifier::new_with_extra_roots(own.unwrap_or_default(), PROVIDER.clone()) {
+        Ok(verifier) => builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier)),
+        Err(_) => builder.with_root_certificates(RootCertStore::empty()),
+    };
+    builder.with_no_client_auth()
 }
 
 /// Accepts **any** server. It is only for health probes, which send no secret.

@@ -114,6 +114,14 @@ pub(crate) fn alternative_names<'c, 'a>(certificate: &'c X509Certificate<'a>) ->
     }
 }
 
+pub(crate) fn dns_names(certificate: &X509Certificate<'_>) -> Vec<String> {
+    let names = alternative_names(certificate).iter().filter_map(|name| match name {
+        GeneralName::DNSName(name) => Some((*name).to_owned()),
+        _ => None,
+    });
+    names.collect()
+}
+
 pub(crate) fn system_time(time: ASN1Time) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(time.timestamp().clamp(0, UNIX_SECONDS_MAX).unsigned_abs())
 }

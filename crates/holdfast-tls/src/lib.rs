@@ -17,7 +17,7 @@ mod tests;
 mod verify;
 
 pub use certificates::{Certificates, Expiry};
-pub use client::{probe_client_config, system_client_config};
+pub use client::{probe_client_config, service_client_config, system_client_config};
 pub use explain::explain;
 pub use files::{CA_CRT, CA_KEY, FolderError, REVOKED_CRL, TLS_CRT, TLS_KEY};
 pub use identity::{Identity, NamePattern, Role, RoleNames};

@@ -14,7 +14,7 @@ use rustls::{Error, RootCertStore};
 
 use crate::explain::{CHECK_CLOCKS, MAKE_NODE, RENEW, certificate_problem};
 use crate::files::{Files, FolderError, PemFile};
-use crate::identity::{Identity, Role, RoleNames, system_time};
+use crate::identity::{Identity, Role, RoleNames, dns_names, system_time};
 
 /// The cryptography of every configuration. The process-wide default of rustls is left to the application.
 pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> =
@@ -37,6 +37,7 @@ pub(crate) struct Material {
 pub(crate) struct OwnCertificate {
     pub(crate) key: Arc<CertifiedKey>,
     pub(crate) identity: Identity,
+    pub(crate) dns_names: Vec<String>,
     /// The issuer of the chain's last certificate, as DER.
     root_name: Vec<u8>,
 }
@@ -138,6 +139,6 @@ impl OwnCertificate {
                     }
                 },
             )?;
-        Ok(Self { key: Arc::new(pair), identity, root_name })
+        Ok(Self { key: Arc::new(pair), identity, dns_names: dns_names(&leaf), root_name })
     }
 }

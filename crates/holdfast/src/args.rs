@@ -39,6 +39,7 @@ pub(crate) use self::steering::{
     WhyArgs,
 };
 pub(crate) use self::top::TopArgs;
+use crate::certs::CertsCommand;
 use crate::exit::STATUSES_HELP;
 
 /// A replicated lock service: leases with fencing tokens, over HTTP.
@@ -129,6 +130,9 @@ pub(crate) enum Command {
     /// Look at the cluster, or change it
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Make, renew and revoke certificates
+    #[command(subcommand)]
+    Certs(CertsCommand),
     /// Make the data folder of a node of a new cluster out of a backup
     #[command(after_help = STATUSES_HELP)]
     Restore(RestoreArgs),

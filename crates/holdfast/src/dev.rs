@@ -30,10 +30,15 @@ fn serve_all(args: DevArgs) -> Result<(), Failure> {
             base_port: args.base_port,
             data_dir: args.data_dir.filter(|path| !path.as_os_str().is_empty()),
             metrics_prefixes: args.metrics_prefixes,
+            secure: args.secure,
             ..DevOptions::default()
         };
         let mut cluster = dev_cluster(options).await.map_err(explain)?;
         output::line(&cluster.urls().join("\n"))?;
+        if let Some(certs) = cluster.operator_certs() {
+            output::line(&format!("export HOLDFAST_ENDPOINTS={}", cluster.urls().join(",")))?;
+            output::line(&format!("export HOLDFAST_CERTS={}", shell_word(&certs.to_string_lossy())))?;
+        }
         let mut stop = std::pin::pin!(stop.first());
         tokio::select! {
             ready = ready(&cluster) => ready.map_err(explain)?,
@@ -66,7 +71,18 @@ async fn ready(cluster: &DevCluster) -> Result<(), ServeError> {
 fn what_next(url: &str) -> String {
     match url {
         "http://127.0.0.1:7101" => "Ctrl-C ends it; try: holdfast acquire db".into(),
+        _ if url.starts_with("https") => {
+            "Ctrl-C ends it; set the two variables, and try: holdfast acquire db".into()
+        }
         _ => format!("Ctrl-C ends it; try: holdfast acquire db --endpoints {url}"),
+    }
+}
+
+/// Quotes a text for a POSIX shell, if it needs that.
+fn shell_word(text: &str) -> String {
+    match text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c)) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }
 

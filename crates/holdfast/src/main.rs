@@ -5,6 +5,7 @@ mod api;
 mod args;
 mod backup;
 mod bench;
+mod certs;
 mod chaos;
 mod check;
 mod cluster;
@@ -92,6 +93,7 @@ fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::List(args) => api::list(args).map(done),
         Command::Session(command) => session::run(command).map(done),
         Command::Cluster(command) => cluster::run(command).map(done),
+        Command::Certs(command) => certs::run(command).map(done),
         Command::Restore(args) => backup::restore(args).map(done),
         Command::Recover(args) => backup::recover(&args).map(done),
         Command::Top(args) => top::run(args),

@@ -270,7 +270,20 @@ pub(crate) fn cluster(cluster: &Cluster) -> String {
         "LAST SEEN",
     ])];
     rows.extend(cluster.members.iter().map(member_row));
-    format!("{head}\n\n{}", table(&rows))
+    format!("{head}\n\n{}{}", table(&rows), plain_callers(cluster))
+}
+
+/// Who `tls = "only"` would refuse, if anybody.
+fn plain_callers(cluster: &Cluster) -> String {
+    if cluster.plain_callers.is_empty() {
+        return String::new();
+    }
+    let mut rows = vec![row(["ADDRESS", "CALLER", "AT NODE", "LAST SEEN"])];
+    rows.extend(cluster.plain_callers.iter().map(|plain| {
+        let ago = format!("{} ago", text(plain.last_seen_ms));
+        row([&plain.address, plain.caller.as_deref().unwrap_or("-"), &plain.node_id.to_string(), &ago])
+    }));
+    format!("\n\ncame in plain, without TLS, within the last day:\n{}", table(&rows))
 }
 
 /// What the cluster is at, and what it waits for before it rises.

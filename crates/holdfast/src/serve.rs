@@ -31,7 +31,7 @@ pub(crate) fn run(args: ServeArgs, log: LogArgs) -> Result<(), Failure> {
 fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
     runtime::multi_threaded()?.block_on(async {
         let stop = StopSignals::new()?;
-        stop::ignore_others()?;
+        stop::handle_others(config.tls.as_ref().map(|tls| tls.certificates()))?;
         let manager = ServiceManager::of_this_process();
         let listeners = Listeners::bind(&config).map_err(|error| Failure::other(error.to_string()))?;
         manager.say(&format!("opening {}", config.data_dir.display())).await;
@@ -106,6 +106,11 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         backup_keep: args.backup_keep,
         idle_timeout: args.idle_timeout,
         page_hosts: args.page_hosts,
+        certs: args.certs,
+        tls: args.tls,
+        peer_names: args.peer_names,
+        operator_names: args.operator_names,
+        health_listen: args.health_listen,
     };
     Ok(given.merge(file))
 }
@@ -125,7 +130,7 @@ mod tests {
         assert_eq!(taken(Some(""), "http://c:4318"), (Some("http://c:4318".into()), true));
         assert_eq!(taken(Some("http://mine:1"), "https://c"), (Some("http://mine:1".into()), true));
         assert_eq!(taken(None, ""), (None, true));
-        for general in ["https://c:4318", "c:4318", "/", "http://", "%&!"] {
+        for general in ["grpc://c:4318", "c:4318", "/", "http://", "%&!"] {
             assert_eq!(taken(None, general), (None, false), "{general}");
         }
     }

@@ -1,16 +1,22 @@
 //! Signals: SIGTERM and SIGINT end a node, the first one gracefully, a second one at once. Others do not end it.
 
+use holdfast_tls::Certificates;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::exit::Failure;
 
 /// Keeps SIGHUP, SIGUSR1 and SIGUSR2 from ending the process, as they would by default: tools that rotate logs send them to all
-/// nodes at the same minute. Within a runtime only.
-pub(crate) fn ignore_others() -> Result<(), Failure> {
+/// nodes at the same minute. SIGHUP reloads the certificates. Within a runtime only.
+pub(crate) fn handle_others(certificates: Option<&Certificates>) -> Result<(), Failure> {
     for kind in [SignalKind::hangup(), SignalKind::user_defined1(), SignalKind::user_defined2()] {
         let mut signal = take(kind)?;
+        let reloaded = certificates.filter(|_| kind == SignalKind::hangup()).cloned();
         tokio::spawn(async move {
             while signal.recv().await.is_some() {
+                if let Some(certificates) = &reloaded {
+                    holdfast_server::reload_certificates(certificates).await;
+                    continue;
+                }
                 let signal = kind.as_raw_value();
                 tracing::info!(
                     signal,

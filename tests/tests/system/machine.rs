@@ -152,7 +152,7 @@ async fn a_node_whose_log_disk_is_full_serves_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn variables_for_the_traces_of_other_programs_never_keep_a_node_from_starting() {
-    for endpoint in ["https://127.0.0.1:1", "http://", "collector", "?"] {
+    for endpoint in ["grpc://127.0.0.1:1", "http://", "collector", "?"] {
         let cluster =
             lone_node(Setup::nodes(1), &format!("export OTEL_EXPORTER_OTLP_ENDPOINT='{endpoint}'"), "").await;
         assert!(cluster.node(1).log().contains("OTEL_EXPORTER_OTLP_ENDPOINT is ignored"), "{endpoint}");

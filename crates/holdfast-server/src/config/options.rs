@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::address::{check_host_port, parse_base_url, parse_initial_cluster};
 use super::duration::parse_duration;
+use super::tls::{self, list_or_text, upgrade_url};
 use super::{
     BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat, PEER_LISTEN_DEFAULT, ServeConfig,
     TraceConfig, given,
@@ -83,6 +84,18 @@ pub struct ServeOptions {
     pub idle_timeout: Option<String>,
     /// `HOST,HOST,…`: under which names the node has pages.
     pub page_hosts: Option<String>,
+    /// The node's certificate folder.
+    pub certs: Option<PathBuf>,
+    /// `only` or `both`.
+    pub tls: Option<String>,
+    /// `PATTERN,PATTERN,…`: names that make a certificate a node's.
+    #[serde(default, deserialize_with = "list_or_text")]
+    pub peer_names: Option<String>,
+    /// `PATTERN,PATTERN,…`: names that make a certificate an operator's.
+    #[serde(default, deserialize_with = "list_or_text")]
+    pub operator_names: Option<String>,
+    /// `HOST:PORT` for probes and metrics over plain HTTP.
+    pub health_listen: Option<String>,
 }
 
 impl ServeOptions {
@@ -121,6 +134,11 @@ impl ServeOptions {
             backup_keep: self.backup_keep.or(fallback.backup_keep),
             idle_timeout: given(self.idle_timeout).or(fallback.idle_timeout),
             page_hosts: given(self.page_hosts).or(fallback.page_hosts),
+            certs: given_path(self.certs).or(fallback.certs),
+            tls: given(self.tls).or(fallback.tls),
+            peer_names: given(self.peer_names).or(fallback.peer_names),
+            operator_names: given(self.operator_names).or(fallback.operator_names),
+            health_listen: given(self.health_listen).or(fallback.health_listen),
         }
     }
 
@@ -137,16 +155,23 @@ impl ServeOptions {
         let node_id = node_id(self.node_id)?;
         let data_dir = given_path(self.data_dir)
             .ok_or_else(|| ConfigError::new("data_dir", "is missing: give the node a folder of its own"))?;
+        let tls = tls::resolve(
+            given_path(self.certs),
+            given(self.tls),
+            given(self.peer_names),
+            given(self.operator_names),
+        )
+        .map_err(|(key, what)| ConfigError::new(key, what))?;
         Ok(ServeConfig {
             node_id,
             listen: host_port("listen", self.listen)?.unwrap_or_else(|| LISTEN_DEFAULT.into()),
             peer_listen: host_port("peer_listen", self.peer_listen)?
                 .unwrap_or_else(|| PEER_LISTEN_DEFAULT.into()),
-            advertise: base_url(self.advertise)?,
+            advertise: base_url(self.advertise)?.map(|url| upgrade_url(url, tls.as_ref())),
             peer_advertise: host_port("peer_advertise", self.peer_advertise)?,
             data_dir,
             initial_cluster: initial_cluster(node_id, self.initial_cluster)?,
-            join,
+            join: join.into_iter().map(|url| upgrade_url(url, tls.as_ref())).collect(),
             promotion: if self.learner == Some(true) { Promotion::Never } else { Promotion::WhenCaughtUp },
             timing: timing(self.heartbeat_interval, self.election_timeout, self.election_timeout_max)?,
             log_format: log_format(self.log_format)?,
@@ -158,6 +183,8 @@ impl ServeOptions {
             backups: backups(self.backup_every, self.backup_dir, self.backup_keep)?,
             idle_timeout: idle_timeout(self.idle_timeout)?,
             page_hosts: page_hosts(self.page_hosts)?,
+            tls,
+            health_listen: host_port("health_listen", self.health_listen)?,
         })
     }
 }
@@ -398,7 +425,7 @@ mod tests {
             (ServeOptions { log_format: text("xml"), ..Default::default() }, "log_format"),
             (ServeOptions { slow_request: text("1"), ..Default::default() }, "slow_request"),
             (ServeOptions { otlp_endpoint: text("localhost:4318"), ..Default::default() }, "otlp_endpoint"),
-            (ServeOptions { otlp_endpoint: text("https://c:4318"), ..Default::default() }, "otlp_endpoint"),
+            (ServeOptions { otlp_endpoint: text("grpc://c:4318"), ..Default::default() }, "otlp_endpoint"),
             (ServeOptions { otlp_endpoint: text("http://"), ..Default::default() }, "otlp_endpoint"),
             (ServeOptions { otlp_endpoint: text("http://c d"), ..Default::default() }, "otlp_endpoint"),
             (ServeOptions { trace_sample_ratio: text("1.1"), ..Default::default() }, "trace_sample_ratio"),

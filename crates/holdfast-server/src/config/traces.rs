@@ -25,19 +25,15 @@ impl TraceConfig {
     /// Reads the base URL of a collector.
     ///
     /// # Errors
-    /// Anything but `http://HOST:PORT`, with or without a path.
+    /// Anything but `http://HOST:PORT` or `https://HOST:PORT`, with or without a path.
     pub fn endpoint(text: &str) -> Result<String, ConfigError> {
         let refused = |what: String| Err(ConfigError::new("otlp_endpoint", what));
-        if text.starts_with("https://") {
-            return refused(format!(
-                "must begin with http://, got `{text}`: give a collector on this machine or in this network, which passes \
-                 traces on over TLS"
-            ));
-        }
         let url = text.parse::<Uri>().ok();
-        match url
-            .filter(|url| url.scheme_str() == Some("http") && url.host().is_some() && url.query().is_none())
-        {
+        match url.filter(|url| {
+            matches!(url.scheme_str(), Some("http" | "https"))
+                && url.host().is_some()
+                && url.query().is_none()
+        }) {
             Some(_) => Ok(text.trim_end_matches('/').into()),
             None => refused(format!("must be a URL like http://127.0.0.1:4318, got `{text}`")),
         }

@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use holdfast_tls::Identity;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
@@ -18,6 +19,10 @@ pub(crate) const BUFFERED_BODY_BYTES_MAX: usize = 4 << 20;
 pub(crate) struct Connection {
     /// None if the client disconnected before it was accepted.
     pub(crate) peer: Option<SocketAddr>,
+    /// It came in at the port of `health_listen`, which needs neither TLS nor credentials.
+    pub(crate) is_health_port: bool,
+    /// Set by a TLS handshake, with the client's certificate if it has shown one.
+    pub(super) tls: OnceLock<Option<Arc<Identity>>>,
     /// The last request was answered before its body was read.
     pub(crate) has_unread_body: Flag,
     /// The current request waits in a lock's queue, so an HTTP/1 connection can be parked.
@@ -38,6 +43,20 @@ pub(crate) struct Connection {
 impl Connection {
     pub(crate) fn of(stream: &TcpStream) -> Self {
         Self { peer: stream.peer_addr().ok(), ..Self::default() }
+    }
+
+    pub(crate) fn at_health_port(stream: &TcpStream) -> Self {
+        Self { is_health_port: true, must_close: Flag(true.into()), ..Self::of(stream) }
+    }
+
+    pub(crate) fn is_tls(&self) -> bool {
+        self.tls.get().is_some()
+    }
+
+    /// The certificate that the client has proved in the handshake.
+    #[expect(dead_code, reason = "no request depends on it yet")]
+    pub(crate) fn certificate(&self) -> Option<&Arc<Identity>> {
+        self.tls.get()?.as_ref()
     }
 
     pub(crate) fn is_loopback(&self) -> bool {

@@ -21,8 +21,10 @@ use tower::Service;
 
 use super::acceptor::KEEPALIVE_TIME;
 use super::connection::Connection;
+use super::handshake;
 use super::parked::ParkedRequest;
 use super::rewind::Rewind;
+use crate::tls::Transport;
 
 /// The first bytes of an HTTP/2 connection (RFC 9113, section 3.4).
 const HTTP2_PREFACE: [u8; 24] = *b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -39,12 +41,13 @@ const LINGER: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct ConnectionDriver {
     router: Router,
+    transport: Arc<Transport>,
     http1: http1::Builder,
     http2: http2::Builder<TokioExecutor>,
 }
 
 impl ConnectionDriver {
-    pub(crate) fn new(router: Router) -> Self {
+    pub(crate) fn new(router: Router, transport: Arc<Transport>) -> Self {
         let mut http1 = http1::Builder::new();
         // The registry times out request heads. Hyper would need a timer for each request.
         http1.header_read_timeout(None);
@@ -54,7 +57,7 @@ impl ConnectionDriver {
             .keep_alive_interval(KEEPALIVE_TIME)
             .initial_connection_window_size(HTTP2_WINDOW_BYTES)
             .max_concurrent_streams(HTTP2_STREAMS_MAX);
-        Self { router, http1, http2 }
+        Self { router, transport, http1, http2 }
     }
 
     /// Serves until the client disconnects, or until `stop` is true and all requests are answered.
@@ -64,6 +67,32 @@ impl ConnectionDriver {
         connection: &Arc<Connection>,
         stop: &mut watch::Receiver<bool>,
     ) -> hyper::Result<()> {
+        if self.transport.tls.is_some() {
+            let is_tls = tokio::select! {
+                biased;
+                is_tls = handshake::is_tls(&stream) => is_tls,
+                () = stop_requested(stop) => return Ok(()),
+            };
+            if is_tls {
+                // Boxed, so that plain connections do not reserve memory for it.
+                return Box::pin(self.serve_tls(stream, connection, stop)).await;
+            }
+        }
+        self.serve_stream(stream, connection, stop).await
+    }
+
+    async fn serve_tls(
+        &self,
+        stream: TcpStream,
+        connection: &Arc<Connection>,
+        stop: &mut watch::Receiver<bool>,
+    ) -> hyper::Result<()> {
+        let accepted = tokio::select! {
+            // Boxed, so that its memory is freed after the handshake.
+            accepted = Box::pin(handshake::accept(&self.transport, stream, connection)) => accepted,
+            () = stop_requested(stop) => None,
+        };
+        let Some(stream) = accepted else { return Ok(()) };
         self.serve_stream(stream, connection, stop).await
     }
 

@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::extract::State;
 use holdfast_api::ErrorCode;
+use holdfast_replica::network::PeerStats;
 use holdfast_replica::start::NodeReplica;
+use holdfast_tls::TlsMode;
 use tokio::sync::Semaphore;
 
 use super::call::Call;
@@ -14,9 +16,10 @@ use super::origin::PageHosts;
 use super::request_id::RequestIds;
 use super::request_log::RequestLog;
 use crate::backups::BackupStats;
-use crate::connections::LongCalls;
+use crate::connections::{Connection, LongCalls};
 use crate::health::HealthMonitor;
 use crate::metrics::{CloseReason, HttpMetrics, LockMetrics};
+use crate::tls::Transport;
 use crate::traces::Traces;
 
 /// How many threads may read the data folder for requests. A hung disk must leave threads for `/metrics` and `/readyz`.
@@ -31,6 +34,7 @@ pub(crate) struct App {
     pub(crate) replica: NodeReplica,
     pub(crate) version: &'static str,
     pub(crate) health: HealthMonitor,
+    pub(crate) transport: Arc<Transport>,
     pub(crate) metrics: Arc<HttpMetrics>,
     pub(crate) lock_metrics: Arc<LockMetrics>,
     pub(crate) backups: Arc<BackupStats>,
@@ -42,6 +46,7 @@ pub(crate) struct App {
     pub(super) log: RequestLog,
     /// Admits one search for the locks of a token at a time, because each hashes every lock's name.
     pub(crate) token_searches: Arc<Semaphore>,
+    peer_stats: Arc<PeerStats>,
     disk_readers: Arc<Semaphore>,
     is_closing: AtomicBool,
 }
@@ -50,13 +55,16 @@ impl App {
     pub(crate) fn new(
         replica: NodeReplica,
         version: &'static str,
+        transport: Arc<Transport>,
         page_hosts: PageHosts,
         log: RequestLog,
         traces: Option<Traces>,
     ) -> Self {
         Self {
             lock_metrics: Arc::new(LockMetrics::new(replica.metric_prefixes().clone())),
+            peer_stats: replica.status().peer_stats,
             replica,
+            transport,
             version,
             health: HealthMonitor::default(),
             metrics: Arc::default(),
@@ -80,6 +88,28 @@ impl App {
 
     pub(crate) fn is_closing(&self) -> bool {
         self.is_closing.load(Ordering::Relaxed)
+    }
+
+    /// Refuses a plain request under `tls = "only"`.
+    pub(super) fn require_tls(&self, connection: &Connection) -> ApiResult<()> {
+        if self.transport.mode() != Some(TlsMode::Only) || connection.is_tls() || connection.is_health_port {
+            return Ok(());
+        }
+        connection.must_close.set(true);
+        let detail = "This port speaks only TLS, and the request came as plain HTTP. Use https:// and a certificate folder \
+                      (--certs), or at least the cluster's ca.crt.";
+        Err(ApiError::new(ErrorCode::TlsRequired, detail))
+    }
+
+    /// Under `tls = "both"`, lists the sender of a request that `tls = "only"` would refuse.
+    pub(super) fn record_if_plain(&self, connection: &Connection, caller: Option<&str>) {
+        if self.transport.mode() == Some(TlsMode::Both)
+            && !connection.is_tls()
+            && !connection.is_health_port
+            && let Some(peer) = connection.peer
+        {
+            self.peer_stats.plain_callers.record(peer.ip(), caller.map(str::to_owned));
+        }
     }
 
     /// Admits a call that waits for a lock or for events, unless too many connections do that already.

@@ -159,6 +159,8 @@ impl Endpoint {
 
     /// Checks what the head of a request shows.
     fn check(&self, call: &Call, head: &Parts) -> ApiResult<()> {
+        self.app.require_tls(&call.connection)?;
+        self.app.record_if_plain(&call.connection, None);
         let side = if call.connection.is_loopback() { Side::Local } else { Side::Remote };
         self.app.page_hosts.check(head, side)?;
         let Some(parameters) = &self.route.parameters else { return Ok(()) };

@@ -9,8 +9,8 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::stream;
 use holdfast_api::{
-    Cluster, ClusterHealth, InvalidArgument, JoinRequest, Joined, Member, MemberRemoved, RemoveMemberRequest,
-    TransferRequest, Transferred, Upgrade, VersionRange,
+    Cluster, ClusterHealth, InvalidArgument, JoinRequest, Joined, Member, MemberRemoved, PlainCaller,
+    RemoveMemberRequest, TransferRequest, Transferred, Upgrade, VersionRange,
 };
 use holdfast_replica::backup::Backup;
 use holdfast_replica::leader::{Joiner, Safety};
@@ -33,6 +33,7 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(15 * 60);
     responses((status = OK, description = "The cluster.", body = Cluster)))]
 pub(super) async fn get_cluster(State(app): AppState) -> Json<Cluster> {
     let status = app.replica.cluster().await;
+    let plain_callers = status.members.iter().flat_map(plain_callers).collect();
     let members = status
         .members
         .into_iter()
@@ -59,7 +60,17 @@ pub(super) async fn get_cluster(State(app): AppState) -> Json<Cluster> {
         cluster_version: status.version.0,
         upgrade: status.upgrade.map(|upgrade| Upgrade { to: upgrade.to.0, waits_for: upgrade.waits_for }),
         members,
+        plain_callers,
         health: ClusterHealth { status: health(status.health.status).into(), reasons: status.health.reasons },
+    })
+}
+
+fn plain_callers(member: &holdfast_replica::requests::Member) -> impl Iterator<Item = PlainCaller> {
+    member.plain_callers.iter().map(|plain| PlainCaller {
+        node_id: member.id,
+        address: plain.address.to_string(),
+        caller: plain.caller.clone(),
+        last_seen_ms: plain.last_seen_ms,
     })
 }
 

@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 use super::params::{Format, Verbosity};
 use crate::health::{self, Problems};
 use crate::http::{ApiError, ApiResult, App, AppState, Query, typed};
-use crate::metrics;
+use crate::{metrics, tls};
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
@@ -79,6 +79,7 @@ fn scrape(app: &App) -> String {
         locks: &app.lock_metrics,
         backups: &app.backups,
         http: &app.metrics,
+        tls: &app.transport.metrics,
     })
 }
 
@@ -93,13 +94,13 @@ pub(super) async fn digest(State(app): AppState) -> ApiResult<Json<Digest>> {
 
 /// The subjects of all possible warnings.
 fn warnings_about() -> impl Iterator<Item = &'static str> {
-    Warning::ABOUT.into_iter().chain(health::ABOUT)
+    Warning::ABOUT.into_iter().chain(health::ABOUT).chain(tls::ABOUT)
 }
 
 /// The warnings of the replica and of the process. It reads files, so call it on a blocking thread.
 fn warnings(app: &App, status: &NodeStatus) -> Vec<Warning> {
     let of_process = app.health.warnings(&app.metrics, &status.peer_stats, Instant::now());
-    status.warnings.iter().cloned().chain(of_process).collect()
+    status.warnings.iter().cloned().chain(of_process).chain(app.transport.warnings()).collect()
 }
 
 /// The node's failed checks and warnings.

@@ -91,7 +91,7 @@ fn name_parameters() -> [Value; 2] {
 fn can_answer(entry: &Entry, code: ErrorCode) -> bool {
     use ErrorCode::*;
     match code {
-        InvalidArgument | ForeignOrigin | MethodNotAllowed | TooLarge | Internal => true,
+        InvalidArgument | TlsRequired | ForeignOrigin | MethodNotAllowed | TooLarge | Internal => true,
         RequestTimeout | UnsupportedMediaType => entry.operation.request_body.is_some(),
         NotFound if entry.path.contains('{') => true,
         _ => entry.errors.contains(&code),

@@ -1,12 +1,15 @@
-//! Exports spans as OTLP protobuf over plain HTTP.
+//! Exports spans as OTLP protobuf over HTTP or HTTPS.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use holdfast_tls::rustls::ClientConfig;
+use holdfast_tls::{Certificates, service_client_config};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Request, Response};
+use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
@@ -27,10 +30,14 @@ const ANSWER_LEN_MAX: usize = 64 * 1024;
 const PATH: &str = "/v1/traces";
 
 /// Sends batches to the collector that is configured.
-pub(super) fn exporter(config: &TraceConfig) -> Result<impl SpanExporter + use<>, String> {
+pub(super) fn exporter(
+    config: &TraceConfig,
+    certificates: Option<&Certificates>,
+) -> Result<impl SpanExporter + use<>, String> {
+    let tls = service_client_config(certificates);
     let exporter = opentelemetry_otlp::SpanExporter::builder()
         .with_http()
-        .with_http_client(Sender::new(Handle::current()))
+        .with_http_client(Sender::new(Handle::current(), tls))
         .with_endpoint(format!("{}{PATH}", config.endpoint))
         .with_protocol(Protocol::HttpBinary)
         .with_timeout(TIMEOUT)
@@ -73,15 +80,17 @@ impl<E: SpanExporter> SpanExporter for LoggingExporter<E> {
 /// Sends on the node's own runtime: the library exports on a thread that has none.
 #[derive(Debug)]
 struct Sender {
-    http: Client<HttpConnector, Full<Bytes>>,
+    http: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     runtime: Handle,
 }
 
 impl Sender {
-    fn new(runtime: Handle) -> Self {
+    fn new(runtime: Handle, tls: ClientConfig) -> Self {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
         connector.set_connect_timeout(Some(TIMEOUT));
+        connector.enforce_http(false);
+        let connector = HttpsConnector::from((connector, tls));
         Self { http: Client::builder(TokioExecutor::new()).build(connector), runtime }
     }
 }

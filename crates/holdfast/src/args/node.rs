@@ -108,6 +108,23 @@ pub(crate) struct ServeArgs {
     /// Addresses, localhost and the host of --advertise always may. A proxy on the node's machine may need its name here, too.
     #[arg(long, env = "HOLDFAST_PAGE_HOSTS", value_name = "HOST,HOST,…")]
     pub(crate) page_hosts: Option<String>,
+    /// The node's certificate folder: ca.crt, tls.crt, tls.key, optionally revoked.crl [default: no TLS]
+    ///
+    /// `holdfast certs node` makes it. The node reads it again every 2 s and on SIGHUP.
+    #[arg(long, env = "HOLDFAST_CERTS", value_name = "DIR")]
+    pub(crate) certs: Option<PathBuf>,
+    /// `only` refuses plain connections; `both` takes them too, while a cluster switches [default: only, with --certs]
+    #[arg(long, env = "HOLDFAST_TLS", value_name = "MODE")]
+    pub(crate) tls: Option<String>,
+    /// With a CA of your own: names that make a certificate a node's, like `*.nodes.example`
+    #[arg(long, env = "HOLDFAST_PEER_NAMES", value_name = "LIST")]
+    pub(crate) peer_names: Option<String>,
+    /// With a CA of your own: names that make a certificate an operator's
+    #[arg(long, env = "HOLDFAST_OPERATOR_NAMES", value_name = "LIST")]
+    pub(crate) operator_names: Option<String>,
+    /// HOST:PORT to serve /livez, /readyz and /metrics on, in plain HTTP and without credentials
+    #[arg(long, env = "HOLDFAST_HEALTH_LISTEN", value_name = "ADDR")]
+    pub(crate) health_listen: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -118,6 +135,9 @@ pub(crate) struct DevArgs {
     /// Client port of the first node; the others follow, peer ports are 100 above. 0 takes free ports
     #[arg(long, env = "HOLDFAST_BASE_PORT", value_name = "PORT", default_value_t = 7101)]
     pub(crate) base_port: u16,
+    /// Take only TLS, with a throw-away CA, and print the two variables that clients need
+    #[arg(long, env = "HOLDFAST_SECURE", value_parser = FalseyValueParser::new())]
+    pub(crate) secure: bool,
     /// Where the nodes keep their data [default: a temporary folder, removed at the end]
     #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,

@@ -1,9 +1,10 @@
-//! Answers clients while the node opens its data folder. A full disk or a long log can make that slow.
+//! A small accept loop for calls that are answered at once: while the node starts, and at the health port.
 
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -17,10 +18,29 @@ const BACKOFF: Duration = Duration::from_millis(100);
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECTIONS_MAX: usize = 256;
 
-/// Serves clients with `driver` until the task is aborted.
-pub(super) async fn serve(listeners: Arc<ClientListeners>, driver: ConnectionDriver) -> Infallible {
+/// Answers clients while the node opens its data folder. A full disk or a long log can make that slow.
+pub(super) async fn serve_while_opening(
+    listeners: Arc<ClientListeners>,
+    driver: ConnectionDriver,
+) -> Infallible {
     tokio::time::sleep(GRACE).await;
     tracing::warn!("the data folder is not open yet: clients are told that this node cannot serve");
+    serve(listeners, driver, Connection::of).await
+}
+
+/// Serves the port of `health_listen`.
+pub(super) async fn serve_health_port(
+    listeners: Arc<ClientListeners>,
+    driver: ConnectionDriver,
+) -> Infallible {
+    serve(listeners, driver, Connection::at_health_port).await
+}
+
+async fn serve(
+    listeners: Arc<ClientListeners>,
+    driver: ConnectionDriver,
+    connection_of: fn(&TcpStream) -> Connection,
+) -> Infallible {
     let (driver, never_stop) = (Arc::new(driver), watch::Sender::new(false));
     let mut tasks = JoinSet::new();
     loop {
@@ -34,7 +54,7 @@ pub(super) async fn serve(listeners: Arc<ClientListeners>, driver: ConnectionDri
         };
         let (driver, mut stop) = (driver.clone(), never_stop.subscribe());
         tasks.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, async move {
-            let connection = Arc::new(Connection::of(&stream));
+            let connection = Arc::new(connection_of(&stream));
             driver.serve(stream, &connection, &mut stop).await
         }));
     }

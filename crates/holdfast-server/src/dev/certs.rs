@@ -1,0 +1,32 @@
+//! The certificates of `holdfast dev --secure`.
+
+use std::path::{Path, PathBuf};
+
+use holdfast_tls::{Authority, CA_KEY, FolderError, Subject, Validity};
+
+/// The certificate folders of a development cluster. Their CA is in the folder above them.
+#[derive(Debug)]
+pub(super) struct DevCerts {
+    /// All nodes share it.
+    pub(super) node: PathBuf,
+    pub(super) operator: PathBuf,
+}
+
+impl DevCerts {
+    /// Issues new certificates. A data folder that is used again keeps its CA.
+    pub(super) fn issue(data_dir: &Path) -> Result<Self, FolderError> {
+        let folder = data_dir.join("certs");
+        let folder = std::path::absolute(&folder).unwrap_or(folder);
+        let ca = match folder.join(CA_KEY).exists() {
+            true => Authority::open(&folder)?,
+            false => Authority::create(&folder, Validity::days(3_650))?,
+        };
+        let certs = Self { node: folder.join("node"), operator: folder.join("operator") };
+        for (subject, folder) in
+            [(Subject::node("node", &[]), &certs.node), (Subject::operator("dev"), &certs.operator)]
+        {
+            ca.issue(&subject.expect("the names are valid"), Validity::days(365), folder)?;
+        }
+        Ok(certs)
+    }
+}

@@ -1,0 +1,42 @@
+//! Metrics of certificates and of handshakes at the client port.
+
+use std::fmt;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::UNIX_EPOCH;
+
+use holdfast_tls::Certificates;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+
+use super::out::Out;
+
+#[derive(Debug, Default)]
+pub(crate) struct TlsMetrics {
+    certificates: Option<Certificates>,
+    pub(crate) completed: AtomicU64,
+    pub(crate) failed: AtomicU64,
+}
+
+impl TlsMetrics {
+    pub(crate) fn new(certificates: Option<Certificates>) -> Self {
+        Self { certificates, ..Self::default() }
+    }
+}
+
+impl Collector for TlsMetrics {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut out = Out(encoder);
+        let expiries = self.certificates.iter().flat_map(Certificates::expiries).map(|expiry| {
+            ([("file", expiry.file)], expiry.at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs())
+        });
+        let help = "When a certificate in use expires, in seconds since 1970.";
+        out.gauges("holdfast_certificate_expires_timestamp_seconds", help, expiries)?;
+        let is_broken = self.certificates.as_ref().and_then(Certificates::reload_error).is_some();
+        let help = "1 while the certificate folder is not valid and the previous files stay in use.";
+        out.gauge("holdfast_certificate_reload_failed", help, u64::from(is_broken))?;
+        let handshakes = [("completed", &self.completed), ("failed", &self.failed)]
+            .map(|(outcome, count)| ([("outcome", outcome)], count.load(Relaxed)));
+        out.counters("holdfast_tls_handshakes", "TLS handshakes at the client port.", handshakes)
+    }
+}
