@@ -1,12 +1,16 @@
-//! Plain HTTP to one node.
+//! Bare HTTP or HTTPS to one node.
 
 use std::fmt::Write as _;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use holdfast_tls::rustls::ClientConfig;
+use holdfast_tls::{Certificates, probe_client_config};
 use http_body_util::{BodyExt, Full};
 use hyper::header::CONTENT_TYPE;
 use hyper::{HeaderMap, Method, Request};
+use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::Client as Pool;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
@@ -24,14 +28,28 @@ const SLACK: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub struct Client {
     url: String,
-    pool: Pool<HttpConnector, Full<Bytes>>,
+    pool: Pool<HttpsConnector<HttpConnector>, Full<Bytes>>,
 }
 
 impl Client {
     /// A client for `http://HOST:PORT`, with connections of its own.
     pub fn new(url: impl Into<String>) -> Self {
+        Self::with_tls(url, probe_client_config())
+    }
+
+    /// A client for `https://HOST:PORT` with a certificate folder.
+    ///
+    /// # Panics
+    /// If the folder is not valid.
+    pub fn with_certificates(url: impl Into<String>, folder: &Path) -> Self {
+        Self::with_tls(url, Certificates::open(folder).expect("the test has made the folder").client_config())
+    }
+
+    fn with_tls(url: impl Into<String>, tls: ClientConfig) -> Self {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
+        connector.enforce_http(false);
+        let connector = HttpsConnector::from((connector, tls));
         Self { url: url.into(), pool: Pool::builder(TokioExecutor::new()).build(connector) }
     }
 

@@ -66,7 +66,7 @@ pub(crate) struct LogArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run one node
-    Serve(ServeArgs),
+    Serve(Box<ServeArgs>),
     /// Run a whole cluster in this process, on loopback, for development
     Dev(DevArgs),
     /// Run a command while holding a lock

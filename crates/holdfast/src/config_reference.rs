@@ -128,7 +128,7 @@ mod tests {
         let line = ["holdfast", "serve"].iter().chain(required).chain(more);
         let cli = Cli::try_parse_from(line).unwrap();
         let Command::Serve(args) = cli.command else { panic!("it says serve") };
-        serve::options(args, cli.log)?.resolve().map_err(|error| Failure::usage(error.to_string()))
+        serve::options(*args, cli.log)?.resolve().map_err(|error| Failure::usage(error.to_string()))
     }
 
     const REQUIRED: [&str; 4] = ["--node-id", "1", "--data-dir", "d"];

@@ -41,8 +41,11 @@ pub(crate) async fn join(candidate: Candidate) -> Result<(), String> {
 }
 
 fn client(candidate: &Candidate, timeout: Duration) -> Result<Client, String> {
-    let built = Client::builder().endpoints(candidate.urls.clone()).timeout(timeout).build();
-    built.map_err(|error| format!("--join: {error}"))
+    let mut builder = Client::builder().endpoints(candidate.urls.clone()).timeout(timeout);
+    if let Some(certificates) = &candidate.certificates {
+        builder = builder.certificates(certificates.clone());
+    }
+    builder.build().map_err(|error| format!("--join: {error}"))
 }
 
 async fn check_cluster(client: &Client, own: &str) -> Result<(), String> {

@@ -68,7 +68,7 @@ fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         logging::start(&log, "warn")?;
     }
     match command {
-        Command::Serve(args) => serve::run(args, log).map(done),
+        Command::Serve(args) => serve::run(*args, log).map(done),
         Command::Dev(args) => dev::run(args, &log).map(done),
         Command::Lock(args) => lock::run(&args, matches.subcommand_matches("lock")),
         Command::Elect(args) => lock::elect(&args, matches.subcommand_matches("elect")),

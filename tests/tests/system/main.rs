@@ -39,6 +39,7 @@ mod steering;
 mod strace;
 mod terminal;
 mod terms;
+mod tls;
 mod top;
 mod traces;
 mod upgrades;

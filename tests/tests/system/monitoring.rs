@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::expressions::named_in;
 use crate::prometheus::{self, Prometheus, promtool};
+use crate::tls::Certs;
 
 /// What Prometheus itself adds to each series, and what it makes of a scrape.
 const OF_PROMETHEUS: [&str; 2] = ["instance", "job"];
@@ -139,6 +140,8 @@ async fn every_query_of_the_dashboard_and_of_the_alerts_names_what_nodes_have() 
     }
     let mut setup = Setup::nodes(3);
     setup.args = vec!["--metrics-prefixes".into(), "jobs/".into()];
+    let certs = Certs::new();
+    setup.args.extend(certs.args("both"));
     let cluster = setup.start().await;
     let prometheus = Prometheus::start(&cluster, &alerts()).await;
     prometheus.tells("count(holdfast_ready == 1)", 3.0).await;

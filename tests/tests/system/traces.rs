@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_tests::{Attempt, Cluster, PATIENCE, Setup, eventually};
+use holdfast_tls::{NodeTls, RoleNames, TlsMode};
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -20,6 +21,9 @@ use prost::Message;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+
+use crate::tls::Certs;
 
 /// A span, and which node has sent it.
 #[derive(Clone, Debug)]
@@ -53,8 +57,13 @@ struct Collector {
 
 impl Collector {
     async fn start() -> Self {
+        Self::start_with(None).await
+    }
+
+    async fn start_with(tls: Option<TlsAcceptor>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        let url = format!("{scheme}://{}", listener.local_addr().unwrap());
         let (spans, raw) = (Arc::<Mutex<Vec<Sent>>>::default(), Arc::<Mutex<Vec<u8>>>::default());
         let mut serving = JoinSet::new();
         let (taken, bytes) = (spans.clone(), raw.clone());
@@ -64,11 +73,15 @@ impl Collector {
                 let (stream, _) = listener.accept().await.unwrap();
                 let (taken, bytes) = (taken.clone(), bytes.clone());
                 let take = service_fn(move |request| take(request, taken.clone(), bytes.clone()));
+                let (tls, http) = (tls.clone(), hyper::server::conn::http1::Builder::new());
                 connections.spawn(async move {
                     // A node that ends cuts its connection.
-                    let _ = hyper::server::conn::http1::Builder::new()
-                        .serve_connection(TokioIo::new(stream), take)
-                        .await;
+                    let _ = match tls {
+                        Some(tls) => {
+                            http.serve_connection(TokioIo::new(tls.accept(stream).await.unwrap()), take).await
+                        }
+                        None => http.serve_connection(TokioIo::new(stream), take).await,
+                    };
                 });
             }
         });
@@ -267,4 +280,15 @@ async fn a_collector_that_is_away_costs_spans_and_nothing_else_and_is_told_of_on
     assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
     assert!(slowest < Duration::from_secs(1), "{slowest:?}");
     assert_eq!(told(&cluster.node(1).log()), 1, "{}", cluster.node(1).log());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn traces_reach_a_collector_over_tls() {
+    let certs = Certs::new();
+    let tls = NodeTls::open(&certs.path("node"), TlsMode::Only, RoleNames::default()).unwrap();
+    let collector = Collector::start_with(Some(tls.server_config().into())).await;
+    let args = [certs.args("both"), vec![format!("--otlp-endpoint={}", collector.url)]].concat();
+    let cluster = Setup { args, ..Setup::nodes(1) }.start().await;
+    cluster.client(1).acquire(&Attempt::at("db")).await.unwrap().ok();
+    eventually(PATIENCE, "a span has come", async || collector.spans().pop()).await;
 }

@@ -235,7 +235,7 @@ impl<R: Runtime> Components<R> {
         let way = if ahead > 0 { "ahead of" } else { "behind" };
         Some(format!(
             "this node's wall clock is {} s {way} the leader's: no lease is concerned, but the times of the past and of \
-             logs are. Look at its time synchronisation",
+             logs are, and whether certificates count as valid. Look at its time synchronisation",
             ahead.unsigned_abs() / 1_000
         ))
     }

@@ -262,6 +262,7 @@ mod tests {
         };
         status.measured.sync = sync.read();
         let text = encode(Numbers {
+            tls: &Default::default(),
             status,
             version: "1.2.3",
             groups: Vec::new(),

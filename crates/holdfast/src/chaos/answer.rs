@@ -83,7 +83,7 @@ fn code(code: ErrorCode) -> Option<Code> {
         ErrorCode::NoSpace => Some(Code::NoSpace),
         ErrorCode::RequestTimeout => Some(Code::RequestTimeout),
         ErrorCode::InvalidArgument
-        | ErrorCode::ForeignOrigin
+        | ErrorCode::ForeignOrigin | ErrorCode::TlsRequired
         | ErrorCode::NotFound
         | ErrorCode::MethodNotAllowed
         | ErrorCode::TooLarge

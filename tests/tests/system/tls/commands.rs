@@ -1,0 +1,67 @@
+//! `holdfast certs`, and other commands with certificates.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::Stdio;
+
+use holdfast_tests::Setup;
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+use super::{Certs, https, stdout_of};
+
+#[test]
+fn certs_overwrites_nothing_of_anybody_else_and_says_what_is_wrong() {
+    let certs = Certs::new();
+    for key in ["ca.key", "node/tls.key", "olga/tls.key"] {
+        assert_eq!(fs::metadata(certs.path(key)).unwrap().permissions().mode() & 0o777, 0o600, "{key}");
+    }
+    certs.fails("certs ca", 1, "exists already");
+    certs.fails("certs operator billing", 1, "--out");
+    certs.fails("certs node n1 --out .", 1, "--out");
+    certs.fails("certs client a --ca billing", 1, "holdfast certs ca");
+    certs.fails("certs client ../a", 64, "1 to 64 letters");
+    certs.fails("certs node n1 --host n1:7101", 64, "without scheme and port");
+    certs.fails("certs client a --valid-for 99999999d", 64, "1s to 36500d");
+    certs.fails("serve --node-id 1 --data-dir data --certs billing", 64, "not of a node");
+}
+
+#[test]
+fn renew_replaces_what_expires_within_30_days_unless_it_is_revoked() {
+    let certs = Certs::new();
+    certs.ok("certs node soon --host a.example --valid-for 29d");
+    certs.ok("certs client later --valid-for 31d");
+    certs.ok("certs revoke olga");
+    let read = || ["soon", "later", "olga"].map(|name| fs::read(certs.path(name).join("tls.key")).unwrap());
+    let before = read();
+    assert!(certs.ok("certs renew .").contains("for a.example, soon, localhost"));
+    let changed: Vec<_> = read().iter().zip(&before).map(|(now, before)| now != before).collect();
+    assert_eq!(changed, [true, false, false]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_secure_development_cluster_prints_the_variables_that_a_client_needs() {
+    let certs = Certs::new();
+    let mut dev = tokio::process::Command::from(certs.command("dev --secure --base-port 0 --data-dir dev"));
+    let mut dev = dev.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let (mut lines, mut acquire) =
+        (BufReader::new(dev.stdout.take().unwrap()).lines(), certs.command("acquire db"));
+    while let Some(line) = lines.next_line().await.unwrap().filter(|line| line != "ready") {
+        acquire.envs(line.strip_prefix("export ").and_then(|line| line.split_once('=')));
+    }
+    assert_eq!(acquire.get_envs().count(), 2);
+    stdout_of(acquire.output().unwrap());
+    assert!(!acquire.env("HOLDFAST_CERTS", "olga").output().unwrap().status.success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_joins_with_its_certificate_and_recover_without_one_finds_its_peer_alive() {
+    let certs = Certs::new();
+    let cluster = certs.start(Setup::nodes(1)).await;
+    let joiner =
+        cluster.newcomer(2, [vec!["--join".into(), https(cluster.node(1))], certs.args("only")].concat());
+    joiner.start();
+    certs.ok(&format!("cluster add 2 --certs olga --endpoints {}", https(cluster.node(1))));
+    cluster.node(1).kill();
+    let recover = format!("recover --yes --node-id 1 --data-dir {}", cluster.node(1).data_dir().display());
+    certs.fails(&recover, 1, "node 2 answers");
+}
