@@ -6,5 +6,7 @@ mod codes;
 mod dependencies;
 mod files;
 mod guarantees;
+mod imports;
+mod layers;
 mod links;
 mod tests_behave;

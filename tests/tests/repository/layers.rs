@@ -1,0 +1,72 @@
+//! Inside a crate, folders import downwards only, and files form no large import cycles.
+
+use std::collections::BTreeSet;
+
+use crate::files;
+use crate::imports::{self, Imports, ModulePath};
+
+/// The layers of `holdfast-replica`, from the top.
+const REPLICA: [&str; 9] =
+    ["start", "requests", "leader", "propose", "apply", "raft", "storage", "network", "runtime"];
+
+fn crates() -> impl Iterator<Item = (String, Imports)> {
+    let folders = std::fs::read_dir(files::root().join("crates")).unwrap();
+    let names = folders.map(|folder| folder.unwrap().file_name().into_string().unwrap());
+    names.map(|name| (name.clone(), imports::of_crate(&name)))
+}
+
+fn reachable<'a>(imports: &'a Imports, from: &ModulePath) -> BTreeSet<&'a ModulePath> {
+    let (mut found, mut next) = (BTreeSet::new(), Vec::from_iter(&imports[from]));
+    while let Some(file) = next.pop() {
+        if found.insert(file) {
+            next.extend(&imports[file]);
+        }
+    }
+    found
+}
+
+/// The sets of modules that import each other, directly or not.
+fn cycles(imports: &Imports) -> BTreeSet<Vec<String>> {
+    let cycle_of = |file| {
+        let members = reachable(imports, file).into_iter().filter(|other| reachable(imports, other).contains(file));
+        members.map(|member| member.join("/")).collect::<Vec<_>>()
+    };
+    imports.keys().map(cycle_of).filter(|cycle| cycle.len() > 1).collect()
+}
+
+#[test]
+fn the_layers_of_the_replica_import_downwards() {
+    let depth = |file: &ModulePath| REPLICA.iter().position(|layer| file.first().is_some_and(|top| top == layer));
+    let mut findings = Vec::new();
+    for (from, imported) in imports::of_crate("holdfast-replica") {
+        let upwards = imported.iter().filter(|to| depth(to) < depth(&from));
+        findings.extend(upwards.map(|to| format!("{} imports {}", from.join("/"), to.join("/"))));
+    }
+    files::none(&findings, "imports from a higher layer");
+}
+
+#[test]
+fn no_folders_import_each_other() {
+    let mut findings = Vec::new();
+    for (name, imports) in crates() {
+        let top = |file: &ModulePath| file.iter().take(1).cloned().collect();
+        let mut folders = Imports::new();
+        for (from, imported) in &imports {
+            folders.entry(top(from)).or_default().extend(imported.iter().map(top));
+        }
+        let is_folder = |top: &String| imports.keys().any(|file| file.len() > 1 && file[0] == *top);
+        let of_folders = cycles(&folders).into_iter().filter(|cycle| cycle.iter().any(is_folder));
+        findings.extend(of_folders.map(|cycle| format!("{name}: {}", cycle.join(", "))));
+    }
+    files::none(&findings, "folders that import each other");
+}
+
+#[test]
+fn no_import_cycle_has_more_than_two_files() {
+    let mut findings = Vec::new();
+    for (name, imports) in crates() {
+        let large = cycles(&imports).into_iter().filter(|cycle| cycle.len() > 2);
+        findings.extend(large.map(|cycle| format!("{name}: {}", cycle.join(", "))));
+    }
+    files::none(&findings, "import cycles");
+}
