@@ -21,8 +21,10 @@ pub mod storage;
 pub mod backup {
     pub use crate::network::{SignOfLife, Signs};
     pub use crate::requests::backup::{BACKUPS_AT_ONCE_MAX, Backup, BackupFailure};
-    pub use crate::start::recover::{Findings, RecoverError, Recovered, Recovery};
-    pub use crate::start::restore::{RestoreError, RestoreOptions, Restored, RestoredHolds, restore};
+    pub use crate::start::recover::{Findings, RecoverError, Recovered, Recovery, Survivor};
+    pub use crate::start::restore::{
+        RestoreError, RestoreOptions, Restored, RestoredHolds, restore, restore_onto,
+    };
     pub use crate::storage::backup::file::{NewFile, check_file};
     pub use crate::storage::backup::format::{BACKUP_FORMAT, BadBackup, Heading, Summary};
     pub use crate::storage::backup::stream::Stream;

@@ -42,7 +42,7 @@ pub use identity::{BootRecord, ClusterAncestry, Hello, OtherClusterFormed, PeerI
 pub use listener::serve;
 pub use peering::Peering;
 pub use plain_callers::{PlainCaller, PlainCallers};
-pub(crate) use probe::{Asked, probe_all};
+pub(crate) use probe::{Asked, probe_all, probe_directly};
 pub use probe::{SignOfLife, Signs};
 pub use refusal::{PeerDirectory, Refusal, RefusalReason};
 pub use stats::{Counter, LaneStats, PeerCounters, PeerStats};

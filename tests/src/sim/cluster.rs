@@ -33,10 +33,27 @@ const FIRST_DAY_MS: u64 = 1_700_000_000_000;
 /// Clients count from here.
 pub(super) const FIRST_CLIENT: u64 = 1_000;
 
+/// The wall clock of all machines, in milliseconds since 1970.
+pub(super) fn wall_clock() -> u64 {
+    FIRST_DAY_MS + executor::now() / MS
+}
+
+/// A node's data folder. Clones share its content.
+#[derive(Clone)]
+pub(super) struct Folder {
+    pub(super) memory: Arc<MemoryDisk>,
+    pub(super) store: Arc<MemoryNodeStore>,
+}
+
+impl Folder {
+    pub(super) fn new() -> Self {
+        Self { memory: Arc::default(), store: Arc::new(MemoryNodeStore::new()) }
+    }
+}
+
 /// What outlives a node.
 struct Hardware {
-    memory: Arc<MemoryDisk>,
-    store: Arc<MemoryNodeStore>,
+    folder: Folder,
     condition: Condition,
     /// The list of first members that the operator has given the node; none: all nodes of the run.
     list: Option<BTreeSet<NodeId>>,
@@ -46,8 +63,7 @@ struct Hardware {
 
 impl Hardware {
     fn new() -> Self {
-        let (store, condition) = (Arc::new(MemoryNodeStore::new()), Condition::default());
-        Self { memory: Arc::default(), store, condition, list: None, copy: None }
+        Self { folder: Folder::new(), condition: Condition::default(), list: None, copy: None }
     }
 }
 
@@ -124,6 +140,27 @@ impl World {
         }
     }
 
+    pub(super) fn run_ms(&mut self, ms: u64) {
+        self.advance(executor::now() + ms * MS);
+    }
+
+    /// Runs until `task` has ended on `node`. None if the node ends first.
+    pub(super) fn complete<T: Send + 'static>(
+        &mut self,
+        node: u64,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        let (send, mut result) = tokio::sync::oneshot::channel();
+        executor::spawn_on(node, async move { drop(send.send(task.await)) });
+        loop {
+            self.run_ms(5);
+            match result.try_recv() {
+                Err(tokio::sync::oneshot::error::TryRecvError::Empty) => {}
+                result => return result.ok(),
+            }
+        }
+    }
+
     pub(super) fn start(&mut self, node: NodeId) {
         if !self.running.insert(node) {
             return;
@@ -133,7 +170,7 @@ impl World {
             down.2 = executor::now();
         }
         let hardware = &self.hardware[&node];
-        let (memory, store) = (hardware.memory.clone(), hardware.store.clone());
+        let Folder { memory, store } = hardware.folder.clone();
         let disk = Arc::new(SimDisk::new(node, memory, hardware.condition.clone(), self.moments.clone()));
         let (network, replicas, failures) =
             (self.network.clone(), self.replicas.clone(), self.failures.clone());
@@ -181,7 +218,7 @@ impl World {
                 on_applied: Some(on_applied),
                 client_url: format!("http://node-{node}"),
                 version: "simulated".into(),
-                wall_clock: || FIRST_DAY_MS + executor::now() / executor::MS,
+                wall_clock,
             };
             match SimReplica::start(parts).await {
                 Ok(replica) => {
@@ -218,10 +255,19 @@ impl World {
         self.hardware.insert(node, Hardware { list: hardware.list, ..Hardware::new() });
     }
 
+    pub(super) fn folder(&self, node: NodeId) -> Folder {
+        self.hardware[&node].folder.clone()
+    }
+
+    /// Gives a stopped node another data folder, and returns the one that it had.
+    pub(super) fn replace_folder(&mut self, node: NodeId, folder: Folder) -> Folder {
+        std::mem::replace(&mut self.hardware.get_mut(&node).expect("the machine exists").folder, folder)
+    }
+
     /// The operator copies the node's disk.
     pub(super) fn copy_disk(&mut self, node: NodeId) {
         if let Some(hardware) = self.hardware.get_mut(&node) {
-            hardware.copy = Some(Arc::new(hardware.memory.copy()));
+            hardware.copy = Some(Arc::new(hardware.folder.memory.copy()));
         }
     }
 
@@ -229,8 +275,7 @@ impl World {
     pub(super) fn set_back(&mut self, node: NodeId) -> bool {
         let Some(hardware) = self.hardware.get_mut(&node) else { return false };
         let Some(copy) = &hardware.copy else { return false };
-        hardware.memory = Arc::new(copy.copy());
-        hardware.store = Arc::new(MemoryNodeStore::new());
+        hardware.folder = Folder { memory: Arc::new(copy.copy()), ..Folder::new() };
         true
     }
 
@@ -260,7 +305,7 @@ impl World {
         executor::kill(node);
         drop(replica);
         if power {
-            self.hardware[&node].memory.crash(|unsynced| {
+            self.hardware[&node].folder.memory.crash(|unsynced| {
                 usize::try_from(below(unsynced as u64 + 1)).expect("no more than there was")
             });
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_core::{Cause, EventKind, Rejection};
-use holdfast_replica::requests::{Acquired, CallFailure, Unanswered};
+use holdfast_replica::requests::{Acquired, CallFailure, Consistency, Unanswered};
 
 use super::executor::{self, MS};
 use super::faults::{DiskTrouble, Fault, Who};
@@ -257,6 +257,52 @@ fn who_comes_back_for_a_lock_that_is_handed_over_costs_no_entry_of_its_own() {
     }
     let entries = stage.replica(leader).status().last_log_index - before;
     assert!(entries <= ROUNDS + 10, "{entries} entries for {ROUNDS} hand-overs"); // Time and vouches take a few.
+    assert_eq!(stage.end(), []);
+}
+
+#[test]
+fn a_wait_that_is_proposed_again_after_it_ended_leaves_no_waiter_behind() {
+    let mut stage = Stage::new(3, AMPLE);
+    let (leader, follower) = (stage.leader(), stage.followers()[0]);
+    stage.hold(leader, 1, 60_000);
+    // The leader gets the acquire, and its answer is lost.
+    stage.strike(Fault::Isolate { who: Who::Node(follower), outgoing: false, incoming: true, ms: Some(200) });
+    let told = stage.acquire(follower, 2, 30_000, 500);
+    stage.run_ms(1_000);
+    assert!(told.now().is_none());
+    stage.strike(Fault::Crash { who: Who::Node(leader), power: false, back_ms: 0 });
+    stage.run_until("an answer", |_| told.at().is_some());
+    assert!(matches!(told.now(), Some(Ok(Acquired::WaitTimeout))), "{:?}", told.now());
+    let waiters = stage.ask(follower, |replica| async move {
+        replica.read(Consistency::Linearizable, |table, _| table.counts().1).await.unwrap()
+    });
+    assert_eq!(waiters, 0);
+    assert_eq!(stage.end(), []);
+}
+
+#[test]
+fn an_entry_whose_fsync_failed_survives_a_restart_and_a_later_power_cut() {
+    let mut stage = Stage::new(1, AMPLE);
+    let restart = |stage: &mut Stage| {
+        stage.world.start(1);
+        stage.run_until("it serves", |stage| {
+            stage.world.replica(1).is_some_and(|replica| replica.status().not_ready.is_none())
+        });
+    };
+    stage.run_ms(3_000);
+    let disk = stage.world.folder(1).memory;
+    disk.fail_next_sync();
+    drop(stage.acquire(1, 1, 60_000, 0));
+    stage.run_until("the node stops", |stage| stage.world.replica(1).is_none());
+    stage.world.failures.lock().unwrap().clear();
+    // The page cache still has the entry, and the disk does not.
+    stage.world.crash(1, false);
+    disk.reopen();
+    restart(&mut stage);
+    let fence = stage.hold(1, 1, 60_000);
+    stage.world.crash(1, true);
+    restart(&mut stage);
+    assert_eq!(stage.holder(), Some(fence));
     assert_eq!(stage.end(), []);
 }
 

@@ -146,10 +146,16 @@ impl Network {
         true
     }
 
+    /// The node `to`, if it runs and the link to it is not cut.
+    pub(crate) fn reach(&self, from: NodeId, to: NodeId) -> Option<Peering> {
+        self.with(|links| links.peerings.get(&to).filter(|_| !links.cut.contains(&(from, to))).cloned())
+    }
+
     pub(crate) fn deregister(&self, node: NodeId) {
         let gone = self.with(|links| {
             let service = links.services.remove(&node);
             links.peerings.remove(&node);
+            links.greeted.retain(|(from, to, _), _| *from != node && *to != node);
             let (gone, kept) =
                 std::mem::take(&mut links.inboxes).into_iter().partition(|((to, _, _), _)| *to == node);
             links.inboxes = kept;

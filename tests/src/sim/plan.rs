@@ -22,12 +22,14 @@ pub enum Profile {
     Network,
     /// An operator who errs: wrong lists, lost disks, older copies. See `operator.rs`.
     Operator,
+    /// An operator who restores and recovers at the wrong moments. See `operator/recovery.rs`.
+    Recovery,
 }
 
 impl Profile {
     /// By its name.
     pub fn named(name: &str) -> Option<Self> {
-        [Self::Mixed, Self::Storage, Self::Network, Self::Operator]
+        [Self::Mixed, Self::Storage, Self::Network, Self::Operator, Self::Recovery]
             .into_iter()
             .find(|profile| profile.to_string() == name)
     }
@@ -40,6 +42,7 @@ impl fmt::Display for Profile {
             Self::Storage => "storage",
             Self::Network => "network",
             Self::Operator => "operator",
+            Self::Recovery => "recovery",
         })
     }
 }
@@ -247,7 +250,7 @@ impl Draw {
     fn fault(&mut self, profile: Profile, is_long: bool) -> Fault {
         // Out of a hundred: links, weather, crashes, pauses, clocks, disks, hand-overs; the rest is aimed.
         let weights = match profile {
-            Profile::Mixed | Profile::Operator => [22, 10, 14, 8, 5, 9, 6],
+            Profile::Mixed | Profile::Operator | Profile::Recovery => [22, 10, 14, 8, 5, 9, 6],
             Profile::Storage => [8, 3, 26, 3, 2, 16, 4],
             Profile::Network => [40, 14, 6, 14, 10, 0, 6],
         };

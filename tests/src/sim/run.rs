@@ -87,6 +87,7 @@ pub(crate) struct Probe {
 pub fn simulate(plan: &Plan) -> Report {
     let ran = std::panic::catch_unwind(|| match plan.profile {
         Profile::Operator => operator::run(plan),
+        Profile::Recovery => operator::recovery::run(plan),
         _ => run(plan),
     });
     ran.unwrap_or_else(|panic| {

@@ -53,7 +53,7 @@ impl Stage {
     }
 
     pub(super) fn run_ms(&mut self, ms: u64) {
-        self.world.advance(executor::now() + ms * MS);
+        self.world.run_ms(ms);
     }
 
     /// Runs until something is so.

@@ -85,6 +85,10 @@ found! {
     a_cluster_that_is_founded_without_all_of_its_members: FoundedWithoutAll in Operator;
     an_older_copy_that_is_let_in: OlderCopyLetIn in Operator;
     fences_that_begin_at_one_in_every_cluster: FencesBeginAtOne in Operator;
+    a_node_of_another_cluster_that_is_let_in: OtherClusterLetIn in Recovery;
+    another_cluster_that_is_not_reported: OtherClusterUnreported in Recovery;
+    a_recovery_that_ignores_live_voters: RecoveryIgnoresLiveVoters in Recovery;
+    a_restored_cluster_whose_fences_ignore_the_clock: RestoredClusterSkipsClock in Recovery;
 }
 
 fn find(bug: Bug, profile: Profile) {

@@ -28,7 +28,8 @@ fn reachable<'a>(imports: &'a Imports, from: &ModulePath) -> BTreeSet<&'a Module
 /// The sets of modules that import each other, directly or not.
 fn cycles(imports: &Imports) -> BTreeSet<Vec<String>> {
     let cycle_of = |file| {
-        let members = reachable(imports, file).into_iter().filter(|other| reachable(imports, other).contains(file));
+        let members =
+            reachable(imports, file).into_iter().filter(|other| reachable(imports, other).contains(file));
         members.map(|member| member.join("/")).collect::<Vec<_>>()
     };
     imports.keys().map(cycle_of).filter(|cycle| cycle.len() > 1).collect()
@@ -36,7 +37,8 @@ fn cycles(imports: &Imports) -> BTreeSet<Vec<String>> {
 
 #[test]
 fn the_layers_of_the_replica_import_downwards() {
-    let depth = |file: &ModulePath| REPLICA.iter().position(|layer| file.first().is_some_and(|top| top == layer));
+    let depth =
+        |file: &ModulePath| REPLICA.iter().position(|layer| file.first().is_some_and(|top| top == layer));
     let mut findings = Vec::new();
     for (from, imported) in imports::of_crate("holdfast-replica") {
         let upwards = imported.iter().filter(|to| depth(to) < depth(&from));

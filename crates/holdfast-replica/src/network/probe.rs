@@ -17,6 +17,7 @@ use super::codes::lane_number;
 use super::handshake::{HandshakeError, Opening, Reply, read_handshake};
 use super::identity::Hello;
 use super::refusal::RefusalReason;
+use crate::network::peering::Peering;
 use crate::runtime::env::{NodeId, PeerAddress, PeerLane};
 
 /// So long all nodes have together.
@@ -73,6 +74,12 @@ pub(crate) async fn probe_all(from: NodeId, cluster: Option<u128>, asked: &[Aske
     let with_peer =
         |(asked, sign): (&Asked, Option<SignOfLife>)| Some(Signs { peer: asked.peer.clone(), sign: sign? });
     asked.iter().zip(signs).filter_map(with_peer).collect()
+}
+
+/// Probes a node of a network that has no connections.
+pub(crate) fn probe_directly(cluster: Option<u128>, asked: &Asked, node: &Peering) -> Option<Signs> {
+    let reply = Reply::Accepted { version: ClusterVersion::FIRST, hello: node.identity.hello() };
+    Some(Signs { peer: asked.peer.clone(), sign: Heard::Reply(reply).meaning(asked, cluster)? })
 }
 
 async fn probe(from: NodeId, cluster: Option<u128>, asked: &Asked, until: Instant) -> Option<SignOfLife> {

@@ -11,14 +11,13 @@ use holdfast_core::{
 use openraft_rt_tokio::TokioRuntime;
 use sha2::{Digest as _, Sha256};
 
-use crate::runtime::env::{Disk, NodeId, random_u128};
+use crate::runtime::env::{Disk, NodeId, Runtime, random_u128};
 use crate::start::founding::{Founding, found};
-use crate::storage::backup::file::read_file;
-use crate::storage::backup::format::{BadBackup, Heading};
+use crate::storage::backup::format::{self, BadBackup, Heading};
 use crate::storage::disk::{FolderDisk, OpenFolderError};
 
-/// Part of the new cluster's identity. To be raised with whatever makes another state of the same backup: then members that
-/// were restored by different versions do not meet.
+/// Part of the new cluster's id. Raise it when the same backup gives another state, so that members restored by different
+/// versions refuse each other.
 const RULES: u32 = 2;
 /// What a node needs on the disk beside the state, in bytes.
 const ROOM_BESIDE: u64 = 16 << 20;
@@ -140,20 +139,10 @@ pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> 
         return Err(RestoreError::NotListed(node_id));
     }
     check_empty(&data_dir)?;
-    let (backup, len, mut table) = read(&file)?;
-    let cluster = cluster_of(&backup, &members, holds);
-    let since_unix_ms = backup.taken_unix_ms;
-    table.reseed(&Reseed { cluster, since_unix_ms, last_known_fence: None, holds: holds.as_holds() })?;
-    let founding = Founding {
-        node_id,
-        storage_id: random_u128::<TokioRuntime>(),
-        cluster,
-        term: backup.term,
-        index: backup.applied_index,
-        members,
-        ancestors: vec![backup.cluster.0],
-        lost: BTreeMap::new(),
-    };
+    let source = fs::File::open(&file).map(io::BufReader::new).map_err(BadBackup::from);
+    let (backup, len, mut table) =
+        source.and_then(read).map_err(|source| RestoreError::Backup { file, source })?;
+    let founding = reseed::<TokioRuntime>(&mut table, &backup, node_id, members, holds)?;
     let disk: Arc<dyn Disk> = Arc::new(FolderDisk::open(&data_dir)?);
     let io = |source| RestoreError::Io { folder: data_dir.clone(), source };
     let (free, needed) = (disk.free_bytes().map_err(io)?, len + len / 4 + ROOM_BESIDE);
@@ -168,11 +157,49 @@ pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> 
     let (locks_held, waiters) = table.counts();
     Ok(Restored {
         backup,
-        cluster,
+        cluster: founding.cluster,
         fences_above: Fence(table.last_fence()),
         locks_held,
         waiters,
         sessions: table.sessions_len(),
+    })
+}
+
+/// Restores a backup that is in memory onto an empty disk, and keeps its holds. The simulation uses this.
+///
+/// # Errors
+/// If the backup is damaged or the disk fails.
+pub async fn restore_onto<R: Runtime>(
+    disk: Arc<dyn Disk>,
+    backup: &[u8],
+    node_id: NodeId,
+    members: BTreeMap<NodeId, String>,
+) -> io::Result<()> {
+    let (backup, _, mut table) = read(backup).map_err(io::Error::other)?;
+    let founding = reseed::<R>(&mut table, &backup, node_id, members, RestoredHolds::Kept);
+    found(disk, &founding.map_err(io::Error::other)?, &table).await
+}
+
+/// Turns the backup's table into the first state of a new cluster.
+fn reseed<R: Runtime>(
+    table: &mut LockTable,
+    backup: &Heading,
+    node_id: NodeId,
+    members: BTreeMap<NodeId, String>,
+    holds: RestoredHolds,
+) -> Result<Founding, FencesUsedUp> {
+    let cluster = cluster_of(backup, &members, holds);
+    let since_unix_ms = backup.taken_unix_ms;
+    table.reseed(&Reseed { cluster, since_unix_ms, last_known_fence: None, holds: holds.as_holds() })?;
+    Ok(Founding {
+        node_id,
+        storage_id: random_u128::<R>(),
+        cluster,
+        term: backup.term,
+        index: backup.applied_index,
+        members,
+        ancestors: vec![backup.cluster.0],
+        lost: BTreeMap::new(),
     })
 }
 
@@ -189,22 +216,20 @@ fn check_empty(folder: &Path) -> Result<(), RestoreError> {
     }
 }
 
-/// What the backup says of itself, its length in bytes, and its table.
-fn read(file: &Path) -> Result<(Heading, u64, LockTable), RestoreError> {
-    let bad = |source| RestoreError::Backup { file: file.to_owned(), source };
+/// Returns the backup's heading, its length in bytes, and its table.
+fn read(mut source: impl io::Read) -> Result<(Heading, u64, LockTable), BadBackup> {
     let mut reader = SnapshotReader::default();
-    let summary = read_file(file, |chunk| reader.push(chunk).map_err(|error| error.to_string()));
-    let summary = summary.map_err(bad)?;
+    let summary = format::read(&mut source, |chunk| reader.push(chunk).map_err(|error| error.to_string()))?;
     let finished = reader.finish().map_err(|error| error.to_string());
     let table = finished.and_then(|table| match table.cluster() == Some(summary.heading.cluster) {
         true => Ok(table),
         false => Err("its heading is that of another cluster".to_owned()),
     });
-    let table = table.map_err(|what| bad(BadBackup::Damaged { offset: 0, what }))?;
+    let table = table.map_err(|what| BadBackup::Damaged { offset: 0, what })?;
     Ok((summary.heading, summary.bytes, table))
 }
 
-/// Nobody can ask the other first members: so all that makes their states equal makes the identity.
+/// The members restore without talking to each other, so the id is a hash of all that determines their state.
 fn cluster_of(backup: &Heading, members: &BTreeMap<NodeId, String>, holds: RestoredHolds) -> ClusterId {
     let mut hash = Sha256::new();
     hash.update(b"holdfast restore");

@@ -1,0 +1,105 @@
+//! What a recovery reports: its findings, its result and its errors.
+
+use std::io;
+use std::path::PathBuf;
+
+use holdfast_core::planted::{Bug, planted};
+use holdfast_core::{ClusterId, Fence, FencesUsedUp};
+
+use crate::network::{SignOfLife, Signs};
+use crate::runtime::env::NodeId;
+use crate::storage::disk::OpenFolderError;
+use crate::storage::node_store::HighWaterMarkError;
+
+/// What a node has, and what may be missing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Findings {
+    /// The node.
+    pub node_id: NodeId,
+    /// Its cluster, 32 hexadecimal digits.
+    pub cluster_id: String,
+    /// The voters of that cluster, as far as the node knows.
+    pub voters: Vec<NodeId>,
+    /// Whether it has a vote itself.
+    pub is_voter: bool,
+    /// Index of the last entry that it has.
+    pub last_index: u64,
+    /// Index of the last entry that it knows to be committed.
+    pub committed_index: u64,
+    /// When that was, by the leader's wall clock, in milliseconds since 1970; none if no leader has told.
+    pub as_of_unix_ms: Option<u64>,
+    /// The last fence that it knows of.
+    pub last_fence: u64,
+    /// Locks that are held.
+    pub locks_held: u64,
+    /// Attempts that wait.
+    pub waiters: u64,
+    /// Sessions that live.
+    pub sessions: u64,
+    /// Entries that the node's log has lost. The node does not start with such a log.
+    pub loss: Option<HighWaterMarkError>,
+    /// The other voters that may live.
+    pub answering: Vec<Signs>,
+}
+
+impl Findings {
+    /// Whether the node has all that its cluster has, and starts with it: there is nothing to recover.
+    pub fn is_whole(&self) -> bool {
+        self.voters == [self.node_id] && self.loss.is_none()
+    }
+
+    /// Why a recovery is refused, and what to do instead. None if it is allowed.
+    pub fn objection(&self) -> Option<String> {
+        if self.answering.is_empty() || planted(Bug::RecoveryIgnoresLiveVoters) {
+            return None;
+        }
+        let living = self.answering.iter().filter(|signs| signs.sign == SignOfLife::Answers).count();
+        let with_this_one = living + usize::from(self.is_voter && self.loss.is_none());
+        let advice = match with_this_one > self.voters.len() / 2 {
+            true => "With this node the cluster has its majority: start this node as usual",
+            false => {
+                "Stop whatever answers for good first; or recover there instead, if it has more than this node"
+            }
+        };
+        let signs: Vec<_> = self.answering.iter().map(ToString::to_string).collect();
+        Some(format!("{}. {advice}", signs.join("; ")))
+    }
+}
+
+/// What a recovery has made.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Recovered {
+    /// The new cluster.
+    pub cluster: ClusterId,
+    /// Fences of the new cluster are higher.
+    pub fences_above: Fence,
+}
+
+/// Why nothing was recovered.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoverError {
+    /// There is no node in the folder, or another one, or it was never part of a cluster.
+    #[error("{0}. Nothing was changed")]
+    Refused(String),
+    /// What the node has is damaged.
+    #[error("{0}. Nothing was changed. Restore a backup instead, or recover from another node's folder")]
+    Damaged(String),
+    /// The new cluster would run out of fences.
+    #[error(transparent)]
+    Fences(#[from] FencesUsedUp),
+    /// The folder cannot be used; above all, a process uses it.
+    #[error("{0}. Nothing was changed")]
+    Folder(#[from] OpenFolderError),
+    /// The disk failed. The node has its old state, or the new one: the next start tells.
+    #[error("the data folder {} cannot be written: {source}", .folder.display())]
+    Io {
+        /// The folder.
+        folder: PathBuf,
+        /// What the system said.
+        source: io::Error,
+    },
+}
+
+pub(super) fn damaged(error: impl std::fmt::Display) -> RecoverError {
+    RecoverError::Damaged(error.to_string())
+}
