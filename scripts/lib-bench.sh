@@ -16,12 +16,8 @@ fail() {
 # Sets WORK, which goes with the script, and HOLDFAST_BIN.
 prepare() {
   say 'building'
-  cargo build --quiet --release --locked -p bench-peers
-  if [[ -z ${HOLDFAST_BIN:-} ]]; then
-    cargo build --quiet --release --locked -p holdfast
-    HOLDFAST_BIN=$BUILT/holdfast
-  fi
-  HOLDFAST_BIN=$(realpath "$HOLDFAST_BIN")
+  cargo build --quiet --release --locked -p bench-peers -p holdfast
+  HOLDFAST_BIN=$(realpath "${HOLDFAST_BIN:-$BUILT/holdfast}")
   WORK=$(mktemp -d "$(realpath "$BUILT")/bench.XXXXXX")
   trap 'rm -rf --one-file-system "$WORK"' EXIT
   PEER_FILES=$WORK/packages
@@ -29,29 +25,35 @@ prepare() {
   ulimit -n "$(ulimit -Hn)"
 }
 
-# Unpacks Debian packages, and what they need and this machine lacks, to PEER_FILES.
-fetch_packages() {
-  mkdir -p "$PEER_FILES" "$WORK/archives/partial"
-  (($# > 0)) || return 0
-  say "fetching $*"
-  # Its own user need not reach this folder.
-  apt-get --quiet=2 --yes --no-install-recommends --download-only --reinstall \
-    --option APT::Sandbox::User=root --option "Dir::Cache::archives=$WORK/archives" install "$@" >&2 ||
-    fail "apt-get cannot fetch $*: is its list up to date?"
-  local archive
-  for archive in "$WORK"/archives/*.deb; do dpkg-deb --extract "$archive" "$PEER_FILES"; done
-  local package
-  for package in "$@"; do
-    VERSIONS+=("$package=$(apt-cache show --no-all-versions "$package" | sed -n 's/^Version: //p')")
-  done
-  # For what the programs are linked with.
-  LD_LIBRARY_PATH=$PEER_FILES/usr/lib/$(uname -m)-linux-gnu
-  export LD_LIBRARY_PATH
+# Runs apt-get on the packages of Debian 13, with lists of this run's own. The machine's packages are not touched.
+debian_13() {
+  apt-get --quiet=2 --option APT::Sandbox::User=root --option "Dir::Etc::SourceList=$WORK/apt/sources.list" \
+    --option Dir::Etc::SourceParts=- --option "Dir::State::Lists=$WORK/apt/lists" --option Dir::State::status=/dev/null \
+    --option "Dir::Cache=$WORK/apt" "$@" >&2
+}
+
+# Unpacks a PACKAGE of Debian 13 with its dependencies to PEER_FILES, and records its version as NAME.
+fetch_from_debian() {
+  local name=$1 package=$2 archive
+  say "fetching $package"
+  mkdir -p "$PEER_FILES" "$WORK"/apt/{lists,archives}/partial
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${DEBIAN_MIRROR:-http://deb.debian.org/debian} trixie main" \
+    >"$WORK/apt/sources.list"
+  debian_13 update
+  debian_13 --yes --no-install-recommends --download-only install "$package" || fail "apt-get cannot fetch $package"
+  VERSIONS+=("$name=$(dpkg-deb --field "$WORK/apt/archives/${package}_"*.deb Version)")
+  for archive in "$WORK"/apt/archives/*.deb; do dpkg-deb --extract "$archive" "$PEER_FILES"; done
+}
+
+# Installs the newest Redis of conda-forge in WORK, and records its version.
+fetch_redis() {
+  say 'fetching redis-server'
+  command -v micromamba >/dev/null || fail 'Redis comes from conda-forge: install micromamba'
+  micromamba create --yes --quiet --prefix "$WORK/redis" --channel conda-forge redis-server >&2
+  VERSIONS+=("Redis=$("$WORK/redis/bin/redis-server" --version | sed 's/.* v=\([^ ]*\).*/\1/')")
 }
 
 generator() { "$BUILT/bench-peers" "$@"; }
-
-program() { printf '%s/usr/bin/%s' "$PEER_FILES" "$1"; }
 
 # Prints what the numbers depend on, and sets ABOUT to options that say the same.
 describe() {

@@ -36,7 +36,7 @@ pub(crate) async fn run(args: &RunArgs) -> Result<Record, ContestError> {
         systems.reverse();
         save(args, &record)?;
     }
-    for system in [System::Holdfast, System::Etcd, System::Zookeeper] {
+    for system in [System::Holdfast, System::HoldfastTls, System::Etcd, System::Zookeeper] {
         let rounds =
             if system == System::Holdfast { args.failover_rounds } else { args.peer_failover_rounds };
         if rounds > 0 && is_asked_for(args, system) {
@@ -52,7 +52,8 @@ fn save(args: &RunArgs, record: &Record) -> std::io::Result<()> {
 }
 
 fn is_asked_for(args: &RunArgs, system: System) -> bool {
-    args.peers.is_empty() || args.peers.contains(&system)
+    let has_program = system != System::Baseline || args.programs.baseline.is_some();
+    has_program && (args.peers.is_empty() || args.peers.contains(&system))
 }
 
 /// Each contestant under each load that it takes part in, without results as yet.

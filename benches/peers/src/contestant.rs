@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use holdfast_bench::holdfast::Holdfast;
 use holdfast_bench::{MeasureError, Measurement, Placement, Plan, Target, TargetError, Workload, measure};
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +16,9 @@ use crate::zookeeper::{Ensemble, ZookeeperNode, ZookeeperRecipe};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Contestant {
+    Baseline,
     Holdfast,
+    HoldfastTls,
     EtcdTransactions,
     EtcdLockApi,
     ZookeeperNode,
@@ -46,8 +47,10 @@ pub(crate) enum ContestError {
 }
 
 impl Contestant {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 13] = [
+        Self::Baseline,
         Self::Holdfast,
+        Self::HoldfastTls,
         Self::EtcdTransactions,
         Self::EtcdLockApi,
         Self::ZookeeperNode,
@@ -63,6 +66,8 @@ impl Contestant {
     pub(crate) fn system(self) -> System {
         match self {
             Self::Holdfast => System::Holdfast,
+            Self::HoldfastTls => System::HoldfastTls,
+            Self::Baseline => System::Baseline,
             Self::EtcdTransactions | Self::EtcdLockApi => System::Etcd,
             Self::ZookeeperNode | Self::ZookeeperRecipe => System::Zookeeper,
             Self::Redis => System::Redis,
@@ -80,13 +85,15 @@ impl Contestant {
             return self == Self::Holdfast;
         }
         match (self, load.workload) {
-            (Self::Holdfast | Self::EtcdTransactions | Self::Redis, _) => true,
+            (
+                Self::Holdfast | Self::HoldfastTls | Self::Baseline | Self::EtcdTransactions | Self::Redis,
+                _,
+            ) => true,
             // Keeping a lease alive and reading a key are the same calls in both ways of using etcd.
             (Self::EtcdLockApi, workload) => !matches!(workload, Workload::Renew | Workload::Reads),
-            // Sessions are renewed by the library, in its own time.
-            (Self::ZookeeperNode | Self::ZookeeperRecipe, workload) => {
-                !matches!(workload, Workload::Renew | Workload::Mix)
-            }
+            (Self::ZookeeperNode, workload) => workload != Workload::Mix,
+            // A renewal is the same call in both ways of using ZooKeeper.
+            (Self::ZookeeperRecipe, workload) => !matches!(workload, Workload::Renew | Workload::Mix),
             (Self::Redlock | Self::OneNode | Self::TwoNodes, workload) => {
                 !matches!(workload, Workload::Reads | Workload::Mix)
             }
@@ -102,7 +109,9 @@ impl Contestant {
     ) -> Result<Measurement, ContestError> {
         let urls = &running.urls;
         match self {
-            Self::Holdfast => run(running, plan, Holdfast::open(urls, placement).await?).await,
+            Self::Holdfast | Self::HoldfastTls | Self::Baseline => {
+                run(running, plan, running.holdfast(placement).await?).await
+            }
             Self::EtcdTransactions => {
                 run(running, plan, EtcdTransactions(Members::open(urls, placement).await?)).await
             }
@@ -117,7 +126,7 @@ impl Contestant {
             Self::Redlock => run(running, plan, Redlock(urls.clone())).await,
             // They have no cluster that could be asked who leads.
             Self::OneNode | Self::TwoNodes | Self::Echo => {
-                run(running, plan, Holdfast::open(urls, Placement::All).await?).await
+                run(running, plan, running.holdfast(Placement::All).await?).await
             }
             Self::Disk => Ok(measure_disk(running.data(), &plan)?),
         }
@@ -133,8 +142,13 @@ pub(crate) async fn until_ready(running: &Running) -> Result<(), ContestError> {
     let (system, urls) = (running.system, &running.urls);
     let all = Placement::All;
     match system {
-        System::Holdfast | System::OneNode | System::TwoNodes | System::Echo => {
-            ready(system, &Holdfast::open(urls, all).await?, urls.len()).await?;
+        System::Holdfast
+        | System::HoldfastTls
+        | System::Baseline
+        | System::OneNode
+        | System::TwoNodes
+        | System::Echo => {
+            ready(system, &running.holdfast(all).await?, urls.len()).await?;
         }
         System::Etcd => ready(system, &EtcdTransactions(Members::open(urls, all).await?), urls.len()).await?,
         System::Zookeeper => {
@@ -151,6 +165,8 @@ impl fmt::Display for Contestant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Holdfast => "Holdfast",
+            Self::HoldfastTls => "Holdfast with TLS",
+            Self::Baseline => "Holdfast, baseline",
             Self::EtcdTransactions => "etcd, transactions",
             Self::EtcdLockApi => "etcd, lock API",
             Self::ZookeeperNode => "ZooKeeper, bare node",

@@ -80,12 +80,14 @@ pub(crate) async fn run(
     let mut running = Running::start(system, programs, folder)?;
     until_ready(&running).await?;
     let mut failovers = Fault::ALL.map(|fault| Failover::new(system, fault));
+    let credentials = running.credentials();
+    let open_holdfast = async |urls: &[String]| Holdfast::open_with(urls, Placement::All, &credentials).await;
     for round in 1..=rounds {
         for failover in &mut failovers {
             match system {
                 System::Etcd => failover.round(&mut running, open_etcd).await?,
                 System::Zookeeper => failover.round(&mut running, open_zookeeper).await?,
-                _ => failover.round(&mut running, open_holdfast).await?,
+                _ => failover.round(&mut running, &open_holdfast).await?,
             }
             let gap_ms = failover.without_grants_ms.last().copied().unwrap_or_default();
             let (title, fault) = (system.title(), failover.fault);
@@ -93,10 +95,6 @@ pub(crate) async fn run(
         }
     }
     Ok(failovers.into())
-}
-
-async fn open_holdfast(urls: &[String]) -> Result<Holdfast, TargetError> {
-    Holdfast::open(urls, Placement::All).await
 }
 
 async fn open_etcd(urls: &[String]) -> Result<EtcdTransactions, TargetError> {
@@ -113,7 +111,7 @@ async fn leader(running: &Running) -> Result<usize, TargetError> {
         let leads = match running.system {
             System::Etcd => etcd::leads(url).await?,
             System::Zookeeper => zookeeper::leads(url).await?,
-            _ => holdfast::leads(url).await?,
+            _ => holdfast::leads(url, &running.credentials()).await?,
         };
         if leads {
             return Ok(at);

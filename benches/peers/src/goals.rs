@@ -5,7 +5,8 @@ mod failover;
 use holdfast_bench::{Measurement, Placement, Workload, median};
 
 use crate::contestant::Contestant::{
-    self, Disk, EtcdLockApi, EtcdTransactions, Holdfast, OneNode, Redlock, ZookeeperNode, ZookeeperRecipe,
+    self, Baseline, EtcdLockApi, EtcdTransactions, Holdfast, HoldfastTls, OneNode, Redlock, ZookeeperNode,
+    ZookeeperRecipe,
 };
 use crate::load::Load;
 use crate::outcome::{Bound, Outcome};
@@ -72,7 +73,8 @@ const ZOOKEEPER_NODE: (&str, &[Contestant]) = ("ZooKeeper's bare node's", &[Zook
 const ZOOKEEPER: (&str, &[Contestant]) = ("ZooKeeper's", &[ZookeeperNode, ZookeeperRecipe]);
 const REDLOCK: (&str, &[Contestant]) = ("Redlock's", &[Redlock]);
 const ONE_NODE: (&str, &[Contestant]) = ("the one-node limit's", &[OneNode]);
-const DISK: (&str, &[Contestant]) = ("a bare sync's", &[Disk]);
+const TLS: (&str, &[Contestant]) = ("its own with TLS", &[HoldfastTls]);
+const BASELINE: (&str, &[Contestant]) = ("the baseline's", &[Baseline]);
 
 /// The same number under the same load.
 const fn against(
@@ -100,24 +102,28 @@ fn all() -> Vec<Goal> {
     use Number::{CallsOfPairs, P50, P99, Rate, Unfairness};
     use Workload::{Hot, Pairs, Reads, Renew, Single};
     let (pairs_64, pairs_256, hot) = (leader(Pairs, 64), leader(Pairs, 256), leader(Hot, 64));
+    let (single, renew) = (leader(Single, 1), leader(Renew, 64));
     vec![
-        against(pairs_64, Rate, ETCD, AtLeast(3.5)),
-        against(pairs_256, Rate, ETCD, AtLeast(3.5)),
-        against(pairs_64, Rate, ZOOKEEPER_NODE, AtLeast(1.5)),
-        against(pairs_256, Rate, ZOOKEEPER_NODE, AtLeast(1.5)),
-        against(pairs_256, Rate, REDLOCK, AtLeast(1.0)),
-        against(pairs_64, Rate, ONE_NODE, AtLeast(0.5)),
-        against(pairs_256, Rate, ONE_NODE, AtLeast(0.5)),
-        against(pairs_64, P99, ETCD, AtMost(0.4)),
-        against(pairs_64, P99, ZOOKEEPER_NODE, AtMost(0.7)),
-        against(pairs_64, P99, REDLOCK, AtMost(1.5)),
-        against(hot, Rate, ETCD, AtLeast(4.5)),
+        against(pairs_64, Rate, ETCD, AtLeast(4.0)),
+        against(pairs_64, Rate, ZOOKEEPER_NODE, AtLeast(3.0)),
+        against(pairs_64, Rate, REDLOCK, AtLeast(1.2)),
+        against(pairs_64, Rate, ONE_NODE, AtLeast(0.6)),
+        against(pairs_256, Rate, ETCD, AtLeast(5.0)),
+        against(pairs_256, Rate, REDLOCK, AtLeast(1.5)),
+        against(pairs_64, P99, ETCD, AtMost(0.3)),
+        against(pairs_64, P99, REDLOCK, AtMost(1.0)),
+        against(single, P50, ETCD, AtMost(0.4)),
+        against(single, P50, ONE_NODE, AtMost(1.7)),
+        against(hot, Rate, ETCD, AtLeast(5.0)),
         against(hot, Rate, ZOOKEEPER, AtLeast(2.5)),
-        against(hot, Rate, ONE_NODE, AtLeast(0.6)),
+        against(hot, Rate, ONE_NODE, AtLeast(0.65)),
         Goal { load: hot, number: Unfairness, rival: None, bound: AtMost(1.1) },
-        against(leader(Renew, 256), Rate, ETCD, AtLeast(1.0)),
-        against(leader(Single, 1), P50, ETCD, AtMost(0.7)),
-        against(leader(Single, 1), P50, DISK, AtMost(2.5)),
+        against(renew, Rate, ETCD, AtLeast(1.3)),
+        against(renew, Rate, ZOOKEEPER, AtLeast(0.8)),
+        against(pairs_64, Rate, TLS, AtMost(1.17)),
+        against(pairs_64, Rate, BASELINE, AtLeast(0.97)),
+        against(hot, Rate, BASELINE, AtLeast(0.97)),
+        against(renew, Rate, BASELINE, AtLeast(0.97)),
         against_itself(
             follower(Reads, 64),
             Rate,
@@ -217,7 +223,7 @@ mod tests {
         // 800 / 200, 4,000 / 1,000, 400 / 200.
         assert_eq!(
             shown(lines)[0],
-            "reached  pairs:64, pairs a second: 4.00 x etcd's (at least 3.5 is the goal)"
+            "reached  pairs:64, pairs a second: 4.00 x etcd's (at least 4 is the goal)"
         );
     }
 
@@ -229,7 +235,7 @@ mod tests {
             line(EtcdTransactions, load, &[1], 1_000),
             line(EtcdLockApi, load, &[1], 2_000),
         ];
-        assert_eq!(shown(lines), ["MISSED   single:1, p50: 0.90 x etcd's (at most 0.7 is the goal)"]);
+        assert_eq!(shown(lines), ["MISSED   single:1, p50: 0.90 x etcd's (at most 0.4 is the goal)"]);
     }
 
     #[test]

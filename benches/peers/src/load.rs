@@ -14,7 +14,7 @@ pub(crate) struct Load {
 }
 
 /// What the goals and the picture need.
-pub(crate) const ALL: &str = "single,pairs:16,pairs:64,pairs:256,hot:64,renew:256,single:1:follower,pairs:64:follower,\
+pub(crate) const ALL: &str = "single,pairs:16,pairs:64,pairs:256,hot:64,renew:64,single:1:follower,pairs:64:follower,\
                               reads:64:follower";
 const CLIENTS: usize = 64;
 

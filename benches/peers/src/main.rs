@@ -18,6 +18,7 @@ mod record;
 mod redis;
 mod scale;
 mod stand;
+mod versions;
 mod zookeeper;
 
 use std::error::Error;
@@ -50,11 +51,11 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         Command::Run(args) => generator().block_on(unless_interrupted(compare(args))),
         Command::Scale(args) => generator().block_on(unless_interrupted(scale(args))),
         Command::Tables(args) => {
-            print(&markdown::render(&Record::read(&args.file)?));
+            print(&markdown::render(&versions::publishable(Record::read(&args.file)?)?));
             Ok(())
         }
         Command::Picture(args) => {
-            let picture = picture::draw(&Record::read(&args.file)?);
+            let picture = picture::draw(&versions::publishable(Record::read(&args.file)?)?);
             print(&picture.ok_or("nobody was measured with pairs in this run")?);
             Ok(())
         }

@@ -152,6 +152,8 @@ fn look(contestant: Contestant) -> (&'static str, &'static str) {
     const DASHES: &str = " stroke-dasharray=\"5 5\"";
     match contestant {
         Contestant::Holdfast => ("#d55e00", " style=\"stroke-width:4\""),
+        Contestant::HoldfastTls => ("#d55e00", ""),
+        Contestant::Baseline => ("#e6a57e", ""),
         Contestant::EtcdTransactions => ("#0072b2", ""),
         Contestant::EtcdLockApi => ("#56b4e9", ""),
         Contestant::ZookeeperNode => ("#009e73", ""),

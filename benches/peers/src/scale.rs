@@ -1,5 +1,6 @@
 //! Goals that concern Holdfast alone: many locks, many waiters, many leases that end at once.
 
+mod connections;
 mod disk;
 mod expiry;
 mod held;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use holdfast_bench::holdfast::Holdfast;
 use holdfast_bench::memory::{MemoryPlan, MemoryReport, fill};
+use holdfast_bench::process::resident;
 use holdfast_bench::{Placement, TargetError};
 
 pub(crate) use self::waiters::{WaitArgs, wait};
@@ -38,6 +40,12 @@ pub(crate) enum Task {
     Expiry,
     /// 50,000 waiting clients of 1,000 locks: their memory, and the CPU time of waiting
     Waiters,
+    /// The same with TLS
+    WaitersTls,
+    /// 10,000 clients that connect to one node, as after the death of theirs: how fast, and their memory when idle
+    Connections,
+    /// The same with TLS
+    ConnectionsTls,
     /// Restart of a node with 1,000,000 held locks
     Restart,
     /// Size of the data folders during 10,000,000 operations on 1,000 locks
@@ -59,14 +67,17 @@ pub(crate) async fn run(
     folder: &Path,
     divisor: usize,
 ) -> Result<Vec<Outcome>, ScaleError> {
-    let running = Running::start(System::Holdfast, programs, folder)?;
+    let has_tls = matches!(task, Task::WaitersTls | Task::ConnectionsTls);
+    let running =
+        Running::start(if has_tls { System::HoldfastTls } else { System::Holdfast }, programs, folder)?;
     until_ready(&running).await?;
     let mut stage = Stage { running, divisor };
     match task {
         Task::Memory => memory::run(&stage).await,
         Task::Held => held::run(&mut stage).await,
         Task::Expiry => expiry::run(&stage).await,
-        Task::Waiters => waiters::run(&stage).await,
+        Task::Connections | Task::ConnectionsTls => connections::run(&stage).await,
+        Task::Waiters | Task::WaitersTls => waiters::run(&stage).await,
         Task::Restart => restart::run(&mut stage).await,
         Task::Disk => disk::run(&stage).await,
     }
@@ -79,7 +90,17 @@ impl Stage {
     }
 
     async fn target(&self, placement: Placement) -> Result<Arc<Holdfast>, TargetError> {
-        Holdfast::open(&self.running.urls, placement).await.map(Arc::new)
+        self.running.holdfast(placement).await.map(Arc::new)
+    }
+
+    /// The end of an outcome's description.
+    fn with_tls(&self) -> &'static str {
+        if self.running.system == System::HoldfastTls { " with TLS" } else { "" }
+    }
+
+    /// Resident memory of all nodes, in bytes.
+    fn resident(&self) -> Result<u64, ScaleError> {
+        Ok(self.running.pids().into_iter().map(resident).sum::<Result<u64, _>>()?)
     }
 
     /// Fills the cluster with locks that stay held.

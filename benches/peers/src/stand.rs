@@ -4,10 +4,12 @@ mod launch;
 mod process;
 mod programs;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use holdfast_bench::{LockClient, Settings, Target, TargetError};
+use holdfast_bench::holdfast::Holdfast;
+use holdfast_bench::{LockClient, Placement, Settings, Target, TargetError};
+use holdfast_client::{Certificates, Credentials};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -27,6 +29,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) enum System {
     /// Three nodes
     Holdfast,
+    /// Three nodes with TLS on both ports, and clients with certificates
+    HoldfastTls,
+    /// Three nodes of the program that --baseline names
+    Baseline,
     /// Three members
     Etcd,
     /// Three servers
@@ -49,6 +55,8 @@ impl System {
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Holdfast => "Holdfast",
+            Self::HoldfastTls => "Holdfast with TLS",
+            Self::Baseline => "the baseline",
             Self::Etcd => "etcd",
             Self::Zookeeper => "ZooKeeper",
             Self::Redis => "Redis",
@@ -101,9 +109,30 @@ impl Running {
         self.data.path()
     }
 
+    /// The clients' certificate folder, if the system uses TLS.
+    pub(crate) fn client_certs(&self) -> Option<PathBuf> {
+        (self.system == System::HoldfastTls).then(|| self.data().join(launch::CLIENT))
+    }
+
+    pub(crate) fn credentials(&self) -> Credentials {
+        credentials(self.client_certs().as_deref())
+    }
+
+    /// A client of some nodes of a system that has Holdfast's API.
+    pub(crate) async fn holdfast(&self, placement: Placement) -> Result<Holdfast, TargetError> {
+        Holdfast::open_with(&self.urls, placement, &self.credentials()).await
+    }
+
     pub(crate) fn pids(&self) -> Vec<u32> {
         self.processes.iter().filter_map(Process::pid).collect()
     }
+}
+
+pub(crate) fn credentials(certs: Option<&Path>) -> Credentials {
+    let open = |folder| Certificates::open(folder).expect("this run has made the folder");
+    let mut credentials = Credentials::default();
+    credentials.certificates = certs.map(open);
+    credentials
 }
 
 /// Waits until `target` grants a lock to a client of each of its nodes.

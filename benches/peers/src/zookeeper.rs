@@ -59,9 +59,10 @@ fn failed(error: Error) -> TargetError {
     }
 }
 
-/// A session is renewed by its library, not by whoever holds a lock.
-fn renews_itself() -> TargetError {
-    TargetError::Refused("a session renews itself".into())
+/// Every request keeps a session alive. This is the cheapest one that also shows that the lock is still held.
+async fn renew(session: &Client, path: &str) -> Result<(), TargetError> {
+    let stat = session.check_stat(path).await.map_err(failed)?;
+    stat.map(drop).ok_or_else(|| TargetError::Refused("the node is gone".into()))
 }
 
 /// What a server knows after it has caught up with the leader: a read alone may be old.

@@ -84,17 +84,13 @@ async fn follower(endpoints: &[Endpoint]) -> Result<Endpoint, TargetError> {
 }
 
 /// Asks the node with this URL whether it is the leader.
-pub async fn leads(url: &str) -> Result<bool, TargetError> {
-    is_leader(&Endpoint::parse(url, &Credentials::default())?).await
+pub async fn leads(url: &str, credentials: &Credentials) -> Result<bool, TargetError> {
+    is_leader(&Endpoint::parse(url, credentials)?).await
 }
 
 /// The body of a successful `GET` of `path` at the node with this URL.
-pub async fn get(url: &str, path: &str) -> Result<Vec<u8>, TargetError> {
-    Connection::open(&Endpoint::parse(url, &Credentials::default())?)
-        .await?
-        .get(path)
-        .await
-        .map(<[u8]>::to_vec)
+pub async fn get(url: &str, path: &str, credentials: &Credentials) -> Result<Vec<u8>, TargetError> {
+    Connection::open(&Endpoint::parse(url, credentials)?).await?.get(path).await.map(<[u8]>::to_vec)
 }
 
 async fn is_leader(endpoint: &Endpoint) -> Result<bool, TargetError> {

@@ -134,7 +134,7 @@ async fn acquire_until(target: &Arc<Holdfast>, count: usize, end: Instant) -> Re
 async fn until_free(url: &str) -> Result<Duration, ScaleError> {
     let start = Instant::now();
     loop {
-        let page = get(url, &format!("/v1/locks?prefix={PREFIX}&limit=1")).await?;
+        let page = get(url, &format!("/v1/locks?prefix={PREFIX}&limit=1"), &Default::default()).await?;
         let page: serde_json::Value = serde_json::from_slice(&page)?;
         if page["locks"].as_array().ok_or("a list of locks has `locks`")?.is_empty() {
             return Ok(start.elapsed());

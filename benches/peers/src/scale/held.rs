@@ -55,7 +55,7 @@ async fn p99_us(stage: &Stage) -> Result<f64, ScaleError> {
 /// back to what it knows. The others make theirs meanwhile.
 async fn p99_us_with_snapshots(stage: &mut Stage) -> Result<f64, ScaleError> {
     let mut leader = 0;
-    while !leads(&stage.running.urls[leader]).await? {
+    while !leads(&stage.running.urls[leader], &stage.running.credentials()).await? {
         leader += 1;
     }
     let follower = (leader + 1) % stage.running.urls.len();

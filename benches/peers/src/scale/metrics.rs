@@ -5,7 +5,7 @@ use holdfast_bench::holdfast::get;
 
 /// The value of one series, written as it is in the answer, labels included; 0 while there is none.
 pub(super) async fn value(url: &str, series: &str) -> Result<f64, TargetError> {
-    let answer = get(url, "/metrics").await?;
+    let answer = get(url, "/metrics", &Default::default()).await?;
     let value = find(&String::from_utf8_lossy(&answer), series);
     Ok(value.unwrap_or_default())
 }

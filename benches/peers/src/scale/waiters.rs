@@ -3,19 +3,20 @@
 //! Each has a connection of its own, more than one process may have: they are spread over as many processes as there are
 //! nodes.
 
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_bench::holdfast::{Holdfast, get};
-use holdfast_bench::process::{Cpu, resident};
+use holdfast_bench::process::Cpu;
 use holdfast_bench::{LockClient, Placement, Settings, Target, TargetError};
 use tokio::time::Instant;
 
 use super::{SETTLE, ScaleError, Stage};
 use crate::outcome::{Bound, Outcome};
 use crate::say;
-use crate::stand::Process;
+use crate::stand::{Process, Running, credentials};
 
 const LOCKS: usize = 1_000;
 const WAITERS: usize = 50_000;
@@ -36,27 +37,27 @@ pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
         holder.acquire(&format!("{PREFIX}{lock}"), Duration::ZERO).await?;
     }
     tokio::time::sleep(SETTLE).await;
-    let before = weight(stage)?;
+    let before = stage.resident()?;
 
     let nodes = stage.running.urls.len();
     let each = stage.count(WAITERS).div_ceil(nodes);
-    let crowds = stage.running.urls.iter().map(|url| crowd(url, each, locks));
+    let crowds = stage.running.urls.iter().map(|url| crowd(stage, url, each, locks));
     let crowds = crowds.collect::<Result<Vec<_>, _>>()?;
-    until_queued(&stage.running.urls[0], each * nodes).await?;
+    until_queued(&stage.running, each * nodes).await?;
     tokio::time::sleep(SETTLE).await;
-    let grown = weight(stage)?.saturating_sub(before);
+    let grown = stage.resident()?.saturating_sub(before);
 
     let cpu = Cpu::taken(&stage.running.pids())?;
     tokio::time::sleep(IDLE).await;
     let idle_us = Cpu::taken(&stage.running.pids())?.since(cpu).system_us;
     drop(crowds);
-    let of = format!("{} clients that wait for {locks} locks", each * nodes);
+    let of = format!("{} clients that wait for {locks} locks{}", each * nodes, stage.with_tls());
     Ok(vec![
         Outcome {
             what: format!("resident memory of each of {of}, all nodes together"),
             value: grown as f64 / (each * nodes) as f64 / 1_024.0,
             unit: "KiB".into(),
-            bound: Bound::AtMost(8.0),
+            bound: Bound::AtMost(if stage.running.client_certs().is_some() { 24.0 } else { 8.0 }),
         },
         Outcome {
             what: format!("CPU time of all nodes while there is nothing to do for {of}"),
@@ -67,24 +68,27 @@ pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
     ])
 }
 
-/// Of all nodes.
-fn weight(stage: &Stage) -> Result<u64, ScaleError> {
-    Ok(stage.running.pids().into_iter().map(resident).sum::<Result<u64, _>>()?)
-}
-
 /// This program itself, with `wait`.
-fn crowd(url: &str, count: usize, locks: usize) -> Result<Process, ScaleError> {
+fn crowd(stage: &Stage, url: &str, count: usize, locks: usize) -> Result<Process, ScaleError> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["wait", "--url", url, "--count", &count.to_string(), "--locks", &locks.to_string()]);
+    if let Some(certs) = stage.running.client_certs() {
+        command.arg("--certs").arg(certs);
+    }
     command.stdin(Stdio::null());
     Ok(Process::start(command)?)
 }
 
 /// Waits until the queues are as long as that, all together.
-async fn until_queued(url: &str, waiters: usize) -> Result<(), ScaleError> {
+async fn until_queued(running: &Running, waiters: usize) -> Result<(), ScaleError> {
     let deadline = Instant::now() + WAIT / 2;
     loop {
-        let page = get(url, &format!("/v1/locks?prefix={PREFIX}&limit={LOCKS}")).await?;
+        let page = get(
+            &running.urls[0],
+            &format!("/v1/locks?prefix={PREFIX}&limit={LOCKS}"),
+            &running.credentials(),
+        )
+        .await?;
         let page: serde_json::Value = serde_json::from_slice(&page)?;
         let locks = page["locks"].as_array().ok_or("a list of locks has `locks`")?;
         let queued: u64 = locks.iter().filter_map(|lock| lock["queue_length"].as_u64()).sum();
@@ -111,15 +115,21 @@ pub(crate) struct WaitArgs {
     /// How many locks they wait for, in turns
     #[arg(long)]
     locks: usize,
+    /// The clients' certificate folder
+    #[arg(long)]
+    certs: Option<PathBuf>,
 }
 
 /// Waits with many clients, each on a connection of its own, until the process is stopped. They come one after the other,
 /// and ask as soon as they are connected.
 pub(crate) async fn wait(args: &WaitArgs) -> Result<(), TargetError> {
-    let target = Holdfast::open(std::slice::from_ref(&args.url), Placement::All).await?;
+    // A TLS handshake takes longer than a plain client waits for the one before.
+    let every = if args.certs.is_some() { 5 * EVERY } else { EVERY };
+    let credentials = credentials(args.certs.as_deref());
+    let target = Holdfast::open_with(std::slice::from_ref(&args.url), Placement::All, &credentials).await?;
     let target = &target;
     let waits = (0..args.count).map(|number| async move {
-        tokio::time::sleep(EVERY * u32::try_from(number).unwrap_or(u32::MAX)).await;
+        tokio::time::sleep(every * u32::try_from(number).unwrap_or(u32::MAX)).await;
         let mut client = target.connect(settings(number)).await?;
         client.acquire(&format!("{PREFIX}{}", number % args.locks), WAIT).await
     });

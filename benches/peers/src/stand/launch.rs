@@ -3,19 +3,27 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::{Process, Programs, StandError, System};
 
 const NODES: usize = 3;
+/// The name of the clients' certificate, and of its folder.
+pub(super) const CLIENT: &str = "bench";
 
 /// The processes, and where clients find them.
 pub(super) type Launched = (Vec<Process>, Vec<String>);
 
 pub(super) fn all(system: System, programs: &Programs, data: &Path) -> Result<Launched, StandError> {
     match system {
-        System::Holdfast => holdfast(programs, data),
+        System::Holdfast => holdfast(&programs.holdfast, data, None),
+        System::HoldfastTls => {
+            holdfast(&programs.holdfast, data, Some(&issue_certificates(&programs.holdfast, data)?))
+        }
+        System::Baseline => {
+            holdfast(programs.baseline.as_ref().expect("it takes part only if given"), data, None)
+        }
         System::Etcd => etcd(programs, data),
         System::Zookeeper => zookeeper(programs, data),
         System::Redis => redis(programs, data, 1, &["--appendonly", "yes", "--appendfsync", "always"]),
@@ -27,20 +35,37 @@ pub(super) fn all(system: System, programs: &Programs, data: &Path) -> Result<La
     }
 }
 
-fn holdfast(programs: &Programs, data: &Path) -> Result<Launched, StandError> {
+/// Returns the nodes' certificate folder.
+fn issue_certificates(program: &Path, data: &Path) -> Result<PathBuf, StandError> {
+    for args in [&["ca"][..], &["node", "node", "--host", "127.0.0.1"], &["client", CLIENT]] {
+        let output = Command::new(program).arg("certs").args(args).current_dir(data).output();
+        let issued = output.and_then(|output| match output.status.success() {
+            true => Ok(()),
+            false => Err(std::io::Error::other(String::from_utf8_lossy(&output.stderr))),
+        });
+        issued.map_err(StandError::io("issue certificates"))?;
+    }
+    Ok(data.join("node"))
+}
+
+fn holdfast(program: &Path, data: &Path, certs: Option<&Path>) -> Result<Launched, StandError> {
     let (clients, peers) = (free_ports()?, free_ports()?);
     let members: Vec<String> = (1..).zip(peers).map(|(id, port)| format!("{id}=127.0.0.1:{port}")).collect();
     let mut processes = Vec::new();
     for (node, (client, peer)) in clients.iter().zip(peers).enumerate() {
-        let mut command = Command::new(&programs.holdfast);
+        let mut command = Command::new(program);
         command.arg("serve").args(["--node-id", &(node + 1).to_string()]);
         command.args(["--listen", &format!("127.0.0.1:{client}")]);
         command.args(["--peer-listen", &format!("127.0.0.1:{peer}")]);
         command.arg("--data-dir").arg(data.join(node.to_string()));
         command.args(["--initial-cluster", &members.join(","), "--log-level", "warn"]);
+        if let Some(certs) = certs {
+            command.arg("--certs").arg(certs);
+        }
         processes.push(start(command, data, node)?);
     }
-    Ok((processes, clients.map(|port| format!("http://127.0.0.1:{port}")).into()))
+    let scheme = if certs.is_some() { "https" } else { "http" };
+    Ok((processes, clients.map(|port| format!("{scheme}://127.0.0.1:{port}")).into()))
 }
 
 fn etcd(programs: &Programs, data: &Path) -> Result<Launched, StandError> {

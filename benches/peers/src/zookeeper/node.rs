@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
 use zookeeper_client::{Acls, Client, CreateMode, Error};
 
-use super::{Ensemble, failed, read, renews_itself};
+use super::{Ensemble, failed, read, renew};
 
 /// Servers whose clients create and delete a node. Where they wait, all of them watch it.
 #[derive(Clone, Debug)]
@@ -73,7 +73,7 @@ impl LockClient for NodeClient {
     }
 
     async fn renew(&mut self) -> Result<(), TargetError> {
-        Err(renews_itself())
+        renew(&self.session, &self.path).await
     }
 
     async fn read(&mut self) -> Result<(), TargetError> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
 use zookeeper_client::{Acls, Client, CreateMode, LockOptions, LockPrefix};
 
-use super::{Ensemble, failed, read, renews_itself};
+use super::{Ensemble, failed, read};
 
 /// Servers whose clients queue.
 #[derive(Clone, Debug)]
@@ -57,7 +57,7 @@ impl LockClient for RecipeClient {
     }
 
     async fn renew(&mut self) -> Result<(), TargetError> {
-        Err(renews_itself())
+        Err(TargetError::Refused("renewals are measured with the bare node".into()))
     }
 
     async fn read(&mut self) -> Result<(), TargetError> {

@@ -1,0 +1,50 @@
+//! What connections cost: the handshakes of clients whose node has died, and the memory of idle ones.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use holdfast_bench::holdfast::Holdfast;
+use holdfast_bench::{LockClient, Placement, Settings, Target, TargetError};
+use tokio::time::Instant;
+
+use super::{FILLING_CLIENTS, SETTLE, ScaleError, Stage};
+use crate::outcome::{Bound, Outcome};
+
+const CLIENTS: usize = 10_000;
+
+pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
+    let (count, credentials) = (stage.count(CLIENTS), stage.running.credentials());
+    let connect = async |number| {
+        // Each client has a TLS configuration of its own, so none resumes another's session.
+        let node = Holdfast::open_with(&stage.running.urls[..1], Placement::All, &credentials).await?;
+        let settings = Settings { number, owner: "idle".into(), ttl: Duration::from_secs(3_600) };
+        let mut client = node.connect(settings).await?;
+        client.acquire(&format!("idle.{number}"), Duration::ZERO).await?;
+        Ok::<_, TargetError>(client)
+    };
+    let (before, begin) = (stage.resident()?, Instant::now());
+    let clients: Vec<_> =
+        stream::iter(0..count).map(connect).buffer_unordered(FILLING_CLIENTS).try_collect().await?;
+    let seconds = begin.elapsed().as_secs_f64();
+    tokio::time::sleep(SETTLE).await;
+    let grown = stage.resident()?.saturating_sub(before);
+    drop(clients);
+    let of = format!("{count} clients{}", stage.with_tls());
+    Ok(vec![
+        Outcome {
+            what: format!("{of} connect to one node and take a lock each"),
+            value: seconds,
+            unit: "s".into(),
+            // A lease of the default 30 s is renewed after 10 s, so 20 s are left.
+            bound: Bound::AtMost(20.0),
+        },
+        Outcome {
+            what: format!(
+                "resident memory of each of {of} that hold a lock and are idle, all nodes together"
+            ),
+            value: grown as f64 / count as f64 / 1_024.0,
+            unit: "KiB".into(),
+            bound: Bound::AtMost(32.0),
+        },
+    ])
+}
