@@ -118,7 +118,7 @@ pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCal
         answers.push(match reply {
             Ok(reply) => match reply.await.map(|reply| (reply.outcome, reply.is_repeated)) {
                 // Whether a first try has done it, the node that asks has to know: it asks again.
-                Ok((Ok(outcome), true)) if outcome.as_ref().is_ok_and(Answer::is_of_repetition) => {
+                Ok((Ok(outcome), true)) if outcome.as_ref().is_ok_and(depends_on_repetition) => {
                     Forwarded::Unknown
                 }
                 Ok((Ok(outcome), _)) => reply_within(&mut left, outcome),
@@ -146,6 +146,11 @@ fn reply_within(left: &mut usize, outcome: Outcome) -> Forwarded {
         }
         None => Forwarded::Unknown,
     }
+}
+
+/// Whether the caller handles this answer differently if the command was proposed more than once.
+fn depends_on_repetition(answer: &Answer) -> bool {
+    answer.is_of_repetition() || matches!(answer, Answer::Queued { .. })
 }
 
 #[cfg(test)]

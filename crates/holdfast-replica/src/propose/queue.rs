@@ -179,8 +179,8 @@ impl<R: Runtime> Proposals<R> {
     }
 
     /// The same for an operation whose caller will have to wait in a queue, and which may therefore wait here a little.
-    pub(crate) async fn propose_lingering(&self, op: &Op, timeout: Duration) -> Result<Outcome, Unanswered> {
-        self.propose_with(op, timeout, Mode::Linger).await?.outcome
+    pub(crate) async fn propose_lingering(&self, op: &Op, timeout: Duration) -> Result<Reply<R>, Unanswered> {
+        self.propose_with(op, timeout, Mode::Linger).await
     }
 
     /// The same, and whether it took several tries.

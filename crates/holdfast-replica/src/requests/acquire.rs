@@ -16,6 +16,7 @@ use openraft_rt::{Instant as _, Select2};
 use crate::apply::waiters::{Notice, Notices};
 use crate::network::messages::{ClaimCall, ClaimReply};
 use crate::propose::error::{CallFailure, Unanswered};
+use crate::propose::queue::Reply;
 use crate::raft::listener::Position;
 use crate::requests::calls::{Acquired, Attempt, ManyAttempt};
 use crate::requests::components::Components;
@@ -108,6 +109,12 @@ impl<R: Runtime> Call<R> {
         let waits = wait.ms() > 0;
         let notices = waits.then(|| inner.effects.waiters.register(key, lock.clone(), call));
         (Self { inner, lock, key, origin, is_registered: waits, is_armed: true }, notices)
+    }
+
+    /// Whether the attempt, which had left the queue, was queued again by a repeated proposal.
+    fn has_returned(&self) -> bool {
+        let standing = self.inner.consensus.machine.read(|state| state.table.standing(&self.lock, &self.key));
+        matches!(standing, Standing::Queued | Standing::Held(_))
     }
 
     /// Whether others wait for the lock already, as far as this node knows.
@@ -279,10 +286,10 @@ async fn propose_and_wait<R: Runtime>(
     op: &Op,
     notices: Option<Notices>,
 ) -> Result<Acquired<Answer>, CallFailure> {
-    let outcome = match notices.is_some() && call.will_queue_up() {
+    let Reply { outcome, is_repeated, .. } = match notices.is_some() && call.will_queue_up() {
         true => call.inner.proposals.propose_lingering(op, CALL_TIMEOUT).await,
-        false => call.inner.proposals.propose(op, CALL_TIMEOUT).await,
-    };
+        false => call.inner.proposals.propose_for_reply(op, CALL_TIMEOUT).await,
+    }?;
     match (outcome??, notices) {
         (answer @ (Answer::Granted(_) | Answer::GrantedMany(_)), notices) => {
             if notices.is_some() {
@@ -290,7 +297,14 @@ async fn propose_and_wait<R: Runtime>(
             }
             Ok(Acquired::Granted(answer))
         }
-        (Answer::Queued { .. }, Some(notices)) => wait_in_queue(call, notices).await,
+        (Answer::Queued { .. }, Some(notices)) => {
+            if is_repeated {
+                // The wait of an earlier try may have ended. This node must apply the last try to know that it goes on.
+                let is_current = Box::pin(call.inner.read_now()).await;
+                is_current.map_err(|_| Unanswered::UnknownOutcome("this node has lost its leader".into()))?;
+            }
+            wait_in_queue(call, notices, is_repeated).await
+        }
         (answer, _) => unreachable!("an acquire is not answered with {answer:?}"),
     }
 }
@@ -298,10 +312,15 @@ async fn propose_and_wait<R: Runtime>(
 async fn wait_in_queue<R: Runtime>(
     call: &Call<R>,
     mut notices: Notices,
+    is_repeated: bool,
 ) -> Result<Acquired<Answer>, CallFailure> {
     let mut notice = next_notice::<R>(&mut notices).await;
     loop {
-        notice = match on_notice(*notice.ok_or(Unanswered::Closing)?) {
+        let step = match *notice.ok_or(Unanswered::Closing)? {
+            Notice::Left(_) if is_repeated && call.has_returned() => Step::Waiting,
+            notice => on_notice(notice),
+        };
+        notice = match step {
             Step::Over(acquired) => return Ok(acquired),
             Step::Waiting => next_notice::<R>(&mut notices).await,
             Step::LimitChanged => {
