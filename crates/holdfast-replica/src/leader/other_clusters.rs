@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use holdfast_core::planted::{Bug, planted};
 use openraft_rt::Instant as _;
 
 use crate::apply::effects::Effects;
@@ -88,7 +89,7 @@ impl<R: Runtime> OtherClusters<R> {
     pub(crate) fn reasons(&self) -> Vec<String> {
         let now = R::Instant::now();
         let mut seen = self.seen.lock().expect("no code panics while it holds this");
-        seen.retain(|_, seen| seen.at + FORGOTTEN_AFTER > now);
+        seen.retain(|_, seen| seen.at + FORGOTTEN_AFTER > now && !planted(Bug::OtherClusterUnreported));
         seen.iter().map(|(node, seen)| seen.relation.describe(*node, seen.cluster)).collect()
     }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use holdfast_core::ClusterVersion;
+use holdfast_core::planted::{Bug, planted};
 use holdfast_tls::NodeTls;
 use tokio::sync::broadcast;
 
@@ -76,7 +77,7 @@ impl Peering {
         theirs: &Hello,
         lane: PeerLane,
     ) -> Result<ClusterVersion, Refusal> {
-        if lane == PeerLane::Inquiry {
+        if lane == PeerLane::Inquiry || planted(Bug::OtherClusterLetIn) {
             // Whoever asks is told who this node is, whatever cluster it belongs to.
             return Ok(ours.speaks.common(theirs.speaks).unwrap_or(ours.version));
         }
@@ -99,6 +100,7 @@ impl Peering {
     ) -> Result<Option<ClusterVersion>, Refusal> {
         match lane {
             PeerLane::Inquiry => Ok(None),
+            _ if planted(Bug::OtherClusterLetIn) => Ok(None),
             _ => self.admit(ours, theirs, Side::Opener).map(Some),
         }
     }
