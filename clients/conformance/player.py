@@ -156,7 +156,9 @@ def matches(pattern: Any, value: Any, variables: Json) -> bool:
         case {"$one_of": choices}:
             return value in choices
         case dict():
-            return isinstance(value, dict) and all(matches(it, value.get(key), variables) for key, it in pattern.items())
+            return isinstance(value, dict) and all(
+                matches(it, value.get(key), variables) for key, it in pattern.items()
+            )
         case list() if isinstance(value, list) and len(value) == len(pattern):
             return all(matches(it, item, variables) for it, item in zip(pattern, value, strict=True))
         case str() if pattern.startswith("$"):

@@ -48,7 +48,9 @@ def main(offset_fd: int) -> None:
         match json.loads(line):
             case {"command": "acquire", "name": name, "ttl_ms": ttl_ms}:
                 command = ["bash", "-c", source, "lock.sh", name, str(ttl_ms // 1000), *JOB]
-                script = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+                script = subprocess.Popen(
+                    command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE
+                )
                 threading.Thread(target=report, args=[script], daemon=True).start()
             case {"command": "release"}:
                 assert script.stdin

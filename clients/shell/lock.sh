@@ -7,8 +7,8 @@ IFS=', ' read -ra nodes <<<"${HOLDFAST_ENDPOINTS:-http://127.0.0.1:7101}"
 clock() { read -r now _ </proc/uptime; now=$((10#${now/./} * 10)); } # Milliseconds. It counts during a suspension.
 call() { # ACTION DEADLINE [FIELDS]: repeats with the same token, node after node, until the answer is definite.
   while clock; sent=$now code=unreachable; left=$(($2 - now)); ((left > 0)); do
-    printf -v limit '%d.%03d' $((left < 2000 ? left / 1000 : 2)) $((left < 2000 ? left % 1000 : 0))
-    answer=$(curl -s -m "$limit" --path-as-is -d @- "${nodes[node]%/}/v1/locks/$name/$1" <<<"{\"token\":\"$token\"$3}")
+    answer=$(timeout "$((left < 2000 ? left : 2000))e-3" curl -s -H 'content-type: application/json' -d @- \
+      --path-as-is "${nodes[node]%/}/v1/locks/$name/$1" <<<"{\"token\":\"$token\"$3}")
     code=$(T=$token jq -r 'if .token == env.T or .released then "ok"
       else select(.status < 500 and .status != 408 and .status != 429).code // empty end' <<<"$answer" 2>/dev/null)
     case $code in ok) return 0 ;; ?*) echo "$answer" >&2; return 1 ;; esac

@@ -138,14 +138,6 @@ fn the_table_of_calls_has_those_that_nodes_describe() {
 }
 
 #[test]
-fn the_python_client_of_the_examples_keeps_the_rules() {
-    let dev = Dev::start();
-    let folder = root().join("examples/python");
-    let output = dev.run(&format!("cd '{}' && exec python3 -B -m unittest 2>&1", folder.display()));
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
-}
-
-#[test]
 fn the_scripts_that_the_readme_names_are_there_and_the_check_runs_the_tests() {
     for script in ["scripts/demo", "scripts/test"] {
         assert_eq!(block("sh", script), script);

@@ -1,0 +1,69 @@
+"""The client of Holdfast, a replicated lock service.
+
+Example:
+    locks = holdfast.Client("http://n1:7101,http://n2:7101,http://n3:7101")
+    with locks.lock("invoices", ttl=60, wait=10) as held:
+        held.check()
+        store(invoice, fence=held.fence)
+"""
+
+from ._core.target import Share
+from ._core.values import Duration
+from ._shells.async_client import AsyncClient
+from ._shells.async_guards import AsyncHeld, AsyncLeadership, AsyncLock, AsyncSession
+from ._shells.client import Client
+from ._shells.jobs import current
+from ._shells.request import LockOptions
+from ._shells.sync_guards import Held, Leadership, Lock, Session
+from ._shells.watch import AsyncWatch, Watch
+from .errors import (
+    AccessDenied,
+    AlreadyDone,
+    ClientClosed,
+    Deadlock,
+    HoldfastError,
+    LockBusy,
+    LockLost,
+    LossReason,
+    Refused,
+    Unreachable,
+    WaitTimeout,
+)
+from .models import Event, HeldBy, Holder, Leader, LockInfo
+
+__version__ = "0.1.0"
+
+__all__ = [
+    "AccessDenied",
+    "AlreadyDone",
+    "AsyncClient",
+    "AsyncHeld",
+    "AsyncLeadership",
+    "AsyncLock",
+    "AsyncSession",
+    "AsyncWatch",
+    "Client",
+    "ClientClosed",
+    "Deadlock",
+    "Duration",
+    "Event",
+    "Held",
+    "HeldBy",
+    "Holder",
+    "HoldfastError",
+    "Leader",
+    "Leadership",
+    "Lock",
+    "LockBusy",
+    "LockInfo",
+    "LockLost",
+    "LockOptions",
+    "LossReason",
+    "Refused",
+    "Session",
+    "Share",
+    "Unreachable",
+    "WaitTimeout",
+    "Watch",
+    "current",
+]

@@ -1,0 +1,199 @@
+"""Asks for a grant, over as many requests, endpoints and tokens as it takes.
+
+A waiting request gets a successor with the same token before a load balancer cuts it, or when its node stops serving.
+The older request stays open for a moment, because hanging up would give up the place in the queue. Only the newest
+request's answer counts.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from functools import partial
+
+from ..errors import AlreadyDone, Deadlock, HoldfastError, LockBusy, Refused, Unreachable, WaitTimeout
+from ..models import Fenced, Holder, LockInfo
+from . import queries
+from .calls import PAUSE_MAX, PROBE_EVERY, TIMEOUT_MAX, Core, Retries
+from .lease import LOSS_BY_CODE, Grant, lock_lost
+from .target import Target
+from .tasks import Operation, Task, Wait
+from .wire import Failure, Json
+
+_REQUEST_WAIT_MAX = 600.0
+_OVERLAP = 5.0
+# How long after its end a wait may take, for the answer that it is over.
+_GRACE = 1.0
+# An endless wait outlasts an outage of this many timeouts, once it has seen the cluster serve.
+_TIMEOUTS_AFTER_CONTACT = 6
+
+Granted = tuple[float, Grant]
+
+
+class Attempt:
+    """`in_doubt` is true while the service may have a hold or a wait under `token`."""
+
+    def __init__(self, core: Core, target: Target) -> None:
+        self.token = ""
+        self.in_doubt = False
+        self._core = core
+        self._target = target
+        self._requests: list[Task[Granted]] = []
+        self._had_contact = False
+        self._failing_since: float | None = None
+
+    def run(self) -> Operation[Granted]:
+        """Returns when the granted request was sent, and the grant."""
+        core = self._core
+        self._wait_end = core.now + self._target.wait
+        self._limit = max(self._wait_end + (_GRACE if self._target.wait else 0), core.now + core.config.timeout)
+        asking, checking = core.spawn(self._with_tokens()), core.spawn(self._refuse_wait_for_itself())
+        try:
+            yield Wait(asking, checking)
+            if not asking.done and isinstance(checking.error, Deadlock):
+                raise checking.error
+            yield Wait(asking)
+            return asking.result()
+        finally:
+            core.cancel(asking, checking)
+
+    def _with_tokens(self) -> Operation[Granted]:
+        core = self._core
+        pauses = Retries(core, math.inf)
+        while True:
+            self.token = self._target.token or core.random.randbytes(16).hex()
+            self.in_doubt = True
+            try:
+                return (yield from self._with_requests())
+            except Unreachable as error:
+                # A caller that chose the token looks it up or repeats it.
+                self.in_doubt = (error.may_have_happened or self._had_contact) and not self._target.token
+                raise
+            except Refused as refusal:
+                self.in_doubt = "status" not in refusal.problem
+                if not self._prepare_restart(refusal):
+                    raise self._explain(refusal) from None
+            finally:
+                core.cancel(*self._requests)
+            yield pauses.pause()
+
+    def _prepare_restart(self, refusal: Refused) -> bool:
+        target, now = self._target, self._core.now
+        if now + PAUSE_MAX >= self._limit:
+            return False
+        match refusal.code:
+            case "lease_expired" | "lease_released":
+                # The answer with the grant was lost, and the hold has ended since.
+                return not target.token
+            case "wait_timeout" | "queue_full":
+                return now < self._wait_end
+            case "limit_conflict" if target.any_limit:
+                share, limit = target.shares[target.name], refusal.problem.get("limit") or 0
+                self._target = replace(target, shares={target.name: {**share, "limit": limit}})
+                return bool(share.get("permits", math.inf) <= limit)
+            case _:
+                return False
+
+    def _with_requests(self) -> Operation[Granted]:
+        core = self._core
+        retries = Retries(core, self._limit)
+        read = partial(self._target.read_grant, self.token)
+        while True:
+            node, wait = core.node, min(max(self._wait_end - core.now, 0), _REQUEST_WAIT_MAX)
+            timeout = min(
+                wait + (TIMEOUT_MAX if wait > PROBE_EVERY else retries.next_timeout()), self._limit - core.now
+            )
+            newest = core.spawn(core.ask(node, self._target.acquire(self.token, wait), read, timeout))
+            open_requests = [request for request in self._requests if not request.done]
+            core.cancel(*open_requests[:-1])
+            self._requests = [*open_requests[-1:], newest]
+            try:
+                yield from self._supervise(newest, node, wait)
+                if newest.done:
+                    return newest.result()
+            except Failure as failure:
+                retries.until = self._note_failure()
+                yield from retries.after(node, failure)
+
+    def _supervise(self, request: Task[Granted], node: int, wait: float) -> Operation[None]:
+        """Returns when the request has ended or needs a successor."""
+        core, sent = self._core, self._core.now
+        successor_due = sent + core.config.long_poll if wait > core.config.long_poll else math.inf
+        while True:
+            yield Wait(request, until=min(core.now + PROBE_EVERY, successor_due) if wait else math.inf)
+            if request.done:
+                return
+            if core.now >= sent + _OVERLAP:
+                core.cancel(*self._requests[:-1])
+            probe = core.probe(node)
+            yield Wait(request, probe)
+            if request.done:
+                return
+            if not probe.result():
+                raise Failure("it does not serve")
+            self._had_contact, self._failing_since = True, None
+            if core.now >= successor_due:
+                return
+
+    def _note_failure(self) -> float:
+        """Returns until when to keep trying."""
+        now = self._core.now
+        if self._failing_since is None:
+            if self._had_contact and now >= self._limit:
+                raise WaitTimeout("the node serves, but did not end the wait in time", {"code": "wait_timeout"})
+            self._failing_since = now
+        if self._limit < math.inf:
+            return self._limit
+        return self._failing_since + self._core.config.timeout * (_TIMEOUTS_AFTER_CONTACT if self._had_contact else 1)
+
+    def _explain(self, refusal: Refused) -> HoldfastError:
+        target = self._target
+        if reason := LOSS_BY_CODE.get(refusal.code):
+            return lock_lost(target.label, "session" if refusal.code.startswith("session") else reason)
+        if isinstance(refusal, LockBusy):
+            problem = {"name": target.name, **refusal.problem}
+            message = f"lock {problem['name']!r} is {_obstacle(refusal)}"
+            if target.wait:
+                return WaitTimeout(f"{message} after a wait of {target.wait:g} s", problem)
+            return LockBusy(message, problem)
+        if isinstance(refusal, AlreadyDone):
+            message = f"{target.name!r} was already done by {refusal.owner!r}; next run in {refusal.next_in:.0f} s"
+            return AlreadyDone(message, refusal.problem)
+        return type(refusal)(f"{target.label}: {refusal}", refusal.problem)
+
+    def _refuse_wait_for_itself(self) -> Operation[None]:
+        """An enclosing `holdfast lock` renews its hold until this process ends, so a wait for it would never end."""
+        enclosing = self._core.config.enclosing_holds if self._target.wait else ()
+        for hold in enclosing:
+            if (share := self._target.shares.get(hold.name)) is None:
+                continue
+            lock = yield from get_patiently(self._core, hold.name)
+            if any(_blocks(hold, holder, share, lock) for holder in lock.holders):
+                raise Deadlock(
+                    f"this program already runs under {hold.name!r} (fence {hold.fence}) and would wait for itself; "
+                    "leave the inner lock out, or give it another name",
+                    {"code": "deadlock", "cycle": [hold.name]},
+                )
+
+
+def get_patiently(core: Core, name: str) -> Operation[LockInfo]:
+    """Shows a lock, however long the cluster is unreachable."""
+    while True:
+        try:
+            return (yield from queries.get(core, name))
+        except Unreachable:
+            yield Wait(until=core.now + PAUSE_MAX)
+
+
+def _blocks(hold: Fenced, holder: Holder, share: Json, lock: LockInfo) -> bool:
+    if holder.fence != hold.fence or holder.releasing:
+        return False
+    if "permits" in share:
+        return bool(lock.limit and holder.permits and share["permits"] > lock.limit - holder.permits)
+    return not share.get("mode") == holder.mode == "shared"
+
+
+def _obstacle(busy: LockBusy) -> str:
+    if delay_ms := busy.problem.get("delay_ms"):
+        return f"in a delay for another {delay_ms} ms, because its holder was lost"
+    return f"held by {busy.holder.owner!r} (fence {busy.holder.fence})" if busy.holder else "busy"

@@ -1,0 +1,138 @@
+"""Repeats a request on endpoint after endpoint until it is answered. Every request of the API is safe to repeat."""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+from random import Random
+
+from ..errors import Unreachable
+from ..models import Fenced
+from .tasks import Operation, Scheduler, T, Task, Wait
+from .wire import Exchange, Failure, Json, Request
+
+# A node answers within 5 s whatever happens to the cluster. A frozen one does not, so the first try is shorter.
+FIRST_TIMEOUT = 1.0
+TIMEOUT_MAX = 6.0
+PAUSE_MAX = 0.5
+PROBE_EVERY = 2.0
+_FIRST_PAUSE = 0.02
+
+
+@dataclass(frozen=True)
+class Config:
+    """`enclosing_holds` are those of the `holdfast lock` commands that this process runs under."""
+
+    endpoints: tuple[str, ...]
+    timeout: float
+    long_poll: float
+    enclosing_holds: tuple[Fenced, ...]
+
+
+class Core(Scheduler):
+    """The state that all operations of a client share. The transport takes new exchanges from `outbox`."""
+
+    def __init__(self, config: Config, now: float, random: Random) -> None:
+        super().__init__(now)
+        self.config = config
+        self.random = random
+        self.outbox: deque[Exchange] = deque()
+        self.node = 0
+        self._served_at: dict[int, float] = {}
+        self._probes: dict[int, Task[bool]] = {}
+
+    def call(
+        self, request: Request, read: Callable[[Json], T], retries: Retries | None = None
+    ) -> Operation[tuple[float, T]]:
+        """Returns when the answered request was sent, and its answer. Raises `Refused` or `Unreachable`."""
+        retries = retries or Retries(self, self.now + self.config.timeout)
+        while True:
+            node = self.node
+            try:
+                return (yield from self.ask(node, request, read, retries.next_timeout()))
+            except Failure as failure:
+                yield from retries.after(node, failure)
+
+    def ask(self, node: int, request: Request, read: Callable[[Json], T], timeout: float) -> Operation[tuple[float, T]]:
+        """One try of a call. Raises `Refused` or `Failure`."""
+        sent, exchange = self.now, self.send(node, request)
+        try:
+            yield Wait(exchange, until=sent + timeout)
+        finally:
+            exchange.fail(Failure(f"no answer within {timeout:.3g} s"))
+        return sent, exchange.result(read)
+
+    def send(self, node: int, request: Request) -> Exchange:
+        exchange = Exchange(node, request)
+        self.outbox.append(exchange)
+        return exchange
+
+    def probe(self, node: int) -> Task[bool]:
+        """Finds out whether a node serves. All waiters at that node share one request."""
+        probe = self._probes.get(node)
+        if not probe or (probe.done and self.now >= self._served_at.get(node, -math.inf) + PROBE_EVERY):
+            probe = self._probes[node] = self.spawn(self._serves(node))
+        return probe
+
+    def _serves(self, node: int) -> Operation[bool]:
+        for _ in range(2):
+            sent, exchange = self.now, self.send(node, Request("/readyz", pool="waits"))
+            yield Wait(exchange, until=sent + FIRST_TIMEOUT)
+            exchange.fire()
+            # A proxy that does not pass this path on says nothing about the node.
+            if 200 <= exchange.status < 500:
+                self._served_at[node] = sent
+                return True
+        return False
+
+
+class Retries:
+    """The timeouts, pauses and failures of one call."""
+
+    def __init__(
+        self, core: Core, until: float, first_timeout: float = FIRST_TIMEOUT, pause_max: float = PAUSE_MAX
+    ) -> None:
+        self.until = until
+        self._core = core
+        self._timeout = first_timeout
+        self._pause = min(_FIRST_PAUSE, pause_max)
+        self._pause_max = pause_max
+        self._failures: dict[int, Failure] = {}
+        self._may_have_happened = False
+
+    @classmethod
+    def of_renewal(cls, core: Core, until: float, ttl: float) -> Retries:
+        """Several tries fit into the rest of the lease."""
+        return cls(core, until, min(max(ttl / 10, 0.03), FIRST_TIMEOUT), min(max(ttl / 10, 0.01), PAUSE_MAX))
+
+    def next_timeout(self) -> float:
+        timeout = self._timeout
+        self._timeout = max(timeout, min(timeout * 2, TIMEOUT_MAX))
+        return min(timeout, self.until - self._core.now)
+
+    def pause(self, at_least: float = 0) -> Wait:
+        """Pauses grow and have jitter, so that clients which failed together do not return together."""
+        pause = at_least + self._pause * self._core.random.uniform(0.5, 1)
+        self._pause = min(self._pause * 2, self._pause_max)
+        return Wait(until=min(self._core.now + pause, self.until))
+
+    def after(self, node: int, failure: Failure) -> Operation[None]:
+        """Moves to the next endpoint and pauses. Raises `Unreachable` if no further try makes sense."""
+        core, endpoints = self._core, self._core.config.endpoints
+        self._failures[node] = failure
+        self._may_have_happened |= failure.may_have_happened
+        if core.node == node and not failure.retry_after:
+            core.node = (node + 1) % len(endpoints)
+        if sum(it.permanent for it in self._failures.values()) < len(endpoints):
+            yield self.pause(failure.retry_after)
+            if core.now < self.until:
+                return
+        effect = "the call may have taken effect" if self._may_have_happened else "nothing was done"
+        message = f"no endpoint gave a usable answer, and {effect}. {self.summary()}"
+        raise Unreachable(message, may_have_happened=self._may_have_happened) from None
+
+    def summary(self) -> str:
+        """The last failure of each endpoint. Any thread may call this."""
+        return "; ".join(f"{self._core.config.endpoints[node]}: {it}" for node, it in self._failures.copy().items())

@@ -1,0 +1,293 @@
+"""The life of a hold or a session: acquire, renew, then release or lose.
+
+A `Hold` exists before its first request. So `abandon` can undo an acquire at any point, even if the caller was
+interrupted just as the grant arrived.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+
+from ..errors import LockLost, LossReason, Refused, Unreachable
+from ..models import Holder
+from .attempt import Attempt, Granted, get_patiently
+from .calls import Core, Retries
+from .lease import LOSS_BY_CODE, Grant, Lease, local_deadline, lock_lost
+from .queries import field_of
+from .target import Target
+from .tasks import Operation, Signal, Task, Wait
+from .wire import named_path, post
+
+# How long a caller waits for a release whose outcome changes nothing for it.
+CLEANUP_WAIT = 1.0
+_NOTICE_AFTER = 0.5
+
+
+class Hold:
+    """Any thread may read the attributes and call `loss` and `error`. The rest runs in the core."""
+
+    grant: Grant
+
+    def __init__(self, core: Core, target: Target, session: Hold | None = None) -> None:
+        if session:
+            proof = {"session": session.grant.session_id, "session_token": session.token}
+            target = replace(target, fields={**target.fields, **proof})
+        self.target = target
+        self.lease: Lease = Lease(session.lease if session else None)
+        self.is_granted = False
+        self.is_releasing = False
+        self.on_loss: Callable[[], object] = lambda: None
+        self.is_orphaned: Callable[[], bool] = lambda: False
+        self._core = core
+        self.session = session
+        self._members: set[Hold] = set()
+        self._attempt = Attempt(core, target)
+        self._acquiring: Task[None] | None = None
+        self._renewing: Task[None] | None = None
+        self._cleanup_answered: Signal | None = None
+        self._renewal_trouble: Callable[[], str] = str
+
+    @property
+    def token(self) -> str:
+        return self._attempt.token
+
+    def loss(self, now: float) -> LossReason | None:
+        ending = self.lease.ending(now)
+        return None if ending == "finished" else ending
+
+    def error(self, reason: LossReason) -> LockLost:
+        return lock_lost(self.target.label, reason, self._renewal_trouble() if reason == "deadline" else "")
+
+    def acquire(self) -> Operation[None]:
+        """Returns when the hold is in force. After an error, call `abandon`."""
+        acquiring = self._start()
+        yield Wait(acquiring, *self._session_end())
+        if not acquiring.done:
+            raise self.error("session")
+        acquiring.result()
+
+    def find_blocker(self) -> Operation[Holder | None]:
+        """Starts the acquire. If it still waits after a moment, returns who holds the lock."""
+        core, acquiring = self._core, self._start()
+        yield Wait(acquiring, until=core.now + _NOTICE_AFTER)
+        for name in self.target.shares:
+            if acquiring.done:
+                break
+            looking = core.spawn(get_patiently(core, name))
+            try:
+                yield Wait(acquiring, looking)
+            finally:
+                core.cancel(looking)
+            if not looking.error and looking.value.holders:
+                return looking.value.holders[0]
+        return None
+
+    def release(self, *, done: bool = False) -> Operation[None]:
+        """Raises `LockLost` if the hold had ended before. After another error it may be called again."""
+        self._stop_using()
+        if not self.lease.ending(self._core.now):
+            try:
+                request = self.target.release(self.token, self.grant.session_id, done=done)
+                yield from self._core.call(request, self.target.read_release)
+            except Unreachable:
+                self._clean_up(done=done)
+                raise
+            except Refused as refusal:
+                if refusal.code not in LOSS_BY_CODE:
+                    raise
+                self.lease.end("finished" if refusal.code == "lease_released" else LOSS_BY_CODE[refusal.code])
+            else:
+                self._finish()
+                return
+        if reason := self.loss(self._core.now):
+            # The service may not know of the loss, or only of that of one lock among many.
+            yield from self.abandon(reason)
+            raise self.error(reason)
+
+    def abandon(self, reason: LossReason = "released") -> Operation[None]:
+        """Ends the attempt or the hold, and frees what the service may have of it. Never raises."""
+        self._core.cancel(self._acquiring, self._renewing)
+        self.lease.end(reason)
+        if self._attempt.in_doubt and (self.is_granted or self.target.kind != "session"):
+            yield Wait(self._clean_up(), until=self._core.now + CLEANUP_WAIT)
+
+    def proclaim(self, value: object) -> Operation[None]:
+        self._require_held()
+        yield from self._as_leader("/proclaim", value=value)
+
+    def hand_over(self, to: str) -> Operation[None]:
+        self._require_held()
+        self._stop_using()
+        try:
+            yield from self._as_leader("/hand-over", to=to)
+        except Unreachable:
+            # The other candidate may lead already, so this one must not continue.
+            yield from self.abandon()
+            raise
+        except (Refused, TypeError, ValueError):
+            self.is_releasing = False
+            self._start_renewing(self._core.now)
+            raise
+        self._finish()
+
+    def _as_leader(self, action: str, **fields: object) -> Operation[None]:
+        request = post(named_path("elections", self.target.name, action), {"token": self.token, **fields})
+        try:
+            yield from field_of(self._core, request, "fence", int)
+        except Refused as refusal:
+            if reason := LOSS_BY_CODE.get(refusal.code):
+                self.lease.end(reason)
+                raise self.error(reason) from None
+            raise
+
+    def _require_held(self) -> None:
+        if self.lease.ending(self._core.now) or self.is_releasing:
+            raise self.error(self.loss(self._core.now) or "released")
+
+    def _stop_using(self) -> None:
+        """Somebody else can have the locks before the answer to a release arrives."""
+        self.is_releasing = True
+        self._core.cancel(self._renewing)
+        for member in self._members:
+            member.lease.end("session")
+
+    def _finish(self) -> None:
+        self._attempt.in_doubt = False
+        self.lease.end("finished")
+
+    def _session_end(self) -> list[Signal]:
+        return [self.session.lease.ended] if self.session else []
+
+    def _start(self) -> Task[None]:
+        self._acquiring = self._acquiring or self._core.spawn(self._acquire())
+        return self._acquiring
+
+    def _acquire(self) -> Operation[None]:
+        core = self._core
+        self._require_held()
+        try:
+            sent, self.grant = yield from self._attempt.run()
+        except LockLost as lost:
+            if self.session and lost.reason == "session":
+                self.session.lease.end("expired")
+            raise
+        sent, self.grant = yield from self._confirm(sent)
+        self.lease.extend(sent, self.grant)
+        if self.session and self.session.is_releasing:
+            self.lease.end("session")
+        self._require_held()
+        self.is_granted = True
+        if self.session:
+            self.session._members.add(self)
+        core.spawn(self._watch_deadline())
+        self._start_renewing(sent + _renewal_interval(self.grant))
+
+    def _confirm(self, sent: float) -> Operation[Granted]:
+        """A grant from the queue comes long after its request, so it needs a renewal to count the deadline from."""
+        core, grant = self._core, self.grant
+        span = min(grant.ttl, grant.max_left)
+        if self.session:
+            is_late = grant.max_left < math.inf and self.target.wait > 0
+        else:
+            is_late = local_deadline(sent, span) - core.now < span / 2
+        if is_late:
+            try:
+                return (yield from self._renew(min(local_deadline(core.now, span), core.now + core.config.timeout)))
+            except (Refused, Unreachable) as error:
+                self._note_renewal_error(error)
+        return sent, grant
+
+    def _watch_deadline(self) -> Operation[None]:
+        """Runs apart from the renewals, so that the loss is reported in time whatever they do."""
+        try:
+            while not self.lease.ending(self._core.now):
+                yield Wait(self.lease.ended, *self._session_end(), until=self.lease.deadline())
+        finally:
+            self.lease.end("closed")  # Counts only if this task was cancelled before another ending.
+            self._core.cancel(self._renewing)
+            if self.session:
+                self.session._members.discard(self)
+            if self.loss(self._core.now):
+                self.on_loss()
+
+    def _start_renewing(self, due: float) -> None:
+        if not self.session:
+            self._renewing = self._core.spawn(self._keep_renewing(due))
+
+    def _keep_renewing(self, due: float) -> Operation[None]:
+        core, lease = self._core, self.lease
+        pauses = Retries.of_renewal(core, math.inf, self.grant.ttl)
+        while True:
+            yield Wait(until=due)
+            if self.is_releasing:
+                return
+            if self.is_orphaned():
+                lease.end("dropped")
+            if lease.ending(core.now):
+                break
+            try:
+                sent, grant = yield from self._renew(lease.deadline())
+            except (Refused, Unreachable) as error:
+                self._note_renewal_error(error)
+                due = pauses.pause().until
+                continue
+            if lease.ending(core.now):
+                break
+            lease.extend(sent, grant)
+            due = sent + grant.ttl / 3
+            for member in self._members:
+                if not grant.forced_fences.isdisjoint(member.grant.fences.values()):
+                    member.lease.end("forced")
+        lease.ended.fire()
+
+    def _renew(self, until: float) -> Operation[Granted]:
+        retries = Retries.of_renewal(self._core, until, self.grant.ttl)
+        earlier = self._renewal_trouble()
+        self._renewal_trouble = lambda: earlier or retries.summary()
+        request = self.target.renew(self.token, self.grant.session_id)
+        granted = yield from self._core.call(request, partial(self.target.read_grant, self.token), retries)
+        self._renewal_trouble = str
+        return granted
+
+    def _note_renewal_error(self, error: Refused | Unreachable) -> None:
+        if isinstance(error, Refused):
+            self._renewal_trouble = partial(str, error)
+            if reason := LOSS_BY_CODE.get(error.code):
+                self.lease.end(reason)
+
+    def _clean_up(self, *, done: bool = False) -> Signal:
+        if not self._cleanup_answered:
+            self._cleanup_answered = Signal()
+            self._core.spawn(self._release_in_background(self._cleanup_answered, done=done))
+        return self._cleanup_answered
+
+    def _release_in_background(self, answered: Signal, *, done: bool) -> Operation[None]:
+        """Tries for one timeout. A lock in a session never expires, so there it tries as long as the session lives."""
+        core = self._core
+        request = self.target.release(
+            self.token, self.grant.session_id if self.is_granted else "", done=done, partial=True
+        )
+        # The release can overtake the acquire that it undoes. The caller's own token may be in use again soon.
+        may_be_early = not self.is_granted and not self.target.token
+        while True:
+            try:
+                yield from core.call(request, self.target.read_release)
+                self._finish()
+                return
+            except Refused as refusal:
+                if refusal.code != "not_holder" or not may_be_early:
+                    return
+                may_be_early = False
+            except Unreachable:
+                if not self.session or self.session.lease.ending(core.now):
+                    return
+            finally:
+                answered.fire()
+            yield Wait(until=core.now + CLEANUP_WAIT)
+
+
+def _renewal_interval(grant: Grant) -> float:
+    return min(grant.ttl, grant.max_left) / 3

@@ -1,0 +1,87 @@
+"""Until when a holder may rely on its lease."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import Literal
+
+from ..errors import LockLost, LossReason
+from .tasks import Signal
+
+Ending = LossReason | Literal["finished"]
+"""`finished`: the service has confirmed the holder's own release."""
+
+LOSS_BY_CODE: dict[str, LossReason] = {
+    "lease_expired": "expired",
+    "session_expired": "expired",
+    "lease_released": "released",
+    "lease_forced": "forced",
+    "not_holder": "not_holder",
+    "session_not_found": "not_holder",
+    "session_not_yours": "not_holder",
+}
+_EXPLANATIONS: dict[LossReason, str] = {
+    "deadline": "no renewal was confirmed before the deadline",
+    "expired": "its lease has expired",
+    "released": "it was released",
+    "forced": "an operator ended it",
+    "not_holder": "the service does not know it",
+    "max_hold": "max_hold is over",
+    "session": "its session is over",
+    "dropped": "its guard was collected, or its event loop closed, without a release",
+    "forked": "it belongs to the parent of this process",
+    "closed": "its client was closed",
+}
+
+
+@dataclass(frozen=True)
+class Grant:
+    """The answer to an acquire or a renewal. `fences` is empty for a session."""
+
+    ttl: float
+    max_left: float
+    fences: dict[str, int]
+    session_id: str
+    forced_fences: frozenset[int]
+
+
+class Lease:
+    """The deadline of a hold or a session. Any thread may call `deadline` and `ending`."""
+
+    def __init__(self, session: Lease | None) -> None:
+        self.ended = Signal()
+        self._session = session
+        self._expiry = math.inf
+        self._max_hold_end = math.inf
+        # The first item counts. Appending is atomic, so signal handlers and forked children need no mutex.
+        self._endings: list[Ending] = []
+
+    def extend(self, sent: float, grant: Grant) -> None:
+        self._max_hold_end = local_deadline(sent, grant.max_left)
+        self._expiry = local_deadline(sent, grant.ttl)
+
+    def deadline(self) -> float:
+        return min(self._session.deadline() if self._session else self._expiry, self._max_hold_end)
+
+    def ending(self, now: float) -> Ending | None:
+        """None while the lease is in force. Once it has returned an ending, it always returns that one."""
+        if not self._endings:
+            if self._session and self._session.ending(now):
+                self._endings.append("session")
+            elif now >= (deadline := self.deadline()):
+                self._endings.append("max_hold" if deadline == self._max_hold_end else "deadline")
+        return self._endings[0] if self._endings else None
+
+    def end(self, ending: Ending) -> None:
+        self._endings.append(ending)
+        self.ended.fire()
+
+
+def local_deadline(sent: float, ttl: float) -> float:
+    """The leader got the request after `sent`. The margin leaves time to stop, and allows 0.1 % of clock drift."""
+    return sent + ttl * 0.999 - min(max(ttl / 20, 0.02), 1)
+
+
+def lock_lost(label: str, reason: LossReason, detail: str = "") -> LockLost:
+    return LockLost(f"{label} is not held: {_EXPLANATIONS[reason]}" + (f" ({detail})" if detail else ""), reason)

@@ -1,0 +1,139 @@
+"""Calls that keep no lease. The shells offer the public ones as methods."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+from ..models import AttemptStatus, Election, History, Leader, LockInfo, LockPage, SessionInfo, SessionPage, parse
+from .calls import FIRST_TIMEOUT, PROBE_EVERY, TIMEOUT_MAX, Core, Retries
+from .tasks import Operation, T
+from .values import Duration, seconds, whole_ms
+from .wire import Json, Request, named_path, post, with_query
+
+
+def get(core: Core, name: str, *, stale: bool = False) -> Operation[LockInfo]:
+    """Shows a lock. With `stale` a node answers from its own state, even without a leader."""
+    return _read(core, named_path("locks", name, consistency="stale" if stale else None), LockInfo)
+
+
+def get_after(core: Core, name: str, *, since: int, wait: Duration) -> Operation[LockInfo]:
+    """Shows a lock once it has changed after the event number `since`, or at the end of the wait."""
+    until = core.now + seconds("wait", wait)
+    while True:
+        part = min(until - core.now, core.config.long_poll)
+        request = Request(named_path("locks", name, since=since, wait_ms=whole_ms(part)), pool="waits")
+        retries = Retries(core, core.now + 2 * part + core.config.timeout, part + FIRST_TIMEOUT)
+        sent, lock = yield from core.call(request, partial(parse, LockInfo), retries)
+        if core.now < sent + part or core.now >= until:
+            return lock
+
+
+def list_locks(
+    core: Core, prefix: str = "", *, limit: int = 100, after: str | None = None, stale: bool = False
+) -> Operation[LockPage]:
+    """Lists the locks in use, ordered by name."""
+    consistency = "stale" if stale else None
+    return _read(
+        core, with_query("/v1/locks", prefix=prefix, limit=limit, after=after, consistency=consistency), LockPage
+    )
+
+
+def history(core: Core, name: str, *, limit: int | None = None, before: int | None = None) -> Operation[History]:
+    """Lists the past holds of a lock."""
+    return _read(core, named_path("locks", name, "/history", limit=limit, before=before), History)
+
+
+def why(core: Core, name: str) -> Operation[str]:
+    """Explains in one sentence what an acquire would have to wait for."""
+    return field_of(core, Request(named_path("locks", name, "/why")), "why", str)
+
+
+def look_up(core: Core, name: str, token: str) -> Operation[AttemptStatus]:
+    """Tells what became of an attempt whose answer was lost."""
+    _, status = yield from core.call(_action(name, "/attempt", token=token), partial(parse, AttemptStatus))
+    return status
+
+
+def release(core: Core, name: str, token: str, *, done: bool = False) -> Operation[None]:
+    """Ends the hold or the wait of a token that has no guard."""
+    yield from field_of(core, _action(name, "/release", token=token, done=done or None), "released", bool)
+
+
+def check_fence(core: Core, name: str, fence: int) -> Operation[bool]:
+    """Whether a hold in force has this fence."""
+    return field_of(core, _action(name, "/check", fence=fence), "current", bool)
+
+
+def set_limit(core: Core, name: str, limit: int) -> Operation[None]:
+    """Changes how many permits a lock in use has."""
+    yield from field_of(core, _action(name, "/limit", limit=limit), "limit", int)
+
+
+def force_release(core: Core, name: str, fence: int, *, reason: str, by: str | None = None) -> Operation[None]:
+    """Ends the hold with this fence, whoever has it."""
+    yield from field_of(core, _action(name, "/force-release", fence=fence, reason=reason, by=by), "forced", bool)
+
+
+def force_leave(core: Core, name: str, owner: str, *, reason: str, by: str | None = None) -> Operation[int]:
+    """Removes an owner's attempts from the queue, and returns their number."""
+    request = _action(name, "/force-leave", owner=owner, reason=reason, by=by)
+    # A repeat finds nobody left, so the first try gets all the time that a node may take.
+    retries = Retries(core, core.now + core.config.timeout, TIMEOUT_MAX)
+    return (yield from core.call(request, lambda answer: parse(int, answer.get("left")), retries))[1]
+
+
+def get_election(core: Core, name: str) -> Operation[Election]:
+    """Shows the leader and the candidates."""
+    return _read(core, named_path("elections", name), Election)
+
+
+def leader(core: Core, name: str) -> Operation[Leader | None]:
+    """Shows the leader of an election."""
+    return (yield from get_election(core, name)).leader
+
+
+def next_leader(core: Core, name: str, known: Leader | None) -> Operation[Leader | None]:
+    """Waits until the leader or its value differs from the known one."""
+    while True:
+        election = yield from get_election(core, name)
+        if _identity(election.leader) != _identity(known):
+            return election.leader
+        # A short wait, so that a frozen node is left soon.
+        yield from get_after(core, name, since=election.seq, wait=PROBE_EVERY)
+
+
+def get_session(core: Core, session_id: str) -> Operation[SessionInfo]:
+    """Shows a live session."""
+    return _read(core, named_path("sessions", session_id), SessionInfo)
+
+
+def list_sessions(core: Core, *, limit: int = 100, after: str | None = None) -> Operation[SessionPage]:
+    """Lists the live sessions, the oldest first."""
+    return _read(core, with_query("/v1/sessions", limit=limit, after=after), SessionPage)
+
+
+def cluster(core: Core) -> Operation[dict[str, Any]]:
+    """The members, the leader and the health of the cluster, as `GET /v1/cluster` has them."""
+
+    def read(answer: Json) -> Json:
+        parse(dict, answer.get("health"))
+        return answer
+
+    return (yield from core.call(Request("/v1/cluster"), read))[1]
+
+
+def field_of(core: Core, request: Request, field: str, model: type[T]) -> Operation[T]:
+    return (yield from core.call(request, lambda answer: parse(model, answer.get(field))))[1]
+
+
+def _read(core: Core, path: str, model: type[T]) -> Operation[T]:
+    return (yield from core.call(Request(path), lambda answer: parse(model, answer)))[1]
+
+
+def _action(name: str, action: str, **fields: object) -> Request:
+    return post(named_path("locks", name, action), fields)
+
+
+def _identity(leader: Leader | None) -> object:
+    return (leader.fence, leader.value) if leader else None

@@ -1,0 +1,157 @@
+"""What a user asks for, checked, and the requests for it: a lock, many locks, a lead or a session."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from ..models import Fenced, parse
+from .lease import Grant
+from .values import Duration, checked_name, schedule_period, seconds, whole_ms
+from .wire import Json, Request, named_path, post
+
+Share = Literal["exclusive", "shared"] | tuple[int, int]
+"""How much of a lock to take. A tuple is (permits, limit)."""
+Kind = Literal["lock", "many", "election", "session"]
+
+TTL_DEFAULT = 30
+MANY_MAX = 64
+_DAY = 86_400
+_LIMITS = {"ttl": (0.1, _DAY), "delay": (0, 300), "min_hold": (0, _DAY), "max_hold": (0.1, 366 * _DAY)}
+
+
+@dataclass(frozen=True)
+class Target:
+    """`shares` has each lock's name with its `mode`, `permits` and `limit`. `fields` has the rest of the body."""
+
+    kind: Kind
+    shares: dict[str, Json]
+    fields: Json = field(repr=False)
+    wait: float
+    token: str | None = field(repr=False)
+    any_limit: bool
+
+    @classmethod
+    def of(cls, kind: Kind, names: Iterable[str] | Mapping[str, Share], options: Mapping[str, Any]) -> Target:
+        wait = options.get("wait", None if kind == "election" else 0)
+        wait = math.inf if wait is None else seconds("wait", wait)
+        shares = {} if kind == "session" else _shares(names, options)
+        return cls(kind, shares, _fields(options), wait, options.get("token"), options.get("any_limit", False))
+
+    @property
+    def name(self) -> str:
+        return next(iter(self.shares))
+
+    @property
+    def label(self) -> str:
+        return "the session" if self.kind == "session" else "lock " + ", ".join(map(repr, self.shares))
+
+    def acquire(self, token: str, wait: float) -> Request:
+        fields = {**self.fields, "token": token}
+        match self.kind:
+            case "session":
+                return post("/v1/sessions", fields)
+            case "many":
+                path = "/v1/acquire"
+                fields["locks"] = [{"name": name, **share} for name, share in self.shares.items()]
+            case "election":
+                path = named_path("elections", self.name, "/campaign")
+            case "lock":
+                path = named_path("locks", self.name, "/acquire")
+                fields |= self.shares[self.name]
+        return post(path, {**fields, "wait_ms": whole_ms(wait)}, "waits" if wait else "calls")
+
+    def renew(self, token: str, session_id: str) -> Request:
+        if self.kind == "session":
+            return post(f"/v1/sessions/{session_id}/renew", {"token": token}, "renewals")
+        if self.kind == "many":
+            return post("/v1/renew", {"token": token, "names": list(self.shares)}, "renewals")
+        return post(named_path("locks", self.name, "/renew"), {"token": token}, "renewals")
+
+    def release(self, token: str, session_id: str, *, done: bool = False, partial: bool = False) -> Request:
+        """The service refuses a release of many locks when one is lost, unless it is `partial`."""
+        if self.kind == "session":
+            return post(f"/v1/sessions/{session_id}/end", {"token": token})
+        if self.kind == "many":
+            return post("/v1/release", {"token": token, "names": None if partial else list(self.shares)})
+        return post(named_path("locks", self.name, "/release"), {"token": token, "done": done or None})
+
+    def read_release(self, answer: Json) -> bool:
+        return parse(bool, answer.get("ended" if self.kind == "session" else "released"))
+
+    def read_grant(self, token: str, answer: Json) -> Grant:
+        """Refuses what only looks like our grant, such as a cached answer to another client."""
+        if answer.get("token") != token:
+            raise ValueError("a grant of another token")
+        is_session = self.kind == "session"
+        fences = {it.name: it.fence for it in parse(list[Fenced], [] if is_session else answer.get("grants", [answer]))}
+        if fences.keys() != self.shares.keys() or not all(fences.values()):
+            raise ValueError("a grant of other locks")
+        max_left_ms = answer.get("max_left_ms")
+        return Grant(
+            ttl=min(parse(int, answer.get("ttl_ms")), self.fields.get("ttl_ms", math.inf)) / 1000,
+            max_left=math.inf if max_left_ms is None else parse(int, max_left_ms) / 1000,
+            fences=fences,
+            session_id=parse(str, answer.get("id")) if is_session else "",
+            forced_fences=frozenset(it.fence for it in parse(list[Fenced], answer.get("forced", []))),
+        )
+
+
+def _fields(options: Mapping[str, Any]) -> Json:
+    given = {name: value for name, value in options.items() if value is not None}
+    if "session" not in given:
+        given.setdefault("ttl", TTL_DEFAULT)
+    elif "ttl" in given:
+        raise ValueError("a lock in a session lives as long as the session; leave ttl out")
+    fields: Json = {name: _json_copy(name, given[name]) for name in ("owner", "metadata", "value") if name in given}
+    for name, (least, most) in _LIMITS.items():
+        if name in given:
+            fields[f"{name}_ms"] = whole_ms(seconds(name, given[name], least, most))
+    if "once" in given:
+        fields["once"] = {"period_ms": whole_ms(schedule_period(interval("once", given["once"])))}
+    return fields
+
+
+def interval(name: str, duration: Duration) -> float:
+    """Checks the interval of a schedule."""
+    return seconds(name, duration, 0.001, 366 * _DAY)
+
+
+def _json_copy(name: str, value: object) -> Any:
+    """Repeats must send the same value, even if the caller changes its object meanwhile."""
+    try:
+        return json.loads(json.dumps(value, allow_nan=False))
+    except (TypeError, ValueError) as error:
+        raise ValueError(f"{name} must be JSON: {error}") from None
+
+
+def _shares(names: Iterable[str] | Mapping[str, Share], options: Mapping[str, Any]) -> dict[str, Json]:
+    if isinstance(names, str):
+        raise TypeError("lock_many takes a list of names, not one str")
+    default = options.get("permits")
+    if default is None:
+        default = "shared" if options.get("shared") else "exclusive"
+    elif options.get("shared"):
+        raise ValueError("give either shared or permits, not both")
+    pairs = names.items() if isinstance(names, Mapping) else ((name, default) for name in names)
+    shares = {checked_name(name): _share_fields(share) for name, share in pairs}
+    if not 1 <= len(shares) <= MANY_MAX:
+        raise ValueError(f"lock_many takes 1 to {MANY_MAX} names, not {len(shares)}")
+    return shares
+
+
+def _share_fields(share: object) -> Json:
+    match share:
+        case "exclusive":
+            return {}
+        case "shared":
+            return {"mode": "shared"}
+        case (int(permits), int(limit)) if 1 <= permits <= limit:
+            return {"permits": permits, "limit": limit}
+        case str():
+            raise ValueError(f"a share must be 'exclusive', 'shared' or (permits, limit), not {share!r}")
+        case _:
+            raise ValueError(f"permits must be (permits, limit) with 1 <= permits <= limit, not {share!r}")

@@ -1,0 +1,134 @@
+"""Runs operations on a time that the caller supplies.
+
+An operation is a generator that yields what it waits for. It needs no event loop, so tests run it on virtual time.
+"""
+
+from __future__ import annotations
+
+import heapq
+import itertools
+import math
+from collections import deque
+from collections.abc import Callable, Generator
+from typing import Any, Generic, TypeVar
+
+from ..errors import ClientClosed, HoldfastError
+
+T = TypeVar("T")
+
+
+class Signal:
+    """Something that happens once."""
+
+    def __init__(self) -> None:
+        self.done = False
+        self.listeners: dict[object, Callable[[], object]] = {}
+
+    def fire(self) -> None:
+        self.done = True
+        listeners, self.listeners = self.listeners, {}
+        for listener in listeners.values():
+            listener()
+
+
+class Wait:
+    """Suspends an operation until one of the signals has fired or the time has come."""
+
+    def __init__(self, *signals: Signal, until: float = math.inf) -> None:
+        self.signals = signals
+        self.until = until
+
+
+Operation = Generator[Wait, None, T]
+
+
+class Task(Signal, Generic[T]):
+    """An operation and its outcome. It fires when it ends."""
+
+    value: T
+
+    def __init__(self, operation: Operation[T]) -> None:
+        super().__init__()
+        self.operation = operation
+        self.error: Exception | None = None
+
+    def result(self) -> T:
+        if isinstance(self.error, HoldfastError):
+            raise self.error.with_traceback(None)  # The core's frames would only bury the caller's.
+        if self.error:
+            raise self.error
+        return self.value
+
+    def abort(self) -> None:
+        """Runs the operation's `finally` blocks. A user waits for an aborted task only if the client was closed."""
+        self.operation.close()
+        self.error = ClientClosed("the client is closed; create a new one")
+        self.fire()
+
+
+class Scheduler:
+    """The tasks of one client. Only one thread uses it."""
+
+    def __init__(self, now: float) -> None:
+        self.now = now
+        self.tasks: dict[Task[Any], Wait] = {}
+        self._ready: deque[tuple[Task[Any], Wait]] = deque()
+        self._timers: list[tuple[float, int, Task[Any], Wait]] = []
+        self._order = itertools.count()
+
+    def spawn(self, operation: Operation[T]) -> Task[T]:
+        return self.start(Task(operation))
+
+    def start(self, task: Task[T]) -> Task[T]:
+        self._suspend(task, Wait(until=self.now))
+        return task
+
+    def cancel(self, *tasks: Task[Any] | None) -> None:
+        for task in tasks:
+            if task and task in self.tasks:
+                self._remove(task)
+                task.abort()
+
+    def advance(self, now: float) -> None:
+        """Runs every task that can continue at this time."""
+        self.now = now
+        while self._timers and self._timers[0][0] <= now:
+            self._ready.append(heapq.heappop(self._timers)[2:])
+        while self._ready:
+            task, wait = self._ready.popleft()
+            if self.tasks.get(task) is wait:
+                self._resume(task)
+        # A wait that a signal has ended leaves its timer behind, possibly for hours.
+        if len(self._timers) > 2 * len(self.tasks):
+            self._timers = sorted(timer for timer in self._timers if self.tasks.get(timer[2]) is timer[3])
+
+    def next_due(self) -> float:
+        """When `advance` has to be called again, unless an answer comes first."""
+        if self._ready:
+            return self.now
+        return self._timers[0][0] if self._timers else math.inf
+
+    def _resume(self, task: Task[Any]) -> None:
+        self._remove(task)
+        try:
+            self._suspend(task, next(task.operation))
+            return
+        except StopIteration as stop:
+            task.value = stop.value
+        except Exception as error:
+            task.error = error
+        task.fire()
+
+    def _suspend(self, task: Task[Any], wait: Wait) -> None:
+        self.tasks[task] = wait
+        if wait.until <= self.now or any(signal.done for signal in wait.signals):
+            self._ready.append((task, wait))
+            return
+        for signal in wait.signals:
+            signal.listeners[task] = lambda: self._ready.append((task, wait))
+        if wait.until < math.inf:
+            heapq.heappush(self._timers, (wait.until, next(self._order), task, wait))
+
+    def _remove(self, task: Task[Any]) -> None:
+        for signal in self.tasks.pop(task).signals:
+            signal.listeners.pop(task, None)

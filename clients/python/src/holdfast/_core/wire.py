@@ -1,0 +1,121 @@
+"""Requests, and what their answers mean."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, Literal
+from urllib.parse import quote, urlencode
+
+from ..errors import AccessDenied, AlreadyDone, Deadlock, LockBusy, Refused, WaitTimeout
+from ..models import parse
+from .tasks import Signal, T
+from .values import checked_name
+
+Json = dict[str, Any]
+Pool = Literal["calls", "renewals", "waits", "streams"]
+
+_BODY_BYTES_MAX = 64 << 20
+_STREAM_BUFFER_BYTES_MAX = 1 << 20
+_RETRY_WITHOUT_EFFECT = {"no_leader", "no_space", "request_timeout", "rate_limited"}
+_REFUSALS: dict[str, type[Refused]] = {
+    "held": LockBusy,
+    "wait_timeout": WaitTimeout,
+    "already_done": AlreadyDone,
+    "deadlock": Deadlock,
+    "unauthenticated": AccessDenied,
+    "forbidden": AccessDenied,
+}
+
+
+@dataclass(frozen=True)
+class Request:
+    """A POST if it has a body, else a GET. Requests of different pools never share a connection."""
+
+    path: str
+    body: bytes = field(default=b"", repr=False)
+    pool: Pool = "calls"
+
+    @property
+    def method(self) -> str:
+        return "POST" if self.body else "GET"
+
+
+def post(path: str, fields: Json, pool: Pool = "calls") -> Request:
+    """Leaves out the fields that are None, except `value`: null is a leader's value like any other."""
+    present = {name: value for name, value in fields.items() if value is not None or name == "value"}
+    return Request(path, json.dumps(present, ensure_ascii=False, allow_nan=False).encode(), pool)
+
+
+def with_query(path: str, /, **parameters: object) -> str:
+    query = urlencode({name: value for name, value in parameters.items() if value is not None})
+    return f"{path}?{query}" if query else path
+
+
+def named_path(collection: str, name: str, action: str = "", /, **parameters: object) -> str:
+    """The path of a lock or an election. Proxies remove the segments `.` and `..`, so these go in the query."""
+    if checked_name(name) in (".", ".."):
+        return with_query(f"/v1/{collection}/-{action}", name=name, **parameters)
+    return with_query(f"/v1/{collection}/{quote(name, safe='')}{action}", **parameters)
+
+
+class Failure(Exception):
+    """A request got no usable answer. It is `permanent` if asking the same endpoint again will not help."""
+
+    def __init__(
+        self, why: str, *, may_have_happened: bool = True, permanent: bool = False, retry_after: float = 0
+    ) -> None:
+        super().__init__(why)
+        self.may_have_happened = may_have_happened
+        self.permanent = permanent
+        self.retry_after = retry_after
+
+
+class Exchange(Signal):
+    """One request to one endpoint. The transport fills in the answer, and hangs up if this fires before its end."""
+
+    def __init__(self, node: int, request: Request) -> None:
+        super().__init__()
+        self.node = node
+        self.request = request
+        self.status = 0
+        self.headers: dict[str, str] = {}
+        self.body = bytearray()
+        self.failure: Failure | None = None
+        self.progress = Signal()
+
+    def receive_head(self, status: int, headers: dict[str, str]) -> None:
+        self.status, self.headers = status, headers
+        self.progress.fire()
+
+    def receive_data(self, data: bytes | bytearray) -> None:
+        self.body += data
+        self.progress.fire()
+        limit = _STREAM_BUFFER_BYTES_MAX if self.request.pool == "streams" else _BODY_BYTES_MAX
+        if len(self.body) > limit:
+            self.fail(Failure(f"an answer of more than {limit} bytes"))
+
+    def fail(self, failure: Failure) -> None:
+        if not self.done:
+            self.failure = failure
+            self.fire()
+
+    def result(self, read: Callable[[Json], T]) -> T:
+        """Returns the success, or raises `Refused` or `Failure`. `read` raises `ValueError` for a wrong answer."""
+        if self.failure:
+            raise self.failure
+        is_temporary = self.status >= 500 or self.status in (408, 429)
+        try:
+            document = parse(dict, json.loads(self.body))
+            if self.status == 200:
+                return read(document)
+            code = parse(str, document.get("code"))
+            message = f"{document.get('detail', 'Refused.')} ({code})"
+            if not is_temporary:
+                raise _REFUSALS.get(code, Refused)(message, document)
+            retry_after = parse(int, document.get("retry_after_ms", 0)) / 1000
+            raise Failure(message, may_have_happened=code not in _RETRY_WITHOUT_EFFECT, retry_after=retry_after)
+        except (ValueError, OverflowError, RecursionError) as error:
+            why = f"status {self.status} with an answer that is not Holdfast's ({error})"
+            raise Failure(why, permanent=not is_temporary) from None

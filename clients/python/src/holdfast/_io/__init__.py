@@ -1,0 +1,4 @@
+"""Everything that touches the system: clock, environment, files, sockets and the client's thread.
+
+Each module imports only earlier ones: clock, credentials, settings, resolver, connection, transport, engine, runtime.
+"""

@@ -1,0 +1,91 @@
+"""A client's settings. An argument goes before the environment, and an empty variable counts as not set."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from .._core.calls import Config
+from .._core.values import Duration, seconds
+from ..models import Fenced
+from .credentials import checked_key, key_from_file, tls_context
+
+StrPath = str | os.PathLike[str]
+
+
+class Endpoint:
+    """The base URL of a node, or of a proxy in front of nodes."""
+
+    def __init__(self, text: str, default_scheme: str) -> None:
+        if "@" in text:
+            raise ValueError("an endpoint must not contain credentials; use api_key or HOLDFAST_API_KEY")
+        try:
+            parts = urlsplit(text if "://" in text else f"{default_scheme}://{text}")
+            if parts.scheme not in ("http", "https"):
+                raise ValueError("its scheme is not http or https")
+            if not parts.hostname or parts.query or parts.fragment or not re.fullmatch("[!-~]+", text):
+                raise ValueError("it needs a host, only ASCII, and no query")
+            self.is_tls = parts.scheme == "https"
+            self.port = parts.port or (443 if self.is_tls else 80)
+            self.host = parts.hostname.encode("idna").decode()
+        except ValueError as error:
+            raise ValueError(f"{text!r} is no endpoint: {error}. It should look like http://127.0.0.1:7101") from None
+        self.authority = parts.netloc
+        self.base_path = parts.path.rstrip("/")
+        self.url = f"{parts.scheme}://{self.authority}{self.base_path}"
+
+
+class Settings:
+    """Checked at once, so that a mistake shows at start-up and not at the first lock."""
+
+    def __init__(
+        self,
+        env: Mapping[str, str],
+        endpoints: str | Iterable[str] | None,
+        *,
+        certs: StrPath | None,
+        api_key: str | None,
+        api_key_file: StrPath | None,
+        owner: str | None,
+        timeout: Duration,
+        long_poll: Duration,
+    ) -> None:
+        certs = certs or env.get("HOLDFAST_CERTS")
+        if endpoints is None:
+            endpoints = env.get("HOLDFAST_ENDPOINTS") or "127.0.0.1:7101"
+        texts = (endpoints if isinstance(endpoints, str) else ",".join(endpoints)).replace(",", " ").split()
+        if not texts:
+            raise ValueError("endpoints must name at least one node, such as http://127.0.0.1:7101")
+        self.endpoints = [Endpoint(text, "https" if certs else "http") for text in texts]
+        self.certs = Path(certs).expanduser().absolute() if certs else None
+        if self.certs:
+            tls_context(self.certs)
+        if api_key or api_key_file:
+            self.api_key = _api_key(api_key_file, api_key, "api_key")
+        else:
+            self.api_key = _api_key(env.get("HOLDFAST_API_KEY_FILE"), env.get("HOLDFAST_API_KEY"), "HOLDFAST_API_KEY")
+        self.owner = owner
+        self.process_label = env.get("HOLDFAST_OWNER")
+        self.config = Config(
+            endpoints=tuple(endpoint.url for endpoint in self.endpoints),
+            timeout=seconds("timeout", timeout, 0.001, 86_400),
+            long_poll=seconds("long_poll", long_poll, 1, 570),
+            enclosing_holds=enclosing_holds(env),
+        )
+
+
+def _api_key(file: StrPath | None, key: str | None, key_source: str) -> Callable[[], str | None]:
+    if file:
+        return key_from_file(Path(file).expanduser().absolute())
+    checked = checked_key(key, key_source) if key else None
+    return lambda: checked
+
+
+def enclosing_holds(env: Mapping[str, str]) -> tuple[Fenced, ...]:
+    """The holds that `holdfast lock` has passed to its command."""
+    lines = [*env.get("HOLDFAST_HOLDS", "").split("\n"), f"{env.get('HOLDFAST_FENCE')} {env.get('HOLDFAST_LOCK', '')}"]
+    pairs = (line.partition(" ") for line in dict.fromkeys(lines))
+    return tuple(Fenced(name=name, fence=int(fence)) for fence, _, name in pairs if fence.isdecimal())

@@ -1,0 +1,151 @@
+"""Carries the core's exchanges over pools of connections, one pool for each endpoint and kind of request."""
+
+from __future__ import annotations
+
+import math
+import selectors
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+
+import h11
+
+from .._core.wire import Exchange, Failure, Pool
+from . import clock
+from .connection import Connection
+from .credentials import tls_context
+from .resolver import Resolver
+from .settings import Settings
+
+# A wait keeps its connection until it ends, so a limit there would block later waits.
+_BUSY_MAX: dict[Pool, float] = {"calls": 32, "renewals": 32, "waits": math.inf, "streams": math.inf}
+_IDLE_MAX = 32
+# Firewalls forget idle connections without closing them.
+_IDLE_SECONDS_MAX = 50
+
+
+@dataclass
+class _Pool:
+    busy_max: float
+    busy: int = 0
+    idle_since: dict[Connection, float] = field(default_factory=dict)
+    queue: dict[Exchange, None] = field(default_factory=dict)
+
+
+class Transport:
+    """Only the engine's thread uses it, except for `wake`."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        # Made here and not with the settings: gevent may have patched `ssl` in between.
+        self._tls = tls_context(settings.certs) if any(it.is_tls for it in settings.endpoints) else None
+        self._resolvers = [Resolver(endpoint, self.wake) for endpoint in settings.endpoints]
+        self._pools: dict[tuple[int, Pool], _Pool] = {}
+        self._connections: dict[Connection, _Pool] = {}
+        # Unlike epoll and kqueue, poll has no state in the kernel that a forked child would share.
+        selector: Callable[[], selectors.BaseSelector] = getattr(selectors, "PollSelector", selectors.DefaultSelector)
+        self._selector = selector()
+        self._wake_reader, self._wake_writer = socket.socketpair()
+        self._wake_reader.setblocking(False)
+        self._wake_writer.setblocking(False)
+        self._selector.register(self._wake_reader.fileno(), selectors.EVENT_READ)
+        self._is_closed = False
+
+    def wake(self) -> None:
+        """Ends the current or the next `poll`."""
+        with suppress(OSError):
+            self._wake_writer.send(b"\0")
+
+    def enqueue(self, exchange: Exchange) -> None:
+        if not exchange.done:
+            kind = exchange.request.pool
+            pool = self._pools.setdefault((exchange.node, kind), _Pool(_BUSY_MAX[kind]))
+            pool.queue[exchange] = None
+            exchange.listeners[self] = partial(pool.queue.pop, exchange, None)
+
+    def dispatch(self) -> None:
+        """Sends the queued exchanges for which there is a connection."""
+        for (node, _), pool in self._pools.items():
+            while pool.queue and pool.busy < pool.busy_max:
+                exchange = next(iter(pool.queue))
+                try:
+                    connection = self._reuse(pool) or self._connect(node, pool)
+                    if not connection:
+                        break
+                    self._begin(connection, exchange, pool)
+                except (OSError, h11.ProtocolError) as error:
+                    exchange.fail(Failure(str(error), may_have_happened=False))
+
+    def poll(self, timeout: float | None) -> None:
+        for key, _ in self._selector.select(timeout):
+            if self._is_closed:
+                return
+            if key.data is None:
+                with suppress(BlockingIOError):
+                    self._wake_reader.recv(4096)
+            elif key.data in self._connections:
+                self._proceed(key.data)
+
+    def close(self) -> None:
+        """Closes this process's descriptors and sends nothing, so a forked child may call it too."""
+        self._is_closed = True
+        for it in (self._wake_writer, self._wake_reader, *(connection.socket for connection in self._connections)):
+            with suppress(OSError):
+                it.close()
+
+    def _reuse(self, pool: _Pool) -> Connection | None:
+        while pool.idle_since:
+            connection, since = pool.idle_since.popitem()
+            if clock.now() - since < _IDLE_SECONDS_MAX:
+                return connection
+            self._discard(connection)
+        return None
+
+    def _connect(self, node: int, pool: _Pool) -> Connection | None:
+        endpoint, resolver = self._settings.endpoints[node], self._resolvers[node]
+        if not (address := resolver.address()):
+            return None
+        try:
+            connection = Connection(endpoint, address, self._tls() if self._tls and endpoint.is_tls else None)
+        except OSError:
+            resolver.note_failure(address)
+            raise
+        self._connections[connection] = pool
+        self._selector.register(connection.fd, selectors.EVENT_WRITE, connection)
+        return connection
+
+    def _begin(self, connection: Connection, exchange: Exchange, pool: _Pool) -> None:
+        del pool.queue[exchange]
+        pool.busy += 1
+        exchange.listeners[self] = partial(self._end, connection, exchange, pool)
+        connection.begin(exchange, self._settings.api_key())
+        if connection.is_connected:
+            self._proceed(connection)
+
+    def _proceed(self, connection: Connection) -> None:
+        if not connection.exchange:
+            self._discard(connection)  # An idle connection becomes readable when the node closes it.
+            return
+        event = connection.proceed(connection.exchange)
+        if connection in self._connections:
+            self._selector.modify(connection.fd, event, connection)
+
+    def _end(self, connection: Connection, exchange: Exchange, pool: _Pool) -> None:
+        pool.busy -= 1
+        connection.exchange = None
+        # One name may stand for several nodes, so the next try should reach another address.
+        has_failed = not 0 < exchange.status < 500
+        if has_failed:
+            self._resolvers[exchange.node].note_failure(connection.address)
+        if connection.is_reusable() and not has_failed and len(pool.idle_since) < _IDLE_MAX:
+            pool.idle_since[connection] = clock.now()
+        else:
+            self._discard(connection)
+
+    def _discard(self, connection: Connection) -> None:
+        self._connections.pop(connection).idle_since.pop(connection, None)
+        if not self._is_closed:
+            self._selector.unregister(connection.fd)
+            connection.socket.close()

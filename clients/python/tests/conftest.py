@@ -1,0 +1,64 @@
+"""A real cluster of three nodes, and clients of it. HOLDFAST_BINARY names the program."""
+
+import os
+import sys
+import textwrap
+import uuid
+from contextlib import ExitStack
+
+import pytest
+
+import holdfast
+from support import BINARY, PATIENCE, PROGRAMS, Clock, Process
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _clean_environment():
+    for variable in [variable for variable in os.environ if variable.startswith("HOLDFAST_")]:
+        del os.environ[variable]
+
+
+@pytest.fixture(scope="session")
+def endpoints(tmp_path_factory):
+    with Process(BINARY, "dev", "--base-port", 0, "--data-dir", tmp_path_factory.mktemp("cluster")) as cluster:
+        yield ",".join(iter(cluster.line, "ready"))
+
+
+@pytest.fixture
+def clock():
+    return Clock()
+
+
+@pytest.fixture
+def locks(endpoints, clock):
+    with holdfast.Client(endpoints, timeout=PATIENCE, clock=clock) as client:
+        yield client
+
+
+@pytest.fixture
+def name():
+    return f"test/{uuid.uuid4()}"
+
+
+@pytest.fixture
+def start(endpoints, name, tmp_path):
+    """Starts a process in the test's folder. Its environment names the cluster and the test's lock."""
+    common = {**os.environ, "HOLDFAST_ENDPOINTS": endpoints, "LOCK": name, "PYTHONUNBUFFERED": "1"}
+    common["PYTHONPATH"] = f"{PROGRAMS}:{PROGRAMS.parent}"
+    with ExitStack() as processes:
+
+        def start(*command, env=None, **options):
+            return processes.enter_context(Process(*command, env=common | (env or {}), cwd=tmp_path, **options))
+
+        yield start
+
+
+@pytest.fixture
+def python(start):
+    """Starts Python code that has `locks` and `name`."""
+    prelude = f"import os, sys, holdfast; locks = holdfast.Client(timeout={PATIENCE}); name = os.environ['LOCK']"
+
+    def python(code, *, first="", under=(), **options):
+        return start(*under, sys.executable, "-c", f"{first}\n{prelude}\n{textwrap.dedent(code)}", **options)
+
+    return python

@@ -1,0 +1,150 @@
+"""The conformance driver: `driver.py sync` or `driver.py async`."""
+
+import asyncio
+import json
+import os
+import queue
+import signal
+import sys
+import threading
+
+import holdfast
+from support import Clock
+
+
+def options_of(command):
+    options = {key.removesuffix("_ms"): value / 1000 for key, value in command.items() if key.endswith("_ms")}
+    options |= {key: command[key] for key in ("shared", "value") if key in command}
+    if "permits" in command:
+        options["permits"] = command["permits"], command["limit"]
+    return options
+
+
+def failure_of(error):
+    match error:
+        case holdfast.WaitTimeout():
+            return {"error": "wait_timeout"}
+        case holdfast.LockBusy():
+            return {"error": "busy", "holder": error.holder.owner}
+        case holdfast.Deadlock():
+            return {"error": "deadlock", "cycle": error.cycle}
+        case holdfast.AlreadyDone():
+            return {"error": "already_done"}
+        case holdfast.Refused():
+            return {"error": "refused", "code": error.code}
+        case holdfast.LockLost():
+            return {"error": "lost"}
+        case holdfast.Unreachable():
+            return {"error": "unreachable"}
+        case KeyboardInterrupt() | asyncio.CancelledError():
+            return {"error": "cancelled"}
+    return {"error": repr(error)}
+
+
+def emit(event, **fields):
+    os.write(1, json.dumps({"event": event, **fields}).encode() + b"\n")
+
+
+class Driver:
+    """The main thread makes the calls. Another thread reads the commands, and answers those that do not wait."""
+
+    def __init__(self):
+        self.clock = Clock()
+        self.calls = queue.Queue()
+        self.held = self.session = None
+        threading.Thread(target=self.read, daemon=True).start()
+
+    def read(self):
+        for command in map(json.loads, sys.stdin):
+            match command["command"]:
+                case "advance":
+                    self.clock.jump(command["ms"] / 1000)
+                    emit("advanced")
+                case "status":
+                    state = "held" if self.held.is_held else "lost" if self.held.loss_reason else "released"
+                    emit("status", state=state, reason=self.held.loss_reason, time_left_ms=self.held.time_left * 1000)
+                case "cancel":
+                    self.cancel()
+                case _:
+                    self.calls.put(command)
+        os._exit(0)
+
+    def call(self, locks, command):
+        """Returns the result, or with the async client a coroutine."""
+        options = options_of(command)
+        match command:
+            case {"command": "acquire", "names": names}:
+                return locks.lock_many(names, **options).acquire()
+            case {"command": "acquire", "name": name}:
+                return (self.session or locks).lock(name, **options).acquire()
+            case {"command": "campaign", "name": name}:
+                return locks.elect(name, **options).acquire()
+            case {"command": "open_session"}:
+                return locks.session(**options).acquire()
+            case {"command": "release"}:
+                return self.held.release(done=command.get("done", False))
+            case {"command": "hand_over", "to": to}:
+                return self.held.hand_over(to)
+            case {"command": "watch", "prefix": prefix}:
+                return self.follow(locks.watch(prefix))
+
+    def report(self, result):
+        if result is None:
+            emit("released")
+        elif isinstance(result, holdfast.Session | holdfast.AsyncSession):
+            self.session = result
+            emit("opened")
+        else:
+            self.held = result
+            self.report_loss(result.lost)
+            emit("acquired", fence=result.fence)
+
+
+class SyncDriver(Driver):
+    def run(self):
+        signal.signal(signal.SIGUSR1, signal.default_int_handler)
+        locks = holdfast.Client(clock=self.clock)
+        for command in iter(self.calls.get, None):
+            try:
+                self.report(self.call(locks, command))
+            except BaseException as error:
+                emit("failed", **failure_of(error))
+
+    def cancel(self):
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+
+    def follow(self, watch):
+        for event in watch:
+            emit("watched", kind=event.kind, seq=event.seq)
+
+    def report_loss(self, lost):
+        threading.Thread(target=lambda: lost.wait() and emit("lost"), daemon=True).start()
+
+
+class AsyncDriver(Driver):
+    async def run(self):
+        locks = holdfast.Client(clock=self.clock).aio
+        while command := await asyncio.to_thread(self.calls.get):
+            self.task = asyncio.create_task(self.call(locks, command))
+            try:
+                self.report(await self.task)
+            except BaseException as error:
+                emit("failed", **failure_of(error))
+
+    def cancel(self):
+        self.task.get_loop().call_soon_threadsafe(self.task.cancel)
+
+    async def follow(self, watch):
+        async for event in watch:
+            emit("watched", kind=event.kind, seq=event.seq)
+
+    def report_loss(self, lost):
+        self.loss = asyncio.create_task(lost.wait())
+        self.loss.add_done_callback(lambda _: emit("lost"))
+
+
+if __name__ == "__main__":
+    if sys.argv[1] == "async":
+        asyncio.run(AsyncDriver().run())
+    else:
+        SyncDriver().run()

@@ -1,0 +1,88 @@
+"""Processes, a clock and waiting, for the tests."""
+
+import os
+import queue
+import signal
+import subprocess
+import threading
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from holdfast._io.clock import now
+
+ROOT = Path(__file__).resolve().parents[3]
+PROGRAMS = Path(__file__).with_name("programs")
+BINARY = os.environ.get("HOLDFAST_BINARY") or str(ROOT / "target/debug/holdfast")
+# Only a failing test waits this long.
+PATIENCE = 60
+# A lease that no test outlives: a lock that is free was released.
+HOUR = 3600
+# A lease that tests wait out in real time.
+SHORT = 4
+
+
+def eventually(condition):
+    deadline = time.monotonic() + PATIENCE
+    while not (result := condition()):
+        assert time.monotonic() < deadline, "the condition never held"
+        time.sleep(0.02)
+    return result
+
+
+def is_free(locks, name):
+    lock = locks.get(name)
+    return not lock.holders and not lock.queue_length
+
+
+def has_outlived_its_ttl(locks, name):
+    [holder] = locks.get(name).holders
+    return holder.held_ms > holder.ttl_ms
+
+
+def ending(locks, name):
+    """How the lock's last hold has ended, once one has."""
+    return eventually(lambda: locks.history(name).endings)[0].ended
+
+
+class Clock:
+    """The real clock, with jumps as after a suspension."""
+
+    def __init__(self):
+        self.offset = 0
+
+    def __call__(self):
+        return now() + self.offset
+
+    def jump(self, seconds):
+        self.offset += seconds
+
+
+class Process(subprocess.Popen):
+    """A process group that ends with its `with`."""
+
+    def __init__(self, *command, **options):
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        super().__init__(list(map(str, command)), text=True, start_new_session=True, **pipes, **options)
+        self._lines = queue.Queue()
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
+
+    def _read(self):
+        for line in self.stdout:
+            self._lines.put(line.strip())
+        self._lines.put(None)
+
+    def line(self):
+        line = self._lines.get(timeout=PATIENCE)
+        assert line is not None, f"{self.args} has ended"
+        return line
+
+    def proceed(self):
+        print(file=self.stdin, flush=True)
+
+    def __exit__(self, *error):
+        with suppress(ProcessLookupError):
+            os.killpg(self.pid, signal.SIGKILL)
+        self._reader.join(PATIENCE)
+        super().__exit__(*error)

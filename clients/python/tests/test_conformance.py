@@ -1,0 +1,79 @@
+"""The conformance kit against the core, both shells, and the client for the shell."""
+
+import subprocess
+import sys
+
+import pytest
+
+from holdfast._core import lease, target
+from player import Failure, Player, load_cases
+from support import HOUR, ROOT, SHORT, ending, eventually, has_outlived_its_ttl, is_free
+from virtual import VirtualClient
+
+CASES = {case["name"]: case for case in load_cases()}
+SHELL_CLIENT = ROOT / "clients/shell/lock.sh"
+
+
+def play(case):
+    Player(VirtualClient(case.get("env")), {"status"}).play(case)
+
+
+def runner(*arguments):
+    return subprocess.run([sys.executable, ROOT / "clients/conformance/run.py", *arguments]).returncode
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_the_core_conforms(case):
+    play(CASES[case])
+
+
+@pytest.mark.parametrize("shell", ["sync", "async"])
+def test_the_package_conforms(shell):
+    assert runner("--jobs=2", "--", sys.executable, ROOT / "clients/python/tests/driver.py", shell) == 0
+
+
+@pytest.mark.parametrize(
+    ("owner", "attribute", "bug", "case"),
+    [
+        (lease, "local_deadline", lambda sent, ttl: sent + ttl, "the_deadline_counts_from_the_request"),
+        (lease.Lease, "end", lambda *_: None, "lease_forced_is_a_loss_at_once"),
+        (target, "schedule_period", float, "once_in_a_day_tolerates_jitter"),
+    ],
+)
+def test_the_kit_finds_a_planted_bug(monkeypatch, owner, attribute, bug, case):
+    monkeypatch.setattr(owner, attribute, bug)
+    with pytest.raises(Failure):
+        play(CASES[case])
+
+
+def test_the_runner_fails_a_driver_that_does_nothing():
+    assert runner("--only=busy", "--", "true") == 1
+
+
+def test_the_shell_client_conforms():
+    assert runner("--jobs=2", "--features=", "--", sys.executable, SHELL_CLIENT.with_name("driver.py")) == 0
+
+
+def test_the_page_shows_the_shell_client_and_it_has_30_lines():
+    source = SHELL_CLIENT.read_text()
+    assert source in (ROOT / "docs/writing-a-client.md").read_text()
+    assert len(source.splitlines()) <= 30
+
+
+def test_the_shell_client_excludes_renews_and_releases(start, locks, name):
+    holder = start(SHELL_CLIENT, name, 2 * SHORT, "sh", "-c", "echo $HOLDFAST_FENCE; read line; exit 3")
+    assert locks.check_fence(name, int(holder.line()))
+    assert start(SHELL_CLIENT, name, HOUR, "true").wait() == 75
+    eventually(lambda: has_outlived_its_ttl(locks, name))
+    holder.proceed()
+    assert holder.wait() == 3
+    assert ending(locks, name) == "released"
+
+
+def test_a_terminated_shell_client_stops_its_command_and_releases(start, locks, name):
+    holder = start(SHELL_CLIENT, name, 30, "sh", "-c", "echo running; cat; cat")
+    holder.line()
+    holder.terminate()
+    with pytest.raises(AssertionError, match="has ended"):
+        holder.line()
+    eventually(lambda: is_free(locks, name))

@@ -1,0 +1,89 @@
+"""Nodes that die or freeze, names, and connections."""
+
+import random
+import signal
+import socket
+import threading
+
+import pytest
+
+import holdfast
+from holdfast._io.connection import Connection
+from support import BINARY, HOUR, PATIENCE, eventually
+
+
+@pytest.fixture
+def closed_port():
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{reserved.getsockname()[1]}"
+
+
+def free_address():
+    """On a loopback address of its own, where no other test takes the port meanwhile."""
+    host = "127." + ".".join(str(random.SystemRandom().randint(1, 254)) for _ in range(3))
+    with socket.create_server((host, 0)) as probe:
+        return f"{host}:{probe.getsockname()[1]}"
+
+
+@pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP])
+def test_a_hold_and_a_watch_survive_the_failure_of_the_leader(start, clock, fault):
+    clients, peers = ({node: free_address() for node in (1, 2, 3)} for _ in range(2))
+    members = ",".join(f"{node}={address}" for node, address in peers.items())
+    serve = [BINARY, "serve", "--initial-cluster", members, "--log-level=error"]
+    nodes = {
+        it: start(*serve, f"--node-id={it}", f"--data-dir={it}", "--listen", clients[it], "--peer-listen", peers[it])
+        for it in peers
+    }
+    with holdfast.Client(clients.values(), timeout=PATIENCE) as locks:
+        eventually(lambda: locks.cluster()["health"]["status"] == "ok")
+        leader = eventually(lambda: locks.cluster()["leader_id"])
+    with holdfast.Client([clients.pop(leader), *clients.values()], timeout=PATIENCE, clock=clock) as locks:
+        events = locks.watch()
+        with locks.lock("db", ttl=HOUR) as held:
+            assert next(events).kind == "acquired"
+            nodes[leader].send_signal(fault)
+            clock.jump(HOUR / 2)
+            eventually(lambda: held.time_left > HOUR / 2)
+        assert next(events).kind == "released"
+
+
+def test_an_unreachable_cluster_is_not_mistaken_for_a_busy_lock(closed_port):
+    with holdfast.Client(closed_port, timeout=0.5) as locks:
+        for call in (lambda: locks.try_lock("db"), locks.once("db", every="1h")(pytest.fail)):
+            with pytest.raises(holdfast.Unreachable, match=closed_port):
+                call()
+
+
+def test_each_address_of_a_name_is_tried_and_slow_dns_blocks_nothing(endpoints, closed_port, name, monkeypatch):
+    ports = [int(url.rpartition(":")[2]) for url in (closed_port, endpoints)]
+    over = threading.Event()
+
+    def resolve(host, *_, **__):
+        if host == "slow":
+            over.wait()
+        if host != "localhost":
+            raise socket.gaierror("unknown")
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port)) for port in ports]
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+    with holdfast.Client("localhost,slow,unknown", timeout=PATIENCE) as locks:
+        assert locks.get(name).state == "free"
+    over.set()
+
+
+def test_connections_are_reused_and_renewals_have_their_own(locks, name, clock, monkeypatch):
+    begin, actions = Connection.begin, {}
+
+    def record(connection, exchange, key):
+        actions.setdefault(connection, set()).add(exchange.request.path.rpartition("/")[2])
+        begin(connection, exchange, key)
+
+    monkeypatch.setattr(Connection, "begin", record)
+    with locks.lock(name, ttl=90) as held:
+        clock.jump(30)
+        eventually(lambda: held.time_left > 60)
+    for _ in range(20):
+        locks.lock(name).acquire().release()
+    assert {frozenset(it) for it in actions.values() if "renew" in it} == {frozenset(["renew"])}
+    assert len(actions) < 20

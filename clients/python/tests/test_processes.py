@@ -1,0 +1,152 @@
+"""Fork, exit, signals and gevent, in processes of their own."""
+
+import multiprocessing
+import signal
+
+import pytest
+
+from support import BINARY, HOUR, SHORT, ending, eventually, has_outlived_its_ttl
+
+GEVENT = "import gevent.monkey; gevent.monkey.patch_all()"
+
+
+@pytest.fixture(params=["", GEVENT], ids=["threads", "gevent"])
+def patch(request):
+    return request.param
+
+
+def test_a_forked_child_holds_nothing_and_releases_nothing(python, patch):
+    code = f"""
+        from pathlib import Path
+        from support import eventually
+        def sockets():
+            return [fd for fd in Path("/proc/self/fd").iterdir() if int(fd.name) > 2 and fd.is_socket()]
+        with locks.lock(name, ttl={HOUR}) as held:
+            assert sockets()
+            if not (child := os.fork()):
+                eventually(lambda: not sockets())  # gevent closes them at its next switch.
+                assert held.loss_reason == "forked" and held.lost.is_set() and not held.is_held
+                assert locks.try_lock(name) is None
+                with locks.lock(name + "/child") as own:
+                    assert str(os.getpid()) in own.owner
+                sys.exit()
+            assert os.waitpid(child, 0)[1] == 0
+            assert locks.check_fence(name, held.fence)
+    """
+    assert python(code, first=patch).wait() == 0
+
+
+def test_a_forked_child_does_not_renew_for_its_dead_parent(python, patch, locks, name):
+    code = f"""
+        held = locks.lock(name, ttl={SHORT}).acquire()
+        if os.fork():
+            os._exit(0)
+        with locks.lock(name, wait=None):
+            print(locks.history(name).endings[0].ended)
+    """
+    assert python(code, first=patch).line() == "expired"
+
+
+def test_spawn_refuses_clients_locks_and_guards(locks, name):
+    with locks.lock(name) as held:
+        for argument in (locks, locks.aio, locks.lock(name), held):
+            with pytest.raises(TypeError, match="cannot be pickled; create a client"):
+                multiprocessing.get_context("spawn").Process(target=print, args=[argument]).start()
+
+
+def test_the_interpreters_exit_releases_quietly(python, patch, locks, name, tmp_path):
+    code = f"""
+        def generator():
+            with locks.lock(name + "/generator", ttl={HOUR}):
+                yield
+        held, suspended = locks.lock(name, ttl={HOUR}).acquire(), generator()
+        next(suspended)
+    """
+    with (tmp_path / "errors").open("w") as errors:
+        assert python(code, first=patch, stderr=errors).wait() == 0
+    assert ending(locks, name) == ending(locks, f"{name}/generator") == "released"
+    assert "Traceback" not in (tmp_path / "errors").read_text()
+
+
+def test_the_exit_does_not_release_under_a_running_daemon_thread(python, locks, name):
+    code = f"""
+        import threading
+        holding = threading.Event()
+        def work():
+            with locks.lock(name, ttl={HOUR}):
+                holding.set()
+                threading.Event().wait()
+        threading.Thread(target=work, daemon=True).start()
+        holding.wait()
+    """
+    assert python(code).wait() == 0
+    assert locks.get(name).holders
+
+
+def test_a_stopped_holder_fails_its_first_check(python, locks, name):
+    holder = python(f"""
+        try:
+            with locks.lock(name, ttl={SHORT}) as held:
+                print(held.fence)
+                input()
+                held.check()
+                print("wrote")
+        except holdfast.LockLost as lost:
+            print(lost.reason)
+    """)
+    fence = int(holder.line())
+    holder.send_signal(signal.SIGSTOP)
+    with locks.lock(name, wait=None) as held:
+        holder.proceed()
+        holder.send_signal(signal.SIGCONT)
+        assert holder.line() == "deadline"
+        assert held.fence > fence
+
+
+def test_a_body_that_computes_beyond_the_lease_keeps_its_lock(python, locks, name):
+    python(f"""
+        with locks.lock(name, ttl={SHORT}) as held:
+            print("held")
+            while True:
+                held.check()
+    """).line()
+    eventually(lambda: has_outlived_its_ttl(locks, name))
+
+
+def test_greenlets_exclude_each_other_and_renew(python):
+    code = f"""
+        lock, inside = locks.lock(name, ttl={SHORT}, wait=None), []
+        def work(seconds):
+            with lock as held:
+                inside.append(held)
+                assert not held.lost.wait(seconds)
+                assert inside.pop() is held and not inside
+        gevent.joinall([gevent.spawn(work, seconds) for seconds in ({SHORT}, 0.01, 0.01)], raise_error=True)
+    """
+    assert python(code, first=GEVENT).wait() == 0
+
+
+def test_a_body_that_blocks_the_renewals_beyond_the_lease_is_told(python, locks, name):
+    code = f"""
+        try:
+            with locks.lock(name, ttl={SHORT}):
+                input()  # Blocks all greenlets.
+        except holdfast.LockLost as lost:
+            print(lost.reason)
+    """
+    holder = python(code, first=GEVENT)
+    assert ending(locks, name) == "expired"
+    holder.proceed()
+    assert holder.line() == "deadline"
+
+
+def test_a_wait_for_the_lock_of_an_enclosing_command_is_a_deadlock(python, name):
+    code = """
+        with locks.lock(name, shared=True, wait=None):
+            pass
+        try:
+            locks.lock(name, wait=None).acquire()
+        except holdfast.Deadlock as deadlock:
+            print(deadlock)
+    """
+    assert "would wait for itself" in python(code, under=[BINARY, "lock", name, "--shared", "--"]).line()
