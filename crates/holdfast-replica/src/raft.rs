@@ -10,10 +10,12 @@ pub(crate) mod listener;
 pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod pacing;
+pub(crate) mod read_quorum;
 pub(crate) mod snapshots;
 pub(crate) mod state_machine;
 #[cfg(test)]
 pub(crate) mod suite;
 pub(crate) mod types;
+pub(crate) mod wire;
 
 pub use listener::{OnApplied, StateChange};

@@ -10,6 +10,7 @@ pub(crate) mod components;
 pub(crate) mod history;
 pub(crate) mod members;
 pub(crate) mod peer_service;
+pub(crate) mod read_ahead;
 pub(crate) mod read_index;
 pub(crate) mod readiness;
 pub(crate) mod replica;

@@ -241,4 +241,5 @@ async fn a_follower_whose_disk_is_full_still_passes_calls_on() {
     while begun.elapsed() < LONGER_THAN_AN_ELECTION {
         assert_eq!(cluster.client(1).renew(&hold).await.unwrap().ok().fence(), fence);
     }
+    cluster.client(1).get("/v1/locks/db").await.unwrap().ok();
 }

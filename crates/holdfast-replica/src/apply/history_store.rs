@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::raft::state_machine::{MachineState, StateMachine};
 use crate::runtime::env::Runtime;
-use crate::storage::node_store::{BLOCK_LEN_MAX, NodeStore};
+use crate::storage::disk::blocking;
+use crate::storage::node_store::BLOCK_LEN_MAX;
+use crate::storage::stores::Storage;
 
 const KEEP_EVERY: Duration = Duration::from_secs(1);
 /// Of a block.
@@ -65,13 +67,13 @@ impl PastHold {
 /// Keeps what has ended in the node's own store.
 pub(crate) async fn record<R: Runtime>(
     machine: StateMachine<R>,
-    node_store: Arc<dyn NodeStore>,
+    storage: Arc<Storage>,
     unix_ms: fn() -> u64,
 ) {
     let mut looked_at = 0;
     loop {
         R::sleep(KEEP_EVERY).await;
-        let store = &*node_store;
+        let store = &*storage.node_store;
         if store.health().stopped {
             return; // It keeps nothing until the next start.
         }
@@ -93,16 +95,18 @@ pub(crate) async fn record<R: Runtime>(
         if excess > 0 {
             store.trim_history(excess);
         }
-        forget_old(&machine, unix_ms, store);
+        forget_old(&machine, unix_ms, &storage).await;
     }
 }
 
 /// A block at a time: there is always a next time.
-fn forget_old<R: Runtime>(machine: &StateMachine<R>, unix_ms: fn() -> u64, store: &dyn NodeStore) {
-    let Some((_, oldest)) = store.oldest_history() else { return };
+async fn forget_old<R: Runtime>(machine: &StateMachine<R>, unix_ms: fn() -> u64, storage: &Storage) {
+    let store = storage.node_store.clone();
+    let oldest = blocking(&storage.disk, move |_| Ok(store.oldest_history())).await;
+    let Ok(Some((_, oldest))) = oldest else { return };
     let begun = machine.read(|state| state.table.wall_clock(ClusterTime(0)));
     if are_old(&read_block(&oldest), begun, unix_ms()) {
-        store.trim_history(1);
+        storage.node_store.trim_history(1);
     }
 }
 

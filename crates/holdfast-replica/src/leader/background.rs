@@ -12,6 +12,8 @@ use crate::raft::consensus::Consensus;
 use crate::runtime::env::Runtime;
 use crate::runtime::local_node::LocalNode;
 use crate::runtime::settings::Housekeeping;
+use crate::runtime::tasks::{Closing, pause};
+use crate::storage::disk::blocking;
 use crate::storage::node_store::{HighWaterMark, SnapshotEntry};
 use crate::storage::space::SPACE_BYTES_MIN;
 use crate::storage::stores::Storage;
@@ -30,12 +32,12 @@ pub(crate) struct Housekeeper<R: Runtime> {
 
 impl<R: Runtime> Housekeeper<R> {
     /// Keeps the log short: a snapshot when it outgrows the last one, then a purge behind it.
-    pub(crate) async fn run(self: Arc<Self>) {
+    pub(crate) async fn run(self: Arc<Self>, closing: Closing) {
         let mut disk_health = HealthTracker::default();
         let (node, consensus, storage) = (self.node.clone(), self.consensus.clone(), self.storage.clone());
         let mut missing_files = MissingFiles { node, consensus, storage, logged: None };
-        loop {
-            R::sleep(self.housekeeping.every).await;
+        let mut is_short = false;
+        while pause::<R>(&closing, self.housekeeping.every).await {
             missing_files.check().await;
             self.transfer.if_unhealthy(&self.storage.log_disk_stats, &mut disk_health).await;
             let (index, bytes) = self.consensus.snapshots.newest();
@@ -45,19 +47,20 @@ impl<R: Runtime> Housekeeper<R> {
             if let Some(upto) = self.storage.log.removable_upto(index, self.housekeeping.log_kept_bytes) {
                 let _ = self.consensus.raft.trigger().purge_log(upto).await;
             }
-            self.watch_space().await;
+            is_short = self.check_space(is_short).await;
             self.reports.followers.update();
             self.members.finish_change().await;
-            self.update_node_store();
+            self.update_node_store().await;
         }
     }
 
     /// Notes off the safety path what is durable here: a log that has lost it must not start.
-    pub(crate) fn update_node_store(&self) {
+    pub(crate) async fn update_node_store(&self) {
         let progress = self.effects.progress.get();
         let is_only_voter =
             self.consensus.machine.read(|state| state.membership.membership().voter_ids().count() == 1);
-        match self.storage.log.high_water_point(progress.position.index) {
+        let log = self.storage.log.clone();
+        match blocking(&self.storage.disk, move |_| log.high_water_point(progress.position.index)).await {
             Ok(Some(point)) => {
                 self.storage
                     .node_store
@@ -84,10 +87,9 @@ impl<R: Runtime> Housekeeper<R> {
     }
 
     /// Below the mark nothing new is taken, and a leader lets another node lead.
-    async fn watch_space(&self) {
-        let Ok(free) = self.storage.disk.free_bytes() else { return };
-        let was_short = self.storage.space.is_short();
-        self.storage.space.set_free(free);
+    async fn check_space(&self, was_short: bool) -> bool {
+        self.storage.space.measure(&self.storage.disk).await;
+        let free = self.storage.space.free_bytes();
         let is_short = self.storage.space.is_short();
         if is_short && !was_short {
             tracing::error!(free, needed = SPACE_BYTES_MIN, "short of disk space: no new acquires are taken");
@@ -96,5 +98,6 @@ impl<R: Runtime> Housekeeper<R> {
         } else if was_short && !is_short {
             tracing::info!(free, "there is disk space again");
         }
+        is_short
     }
 }

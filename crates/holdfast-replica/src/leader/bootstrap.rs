@@ -402,7 +402,7 @@ impl<R: Runtime> Bootstrap<R> {
             meta: codec::encode_meta::<R>(&meta).to_vec(),
             number: 0,
             is_last: true,
-            bytes: file.read_chunk(0).map_err(|error| error.to_string())?.to_vec(),
+            bytes: file.read_chunk(0).await.map_err(|error| error.to_string())?.to_vec(),
         };
         let (lane, kind) = (PeerLane::Bulk, CallKind::SnapshotChunk);
         let answer = self.transport.call(peer, lane, kind, messages::encode(&chunk), SEND_TIMEOUT).await;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{DiskLane, DiskOp, Runtime};
 use crate::runtime::local_node::LocalNode;
+use crate::storage::disk::blocking;
 use crate::storage::disk::run;
 use crate::storage::log::LogFile;
 use crate::storage::stores::Storage;
@@ -32,11 +33,11 @@ pub(crate) struct MissingFiles<R: Runtime> {
 impl<R: Runtime> MissingFiles<R> {
     /// Looks whether the next start will find what it needs, and sees to it as far as that is possible.
     pub(crate) async fn check(&mut self) {
-        if let Err(error) = self.storage.disk.check_place() {
+        if let Err(error) = blocking(&self.storage.disk, |disk| disk.check_place()).await {
             self.node.fail(error.to_string());
             return;
         }
-        let Some(missing) = self.missing_file() else {
+        let Some(missing) = self.missing_file().await else {
             if let Some(file) = self.logged.take() {
                 tracing::info!(file, "a new snapshot has what was in the file that was removed");
             }
@@ -70,9 +71,9 @@ impl<R: Runtime> MissingFiles<R> {
     }
 
     /// Only what is there before the folder is read and still counts afterwards can be missing in it.
-    fn missing_file(&self) -> Option<Missing> {
+    async fn missing_file(&self) -> Option<Missing> {
         let (snapshot, log) = (self.consensus.snapshots.newest_file(), self.storage.log.files());
-        let files = self.storage.disk.list().ok()?; // A process without descriptors cannot look, for instance.
+        let files = blocking(&self.storage.disk, |disk| disk.list()).await.ok()?; // A process without descriptors cannot look, for instance.
         let is_gone = |file: &String| files.binary_search(file).is_err();
         let still = self.storage.log.files();
         if let Some(last) = log.last().filter(|last| is_gone(&last.file) && still.contains(last)) {

@@ -19,7 +19,7 @@ pub(super) fn lane_from_number(number: u8) -> Option<PeerLane> {
 
 /// The call kind with this number, if this version knows one.
 pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
-    const KINDS: [CallKind; 11] = [
+    const KINDS: [CallKind; 12] = [
         CallKind::Append,
         CallKind::Vote,
         CallKind::PreVote,
@@ -31,6 +31,7 @@ pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
         CallKind::Status,
         CallKind::Operate,
         CallKind::Introduce,
+        CallKind::FetchEntries,
     ];
     KINDS.into_iter().find(|kind| *kind as u8 == number)
 }

@@ -30,7 +30,7 @@ struct VoteRecord {
 
 /// Members as they lie on disk: the voters of one configuration, or of two while one replaces the other.
 #[derive(Serialize, Deserialize)]
-struct MembershipRecord {
+pub(crate) struct MembershipRecord {
     configs: Vec<BTreeSet<NodeId>>,
     /// `HOST:PORT` for peers, of voters and learners.
     nodes: BTreeMap<NodeId, String>,
@@ -162,19 +162,19 @@ pub(crate) fn batch_of(record: &LogRecord) -> Option<Bytes> {
     (record.payload.first() == Some(&BATCH)).then(|| record.payload.slice(1..))
 }
 
-fn record_of(membership: &Membership<NodeId, BasicNode>) -> MembershipRecord {
+pub(crate) fn record_of(membership: &Membership<NodeId, BasicNode>) -> MembershipRecord {
     MembershipRecord {
         configs: membership.get_joint_config().clone(),
         nodes: membership.nodes().map(|(id, node)| (*id, node.addr.clone())).collect(),
     }
 }
 
-fn membership_of(record: MembershipRecord) -> io::Result<Membership<NodeId, BasicNode>> {
+pub(crate) fn membership_of(record: MembershipRecord) -> io::Result<Membership<NodeId, BasicNode>> {
     let nodes: BTreeMap<_, _> = record.nodes.into_iter().map(|(id, addr)| (id, BasicNode { addr })).collect();
     Membership::new(record.configs, nodes).map_err(|_| malformed("membership"))
 }
 
-fn pair_of<R: Runtime>(log_id: &LogId<R>) -> (u64, u64) {
+pub(crate) fn pair_of<R: Runtime>(log_id: &LogId<R>) -> (u64, u64) {
     (term_of::<R>(log_id), log_id.index)
 }
 

@@ -11,6 +11,7 @@ use openraft_rt::Instant as _;
 
 use crate::raft::founding::FOUNDER;
 use crate::raft::listener::Progress;
+use crate::raft::read_quorum::ReadQuorum;
 use crate::raft::state_machine::Raft;
 use crate::raft::types::Types;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
@@ -74,6 +75,7 @@ pub(crate) struct Leadership<R: Runtime> {
     node: NodeId,
     timing: Timing,
     raft: Raft<R>,
+    pub(crate) read_quorum: ReadQuorum,
     leading: Watched<Option<Leading<R>>>,
     /// When this node last heard from a leader that had a majority.
     heard: Mutex<Option<R::Instant>>,
@@ -93,6 +95,7 @@ impl<R: Runtime> Leadership<R> {
             node,
             timing,
             raft,
+            read_quorum: ReadQuorum::default(),
             leading: Watched::new(None),
             heard: Mutex::new(None),
             last_message: Mutex::new(None),

@@ -18,7 +18,7 @@ use crate::raft::pacing::Pacing;
 use crate::raft::types::{Entry, LogId, Types, VoteOf};
 use crate::runtime::env::{DiskDone, NodeId, Runtime};
 use crate::runtime::metrics::Metrics;
-use crate::storage::log::Log;
+use crate::storage::log::{Log, LogPoint};
 
 /// Most bytes of entries that one read brings into memory.
 const READ_BYTES_MAX: usize = 4 << 20;
@@ -87,7 +87,7 @@ impl<R: Runtime> RaftLogReader<Types<R>> for LogStore<R> {
         range.end = range.end.min(self.log.last().map_or(0, |last| last.index + 1));
         let mut entries = Vec::new();
         while range.start < range.end {
-            let read = self.log.entries(range.clone(), READ_BYTES_MAX)?;
+            let read = self.log.read(range.clone(), READ_BYTES_MAX).await?;
             let Some(last) = read.last() else { break };
             range.start = last.index + 1;
             for record in &read {
@@ -98,7 +98,7 @@ impl<R: Runtime> RaftLogReader<Types<R>> for LogStore<R> {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry<R>>, io::Error> {
-        self.log.entries(start..end, APPEND_BYTES_MAX)?.iter().map(codec::decode_entry::<R>).collect()
+        self.log.read(start..end, APPEND_BYTES_MAX).await?.iter().map(codec::decode_entry::<R>).collect()
     }
 
     async fn read_vote(&mut self) -> Result<Option<VoteOf<R>>, io::Error> {
@@ -169,7 +169,8 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId<R>>) -> Result<(), io::Error> {
-        durable(|done| self.log.truncate_after(last_log_id.map(|log_id| log_id.index), done)).await
+        let last = last_log_id.map(|last| LogPoint { index: last.index, id: codec::encode_term::<R>(&last) });
+        durable(|done| self.log.truncate_to(last, done)).await
     }
 
     async fn purge(&mut self, log_id: LogId<R>) -> Result<(), io::Error> {

@@ -4,10 +4,11 @@ use std::io;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::{self, BoxFuture};
 use futures_util::stream::BoxStream;
+use holdfast_core::ClusterTime;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::impls::BasicNode;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -17,12 +18,13 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, alias};
 use openraft_rt::{Instant as _, Select2};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 
 use crate::network::messages;
 use crate::raft::leadership::Leadership;
 use crate::raft::pacing::Pacing;
 use crate::raft::types::{Types, VoteOf};
+use crate::raft::wire::{AppendCall, Wire};
 use crate::raft::{coalescing, codec};
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::metrics::{Metrics, SnapshotWork};
@@ -117,47 +119,39 @@ impl<R: Runtime> Peer<R> {
 type RpcResult<R, T> = Result<T, RPCError<Types<R>>>;
 
 impl<R: Runtime> Peer<R> {
-    async fn call<T: DeserializeOwned>(
-        &self,
-        kind: CallKind,
-        body: Bytes,
-        timeout: Duration,
-    ) -> RpcResult<R, T> {
+    async fn call<T: Wire>(&self, kind: CallKind, body: Bytes, timeout: Duration) -> RpcResult<R, T> {
         let lane = PeerLane::Consensus;
         let answer = self.transport.call(&self.address(), lane, kind, body, timeout).await;
         read_answer::<R, T>(answer)
     }
 
-    /// A leader tells its followers whether it has a majority, without which they must not count on it, what time it is, so
-    /// that a successor can go on from there, and how much of its log is on its disk: if that is ever set back to an older
-    /// state, they know.
-    fn append_body(&self, request: &AppendEntriesRequest<Types<R>>) -> Bytes {
-        let leadership = self.leadership.get().and_then(Weak::upgrade);
-        let mut body = BytesMut::with_capacity(64);
-        body.put_u8(u8::from(leadership.as_ref().is_some_and(|leadership| leadership.has_majority())));
-        let now = leadership
-            .as_ref()
-            .and_then(|leadership| leadership.leading())
-            .map_or(0, |leading| leading.now().0);
-        body.put_u64_le(now);
-        let bytes =
-            postcard::to_stdvec(request).expect("appends contain nothing that postcard cannot encode");
-        body.put_slice(&bytes);
-        // Behind all the rest, where older versions do not look.
-        body.put_u64_le(
-            leadership.and_then(|leadership| leadership.stored_at(leadership.node())).unwrap_or(0),
-        );
-        body.freeze()
-    }
-
+    /// Sends the request at once, before the returned future is polled.
     fn append(
         &self,
-        request: &AppendEntriesRequest<Types<R>>,
+        request: AppendEntriesRequest<Types<R>>,
     ) -> BoxFuture<'static, RpcResult<R, AppendEntriesResponse<Types<R>>>> {
-        let body = self.append_body(request);
+        let leadership = self.leadership.get().and_then(Weak::upgrade);
+        let (node, term) = (self.address.node, request.vote.leader_id().term);
+        let leader = leadership.as_deref();
+        let round = leader.map_or(0, |leader| leader.read_quorum.round());
+        let call = AppendCall {
+            has_majority: leader.is_some_and(Leadership::has_majority),
+            now: leader.and_then(Leadership::leading).map_or(ClusterTime(0), |leading| leading.now()),
+            request,
+            stored: Some(leader.and_then(|leader| leader.stored_at(leader.node())).unwrap_or(0)),
+        };
+        let body = call.encode();
         let timeout = APPEND_TIMEOUT + Duration::from_millis(body.len() as u64 / BYTES_PER_MS_MIN);
         let call = self.transport.call(&self.address(), PeerLane::Consensus, CallKind::Append, body, timeout);
-        Box::pin(async move { read_answer::<R, _>(call.await) })
+        Box::pin(async move {
+            let answer = read_answer::<R, _>(call.await)?;
+            if let Some(leadership) = leadership
+                && !matches!(answer, AppendEntriesResponse::HigherVote(_))
+            {
+                leadership.read_quorum.acknowledge(node, term, round);
+            }
+            Ok(answer)
+        })
     }
 
     async fn send_chunks(
@@ -175,7 +169,7 @@ impl<R: Runtime> Peer<R> {
                 meta: codec::encode_meta::<R>(&snapshot.meta).to_vec(),
                 number: number as u64,
                 is_last,
-                bytes: file.read_chunk(number).map_err(network_error::<R>)?.to_vec(),
+                bytes: file.read_chunk(number).await.map_err(network_error::<R>)?.to_vec(),
             };
             let timeout = if is_last { timeout } else { CHUNK_TIMEOUT };
             let body = messages::encode(&chunk);
@@ -205,9 +199,9 @@ fn network_error<R: Runtime>(error: io::Error) -> NetworkError<Types<R>> {
 }
 
 /// An answer is a result: an error means that the peer's openraft has stopped.
-fn read_answer<R: Runtime, T: DeserializeOwned>(answer: Result<Bytes, CallError>) -> RpcResult<R, T> {
+fn read_answer<R: Runtime, T: Wire>(answer: Result<Bytes, CallError>) -> RpcResult<R, T> {
     let bytes = answer.map_err(|error| unreachable_error::<R>(&error))?;
-    let answer: Result<T, String> = messages::decode(&bytes)
+    let answer: Result<T, String> = Wire::decode(&bytes)
         .ok_or_else(|| network_error::<R>(io::Error::other("the peer's answer is malformed")))?;
     answer.map_err(|why| Unreachable::new(&io::Error::other(why)).into())
 }
@@ -220,7 +214,7 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
         request: AppendEntriesRequest<Types<R>>,
         _: RPCOption,
     ) -> RpcResult<R, AppendEntriesResponse<Types<R>>> {
-        self.append(&request).await
+        self.append(request).await
     }
 
     /// A few batches under way at once, answered in order; the first that does not wholly succeed ends it. openraft gives
@@ -242,7 +236,7 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
             .map(move |request| {
                 let previous = request.prev_log_id;
                 let last = request.entries.last().map(|entry| entry.log_id).or(previous);
-                let answer = peer.append(&request);
+                let answer = peer.append(request);
                 async move { answer.await.map(|answer| (answer, previous, last)) }
             })
             .buffered(APPENDS_IN_FLIGHT_MAX)
@@ -270,7 +264,7 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
         request: VoteRequest<Types<R>>,
         option: RPCOption,
     ) -> RpcResult<R, VoteResponse<Types<R>>> {
-        self.call(CallKind::Vote, messages::encode(&request), option.hard_ttl()).await
+        self.call(CallKind::Vote, request.encode(), option.hard_ttl()).await
     }
 
     async fn pre_vote(
@@ -278,7 +272,7 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
         request: VoteRequest<Types<R>>,
         option: RPCOption,
     ) -> RpcResult<R, VoteResponse<Types<R>>> {
-        self.call(CallKind::PreVote, messages::encode(&request), option.hard_ttl()).await
+        self.call(CallKind::PreVote, request.encode(), option.hard_ttl()).await
     }
 
     async fn full_snapshot(
@@ -304,6 +298,6 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
         request: TransferLeaderRequest<Types<R>>,
         option: RPCOption,
     ) -> RpcResult<R, TransferLeaderResponse<Types<R>>> {
-        self.call(CallKind::TransferLeader, messages::encode(&request), option.soft_ttl()).await
+        self.call(CallKind::TransferLeader, request.encode(), option.soft_ttl()).await
     }
 }

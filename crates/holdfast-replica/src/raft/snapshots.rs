@@ -76,7 +76,7 @@ impl<R: Runtime> SnapshotStore<R> {
         if !has_it {
             let mut writer = self.begin(meta).await?;
             for number in 0..file.chunk_count() {
-                writer.write_chunk(file.read_chunk(number)?).await?;
+                writer.write_chunk(file.read_chunk(number).await?).await?;
             }
             writer.finish().await?;
         }
@@ -135,15 +135,15 @@ impl<R: Runtime> SnapshotBuilder<R> {
 pub(crate) async fn read_table(file: &SnapshotFile, speaks: VersionRange) -> io::Result<LockTable> {
     let mut reader = SnapshotReader::speaking(speaks);
     for number in 0..file.chunk_count() {
-        reader.push(&file.read_chunk(number)?).map_err(io::Error::other)?;
+        reader.push(&file.read_chunk(number).await?).map_err(io::Error::other)?;
         tokio::task::yield_now().await;
     }
     reader.finish().map_err(io::Error::other)
 }
 
 /// What the cluster of a snapshot was at, whatever that is.
-pub(crate) fn version_of(file: &SnapshotFile) -> io::Result<ClusterVersion> {
-    let begin = file.read_chunk(0)?;
+pub(crate) async fn version_of(file: &SnapshotFile) -> io::Result<ClusterVersion> {
+    let begin = file.read_chunk(0).await?;
     SnapshotReader::version_of(&begin).ok_or_else(|| {
         let what = format!("{} does not begin as a snapshot of the locks", file.file());
         io::Error::new(io::ErrorKind::InvalidData, what)

@@ -133,7 +133,7 @@ impl<R: Runtime> StateMachine<R> {
     }
 
     /// The commands of an entry. What this program does not understand is never passed over: the node stops.
-    fn decode_batch(&self, index: u64, bytes: &[u8]) -> io::Result<Batch> {
+    pub(crate) fn decode_batch(&self, index: u64, bytes: &[u8]) -> io::Result<Batch> {
         let why = match Batch::decode(bytes) {
             Ok(batch) => {
                 let unspoken = raised_by(&batch).find(|to| *to > self.speaks.newest);

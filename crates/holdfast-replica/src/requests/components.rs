@@ -21,6 +21,7 @@ use crate::propose::error::Unanswered;
 use crate::propose::queue::Proposals;
 use crate::raft::consensus::Consensus;
 use crate::raft::leadership::Leader;
+use crate::requests::read_ahead::ReadAhead;
 use crate::requests::read_index::Reads;
 use crate::runtime::env::{Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
@@ -39,6 +40,7 @@ pub(crate) struct Components<R: Runtime> {
     pub(crate) effects: Arc<Effects>,
     pub(crate) proposals: Proposals<R>,
     pub(crate) reads: Reads<R>,
+    pub(crate) read_ahead: Arc<ReadAhead<R>>,
     pub(crate) clock: Arc<LeaderClock<R>>,
     pub(crate) reports: Arc<Reports<R>>,
     pub(crate) transfer: Arc<LeaderTransfer<R>>,

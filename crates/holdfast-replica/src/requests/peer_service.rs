@@ -6,11 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use holdfast_core::ClusterTime;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
 use openraft::storage::Snapshot;
 use openraft_rt::Instant as _;
-use serde::Serialize;
 
 use crate::network::messages::{self, ClaimCall, OperateCall, ProposeCall, ProposeReply, ReadIndexReply};
 use crate::propose::forward;
@@ -19,8 +17,9 @@ use crate::raft::codec;
 use crate::raft::consensus::Consensus;
 use crate::raft::network::{ChunkCall, ChunkReply};
 use crate::raft::types::Types;
+use crate::raft::wire::{AppendCall, Wire};
 use crate::requests::components::Components;
-use crate::requests::read_index;
+use crate::requests::{read_ahead, read_index};
 use crate::runtime::env::{CallKind, NodeId, PeerService, Runtime};
 use crate::storage::log::LogPoint;
 use crate::storage::snapshot_files::SnapshotWriter;
@@ -63,16 +62,14 @@ impl<R: Runtime> Service<R> {
     }
 
     async fn append(&self, from: NodeId, body: Bytes) -> Bytes {
-        let Some((has_majority, rest)) = body.split_first() else { return MALFORMED };
-        let Some((now, rest)) = rest.split_first_chunk::<8>() else { return MALFORMED };
-        let Ok((request, rest)) = postcard::take_from_bytes::<AppendEntriesRequest<Types<R>>>(rest) else {
+        let Some(AppendCall { has_majority, now, request, stored }) = AppendCall::<R>::decode(&body) else {
             return MALFORMED;
         };
-        if let Ok(stored) = rest.try_into().map(u64::from_le_bytes) {
+        if let Some(stored) = stored {
             self.inner.boots.leaders_logs.note(from, stored);
         }
         let term = request.vote.leader_id().term;
-        let (now, has_majority) = (ClusterTime(u64::from_le_bytes(*now)), *has_majority == 1);
+
         // Before its own disk has taken anything: also a node that cannot write knows who leads, and passes calls on.
         let is_known = self.inner.consensus.leadership.follows_in(term);
         if is_known {
@@ -91,7 +88,7 @@ impl<R: Runtime> Service<R> {
         if self.inner.consensus.was_removed(from) || !self.inner.bootstrap.may_vote() {
             return MALFORMED;
         }
-        match messages::decode::<VoteRequest<Types<R>>>(&body) {
+        match VoteRequest::<Types<R>>::decode(&body) {
             Some(request) => result(self.inner.consensus.raft.vote(request).await),
             None => MALFORMED,
         }
@@ -101,7 +98,7 @@ impl<R: Runtime> Service<R> {
         if self.inner.consensus.was_removed(from) || !self.inner.bootstrap.may_vote() {
             return MALFORMED;
         }
-        match messages::decode::<VoteRequest<Types<R>>>(&body) {
+        match VoteRequest::<Types<R>>::decode(&body) {
             Some(request) => {
                 let theirs = request.last_log_id;
                 let answer = self.inner.consensus.raft.pre_vote(request).await;
@@ -118,7 +115,7 @@ impl<R: Runtime> Service<R> {
     }
 
     async fn transfer_leader(&self, body: Bytes) -> Bytes {
-        match messages::decode::<TransferLeaderRequest<Types<R>>>(&body) {
+        match TransferLeaderRequest::<Types<R>>::decode(&body) {
             Some(request) => result(self.inner.consensus.raft.handle_transfer_leader(request).await),
             None => MALFORMED,
         }
@@ -156,7 +153,7 @@ impl<R: Runtime> Service<R> {
             return Ok(ChunkReply::Next);
         }
         let snapshot = incoming.writer.finish().await?;
-        if self.inner.log_goes_beyond(snapshot.point())?
+        if self.inner.log_goes_beyond(snapshot.point()).await?
             && let Some(vote) = self.inner.storage.log.vote()
         {
             return Ok(ChunkReply::Done(vote.to_vec()));
@@ -203,21 +200,21 @@ impl<R: Runtime> Service<R> {
     }
 }
 
-fn result<T: Serialize, E: std::fmt::Display>(answer: Result<T, E>) -> Bytes {
-    messages::encode(&answer.map_err(|error| error.to_string()))
+fn result<T: Wire, E: std::fmt::Display>(answer: Result<T, E>) -> Bytes {
+    answer.map_err(|error| error.to_string()).encode()
 }
 
 impl<R: Runtime> Components<R> {
     /// Whether the log has this committed entry, and others behind it. A snapshot that ends there is not needed, and would do
     /// harm: openraft would take the log to end with it, and apply nothing further until the next entry comes.
-    fn log_goes_beyond(&self, point: &LogPoint) -> std::io::Result<bool> {
+    async fn log_goes_beyond(&self, point: &LogPoint) -> std::io::Result<bool> {
         let LogPoint { index, id } = point;
         if self.storage.log.last().is_none_or(|last| last.index <= *index)
             || *index < self.storage.log.first_index()
         {
             return Ok(false);
         }
-        let entry = self.storage.log.entries(*index..*index + 1, 0)?.pop();
+        let entry = self.storage.log.read(*index..*index + 1, 0).await?.pop();
         Ok(entry.is_some_and(|entry| entry.index == *index && entry.id == *id))
     }
 }
@@ -243,6 +240,11 @@ impl<R: Runtime> PeerService for SharedService<R> {
                 CallKind::SnapshotChunk => service.snapshot_chunk(from, body).await,
                 CallKind::Propose => service.propose(from, body).await,
                 CallKind::ReadIndex => service.read_index(from, body).await,
+                CallKind::FetchEntries => {
+                    read_ahead::serve::<R>(&service.inner.storage.log, &service.inner.effects, &body)
+                        .await
+                        .unwrap_or(MALFORMED)
+                }
                 CallKind::Claim => service.claim(body).await,
                 CallKind::Status => service.inner.reports.own().encode(),
                 CallKind::Operate => service.operate(body).await,
@@ -257,9 +259,10 @@ impl<R: Runtime> PeerService for SharedService<R> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use bytes::{BufMut, BytesMut};
+    use holdfast_core::ClusterTime;
     use holdfast_core::{ClusterId, LockTable, NodeId as CoreNodeId, StorageId, VersionRange};
     use openraft::EntryPayload;
+    use openraft::raft::AppendEntriesRequest;
     use openraft_rt_tokio::TokioRuntime;
 
     use super::*;
@@ -316,13 +319,9 @@ mod tests {
                 entries: entries.map(entry).collect(),
                 leader_commit: Some(log_id(committed)),
             };
-            let mut body = BytesMut::new();
-            body.put_u8(1);
-            body.put_u64_le(1);
-            body.put_slice(&messages::encode(&request));
-            let answer = self.service.serve(LEADER, CallKind::Append, body.freeze()).await;
-            let answer =
-                messages::decode::<Result<AppendEntriesResponse<Types<R>>, String>>(&answer).unwrap();
+            let call = AppendCall { has_majority: true, now: ClusterTime(1), request, stored: None };
+            let answer = self.service.serve(LEADER, CallKind::Append, call.encode()).await;
+            let answer = Result::<AppendEntriesResponse<Types<R>>, String>::decode(&answer).unwrap();
             assert!(matches!(answer, Ok(AppendEntriesResponse::Success)), "{answer:?}");
         }
 

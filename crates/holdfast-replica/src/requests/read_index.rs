@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_core::ClusterTime;
 use holdfast_core::planted::{Bug, planted};
 use openraft::ReadPolicy;
+use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 use tokio::sync::{mpsc, oneshot};
 
@@ -132,10 +133,19 @@ impl<R: Runtime> Rounds<R> {
         if planted(Bug::OldLeaderReadsStale) {
             return self.leadership.leading().map(|leading| ReadPoint { index: 0, now: leading.now() });
         }
-        let round = self.raft.get_read_log_id(ReadPolicy::ReadIndex);
-        let (read_log_id, _) = R::timeout(ROUND_TIMEOUT, round).await.ok()?.ok()?;
-        let leading = self.leadership.leading()?;
-        Some(ReadPoint { index: read_log_id.index(), now: leading.now() })
+        let confirmed = async {
+            let (term, quorum) = (self.leadership.leading()?.term, &self.leadership.read_quorum);
+            let round = quorum.begin_round();
+            let (read_log_id, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
+            // The heartbeats that openraft has just exchanged normally complete this at once.
+            let members = self.raft.metrics().borrow_watched().membership_config.clone();
+            quorum
+                .confirmed(self.leadership.node(), term, round, members.membership().get_joint_config())
+                .await;
+            let leading = self.leadership.leading().filter(|leading| leading.term == term)?;
+            Some(ReadPoint { index: read_log_id.index(), now: leading.now() })
+        };
+        R::timeout(ROUND_TIMEOUT, confirmed).await.ok()?
     }
 
     async fn remote_round(&self, leader: &PeerAddress) -> Option<ReadPoint> {

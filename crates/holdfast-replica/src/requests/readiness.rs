@@ -126,10 +126,9 @@ impl<R: Runtime> Components<R> {
                 let last = self.storage.log.last().map_or(0, |last| last.index);
                 format!("entries up to {last}, {} bytes on disk", self.storage.log.disk_bytes())
             }
-            CheckKind::Disk => match self.storage.disk.free_bytes() {
-                Ok(free) => format!("{free} bytes free, {SPACE_BYTES_MIN} needed"),
-                Err(error) => format!("the free space is not known: {error}"),
-            },
+            CheckKind::Disk => {
+                format!("{} bytes free, {SPACE_BYTES_MIN} needed", self.storage.space.free_bytes())
+            }
             CheckKind::Leader => self.describe_leader(),
             CheckKind::Recovery => {
                 let (applied, committed) = self.consensus.applied_of_committed();
@@ -181,7 +180,7 @@ impl<R: Runtime> Components<R> {
     }
 
     fn low_space(&self) -> Option<String> {
-        let free = self.storage.disk.free_bytes().ok()?;
+        let free = self.storage.space.free_bytes();
         (free < SPACE_BYTES_LOW && !self.storage.space.is_short()).then(|| {
             format!(
                 "{free} bytes are free; below {SPACE_BYTES_MIN} no new acquires are taken. Make room on the data \

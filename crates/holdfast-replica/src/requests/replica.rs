@@ -270,6 +270,10 @@ impl<R: Runtime> Replica<R> {
     ) -> Result<T, Unanswered> {
         self.0.check_open()?;
         let now = match consistency {
+            Consistency::Linearizable if self.0.read_ahead.is_needed() => {
+                let (table, now) = Box::pin(self.0.read_ahead.table()).await?;
+                return Ok(look(&table, now.max(table.now())));
+            }
             Consistency::Linearizable => self.0.read_now().await?,
             Consistency::Stale if !self.has_recovered() => {
                 return Err(Unanswered::NoLeader("this node is still catching up after its start".into()));
@@ -326,7 +330,7 @@ impl<R: Runtime> Replica<R> {
     pub async fn shutdown(&self) {
         self.drain().await;
         self.0.tasks.close().await;
-        self.0.housekeeper.update_node_store();
+        self.0.housekeeper.update_node_store().await;
         let _ = self.0.consensus.raft.shutdown().await; // It fails only if the core has panicked, which is as good as stopped.
     }
 }

@@ -73,6 +73,10 @@ pub type DiskDone = Box<dyn FnOnce(io::Result<()>) + Send>;
 pub trait Disk: Send + Sync + 'static {
     /// Runs the steps in order and then calls `done`. The first error ends the job.
     fn submit(&self, lane: DiskLane, ops: Vec<DiskOp>, done: DiskDone);
+    /// Runs a job that blocks on the file system. A real disk runs it on another thread.
+    fn offload(&self, job: Box<dyn FnOnce() + Send>) {
+        job();
+    }
     /// Names of all files, sorted.
     fn list(&self) -> io::Result<Vec<String>>;
     /// Length of a file in bytes.
@@ -152,6 +156,8 @@ pub enum CallKind {
     Operate = 20,
     /// Who a node is, which cluster it belongs to, and whether that has begun. The only call on [`PeerLane::Inquiry`].
     Introduce = 21,
+    /// Committed entries, for a follower that cannot write its log.
+    FetchEntries = 22,
 }
 
 /// Why a call brought no answer.

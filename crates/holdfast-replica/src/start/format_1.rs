@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use holdfast_core::{
@@ -37,6 +37,7 @@ use crate::raft::codec;
 use crate::raft::log_store::durable;
 use crate::raft::network::{ChunkCall, ChunkReply};
 use crate::raft::types::{BatchBytes, Entry, SnapshotMeta, StoredMembership, Types, VoteOf};
+use crate::raft::wire::{AppendCall, Wire};
 use crate::requests::calls::Consistency;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{CallError, CallKind, Disk, DiskLane, DiskOp, PeerAddress, PeerLane, Transport};
@@ -357,6 +358,12 @@ fn hello() -> Hello {
     }
 }
 
+fn round_trip<T: Wire>(message: &T) -> Bytes {
+    let bytes = message.encode();
+    assert_eq!(T::decode(&bytes).unwrap().encode(), bytes);
+    bytes
+}
+
 fn operate(request: OperatorRequest) -> Bytes {
     messages::encode(&OperateCall { may_forward: true, timeout_ms: 4_500, request })
 }
@@ -374,7 +381,7 @@ fn said() -> Vec<(&'static str, Bytes)> {
         ],
         leader_commit: log_id(5),
     };
-    let answer = |answer: AppendEntriesResponse<Types<R>>| messages::encode(&Ok::<_, String>(answer));
+    let answer = |answer: AppendEntriesResponse<Types<R>>| round_trip(&Ok::<_, String>(answer));
     let frame = |role| {
         let mut out = BytesMut::new();
         frame::encode(&Frame { id: 5, kind: 1, role, body: Bytes::from_static(b"body") }, &mut out);
@@ -415,20 +422,18 @@ fn said() -> Vec<(&'static str, Bytes)> {
         ("frame request", frame(FrameRole::Request)),
         ("frame answer", frame(FrameRole::Answer)),
         ("frame failure", frame(FrameRole::Failure)),
-        ("append", {
-            let mut body = BytesMut::new();
-            body.put_u8(1);
-            body.put_u64_le(2_500);
-            body.put_slice(&messages::encode(&appends));
-            body.freeze()
-        }),
+        (
+            "append",
+            AppendCall { has_majority: true, now: ClusterTime(2_500), request: appends, stored: None }
+                .encode(),
+        ),
         ("append success", answer(AppendEntriesResponse::Success)),
         ("append partial success", answer(AppendEntriesResponse::PartialSuccess(log_id(8)))),
         ("append conflict", answer(AppendEntriesResponse::Conflict)),
         ("append higher vote", answer(AppendEntriesResponse::HigherVote(VoteOf::<R>::new(4, 2)))),
-        ("vote", messages::encode(&asks)),
-        ("vote answer", messages::encode(&Ok::<_, String>(votes))),
-        ("transfer", messages::encode(&TransferLeaderRequest::<Types<R>>::new(vote, 2, log_id(9)))),
+        ("vote", round_trip(&asks)),
+        ("vote answer", round_trip(&Ok::<_, String>(votes))),
+        ("transfer", round_trip(&TransferLeaderRequest::<Types<R>>::new(vote, 2, log_id(9)))),
         ("chunk", messages::encode(&chunk)),
         ("chunk next", messages::encode(&ChunkReply::Next)),
         ("chunk done", messages::encode(&ChunkReply::Done(codec::encode_vote::<R>(&vote).to_vec()))),
@@ -492,9 +497,12 @@ fn what_nodes_said_on_the_first_day_is_understood() {
     assert_eq!(Opening::decode(&body("opening")).unwrap().hello, hello());
     let accepted = Reply::Accepted { version: ClusterVersion(1), hello: hello() };
     assert_eq!(Reply::decode(&body("accepted")), Ok(accepted));
-    let appends = messages::decode::<AppendEntriesRequest<Types<R>>>(&said_then("append")[9..]).unwrap();
+    let with_stored = [&said_then("append")[..], &4_u64.to_le_bytes()].concat();
+    let call = AppendCall::<R>::decode(&with_stored).unwrap();
+    assert_eq!((call.stored, call.encode()), (Some(4), with_stored.into()));
+    let appends = AppendCall::<R>::decode(&said_then("append")).unwrap().request;
     assert_eq!(appends.entries[1].payload, EntryPayload::Normal(bytes_of(&second_batch())));
-    let asks = messages::decode::<VoteRequest<Types<R>>>(&said_then("vote")).unwrap();
+    let asks = VoteRequest::<Types<R>>::decode(&said_then("vote")).unwrap();
     assert_eq!(asks.vote, VoteOf::<R>::new(4, 2));
     let call = messages::decode::<ProposeCall>(&said_then("propose")).unwrap();
     assert_eq!(call.ops[0].decode(), Ok(acquire("db", 3, 100)));

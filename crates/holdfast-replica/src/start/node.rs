@@ -20,6 +20,7 @@ use crate::start::directory::Directory;
 use crate::start::open::{OpenError, OpenFolder};
 use crate::start::recover;
 use crate::start::wiring::ReplicaParts;
+use crate::storage::disk::blocking;
 use crate::storage::disk::{FolderDisk, OpenFolderError};
 use crate::storage::node_store::SledNodeStore;
 
@@ -84,15 +85,7 @@ pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
     let first_members = first_members(&options)?;
     let listed = options.initial_cluster.iter().cloned().collect();
     let listener = listen(options.peer_listener)?;
-    let disk = Arc::new(FolderDisk::open(&options.data_dir).map_err(refused_folder)?);
-    wait_for_room(&*disk).await;
-    recover::finish(&options.data_dir).map_err(|error| {
-        OpenError::Folder(format!("a recovery that was interrupted cannot be finished: {error}"))
-    })?;
-    let node_store = SledNodeStore::open(&options.data_dir)
-        .map_err(|error| OpenError::Folder(format!("the node's own store cannot be opened: {error}")))?;
-    let (node_store, speaks) = (Arc::new(node_store), options.speaks);
-    let folder = OpenFolder::open::<TokioRuntime>(disk.clone(), node_store, options.node_id, speaks).await?;
+    let (disk, folder) = open_folder(options.data_dir, options.node_id, options.speaks).await?;
     let identity = Arc::new(folder.peer_identity(&options.version));
     let directory = Directory::new(&folder);
     let peering = Peering::new(identity.clone(), Arc::new(directory.clone())).with_tls(options.tls);
@@ -130,6 +123,28 @@ pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
     Ok(replica)
 }
 
+/// Opening reads the whole log and all snapshots, so it runs on blocking threads.
+async fn open_folder(
+    path: PathBuf,
+    node_id: NodeId,
+    speaks: VersionRange,
+) -> Result<(Arc<FolderDisk>, OpenFolder), OpenError> {
+    let aborted = |error| OpenError::Folder(format!("the data folder cannot be opened: {error}"));
+    let disk = tokio::task::spawn_blocking(move || FolderDisk::open(&path));
+    let disk = Arc::new(disk.await.map_err(aborted)?.map_err(refused_folder)?);
+    wait_for_room(disk.clone()).await;
+    let opened = tokio::task::spawn_blocking(move || {
+        recover::finish(disk.folder()).map_err(|error| {
+            OpenError::Folder(format!("a recovery that was interrupted cannot be finished: {error}"))
+        })?;
+        let node_store = SledNodeStore::open(disk.folder())
+            .map_err(|error| OpenError::Folder(format!("the node's own store cannot be opened: {error}")))?;
+        let folder = OpenFolder::open::<TokioRuntime>(disk.clone(), Arc::new(node_store), node_id, speaks);
+        Ok((disk, tokio::runtime::Handle::current().block_on(folder)?))
+    });
+    opened.await.map_err(aborted)?
+}
+
 fn first_members(options: &NodeOptions) -> Result<BTreeMap<NodeId, String>, OpenError> {
     if options.mode == StartMode::Join {
         return Ok(BTreeMap::new());
@@ -151,10 +166,10 @@ fn listen(listener: std::net::TcpListener) -> Result<tokio::net::TcpListener, Op
 }
 
 /// The node's own store cannot be opened on a full disk, and may be damaged by trying.
-async fn wait_for_room(disk: &dyn Disk) {
-    let mut is_told = false;
-    while disk.free_bytes().is_ok_and(|free| free < START_BYTES_MIN) {
-        if !std::mem::replace(&mut is_told, true) {
+async fn wait_for_room(disk: Arc<dyn Disk>) {
+    let mut is_logged = false;
+    while blocking(&disk, |disk| disk.free_bytes()).await.is_ok_and(|free| free < START_BYTES_MIN) {
+        if !std::mem::replace(&mut is_logged, true) {
             tracing::error!(needed = START_BYTES_MIN, "the disk is full: the node starts once there is room");
         }
         tokio::time::sleep(ROOM_CHECK_EVERY).await;

@@ -113,7 +113,7 @@ impl OpenFolder {
         let mut version = identity.version;
         if let Some(file) = snapshots.newest() {
             codec::decode_meta::<R>(file.meta()).map_err(damaged)?;
-            version = version.max(version_of(&file).map_err(damaged)?);
+            version = version.max(version_of(&file).await.map_err(damaged)?);
             check_supported(version, speaks)?;
         }
         let mut registered = BTreeMap::new();

@@ -29,7 +29,7 @@ impl<R: Runtime> Components<R> {
             self.node.fail(error.to_string());
             return;
         }
-        self.housekeeper.update_node_store(); // A cluster begins with a snapshot.
+        self.housekeeper.update_node_store().await; // A cluster begins with a snapshot.
         if self.register(StorageId(identity.storage_id)).await {
             self.node.is_registered.store(true, Ordering::Relaxed);
             self.save_version(&mut identity).await;

@@ -36,6 +36,7 @@ use crate::raft::snapshots::SnapshotStore;
 use crate::raft::state_machine::{Raft, StateMachine};
 use crate::requests::backup::BACKUPS_AT_ONCE_MAX;
 use crate::requests::components::Components;
+use crate::requests::read_ahead::ReadAhead;
 use crate::requests::read_index::Rounds;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{NodeId, Runtime, Transport};
@@ -97,7 +98,7 @@ impl<R: Runtime> Replica<R> {
             Arc::default(),
         ));
         let consensus = Arc::new(start_raft(&parts, &node, &effects, &metrics).await?);
-        let components = Arc::new(assemble(&parts, node, consensus, effects, metrics));
+        let components = Arc::new(assemble(&parts, node, consensus, effects, metrics).await);
         start_tasks(&components, parts, deferred);
         Ok(Self(components))
     }
@@ -151,7 +152,7 @@ async fn start_raft<R: Runtime>(
 }
 
 /// Gives each component the ones that it uses.
-fn assemble<R: Runtime>(
+async fn assemble<R: Runtime>(
     parts: &ReplicaParts,
     node: Arc<LocalNode>,
     consensus: Arc<Consensus<R>>,
@@ -166,7 +167,7 @@ fn assemble<R: Runtime>(
         node_store: node_store.clone(),
         lineage: lineage.clone(),
         log_disk_stats: parts.log_disk_stats.clone(),
-        space: Space::default(),
+        space: Space::of(disk).await,
     });
     let Consensus { raft, leadership, .. } = &*consensus;
     let (proposals, driver) =
@@ -174,6 +175,13 @@ fn assemble<R: Runtime>(
     tasks.start_graceful("proposals", driver.run(tasks.closing()));
     let (reads, rounds) = Rounds::new(raft.clone(), transport.clone(), leadership.clone(), metrics.clone());
     tasks.start("reads", rounds.run());
+    let read_ahead = Arc::new(ReadAhead {
+        consensus: consensus.clone(),
+        storage: storage.clone(),
+        transport: transport.clone(),
+        reads: reads.clone(),
+        copy: None.into(),
+    });
     let clock = Arc::new(LeaderClock {
         node: node.clone(),
         consensus: consensus.clone(),
@@ -255,6 +263,7 @@ fn assemble<R: Runtime>(
         effects,
         proposals,
         reads,
+        read_ahead,
         clock,
         reports,
         transfer,
@@ -294,9 +303,10 @@ fn start_tasks<R: Runtime>(
     let task = deferred::run(deferred, proposals.clone(), consensus.leadership.clone(), tasks.closing());
     tasks.start("deferred commands", task);
     tasks.start("wall clock", clock.clone().publish_wall_clock());
-    let task = history_store::record(consensus.machine.clone(), storage.node_store.clone(), node.wall_clock);
+    let task = history_store::record(consensus.machine.clone(), storage.clone(), node.wall_clock);
     tasks.start_finite("history", task);
-    tasks.start("housekeeping", components.housekeeper.clone().run());
+    tasks.start_graceful("housekeeping", components.housekeeper.clone().run(tasks.closing()));
+    tasks.start("read ahead", components.read_ahead.clone().run());
     tasks.start_finite("registration", components.clone().complete_start(parts.folder.identity));
     tasks.start_finite("bootstrap", bootstrap.clone().run());
     tasks.start_finite("lineage", storage.clone().save_lineage());

@@ -12,13 +12,15 @@ pub(crate) mod owner;
 mod stats;
 
 use std::io;
+use std::sync::Arc;
 
 use tokio::sync::oneshot;
+
+use crate::runtime::env::{Disk, DiskLane, DiskOp};
 
 pub use self::folder::{FolderDisk, OpenFolderError};
 pub use self::memory::MemoryDisk;
 pub use self::stats::{DiskStats, Stuck};
-use crate::runtime::env::{Disk, DiskLane, DiskOp};
 
 /// Runs one job and waits until it is over.
 pub async fn run(disk: &dyn Disk, lane: DiskLane, ops: Vec<DiskOp>) -> io::Result<()> {
@@ -47,4 +49,19 @@ pub(crate) fn read_exact_at(
     }
     let text = format!("{file} ends {} bytes after offset {offset}, {len} bytes were expected", bytes.len());
     Err(io::Error::new(io::ErrorKind::UnexpectedEof, text))
+}
+
+/// Runs blocking reads without stalling other tasks. Async code must read the disk through this function.
+pub(crate) async fn blocking<T: Send + 'static>(
+    disk: &Arc<dyn Disk>,
+    read: impl FnOnce(&dyn Disk) -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let (sender, receiver) = oneshot::channel();
+    let handle = disk.clone();
+    disk.offload(Box::new(move || {
+        let result = read(&*handle);
+        drop(handle); // It holds the folder's lock, which the caller may want to release next.
+        let _ = sender.send(result);
+    }));
+    receiver.await.unwrap_or_else(|_| Err(io::Error::other("the disk dropped a read")))
 }

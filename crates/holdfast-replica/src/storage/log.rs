@@ -46,6 +46,7 @@ use self::open::Found;
 use self::outbox::{Job, Outbox};
 use self::removal::Removal;
 use crate::runtime::env::{Disk, DiskDone};
+use crate::storage::disk::blocking;
 use crate::storage::identity::StorageId;
 
 /// How far behind the end of the log the entry of [`Log::high_water_point`] lies at least, in bytes: a sector.
@@ -153,7 +154,13 @@ impl Log {
     ///
     /// `done` gets `InvalidInput`, and nothing is written, if `index` is purged.
     pub fn truncate_after(&self, index: Option<u64>, done: DiskDone) {
-        self.write(|core| Ok(vec![Record::TruncateAfter(self.point_to_keep(core, index)?)]), done);
+        self.write(|core| Ok(vec![Record::TruncateAfter(self.point_to_keep(core, index, None)?)]), done);
+    }
+
+    /// [`Log::truncate_after`] for a caller that knows the entry's id. Never reads the disk.
+    pub(crate) fn truncate_to(&self, last: Option<LogPoint>, done: DiskDone) {
+        let index = last.as_ref().map(|last| last.index);
+        self.write(|core| Ok(vec![Record::TruncateAfter(self.point_to_keep(core, index, last)?)]), done);
     }
 
     /// Says that the entries up to `index`, whose id is `id`, are covered by a snapshot.
@@ -225,6 +232,17 @@ impl Log {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// [`Log::entries`] for async code: entries that are not cached are read on another thread.
+    pub(crate) async fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<LogRecord>> {
+        let plan = self.core().plan_read(range.clone(), max_bytes);
+        if plan.first_on_disk().is_none() {
+            return plan.run(&*self.0.disk);
+        }
+        let log = self.clone();
+        // A purge may remove a planned segment meanwhile. `entries` then plans again.
+        blocking(&self.0.disk, move |disk| plan.run(disk).or_else(|_| log.entries(range, max_bytes))).await
     }
 
     /// Bytes of log behind the entry at `index`: what a replica that has it would still have to read.
@@ -309,7 +327,12 @@ impl Log {
     }
 
     /// The last entry that a truncation leaves. Reads it if it is neither the last nor in memory.
-    fn point_to_keep(&self, core: &Core, index: Option<u64>) -> io::Result<Option<LogPoint>> {
+    fn point_to_keep(
+        &self,
+        core: &Core,
+        index: Option<u64>,
+        known: Option<LogPoint>,
+    ) -> io::Result<Option<LogPoint>> {
         let state = core.state();
         let next = index.map_or(0, |index| index.saturating_add(1));
         if next < state.first_index() {
@@ -320,6 +343,9 @@ impl Log {
         }
         if next == state.first_index() {
             return Ok(state.purged.clone());
+        }
+        if known.is_some() {
+            return Ok(known);
         }
         let entries = core.plan_read(next - 1..next, 0).run(&*self.0.disk)?;
         let [entry] = &entries[..] else {

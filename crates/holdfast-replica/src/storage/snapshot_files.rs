@@ -16,6 +16,7 @@ pub use self::file::SnapshotFile;
 pub use self::format::CHUNK_LEN_MAX;
 pub use self::writer::SnapshotWriter;
 use crate::runtime::env::{Disk, DiskLane, DiskOp};
+use crate::storage::disk::blocking;
 use crate::storage::disk::run;
 use crate::storage::log::LogPoint;
 
@@ -122,7 +123,7 @@ impl SnapshotFiles {
         };
         let in_use = self.release_older(oldest_kept);
         let is_old = |file: &String| format::index_of_file(file).is_some_and(|index| index < oldest_kept);
-        let files = self.0.disk.list()?;
+        let files = blocking(&self.0.disk, |disk| disk.list()).await?;
         remove(&*self.0.disk, files.iter().filter(|file| is_old(file) && !in_use.contains(file))).await
     }
 

@@ -8,8 +8,10 @@
 
 mod access;
 mod alone;
+mod in_memory;
 mod locks;
 mod machines;
 mod mixed_versions;
+mod reads;
 mod recovered;
 mod unfinished_change;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::format::{self, CHUNK_HEADER_LEN, HEADER_LEN, Sum, TRAILER_LEN, VERSION};
 use crate::runtime::env::Disk;
+use crate::storage::disk::blocking;
 use crate::storage::disk::read_exact_at;
 use crate::storage::log::LogPoint;
 
@@ -26,6 +27,7 @@ struct Content {
     chunks: Vec<Chunk>,
 }
 
+#[derive(Clone, Copy)]
 struct Chunk {
     offset: u64,
     len: u32,
@@ -67,17 +69,23 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// `InvalidInput` if there is no such chunk, `InvalidData` if it is not what was written.
-    pub fn read_chunk(&self, number: usize) -> io::Result<Bytes> {
+    pub async fn read_chunk(&self, number: usize) -> io::Result<Bytes> {
         let content = &*self.0;
-        let Some(chunk) = content.chunks.get(number) else {
+        let Some(&chunk) = content.chunks.get(number) else {
             let text = format!("{} has no chunk {number}", content.file);
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
         };
-        read_chunk(&*content.disk, &content.file, chunk)
+        let file = content.file.clone();
+        blocking(&content.disk, move |disk| read_chunk(disk, &file, &chunk)).await
     }
 
     /// Reads all of `file`, which has or is to get the name `name`.
     pub(super) async fn verify(disk: Arc<dyn Disk>, file: &str, name: &str) -> io::Result<Self> {
+        let (handle, file, name) = (disk.clone(), file.to_owned(), name.to_owned());
+        blocking(&disk, move |_| Self::read_all(handle, &file, &name)).await
+    }
+
+    fn read_all(disk: Arc<dyn Disk>, file: &str, name: &str) -> io::Result<Self> {
         let damaged = |what| damaged(file, what);
         let (point, meta, mut offset) = read_header(&*disk, file)?;
         if format::file_name(&point) != name {
@@ -94,7 +102,6 @@ impl SnapshotFile {
             offset = chunk.offset + len as u64;
             sum.add(len, crc);
             chunks.push(chunk);
-            tokio::task::yield_now().await; // A large file is not read in one go.
         }
         if disk.read_at(file, offset, TRAILER_LEN + 1)? != sum.trailer() {
             return Err(damaged("its trailer does not fit its chunks".to_owned()));

@@ -43,8 +43,11 @@ fn a_snapshot_outlives_a_power_cut_and_reads_as_it_was_written() {
     assert_eq!((snapshot.point(), &snapshot.meta()[..]), (&point(7), &b"meta"[..]));
     assert_eq!((snapshot.chunk_count(), snapshot.content_len()), (3, 300));
     assert_eq!(snapshot.file_len(), disk.len(snapshot.file()).unwrap());
-    assert_eq!(snapshot.read_chunk(2).unwrap(), vec![2; 100]);
-    assert_eq!(snapshot.read_chunk(3).unwrap_err().kind(), io::ErrorKind::InvalidInput);
+    assert_eq!(snapshot.read_chunk(2).now_or_never().unwrap().unwrap(), vec![2; 100]);
+    assert_eq!(
+        snapshot.read_chunk(3).now_or_never().unwrap().unwrap_err().kind(),
+        io::ErrorKind::InvalidInput
+    );
     assert_eq!(files.newest().unwrap().file(), snapshot.file());
 }
 
@@ -125,7 +128,7 @@ fn old_snapshots_go_but_not_one_that_is_being_read() {
         disk.list().unwrap().iter().map(|file| format::index_of_file(file).unwrap()).collect()
     };
     assert_eq!(left(&disk), [1, 4, 5]);
-    held.read_chunk(0).unwrap();
+    held.read_chunk(0).now_or_never().unwrap().unwrap();
     drop(held);
     now(files.retain(2)).unwrap();
     assert_eq!(left(&disk), [4, 5]);

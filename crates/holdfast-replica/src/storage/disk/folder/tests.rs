@@ -200,3 +200,11 @@ fn what_root_writes_belongs_to_whom_the_folder_belongs() {
         assert_eq!((found.uid(), found.gid()), SERVICE, "{}", path.display());
     }
 }
+
+#[tokio::test]
+async fn a_blocking_read_runs_on_another_thread() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk: Arc<dyn Disk> = Arc::new(FolderDisk::open(folder.path()).unwrap());
+    let reader = crate::storage::disk::blocking(&disk, |_| Ok(std::thread::current().id()));
+    assert_ne!(reader.await.unwrap(), std::thread::current().id());
+}

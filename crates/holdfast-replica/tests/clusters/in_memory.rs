@@ -1,0 +1,151 @@
+//! Three replicas on memory disks, with a network that the test controls. For tests with paused time.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use holdfast_core::VersionRange;
+use holdfast_replica::network::limits::unacknowledged_max;
+use holdfast_replica::runtime::env::{
+    CallError, CallKind, Disk, DiskDone, DiskLane, DiskOp, NodeId, PeerAddress, PeerLane, PeerService,
+    Transport,
+};
+use holdfast_replica::runtime::{Housekeeping, Timing, TokioRuntime};
+use holdfast_replica::start::{NodeReplica, OpenFolder, ReplicaParts};
+use holdfast_replica::storage::disk::MemoryDisk;
+use holdfast_replica::storage::log::LogLimits;
+use holdfast_replica::storage::node_store::MemoryNodeStore;
+use tokio::sync::{broadcast, watch};
+
+#[derive(Default)]
+pub(crate) struct Port {
+    service: OnceLock<Arc<dyn PeerService>>,
+    pub(crate) drops_requests: watch::Sender<bool>,
+    pub(crate) delays_replies: watch::Sender<bool>,
+}
+
+pub(crate) struct Node {
+    pub(crate) replica: NodeReplica,
+    pub(crate) disk: Arc<MemoryDisk>,
+    pub(crate) port: Arc<Port>,
+}
+
+/// Starts a cluster with tiny log segments. The leader comes first.
+pub(crate) async fn cluster() -> Vec<Node> {
+    let ports: BTreeMap<NodeId, Arc<Port>> = (1..=3).map(|id| (id, Arc::default())).collect();
+    let mut nodes = Vec::new();
+    for (&id, port) in &ports {
+        let disk = Arc::new(MemoryDisk::new());
+        let (strict, store) = (Arc::new(StrictDisk(disk.clone())), Arc::new(MemoryNodeStore::new()));
+        let limits = LogLimits { segment_bytes: 1_000, cache_bytes: 300 };
+        MAY_BLOCK.set(true); // A real node opens its folder on a blocking thread.
+        let folder =
+            OpenFolder::open_with::<TokioRuntime>(strict, store, id, VersionRange::HERE, limits).await;
+        MAY_BLOCK.set(false);
+        let parts = ReplicaParts {
+            folder: folder.unwrap(),
+            transport: Arc::new(Network { from: id, ports: ports.clone() }),
+            lost_peers: broadcast::channel(1).1,
+            initial_cluster: ports.keys().map(|id| (*id, format!("node-{id}"))).collect(),
+            log_disk_stats: Arc::default(),
+            peer_stats: Arc::default(),
+            timing: Timing::default(),
+            housekeeping: Housekeeping {
+                snapshot_log_bytes_min: 2_000,
+                log_kept_bytes: 3_000,
+                ..Housekeeping::default()
+            },
+            on_applied: None,
+            client_url: String::new(),
+            version: "test".into(),
+            metric_prefixes: Arc::default(),
+            wall_clock: || 0,
+        };
+        let replica = NodeReplica::start(parts).await.unwrap();
+        port.service.get_or_init(|| replica.service());
+        nodes.push(Node { replica, disk, port: port.clone() });
+    }
+    advance(5_000).await;
+    nodes.sort_by_key(|node| !node.replica.status().is_leader);
+    nodes
+}
+
+/// Lets paused time pass.
+pub(crate) async fn advance(ms: u64) {
+    tokio::time::sleep(Duration::from_millis(ms)).await;
+}
+
+struct Network {
+    from: NodeId,
+    ports: BTreeMap<NodeId, Arc<Port>>,
+}
+
+impl Transport for Network {
+    fn call(
+        &self,
+        to: &PeerAddress,
+        lane: PeerLane,
+        kind: CallKind,
+        body: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+        let (from, port) = (self.from, self.ports[&to.node].clone());
+        let timeout = timeout.min(unacknowledged_max(lane)); // TCP would give up by then.
+        let call = tokio::spawn(tokio::time::timeout(timeout, async move {
+            let Some(service) = port.service.get().filter(|_| !*port.drops_requests.borrow()) else {
+                return std::future::pending().await;
+            };
+            let reply = service.serve(from, kind, body).await;
+            port.delays_replies.subscribe().wait_for(|delays| !delays).await.unwrap();
+            reply
+        }));
+        Box::pin(async { call.await.unwrap().map_err(|_| CallError::NoAnswer("timed out".into())) })
+    }
+}
+
+thread_local! {
+    static MAY_BLOCK: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Panics if async code reads it without [`Disk::offload`].
+struct StrictDisk(Arc<MemoryDisk>);
+
+impl StrictDisk {
+    fn blocking(&self) -> &MemoryDisk {
+        assert!(MAY_BLOCK.get(), "a blocking file call in async code");
+        &self.0
+    }
+}
+
+impl Disk for StrictDisk {
+    fn submit(&self, lane: DiskLane, ops: Vec<DiskOp>, done: DiskDone) {
+        self.0.submit(lane, ops, done);
+    }
+    fn offload(&self, job: Box<dyn FnOnce() + Send>) {
+        let before = MAY_BLOCK.replace(true);
+        job();
+        MAY_BLOCK.set(before);
+    }
+    fn list(&self) -> io::Result<Vec<String>> {
+        self.blocking().list()
+    }
+    fn len(&self, file: &str) -> io::Result<u64> {
+        self.blocking().len(file)
+    }
+    fn read_at(&self, file: &str, offset: u64, len: usize) -> io::Result<Bytes> {
+        self.blocking().read_at(file, offset, len)
+    }
+    fn free_bytes(&self) -> io::Result<u64> {
+        self.blocking().free_bytes()
+    }
+    fn total_bytes(&self) -> io::Result<u64> {
+        self.blocking().total_bytes()
+    }
+    fn check_place(&self) -> io::Result<()> {
+        self.blocking().check_place()
+    }
+}
