@@ -58,7 +58,7 @@ fn main() {
 /// Something that makes entries durable.
 trait Engine {
     fn name(&self) -> &'static str;
-    /// Makes so many further entries durable and says how long it took, without the making of the entries.
+    /// Times a durable append, without building the entries.
     fn timed(&mut self, entries: usize) -> Duration;
 }
 
@@ -128,7 +128,7 @@ impl Engine for Ours {
     }
 }
 
-/// The `raft-log` crate. By default it waits a millisecond for company before each sync; here nobody else comes.
+/// The `raft-log` crate. By default it waits a millisecond before each sync, which a single writer does not need.
 struct Other {
     log: raft_log::RaftLog<OtherTypes>,
     next_index: u64,

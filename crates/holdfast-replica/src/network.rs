@@ -1,10 +1,9 @@
-//! The network between the nodes: TCP, a greeting, and frames that many calls share.
+//! The peer network: TCP connections with a handshake and multiplexed frames.
 //!
-//! [`TcpTransport`] is the calling side, [`serve`] the answering side. Both belong to a [`Peering`], which holds
-//! what the node says of itself, whom it trusts, and what it has counted. The bytes on the wire are described in
-//! `docs/peer-protocol.md`.
+//! [`TcpTransport`] makes calls and [`serve`] answers them. They share a [`Peering`]. `docs/peer-protocol.md` describes
+//! the wire format.
 //!
-//! This is an adapter: it uses tokio's sockets, clock and tasks directly, and nothing else of the replica does.
+//! This layer uses tokio's sockets, clock and tasks directly.
 
 pub mod frame;
 pub mod handshake;

@@ -152,7 +152,7 @@ async fn a_node_takes_so_many_backups_at_the_same_time_and_no_more() {
     node.shutdown().await;
 }
 
-// One thread, as a node has on a machine with two cores: whoever is woken last runs first.
+// One thread, as on a two-core machine: the task that was woken last runs first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn clients_that_were_answered_together_come_back_in_one_group() {
     let cluster = cluster(1).await;

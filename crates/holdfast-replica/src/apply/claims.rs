@@ -1,29 +1,26 @@
-//! Grants from the queue whose waiter has not been heard of yet.
+//! Tracks grants from the queue until the waiter's node claims them.
 //!
-//! A waiter's node may have died a moment ago. So a grant from the queue is told to the client only once the leader has
-//! confirmed that it stands, and a leader takes back a grant that nobody asks about. This costs no log entry, since
-//! only the leader that made a grant, in the same term, may take it back, and it remembers what it has confirmed:
-//! a later leader takes back nothing that it did not grant itself.
+//! A waiter's node may have just died. So the leader must confirm a grant from the queue before the client gets it, and
+//! revokes a grant that is not claimed. A claim needs no log entry: only the leader that made a grant may revoke it, in
+//! the same term, and it remembers what it has confirmed.
 //!
-//! Many locks that are granted at once are claimed by the fence of the first of them, and taken back by the first of them
-//! that is still held: an operator may have ended one.
+//! A multi-lock grant is claimed by its first fence. It is revoked through its first lock that is still held, because
+//! an operator may have released one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 
 use holdfast_core::{Event, EventKind, Fence, LockName, LockTable, NodeId, Origin};
 
-/// A grant that was made while some leader led in `term`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Unclaimed {
     lock: LockName,
-    /// By which it is claimed.
+    /// The first fence of the grant.
     grant: Fence,
     term: u64,
     is_revoked: bool,
 }
 
-/// The grants that may still be taken back.
 #[derive(Debug)]
 pub(crate) struct Claims {
     node: NodeId,
@@ -36,14 +33,14 @@ impl Claims {
         Self { node, boot, unclaimed: Mutex::default() }
     }
 
-    /// Hears of an applied event. Grants to waiters of this very start of this node need no claim: it is
-    /// alive. Those of a former start have gone with it. Gives the node that is to claim it, if another one is.
+    /// Updates the unclaimed grants from an applied event. Returns the remote node that must claim the grant, if any.
+    /// Waiters of this node's current boot need no claim.
     pub(crate) fn note(&self, term: u64, event: &Event, table: &LockTable) -> Option<NodeId> {
         match event.what {
             EventKind::Acquired { fence, from_queue, .. } if !self.is_here(event.origin) => {
                 let grant = table.claimed_by(&event.key, fence);
                 let mut unclaimed = self.lock();
-                // Of many that are granted at once the first alone is told of as one from the queue.
+                // In a multi-lock grant only the first event has `from_queue` set.
                 let is_unclaimed = if grant == fence { from_queue } else { unclaimed.contains_key(&grant) };
                 if is_unclaimed {
                     let lock = event.lock.clone();
@@ -66,13 +63,13 @@ impl Claims {
         origin.is_some_and(|origin| origin.node == self.node && origin.boot == self.boot)
     }
 
-    /// The waiter's node asks. False if the grant is being taken back.
+    /// Marks the grant as claimed. Returns false if it is being revoked.
     pub(crate) fn confirm(&self, fence: Fence) -> bool {
         let mut unclaimed = self.lock();
         if unclaimed.get(&fence).is_some_and(|hold| hold.is_revoked) {
             return false;
         }
-        // Fences that were granted at once follow each other.
+        // The fences of one grant are consecutive.
         let of_grant = unclaimed.range(fence..).take_while(|(_, hold)| hold.grant == fence);
         for fence in of_grant.map(|(fence, _)| *fence).collect::<Vec<_>>() {
             unclaimed.remove(&fence);
@@ -80,20 +77,19 @@ impl Claims {
         true
     }
 
-    /// Grants of this term that nobody has asked about yet, by the fences that claim them. Those of other terms are
-    /// forgotten.
+    /// The unclaimed grants of `term`. Drops those of other terms.
     pub(crate) fn open_in(&self, term: u64) -> BTreeSet<Fence> {
         let mut unclaimed = self.lock();
         unclaimed.retain(|_, hold| hold.term == term);
         unclaimed.values().filter(|hold| !hold.is_revoked).map(|hold| hold.grant).collect()
     }
 
-    /// Forgets the grants up to this term: this node has never led in it, and so takes none of them back.
+    /// Drops the grants up to `term`, which this node can no longer revoke.
     pub(crate) fn forget_upto(&self, term: u64) {
         self.lock().retain(|_, hold| hold.term > term);
     }
 
-    /// Decides to take a grant of this term back: from now on it is confirmed to nobody. Gives the hold to take back.
+    /// Marks a grant of `term` as revoked, so that claims fail. Returns the hold to release.
     pub(crate) fn revoke(&self, grant: Fence, term: u64) -> Option<(LockName, Fence)> {
         let mut unclaimed = self.lock();
         let mut holds = unclaimed
@@ -107,7 +103,7 @@ impl Claims {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Fence, Unclaimed>> {
-        self.unclaimed.lock().expect("no code panics while it holds this")
+        self.unclaimed.lock().expect("no holder panics")
     }
 }
 
@@ -196,7 +192,7 @@ mod tests {
         assert_eq!(claims.open_in(3), BTreeSet::new());
     }
 
-    /// Bob waited for both, through the second node, and has just got them.
+    /// A waiter at node 2 has just been granted two locks.
     fn granted_many() -> (LockTable, Vec<Event>) {
         let key = |number| AttemptKey([number; 16]);
         let item = |name: &str, number| Item {

@@ -1,4 +1,4 @@
-//! What follows from an applied entry: waiters wake, grants become claimable, readers go on, numbers count.
+//! Passes applied entries on to waiters, claims, counters and readers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,32 +13,27 @@ use crate::raft::pacing::Pacing;
 use crate::runtime::env::Runtime;
 use crate::runtime::watch::Watched;
 
-/// What a leader's ticks depend on.
+/// Determines when the leader proposes its next tick.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Schedule {
-    /// When something is due next.
     pub(crate) next_due: Option<ClusterTime>,
-    /// See [`LockTable::is_in_no_hurry`].
     pub(crate) is_in_no_hurry: bool,
-    /// Until when it looks again by itself.
+    /// When the tick task wakes up by itself.
     wakes_at: ClusterTime,
 }
 
-/// Everybody who has to hear of applied entries. Called with the state locked: must not look at it again.
+/// The consumers of applied entries.
 pub(crate) struct Effects {
     pub(crate) waiters: Waiters,
     pub(crate) claims: Claims,
     pub(crate) counters: LockCounters,
-    /// How far this replica is.
     pub(crate) progress: Watched<Progress>,
     /// The term of the last applied entry, and whether the cluster reopens (see [`Progress`]).
     pub(crate) era: Watched<(u64, bool)>,
-    /// Wakes a leader only for what comes sooner than it looks again.
+    /// Notifies only of deadlines before the tick task's next wakeup.
     pub(crate) schedule: Watched<Schedule>,
-    /// The number of the last event.
     pub(crate) last_event: Watched<u64>,
     pub(crate) pacing: Arc<Pacing>,
-    /// What the cluster is at.
     pub(crate) version: Watched<ClusterVersion>,
     pub(crate) access: Watched<AccessPolicy>,
 }
@@ -94,7 +89,7 @@ impl Effects {
         self.last_event.change(|last| std::mem::replace(last, table.seq()) != table.seq());
     }
 
-    /// A leader that has seen when something is due next looks again at `at`, and is woken for what comes sooner.
+    /// Sets the tick task's next wakeup. `seen` is the deadline that it was computed from.
     pub(crate) fn set_wakeup(&self, at: ClusterTime, seen: Option<ClusterTime>) {
         self.schedule.change(|schedule| schedule.set_wakeup(at, seen));
     }
@@ -120,13 +115,13 @@ impl ApplyListener for Effects {
 }
 
 impl Schedule {
-    /// Takes up when something is due next; says whether a leader has to know before it looks again.
+    /// Stores the next deadline. Returns whether the tick task must wake early.
     fn note_due(&mut self, next_due: Option<ClusterTime>) -> bool {
         let is_new = std::mem::replace(&mut self.next_due, next_due) != next_due;
         is_new && next_due.is_some_and(|due| due < self.wakes_at)
     }
 
-    /// The same for what has come since a leader has `seen` the schedule.
+    /// Returns whether an earlier deadline has arrived since `seen` was read.
     fn set_wakeup(&mut self, at: ClusterTime, seen: Option<ClusterTime>) -> bool {
         self.wakes_at = at;
         let next_due = std::mem::replace(&mut self.next_due, seen);

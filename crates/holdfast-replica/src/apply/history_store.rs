@@ -1,6 +1,6 @@
-//! The past of the locks beyond what is replicated: each node keeps the endings that it has seen in its own store.
+//! Writes ended holds to the node store, which keeps them longer than the replicated event history does.
 //!
-//! It is fed from the events, a block at a time, about once a second: off the way of any call. Nothing depends on it.
+//! A background task writes blocks about once a second. Safety does not depend on them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,38 +16,37 @@ use crate::storage::node_store::BLOCK_LEN_MAX;
 use crate::storage::stores::Storage;
 
 const KEEP_EVERY: Duration = Duration::from_secs(1);
-/// Of a block.
 const FORMAT: u8 = 1;
-/// About 32 MiB, or 250,000 endings of locks with usual names.
+/// About 32 MiB, or 250,000 holds with typical names.
 const BLOCKS_MAX: u64 = 8 * 1024;
-/// Older endings are forgotten, by this node's clock on the wall.
+/// Retention, by this node's wall clock.
 const AGE_MAX_MS: u64 = 30 * 24 * 3_600_000;
 
 /// A hold that has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastHold {
-    /// Of its ending.
+    /// The sequence number of the event that ended it.
     pub seq: u64,
     /// The lock.
     pub lock: LockName,
-    /// The grant's number.
+    /// The fence of the grant.
     pub fence: Fence,
     /// The holder's label.
     pub owner: Owner,
-    /// How much of the lock it was.
+    /// Exclusive, shared or a number of permits.
     pub share: Share,
     /// How long it lasted, in milliseconds.
     pub held_ms: u64,
     /// How it ended.
     pub cause: Cause,
-    /// The operator's doing, if it was.
+    /// The operator's intervention, if it was ended by force.
     pub by: Option<Intervention>,
-    /// When it ended by the leader's clock on the wall, in milliseconds since 1970: for people only.
+    /// When it ended, in Unix milliseconds by the leader's wall clock. For display only.
     pub unix_ms: Option<u64>,
 }
 
 impl PastHold {
-    /// None if the event is no end of a hold.
+    /// `None` unless the event ends a hold.
     pub(crate) fn of(event: &Event, unix_ms: Option<u64>) -> Option<Self> {
         let EventKind::Ended { fence, cause, held_ms } = &event.what else { return None };
         Some(Self {
@@ -64,7 +63,7 @@ impl PastHold {
     }
 }
 
-/// Keeps what has ended in the node's own store.
+/// Appends newly ended holds to the node store and enforces its limits.
 pub(crate) async fn record<R: Runtime>(
     machine: StateMachine<R>,
     storage: Arc<Storage>,
@@ -75,15 +74,15 @@ pub(crate) async fn record<R: Runtime>(
         R::sleep(KEEP_EVERY).await;
         let store = &*storage.node_store;
         if store.health().stopped {
-            return; // It keeps nothing until the next start.
+            return; // The store stays stopped until the next start.
         }
         let extent = store.history_extent();
         let look = |state: &MachineState<R>| (state.table.event_history(), state.table.reopens_since());
         let (history, reopens) = machine.read(look);
         if reopens.is_some() {
-            continue; // The events have not got their numbers yet.
+            continue; // A restored cluster has not renumbered its events yet.
         }
-        // Where nothing ends, the last ending that is kept may lie far behind.
+        // Skips events that earlier passes have already scanned.
         let events = history.rest_after(extent.last.max(looked_at));
         looked_at = history.seq();
         let wall_clock = |event: &Event| machine.read(|state| state.table.wall_clock(event.at));
@@ -99,7 +98,7 @@ pub(crate) async fn record<R: Runtime>(
     }
 }
 
-/// A block at a time: there is always a next time.
+/// Removes at most one expired block per pass.
 async fn forget_old<R: Runtime>(machine: &StateMachine<R>, unix_ms: fn() -> u64, storage: &Storage) {
     let store = storage.node_store.clone();
     let oldest = blocking(&storage.disk, move |_| Ok(store.oldest_history())).await;
@@ -110,13 +109,12 @@ async fn forget_old<R: Runtime>(machine: &StateMachine<R>, unix_ms: fn() -> u64,
     }
 }
 
-/// Whether all of them are to be forgotten. Of whom no time is known ended when the cluster had just `begun`, before its
-/// leader had told its clock.
+/// Whether all holds are past retention. A hold without a time ended just after the cluster had `begun`.
 fn are_old(holds: &[PastHold], begun: Option<u64>, now: u64) -> bool {
     holds.iter().all(|hold| hold.unix_ms.or(begun).is_some_and(|ended| ended + AGE_MAX_MS < now))
 }
 
-/// Blocks that are as long as they may be, each with the number of its last ending.
+/// Packs holds into blocks, each keyed by its last sequence number.
 fn blocks_of(holds: impl Iterator<Item = PastHold>) -> Vec<(u64, Bytes)> {
     let mut blocks: Vec<(u64, Vec<u8>)> = Vec::new();
     for hold in holds {
@@ -136,7 +134,7 @@ fn blocks_of(holds: impl Iterator<Item = PastHold>) -> Vec<(u64, Bytes)> {
     blocks.into_iter().map(|(number, block)| (number, block.into())).collect()
 }
 
-/// In the order of their endings. What cannot be read is left out: nothing depends on it.
+/// Decodes a block, oldest hold first. Skips unreadable data.
 pub(crate) fn read_block(block: &[u8]) -> Vec<PastHold> {
     let Some((&FORMAT, mut rest)) = block.split_first() else { return Vec::new() };
     let mut holds = Vec::new();

@@ -1,4 +1,4 @@
-//! What happens to locks, counted by group as entries are applied: on every node, for the whole cluster.
+//! Counts lock events by metric prefix. Every node counts for the whole cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,18 +13,18 @@ use crate::runtime::histogram::{Distribution, Histogram, Scale};
 const BOUNDS_MS: [u64; 13] =
     [5, 25, 100, 500, 1_000, 5_000, 15_000, 60_000, 300_000, 900_000, 3_600_000, 21_600_000, 86_400_000];
 
-/// Counting is a search among the prefixes and a few additions: no lock, no allocation, no map.
+/// Counting takes no lock and does not allocate.
 #[derive(Debug)]
 pub(crate) struct LockCounters {
-    groups: Arc<MetricPrefixes>,
-    /// In the order of the groups.
-    numbers: Vec<GroupCounters>,
-    /// What has happened up to this entry was counted before this node started.
+    prefixes: Arc<MetricPrefixes>,
+    /// Indexed like the prefixes.
+    counters: Vec<PrefixCounters>,
+    /// Entries up to this index were counted before the restart.
     counted_to: u64,
 }
 
 #[derive(Debug)]
-struct GroupCounters {
+struct PrefixCounters {
     grants: AtomicU64,
     endings: [AtomicU64; Cause::ALL.len()],
     left: [AtomicU64; Cause::ALL.len()],
@@ -34,7 +34,7 @@ struct GroupCounters {
     waiters: AtomicI64,
 }
 
-impl Default for GroupCounters {
+impl Default for PrefixCounters {
     fn default() -> Self {
         Self {
             grants: AtomicU64::new(0),
@@ -48,10 +48,10 @@ impl Default for GroupCounters {
     }
 }
 
-/// The numbers of one group of locks. Counts are of the whole cluster, since this node started.
+/// The metrics of one prefix, for the whole cluster since this node started.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PrefixMetrics {
-    /// What the group is called.
+    /// The prefix.
     pub group: String,
     /// Grants.
     pub grants: u64,
@@ -61,24 +61,24 @@ pub struct PrefixMetrics {
     pub left: Vec<(Cause, u64)>,
     /// How long holds lasted, in seconds.
     pub held: Distribution,
-    /// How long those who were granted a lock had waited for it, in seconds; of those who did wait.
+    /// Wait times of grants from the queue, in seconds.
     pub waited: Distribution,
-    /// How many hold a lock now.
+    /// Current holders.
     pub holders: u64,
-    /// How many wait for a lock now, there or not.
+    /// Current waiters, connected or not.
     pub waiters: u64,
 }
 
 impl LockCounters {
-    /// `counted_to`: index of the last entry that is in the log at the start.
-    pub(crate) fn new(groups: Arc<MetricPrefixes>, counted_to: u64) -> Self {
-        let numbers = groups.names().map(|_| GroupCounters::default()).collect();
-        Self { groups, numbers, counted_to }
+    /// `counted_to` is the last log index at start.
+    pub(crate) fn new(prefixes: Arc<MetricPrefixes>, counted_to: u64) -> Self {
+        let counters = prefixes.names().map(|_| PrefixCounters::default()).collect();
+        Self { prefixes, counters, counted_to }
     }
 
-    /// Something has happened in this entry.
+    /// Counts an event of the entry at `index`.
     pub(crate) fn count(&self, index: u64, event: &Event) {
-        let group = &self.numbers[self.groups.of(event.lock.as_str())];
+        let group = &self.counters[self.prefixes.of(event.lock.as_str())];
         let change = event.what.change();
         group.holders.fetch_add(change.holders, Ordering::Relaxed);
         group.waiters.fetch_add(change.waiters, Ordering::Relaxed);
@@ -87,44 +87,42 @@ impl LockCounters {
         }
     }
 
-    /// The whole state was replaced.
+    /// Recomputes the gauges after a snapshot was installed.
     pub(crate) fn recount(&self, table: &LockTable) {
-        let mut crowds = vec![(0, 0); self.numbers.len()];
+        let mut crowds = vec![(0, 0); self.counters.len()];
         for (lock, holders, waiters) in table.crowds() {
-            let crowd = &mut crowds[self.groups.of(lock.as_str())];
-            *crowd = (crowd.0 + holders, crowd.1 + waiters);
+            let gauge = &mut crowds[self.prefixes.of(lock.as_str())];
+            *gauge = (gauge.0 + holders, gauge.1 + waiters);
         }
-        for (group, (holders, waiters)) in self.numbers.iter().zip(crowds) {
+        for (group, (holders, waiters)) in self.counters.iter().zip(crowds) {
             group.holders.store(holders.cast_signed(), Ordering::Relaxed);
             group.waiters.store(waiters.cast_signed(), Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn groups(&self) -> &Arc<MetricPrefixes> {
-        &self.groups
+    pub(crate) fn prefixes(&self) -> &Arc<MetricPrefixes> {
+        &self.prefixes
     }
 
-    /// Of all groups together.
     pub(crate) fn grants(&self) -> u64 {
-        self.numbers.iter().map(|group| group.grants.load(Ordering::Relaxed)).sum()
+        self.counters.iter().map(|group| group.grants.load(Ordering::Relaxed)).sum()
     }
 
-    /// How holds have ended, of all groups together: what has happened only.
+    /// Ended holds by cause, over all prefixes. Omits zeros.
     pub(crate) fn endings(&self) -> BTreeMap<&'static str, u64> {
         let sum = |cause: Cause| {
-            self.numbers.iter().map(|group| group.endings[cause as usize].load(Ordering::Relaxed)).sum()
+            self.counters.iter().map(|group| group.endings[cause as usize].load(Ordering::Relaxed)).sum()
         };
         let sums = Cause::ALL.into_iter().map(|cause| (cause.as_str(), sum(cause)));
         sums.filter(|(_, count)| *count > 0).collect()
     }
 
-    /// All groups, in their order.
     pub(crate) fn read(&self) -> Vec<PrefixMetrics> {
-        self.groups.names().zip(&self.numbers).map(|(name, group)| group.read(name)).collect()
+        self.prefixes.names().zip(&self.counters).map(|(name, group)| group.read(name)).collect()
     }
 }
 
-impl GroupCounters {
+impl PrefixCounters {
     fn count(&self, what: &EventKind) {
         match what {
             EventKind::Acquired { waited_ms, .. } => {
@@ -173,11 +171,10 @@ mod tests {
 
     const LOCKS: [&str; 4] = ["jobs/1", "jobs/2", "invoices/1", "else"];
 
-    fn groups() -> Arc<MetricPrefixes> {
+    fn prefixes() -> Arc<MetricPrefixes> {
         Arc::new(MetricPrefixes::new(["jobs/", "invoices/"]).unwrap())
     }
 
-    /// Of attempt `n`, at the lock that it is at.
     fn acquire(n: u8, wait_ms: u64) -> Op {
         Op::Acquire(Acquire {
             lock: lock_of(n),
@@ -214,13 +211,13 @@ mod tests {
             script in prop::collection::vec((0..900_u64, op()), 1..120),
         ) {
             let mut table = LockTable::default();
-            let counters = LockCounters::new(groups(), 0);
+            let counters = LockCounters::new(prefixes(), 0);
             let mut now = 0;
             for (index, (later, op)) in (1..).zip(script) {
                 now += later;
                 let applied = table.apply(&Batch { now: ClusterTime(now), ops: vec![op] });
                 applied.events.iter().for_each(|event| counters.count(index, event));
-                let anew = LockCounters::new(groups(), 0);
+                let anew = LockCounters::new(prefixes(), 0);
                 anew.recount(&table);
                 for (counted, there) in counters.read().iter().zip(anew.read()) {
                     prop_assert_eq!((counted.holders, counted.waiters), (there.holders, there.waiters));
@@ -235,7 +232,7 @@ mod tests {
     #[test]
     fn what_was_counted_before_a_restart_only_moves_the_gauges() {
         let mut table = LockTable::default();
-        let counters = LockCounters::new(groups(), 2);
+        let counters = LockCounters::new(prefixes(), 2);
         let ops = [
             acquire(1, 0),
             Op::Release { lock: lock_of(1), key: AttemptKey([1; 16]) },
@@ -246,8 +243,8 @@ mod tests {
             let applied = table.apply(&Batch { now: ClusterTime(10), ops: vec![op] });
             applied.events.iter().for_each(|event| counters.count(index, event));
         }
-        let numbers = counters.read();
-        let of = |name: &str| numbers.iter().find(|group| group.group == name).unwrap();
+        let all = counters.read();
+        let of = |name: &str| all.iter().find(|group| group.group == name).unwrap();
         let other = of("jobs/");
         assert_eq!((of("invoices/").holders, of("invoices/").grants), (1, 1));
         assert_eq!((other.holders, other.grants, other.held.count()), (1, 1, 0), "{other:?}");

@@ -1,14 +1,13 @@
-//! The groups that locks are counted by: prefixes of their names that an operator has chosen, so that numbers never carry
-//! the name of a lock.
+//! Metrics group locks by configured name prefixes, so that no label contains a lock's name.
 
-/// Most prefixes: each costs some sixty time series.
+/// The maximum number of prefixes. Each costs about sixty time series.
 pub const PREFIXES_MAX: usize = 32;
 /// Longest prefix, in bytes.
 pub const PREFIX_LEN_MAX: usize = 128;
-/// The group of all locks that no prefix fits.
+/// The label for locks that match no prefix.
 pub const OTHER: &str = "other";
 
-/// Prefixes, and the group [`OTHER`] for what none of them fits.
+/// The configured prefixes, followed by [`OTHER`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetricPrefixes {
     /// The longest first, [`OTHER`] last.
@@ -23,7 +22,7 @@ impl Default for MetricPrefixes {
 
 impl MetricPrefixes {
     /// # Errors
-    /// What is wrong with the list, for people.
+    /// A message that says why the list is invalid.
     pub fn new<'a>(prefixes: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
         let mut names: Vec<Box<str>> = Vec::new();
         for prefix in prefixes {
@@ -41,13 +40,13 @@ impl MetricPrefixes {
         Ok(Self { names })
     }
 
-    /// The group of a lock, as its place among [`MetricPrefixes::names`].
+    /// The index of the lock's prefix in [`MetricPrefixes::names`].
     pub fn of(&self, lock: &str) -> usize {
         let other = self.names.len() - 1;
         self.names[..other].iter().position(|prefix| lock.starts_with(&**prefix)).unwrap_or(other)
     }
 
-    /// What the groups are called.
+    /// The label values.
     pub fn names(&self) -> impl ExactSizeIterator<Item = &str> {
         self.names.iter().map(|name| &**name)
     }

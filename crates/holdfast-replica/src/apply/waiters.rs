@@ -17,47 +17,40 @@ const ANSWERED_MAX: usize = 100_000;
 /// What happened to an attempt, for the call that waits for it.
 #[derive(Clone, Debug)]
 pub(crate) enum Notice {
-    /// It got the lock.
     Acquired {
         grant: Grant,
         at: Position,
-        /// The grant has to be claimed before the client is told.
+        /// The grant must be claimed before the client gets it.
         from_queue: bool,
     },
-    /// It left the queue.
     Left(Cause),
-    /// Its hold ended.
     Ended(Cause),
 }
 
-/// What one call hears. Boxed, since a channel has room for one from the beginning.
+/// Boxed, because an empty channel already allocates one slot.
 pub(crate) type Notices = unbounded::UnboundedReceiver<Box<Notice>>;
 
-/// One call that waits.
 #[derive(Debug)]
 struct Call {
     number: u32,
     lock: LockName,
-    /// Whether its own acquire is applied here. What happened to the attempt before is no news for it: an earlier call of
-    /// the same attempt may have been given up a moment ago.
+    /// Whether this call's acquire is applied here. Earlier events belong to earlier calls of the attempt.
     has_arrived: bool,
     notify: unbounded::UnboundedSender<Box<Notice>>,
 }
 
-/// Which calls wait at this node, and for what.
 #[derive(Debug)]
 pub(crate) struct Waiters {
     node: NodeId,
     boot: u32,
     calls: Mutex<BTreeMap<AttemptKey, Vec<Call>>>,
-    /// Calls that the leader itself has told of their grant, the latest ones.
+    /// Recent calls that got their grant in the leader's reply.
     answered: Mutex<AnsweredCalls>,
-    /// Commands that nobody waits for.
+    /// Commands that no caller waits for.
     deferred: mpsc::UnboundedSender<Op>,
 }
 
-/// The calls that were told last, in the order of telling. Their numbers say nothing of that order: after 2^32 calls they
-/// begin anew.
+/// A bounded set that evicts in insertion order. Call numbers cannot give that order, because they wrap at 2^32.
 #[derive(Debug, Default)]
 struct AnsweredCalls {
     numbers: BTreeSet<u32>,
@@ -83,7 +76,7 @@ impl Waiters {
         Self { node, boot, calls: Mutex::default(), answered: Mutex::default(), deferred }
     }
 
-    /// Hears what happens to the attempt from the moment on in which the call joins it.
+    /// Subscribes a call to its attempt's events, starting when its acquire is applied.
     pub(crate) fn register(&self, key: AttemptKey, lock: LockName, number: u32) -> Notices {
         let (notify, notices) = unbounded::unbounded();
         // Nearly every attempt has one call.
@@ -92,7 +85,7 @@ impl Waiters {
         notices
     }
 
-    /// Tells what has happened in the last entry that was applied to `table`.
+    /// Delivers the events of the entry that was last applied to `table`.
     pub(crate) fn notify_all(&self, at: Position, events: &[Event], table: &LockTable) {
         let mut arrivals = table.arrivals().iter().peekable();
         for (before, event) in events.iter().enumerate() {
@@ -104,7 +97,7 @@ impl Waiters {
         arrivals.for_each(|arrival| self.note_arrival(arrival));
     }
 
-    /// The call's acquire was applied: its attempt waits.
+    /// Marks a call's acquire as applied.
     fn note_arrival(&self, arrival: &Arrival) {
         if !self.is_mine(arrival.origin) {
             return;
@@ -124,15 +117,15 @@ impl Waiters {
         }
     }
 
-    /// The leader's answer to a call that is ready to wait is a grant: this node may apply it only when the call is over.
+    /// Protects a grant that came in the leader's reply. This node may apply it only after the call has ended.
     ///
-    /// A call that was proposed twice may be granted from the queue between the two, and the second answer tells of it.
+    /// A call that is proposed twice can be granted from the queue in between. The second reply then carries the grant.
     pub(crate) fn mark_answered(&self, number: u32) {
-        self.answered.lock().expect("no code panics while it holds this").insert(number);
+        self.answered.lock().expect("no holder panics").insert(number);
     }
 
     fn is_answered(&self, number: u32) -> bool {
-        self.answered.lock().expect("no code panics while it holds this").numbers.contains(&number)
+        self.answered.lock().expect("no holder panics").numbers.contains(&number)
     }
 
     /// How many attempts have a client here.
@@ -142,7 +135,7 @@ impl Waiters {
 
     /// Passes an event on to the calls that it concerns.
     ///
-    /// Of a grant from the queue this node gives up at once its own calls whose client has gone.
+    /// Abandons a grant from the queue for local calls whose client has disconnected.
     fn notify(&self, at: Position, event: &Event, table: &LockTable) {
         let calls = self.lock();
         let of_key = calls.get(&event.key).map_or(&[][..], Vec::as_slice);
@@ -171,15 +164,15 @@ impl Waiters {
 
     /// Queues a command that no caller waits for.
     pub(crate) fn defer(&self, op: Op) {
-        let _ = self.deferred.send(op); // Closed only at shutdown.
+        let _ = self.deferred.send(op);
     }
 
-    /// The state was replaced by a newer one: tells each call how its attempt stands in it.
+    /// Sends each call its attempt's state after a snapshot was installed.
     pub(crate) fn resync(&self, at: Position, table: &LockTable) {
         for (key, of_key) in self.lock().iter_mut() {
             for call in of_key {
                 let standing = table.standing(&call.lock, key);
-                // Its acquire may be among the entries that were passed over.
+                // The snapshot may include its acquire.
                 call.has_arrived |= matches!(standing, Standing::Held(_) | Standing::Queued);
                 let notice = match standing {
                     Standing::Held(grant) => Notice::Acquired { grant, at, from_queue: true },
@@ -187,7 +180,7 @@ impl Waiters {
                     // An earlier call was abandoned. This one starts the attempt again, or gets a rejection.
                     Standing::Ended(Cause::Abandoned) if !call.has_arrived => continue,
                     Standing::Ended(cause) => Notice::Ended(cause),
-                    // It may not have come that far yet, or its wait is over.
+                    // Its acquire is not applied yet, or its wait has ended.
                     Standing::Unknown => continue,
                 };
                 let _ = call.notify.unbounded_send(Box::new(notice));
@@ -196,7 +189,7 @@ impl Waiters {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<AttemptKey, Vec<Call>>> {
-        self.calls.lock().expect("no code panics while it holds this")
+        self.calls.lock().expect("no holder panics")
     }
 }
 
@@ -251,7 +244,7 @@ mod tests {
         })
     }
 
-    /// The waiter has asked through nodes 1 and 2 when the lock becomes his.
+    /// The waiter has calls at nodes 1 and 2 when it gets the lock.
     fn granted_to_one_who_asked_twice() -> (LockTable, Event) {
         let mut table = LockTable::default();
         let ops = [
@@ -291,7 +284,7 @@ mod tests {
         );
     }
 
-    /// What the second call of an attempt hears whose first one was given up in the entry in which it arrives, or before.
+    /// The notices for an attempt's second call after `entries` are applied.
     fn heard_by_one_who_asks_again(entries: Vec<Vec<Op>>) -> Vec<Notice> {
         let (deferred, _run) = mpsc::unbounded_channel();
         let waiters = Waiters::new(NodeId(1), 1, deferred);

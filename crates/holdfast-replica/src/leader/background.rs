@@ -1,4 +1,4 @@
-//! What a replica does by itself: ticks, vouches, takes back unclaimed grants, runs errands, keeps the log short.
+//! Periodic work: snapshots, log purges, disk checks and the log's high-water mark.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub(crate) struct Housekeeper<R: Runtime> {
 }
 
 impl<R: Runtime> Housekeeper<R> {
-    /// Keeps the log short: a snapshot when it outgrows the last one, then a purge behind it.
+    /// Takes a snapshot when the log outgrows the last one, purges the log, and runs the health checks.
     pub(crate) async fn run(self: Arc<Self>, closing: Closing) {
         let mut disk_health = HealthTracker::default();
         let (node, consensus, storage) = (self.node.clone(), self.consensus.clone(), self.storage.clone());
@@ -42,7 +42,7 @@ impl<R: Runtime> Housekeeper<R> {
             self.transfer.if_unhealthy(&self.storage.log_disk_stats, &mut disk_health).await;
             let (index, bytes) = self.consensus.snapshots.newest();
             if self.storage.log.bytes_since(index) > bytes.max(self.housekeeping.snapshot_log_bytes_min) {
-                let _ = self.consensus.raft.trigger().snapshot().await; // Fails only when openraft has stopped.
+                let _ = self.consensus.raft.trigger().snapshot().await;
             }
             if let Some(upto) = self.storage.log.removable_upto(index, self.housekeeping.log_kept_bytes) {
                 let _ = self.consensus.raft.trigger().purge_log(upto).await;
@@ -54,7 +54,7 @@ impl<R: Runtime> Housekeeper<R> {
         }
     }
 
-    /// Notes off the safety path what is durable here: a log that has lost it must not start.
+    /// Records the log's high-water mark and the newest snapshot in the node store.
     pub(crate) async fn update_node_store(&self) {
         let progress = self.effects.progress.get();
         let is_only_voter =
@@ -67,7 +67,7 @@ impl<R: Runtime> Housekeeper<R> {
                     .set_high_water_mark(HighWaterMark { point, is_only_voter: Some(is_only_voter) });
             }
             Ok(None) => {}
-            Err(error) => tracing::warn!(%error, "the log's witness is not told"),
+            Err(error) => tracing::warn!(%error, "the log's high-water mark cannot be updated"),
         }
         let (index, bytes) = self.consensus.snapshots.newest();
         let known = self.storage.node_store.snapshots();
@@ -86,14 +86,14 @@ impl<R: Runtime> Housekeeper<R> {
         });
     }
 
-    /// Below the mark nothing new is taken, and a leader lets another node lead.
+    /// Returns whether disk space is short. A leader transfers leadership when it becomes short.
     async fn check_space(&self, was_short: bool) -> bool {
         self.storage.space.measure(&self.storage.disk).await;
         let free = self.storage.space.free_bytes();
         let is_short = self.storage.space.is_short();
         if is_short && !was_short {
             tracing::error!(free, needed = SPACE_BYTES_MIN, "short of disk space: no new acquires are taken");
-            // Once: the others may be no better off, and leadership must not go round.
+            // Only once: the other nodes may be short of space, too.
             self.transfer.to_best().await;
         } else if was_short && !is_short {
             tracing::info!(free, "there is disk space again");

@@ -12,7 +12,7 @@ use crate::runtime::local_node::LocalNode;
 use crate::storage::lineage::{BootOrder, KnownPeer, Lineage};
 use crate::storage::stores::Storage;
 
-/// A crash may cost a node the last few entries that it had stored. Its leader sends them again, and it does not vote before.
+/// A crash may lose this many stored entries. The node does not vote until the leader has resent them.
 const LOST_ENTRIES_MAX: u64 = 8;
 
 /// Checks a member's boot against its earlier ones.
@@ -24,13 +24,13 @@ pub(crate) struct BootTracker<R: Runtime> {
 }
 
 impl<R: Runtime> BootTracker<R> {
-    /// Whether a member's folder is the one that goes on from what is known of it, and not a copy or an older state.
+    /// Refuses a member whose data folder is an older copy or was rolled back.
     pub(crate) fn check_boot(&self, hello: &Hello) -> Result<(), Refusal> {
         let Hello { node, storage, boot, boots, .. } = hello;
         if planted(Bug::OlderCopyLetIn) {
             return Ok(());
         }
-        match self.storage.lineage.get().judge(*node, *storage, *boot, boots) {
+        match self.storage.lineage.get().compare_boot(*node, *storage, *boot, boots) {
             BootOrder::Same => return Ok(()),
             BootOrder::OlderCopy(known) => {
                 return Err(Refusal::new(RefusalReason::OlderCopy, older_copy(*node, *boot, known)));
@@ -56,12 +56,12 @@ impl<R: Runtime> BootTracker<R> {
         Ok(())
     }
 
-    /// Why this node has to stop, if another node knows of a start of its folder that this folder does not.
+    /// The reason to stop, if a peer knows a boot of this data folder that the folder has no record of.
     pub(crate) fn newer_copy_in(&self, last_boots: &BTreeMap<NodeId, KnownPeer>) -> Option<String> {
         let boots = self.storage.lineage.get().boots;
         let boot = boots.last()?.boot;
-        let told = Lineage { peers: last_boots.clone(), ..Lineage::default() };
-        match told.judge(self.node.id, self.node.storage.0, boot, &boots) {
+        let reported = Lineage { peers: last_boots.clone(), ..Lineage::default() };
+        match reported.compare_boot(self.node.id, self.node.storage.0, boot, &boots) {
             BootOrder::OlderCopy(known) if !planted(Bug::OlderCopyLetIn) => {
                 Some(older_copy(self.node.id, boot, known))
             }
@@ -69,7 +69,7 @@ impl<R: Runtime> BootTracker<R> {
         }
     }
 
-    /// The last starts of all members, as this node knows them, its own included.
+    /// The last known boot of each member, including this node.
     pub(crate) fn last_boots(&self) -> BTreeMap<NodeId, KnownPeer> {
         let lineage = self.storage.lineage.get();
         let mut last_boots = lineage.peers;
@@ -80,23 +80,23 @@ impl<R: Runtime> BootTracker<R> {
         last_boots
     }
 
-    /// Up to which committed entry a member had its log on its disk, as far as this node was told.
+    /// The highest committed index that `node` is known to have stored.
     pub(crate) fn stored_by(&self, node: NodeId) -> Option<u64> {
         self.consensus.leadership.stored_at(node).max(self.leaders_logs.get(node))
     }
 }
 
-/// Up to which entry those who have led this node had their log on their disks.
+/// The highest stored index that each leader has reported to this node.
 #[derive(Debug, Default)]
 pub(crate) struct LeadersLogs(Mutex<BTreeMap<NodeId, u64>>);
 
 impl LeadersLogs {
     pub(crate) fn note(&self, leader: NodeId, stored: u64) {
-        self.0.lock().expect("no code panics while it holds this").insert(leader, stored);
+        self.0.lock().expect("no holder panics").insert(leader, stored);
     }
 
     fn get(&self, leader: NodeId) -> Option<u64> {
-        self.0.lock().expect("no code panics while it holds this").get(&leader).copied()
+        self.0.lock().expect("no holder panics").get(&leader).copied()
     }
 }
 

@@ -1,12 +1,11 @@
-//! How a cluster begins: only where all of its first members are there, and none of them belongs to a cluster.
+//! Starts a new cluster, once all initial members are reachable and none belongs to another cluster.
 //!
-//! A node that cannot be reached may have a newer state, or belong to a cluster that still lives. So nobody guesses:
+//! An unreachable node may have a newer state or belong to a running cluster, so both phases wait forevery node:
 //!
-//! 1. **Founding.** Nodes with empty folders and the same list wait for each other. The one with the lowest id then makes the
-//!    first state: the cluster's identity, its members and their folders. It sends it to the others as a leader sends a
-//!    snapshot.
-//! 2. **Beginning.** A member whose cluster has not begun (after its founding, or after a restore) gives no vote and asks for
-//!    none until it has met all other members in the same state, or one whose cluster has begun and knows it.
+//! 1. **Founding.** Nodes with empty folders and the same list wait for each other. The lowest id creates the initial
+//!    state (cluster id, members, storage ids) and sends it to the others as a snapshot.
+//! 2. **Beginning.** After a founding or a restore, a member stays out of elections until it has reached all other
+//!    members in the same state, or one whose cluster has had a leader and accepts it.
 //!
 //! See `docs/decisions/0017-when-a-cluster-begins.md`.
 
@@ -44,16 +43,16 @@ use crate::storage::lineage::KnownPeer;
 use crate::storage::log::{Log, LogPoint};
 use crate::storage::stores::Storage;
 
-/// Between two rounds of asking the others: it doubles up to the longest.
+/// The pause between rounds doubles up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 const FOLLOW_EVERY: Duration = Duration::from_secs(1);
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
-/// What is in the way is logged once it has been for so many rounds: nodes are not started at the same moment.
+/// Obstacles are logged only after this many rounds, because nodes do not start simultaneously.
 const QUIET_ROUNDS: u32 = 5;
 
-/// What a node says of itself to whoever asks, of whatever cluster.
+/// The reply to an introduction call, which any node may make.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Introduction {
     storage: StorageId,
@@ -61,15 +60,15 @@ pub(crate) struct Introduction {
     ancestors: Vec<u128>,
     /// Whether its cluster has had a leader.
     has_begun: bool,
-    /// The list that it was started with, if it waits to found a cluster.
+    /// Its `--initial-cluster`, while it has no cluster.
     first_members: BTreeMap<NodeId, String>,
-    /// The folder that its cluster knows for the node that asks.
+    /// The storage id that is registered for the caller.
     your_storage: Option<StorageId>,
-    /// Whether its cluster counts the node that asks among its members.
+    /// Whether the caller is a member of its cluster.
     are_you_member: bool,
-    /// Up to which committed entry the node that asks had its log on its disk.
+    /// The highest committed index that the caller has stored.
     you_had_stored: Option<u64>,
-    /// The last starts of the members of its cluster.
+    /// The last boot of each member.
     pub(crate) last_boots: BTreeMap<NodeId, KnownPeer>,
     /// The newest cluster version that its program speaks.
     newest: ClusterVersion,
@@ -82,44 +81,41 @@ impl Introduction {
     }
 }
 
-/// What a node knows of the beginning of its cluster.
 #[derive(Default)]
 pub(crate) struct BootstrapState {
-    /// Whether all others were met, so that a cluster that has not begun may elect a leader.
+    /// All members were reached, so the first election may start.
     is_cleared: AtomicBool,
-    /// What is in the way.
+    /// Why the cluster cannot begin.
     obstacle: Watched<Option<String>>,
-    /// It has been for a while: nobody is kept waiting for a leader.
+    /// The obstacle persists, so calls fail without waiting for a leader.
     is_blocked: AtomicBool,
-    /// Up to which entry this node had stored the log before it started, as the others know; none before they were asked.
+    /// The index that this node had stored before its restart, according to its peers.
     had_stored: OnceLock<u64>,
 }
 
-/// Whether a cluster has had a leader, by the state and the log of a member. After a restart the state may be the first one
-/// for a while; but then the log has entries behind it, which only a leader makes.
+/// Whether the cluster has had a leader. Right after a restart only the log shows this: it extends past the initial
+/// state.
 pub(crate) fn has_begun(progress: &Progress, log: &Log) -> bool {
     let goes_on = || log.last().is_some_and(|last| last.index > progress.position.index);
     progress.cluster.is_some() && (!progress.reopens || goes_on())
 }
 
-/// How far a node's cluster is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// The node has no cluster, and a list to found one with.
     Founding,
     /// It has a cluster that has not begun.
     Beginning,
-    /// There is nothing to see to: its cluster has begun, or a leader will let it in.
+    /// The cluster has begun, or the node waits for a leader to add it.
     Over,
 }
 
-/// What one of the others is to this node's beginning.
 enum Finding {
-    /// It is as far.
+    /// The peer is at the same stage.
     Ready(StorageId, ClusterVersion),
     /// It belongs to this node's cluster, which has begun.
     HasBegun,
-    /// Nothing can go on before this has changed.
+    /// The peer blocks the bootstrap for this reason.
     Obstacle(String),
 }
 
@@ -137,12 +133,12 @@ pub(crate) struct Bootstrap<R: Runtime> {
 }
 
 impl<R: Runtime> Bootstrap<R> {
-    /// Why this node's cluster has not begun.
+    /// Why the cluster cannot begin.
     pub(crate) fn obstacle(&self) -> Option<String> {
         self.state.obstacle.get()
     }
 
-    /// Refuses calls for as long as it is known that there will be no leader.
+    /// Refuses calls while the bootstrap is blocked.
     pub(crate) fn check(&self) -> Result<(), Unanswered> {
         if !self.state.is_blocked.load(Ordering::Relaxed) {
             return Ok(());
@@ -151,7 +147,7 @@ impl<R: Runtime> Bootstrap<R> {
         Err(Unanswered::NoLeader(format!("the cluster cannot begin: {what}")))
     }
 
-    /// Takes over from the leader which start of each member is the last one, until the replica closes.
+    /// Periodically copies the members' last boots from the leader.
     pub(crate) async fn sync_boots(self: Arc<Self>) {
         loop {
             R::sleep(FOLLOW_EVERY).await;
@@ -178,14 +174,14 @@ impl<R: Runtime> Bootstrap<R> {
         }
     }
 
-    /// Whether this node takes part in elections: not before it has what it once had stored.
+    /// A node votes only once its log has every entry that it stored before the restart.
     pub(crate) fn may_vote(&self) -> bool {
         let had_stored = self.state.had_stored.get();
         let has_all = |last: LogPoint| had_stored.is_some_and(|had_stored| last.index >= *had_stored);
         self.storage.log.last().is_some_and(has_all) && self.stage() == Stage::Over
     }
 
-    /// Asks the others what this node had stored. Whoever does not answer does not know it any better than this node.
+    /// Asks the reachable peers how much of the log this node had stored.
     async fn ask_what_was_stored(&self) {
         let others = self.consensus.others();
         let intro = join_all(others.iter().map(|peer| self.introduction_of(peer))).await;
@@ -199,10 +195,10 @@ impl<R: Runtime> Bootstrap<R> {
             return;
         }
         let had_stored = intro.iter().filter_map(|intro| intro.you_had_stored).max();
-        let _ = self.state.had_stored.set(had_stored.unwrap_or(0)); // Asked once.
+        let _ = self.state.had_stored.set(had_stored.unwrap_or(0));
     }
 
-    /// Sees to it that this node's cluster begins. Returns once it has, or if others see to it.
+    /// Runs the bootstrap, then enables elections.
     pub(crate) async fn run(self: Arc<Self>) {
         if let Err(error) = self.begin_cluster().await {
             self.node.fail(format!("the cluster cannot be founded: {error}"));
@@ -247,7 +243,7 @@ impl<R: Runtime> Bootstrap<R> {
         self.state.is_blocked.store(rounds >= QUIET_ROUNDS, Ordering::Relaxed);
     }
 
-    /// One round of the founding: what is in the way, or nothing.
+    /// Runs one round and returns its obstacles.
     async fn found_cluster(&self) -> io::Result<Vec<String>> {
         let list = &self.first_members;
         let others = addresses(list, self.node.id);
@@ -270,7 +266,7 @@ impl<R: Runtime> Bootstrap<R> {
         if obstacles.is_empty() && first != self.node.id {
             obstacles.push(format!("node {first} is about to found the cluster"));
         }
-        // A leader may have let this node in while it asked.
+        // A leader may have added this node during the round.
         if obstacles.is_empty() && self.storage.log.last().is_none() {
             let cluster = ClusterId(random_u128::<R>());
             let table = LockTable::bootstrap(
@@ -299,7 +295,7 @@ impl<R: Runtime> Bootstrap<R> {
         Ok(())
     }
 
-    /// What another node of the list is to the founding.
+    /// Checks whether a listed peer is ready to found the cluster.
     async fn check_founder(&self, peer: &PeerAddress) -> Finding {
         let node = peer.node;
         let intro = match self.introduction_of(peer).await {
@@ -334,7 +330,7 @@ impl<R: Runtime> Bootstrap<R> {
         }
     }
 
-    /// One round of the beginning: what is in the way, or nothing.
+    /// Runs one round and returns its obstacles.
     async fn clear_cluster(&self) -> Vec<String> {
         let others = self.consensus.others();
         let findings = join_all(others.iter().map(|peer| self.check_member(peer))).await;
@@ -353,7 +349,7 @@ impl<R: Runtime> Bootstrap<R> {
         obstacles
     }
 
-    /// What another member is to the beginning.
+    /// Checks whether a member is ready for the first election.
     async fn check_member(&self, peer: &PeerAddress) -> Finding {
         let node = peer.node;
         let intro = match self.introduction_of(peer).await {
@@ -390,12 +386,12 @@ impl<R: Runtime> Bootstrap<R> {
         }
     }
 
-    /// Sends what the founder has made to a first member that waits for it.
+    /// Sends the initial snapshot to a member with an empty folder.
     async fn send_first_state(&self, peer: &PeerAddress) -> Result<(), String> {
         let Some((meta, file)) =
             self.consensus.snapshots.current().filter(|(_, file)| file.chunk_count() == 1)
         else {
-            return Err("there is none".into()); // It has a few bytes: nobody has done anything yet.
+            return Err("there is none".into()); // The initial state always fits into one chunk.
         };
         let chunk = ChunkCall {
             vote: codec::encode_vote::<R>(&vote_of_founder::<R>()).to_vec(),
@@ -409,41 +405,40 @@ impl<R: Runtime> Bootstrap<R> {
         match messages::decode(&answer.map_err(|error| error.to_string())?) {
             Some(ChunkReply::Done(_)) => Ok(()),
             Some(ChunkReply::Failed(why)) => Err(why),
-            _ => Err("its answer makes no sense".into()),
+            _ => Err("its reply is malformed".into()),
         }
     }
 
-    /// The founder leads nobody: as soon as the others are there, too, the first of them asks for their votes.
+    /// Lets the voter with the lowest id start the first election without waiting for a timeout.
     async fn elect_first_leader(&self) {
         let vote = self.consensus.raft.server_metrics().borrow_watched().vote;
         let is_founders = vote == vote_of_founder::<R>();
         let voters: Vec<_> = self.consensus.membership().voters().into_iter().collect();
         if is_founders {
-            // As if it had asked for a successor: its lease is over, here.
+            // A leader transfer request ends the leader's lease on this node.
             let lease_over = TransferLeaderRequest::new(vote, FOUNDER, None);
-            let _ = self.consensus.raft.handle_transfer_leader(lease_over).await; // Fails only if the core has stopped.
+            let _ = self.consensus.raft.handle_transfer_leader(lease_over).await;
         }
         if voters.first() != Some(&self.node.id) {
             return;
         }
         let mut pause = PAUSE_MIN;
         while self.consensus.raft.server_metrics().borrow_watched().vote == vote && pause < PAUSE_MAX {
-            let _ = self.consensus.raft.trigger().elect(voters.len() > 1).await; // Fails only if the core has stopped.
+            let _ = self.consensus.raft.trigger().elect(voters.len() > 1).await;
             R::sleep(pause).await;
             pause *= 2;
         }
     }
 
-    /// Asks a node who it is.
     pub(crate) async fn introduction_of(&self, peer: &PeerAddress) -> Result<Introduction, String> {
         let (lane, kind) = (PeerLane::Inquiry, CallKind::Introduce);
         match self.transport.call(peer, lane, kind, Bytes::new(), ASK_TIMEOUT).await {
-            Ok(answer) => messages::decode(&answer).ok_or_else(|| "its answer makes no sense".into()),
+            Ok(answer) => messages::decode(&answer).ok_or_else(|| "its reply is malformed".into()),
             Err(CallError::NotSent(why) | CallError::NoAnswer(why)) => Err(why),
         }
     }
 
-    /// What this node says to another one that asks who it is.
+    /// Builds the reply to an introduction call.
     pub(crate) fn introduce(&self, to: NodeId) -> Introduction {
         let progress = self.effects.progress.get();
         let cluster = progress.cluster;
@@ -465,7 +460,7 @@ impl<R: Runtime> Bootstrap<R> {
     }
 }
 
-/// Whoever does not answer may know better.
+/// An unreachable peer blocks the bootstrap, because it may have a newer state.
 fn silent(peer: &PeerAddress, why: &str) -> Finding {
     if planted(Bug::FoundedWithoutAll) {
         return Finding::Ready(StorageId(0), ClusterVersion::FIRST);

@@ -17,15 +17,14 @@ use crate::runtime::env::Runtime;
 use crate::runtime::local_node::LocalNode;
 use crate::runtime::settings::CALL_TIMEOUT;
 
-/// While anything is running, cluster time moves on at least this often, so that a new leader's clock starts near.
+/// The tick interval while a deadline is pending. It bounds the time that a leader change loses.
 const TICK_EVERY_MS: u64 = 500;
-/// The same while only periods of completed runs are running, which may be days: what a new leader lacks is little of
-/// them, and an idle cluster hardly writes.
+/// The tick interval while only periods of completed runs are pending. These can last days.
 const TICK_SLOWLY_EVERY_MS: u64 = 10_000;
-/// After so long a tick for which something is overdue is taken for lost.
+/// The retry delay of a tick while a deadline is overdue.
 const TICK_AGAIN_MS: u64 = 100;
 const WALL_CLOCK_EVERY: Duration = Duration::from_secs(2);
-/// So far a leader's clock on the wall may be from what the others expect before it tells them, in milliseconds.
+/// The leader publishes its wall clock again when it has drifted this far.
 const WALL_CLOCK_DRIFT_MS: u64 = 2_000;
 
 /// Advances cluster time while this node leads.
@@ -64,7 +63,7 @@ impl<R: Runtime> LeaderClock<R> {
         }
     }
 
-    /// Moves cluster time on while this node leads: at the next deadline, and every half second while one is set.
+    /// Proposes a tick at the next deadline, and periodically while one is pending.
     pub(crate) async fn tick(self: Arc<Self>) {
         let (mut leadership, mut schedule) =
             (self.consensus.leadership.watch_leading(), self.effects.schedule.watch());
@@ -76,7 +75,7 @@ impl<R: Runtime> LeaderClock<R> {
             };
             let now = leading.now();
             let every_ms = if seen.is_in_no_hurry { TICK_SLOWLY_EVERY_MS } else { TICK_EVERY_MS };
-            // Any other entry moves time on as well.
+            // Every entry advances cluster time.
             let last = self.effects.progress.get().now;
             let wait_ms = match seen.next_due.map(|due| due.min(last.after(every_ms))) {
                 Some(next) if next <= now => {
@@ -96,19 +95,18 @@ impl<R: Runtime> LeaderClock<R> {
         }
     }
 
-    /// Tells the others what this node's clock on the wall shows, as soon as it leads, and then where they expect something
-    /// else. On the others it notes when the leader has had the time for that.
+    /// The leader writes its wall clock to the log when the replicated one differs. Followers update `wall_clock_term`.
     pub(crate) async fn publish_wall_clock(self: Arc<Self>) {
         let mut leadership = self.consensus.leadership.watch_leading();
         let mut followed = (0, R::Instant::now());
         loop {
             match leadership.take() {
                 Some(leading) => {
-                    let (now, shows) = (leading.now(), (self.node.wall_clock)());
+                    let (now, local_ms) = (leading.now(), (self.node.wall_clock)());
                     let expected = self.consensus.machine.read(|state| state.table.wall_clock(now));
-                    if expected.is_none_or(|expected| expected.abs_diff(shows) > WALL_CLOCK_DRIFT_MS) {
-                        let tell = Op::TellWallClock { unix_ms: shows };
-                        let _ = self.proposals.propose(&tell, CALL_TIMEOUT).await; // Or later.
+                    if expected.is_none_or(|expected| expected.abs_diff(local_ms) > WALL_CLOCK_DRIFT_MS) {
+                        let op = Op::TellWallClock { unix_ms: local_ms };
+                        let _ = self.proposals.propose(&op, CALL_TIMEOUT).await; // The next pass retries.
                     }
                 }
                 None => {
@@ -124,11 +122,11 @@ impl<R: Runtime> LeaderClock<R> {
         }
     }
 
-    /// How much this node's clock on the wall is ahead of what the leader has told. Not known without one, whose time stands
-    /// still then, nor before a new leader has had the time to tell.
+    /// The offset of this node's wall clock from the leader's. `None` until the current leader has had time to publish
+    /// it.
     pub(crate) fn wall_clock_ahead_ms(&self) -> Option<i64> {
         if self.consensus.leadership.leading().is_some() {
-            return Some(0); // It is the leader's. What it told before a pause of all does not count.
+            return Some(0); // The replicated value may be stale after a pause.
         }
         if matches!(self.consensus.leadership.leader(), Leader::Nobody(_))
             || !self.node.is_registered.load(Ordering::Relaxed)
@@ -136,7 +134,7 @@ impl<R: Runtime> LeaderClock<R> {
             return None;
         }
         let progress = self.effects.progress.get();
-        // After a restart of all nodes the last leader's clock is behind by as long as that took.
+        // After a full restart the replicated wall clock is behind by the length of the outage.
         if self.wall_clock_term.load(Ordering::Relaxed) != progress.position.term {
             return None;
         }

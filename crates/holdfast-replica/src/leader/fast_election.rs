@@ -1,14 +1,10 @@
-//! Calling an election as soon as the leader is gone.
+//! Starts an election before openraft's timeout when the leader appears to be down.
 //!
-//! openraft lets the lease run out that a follower has granted its leader, and then waits for a timeout that it draws:
-//! right, where nothing is known but silence. More is known here. The kernel ends the connections of a process that was
-//! killed, and nobody listens at its address any more; and a leader that lives is heard several times within the shortest
-//! election timeout.
+//! openraft waits for the leader's lease and then for a random timeout. Two signs come earlier: the leader's
+//! connections close and cannot be reopened, or no heartbeat arrives within the minimum election timeout.
 //!
-//! So a follower that takes its leader for gone gives up that lease, and asks the others whether they would vote for it.
-//! Whoever still hears the leader refuses, and nothing has happened. They ask in turns, so that no two of them are
-//! candidates at once; who is asked by a node that has less of the log does not wait for its turn. Where all this leads to
-//! nothing, openraft's own timeouts still run.
+//! On either sign a follower ends the lease and requests pre-votes. Followers that still hear the leader refuse.
+//! Candidates are staggered by id to avoid split votes. openraft's timeouts remain the fallback.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,21 +24,19 @@ use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 use crate::runtime::local_node::LocalNode;
 use crate::runtime::watch::Watched;
 
-/// Within this time after the first of them all followers have noticed that the leader's connections have ended.
+/// Time for all followers to notice that the leader's connections have closed.
 const HEAD_START: Duration = Duration::from_millis(3);
-/// So much later than the one before it each follower begins to ask: by then that one has been elected.
+/// The delay between two candidates, long enough for one election.
 const STAGGER: Duration = Duration::from_millis(50);
-/// Between two times that a follower asks.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// How often it asks before it leaves the matter to openraft's timeouts.
+/// Pre-vote attempts before openraft's timeouts take over.
 const ATTEMPTS: usize = 10;
 /// A leader that has only lost a connection answers over a new one within this time.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The leader that a voter follows.
 struct Followed<R: Runtime> {
     leader: PeerAddress,
-    /// What this node has promised it.
+    /// This node's vote for the leader.
     vote: VoteOf<R>,
     /// How many others ask for votes before this node does.
     rank: u32,
@@ -59,7 +53,7 @@ pub(crate) struct FastElection<R: Runtime> {
 }
 
 impl<R: Runtime> FastElection<R> {
-    /// Calls an election whenever this node's leader seems to be gone. `lost` names peers whose connections have ended.
+    /// Watches the leader. `lost` receives the peers whose connections have closed.
     pub(crate) async fn run(self: Arc<Self>, mut lost: broadcast::Receiver<NodeId>) {
         let timeout = Duration::from_millis(self.node.timing.election_min_ms);
         loop {
@@ -86,7 +80,7 @@ impl<R: Runtime> FastElection<R> {
         R::timeout(PROBE_TIMEOUT, self.reports.of(leader)).await.is_ok_and(|report| report.is_some())
     }
 
-    /// None also while this node takes part in no election.
+    /// `None` unless this node is a follower that may vote.
     fn followed(&self) -> Option<Followed<R>> {
         if !self.bootstrap.may_vote() {
             return None;
@@ -106,23 +100,23 @@ impl<R: Runtime> FastElection<R> {
         })
     }
 
-    /// Asks for votes until somebody has been elected, or is a candidate, or the leader is heard again.
+    /// Requests pre-votes until the vote changes or the leader is heard again.
     async fn campaign(&self, followed: Followed<R>) {
         let Followed { leader, vote, rank } = followed;
         let heard = self.consensus.leadership.last_message();
         let outdated_candidates = self.outdated_candidates.watch();
-        // After a pause of this node there are messages that it has not looked at yet.
+        // If this process was paused, heartbeats may be waiting in its sockets.
         R::sleep(HEAD_START).await;
         if self.consensus.leadership.last_message() != heard {
             return;
         }
-        tracing::info!(leader = leader.node, "the leader seems to be gone: an election is called");
-        // As if it had asked for a successor: its lease is over, here.
+        tracing::info!(leader = leader.node, "the leader appears to be down: starting an election");
+        // A leader transfer request ends the leader's lease on this node.
         let lease_over = TransferLeaderRequest::new(vote, leader.node, None);
         if self.consensus.raft.handle_transfer_leader(lease_over).await.is_err() {
-            return; // The core has stopped.
+            return; // The Raft core has stopped.
         }
-        // Who has less of the log cannot be elected: this node need not wait for it to give up.
+        // A candidate with a shorter log cannot win, so this node skips its delay.
         let is_better_candidate = async {
             outdated_candidates.changed().await;
             R::sleep(HEAD_START * rank).await;
@@ -133,7 +127,7 @@ impl<R: Runtime> FastElection<R> {
             if is_settled || self.consensus.leadership.last_message() != heard {
                 return;
             }
-            let _ = self.consensus.raft.trigger().elect(true).await; // Fails only if the core has stopped.
+            let _ = self.consensus.raft.trigger().elect(true).await;
             R::sleep(RETRY_DELAY).await;
         }
     }

@@ -1,7 +1,6 @@
-//! Heartbeats, and openraft's clock, which ticks only where somebody has to be elected.
+//! Sends heartbeats, and enables openraft's timer only when an election may be needed.
 //!
-//! That clock ticks five times for each heartbeat, on every node, whatever happens: most of what an idle cluster does. But a
-//! leader only has to be told when its next heartbeat is due, and a follower that hears its leader calls no election.
+//! The timer fires five times per heartbeat on every node, which would dominate an idle cluster's CPU use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +13,10 @@ use crate::raft::consensus::Consensus;
 use crate::runtime::env::Runtime;
 use crate::runtime::local_node::LocalNode;
 
-/// Sends heartbeats while this node leads, and has openraft's clock tick while it neither leads nor hears its leader.
+/// Sends heartbeats as leader. Enables the timer while no leader is heard.
 pub(crate) async fn run<R: Runtime>(node: Arc<LocalNode>, consensus: Arc<Consensus<R>>) {
     let heartbeat = Duration::from_millis(node.timing.heartbeat_ms);
-    // As long as every follower waits at least before it calls an election.
+    // No follower starts an election earlier than this.
     let timeout = Duration::from_millis(node.timing.election_min_ms);
     let mut metrics = consensus.raft.server_metrics();
     loop {
@@ -33,7 +32,7 @@ pub(crate) async fn run<R: Runtime>(node: Arc<LocalNode>, consensus: Arc<Consens
         };
         consensus.raft.runtime_config().tick(calm.is_none());
         if state == ServerState::Leader && consensus.raft.trigger().heartbeat().await.is_err() {
-            return; // The core has stopped.
+            return; // The Raft core has stopped.
         }
         let pause = R::sleep(calm.unwrap_or(timeout));
         if let Select2::First(Err(_)) = R::select2(metrics.changed(), pause).await {

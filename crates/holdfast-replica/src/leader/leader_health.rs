@@ -1,4 +1,4 @@
-//! A leader that others would lead better than: its disk takes nothing, or is slow where another's is not.
+//! Transfers leadership away from a node whose disk is stuck, or much slower than a follower's.
 
 use std::time::Duration;
 
@@ -7,18 +7,18 @@ use crate::network::messages::DiskHealth;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::storage::disk::DiskStats;
 
-/// With longer syncs a leader looks for a better one, in microseconds.
+/// A longer fsync counts as slow.
 const SLOW_SYNC_US: u64 = 100_000;
-/// So many times faster the syncs of a successor have to be: leadership must not go round among equals.
+/// A successor's fsync must be this much faster, so that leadership does not circle among equal nodes.
 const FASTER_TIMES: u64 = 3;
-/// So often in a row a leader must have found its disk slow.
+/// Consecutive slow checks before a transfer.
 const SLOW_CHECKS: u32 = 4;
-/// For so long a leader leads before slow syncs make it look for another one.
+/// The minimum time as leader before a slow disk causes a transfer.
 const LED_MIN: Duration = Duration::from_secs(10);
-/// A leader that cannot write asks for a successor at every so many looks.
+/// Checks between transfer attempts while the disk is stuck.
 const STUCK_CHECKS: u32 = 10;
 
-/// What a leader has seen of its disk, from look to look.
+/// The results of the leader's recent disk checks.
 #[derive(Debug, Default)]
 pub(crate) struct HealthTracker {
     stuck_checks: u32,
@@ -26,18 +26,17 @@ pub(crate) struct HealthTracker {
     syncs: u64,
 }
 
-/// What follows from a look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     Stay,
-    /// Whoever can write leads better.
+    /// Transfer to any node that can write.
     Leave,
-    /// Whoever is faster leads better.
+    /// Transfer only to a node with a much faster disk.
     LeaveToFaster,
 }
 
 impl HealthTracker {
-    /// One look at a leader with so many syncs since its start, which has led for so long.
+    /// `syncs` counts fsyncs since start. `led` is the time as leader.
     fn check(&mut self, own: DiskHealth, syncs: u64, led: Duration) -> Verdict {
         let has_synced = std::mem::replace(&mut self.syncs, syncs) != syncs;
         if own.is_stuck {
@@ -60,14 +59,14 @@ impl HealthTracker {
 }
 
 impl DiskHealth {
-    /// Whether this node would lead so much better than `other` that a change is worth it.
+    /// Whether the difference justifies a transfer.
     fn is_better_than(self, other: Self) -> bool {
         !self.is_stuck && self.sync_us.saturating_mul(FASTER_TIMES) < other.sync_us
     }
 }
 
 impl<R: Runtime> LeaderTransfer<R> {
-    /// If this node leads and its disk makes a bad leader of it, lets a better one lead.
+    /// Checks the leader's disk, and transfers leadership if needed.
     pub(crate) async fn if_unhealthy(&self, log_stats: &DiskStats, watch: &mut HealthTracker) {
         if !self.consensus.raft.is_leader() {
             *watch = HealthTracker::default();

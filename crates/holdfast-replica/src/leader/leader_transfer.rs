@@ -1,4 +1,4 @@
-//! Handing leadership over.
+//! Leader transfer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use crate::propose::queue::Proposals;
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 
-/// Without a majority there is no telling the time, nor anybody to hand over to.
+/// Limits the wait for the last tick, which never commits without a quorum.
 const TIME_TIMEOUT: Duration = Duration::from_millis(200);
-/// One try; then the next best successor is asked.
+/// The time that each successor gets to take over.
 const TRY_TIMEOUT: Duration = Duration::from_millis(400);
-/// A follower that does not say within this time how it is will not take over in time either.
+/// A follower that reports more slowly is skipped.
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Transfers leadership to another voter.
@@ -27,8 +27,8 @@ pub(crate) struct LeaderTransfer<R: Runtime> {
 }
 
 impl<R: Runtime> LeaderTransfer<R> {
-    /// If this node leads, lets the follower that is furthest take over. Those who do not answer, are about to stop
-    /// themselves, or cannot write, are not asked. Tells whether anybody was asked.
+    /// Transfers leadership to the follower with the longest log that is reachable, not draining and able to write.
+    /// Returns whether a transfer was requested.
     pub(crate) async fn to_best(&self) -> bool {
         let mut is_asked = false;
         for successor in self.successors() {
@@ -51,11 +51,11 @@ impl<R: Runtime> LeaderTransfer<R> {
 
     /// True once another node leads.
     pub(crate) async fn to(&self, successor: NodeId) -> bool {
-        tracing::info!(to = successor, "handing leadership over");
+        tracing::info!(to = successor, "transferring leadership");
         self.commit_time().await;
         let mut metrics = self.consensus.raft.server_metrics();
         if self.consensus.raft.trigger().transfer_leader(successor).await.is_err() {
-            return true; // The core has stopped: nothing leads here.
+            return true; // The Raft core has stopped: nothing leads here.
         }
         let led_elsewhere = async {
             loop {
@@ -71,8 +71,7 @@ impl<R: Runtime> LeaderTransfer<R> {
         R::timeout(TRY_TIMEOUT, led_elsewhere).await.is_ok()
     }
 
-    /// Puts the present time into the log, so that the successor's clock goes on from it: else each hand-over would cost
-    /// the time since the last heartbeat, and many of them together more than an expiry may be late.
+    /// Commits the current cluster time for the successor. Otherwise repeated transfers would add up to late expiries.
     async fn commit_time(&self) {
         let index = self.effects.progress.get().position.index;
         self.proposals.tick();

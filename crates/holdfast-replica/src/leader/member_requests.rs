@@ -1,4 +1,4 @@
-//! A request on its way to the leader, over at most one other node.
+//! Forwards membership requests to the leader, through at most one other node.
 
 use std::time::Duration;
 
@@ -12,13 +12,12 @@ use crate::raft::leadership::Leader;
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 
-/// Between two tries.
 const PAUSE: Duration = Duration::from_millis(50);
-/// For the way to the leader and back.
+/// Subtracted from the leader's timeout, so that its reply arrives in time.
 const ROUND_TRIP: Duration = Duration::from_millis(200);
 
 impl<R: Runtime> Members<R> {
-    /// Has the leader do it, whoever that is; gives who leads then.
+    /// Retries the request until the leader decides it. Returns the leader afterwards.
     pub(crate) async fn operate(&self, request: &OperatorRequest) -> Result<NodeId, ChangeFailure> {
         let deadline = R::Instant::now() + CALL_TIMEOUT;
         let mut lost = None;
@@ -26,7 +25,7 @@ impl<R: Runtime> Members<R> {
             let left = deadline.saturating_duration_since(R::Instant::now());
             let why = match self.try_to_operate(request, left, true).await {
                 OperateReply::Done { leader } => return Ok(leader),
-                // Perhaps by this very request, whose answer was lost.
+                // The change in progress may be this request, whose reply was lost.
                 OperateReply::Refused(ChangeRefusal::InProgress) if lost.is_some() => {
                     "it is under way".into()
                 }
@@ -44,7 +43,7 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// What this node says to another one that asks.
+    /// Handles a request from a peer.
     pub(crate) async fn answer_operator(&self, call: OperateCall) -> OperateReply {
         if call.request == OperatorRequest::Removed {
             self.node.note_removal();
@@ -64,7 +63,7 @@ impl<R: Runtime> Members<R> {
             Leader::Me(_) => self.lead_change(request, timeout).await,
             Leader::Other(leader) if may_forward => self.ask(&leader, request, timeout, false).await,
             Leader::Other(_) => OperateReply::NotLeader("the node does not lead".into()),
-            // A change may itself be what keeps the majority from answering. A transfer needs no turn.
+            // The change in progress may be what cost the quorum. A transfer does not take the lock.
             Leader::Nobody(_)
                 if self.consensus.raft.is_leader()
                     && self.change_lock.is_taken()
@@ -112,7 +111,7 @@ impl<R: Runtime> Members<R> {
         self.wait_until(leads, timeout).await.then_some(()).ok_or_else(why)
     }
 
-    /// Waits until this node knows that `node` is no member any more: its log may be a moment behind the leader's.
+    /// Waits until the removal of `node` has been replicated to this node.
     pub(crate) async fn wait_until_gone(&self, node: NodeId, timeout: Duration) {
         let is_gone = || {
             let membership = self.consensus.membership();
@@ -121,7 +120,7 @@ impl<R: Runtime> Members<R> {
         self.wait_until(is_gone, timeout).await;
     }
 
-    /// Waits until something is so in the eyes of this node, and tells whether it came to that.
+    /// Returns whether `condition` became true in time.
     async fn wait_until(&self, condition: impl Fn() -> bool + Send + Sync, timeout: Duration) -> bool {
         let mut metrics = self.consensus.raft.server_metrics();
         let comes_true = async {
@@ -139,7 +138,7 @@ pub enum ChangeFailure {
     /// The leader refused it.
     #[error(transparent)]
     Refused(#[from] ChangeRefusal),
-    /// No leader said anything.
+    /// No leader answered.
     #[error(transparent)]
     Unanswered(#[from] Unanswered),
 }

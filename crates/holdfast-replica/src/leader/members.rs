@@ -1,4 +1,4 @@
-//! What a leader does about its members.
+//! The leader's side of membership changes: safety checks and execution.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,25 +25,24 @@ use crate::raft::types::Types;
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
 
-/// How long a node that wants to join may take to say who it is.
+/// The timeout of the status call to a joining node.
 const REACH_TIMEOUT: Duration = Duration::from_millis(1_000);
-/// A learner that is further behind gets no vote, in log entries.
+/// The maximum lag for a promotion, in log entries.
 const PROMOTION_LAG_MAX: u64 = 1_000;
 /// Most changes are over within a few round trips.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 const LOCK_POLL_EVERY: Duration = Duration::from_millis(20);
 const NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Of a change that has to wait for voters.
+/// The reply while a joint configuration lacks a quorum.
 pub(crate) const UNFINISHED: &str = "the change was begun, and is finished once a majority of the voters before it and one of those after it answer";
-/// It may still do so.
 const ASKED_TO_LEAD: &str = "another voter was asked to lead, but does not do so yet";
 
-/// One change at a time: whose turn it is.
+/// Allows one membership change at a time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChangeLock(Arc<AtomicBool>);
 
-/// The right to change the members, until it is dropped.
+/// Releases the [`ChangeLock`] on drop.
 pub(crate) struct ChangeGuard(Arc<AtomicBool>);
 
 impl ChangeLock {
@@ -52,7 +51,6 @@ impl ChangeLock {
         is_free.then(|| ChangeGuard(self.0.clone()))
     }
 
-    /// Whether a change is under way here.
     pub(crate) fn is_taken(&self) -> bool {
         self.0.load(Ordering::Acquire)
     }
@@ -81,7 +79,6 @@ pub(crate) struct Members<R: Runtime> {
 }
 
 impl<R: Runtime> Members<R> {
-    /// Does what is asked for, if this node leads.
     pub(crate) async fn lead_change(&self, request: &OperatorRequest, timeout: Duration) -> OperateReply {
         let changed = match request {
             OperatorRequest::Transfer { to } => self.lead_transfer(*to).await,
@@ -94,7 +91,7 @@ impl<R: Runtime> Members<R> {
         changed.unwrap_or_else(OperateReply::Refused)
     }
 
-    /// Whoever asks again for what was begun must not be told that nothing was done.
+    /// A repeat of the change in progress has an unknown outcome. Any other request is refused.
     pub(crate) fn in_progress(&self, request: &OperatorRequest) -> OperateReply {
         match self.consensus.membership().is_in_progress(request) {
             true => OperateReply::Unknown(UNFINISHED.into()),
@@ -102,7 +99,6 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// Waits until no other change is under way.
     async fn lock(&self) -> ChangeGuard {
         loop {
             if let Some(guard) = self.try_lock() {
@@ -112,7 +108,6 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// The turn, if no other change is under way.
     pub(crate) fn try_lock(&self) -> Option<ChangeGuard> {
         if self.consensus.membership().is_joint() { None } else { self.change_lock.take() }
     }
@@ -136,7 +131,7 @@ impl<R: Runtime> Members<R> {
                     reply = self.change(guard, ChangeMembers::SetNodes(nodes), timeout).await;
                 }
                 if matches!(reply, OperateReply::Done { .. }) && self.consensus.storage_of(*node).is_none() {
-                    // Only now: who is registered but no member has been removed.
+                    // Registered last, because a registered node that is not a member counts as removed.
                     self.proposals.defer(Op::Register { node: CoreNodeId(*node), storage: *storage });
                 }
                 Ok(reply)
@@ -165,7 +160,7 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// Whether enough of these voters answer now. One that has just died would still pass for alive by its heartbeats.
+    /// Checks that a majority of `voters` answers now. Heartbeats would miss a node that has just died.
     async fn check_majority(&self, membership: &MemberList, voters: &BTreeSet<NodeId>) -> Checked {
         let ask = |node: &NodeId| {
             let peer = PeerAddress { node: *node, addr: membership.addr(*node).unwrap_or_default().into() };
@@ -186,7 +181,7 @@ impl<R: Runtime> Members<R> {
         )))
     }
 
-    /// An id belongs to one folder for ever, and an address to one node.
+    /// An id belongs to one folder forever, and an address to one node.
     fn check_joiner(&self, membership: &MemberList, node: NodeId, addr: &str, storage: StorageId) -> Checked {
         let refuse = |what: String| Err(ChangeRefusal::Unsafe(what));
         let (known, present) = (self.consensus.storage_of(node), membership.addr(node));
@@ -216,7 +211,7 @@ impl<R: Runtime> Members<R> {
         Ok(())
     }
 
-    /// A node that the leader cannot reach could not follow it either.
+    /// Checks that the leader reaches the node, and that storage id and version match.
     async fn check_reach(&self, node: NodeId, addr: &str, storage: StorageId) -> Checked {
         if node == self.node.id {
             return Ok(());
@@ -236,7 +231,7 @@ impl<R: Runtime> Members<R> {
                 )));
             }
             Ok(Some(_)) => return Ok(()),
-            Ok(None) => "what it answers makes no sense".into(),
+            Ok(None) => "its reply is malformed".into(),
             Err(CallError::NotSent(why) | CallError::NoAnswer(why)) => why,
         };
         Err(ChangeRefusal::Unsafe(format!(
@@ -302,11 +297,11 @@ impl<R: Runtime> Members<R> {
         Ok(reply)
     }
 
-    /// Tells a removed node so, if it still hears; else it is told when it calls.
+    /// Notifies a removed node, best effort. Otherwise it finds out at its next handshake.
     fn notify_removed(&self, peer: PeerAddress) {
         let call =
             messages::OperateCall { may_forward: false, timeout_ms: 0, request: OperatorRequest::Removed };
-        // Where it is connected already: it would not be greeted again.
+        // Uses the lane that is already connected, because a new handshake would be refused.
         let (lane, kind) = (PeerLane::Consensus, CallKind::Operate);
         let sent = self.transport.call(&peer, lane, kind, messages::encode(&call), NOTIFY_TIMEOUT);
         drop(R::spawn(async move {
@@ -314,7 +309,7 @@ impl<R: Runtime> Members<R> {
         }));
     }
 
-    /// A leader that is to go lets another one lead, which then removes it.
+    /// Transfers leadership, so that the next leader can remove this node.
     async fn step_down(&self) -> Result<OperateReply, ChangeRefusal> {
         let is_asked = self.transfer.to_best().await;
         match self.consensus.raft.is_leader() {
@@ -326,14 +321,14 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// Makes the change to its end, whether or not somebody waits for it that long.
+    /// Runs the change in its own task, so that it finishes even if the caller times out.
     async fn change(&self, guard: ChangeGuard, change: Change, timeout: Duration) -> OperateReply {
         let (raft, leader) = (self.consensus.raft.clone(), self.node.id);
         let (done, changed) = oneshot::channel();
         drop(R::spawn(async move {
             let result = raft.change_membership(change, false).await;
             drop(guard);
-            let _ = done.send(result.map(|_| ())); // The caller may have left.
+            let _ = done.send(result.map(|_| ()));
         }));
         match R::timeout(timeout, changed).await {
             Ok(Ok(Ok(()))) => OperateReply::Done { leader },
@@ -351,7 +346,7 @@ impl<R: Runtime> Members<R> {
                 return Err(ChangeRefusal::Unsafe(why));
             }
             let is_asked = self.transfer.to_best().await;
-            // What the hand-over itself looks at: the other metrics may be late.
+            // The transfer waited on the server metrics. The other metrics may lag.
             let leader = self.consensus.raft.server_metrics().borrow_watched().current_leader;
             return match leader.filter(|leader| *leader != self.node.id) {
                 Some(leader) => Ok(OperateReply::Done { leader }),
@@ -375,21 +370,21 @@ impl<R: Runtime> Members<R> {
                 Err(ChangeRefusal::Unsafe(format!("node {to} is shutting down")))
             }
             Some(_) if self.transfer.to(to).await => Ok(OperateReply::Done { leader: to }),
-            // It may still do so, and this node proposes nothing more until somebody leads anew.
+            // The transfer may still succeed.
             Some(_) => {
                 Ok(OperateReply::Unknown(format!("node {to} was asked to lead, but does not do so yet")))
             }
         }
     }
 
-    /// Finishes a change that a leader before this one has left half done.
+    /// Completes a joint configuration that a previous leader has left.
     pub(crate) async fn finish_change(&self) {
         if self.consensus.leadership.leading().is_none() || !self.consensus.membership().is_joint() {
             return;
         }
         let Some(guard) = self.change_lock.take() else { return };
-        tracing::info!("finishing a change of the members that was begun by another leader");
-        // It changes nothing but the two sets of voters, of which the new one stays.
+        tracing::info!("completing the previous leader's membership change");
+        // An empty change moves from the joint configuration to the new one.
         let reply = self.change(guard, ChangeMembers::AddVoterIds(BTreeSet::new()), NOTIFY_TIMEOUT).await;
         tracing::info!(?reply, "finished");
     }
@@ -407,7 +402,7 @@ fn refused<R: Runtime>(error: &RaftError<Types<R>, ClientWriteError<Types<R>>>) 
                 other => ChangeRefusal::Unsafe(other.to_string()),
             })
         }
-        // Perhaps within the second step of two.
+        // The first of the two steps may have been committed.
         other => OperateReply::Unknown(other.to_string()),
     }
 }

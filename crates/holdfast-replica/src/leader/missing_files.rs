@@ -1,7 +1,6 @@
-//! Files that somebody has removed from the data folder while the node runs.
+//! Handles files that are removed from the data folder while the node runs.
 //!
-//! The folder itself and the end of the log cannot be done without: the node stops. A snapshot, or an older part of the
-//! log, is made superfluous by a new snapshot of what the node has in memory.
+//! The node stops if the folder or the last log segment is gone. A new snapshot replaces any other missing file.
 
 use std::sync::Arc;
 
@@ -13,7 +12,7 @@ use crate::storage::disk::run;
 use crate::storage::log::LogFile;
 use crate::storage::stores::Storage;
 
-/// A file that the next start would look for in vain.
+/// A missing file that the next start needs.
 enum Missing {
     EndOfLog(String),
     /// Its entries are needed until a snapshot has them.
@@ -31,7 +30,7 @@ pub(crate) struct MissingFiles<R: Runtime> {
 }
 
 impl<R: Runtime> MissingFiles<R> {
-    /// Looks whether the next start will find what it needs, and sees to it as far as that is possible.
+    /// Checks the folder, and starts a repair or stops the node.
     pub(crate) async fn check(&mut self) {
         if let Err(error) = blocking(&self.storage.disk, |disk| disk.check_place()).await {
             self.node.fail(error.to_string());
@@ -62,18 +61,18 @@ impl<R: Runtime> MissingFiles<R> {
             Missing::Log(LogFile { last_entry: Some(last), .. })
                 if self.consensus.snapshots.newest().0 >= last =>
             {
-                let _ = self.consensus.raft.trigger().purge_log(last).await; // Fails only when openraft has stopped.
+                let _ = self.consensus.raft.trigger().purge_log(last).await;
             }
             Missing::Log(_) | Missing::Snapshot(_) => {
-                let _ = self.consensus.raft.trigger().snapshot().await; // As above.
+                let _ = self.consensus.raft.trigger().snapshot().await;
             }
         }
     }
 
-    /// Only what is there before the folder is read and still counts afterwards can be missing in it.
+    /// A file is missing only if it was needed both before and after the listing.
     async fn missing_file(&self) -> Option<Missing> {
         let (snapshot, log) = (self.consensus.snapshots.newest_file(), self.storage.log.files());
-        let files = blocking(&self.storage.disk, |disk| disk.list()).await.ok()?; // A process without descriptors cannot look, for instance.
+        let files = blocking(&self.storage.disk, |disk| disk.list()).await.ok()?; // For example, no descriptor is left.
         let is_gone = |file: &String| files.binary_search(file).is_err();
         let still = self.storage.log.files();
         if let Some(last) = log.last().filter(|last| is_gone(&last.file) && still.contains(last)) {

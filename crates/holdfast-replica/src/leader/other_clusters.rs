@@ -1,7 +1,6 @@
-//! Clusters that a node meets beside its own: one that lives on although this one was made of it, or the other way round.
+//! Detects related clusters, such as an old cluster that still runs after a restore.
 //!
-//! Two clusters of one origin both grant the locks that they had in common. Nobody but an operator can say which of them is
-//! to go on, so all that a node does is to say so wherever it is asked how the cluster is.
+//! Both clusters would grant the same locks. Only an operator can choose between them, so the node just reports it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -18,21 +17,20 @@ use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 use crate::storage::stores::Storage;
 
-/// How often nodes are asked that ought to be stopped, or that are listed and no members.
+/// How often former members and listed non-members are probed.
 const ASK_EVERY: Duration = Duration::from_secs(5);
-/// A node that was not heard of for so long is taken to be stopped.
+/// A node that was not seen for this long counts as stopped.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
 
-/// What a node of another cluster is to this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Relation {
-    /// This cluster was made of its state.
+    /// This cluster was restored from it.
     Ancestor,
-    /// It was made of this cluster's state.
+    /// It was restored from this cluster.
     Descendant,
-    /// Both were made of the state of a third one.
+    /// Both descend from a third cluster.
     Sibling,
-    /// They have nothing in common but this node's list.
+    /// It only appears in `--initial-cluster`.
     Unrelated,
 }
 
@@ -85,29 +83,28 @@ pub(crate) struct OtherClusters<R: Runtime> {
 }
 
 impl<R: Runtime> OtherClusters<R> {
-    /// What is wrong, a sentence for each node.
+    /// One warning for each node.
     pub(crate) fn reasons(&self) -> Vec<String> {
         let now = R::Instant::now();
-        let mut seen = self.seen.lock().expect("no code panics while it holds this");
+        let mut seen = self.seen.lock().expect("no holder panics");
         seen.retain(|_, seen| seen.at + FORGOTTEN_AFTER > now && !planted(Bug::OtherClusterUnreported));
         seen.iter().map(|(node, seen)| seen.relation.describe(*node, seen.cluster)).collect()
     }
 
-    /// Says whether it is news.
+    /// Returns whether the sighting is new.
     fn note(&self, node: NodeId, cluster: u128, relation: Relation) -> bool {
         let seen = Sighting { cluster, relation, at: R::Instant::now() };
-        let mut all = self.seen.lock().expect("no code panics while it holds this");
+        let mut all = self.seen.lock().expect("no holder panics");
         all.insert(node, seen).is_none_or(|before| before.cluster != cluster)
     }
 
-    /// This node's cluster and those that it was made of.
     pub(crate) fn ancestry(&self) -> Option<ClusterAncestry> {
         let cluster = self.effects.progress.get().cluster?;
         Some(ClusterAncestry { cluster: cluster.0, ancestors: self.storage.lineage.get().ancestors })
     }
 
-    /// A node of another cluster has called, or was called. Strangers count only if this node was told that they belong
-    /// here: anybody may have a wrong address.
+    /// Records a node of another cluster. An unrelated one counts only if it is listed: it may just have a wrong
+    /// address.
     pub(crate) fn note_other_cluster(&self, node: NodeId, theirs: &ClusterAncestry) {
         let Some(ours) = self.ancestry().filter(|ours| ours.cluster != theirs.cluster) else { return };
         let relation = Relation::between(&ours, theirs);
@@ -117,7 +114,7 @@ impl<R: Runtime> OtherClusters<R> {
         }
     }
 
-    /// Asks those who ought to be stopped, or are listed and no members, whether they live and where they belong.
+    /// Periodically asks the outsiders for their cluster.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             R::sleep(ASK_EVERY).await;
@@ -132,10 +129,10 @@ impl<R: Runtime> OtherClusters<R> {
         }
     }
 
-    /// Nodes that this one was told of and that are no members.
+    /// Former members and listed nodes that are not members.
     fn outsiders(&self) -> Vec<PeerAddress> {
         if self.effects.progress.get().cluster.is_none() {
-            return Vec::new(); // Where it may belong is seen to elsewhere.
+            return Vec::new(); // The bootstrap covers this case.
         }
         let membership = self.consensus.membership();
         let former = self.storage.lineage.get().former_members;

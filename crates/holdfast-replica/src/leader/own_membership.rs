@@ -1,4 +1,4 @@
-//! A node's own place among the members: where it is, whether it votes, and whether it still is one.
+//! Maintains this node's own membership: its address, its promotion and its removal.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +12,11 @@ use crate::network::messages::{ChangeRefusal, OperateReply, OperatorRequest};
 use crate::raft::leadership::Leader;
 use crate::runtime::env::Runtime;
 
-/// Between two looks at how far a learner is.
 const POLL_EVERY: Duration = Duration::from_millis(100);
-/// Between two lines about it.
 const LOG_EVERY: Duration = Duration::from_secs(1);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whether a learner wants a vote.
+/// When a learner asks to become a voter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Promotion {
     /// As soon as it has caught up.
@@ -28,18 +26,15 @@ pub enum Promotion {
     Never,
 }
 
-/// A node's place, as it knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum OwnRole {
-    /// It is no member yet, as far as it knows.
     None,
     Learner(String),
     Voter(String),
 }
 
 impl<R: Runtime> Members<R> {
-    /// Sees to it that the node is what it wants to be: its address in the membership is its own, and a learner that has
-    /// caught up gets a vote. Ends when that is so, or the replica closes.
+    /// Announces this node's address if it has changed, then requests the promotion.
     pub(crate) async fn update_own_membership(self: Arc<Self>, addr: Option<String>, promotion: Promotion) {
         if let Some(addr) = &addr {
             self.announce_address(addr).await;
@@ -54,8 +49,8 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// Asks the others while no leader is heard of: whoever turns this node away says why. A voter that was removed while it
-    /// was away learns so when it stands for election; one without a vote would wait for ever.
+    /// Calls the peers while no leader is known. A removed learner never starts an election, so only this handshake
+    /// tells it of its removal.
     pub(crate) async fn detect_removal(self: Arc<Self>) {
         loop {
             R::sleep(ASK_TIMEOUT).await;
@@ -77,7 +72,6 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// What this node is among the members, for people.
     pub(crate) fn describe_own_role(&self) -> String {
         match self.own_role() {
             OwnRole::None => "not a member yet, as far as the node knows".into(),
@@ -86,7 +80,7 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// Tells the leader where this node is now, if the others think that it is elsewhere.
+    /// Sends `addr` to the leader until the membership has it.
     async fn announce_address(&self, addr: &str) {
         let mut logged = None;
         loop {
@@ -109,7 +103,7 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// Asks for a vote until this node has one, and says how far it is while that takes long.
+    /// Requests the promotion until it succeeds, and logs the catch-up progress.
     async fn become_voter(&self) {
         let mut logged = R::Instant::now();
         let mut was_learner = false;
@@ -149,7 +143,7 @@ impl<R: Runtime> Members<R> {
             let index = |at: &Option<crate::raft::types::LogId<R>>| at.as_ref().map_or(0, |at| at.index);
             (index(&metrics.last_applied), index(&metrics.cluster_committed))
         };
-        // Nobody has told yet how far the others are: that no leader is known is said elsewhere.
+        // The commit index is not known yet.
         let Some(percent) = (applied.min(last) * 100).checked_div(last) else { return };
         let why = match reply {
             Some(OperateReply::Refused(refusal)) => refusal.to_string(),
@@ -159,7 +153,7 @@ impl<R: Runtime> Members<R> {
         tracing::info!(applied, of = last, why, "catching up: {percent} %");
     }
 
-    /// Has the leader do it, or whoever else knows the leader: one that has moved may not hear from the leader itself.
+    /// Sends the request to the leader, or through any peer: the leader cannot reach a node that has moved.
     async fn ask_anybody(&self, request: &OperatorRequest) -> OperateReply {
         let leader = match self.consensus.leadership.leader() {
             Leader::Me(_) => return self.lead_change(request, ASK_TIMEOUT).await,

@@ -17,7 +17,7 @@ use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Tran
 use crate::runtime::local_node::LocalNode;
 use crate::storage::stores::Storage;
 
-/// A member that does not answer within this time is shown without what only it knows.
+/// A slower member counts as unreachable.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Builds this node's report and fetches those of its peers.
@@ -32,7 +32,6 @@ pub(crate) struct Reports<R: Runtime> {
 }
 
 impl<R: Runtime> Reports<R> {
-    /// What this node says of itself.
     pub(crate) fn own(&self) -> NodeReport {
         NodeReport {
             client_url: self.node.client_url.clone(),
@@ -49,7 +48,7 @@ impl<R: Runtime> Reports<R> {
         }
     }
 
-    /// What another node says of itself; none if it does not answer.
+    /// Fetches a member's report. `None` if it does not answer.
     pub(crate) async fn of(&self, peer: &PeerAddress) -> Option<NodeReport> {
         if peer.node == self.node.id {
             return Some(self.own());
@@ -59,7 +58,7 @@ impl<R: Runtime> Reports<R> {
         NodeReport::decode(&answer.ok()?)
     }
 
-    /// How long ago this node has heard from each of the others, if it leads.
+    /// Leader only: milliseconds since each follower's last reply.
     fn heard_ms(&self) -> Vec<(NodeId, Option<u64>)> {
         let metrics = self.consensus.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -70,7 +69,7 @@ impl<R: Runtime> Reports<R> {
         others.map(|(node, at)| (*node, at.as_ref().map(|at| ago(**at)))).collect()
     }
 
-    /// How long ago each of the others has answered, if this node leads; for how long it has led if one has not yet.
+    /// Leader only: the time since each follower's last reply, or since the election.
     pub(crate) fn follower_silence(&self) -> BTreeMap<NodeId, Duration> {
         let Some(leading) = self.consensus.leadership.leading() else { return BTreeMap::new() };
         let heard = self.heard_ms().into_iter();

@@ -1,4 +1,4 @@
-//! Followers that answer their leader, and get no further all the same.
+//! Detects followers that make no replication progress.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -11,10 +11,10 @@ use crate::network::messages::Stalled;
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, Runtime};
 
-/// For so long a follower may lack entries and take none before that is said.
+/// A lagging follower is reported after this long without progress.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
 
-/// Up to which entry each follower has the log, and since when.
+/// Each follower's match index, and when it last changed.
 pub(crate) struct FollowerProgress<R: Runtime> {
     consensus: Arc<Consensus<R>>,
     known: Mutex<BTreeMap<NodeId, (u64, R::Instant)>>,
@@ -25,11 +25,10 @@ impl<R: Runtime> FollowerProgress<R> {
         Self { consensus, known: Mutex::default() }
     }
 
-    /// Looks how far the followers are, if this node leads.
     pub(crate) fn update(&self) {
         let stored = self.follower_indexes();
         let now = R::Instant::now();
-        let mut known = self.known.lock().expect("no code panics while it holds this");
+        let mut known = self.known.lock().expect("no holder panics");
         known.retain(|node, _| stored.contains_key(node));
         for (node, (index, last)) in stored {
             let progress = known.entry(node).or_insert((index, now));
@@ -39,10 +38,10 @@ impl<R: Runtime> FollowerProgress<R> {
         }
     }
 
-    /// Those who have taken nothing for long although they lack something.
+    /// The followers that lag and have made no progress for [`STALLED_AFTER`].
     pub(crate) fn stalled(&self) -> Vec<Stalled> {
         let now = R::Instant::now();
-        let known = self.known.lock().expect("no code panics while it holds this");
+        let known = self.known.lock().expect("no holder panics");
         let stalled = self.follower_indexes().into_iter().filter_map(|(node, (index, last))| {
             let (_, since) = known.get(&node).filter(|(known, _)| *known == index)?;
             let stalled_for = now.saturating_duration_since(*since);
@@ -56,7 +55,7 @@ impl<R: Runtime> FollowerProgress<R> {
         stalled.collect()
     }
 
-    /// Up to which entry each follower has the log, and up to which this leader has it.
+    /// Each follower's match index, with the leader's last index.
     fn follower_indexes(&self) -> BTreeMap<NodeId, (u64, u64)> {
         let metrics = self.consensus.raft.metrics();
         let metrics = metrics.borrow_watched();

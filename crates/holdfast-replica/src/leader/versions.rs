@@ -1,4 +1,4 @@
-//! The cluster's version on this node: what it can read, what it tells, and when the leader raises it.
+//! Raises the cluster version once all members support a newer one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use crate::leader::members::Members;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 
-/// How often a leader that speaks a newer version asks whether all members do by now.
+/// How often the leader checks the members' versions.
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// What the members say of the versions that they speak: each by its id, with nothing where it does not answer.
+/// Describes a pending upgrade. A member that did not answer has no version range.
 pub(crate) fn upgrade(
     current: ClusterVersion,
     members: &[(NodeId, Option<VersionRange>)],
@@ -30,15 +30,14 @@ pub(crate) fn upgrade(
     Some(Upgrade { to, waits_for: waits_for.collect() })
 }
 
-/// What the cluster can be raised to: what every member speaks. A member that does not answer may speak nothing new.
+/// The highest newer version that all members support. An unreachable member blocks it.
 fn raisable(current: ClusterVersion, members: &[Option<VersionRange>]) -> Option<ClusterVersion> {
     let spoken = members.iter().map(|speaks| speaks.map_or(current, |speaks| speaks.newest));
     spoken.min().filter(|spoken| *spoken > current)
 }
 
 impl<R: Runtime> Members<R> {
-    /// While this node leads: raises the cluster to what all of its members speak. Over once it is at the newest version
-    /// that this node speaks.
+    /// Runs until the cluster is at the newest version that this node supports.
     pub(crate) async fn raise_version(self: Arc<Self>) {
         while self.effects.version.get() < self.node.speaks.newest {
             R::sleep(ASK_EVERY).await;
@@ -51,20 +50,16 @@ impl<R: Runtime> Members<R> {
         if self.supported_by_all().await.is_none() {
             return;
         }
-        // From here on nobody joins who does not speak it. Asked again: somebody may have just before.
+        // The lock keeps older nodes from joining. Check again, because one may just have joined.
         let Some(_guard) = self.try_lock() else { return };
         if let Some(to) = self.supported_by_all().await {
-            tracing::info!(
-                from = self.effects.version.get().0,
-                to = to.0,
-                "all members speak it: the cluster's version rises"
-            );
+            tracing::info!(from = self.effects.version.get().0, to = to.0, "raising the cluster version");
             let raise = Op::RaiseVersion { to };
-            let _ = self.proposals.propose_in(leading.term, &raise, CALL_TIMEOUT).await; // Or the next time.
+            let _ = self.proposals.propose_in(leading.term, &raise, CALL_TIMEOUT).await; // The next pass retries.
         }
     }
 
-    /// A newer version than the cluster's that all members say that they speak, now.
+    /// Asks all members, and returns the version to raise the cluster to.
     async fn supported_by_all(&self) -> Option<ClusterVersion> {
         let members: Vec<_> = self.consensus.membership().peers().collect();
         let reports = join_all(members.iter().map(|peer| self.reports.of(peer))).await;
@@ -74,12 +69,12 @@ impl<R: Runtime> Members<R> {
     }
 }
 
-/// A newer version that the cluster is to be raised to.
+/// A pending raise of the cluster version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Upgrade {
-    /// The newest that a member speaks.
+    /// The newest version that any member supports.
     pub to: ClusterVersion,
-    /// What it still waits for, for people; empty if it is raised any moment.
+    /// Messages that say what blocks it. Empty if it is imminent.
     pub waits_for: Vec<String>,
 }
 

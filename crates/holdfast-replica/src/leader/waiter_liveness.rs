@@ -17,16 +17,16 @@ use crate::runtime::local_node::LocalNode;
 use crate::runtime::settings::CALL_TIMEOUT;
 use crate::runtime::tasks::{Closing, pause};
 
-/// How often a node speaks for the clients that wait at it: four times within what its word is worth.
+/// A quarter of the time for which a node heartbeat is valid.
 const NODE_HEARTBEAT_EVERY: Duration = Duration::from_millis(500);
 const CLAIM_CHECK_EVERY: Duration = Duration::from_millis(100);
-/// A grant from the queue that nobody has asked about for so long is taken back.
+/// A grant from the queue is revoked if it is not claimed within this time.
 ///
-/// Each node that has died with waiters at the head of a queue costs it this and a little more, one after the other, and
-/// together they may cost 2 s. A living node asks within a round trip; if it is slower, its waiter keeps its place.
+/// Each dead node with waiters at the head of a queue delays it by this much, and the total must stay within 2 s. A
+/// live node claims within a round trip. If it is slower, its waiter keeps its place.
 const CLAIM_DEADLINE: Duration = Duration::from_millis(500);
 
-/// Speaks for the clients that wait here, all of them at once.
+/// Renews all waiters of this node with one log entry.
 pub(crate) async fn send_node_heartbeats<R: Runtime>(
     node: Arc<LocalNode>,
     effects: Arc<Effects>,
@@ -36,12 +36,12 @@ pub(crate) async fn send_node_heartbeats<R: Runtime>(
     loop {
         R::sleep(NODE_HEARTBEAT_EVERY).await;
         if effects.waiters.len() > 0 {
-            let _ = proposals.propose(&heartbeat, NODE_HEARTBEAT_EVERY * 2).await; // The next one follows anyway.
+            let _ = proposals.propose(&heartbeat, NODE_HEARTBEAT_EVERY * 2).await; // The next pass retries.
         }
     }
 }
 
-/// Takes back grants from the queue that no node has asked about.
+/// Revokes grants from the queue that were not claimed in time. Followers only discard their records.
 pub(crate) async fn revoke_unclaimed<R: Runtime>(
     consensus: Arc<Consensus<R>>,
     effects: Arc<Effects>,
@@ -71,7 +71,7 @@ pub(crate) async fn revoke_unclaimed<R: Runtime>(
                 continue;
             }
             if let Some((lock, fence)) = effects.claims.revoke(fence, leading.term) {
-                tracing::info!(fence = fence.0, "nobody claimed a grant from the queue: it is taken back");
+                tracing::info!(fence = fence.0, "revoking an unclaimed grant from the queue");
                 let op = Op::Unclaim { lock, fence };
                 drop(R::spawn(revoke(
                     proposals.clone(),
@@ -85,8 +85,8 @@ pub(crate) async fn revoke_unclaimed<R: Runtime>(
     }
 }
 
-/// Takes a grant back in this term or never: a later leader knows nothing of it, and may confirm the grant. A leader that
-/// has no majority for a while tries again, since here the grant stays revoked, and whoever waits behind it waits on.
+/// Retries the revocation while this node leads in `term`. A later leader may confirm the grant, so it must not get the
+/// command.
 async fn revoke<R: Runtime>(
     proposals: Proposals<R>,
     leadership: Arc<Leadership<R>>,

@@ -1,4 +1,4 @@
-//! The listener's part of the greeting: who comes in, and who is turned away.
+//! The listener's side of the handshake.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -20,18 +20,18 @@ use super::stream::set_options;
 use super::tls::PeerStream;
 use crate::runtime::env::PeerLane;
 
-/// Connections that have not greeted yet, by age.
+/// Connections in their handshake, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct PendingHandshakes {
     waiting: Mutex<BTreeMap<u64, AbortHandle>>,
 }
 
 impl PendingHandshakes {
-    /// Starts a connection's task as number `serial`, and ends that of the oldest that still waits if there are too
-    /// many: silent strangers cannot keep a peer out, who greets at once. Returns whether one had to go.
+    /// Spawns a connection's task. Over the limit it aborts the oldest and returns true, so idle connections cannot
+    /// lock peers out.
     pub(super) fn enter(&self, serial: u64, spawn: impl FnOnce() -> AbortHandle) -> bool {
         // The new task leaves under the same lock, so it cannot leave before it has entered.
-        let mut waiting = self.waiting.lock().expect("nothing panics with this lock held");
+        let mut waiting = self.waiting.lock().expect("no holder panics");
         waiting.insert(serial, spawn());
         if waiting.len() <= UNAUTHENTICATED_MAX {
             return false;
@@ -40,24 +40,22 @@ impl PendingHandshakes {
         oldest.inspect(|(_, task)| task.abort()).is_some()
     }
 
-    /// The connection has been accepted or refused. False if it was just sent away to make room.
+    /// Ends a pending handshake. Returns false if it was evicted.
     pub(super) fn leave(&self, serial: u64) -> bool {
-        self.waiting.lock().expect("nothing panics with this lock held").remove(&serial).is_some()
+        self.waiting.lock().expect("no holder panics").remove(&serial).is_some()
     }
 }
 
-/// A connection that has been let in.
+/// A connection after a successful handshake.
 pub(super) struct Accepted {
     pub(super) stream: PeerStream,
     pub(super) lane: PeerLane,
-    /// What this node said of itself.
     pub(super) ours: Hello,
-    /// What the peer said of itself.
     pub(super) theirs: Hello,
     pub(super) registration: Registration,
 }
 
-/// Greets a new connection; none if it was turned away.
+/// Runs the handshake. Returns `None` if the connection is refused.
 pub(super) async fn receive(
     peering: &Peering,
     registry: &Arc<ConnectionRegistry>,
@@ -70,7 +68,7 @@ pub(super) async fn receive(
             return Some(accepted);
         }
         Ok(Err(refusal)) => refusal,
-        Err(_) => Refusal::new(RefusalReason::Silent, format!("no greeting within {HANDSHAKE_TIMEOUT:?}")),
+        Err(_) => Refusal::new(RefusalReason::Silent, format!("no handshake within {HANDSHAKE_TIMEOUT:?}")),
     };
     peering.refuse(from, &refusal);
     None
@@ -110,7 +108,7 @@ async fn handshake(
         Err(refusal) => {
             let (code, text, ancestry) = (refusal.reason as u8, refusal.text.clone(), ours.ancestry());
             let reply = Reply::Refused { code, text, ancestry };
-            let _ = stream.send(&reply.encode()).await; // It is turned away in any case.
+            let _ = stream.send(&reply.encode()).await; // Best effort.
             Err(refusal)
         }
     }
@@ -132,7 +130,7 @@ async fn admit(
         return Err(Refusal::new(RefusalReason::OtherNode, text));
     }
     let version = peering.receive(ours, theirs, lane)?;
-    // Strangers may have the same number.
+    // Nodes of different clusters may share an id.
     let who = if lane == PeerLane::Inquiry { theirs.storage as u64 } else { theirs.node };
     let registration = registry.take((who, lane), (theirs.boot, opening.connection)).await?;
     Ok((opening, version, lane, registration))
@@ -143,7 +141,7 @@ fn garbage(error: HandshakeError) -> Refusal {
 }
 
 fn gone(error: &std::io::Error) -> Refusal {
-    Refusal::new(RefusalReason::Garbage, format!("the connection ended within the greeting: {error}"))
+    Refusal::new(RefusalReason::Garbage, format!("the connection ended within the handshake: {error}"))
 }
 
 #[cfg(test)]

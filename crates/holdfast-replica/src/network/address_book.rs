@@ -1,8 +1,7 @@
-//! Two addresses for a peer: the one that the cluster has stored, and one that the operator has listed.
+//! Falls back from a peer's stored address to the one in `--initial-cluster`.
 //!
-//! After a move of the whole cluster nobody answers where the stored addresses lead, so that nobody can be told the new
-//! ones either. Then the listed ones are tried. Whoever answers there has to show that it is the node that was meant: a
-//! list that is out of date does no harm.
+//! After a whole cluster has moved, no stored address works. The handshake verifies the node, so a stale list is
+//! harmless.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -13,16 +12,16 @@ use futures_util::future::{BoxFuture, FutureExt};
 
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Transport};
 
-/// Calls peers at one of their two addresses: the other one whenever a call did not get through.
+/// A transport that switches to a peer's other address whenever a call is not sent.
 pub struct AddressBook {
     transport: Arc<dyn Transport>,
     listed: BTreeMap<NodeId, String>,
-    /// Whom not to look for at the stored address now.
+    /// Peers that are currently called at their listed address.
     elsewhere: Arc<Mutex<BTreeSet<(PeerAddress, PeerLane)>>>,
 }
 
 impl AddressBook {
-    /// With the addresses that the operator has listed.
+    /// Wraps `transport` with the listed addresses.
     pub fn new(transport: Arc<dyn Transport>, listed: BTreeMap<NodeId, String>) -> Self {
         Self { transport, listed, elsewhere: Arc::default() }
     }
@@ -41,7 +40,7 @@ impl Transport for AddressBook {
             return self.transport.call(to, lane, kind, body, timeout);
         };
         let key = (to.clone(), lane);
-        let is_elsewhere = self.elsewhere.lock().expect("nothing panics with this lock held").contains(&key);
+        let is_elsewhere = self.elsewhere.lock().expect("no holder panics").contains(&key);
         let call = match is_elsewhere {
             true => {
                 let to = PeerAddress { node: to.node, addr: listed.clone() };
@@ -53,7 +52,7 @@ impl Transport for AddressBook {
         async move {
             let answer = call.await;
             if let Err(CallError::NotSent(_)) = &answer {
-                let mut elsewhere = elsewhere.lock().expect("nothing panics with this lock held");
+                let mut elsewhere = elsewhere.lock().expect("no holder panics");
                 match is_elsewhere {
                     true => elsewhere.remove(&key),
                     false => elsewhere.insert(key),
@@ -69,7 +68,7 @@ impl Transport for AddressBook {
 mod tests {
     use super::*;
 
-    /// Reaches whoever is at this address.
+    /// A transport that reaches only one address.
     struct OnlyAt(&'static str);
 
     impl Transport for OnlyAt {

@@ -1,7 +1,6 @@
-//! Which nodes may talk to each other, judged by what both say of themselves.
+//! Decides from both [`Hello`] messages whether two nodes may connect.
 //!
-//! A member takes nothing from a node of no cluster or of another one: no vote, entry, snapshot, hand-over or command. A node
-//! without a cluster is let in by a leader that connects to it.
+//! A member accepts connections only from its own cluster. To add a new node, the leader connects to it.
 
 use holdfast_core::ClusterVersion;
 
@@ -9,22 +8,22 @@ use super::identity::Hello;
 use super::refusal::{Refusal, RefusalReason};
 use crate::network::compatibility::unsupported_version;
 
-/// What a node is on a connection.
+/// A node's side of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
-    /// It has opened it.
+    /// It connected.
     Opener,
-    /// It was called.
+    /// It accepted.
     Listener,
 }
 
-/// Whether a node that says `ours` of itself talks to one that says `theirs`, and by which version.
+/// Decides whether to accept the peer, and returns the protocol version.
 ///
-/// `is_known` tells whether `theirs` is a registered member: one that was stopped within its first moments may not have
-/// noted yet which cluster it belongs to.
+/// `is_known` says whether the peer is a registered member. Such a node may have crashed before it stored the cluster
+/// id.
 ///
 /// # Errors
-/// Why it does not.
+/// The reason for the refusal.
 pub fn admit(
     ours: &Hello,
     theirs: &Hello,
@@ -54,9 +53,9 @@ pub fn admit(
     common_version(ours, theirs)
 }
 
-/// The version that both speak, if each of them also speaks what the other one's cluster is at.
+/// The newest common version. Both nodes must also support the cluster version.
 fn common_version(ours: &Hello, theirs: &Hello) -> Result<ClusterVersion, Refusal> {
-    // Of two members one may not have heard yet that the cluster has risen.
+    // One member may not have applied a version raise yet.
     let members = [ours, theirs].into_iter().filter(|hello| hello.cluster.is_some());
     let member = members.max_by_key(|hello| hello.version);
     if let Some(text) = member.and_then(|member| version_mismatch(ours, theirs, member.version)) {
@@ -76,14 +75,14 @@ fn common_version(ours: &Hello, theirs: &Hello) -> Result<ClusterVersion, Refusa
     })
 }
 
-/// Whether the one who refuses does not speak what its own cluster is at: then it has no business there any more.
+/// Whether this node does not support its own cluster's version, and so must stop.
 pub(super) fn is_left_behind(ours: &Hello, theirs: &Hello) -> bool {
     ours.cluster == theirs.cluster
         && ours.cluster.is_some()
         && !ours.speaks.contains(theirs.version.max(ours.version))
 }
 
-/// Why one node cannot talk to another one of a cluster at this version, if it cannot.
+/// The refusal text if `who` does not support `version`.
 fn version_mismatch(who: &Hello, other: &Hello, version: ClusterVersion) -> Option<String> {
     if who.speaks.contains(version) {
         return None;

@@ -1,13 +1,12 @@
-//! How long to leave a peer alone that could not be reached.
+//! Reconnect backoff.
 
 use std::time::Duration;
 
 use super::limits::{BACKOFF_MAX, BACKOFF_MIN};
 
-/// The pause after so many failures in a row (at least one).
+/// The pause after `failures` consecutive failures, at least one.
 ///
-/// Doubles with each failure. `chance` from 0 to 1 picks a point in the upper half of the pause, so that nodes that
-/// lost the same peer do not return in step.
+/// It doubles with each failure. `chance`, from 0 to 1, adds jitter within the upper half.
 pub(super) fn pause(failures: u32, chance: f64) -> Duration {
     let doublings = failures.saturating_sub(1).min(16);
     let longest = (BACKOFF_MIN * 2 * 2_u32.pow(doublings)).min(BACKOFF_MAX);

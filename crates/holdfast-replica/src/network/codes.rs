@@ -2,7 +2,6 @@
 
 use crate::runtime::env::{CallKind, PeerLane};
 
-/// The lane's number in a greeting.
 pub(super) fn lane_number(lane: PeerLane) -> u8 {
     match lane {
         PeerLane::Consensus => 1,
@@ -12,12 +11,10 @@ pub(super) fn lane_number(lane: PeerLane) -> u8 {
     }
 }
 
-/// The lane with this number, if this version knows one.
 pub(super) fn lane_from_number(number: u8) -> Option<PeerLane> {
     PeerLane::ALL.into_iter().find(|lane| lane_number(*lane) == number)
 }
 
-/// The call kind with this number, if this version knows one.
 pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
     const KINDS: [CallKind; 12] = [
         CallKind::Append,

@@ -2,10 +2,10 @@
 
 use holdfast_core::{ClusterVersion, VersionRange};
 
-/// What to do about what a later version of the program has written.
+/// The advice for data that a newer program has written.
 pub(crate) const START_ANOTHER: &str = "Start the program that this node ran before, or a newer one";
 
-/// What to do about something that this program does not speak. `what` says whose it is and ends before "at version".
+/// Describes an unsupported version, with advice. `what` is the start of the sentence, before "at version".
 pub(crate) fn unsupported_version(what: &str, found: ClusterVersion, speaks: VersionRange) -> String {
     let fact = format!("{what} at version {found}, but this program speaks {speaks}.");
     if found > speaks.newest {

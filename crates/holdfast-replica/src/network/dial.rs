@@ -1,4 +1,4 @@
-//! Opens a connection to a peer: TCP, then the greeting, then a look at who answered.
+//! Connects to a peer, runs the handshake and verifies the peer.
 
 use std::io;
 
@@ -16,43 +16,38 @@ use super::refusal::{Refusal, RefusalReason};
 use super::stream::set_options;
 use super::tls::{PeerStream, certificate_refusal};
 
-/// An accepted connection.
 pub(super) struct Connection {
     pub(super) stream: PeerStream,
-    /// What this node said of itself.
     pub(super) ours: Hello,
-    /// What the peer said of itself.
     pub(super) theirs: Hello,
 }
 
-/// Why there is no connection.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DialError {
     #[error("no connection within {CONNECT_TIMEOUT:?}")]
     ConnectTimeout,
     #[error("{0}")]
     Io(io::Error),
-    #[error("no greeting within {HANDSHAKE_TIMEOUT:?}")]
+    #[error("no handshake within {HANDSHAKE_TIMEOUT:?}")]
     HandshakeTimeout,
     #[error("{0}")]
     Handshake(HandshakeError),
-    /// The peer would not have this node.
+    /// The peer refused this node.
     #[error("the peer refused: {}: {text}", RefusalReason::from_number(*.code).map_or("unknown", RefusalReason::name))]
     Refused { code: u8, text: String, ancestry: Option<ClusterAncestry> },
-    /// This node would not have the peer.
+    /// This node refused the peer.
     #[error("{0}")]
     Rejected(Refusal),
 }
 
 impl DialError {
-    /// Whether this is what a peer looks like whose process is gone.
+    /// Whether the error suggests that the peer's process has exited.
     pub(super) fn is_peer_down(&self) -> bool {
         let Self::Io(error) = self else { return false };
         matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::ConnectionReset)
     }
 }
 
-/// Opens a connection for the link.
 pub(super) async fn dial(link: &Link) -> Result<Connection, DialError> {
     let stream = connect(link).await?;
     let handshakes = async { handshake(link, secure(link, stream).await?).await };
@@ -108,7 +103,7 @@ async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, Di
     }
 }
 
-/// The listener has checked this node; a wiped or wrong peer that accepts anybody is found here.
+/// Verifies the listener: a wiped or wrong peer may accept any caller.
 fn examine(link: &Link, version: ClusterVersion, ours: &Hello, theirs: &Hello) -> Result<(), Refusal> {
     if theirs.node != link.to.node {
         let text = format!("node {} answers where node {} was expected", theirs.node, link.to.node);

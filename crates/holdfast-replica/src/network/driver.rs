@@ -14,7 +14,7 @@ use super::stream::{FrameReader, ReadError};
 use super::tls::{WriteHalf, send};
 use crate::runtime::env::{CallError, PeerAddress};
 
-/// Serves the link until it is closed. However it ends, no call is left without an error.
+/// Serves the link until it is closed, then fails all pending calls.
 pub(super) async fn drive(link: Arc<Link>) {
     let _closing = CloseOnDrop(&link);
     while link.has_work().await {
@@ -36,7 +36,6 @@ impl Drop for CloseOnDrop<'_> {
     }
 }
 
-/// Why a connection is over.
 #[derive(Debug, thiserror::Error)]
 enum End {
     #[error("{0}")]
@@ -45,7 +44,7 @@ enum End {
     Write(io::Error),
     #[error("the link was closed")]
     Closed,
-    #[error("this node has become part of a cluster and greets anew")]
+    #[error("this node has joined a cluster and needs a new handshake")]
     JoinedCluster,
 }
 
@@ -78,7 +77,7 @@ async fn write_requests(link: &Link, mut half: WriteHalf) -> End {
     End::Closed
 }
 
-/// Empties a write buffer, and gives the memory back that an unusually big body has taken.
+/// Clears a write buffer, and frees it if it has grown large.
 pub(super) fn recycle(out: &mut BytesMut) {
     if out.capacity() > 2 * BATCH_BYTES {
         *out = BytesMut::new();
@@ -100,7 +99,7 @@ async fn read_answers(link: &Link, mut reader: FrameReader) -> End {
     }
 }
 
-/// A failure frame's body is a text for people.
+/// The body of a failure frame is an error message.
 fn failure(frame: &Frame) -> CallError {
     CallError::NoAnswer(String::from_utf8_lossy(&frame.body).into_owned())
 }

@@ -1,4 +1,4 @@
-//! What greetings say beyond the first version: fields with a number and a length, of which unknown ones are skipped.
+//! Handshake extensions: tagged, length-prefixed fields. Unknown tags are skipped.
 
 use bytes::{Buf, BufMut, BytesMut};
 
@@ -16,7 +16,6 @@ const LAST_INDEX: u8 = 3;
 /// 16 bytes, in refusals.
 const CLUSTER: u8 = 4;
 
-/// The extensions that this program knows.
 #[derive(Debug, Default)]
 pub(super) struct Extensions {
     ancestors: Vec<u128>,
@@ -40,7 +39,6 @@ impl Extensions {
         Self { ancestors, cluster: ancestry.map(|ancestry| ancestry.cluster), ..Self::default() }
     }
 
-    /// What the node has said, with these.
     pub(super) fn complete(self, hello: Hello) -> Hello {
         let Self { ancestors, boots, last_index, .. } = self;
         Hello { ancestors, boots, last_index, ..hello }
@@ -52,7 +50,7 @@ impl Extensions {
     }
 }
 
-/// Writes them behind a greeting: their length in bytes, then each.
+/// Appends the total length, then each field.
 pub(super) fn put(body: &mut BytesMut, extensions: &Extensions) {
     let mut all = BytesMut::new();
     let mut field = |number: u8, bytes: &[u8]| {
@@ -73,13 +71,12 @@ pub(super) fn put(body: &mut BytesMut, extensions: &Extensions) {
     body.put_slice(&all);
 }
 
-/// Reads what is left of a greeting.
 pub(super) fn take(mut body: &[u8]) -> Result<Extensions, HandshakeError> {
     if usize::from(body.try_get_u16_le()?) != body.len() {
         return Err(HandshakeError::Malformed);
     }
     let mut extensions = Extensions::default();
-    // Whoever does not write fields is not understood, and not refused either.
+    // Trailing bytes that are not a field are ignored.
     while let Some((number, mut bytes)) = take_field(&mut body) {
         match number {
             ANCESTORS => {

@@ -1,7 +1,6 @@
 //! Frames: what an accepted connection carries, in both directions.
 //!
-//! The header has a checksum of its own, so that a damaged length is noticed at once instead of after as many bytes
-//! as it announces.
+//! The header has its own checksum, so a corrupt length is detected before the body is read.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -17,10 +16,10 @@ const COPY_LEN_MAX: usize = 16 * 1024;
 const FLAG_ANSWER: u8 = 1;
 const FLAG_FAILURE: u8 = 2;
 
-/// What a frame is to its receiver.
+/// The type of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameRole {
-    /// Asks.
+    /// A request.
     Request,
     /// Answers the request of the same id.
     Answer,
@@ -55,7 +54,7 @@ pub struct Frame {
     pub body: Bytes,
 }
 
-/// Why a connection cannot go on. After any of these, where the next frame starts is unknown.
+/// A framing error. The connection must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The announced body is longer than the lane allows.
@@ -66,13 +65,13 @@ pub enum FrameError {
         /// The lane's limit.
         max: usize,
     },
-    /// The header's checksum does not fit.
+    /// The header's checksum does not match.
     #[error("the checksum of a frame's header does not fit")]
     Header,
-    /// The body's checksum does not fit.
+    /// The body's checksum does not match.
     #[error("the checksum of a frame's body does not fit")]
     Body,
-    /// Flags that no version so far has given a meaning.
+    /// Unknown flags.
     #[error("a frame has the unknown flags {0:#04x}")]
     Flags(u8),
     /// A request where only answers belong, or the reverse.

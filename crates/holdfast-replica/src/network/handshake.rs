@@ -1,7 +1,6 @@
-//! The greeting: one message each way before the first frame.
+//! The handshake: one message each way before the first frame.
 //!
-//! Its layout is the same in all versions of the protocol, so that any two versions can tell each other that they do
-//! not fit. What later versions add goes into the extensions, which are skipped when unknown.
+//! The layout never changes, so any two versions can report a mismatch. New fields go into the extensions.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use holdfast_core::{ClusterVersion, VersionRange};
@@ -12,7 +11,7 @@ use super::identity::{ClusterAncestry, Hello};
 use super::limits::{HANDSHAKE_LEN_MAX, REFUSAL_TEXT_LEN_MAX, SOFTWARE_LEN_MAX};
 use crate::runtime::env::NodeId;
 
-/// The first bytes on a connection, both ways. The line end shows up a translation of line ends on the way.
+/// The first bytes in both directions. The CRLF detects line-ending translation.
 pub const MAGIC: [u8; 8] = *b"HFPEER\r\n";
 
 const TYPE_OPENING: u8 = 1;
@@ -20,26 +19,26 @@ const TYPE_REPLY: u8 = 2;
 const CODE_ACCEPTED: u8 = 0;
 const CHECKSUM_LEN: usize = 4;
 
-/// Why bytes are no greeting.
+/// Why a handshake message could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HandshakeError {
-    /// Something else than this protocol.
+    /// Another protocol.
     #[error("not the peer protocol: it begins with \"{}\"", .0.escape_ascii())]
     Magic([u8; 8]),
     /// The announced length is over the limit.
-    #[error("a greeting of {0} bytes")]
+    #[error("a handshake of {0} bytes")]
     TooLong(usize),
-    /// The checksum does not fit.
-    #[error("the checksum of the greeting does not fit")]
+    /// The checksum does not match.
+    #[error("the checksum of the handshake does not fit")]
     Checksum,
     /// The content ends early, goes on too long, or has an impossible field.
-    #[error("a malformed greeting")]
+    #[error("a malformed handshake")]
     Malformed,
     /// The connection ended first.
-    #[error("the connection ended within the greeting: {0}")]
+    #[error("the connection ended within the handshake: {0}")]
     Ended(String),
     /// The connection was closed without a byte.
-    #[error("closed without a greeting")]
+    #[error("closed without a handshake")]
     Empty,
 }
 
@@ -58,7 +57,7 @@ pub struct Opening {
     pub to: NodeId,
     /// Rises with each connection that the sender has opened since its boot.
     pub connection: u64,
-    /// Who it is.
+    /// The sender's identity.
     pub hello: Hello,
 }
 
@@ -75,7 +74,7 @@ impl Opening {
         })
     }
 
-    /// Reads the body of a greeting.
+    /// Reads the body of a handshake.
     pub fn decode(mut body: &[u8]) -> Result<Self, HandshakeError> {
         expect_type(&mut body, TYPE_OPENING)?;
         let lane = body.try_get_u8()?;
@@ -92,18 +91,18 @@ impl Opening {
 pub enum Reply {
     /// Frames may follow.
     Accepted {
-        /// The version that both speak from here on.
+        /// The version that both support from here on.
         version: ClusterVersion,
-        /// Who the listener is.
+        /// The listener's identity.
         hello: Hello,
     },
     /// The connection is closed after this.
     Refused {
         /// A [`RefusalReason`](super::RefusalReason) as a number, possibly one of a later version.
         code: u8,
-        /// For people.
+        /// A human-readable explanation.
         text: String,
-        /// The cluster of the one who refuses; none if it has none or does not say.
+        /// The listener's cluster, if it has one and sends it.
         ancestry: Option<ClusterAncestry>,
     },
 }
@@ -131,7 +130,7 @@ impl Reply {
         })
     }
 
-    /// Reads the body of a greeting.
+    /// Reads the body of a handshake.
     pub fn decode(mut body: &[u8]) -> Result<Self, HandshakeError> {
         expect_type(&mut body, TYPE_REPLY)?;
         match body.try_get_u8()? {
@@ -149,7 +148,7 @@ impl Reply {
     }
 }
 
-/// Reads one greeting and returns its body. Reads no byte beyond it, and nothing at all behind a wrong start.
+/// Reads exactly one handshake message and returns its body. Stops after a wrong magic.
 pub async fn read_handshake(stream: &mut (impl AsyncRead + Unpin)) -> Result<Vec<u8>, HandshakeError> {
     let mut magic = [0; MAGIC.len()];
     let first = stream.read(&mut magic).await.map_err(ended)?;

@@ -1,4 +1,4 @@
-//! What a node says of itself when it greets another.
+//! The identity that a node presents in a handshake.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
@@ -10,39 +10,39 @@ use tokio::sync::watch;
 use super::limits::SOFTWARE_LEN_MAX;
 use crate::runtime::env::NodeId;
 
-/// What a node says of itself.
+/// The identity that a node presents in a handshake.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hello {
-    /// The cluster it belongs to; none before it has formed or joined one.
+    /// The cluster it belongs to; `None` before it has formed or joined one.
     pub cluster: Option<u128>,
     /// Its id within the cluster.
     pub node: NodeId,
-    /// The random id of its data folder: another one under the same node id is another disk.
+    /// The random id of its data folder.
     pub storage: u128,
     /// How often that folder has been opened.
     pub boot: u64,
-    /// The versions that it speaks.
+    /// The versions that it supports.
     pub speaks: VersionRange,
-    /// What its cluster is at, as far as it knows; means nothing while it has none.
+    /// The cluster version that it knows. Meaningless without a cluster.
     pub version: ClusterVersion,
-    /// Version of its software, for people.
+    /// The program version, for messages.
     pub software: String,
-    /// The clusters that its own was made of, the nearest first. Empty from programs that do not say.
+    /// The clusters that its cluster was restored from, nearest first. Older versions send none.
     pub ancestors: Vec<u128>,
-    /// The last times that its folder was opened, this time last. Empty from programs that do not say.
+    /// Its recent boots, the current one last. Older versions send none.
     pub boots: Vec<BootRecord>,
-    /// Index of the last entry in its log; none from programs that do not say.
+    /// Its last log index. Older versions send none.
     pub last_index: Option<u64>,
 }
 
 impl Hello {
-    /// Its cluster and those before.
+    /// Its cluster with the ancestors.
     pub fn ancestry(&self) -> Option<ClusterAncestry> {
         self.cluster.map(|cluster| ClusterAncestry { cluster, ancestors: self.ancestors.clone() })
     }
 }
 
-/// A cluster, and the ones that it was made of by a restore or a recovery.
+/// A cluster, and the clusters that it was restored or recovered from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterAncestry {
     /// Its id.
@@ -51,12 +51,12 @@ pub struct ClusterAncestry {
     pub ancestors: Vec<u128>,
 }
 
-/// A node belongs to one cluster for ever.
+/// The node already belongs to a different cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this node belongs to cluster {0:032x} already")]
 pub struct OtherClusterFormed(pub u128);
 
-/// Who this node is. Shared by the calling and the answering side.
+/// This node's identity, shared by transport and listener.
 pub struct PeerIdentity {
     node: NodeId,
     storage: u128,
@@ -65,7 +65,7 @@ pub struct PeerIdentity {
     speaks: VersionRange,
     version: AtomicU16,
     cluster: watch::Sender<Option<u128>>,
-    /// The cluster whose leader lets this node in, until it belongs to it.
+    /// The cluster whose leader is adding this node.
     joining: Mutex<Option<u128>>,
     connections: AtomicU64,
     /// Fills in the ancestors, the boots and the last log index.
@@ -73,7 +73,7 @@ pub struct PeerIdentity {
 }
 
 impl PeerIdentity {
-    /// Who says this of himself. A software version over [`SOFTWARE_LEN_MAX`] bytes is cut.
+    /// Creates the identity. Truncates the software version to [`SOFTWARE_LEN_MAX`] bytes.
     pub fn new(hello: Hello) -> Self {
         let Hello { cluster, node, storage, boot, speaks, version, mut software, ancestors, boots, .. } =
             hello;
@@ -113,8 +113,7 @@ impl PeerIdentity {
 
     /// Sets the cluster that this node has formed or joined.
     ///
-    /// Connections that were greeted without one are closed and made anew, but for those to peers that had named
-    /// this very cluster.
+    /// Existing connections are closed, unless their peer named the same cluster.
     pub fn set_cluster(&self, cluster: u128) -> Result<(), OtherClusterFormed> {
         self.cluster.send_if_modified(|current| {
             let first = current.is_none();
@@ -127,28 +126,26 @@ impl PeerIdentity {
         }
     }
 
-    /// Whether entries may be taken from a node of this cluster. A node without one takes them from the first cluster that
-    /// sends any, and from no other.
+    /// Whether to accept entries from `cluster`. A node without a cluster binds itself to the first that asks.
     pub fn accepts_entries_of(&self, cluster: u128) -> bool {
         if let Some(own) = *self.cluster.borrow() {
             return own == cluster;
         }
-        let mut joining = self.joining.lock().expect("nothing panics with this lock held");
+        let mut joining = self.joining.lock().expect("no holder panics");
         *joining.get_or_insert(cluster) == cluster
     }
 
-    /// Sets what the cluster is at. Counts for connections that are greeted from now on: whoever is connected already has
-    /// been a member when the version rose, and speaks it.
+    /// Raises the cluster version for new handshakes. Connected peers are members, and so support it.
     pub fn raise_version(&self, version: ClusterVersion) {
         self.version.fetch_max(version.0, Ordering::Relaxed);
     }
 
-    /// The versions that this node speaks.
+    /// The versions that this node supports.
     pub fn speaks(&self) -> VersionRange {
         self.speaks
     }
 
-    /// What this node says of itself now.
+    /// The current handshake identity.
     pub fn hello(&self) -> Hello {
         (self.complete)(Hello {
             cluster: *self.cluster.borrow(),
@@ -167,8 +164,7 @@ impl PeerIdentity {
         self.connections.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Returns once a connection that was greeted as `said` must be greeted again, since this node has become part
-    /// of a cluster that the peer, who named `theirs`, may not belong to.
+    /// Resolves when this node joins a cluster after a handshake without one, unless the peer named that cluster.
     pub(super) async fn needs_new_handshake(&self, said: Option<u128>, theirs: Option<u128>) {
         let mut cluster = self.cluster.subscribe();
         let formed = cluster.wait_for(Option::is_some).await.map(|cluster| *cluster);
@@ -179,11 +175,11 @@ impl PeerIdentity {
     }
 }
 
-/// One start of a node with its folder.
+/// One boot of a data folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BootRecord {
     /// How often the folder had been opened by then, this time included.
     pub boot: u64,
-    /// Drawn at random; 0 from programs that draw none.
+    /// A random number that tells copies apart. Older versions use 0.
     pub mark: u64,
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::runtime::env::PeerLane;
 
-/// How long a connection may take to greet, on both sides.
+/// The handshake timeout on both sides.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a TCP connect may take, name look-up included.
@@ -19,13 +19,13 @@ pub const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// How long a listener that stops waits for the requests it has taken.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Connections that have not greeted yet. One more pushes out the oldest of them.
+/// Pending handshakes. One more evicts the oldest.
 pub const UNAUTHENTICATED_MAX: usize = 1024;
 
-/// Length of the body of a greeting in bytes.
+/// Length of the body of a handshake in bytes.
 pub const HANDSHAKE_LEN_MAX: usize = 4096;
 
-/// Length of a software version in a greeting, in bytes.
+/// Length of a software version in a handshake, in bytes.
 pub const SOFTWARE_LEN_MAX: usize = 64;
 
 /// Length of the text of a refusal, in bytes.
@@ -52,10 +52,10 @@ pub const READ_STEP: usize = 64 * 1024;
 /// Pairs of (source, reason) whose last log line is remembered.
 pub const THROTTLE_LEN_MAX: usize = 1024;
 
-/// How often the same complaint about the same source is logged.
+/// The minimum interval between equal warnings about one source.
 pub const THROTTLE_PAUSE: Duration = Duration::from_secs(60);
 
-/// Notices of broken connections that a slow reader can be behind before it misses the oldest.
+/// The capacity of the disconnect channel.
 pub const DISCONNECTS_MAX: usize = 64;
 
 /// Longest body of a request or an answer, in bytes.
@@ -79,7 +79,7 @@ pub fn unacknowledged_max(lane: PeerLane) -> Duration {
     }
 }
 
-/// So many of the last starts are kept.
+/// Recent boots that a data folder records.
 pub const BOOTS_MAX: usize = 32;
-/// So many clusters that came before are kept, the nearest ones.
+/// Ancestor clusters that a data folder records.
 pub const ANCESTORS_MAX: usize = 16;

@@ -16,7 +16,7 @@ use super::peering::Peering;
 use super::stats::PeerCounters;
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane};
 
-/// The way to one peer on one lane. Its driver is the only one to open connections.
+/// The call queue for one peer and lane. Only its driver opens connections.
 pub(super) struct Link {
     pub(super) to: PeerAddress,
     pub(super) lane: PeerLane,
@@ -31,7 +31,7 @@ struct Inner {
     phase: Phase,
     /// Connections in a row that could not be opened or brought no answer.
     failures: u32,
-    /// Whether the present connection has brought an answer.
+    /// Whether the current connection has brought an answer.
     was_useful: bool,
     next_id: u64,
     queue: VecDeque<Frame>,
@@ -43,9 +43,13 @@ enum Phase {
     /// Requests are taken; the driver has a connection, or will open one.
     Open,
     /// The last connection failed: no other is tried before `until`.
-    BackingOff { until: Instant, reason: String },
-    /// For good.
-    Closed { reason: String },
+    BackingOff {
+        until: Instant,
+        reason: String,
+    },
+    Closed {
+        reason: String,
+    },
 }
 
 struct Call {
@@ -53,7 +57,6 @@ struct Call {
     waiter: oneshot::Sender<Result<Bytes, CallError>>,
     /// Whether any byte of the request may have been handed to the socket.
     is_sent: bool,
-    /// When it was queued.
     since: Instant,
 }
 
@@ -72,7 +75,6 @@ impl Link {
         Self { to, lane, peering, counters, inner: Mutex::new(inner), wake: Notify::new() }
     }
 
-    /// Queues a request.
     pub(super) fn enqueue(self: &Arc<Self>, kind: CallKind, body: Bytes) -> Result<PendingCall, CallError> {
         let len_max = body_len_max(self.lane);
         if body.len() > len_max {
@@ -124,7 +126,7 @@ impl Link {
             if self.lane == PeerLane::Consensus {
                 self.counters.round_trips.count_span(call.since.elapsed());
             }
-            let _ = call.waiter.send(answer); // The caller may have left just now.
+            let _ = call.waiter.send(answer);
         }
     }
 
@@ -153,13 +155,12 @@ impl Link {
         self.wake.notify_one();
     }
 
-    /// Whether the link was closed.
     pub(super) fn is_closed(&self) -> bool {
         matches!(self.inner().phase, Phase::Closed { .. })
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().expect("nothing panics with this lock held")
+        self.inner.lock().expect("no holder panics")
     }
 }
 
@@ -204,16 +205,16 @@ impl Inner {
         self.queued_bytes = 0;
         for call in std::mem::take(&mut self.calls).into_values() {
             let error = if call.is_sent { CallError::NoAnswer } else { CallError::NotSent };
-            let _ = call.waiter.send(Err(error(reason.to_owned()))); // The caller may have left.
+            let _ = call.waiter.send(Err(error(reason.to_owned())));
         }
     }
 }
 
 type Answer = oneshot::Receiver<Result<Bytes, CallError>>;
 
-/// One call on its way.
+/// A call that waits for its reply.
 ///
-/// Dropping it gives up on the answer: a request that is still queued is sent all the same.
+/// Dropping it gives up on the answer: a request that is still queued is sent anyway.
 pub(super) struct PendingCall {
     link: Arc<Link>,
     id: u64,
@@ -230,7 +231,7 @@ impl PendingCall {
         match withdrawn {
             Some(call) if call.is_sent => Err(CallError::NoAnswer("timed out".to_owned())),
             Some(_) => Err(CallError::NotSent("timed out in the queue".to_owned())),
-            // Whoever has taken the call out of the table is about to send its answer.
+            // The driver has removed the call and is about to send the reply.
             None => {
                 (&mut self.answer).await.unwrap_or_else(|_| Err(CallError::NoAnswer("timed out".to_owned())))
             }

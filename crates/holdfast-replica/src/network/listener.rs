@@ -16,7 +16,7 @@ use super::registry::ConnectionRegistry;
 use super::session::Session;
 use crate::runtime::env::PeerService;
 
-/// Pause after an accept that failed, which is most often for want of file descriptors.
+/// The pause after a failed accept, usually caused by a lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Serves peers until `shutdown` is ready.
@@ -72,7 +72,7 @@ impl Acceptor {
     fn accept(&self, tasks: &mut JoinSet<()>, serial: u64, stream: TcpStream, from: IpAddr) {
         let serve_connection = self.clone().serve_connection(serial, stream, from);
         if self.handshakes.enter(serial, || tasks.spawn(serve_connection)) {
-            let text = "too many connections that have not greeted yet";
+            let text = "too many pending handshakes";
             self.peering.refuse(from, &Refusal::new(RefusalReason::Crowded, text));
         }
     }

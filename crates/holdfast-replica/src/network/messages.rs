@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use super::plain_callers::PlainCaller;
 use crate::runtime::env::NodeId;
 
-/// Commands for the leader.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ProposeCall {
     /// How long the callers still wait, in milliseconds.
@@ -16,7 +15,6 @@ pub(crate) struct ProposeCall {
     pub(crate) ops: Vec<EncodedOp>,
 }
 
-/// What became of one forwarded command.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Forwarded {
     Done(Outcome),
@@ -26,62 +24,53 @@ pub(crate) enum Forwarded {
     Unknown,
 }
 
-/// The leader's answer; as long as the call.
+/// One result for each command of the call.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ProposeReply(pub(crate) Vec<Forwarded>);
 
-/// The leader's answer to a call for a read index.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ReadIndexReply {
     /// The node does not lead, or has lost its majority.
     NotLeader,
     /// A replica that has applied this index sees every write answered before the call.
-    Index {
-        index: u64,
-        /// The leader's cluster time.
-        now: ClusterTime,
-    },
+    Index { index: u64, now: ClusterTime },
 }
 
-/// Does this grant from the queue stand?
+/// Asks the leader to confirm a grant from the queue.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ClaimCall {
     pub(crate) lock: LockName,
     pub(crate) fence: Fence,
-    /// Where the grant was applied: the leader answers once it is as far.
+    /// The index of the grant. The leader answers once it has applied it.
     pub(crate) index: u64,
 }
 
-/// The leader's answer to a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ClaimReply {
-    /// It stands: the client may be told.
+    /// The client may get the grant.
     Confirmed,
-    /// It is being taken back, or is over already: the log will tell.
+    /// The grant is revoked or has ended. An event will follow.
     Refused,
-    /// The node does not lead.
     NotLeader,
 }
 
-/// What a node says of itself.
+/// A node's status report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeReport {
     pub(crate) client_url: String,
     pub(crate) version: String,
     pub(crate) applied_index: u64,
     pub(crate) leads: bool,
-    /// It takes no more calls, and so does not want to lead either.
+    /// A draining node must not become leader.
     pub(crate) is_draining: bool,
-    /// Its data folder.
     pub(crate) storage: StorageId,
-    /// If it leads: how long ago it has last heard from each of the others, in milliseconds.
+    /// Leader only: milliseconds since each follower's last reply.
     pub(crate) heard_ms: Vec<(NodeId, Option<u64>)>,
-    /// The cluster versions that its program speaks.
     pub(crate) speaks: VersionRange,
-    /// How fit it is to lead; none if its version does not say. Behind all the rest, where older versions do not look.
+    /// Encoded after the fields above, where older versions ignore it.
     #[serde(skip)]
     pub(crate) disk_health: Option<DiskHealth>,
-    /// If it leads: followers that get no further. Behind the fitness.
+    /// Leader only: the stalled followers. Encoded after `disk_health`.
     #[serde(skip)]
     pub(crate) stalled: Vec<Stalled>,
     /// Who connects to it without TLS. Encoded after `stalled`.
@@ -89,12 +78,12 @@ pub(crate) struct NodeReport {
     pub(crate) plain_callers: Vec<PlainCaller>,
 }
 
-/// How well the disk of a node does what a leader's has to.
+/// The state of a node's log disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskHealth {
     /// Nothing can be written for now.
     pub(crate) is_stuck: bool,
-    /// How long a sync of the log takes of late, in microseconds.
+    /// The recent fsync time of the log.
     pub(crate) sync_us: u64,
 }
 
@@ -109,7 +98,6 @@ impl NodeReport {
         [encode(self), encode(disk_health), lists].concat().into()
     }
 
-    /// None for bytes that are no report.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (report, rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
         let Ok((disk_health, rest)) = postcard::take_from_bytes::<DiskHealth>(rest) else {
@@ -125,32 +113,30 @@ impl NodeReport {
     }
 }
 
-/// What an operator, or a node that joins or moves, wants of the leader. All of it is safe to repeat.
+/// An idempotent request from an operator, or from a node that joins or moves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum OperatorRequest {
-    /// Let a node in as a learner, or note where a member is now.
+    /// Adds a learner, or updates a member's address.
     Join { node: NodeId, addr: String, storage: StorageId },
-    /// Give a learner a vote.
+    /// Makes a learner a voter.
     Promote { node: NodeId },
-    /// Let a member go.
+    /// Removes a member.
     Remove { node: NodeId, safety: Safety },
-    /// Let another node lead: this one, or whichever is best.
+    /// Transfers leadership to this node, or to the best one.
     Transfer { to: Option<NodeId> },
-    /// To a node that was removed, so that it knows.
+    /// Notifies a node of its removal.
     Removed,
 }
 
-/// A request for the leader.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct OperateCall {
-    /// Whether a node that does not lead may pass it on to the one that does.
+    /// Whether a follower may forward it to the leader.
     pub(crate) may_forward: bool,
     /// How long the caller still waits, in milliseconds.
     pub(crate) timeout_ms: u64,
     pub(crate) request: OperatorRequest,
 }
 
-/// What came of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum OperateReply {
     /// It is done, and this node leads.
@@ -168,7 +154,6 @@ pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
     postcard::to_stdvec(value).expect("calls contain nothing that postcard cannot encode").into()
 }
 
-/// None for bytes that are no such body.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     postcard::from_bytes(bytes).ok()
 }
@@ -176,35 +161,34 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 /// Whether a change is made although it may cost the cluster its majority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Safety {
-    /// Then it is refused.
+    /// Such a change is refused.
     #[default]
     Checked,
-    /// It is made all the same.
+    /// The check is skipped.
     Forced,
 }
 
 /// Why the leader does not make a change. Nothing was done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ChangeRefusal {
-    /// It would cost the cluster its majority, or let a node in that nobody can rely on.
+    /// It would lose the quorum, or add an unreachable or conflicting node.
     #[error("{0}")]
     Unsafe(String),
-    /// One change at a time.
+    /// Another change is in progress.
     #[error("another change of the members is under way")]
     InProgress,
     /// There is no such member.
     #[error("{0}")]
     NoSuchMember(String),
-    /// It makes no sense.
+    /// The request is invalid.
     #[error("{0}")]
     Invalid(String),
 }
 
-/// A follower that takes no entries.
+/// A follower that makes no replication progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stalled {
     pub(crate) node: NodeId,
-    /// How many entries it lacks.
     pub(crate) lacks: u64,
     pub(crate) for_ms: u64,
 }

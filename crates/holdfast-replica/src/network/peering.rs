@@ -1,4 +1,4 @@
-//! What the calling and the answering side of one node share.
+//! The state that a node's transport and listener share.
 
 use std::fmt::Display;
 use std::sync::{Arc, Mutex};
@@ -17,7 +17,7 @@ use super::stats::{LaneStats, PeerStats};
 use super::throttle::Throttle;
 use crate::runtime::env::{NodeId, PeerLane};
 
-/// One node's part in the network between the nodes. Clones share everything.
+/// A node's identity, admission rules and counters. Clones share them.
 #[derive(Clone)]
 pub struct Peering {
     pub(super) identity: Arc<PeerIdentity>,
@@ -29,7 +29,7 @@ pub struct Peering {
 }
 
 impl Peering {
-    /// A node that is `identity` and trusts whom `directory` admits.
+    /// Presents `identity`, and accepts the peers that `directory` admits.
     pub fn new(identity: Arc<PeerIdentity>, directory: Arc<dyn PeerDirectory>) -> Self {
         Self {
             identity,
@@ -41,28 +41,25 @@ impl Peering {
         }
     }
 
-    /// The same node with these certificates. Without any, it speaks plain TCP.
+    /// The same node with these certificates. Without any, it supports plain TCP.
     #[must_use]
     pub fn with_tls(self, tls: Option<NodeTls>) -> Self {
         Self { tls, ..self }
     }
 
-    /// What both sides have counted.
+    /// The counters of the peer network.
     pub fn stats(&self) -> Arc<PeerStats> {
         self.stats.clone()
     }
 
-    /// Peers whose connection, opened by either side, has just ended without this node's doing, or whose port
-    /// refuses connections.
+    /// Reports peers that closed a connection or refuse new ones.
     ///
-    /// A hint that the peer's process is gone, not a proof: it may only have lost one connection. A dead peer is
-    /// named again with each attempt to reach it.
+    /// This only suggests that the peer is down. Each failed reconnect reports it again.
     pub fn disconnects(&self) -> broadcast::Receiver<NodeId> {
         self.disconnects.subscribe()
     }
 
     pub(super) fn lost(&self, node: NodeId) {
-        // Without a subscriber nobody wants to know.
         let _ = self.disconnects.send(node);
     }
 
@@ -70,7 +67,7 @@ impl Peering {
         self.stats.lane(lane)
     }
 
-    /// The listener's part of a greeting: whether a node that says `theirs` of itself may connect on this lane.
+    /// The listener's check: whether the peer may connect on this lane.
     pub(super) fn receive(
         &self,
         ours: &Hello,
@@ -78,7 +75,7 @@ impl Peering {
         lane: PeerLane,
     ) -> Result<ClusterVersion, Refusal> {
         if lane == PeerLane::Inquiry || planted(Bug::OtherClusterLetIn) {
-            // Whoever asks is told who this node is, whatever cluster it belongs to.
+            // Nodes of any cluster may inquire.
             return Ok(ours.speaks.common(theirs.speaks).unwrap_or(ours.version));
         }
         let version = self.admit(ours, theirs, Side::Listener)?;
@@ -91,7 +88,7 @@ impl Peering {
         Ok(version)
     }
 
-    /// The opener's part: whether to talk to the node that has accepted. None: by whatever version.
+    /// The dialer's check. Returns the expected version, or `None` if any will do.
     pub(super) fn examine(
         &self,
         ours: &Hello,
@@ -119,15 +116,15 @@ impl Peering {
         self.directory.on_refused(reason, text);
     }
 
-    /// Its cluster and the number of its start: with another one it greets anew.
+    /// The cluster id and the boot number. A change of either needs a new handshake.
     pub fn standing(&self) -> (Option<u128>, u64) {
         self.identity.standing()
     }
 
-    /// What a greeting between two nodes comes to, for a network that has no connections.
+    /// Runs both sides of a handshake in memory, for the simulation.
     ///
     /// # Errors
-    /// Why one of them does not talk to the other.
+    /// The reason for the refusal.
     pub fn greet(&self, listener: &Self, lane: PeerLane) -> Result<(), Refusal> {
         let (opener, listening) = (self.identity.hello(), listener.identity.hello());
         if let Err(refusal) = listener.receive(&listening, &opener, lane) {
@@ -138,7 +135,7 @@ impl Peering {
         self.examine(&opener, &listening, lane).map(|_| ())
     }
 
-    /// Whether this node, which has said `ours`, talks to one that says `theirs` of itself, and by which version.
+    /// Decides whether to accept the peer, and returns the protocol version.
     fn admit(&self, ours: &Hello, theirs: &Hello, side: Side) -> Result<ClusterVersion, Refusal> {
         let admitted = admission::admit(ours, theirs, side, || self.directory.is_member(theirs));
         match &admitted {
@@ -164,10 +161,10 @@ impl Peering {
         self.warn_throttled(source, refusal.reason.name(), &refusal.text);
     }
 
-    /// Logs a complaint about a peer or a stranger, unless the same was logged within the last minute.
+    /// Logs a warning at most once a minute for each source and reason.
     pub(super) fn warn_throttled(&self, source: impl Display, reason: &'static str, text: impl Display) {
         let source = source.to_string();
-        let mut throttle = self.throttle.lock().expect("nothing panics with this lock held");
+        let mut throttle = self.throttle.lock().expect("no holder panics");
         if throttle.admits(source.clone(), reason, Instant::now()) {
             tracing::warn!(peer = source, reason = reason, "peer connection: {text}");
         }

@@ -1,17 +1,17 @@
-//! Why a node will not talk to another.
+//! Reasons to refuse a peer connection.
 
 use std::fmt;
 
 use super::identity::{ClusterAncestry, Hello};
 use crate::runtime::env::NodeId;
 
-/// Why a connection was turned down. The number is the wire's; it never changes its meaning.
+/// Why a connection was refused. The numbers are part of the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum RefusalReason {
-    /// Not a greeting of this protocol, or a damaged one.
+    /// Not a handshake of this protocol, or a damaged one.
     Garbage = 1,
-    /// No version that both speak, or the one who refuses does not speak the version that the cluster is at.
+    /// There is no common version, or the refusing node does not support the cluster version.
     Version = 2,
     /// A lane that this version does not know.
     Lane = 3,
@@ -27,24 +27,24 @@ pub enum RefusalReason {
     NotMember = 8,
     /// A newer connection of the same node and lane is open.
     Stale = 9,
-    /// No greeting within the time for it.
+    /// The handshake timed out.
     Silent = 10,
-    /// The oldest of too many connections that had not greeted yet.
+    /// There were too many pending handshakes, and this was the oldest.
     Crowded = 11,
-    /// The one who is refused does not speak the version that the cluster is at.
+    /// The refused node does not support the cluster version.
     Outdated = 12,
-    /// The one who refuses is a member, and the other belongs to no cluster.
+    /// The refusing node is a member, and the other has no cluster.
     NoCluster = 13,
     /// Another copy of the node's data folder was started since.
     OlderCopy = 14,
     /// The node's log lacks entries that it had stored.
     LostEntries = 15,
-    /// A certificate is not a valid node's, or only one side speaks TLS.
+    /// A certificate is not a valid node's, or only one side supports TLS.
     Tls = 16,
 }
 
 impl RefusalReason {
-    /// All of them, in the order of their numbers.
+    /// All variants, in the order of their numbers.
     pub const ALL: [Self; 16] = [
         Self::Garbage,
         Self::Version,
@@ -92,12 +92,12 @@ impl RefusalReason {
     }
 }
 
-/// A connection turned down, with a text for people.
+/// A refused connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     /// For programs and metrics.
     pub reason: RefusalReason,
-    /// For people: who, and what does not fit.
+    /// A human-readable explanation.
     pub text: String,
 }
 
@@ -114,14 +114,14 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// What the cluster knows of its nodes, above all which disk belongs to which id.
+/// Checks peers against the cluster's registered data folders.
 ///
-/// Asked on both ends of each new connection: a wiped disk must neither be heard nor counted on.
+/// Both ends of a connection consult it, so that a wiped disk never counts towards a quorum.
 pub trait PeerDirectory: Send + Sync + 'static {
-    /// Whether to talk to a node that says this of itself. Called often and on the network's tasks: must not block.
+    /// Whether to accept the peer. Must not block.
     fn check(&self, hello: &Hello) -> Result<(), Refusal>;
 
-    /// Whether the folder of a node that says so is registered as that of a member. Must not block.
+    /// Whether the peer's data folder is registered. Must not block.
     fn is_member(&self, hello: &Hello) -> bool {
         let _ = hello;
         false
@@ -132,13 +132,12 @@ pub trait PeerDirectory: Send + Sync + 'static {
         let _ = (node, ancestry);
     }
 
-    /// Another node would not have this one; says why. Must not block.
+    /// A peer refused this node. Must not block.
     fn on_refused(&self, reason: Option<RefusalReason>, text: &str) {
         let _ = (reason, text);
     }
 
-    /// This node does not speak the version that its own cluster is at, as another node says; says what to do. Must not
-    /// block.
+    /// A peer reported a cluster version that this node does not support. Must not block.
     fn outdated(&self, text: &str) {
         let _ = text;
     }

@@ -1,7 +1,6 @@
 //! One connection for each node and lane: a newer one takes the place of an older one.
 //!
-//! The older one has ended before the newer one is served, so that requests of a node are never handed over in
-//! another order than they were sent in, and connections whose peer has vanished do not add up.
+//! The old connection ends before the new one is served. This keeps requests in order and removes dead connections.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -11,7 +10,6 @@ use tokio::sync::oneshot;
 use super::refusal::{Refusal, RefusalReason};
 use crate::runtime::env::{NodeId, PeerLane};
 
-/// The seats of one listener.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionRegistry {
     taken: Mutex<BTreeMap<Owner, Registered>>,
@@ -25,13 +23,13 @@ pub(super) type Age = (u64, u64);
 #[derive(Debug)]
 struct Registered {
     age: Age,
-    /// Dropped to send the occupant away.
+    /// Dropped to evict the connection.
     _keep: oneshot::Sender<()>,
-    /// Ends when the occupant has gone.
+    /// Resolves when the connection has ended.
     gone: oneshot::Receiver<()>,
 }
 
-/// The right to be served, given up when dropped.
+/// Unregisters the connection on drop.
 pub(super) struct Registration {
     registry: Arc<ConnectionRegistry>,
     owner: Owner,
@@ -41,20 +39,20 @@ pub(super) struct Registration {
 }
 
 impl ConnectionRegistry {
-    /// Takes the seat, from an older connection if need be, and waits until that has gone.
+    /// Registers a connection. Evicts an older one and waits for it to end.
     pub(super) async fn take(self: &Arc<Self>, owner: Owner, age: Age) -> Result<Registration, Refusal> {
         let (keep, evicted) = oneshot::channel();
         let (leaving, gone) = oneshot::channel();
         let predecessor = self.replace(owner, Registered { age, _keep: keep, gone })?;
         let registration = Registration { registry: self.clone(), owner, age, evicted, _gone: leaving };
         if let Some(gone) = predecessor {
-            let _ = gone.await; // An error is how it ends.
+            let _ = gone.await; // Signalled by dropping the sender.
         }
         Ok(registration)
     }
 
     fn replace(&self, owner: Owner, next: Registered) -> Result<Option<oneshot::Receiver<()>>, Refusal> {
-        let mut taken = self.taken.lock().expect("nothing panics with this lock held");
+        let mut taken = self.taken.lock().expect("no holder panics");
         if let Some(present) = taken.get(&owner)
             && present.age >= next.age
         {
@@ -66,15 +64,15 @@ impl ConnectionRegistry {
 }
 
 impl Registration {
-    /// Returns when a newer connection wants the seat.
+    /// Resolves when a newer connection replaces this one.
     pub(super) async fn evicted(&mut self) {
-        let _ = (&mut self.evicted).await; // An error is how it ends.
+        let _ = (&mut self.evicted).await; // Signalled by dropping the sender.
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        let mut taken = self.registry.taken.lock().expect("nothing panics with this lock held");
+        let mut taken = self.registry.taken.lock().expect("no holder panics");
         if taken.get(&self.owner).is_some_and(|present| present.age == self.age) {
             taken.remove(&self.owner);
         }

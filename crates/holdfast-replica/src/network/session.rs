@@ -27,7 +27,6 @@ use super::stream::{FrameReader, ReadError};
 use super::tls::{WriteHalf, send};
 use crate::runtime::env::{CallKind, NodeId, PeerLane, PeerService};
 
-/// An accepted connection.
 pub(super) struct Session {
     peering: Peering,
     service: Arc<dyn PeerService>,
@@ -35,7 +34,6 @@ pub(super) struct Session {
     from: IpAddr,
 }
 
-/// Why a session is over.
 #[derive(Debug, thiserror::Error)]
 enum End {
     #[error("{0}")]
@@ -48,7 +46,7 @@ enum End {
     Stopping,
     #[error("a newer connection has taken its place")]
     Replaced,
-    #[error("this node has become part of a cluster and is to be greeted anew")]
+    #[error("this node has joined a cluster and needs a new handshake")]
     JoinedCluster,
 }
 
@@ -101,7 +99,7 @@ impl Session {
 
 impl End {
     fn from_writer(result: io::Result<()>) -> Self {
-        // The writer ends well only when nobody can send to it any more, which includes the reader beside it.
+        // The writer returns `Ok` only after the reader has dropped its sender.
         Self::Write(result.err().unwrap_or_else(|| io::ErrorKind::BrokenPipe.into()))
     }
 }
@@ -116,7 +114,6 @@ fn ended(peering: &Peering, node: NodeId, from: IpAddr, end: &End) {
     tracing::debug!(node, %from, "peer connection ended: {end}");
 }
 
-/// Where the requests of one connection are worked on.
 struct Dispatcher {
     service: Arc<dyn PeerService>,
     from: NodeId,
@@ -155,7 +152,7 @@ impl Dispatcher {
         let share = self.capacity.clone().acquire_many_owned(weight(&request)).await;
         let share = share.expect("the semaphore is never closed");
         let (id, kind, lane) = (request.id, request.kind, self.lane);
-        // A stranger may ask who this node is, and nothing else.
+        // The inquiry lane allows only introductions.
         let is_allowed = |call: &CallKind| lane != PeerLane::Inquiry || *call == CallKind::Introduce;
         let Some(call) = kind_from_number(kind).filter(is_allowed) else {
             let frame = failure(id, kind, format!("call kind {kind} is unknown here"));
@@ -174,13 +171,12 @@ impl Dispatcher {
         });
     }
 
-    /// Waits for all answers.
     async fn finish(&mut self) {
         while self.tasks.join_next().await.is_some() {}
     }
 }
 
-/// How many places a request takes.
+/// The number of permits that a request takes.
 fn weight(request: &Frame) -> u32 {
     let pieces = 1 + request.body.len() / IN_FLIGHT_PIECE;
     u32::try_from(pieces).expect("the reader has checked the length of the body")
@@ -188,7 +184,7 @@ fn weight(request: &Frame) -> u32 {
 
 /// Polls a future for the first time, right here, so that requests start in the order in which they came.
 ///
-/// Without tokio's budget, which could make the future yield before it has done anything.
+/// Disables tokio's cooperative budget, which could make the future yield before it starts.
 async fn poll_once(serving: &mut BoxFuture<'static, Bytes>) -> Option<Bytes> {
     let first = poll_fn(|context| match serving.as_mut().poll(context) {
         Poll::Ready(body) => Poll::Ready(Some(body)),
@@ -209,7 +205,7 @@ fn failure(id: u64, kind: u8, text: String) -> Frame {
     Frame { id, kind, role: FrameRole::Failure, body: text.into() }
 }
 
-/// Writes answers, as many at a time as there are. Ends when nobody can send any more.
+/// Writes replies in batches until the channel closes.
 async fn write_answers(
     mut answers: UnboundedReceiver<Outgoing>,
     mut half: WriteHalf,

@@ -1,4 +1,4 @@
-//! What the peer network has counted since the start, for metrics.
+//! Counters of the peer network.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use super::refusal::RefusalReason;
 use crate::runtime::env::{CallError, NodeId, PeerLane};
 use crate::runtime::histogram::LatencyHistogram;
 
-/// A number that only rises.
+/// A monotonic counter.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
@@ -29,7 +29,7 @@ impl Counter {
 pub struct LaneStats {
     /// Connections that this node has opened and that were accepted.
     pub connects: Counter,
-    /// Connections that this node tried to open in vain.
+    /// Failed outgoing connections.
     pub connects_failed: Counter,
     /// Connections that this node has accepted.
     pub accepts: Counter,
@@ -39,9 +39,9 @@ pub struct LaneStats {
     pub frames_in: Counter,
     /// Frames written.
     pub frames_out: Counter,
-    /// Bytes read behind the greetings.
+    /// Bytes read, without handshakes.
     pub bytes_in: Counter,
-    /// Bytes written behind the greetings.
+    /// Bytes written, without handshakes.
     pub bytes_out: Counter,
     /// Calls that failed and cannot have reached the peer.
     pub calls_not_sent: Counter,
@@ -58,16 +58,15 @@ impl LaneStats {
     }
 }
 
-/// What was counted of one peer, on all lanes.
+/// The counters of one peer, over all lanes.
 #[derive(Debug, Default)]
 pub struct PeerCounters {
     connections: AtomicU64,
     /// Connections that this node has opened to the peer and that were accepted.
     pub connects: Counter,
-    /// Connections that this node tried to open to the peer in vain.
+    /// Failed outgoing connections.
     pub connects_failed: Counter,
-    /// How long the peer took to answer what belongs to consensus: heartbeats, log entries (until they are on its disk),
-    /// votes.
+    /// Round-trip times on the consensus lane. Appends include the peer's fsync.
     pub round_trips: LatencyHistogram,
 }
 
@@ -84,7 +83,6 @@ impl PeerCounters {
     }
 }
 
-/// An open connection.
 pub(super) struct Connected<'a>(&'a AtomicU64);
 
 impl Drop for Connected<'_> {
@@ -93,7 +91,7 @@ impl Drop for Connected<'_> {
     }
 }
 
-/// Counters of all lanes and peers, and of the connections turned down.
+/// Counters of all lanes and peers, and of the connections refused.
 #[derive(Debug, Default)]
 pub struct PeerStats {
     /// Who connects without TLS although this node has certificates. The server adds the clients.
@@ -109,13 +107,13 @@ impl PeerStats {
         &self.lanes[lane as usize]
     }
 
-    /// Counters of one peer, for whoever keeps a connection to it: looked up once for each.
+    /// The counters of one peer. Takes a lock, so callers keep the result.
     pub fn peer(&self, node: NodeId) -> Arc<PeerCounters> {
-        let mut peers = self.peers.lock().expect("nothing panics with this lock held");
+        let mut peers = self.peers.lock().expect("no holder panics");
         peers.entry(node).or_default().clone()
     }
 
-    /// Connections that this node turned down for this reason, whichever side opened them.
+    /// Connections that this node refused for this reason, whichever side opened them.
     pub fn refusals(&self, reason: RefusalReason) -> u64 {
         self.refusals[reason as usize - 1].get()
     }

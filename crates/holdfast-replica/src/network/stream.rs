@@ -15,13 +15,12 @@ use super::stats::PeerStats;
 use super::tls::ReadHalf;
 use crate::runtime::env::PeerLane;
 
-/// Idle connections are probed, so that one whose peer has vanished does not stay for ever.
+/// Idle connections are probed, so that one whose peer has vanished does not stay forever.
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_time(Duration::from_secs(5))
     .with_interval(Duration::from_secs(1))
     .with_retries(5);
 
-/// Sets the socket options of a connection of this lane.
 pub(super) fn set_options(stream: &TcpStream, lane: PeerLane) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
@@ -31,7 +30,6 @@ pub(super) fn set_options(stream: &TcpStream, lane: PeerLane) -> io::Result<()> 
     Ok(())
 }
 
-/// Why no more frames can be read.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReadError {
     #[error("the peer closed the connection")]

@@ -1,20 +1,20 @@
-//! Keeps a stubborn stranger from filling the log.
+//! Rate-limits warnings about peers.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::limits::{THROTTLE_LEN_MAX, THROTTLE_PAUSE};
 
-/// Remembers when each complaint about each source was last logged.
+/// When each source and reason was last logged.
 #[derive(Debug, Default)]
 pub(super) struct Throttle {
     logged: BTreeMap<(String, &'static str), Instant>,
 }
 
 impl Throttle {
-    /// Whether to log this complaint about this source now.
+    /// Whether to log this warning now.
     ///
-    /// Too many different sources at a time share one silence: what is new then is not logged.
+    /// New sources are not logged while the table is full.
     pub(super) fn admits(&mut self, source: String, reason: &'static str, now: Instant) -> bool {
         let is_recent = |at: &Instant| now.duration_since(*at) < THROTTLE_PAUSE;
         if self.logged.get(&(source.clone(), reason)).is_some_and(is_recent) {

@@ -18,9 +18,8 @@ use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Tr
 
 /// Calls peers over TCP, with one kept-alive connection for each peer and lane.
 ///
-/// A node has one transport: a listener takes a newer connection of the same node and lane for the successor of the
-/// older one, which it then closes. Dropping the transport ends its connections; [`TcpTransport::shutdown`] also
-/// waits for that.
+/// Use one transport per node: a listener keeps only the newest connection of each node and lane. Dropping the
+/// transport closes its connections. [`TcpTransport::shutdown`] also waits for that.
 pub struct TcpTransport {
     peering: Peering,
     runtime: Handle,
@@ -45,10 +44,10 @@ impl TcpTransport {
         self.peering.disconnects()
     }
 
-    /// Closes all connections and waits for their tasks. Calls under way and later ones fail.
+    /// Closes all connections and waits for their tasks. Calls in progress and later ones fail.
     pub async fn shutdown(&self) {
         let mut drivers = {
-            let mut links = self.links.lock().expect("nothing panics with this lock held");
+            let mut links = self.links.lock().expect("no holder panics");
             links.is_stopped = true;
             links.by_peer.clear();
             std::mem::take(&mut links.drivers)
@@ -68,7 +67,7 @@ impl TcpTransport {
 
     /// The link to the peer. One that led to another address is closed.
     fn link(&self, to: &PeerAddress, lane: PeerLane) -> Result<Arc<Link>, CallError> {
-        let mut links = self.links.lock().expect("nothing panics with this lock held");
+        let mut links = self.links.lock().expect("no holder panics");
         if links.is_stopped {
             return Err(CallError::NotSent("the peer network has stopped".to_owned()));
         }

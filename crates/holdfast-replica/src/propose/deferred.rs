@@ -12,14 +12,10 @@ use crate::runtime::env::Runtime;
 use crate::runtime::settings::CALL_TIMEOUT;
 use crate::runtime::tasks::{Closing, pause};
 
-/// A client that hangs up and asks again with the same token within this time keeps its place, or its grant: so does every
-/// client that repeats a call after a time-out of its own. Whoever waits behind one that has gone for good waits so much
-/// longer.
+/// A client that reconnects with the same token within this time keeps its place or its grant.
 const ABANDON_DELAY: Duration = Duration::from_millis(200);
-/// How often a command that nobody waits for is tried again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-/// So many are tried again at the same time. Of more, which come together only while nobody leads for long, each is tried
-/// once: then the leases end by themselves.
+/// Limits concurrent retries during a long outage. Further commands are tried once, and their leases expire.
 const RETRYING_MAX: usize = 10_000;
 
 /// Proposes each command in a task of its own, so that they can share a batch.
@@ -41,7 +37,7 @@ pub(crate) async fn run<R: Runtime>(
     }
 }
 
-/// Proposes a command until it is answered: a lock whose client has gone would stay taken until its lease is over.
+/// Without retries, a lost `Abandon` would leave the lock held until its lease expires.
 async fn propose_until_applied<R: Runtime>(
     proposals: Proposals<R>,
     leadership: Arc<Leadership<R>>,

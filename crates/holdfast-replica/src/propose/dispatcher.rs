@@ -12,7 +12,7 @@ use crate::raft::state_machine::Raft;
 use crate::runtime::env::{Runtime, Transport};
 use crate::runtime::metrics::Metrics;
 
-/// What the ways out of the driver need.
+/// Sends batches to the log or to the leader.
 pub(super) struct Dispatcher<R: Runtime> {
     pub(super) raft: Raft<R>,
     pub(super) transport: Arc<dyn Transport>,
@@ -36,17 +36,17 @@ impl<R: Runtime> Clone for Dispatcher<R> {
 }
 
 impl<R: Runtime> Dispatcher<R> {
-    /// Commands that have got no answer try again, in their order, until their deadline.
+    /// Returns unanswered commands to the driver, in order.
     pub(super) fn retry(&self, mut batch: Vec<Pending<R>>, is_tried: bool) {
         batch.retain(Pending::is_awaited);
         for pending in &mut batch {
             pending.is_tried |= is_tried && !planted(Bug::UnknownTakenForNoEffect);
         }
-        // The driver is gone only when the replica closes: dropping them tells their callers.
+        // If the driver has stopped, dropping the commands notifies their callers.
         let _ = self.retries.send(batch);
     }
 
-    /// Whoever leads is out of reach, or does not lead, or not yet: the next try waits until that may have changed.
+    /// Retries after a pause, in which the leader may change or become reachable.
     pub(super) async fn retry_after_pause(&self, batch: Vec<Pending<R>>, is_tried: bool) {
         R::sleep(Duration::from_millis(10)).await;
         self.retry(batch, is_tried);

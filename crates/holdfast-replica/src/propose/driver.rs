@@ -1,4 +1,4 @@
-//! The one task that all commands of a node go through.
+//! The task that batches all commands of a node.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,32 +21,30 @@ use crate::runtime::env::{PeerAddress, Runtime, Transport};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::tasks::Closing;
 
-/// How long the driver waits, for a leader or for a place in flight, before it looks again who leads and who has waited for
-/// too long.
+/// How often a waiting driver rechecks the leader and the deadlines.
 const POLL_EVERY: Duration = Duration::from_millis(10);
 
-/// How often a group or batch gives way, at most, to those who have more for it.
+/// How often the driver yields to let a batch grow.
 const YIELDS_MAX: usize = 4;
 
 const OTHER_TERM: &str = "this node does not lead in that term any more";
 
-/// Groups and forwards commands.
+/// Batches commands, and submits or forwards them.
 pub(crate) struct Driver<R: Runtime> {
     queue: mpsc::Receiver<Request<R>>,
     /// Commands that come back for another try.
     returned: mpsc::UnboundedReceiver<Vec<Pending<R>>>,
-    /// Taken and not yet under way, oldest first.
+    /// Commands that are queued and not yet in flight.
     backlog: VecDeque<Pending<R>>,
     wants_tick: bool,
     pub(super) dispatcher: Dispatcher<R>,
     batches: Arc<Semaphore>,
     forward_slots: ForwardSlots,
-    /// Whether there were several in the last group or batch, those aside that have time.
+    /// Whether the last batch had several non-lingering commands.
     last_had_several: bool,
 }
 
 impl<R: Runtime> Driver<R> {
-    /// A driver and the way into it.
     pub(crate) fn new(
         raft: Raft<R>,
         transport: Arc<dyn Transport>,
@@ -71,7 +69,7 @@ impl<R: Runtime> Driver<R> {
         (proposals, driver)
     }
 
-    /// Works until the replica closes; then every command on its way is answered that this node closes.
+    /// Runs until the replica closes, then fails the queued commands.
     pub(crate) async fn run(mut self, closing: Closing) {
         while !closing.is_closed() {
             let step = self.step();
@@ -106,7 +104,7 @@ impl<R: Runtime> Driver<R> {
             Some(returned) = self.returned.recv() => self.backlog.extend(returned),
             request = self.queue.recv() => match request {
                 Some(request) => self.take(request),
-                // Every way in is gone: the replica closes, and the caller of this step sees that.
+                // All senders are gone. `run` sees the shutdown.
                 None => std::future::pending().await,
             },
         }
@@ -119,7 +117,7 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    /// Takes whatever has arrived meanwhile, up to a bound.
+    /// Moves retries and new commands into the backlog, up to a bound.
     fn gather(&mut self) {
         while let Ok(returned) = self.returned.try_recv() {
             for pending in returned.into_iter().rev() {
@@ -134,10 +132,9 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    /// The same, and then what others bring along when they get to run, as long as they do.
+    /// Gathers commands, and yields to other tasks for as long as that brings more.
     ///
-    /// An entry of the log costs every node nearly the same with one command as with many, and of clients that were answered
-    /// together the first to come back would otherwise go alone. Where commands come one by one, nothing waits.
+    /// A log entry costs almost the same for one command as for many. Without concurrent callers nothing yields.
     async fn gather_yielding(&mut self, others_in_flight: bool) {
         self.gather();
         if !others_in_flight && !self.last_had_several {
@@ -153,7 +150,7 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    /// Commands that have time wait for others, as long as nobody is here who has none.
+    /// Waits for more commands while every queued command may linger.
     async fn linger(&mut self) {
         let mut seen = 0;
         while !self.wants_tick
@@ -187,7 +184,7 @@ impl<R: Runtime> Driver<R> {
     }
 
     async fn propose_batch(&mut self, leading: Leading<R>) {
-        // What is in flight of a leader that was cut off stays there until it hears of another one.
+        // A partitioned leader's batches stay in flight until it hears of a new leader.
         let Ok(permit) = R::timeout(POLL_EVERY, self.batches.clone().acquire_owned()).await else { return };
         let permit = permit.expect("the semaphore is never closed");
         self.gather_yielding(self.batches.available_permits() + 1 < BATCHES_IN_FLIGHT_MAX).await;
@@ -219,7 +216,6 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    /// The next commands, as many as fit.
     fn take_batch(&mut self) -> Vec<Pending<R>> {
         let mut bytes = 0;
         let mut len = 0;
@@ -235,7 +231,7 @@ impl<R: Runtime> Driver<R> {
         batch
     }
 
-    /// Nobody leads: forwarded commands go back at once, own ones wait a little.
+    /// Without a leader, forwarded commands fail at once and local ones after a timeout.
     async fn wait_for_leader(&mut self, why: &'static str) {
         self.wants_tick = false;
         let now = R::Instant::now();

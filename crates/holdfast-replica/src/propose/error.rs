@@ -2,7 +2,7 @@
 
 use holdfast_core::{ClusterVersion, Rejection};
 
-/// Why there is no answer from the rules.
+/// Why a call got no outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unanswered {
     /// Nothing was done, and it is safe to repeat.
@@ -14,26 +14,26 @@ pub enum Unanswered {
     /// This node is closing; nothing was done.
     #[error("this node is shutting down")]
     Closing,
-    /// It needs a newer version of the cluster than it is at; nothing was done.
+    /// The call needs a newer cluster version. Nothing was done.
     #[error("the cluster is at version {at}, and this needs version {needs}")]
     UpgradePending {
-        /// What the cluster is at.
+        /// The cluster version that this node has applied.
         at: ClusterVersion,
-        /// The version that has brought what was asked for.
+        /// The required version.
         needs: ClusterVersion,
     },
-    /// The disk is nearly full: nothing that needs more of it is taken.
+    /// The disk is nearly full. Nothing was done.
     #[error("this cluster is short of disk space: {0}")]
     NoSpace(String),
 }
 
-/// What came of a call: rejected by the rules, or not answered at all.
+/// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallFailure {
-    /// The rules said no; replicated.
+    /// The rules rejected it, on every replica alike.
     #[error(transparent)]
     Rejected(#[from] Rejection),
-    /// Nobody said anything.
+    /// It got no outcome.
     #[error(transparent)]
     Unanswered(#[from] Unanswered),
 }

@@ -1,4 +1,4 @@
-//! A batch of commands on its way to the leader: one hop, and back with the answers.
+//! Forwards a batch of commands to the leader, in one hop.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use crate::raft::leadership::Leader;
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Runtime};
 use crate::runtime::metrics::ForwardOutcome;
 
-/// How often a node that waits for the leader's answer looks whether it still leads.
+/// How often a forwarding node checks for a new leader.
 const POLL_EVERY: Duration = Duration::from_millis(50);
 
-/// Answers about many locks in one reply, in bytes: with all others it must fit into a frame between peers.
+/// Limits the multi-lock outcomes in one reply, so that it fits into a frame.
 const LONG_ANSWERS_BYTES_MAX: usize = 2 << 20;
 
 impl<R: Runtime> Dispatcher<R> {
@@ -64,7 +64,7 @@ impl<R: Runtime> Dispatcher<R> {
             R::sleep(POLL_EVERY).await;
             match self.leadership.leader() {
                 Leader::Other(leader) if leader == *asked => {}
-                Leader::Nobody(_) => {} // It may well answer yet.
+                Leader::Nobody(_) => {} // The reply may still arrive.
                 Leader::Other(_) | Leader::Me(_) => return,
             }
         }
@@ -100,10 +100,10 @@ impl<R: Runtime> Dispatcher<R> {
     }
 }
 
-/// The leader's side: puts forwarded commands among its own and answers when all of them are.
+/// The leader's side: proposes forwarded commands and collects their outcomes.
 pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCall) -> ProposeReply {
     let timeout = Duration::from_millis(call.timeout_ms);
-    // All are in the queue before the first answer is awaited, so that they share a group.
+    // Enqueue all before awaiting any, so that they share a batch.
     let reply: Vec<_> = call
         .ops
         .into_iter()
@@ -117,7 +117,7 @@ pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCal
     for reply in reply {
         answers.push(match reply {
             Ok(reply) => match reply.await.map(|reply| (reply.outcome, reply.is_repeated)) {
-                // Whether a first try has done it, the node that asks has to know: it asks again.
+                // The follower must know that an earlier try may have had the effect, so it retries.
                 Ok((Ok(outcome), true)) if outcome.as_ref().is_ok_and(depends_on_repetition) => {
                     Forwarded::Unknown
                 }
@@ -131,7 +131,7 @@ pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCal
     ProposeReply(answers)
 }
 
-/// An answer for which there is no room is asked for again: every command is safe to repeat.
+/// Reports an outcome that does not fit as unknown. The follower then repeats the command.
 fn reply_within(left: &mut usize, outcome: Outcome) -> Forwarded {
     let is_long = matches!(
         outcome,

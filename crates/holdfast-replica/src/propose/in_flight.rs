@@ -1,4 +1,4 @@
-//! How many batches a node has under way to the leader.
+//! Limits the batches that a follower has in flight to the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,14 +7,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::runtime::env::Runtime;
 
-/// So many go out as soon as there is something to send. More of them are smaller, and each costs both nodes the same.
+/// Batches that are sent without delay. More would be smaller, at the same cost each.
 const IN_FLIGHT: usize = 2;
-/// So many may be under way where the leader is so far that the next one would wait for long.
+/// The hard limit, reached when the leader is far away.
 const IN_FLIGHT_MAX: usize = 4;
-/// For how long a batch waits for one of the first to come back before it goes out beside them.
+/// How long a batch waits for a regular slot before it takes an extra one.
 const SLOT_WAIT: Duration = Duration::from_millis(5);
 
-/// The places of batches that are under way.
+/// One permit for each batch in flight.
 pub(super) struct ForwardSlots(Arc<Semaphore>);
 
 impl ForwardSlots {
@@ -22,10 +22,9 @@ impl ForwardSlots {
         Self(Arc::new(Semaphore::new(IN_FLIGHT_MAX)))
     }
 
-    /// Waits until one more may go out, but not for long: none if a leader that does not answer has them all. Its place is
-    /// free again when the permit is dropped.
+    /// Waits briefly for a slot. Returns `None` if all stay taken.
     pub(super) async fn slot<R: Runtime>(&self) -> Option<OwnedSemaphorePermit> {
-        // While so many places are free, fewer than `IN_FLIGHT` are taken.
+        // With this many free slots, fewer than `IN_FLIGHT` are taken.
         let free = IN_FLIGHT_MAX - IN_FLIGHT + 1;
         let soon = self.0.clone().acquire_many_owned(free as u32);
         let slot = match R::timeout(SLOT_WAIT, soon).await {
@@ -35,7 +34,7 @@ impl ForwardSlots {
         Some(slot.expect("the semaphore is never closed"))
     }
 
-    /// Whether another one is under way beside the latest.
+    /// Whether more than one batch is in flight.
     pub(super) fn are_several(&self) -> bool {
         self.0.available_permits() + 1 < IN_FLIGHT_MAX
     }

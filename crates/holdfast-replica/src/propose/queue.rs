@@ -1,9 +1,7 @@
-//! From single commands to entries of the log: grouped by the leader, forwarded to it by everybody else.
+//! The queue of commands in front of the driver.
 //!
-//! One driver owns all commands that are on their way at this node. It gives a group to the log, or a batch to the
-//! leader, as soon as there is room for one more in flight; whatever arrives meanwhile makes the next one. A command
-//! that comes back without effect, or with an unknown one, is tried again until its deadline: the rules make every
-//! command safe to repeat.
+//! The driver sends a batch as soon as a slot is free. Commands that arrive meanwhile form the next batch. Commands are
+//! idempotent, so one without an outcome is retried until its deadline.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,21 +17,17 @@ use crate::propose::error::Unanswered;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::request_timing::{self, StepKind};
 
-/// Most commands in one group or batch.
 pub(super) const BATCH_LEN_MAX: usize = 512;
-/// A group or batch is closed once it has this many bytes.
+/// A batch is closed at this size.
 pub(super) const BATCH_BYTES_MAX: usize = 256 * 1024;
-/// Groups that a leader has in flight: one on its way to the disks, and one behind it. More are smaller, and each costs the
-/// same.
+/// The leader's batches in flight. More would be smaller, at the same cost each.
 pub(crate) const BATCHES_IN_FLIGHT_MAX: usize = 2;
-/// Commands that wait in front of the driver.
 pub(super) const QUEUE_LEN_MAX: usize = 16_384;
-/// For how long a command that only queues up for a lock waits for others to share its group.
+/// How long an acquire that will only join a lock's queue waits to share a batch.
 ///
-/// When a lock is handed over, its last holder comes back for it at the same moment as the next one begins: together
-/// they cost one entry of the log.
+/// On a contended lock, the last holder's new acquire then shares an entry with the next holder's release.
 pub(super) const LINGER: Duration = Duration::from_millis(1);
-/// For how long a command waits for somebody to lead before its caller is told that there is no leader.
+/// How long a command waits for a leader.
 pub(super) const NO_LEADER_TIMEOUT: Duration = Duration::from_millis(2_000);
 
 pub(super) const NOT_IN_TIME: &str = "no answer came in time";
@@ -41,17 +35,17 @@ pub(super) const NOT_IN_TIME: &str = "no answer came in time";
 /// How a command gets into the log.
 #[derive(Clone, Copy)]
 pub(super) enum Mode {
-    /// As soon as there is room.
+    /// In the next batch.
     Immediate,
-    /// The same, but it may wait a little for others: nobody is served later for that.
+    /// It may wait up to [`LINGER`] for other commands.
     Linger,
-    /// It came from another node: it goes into this node's log or back.
+    /// It came from a follower, and is never forwarded again.
     Forwarded,
     /// Only this node may put it into the log, and only while it leads in this term.
     OnlyIn(u64),
 }
 
-/// A command on its way.
+/// A command that has no outcome yet.
 pub(crate) struct Pending<R: Runtime> {
     pub(super) op: EncodedOp,
     pub(super) mode: Mode,
@@ -59,20 +53,18 @@ pub(crate) struct Pending<R: Runtime> {
     pub(super) deadline: R::Instant,
     /// Whether a try may have had an effect.
     pub(super) is_tried: bool,
-    /// The way that it has taken last.
     route: Option<Route<R>>,
     /// None once the caller was answered.
     reply: Option<oneshot::Sender<Reply<R>>>,
 }
 
-/// When a command has left the queue, and for where.
+/// When and where a command was last sent.
 pub(super) struct Route<R: Runtime> {
     pub(super) since: R::Instant,
-    /// The leader that it was forwarded to; none where this node leads.
+    /// The leader that it was forwarded to; `None` where this node leads.
     to: Option<NodeId>,
 }
 
-/// What becomes of a command.
 pub(crate) struct Reply<R: Runtime> {
     pub(crate) outcome: Result<Outcome, Unanswered>,
     /// Whether an earlier try may have had the effect.
@@ -85,7 +77,6 @@ impl<R: Runtime> Pending<R> {
         matches!(self.mode, Mode::Forwarded)
     }
 
-    /// Until when it may wait for others to share its group.
     pub(super) fn lingers_until(&self) -> Option<R::Instant> {
         matches!(self.mode, Mode::Linger).then(|| self.since + LINGER)
     }
@@ -94,7 +85,7 @@ impl<R: Runtime> Pending<R> {
         self.send_reply(Ok(outcome));
     }
 
-    /// Gives up: with an unknown outcome if it was ever tried.
+    /// Fails the command. The outcome is unknown if a try may have had an effect.
     pub(super) fn fail(mut self, why: &str) {
         let unanswered = match self.is_tried {
             true => Unanswered::UnknownOutcome(why.to_owned()),
@@ -106,7 +97,7 @@ impl<R: Runtime> Pending<R> {
     fn send_reply(&mut self, outcome: Result<Outcome, Unanswered>) {
         if let Some(sender) = self.reply.take() {
             let reply = Reply { outcome, is_repeated: self.is_tried, route: self.route.take() };
-            let _ = sender.send(reply); // The caller may have gone.
+            let _ = sender.send(reply);
         }
     }
 
@@ -115,8 +106,7 @@ impl<R: Runtime> Pending<R> {
     }
 }
 
-/// Waits for what becomes of commands that are under way together. Who has asked for one of them is answered by its own
-/// deadline, whatever time the others have. None once nobody waits any more.
+/// Awaits a batch's result, and fails each command at its own deadline. Returns `None` once all have timed out.
 pub(super) async fn within_deadlines<R: Runtime, T: Send>(
     commands: &mut [Pending<R>],
     result: impl Future<Output = T> + Send,
@@ -135,7 +125,6 @@ pub(super) async fn within_deadlines<R: Runtime, T: Send>(
     }
 }
 
-/// Notes of all commands of a group or batch that they leave now, and for where.
 pub(super) fn set_route<R: Runtime>(batch: &mut [Pending<R>], to: Option<NodeId>) {
     let since = R::Instant::now();
     for pending in batch {
@@ -143,23 +132,21 @@ pub(super) fn set_route<R: Runtime>(batch: &mut [Pending<R>], to: Option<NodeId>
     }
 }
 
-/// What the driver is asked for.
 pub(super) enum Request<R: Runtime> {
     Command(Pending<R>),
     /// An entry without commands, to move cluster time on.
     Tick,
 }
 
-/// Numbers for metrics.
 #[derive(Debug, Default)]
 pub(crate) struct ProposalStats {
     pub(crate) commands: AtomicU64,
     pub(crate) batches: AtomicU64,
-    /// Taken by the driver and not yet under way.
+    /// Commands that are queued and not yet in flight.
     pub(super) waiting: AtomicU64,
 }
 
-/// Where commands go in. Cheap to clone.
+/// The handle for proposing commands. Cheap to clone.
 pub(crate) struct Proposals<R: Runtime> {
     pub(super) queue: mpsc::Sender<Request<R>>,
     pub(super) effects: Arc<Effects>,
@@ -178,12 +165,12 @@ impl<R: Runtime> Proposals<R> {
         self.propose_for_reply(op, timeout).await?.outcome
     }
 
-    /// The same for an operation whose caller will have to wait in a queue, and which may therefore wait here a little.
+    /// Proposes with [`Mode::Linger`].
     pub(crate) async fn propose_lingering(&self, op: &Op, timeout: Duration) -> Result<Reply<R>, Unanswered> {
         self.propose_with(op, timeout, Mode::Linger).await
     }
 
-    /// The same, and whether it took several tries.
+    /// Like [`Self::propose`], but also reports whether the command was retried.
     pub(crate) async fn propose_for_reply(&self, op: &Op, timeout: Duration) -> Result<Reply<R>, Unanswered> {
         self.propose_with(op, timeout, Mode::Immediate).await
     }
@@ -200,8 +187,7 @@ impl<R: Runtime> Proposals<R> {
         Ok(reply)
     }
 
-    /// Proposes an operation that is right only in the term in which it was decided: it gets into the log under it, or
-    /// not at all. Whether it is known that it got there.
+    /// Proposes only while this node leads in `term`. Returns whether the command is known to be applied.
     pub(crate) async fn propose_in(&self, term: u64, op: &Op, timeout: Duration) -> bool {
         self.stats.commands.fetch_add(1, Ordering::Relaxed);
         match self.enqueue(EncodedOp::new(op), op.since(), timeout, Mode::OnlyIn(term)) {
@@ -220,8 +206,7 @@ impl<R: Runtime> Proposals<R> {
         self.enqueue(op, min_version, timeout, Mode::Forwarded)
     }
 
-    /// The one way into the log: what a version has brought gets no further until this node has applied that the cluster
-    /// is at it, since then every member speaks it.
+    /// Every command passes here. One that needs a newer cluster version than the applied one is refused.
     fn enqueue(
         &self,
         op: EncodedOp,
@@ -254,13 +239,13 @@ impl<R: Runtime> Proposals<R> {
         self.effects.waiters.defer(op);
     }
 
-    /// Commands that are not yet under way.
+    /// Commands that are queued and not yet in flight.
     pub(crate) fn waiting(&self) -> u64 {
         let in_front = self.queue.max_capacity() - self.queue.capacity();
         self.stats.waiting.load(Ordering::Relaxed) + in_front as u64
     }
 
-    /// Moves cluster time on, if this node leads. Dropped if there is no room: then commands move it.
+    /// Requests an empty entry to advance cluster time. A full queue drops it, because commands advance time, too.
     pub(crate) fn tick(&self) {
         let _ = self.queue.try_send(Request::Tick);
     }

@@ -1,4 +1,4 @@
-//! A group of commands on its way through the log.
+//! Writes a batch to the Raft log. The outcomes come back through openraft's responder.
 
 use std::sync::atomic::Ordering;
 
@@ -17,7 +17,6 @@ use crate::raft::leadership::Leading;
 use crate::raft::types::{BatchBytes, Types};
 use crate::runtime::env::Runtime;
 
-/// What became of a group.
 enum WriteResult {
     Applied(Vec<Outcome>),
     /// It is not in the log and will not be.
@@ -27,9 +26,9 @@ enum WriteResult {
 }
 
 impl<R: Runtime> Dispatcher<R> {
-    /// Puts a group into the log: stamped now, and only while this node leads in the same term.
+    /// Stamps the batch with cluster time and writes it, provided that this node still leads in that term.
     ///
-    /// Returns once openraft has it, so that groups get into the log in order; the answers come later.
+    /// Returns once openraft has the batch, which keeps batches in order. A task awaits the outcomes.
     pub(super) async fn submit(
         self,
         leading: Leading<R>,
@@ -41,7 +40,7 @@ impl<R: Runtime> Dispatcher<R> {
         for pending in &batch {
             encoder.push(&pending.op);
         }
-        // It counts before the others, wherever it stands, and has no caller: so it comes last.
+        // `Reopen` is applied first wherever it stands. It goes last so that outcomes line up with callers.
         if let Some(unix_ms) = leading.reopens_at {
             encoder.push(&EncodedOp::new(&Op::Reopen { unix_ms }));
         }
@@ -50,7 +49,7 @@ impl<R: Runtime> Dispatcher<R> {
         let write = self.raft.write(bytes).with_leader(codec::led_in::<R>(leading.term)).responder(responder);
         self.stats.batches.fetch_add(1, Ordering::Relaxed);
         if !batch.is_empty() {
-            self.metrics.batch_len.count(batch.len() as u64); // A tick is no group.
+            self.metrics.batch_len.count(batch.len() as u64); // Ticks are not counted.
         }
         if write.await.is_err() {
             batch.into_iter().for_each(|pending| pending.fail("this node is shutting down"));
@@ -59,7 +58,7 @@ impl<R: Runtime> Dispatcher<R> {
         drop(R::spawn(async move {
             let reply = async { write_result::<R, _>(reply.await) };
             let result = match batch.is_empty() {
-                true => Some(reply.await), // A tick: nobody waits for it, but its permit does.
+                true => Some(reply.await), // A tick has no deadline, but holds its permit.
                 false => within_deadlines(&mut batch, reply).await,
             };
             drop(permit);

@@ -1,11 +1,10 @@
-//! When a follower hears of what is new.
+//! Coalesces append requests to a follower.
 //!
-//! openraft has a request for each entry and each commit at once. Two things can wait a moment for more to go with them,
-//! unless somebody at that node waits for just that: a client that was granted a lock or has written, or a read.
+//! openraft produces a request for each entry and each commit. Unless a client of the follower waits, two kinds are
+//! delayed:
 //!
 //! - **Entries for a follower that is not needed for the majority** (see [`pacing`](super::pacing)).
-//! - **News of what is committed**, if there is no entry to send: nobody there waits for them, and they would cost one more
-//!   round trip for each entry.
+//! - **Commit updates without entries**, which would cost an extra round trip for each entry.
 
 use std::time::Duration;
 
@@ -20,9 +19,9 @@ use crate::raft::types::Types;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::watch::Watched;
 
-/// For how long news of commits wait for entries.
+/// How long a commit update waits for entries.
 const COMMIT_DELAY: Duration = Duration::from_millis(1);
-/// After a request with so many entries, or so many bytes of them, there are more: the next one follows at once.
+/// A request of this size means that the follower is catching up, so the next one is not delayed.
 const MANY_ENTRIES: usize = 32;
 const MANY_BYTES: usize = APPEND_BYTES_MAX / 2;
 
@@ -31,14 +30,14 @@ type Request<R> = AppendEntriesRequest<Types<R>>;
 struct Coalescer<R: Runtime, S> {
     input: S,
     urgency: Watched<Urgency>,
-    /// Up to which index this follower has heard so.
+    /// The last commit index sent.
     sent_commit: u64,
-    /// Before this moment it gets nothing more unless it is needed.
+    /// The earliest time for a request that is not urgent.
     next_send: R::Instant,
     is_over: bool,
 }
 
-/// The same requests, fewer of them.
+/// Delays and merges the requests of `input`.
 pub(super) fn coalesce<R: Runtime, S>(
     input: S,
     node: NodeId,
@@ -134,7 +133,7 @@ mod tests {
         LogId::<R>::new(leader.to_committed(), index)
     }
 
-    /// Up to `last` there are entries; that they are committed up to `committed` is what it says.
+    /// A request with the entry `last` and the commit index `committed`.
     fn request(last: Option<u64>, committed: u64) -> Request<R> {
         let entry = |index| Entry::<R> { log_id: log_id(index), payload: EntryPayload::Blank };
         AppendEntriesRequest {
@@ -160,7 +159,7 @@ mod tests {
     }
 
     impl Follower {
-        /// Up to where the next request says that the log is committed, and after how long it was sent.
+        /// The next request's commit index and delay.
         async fn next(&mut self) -> (u64, Duration) {
             let begun = <R as openraft_rt::AsyncRuntime>::Instant::now();
             let request = self.sent.next().await.unwrap();

@@ -1,4 +1,4 @@
-//! What votes, log ids, entries and snapshot headings look like on disk: ours, whatever openraft does with its own.
+//! The disk encoding of votes, log ids, entries and snapshot metadata, independent of openraft's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -28,7 +28,7 @@ struct VoteRecord {
     committed: bool,
 }
 
-/// Members as they lie on disk: the voters of one configuration, or of two while one replaces the other.
+/// One voter set, or two in a joint configuration.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct MembershipRecord {
     configs: Vec<BTreeSet<NodeId>>,
@@ -36,7 +36,6 @@ pub(crate) struct MembershipRecord {
     nodes: BTreeMap<NodeId, String>,
 }
 
-/// Who the members are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Members {
     pub(crate) voters: BTreeSet<NodeId>,
@@ -86,7 +85,7 @@ pub(crate) fn decode_vote<R: Runtime>(bytes: &[u8]) -> io::Result<VoteOf<R>> {
     Ok(made(vote.term, vote.node))
 }
 
-/// What names the leader of a term: there is at most one, so its node does not matter.
+/// The leader id of a term. A term has at most one leader, so the node is not stored.
 pub(crate) fn led_in<R: Runtime>(term: u64) -> alias::CommittedLeaderIdOf<Types<R>> {
     leader_id_std::LeaderId::new(term, 0).to_committed()
 }
@@ -157,7 +156,7 @@ pub(crate) fn decode_entry<R: Runtime>(record: &LogRecord) -> io::Result<Entry<R
     Ok(Entry::<R> { log_id: decode_log_id::<R>(record.index, &record.id)?, payload })
 }
 
-/// The group of commands in a log record; none in other records.
+/// The encoded batch, if the record has one.
 pub(crate) fn batch_of(record: &LogRecord) -> Option<Bytes> {
     (record.payload.first() == Some(&BATCH)).then(|| record.payload.slice(1..))
 }
@@ -187,14 +186,14 @@ pub(crate) fn encode_meta<R: Runtime>(meta: &SnapshotMeta<R>) -> Bytes {
     })
 }
 
-/// Voters and addresses for peers, as a snapshot's heading has them.
+/// The members in a snapshot's metadata.
 pub(crate) fn members_of_meta(bytes: &[u8]) -> io::Result<Members> {
     let record: SnapshotMetaRecord =
         postcard::from_bytes(bytes).map_err(|_| malformed("heading of the snapshot"))?;
     Ok(record.membership.into())
 }
 
-/// Voters and addresses for peers, if the record of the log is a change of members.
+/// The members, if the record is a membership change.
 pub(crate) fn members_in(record: &LogRecord) -> io::Result<Option<Members>> {
     if record.payload.first() != Some(&MEMBERSHIP) {
         return Ok(None);

@@ -45,7 +45,7 @@ impl<R: Runtime> Consensus<R> {
         MemberList(metrics.borrow_watched().membership_config.membership().clone())
     }
 
-    /// Whether a node was a member and is none any more. Its id never comes back.
+    /// Whether `node` is registered but no longer a member.
     pub(crate) fn was_removed(&self, node: NodeId) -> bool {
         self.machine.read(|state| {
             state.table.storage_of(CoreNodeId(node)).is_some()
@@ -60,7 +60,7 @@ impl<R: Runtime> Consensus<R> {
         Some(metrics.last_log_index.unwrap_or(0).saturating_sub(matching))
     }
 
-    /// Whether this node has voted for another one in this term, or in a later one for anybody.
+    /// Whether this node has voted for another node in `term`, or is in a later term.
     pub(crate) fn never_leads_in(&self, term: u64) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -68,7 +68,7 @@ impl<R: Runtime> Consensus<R> {
         voted.term > term || (voted.term == term && voted.voted_for != self.id)
     }
 
-    /// How far this node is, of what it knows to be committed anywhere.
+    /// The applied index and the cluster's commit index.
     pub(crate) fn applied_of_committed(&self) -> (u64, u64) {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -90,7 +90,7 @@ impl<R: Runtime> Consensus<R> {
     }
 }
 
-/// The members as this node has them.
+/// A copy of the effective membership.
 pub(crate) struct MemberList(Membership<NodeId, BasicNode>);
 
 impl MemberList {
@@ -111,7 +111,7 @@ impl MemberList {
         self.0.voter_ids().collect()
     }
 
-    /// Whether this very change was begun and is not finished: while it is, the old voters and the new ones both count.
+    /// Whether the current joint configuration belongs to this request.
     pub(crate) fn is_in_progress(&self, request: &OperatorRequest) -> bool {
         let configs = self.0.get_joint_config();
         let [before, after] = &configs[..] else { return false };

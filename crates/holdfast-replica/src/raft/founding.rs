@@ -1,4 +1,4 @@
-//! What the log and the snapshot of a first member say whose cluster begins with a state that is there already.
+//! The Raft state of an initial member whose cluster starts from a snapshot.
 
 use std::collections::BTreeMap;
 
@@ -11,28 +11,28 @@ use crate::raft::types::{SnapshotMeta, StoredMembership, VoteOf};
 use crate::runtime::env::{NodeId, Runtime};
 use crate::storage::log::LogPoint;
 
-/// As it lies on disk.
+/// The initial Raft state, encoded for the disk.
 #[derive(Clone, Debug)]
 pub(crate) struct Beginning {
-    /// The last entry that the state has; the log goes on behind it.
+    /// The last entry of the snapshot.
     pub(crate) point: LogPoint,
-    /// Heading of the snapshot.
+    /// The snapshot's metadata.
     pub(crate) meta: Bytes,
-    /// The node has voted for nobody else in the term of that entry.
+    /// The node's vote for itself in that entry's term.
     pub(crate) vote: Bytes,
 }
 
-/// Where the state of a cluster that was founded with nothing stands: term and index.
+/// Term and index of a newly founded cluster's snapshot.
 pub(crate) const FIRST_POINT: (u64, u64) = (1, 1);
-/// Who leads the first term, and sends the first state: nobody, since ids begin with 1.
+/// The placeholder leader of the first term. Real ids start at 1.
 pub(crate) const FOUNDER: NodeId = 0;
 
-/// What the founder's messages are signed with.
+/// The vote that is sent with the initial snapshot.
 pub(crate) fn vote_of_founder<R: Runtime>() -> VoteOf<R> {
     VoteOf::<R>::new_committed(FIRST_POINT.0, FOUNDER)
 }
 
-/// The heading of a state that ends at `point` and belongs to these members, all of them voters.
+/// Snapshot metadata in which all members are voters.
 pub(crate) fn meta_of<R: Runtime>(
     (term, index): (u64, u64),
     members: &BTreeMap<NodeId, String>,
@@ -48,7 +48,7 @@ pub(crate) fn meta_of<R: Runtime>(
     }
 }
 
-/// All first members get the same but for the vote, so that any of them can lead the others.
+/// Only the vote differs between members, so any of them can be elected.
 pub(crate) fn beginning<R: Runtime>(
     node: NodeId,
     (term, index): (u64, u64),

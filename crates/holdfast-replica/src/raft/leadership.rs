@@ -1,4 +1,4 @@
-//! Who leads, whether it has a majority, and the leader's clock.
+//! Tracks the current leader, its quorum and its cluster time.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -18,13 +18,12 @@ use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 use crate::runtime::settings::Timing;
 use crate::runtime::watch::{Watch, Watched};
 
-/// The clock of a leader: cluster time goes on from what its state machine had when it came to lead.
+/// A leader's clock: the cluster time at its election plus the monotonic time since.
 pub(crate) struct Leading<R: Runtime> {
     pub(crate) term: u64,
     time: ClusterTime,
     at: R::Instant,
-    /// What the clock on the wall showed, in milliseconds since 1970, if the cluster was to be told before anything else:
-    /// it is made of another one's state.
+    /// The Unix time for `Op::Reopen`, until a restored cluster has applied it.
     pub(crate) reopens_at: Option<u64>,
 }
 
@@ -37,7 +36,6 @@ impl<R: Runtime> Clone for Leading<R> {
 impl<R: Runtime> Copy for Leading<R> {}
 
 impl<R: Runtime> Leading<R> {
-    /// Cluster time now.
     pub(crate) fn now(&self) -> ClusterTime {
         if planted(Bug::LeaseJudgedByWallClock) {
             return ClusterTime(planted::wall_clock_ms());
@@ -45,7 +43,7 @@ impl<R: Runtime> Leading<R> {
         self.time.after(millis(R::Instant::now() - self.at))
     }
 
-    /// For how long it has led.
+    /// The time since the election.
     pub(crate) fn span(&self) -> Duration {
         R::Instant::now() - self.at
     }
@@ -59,18 +57,16 @@ fn millis(span: Duration) -> u64 {
 pub(crate) enum Leader<R: Runtime> {
     /// This node, and it may stamp commands.
     Me(Leading<R>),
-    /// Another node.
     Other(PeerAddress),
-    /// Nobody that has a majority; says why.
+    /// No leader has a quorum, for this reason.
     Nobody(&'static str),
 }
 
-/// The leader, if it is a node: the founder of a cluster leads nobody.
+/// Filters out the placeholder [`FOUNDER`].
 pub(crate) fn elected(leader: Option<NodeId>) -> Option<NodeId> {
     leader.filter(|leader| *leader != FOUNDER)
 }
 
-/// What this node knows of leaders.
 pub(crate) struct Leadership<R: Runtime> {
     node: NodeId,
     timing: Timing,
@@ -83,7 +79,7 @@ pub(crate) struct Leadership<R: Runtime> {
     last_message: Mutex<Option<R::Instant>>,
     /// When this node last stopped leading.
     led: Mutex<Option<R::Instant>>,
-    /// The latest time that a leader has told, and its term.
+    /// The latest term and cluster time received from a leader.
     leader_time: Mutex<(u64, ClusterTime)>,
 
     wall_clock: fn() -> u64,
@@ -110,48 +106,47 @@ impl<R: Runtime> Leadership<R> {
         self.node
     }
 
-    /// Whether this node follows the leader of that term already: there is one at most.
+    /// Whether this node already follows the leader of `term`.
     pub(crate) fn follows_in(&self, term: u64) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.current_term == term && metrics.current_leader.is_some_and(|leader| leader != self.node)
     }
 
-    /// A message from this node's leader has arrived, with its cluster time (0 if it has none yet).
+    /// Records an append from the leader. `now` is 0 if its clock has not started.
     pub(crate) fn heard_from_leader(&self, term: u64, now: ClusterTime, has_majority: bool) {
         let at = Some(R::Instant::now());
-        *self.last_message.lock().expect("no code panics while it holds this") = at;
+        *self.last_message.lock().expect("no holder panics") = at;
         if has_majority {
-            *self.heard.lock().expect("no code panics while it holds this") = at;
+            *self.heard.lock().expect("no holder panics") = at;
         }
-        let mut leader_time = self.leader_time.lock().expect("no code panics while it holds this");
+        let mut leader_time = self.leader_time.lock().expect("no holder panics");
         *leader_time = (*leader_time).max((term, now));
     }
 
-    /// When the last message of a leader has arrived here, whether that one had a majority or not.
+    /// When the last append arrived, even from a leader without a quorum.
     pub(crate) fn last_message(&self) -> Option<R::Instant> {
-        *self.last_message.lock().expect("no code panics while it holds this")
+        *self.last_message.lock().expect("no holder panics")
     }
 
-    /// About what cluster time it is: the leader's own clock, or what the leader has told with its last message. Not for
-    /// decisions.
+    /// Estimates cluster time from the leader's last message. For metrics only.
     pub(crate) fn estimated_now(&self, progress: &Progress) -> ClusterTime {
         if let Some(leading) = self.leading() {
             return leading.now();
         }
-        let (term, leader_time) = *self.leader_time.lock().expect("no code panics while it holds this");
+        let (term, leader_time) = *self.leader_time.lock().expect("no holder panics");
         if term >= progress.position.term { progress.now.max(leader_time) } else { progress.now }
     }
 
-    /// Where the clock of a leader begins whose first entry was applied at `progress`.
+    /// The initial time of a leader whose first entry was applied at `progress`.
     ///
-    /// What the leader before told goes on from the last entry only if it is the one that wrote that entry: another one,
-    /// deposed without knowing, may have gone on counting beside its successor.
+    /// The previous leader's time is used only if that leader wrote the last entry. A deposed leader's clock may have
+    /// kept running.
     fn clock_start(&self, progress: &Progress) -> ClusterTime {
         if planted(Bug::LeaderClockFromZero) {
             return ClusterTime(0);
         }
-        let (term, leader_time) = *self.leader_time.lock().expect("no code panics while it holds this");
+        let (term, leader_time) = *self.leader_time.lock().expect("no holder panics");
         match term == progress.term_before {
             true => progress.now.max(leader_time),
             false => progress.now,
@@ -163,14 +158,13 @@ impl<R: Runtime> Leadership<R> {
         self.leading.get()
     }
 
-    /// The same, to be waited on.
     pub(crate) fn watch_leading(&self) -> Watch<Option<Leading<R>>> {
         self.leading.watch()
     }
 
-    /// Who leads now, with a majority.
+    /// The current leader, if it has a quorum.
     pub(crate) fn leader(&self) -> Leader<R> {
-        // Borrowed once: a second borrow within the first waits for a writer that waits for the first, for ever.
+        // Borrow only once: a nested borrow deadlocks with a waiting writer.
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let Some(leader) = elected(metrics.current_leader) else {
@@ -183,7 +177,7 @@ impl<R: Runtime> Leadership<R> {
                 None => Leader::Nobody("this node has just been elected"),
             };
         }
-        if !self.is_fresh(*self.heard.lock().expect("no code panics while it holds this")) {
+        if !self.is_fresh(*self.heard.lock().expect("no holder panics")) {
             return Leader::Nobody("the leader is silent or has no majority");
         }
         match metrics.membership_config.membership().get_node(&leader) {
@@ -200,7 +194,7 @@ impl<R: Runtime> Leadership<R> {
         Some(PeerAddress { node, addr: known.addr.clone() })
     }
 
-    /// Up to which committed entry a member's log is on its disk, if this node leads. What is not committed may be replaced.
+    /// Leader only: the highest committed index that `node` has stored.
     pub(crate) fn stored_at(&self, node: NodeId) -> Option<u64> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -221,10 +215,10 @@ impl<R: Runtime> Leadership<R> {
         is_alone || self.is_fresh(metrics.last_quorum_acked.as_ref().map(|at| **at))
     }
 
-    /// How long ago this node last knew of a leader with a majority, itself included; none if it never has.
+    /// How long ago this node last knew of a leader with a majority, itself included; `None` if it never has.
     pub(crate) fn silence(&self) -> Option<Duration> {
-        let heard = *self.heard.lock().expect("no code panics while it holds this");
-        let led = *self.led.lock().expect("no code panics while it holds this");
+        let heard = *self.heard.lock().expect("no holder panics");
+        let led = *self.led.lock().expect("no holder panics");
         let leads = self.leading().and_then(|_| {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -241,12 +235,12 @@ impl<R: Runtime> Leadership<R> {
         at.is_some_and(|at| R::Instant::now() < at + timeout)
     }
 
-    /// Begins the clock once an entry of the own term is applied, and stops it with the leadership.
+    /// Starts the clock once an entry of this node's term is applied. Stops it when leadership ends.
     pub(crate) fn update(&self, led_term: Option<u64>, progress: &Progress) {
         self.leading.change(|leading| {
             let wanted = led_term.filter(|term| progress.position.term == *term);
             if wanted == leading.map(|leading| leading.term) {
-                // Once the cluster was told, it need not be told again.
+                // `Reopen` has been applied.
                 if let Some(leading) = leading.as_mut().filter(|_| !progress.reopens) {
                     leading.reopens_at = None;
                 }
@@ -256,7 +250,7 @@ impl<R: Runtime> Leadership<R> {
                 return false;
             }
             if leading.is_some() {
-                *self.led.lock().expect("no code panics while it holds this") = Some(R::Instant::now());
+                *self.led.lock().expect("no holder panics") = Some(R::Instant::now());
             }
             let reopens_at = progress.reopens.then(self.wall_clock);
             *leading = wanted.map(|term| Leading {

@@ -4,47 +4,47 @@ use std::sync::Arc;
 
 use holdfast_core::{Batch, ClusterId, ClusterTime, Event, LockTable, Outcome};
 
-/// A place in the applied log.
+/// Term and index of an applied entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Position {
     pub(crate) term: u64,
     pub(crate) index: u64,
 }
 
-/// How far this replica is.
+/// A summary of the applied state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
     pub(crate) position: Position,
-    /// Term of the last entry that was applied before the first one of the present term; 0 if that is not known.
+    /// The term of the last applied entry before the current term, or 0 if unknown.
     pub(crate) term_before: u64,
     /// Cluster time of the last applied entry.
     pub(crate) now: ClusterTime,
     pub(crate) cluster: Option<ClusterId>,
-    /// Whether the cluster is made of another one's state, and nothing has happened in it yet.
+    /// Whether the cluster starts from a snapshot and has applied no batch yet.
     pub(crate) reopens: bool,
 }
 
-/// What a replica has just done to its state.
+/// A change of a replica's state.
 #[derive(Debug)]
 pub enum StateChange<'a> {
     /// It applied the next entry of the log.
     Entry {
         /// Term of the entry.
         term: u64,
-        /// The entry's commands; none for what openraft itself put into the log.
+        /// The entry's commands; `None` for what openraft itself put into the log.
         batch: Option<&'a Batch>,
-        /// What each came to.
+        /// The outcome of each command.
         outcomes: &'a [Outcome],
-        /// What happened.
+        /// The resulting events.
         events: &'a [Event],
     },
-    /// It began with this state, or replaced its own: from a snapshot.
+    /// It loaded or installed a snapshot.
     Snapshot,
 }
 
-/// Hears of each change of a replica's state, with the index of the last applied entry and the state as it is now.
+/// An observer of state changes. It gets the applied index and the new state.
 ///
-/// Called with the state locked: must be quick, and must not look at the replica.
+/// It runs with the state locked, so it must be quick and must not call the replica.
 pub type OnApplied = Arc<dyn Fn(u64, StateChange<'_>, &LockTable) + Send + Sync>;
 
 /// Connects the state machine to the `apply` layer. Called with the state locked: must not lock it again.

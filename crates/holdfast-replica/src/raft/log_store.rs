@@ -1,4 +1,4 @@
-//! The log as openraft wants it.
+//! openraft's log storage on our log.
 
 use std::fmt::Debug;
 use std::io;
@@ -20,13 +20,13 @@ use crate::runtime::env::{DiskDone, NodeId, Runtime};
 use crate::runtime::metrics::Metrics;
 use crate::storage::log::{Log, LogPoint};
 
-/// Most bytes of entries that one read brings into memory.
+/// The size limit of one read.
 const READ_BYTES_MAX: usize = 4 << 20;
 
-/// Most bytes of entries that a follower is sent at once: on a slow line a heartbeat waits behind them.
+/// The size limit of one append. On a slow link, heartbeats queue behind it.
 pub(super) const APPEND_BYTES_MAX: usize = 128 << 10;
 
-/// The log and vote of this node, on stable storage before openraft hears that they are.
+/// Reports a write to openraft only once it is durable.
 pub(crate) struct LogStore<R> {
     log: Log,
     metrics: Arc<Metrics>,

@@ -30,13 +30,12 @@ use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Ru
 use crate::runtime::metrics::{Metrics, SnapshotWork};
 use crate::storage::snapshot_files::SnapshotFile;
 
-/// Batches of entries that are under way to one follower.
+/// Pipelined appends for each follower.
 const APPENDS_IN_FLIGHT_MAX: usize = 3;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
-/// A follower that lives answers to entries within this time, however far away it is. One whose connection is broken is
-/// noticed earlier: TCP measures the way, and gives up a connection on which nothing gets through.
+/// Long enough for any distance. The TCP user timeout detects broken connections earlier.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(3);
-/// On a slower line entries would never get through.
+/// The slowest supported link. The timeout grows with an append's size at this rate.
 const BYTES_PER_MS_MIN: u64 = 16;
 
 /// One chunk of a snapshot on its way to a follower.
@@ -44,25 +43,23 @@ const BYTES_PER_MS_MIN: u64 = 16;
 pub(crate) struct ChunkCall {
     /// The leader's vote, encoded as on disk.
     pub(crate) vote: Vec<u8>,
-    /// The snapshot's heading, encoded as on disk. Identifies the transfer.
+    /// The snapshot's metadata, encoded as on disk. Identifies the transfer.
     pub(crate) meta: Vec<u8>,
     pub(crate) number: u64,
     pub(crate) is_last: bool,
     pub(crate) bytes: Vec<u8>,
 }
 
-/// What the follower says to a chunk.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ChunkReply {
     Next,
     /// The snapshot is installed, or refused by this vote.
     Done(Vec<u8>),
-    /// It is not the chunk that comes next: begin again.
+    /// The transfer must restart.
     OutOfOrder,
     Failed(String),
 }
 
-/// Makes the connections.
 pub(crate) struct Network<R: Runtime> {
     transport: Arc<dyn Transport>,
     leadership: LeadershipSlot<R>,
@@ -70,7 +67,7 @@ pub(crate) struct Network<R: Runtime> {
     pacing: Arc<Pacing>,
 }
 
-/// Filled once the leadership exists, which itself needs what needs the network.
+/// Set after openraft has started: `Leadership` needs openraft, which needs the network.
 pub(crate) type LeadershipSlot<R> = Arc<OnceLock<Weak<Leadership<R>>>>;
 
 impl<R: Runtime> Network<R> {
@@ -98,7 +95,6 @@ impl<R: Runtime> RaftNetworkFactory<Types<R>> for Network<R> {
     }
 }
 
-/// The way to one node.
 pub(crate) struct Peer<R: Runtime> {
     address: PeerAddress,
     transport: Arc<dyn Transport>,
@@ -108,7 +104,7 @@ pub(crate) struct Peer<R: Runtime> {
 }
 
 impl<R: Runtime> Peer<R> {
-    /// Where the node is now: a member that moves keeps its replication stream.
+    /// The current address, so that a member that moves keeps its replication stream.
     fn address(&self) -> PeerAddress {
         let leadership = self.leadership.get().and_then(Weak::upgrade);
         let now = leadership.and_then(|leadership| leadership.address_of(self.address.node));
@@ -198,7 +194,7 @@ fn network_error<R: Runtime>(error: io::Error) -> NetworkError<Types<R>> {
     NetworkError::new(&error)
 }
 
-/// An answer is a result: an error means that the peer's openraft has stopped.
+/// Decodes a reply. An error in it means that the peer's openraft has stopped.
 fn read_answer<R: Runtime, T: Wire>(answer: Result<Bytes, CallError>) -> RpcResult<R, T> {
     let bytes = answer.map_err(|error| unreachable_error::<R>(&error))?;
     let answer: Result<T, String> = Wire::decode(&bytes)
@@ -217,8 +213,8 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
         self.append(request).await
     }
 
-    /// A few batches under way at once, answered in order; the first that does not wholly succeed ends it. openraft gives
-    /// each a heartbeat's time, which is too short over a distance; where it matters (heartbeats), it ends them itself.
+    /// Pipelines appends until one does not fully succeed. Ignores openraft's timeout, which is too short for distant
+    /// followers. openraft still times heartbeats out itself.
     ///
     /// The input is asked for a batch before anything is sent: otherwise a dead peer would keep the caller spinning.
     fn stream_append<'s, S>(

@@ -1,12 +1,9 @@
-//! Who gets an entry at once, and who a moment later.
+//! Replicates to a majority first. The other followers get the entry in their next batch.
 //!
-//! An entry is committed once a majority has it on disk. What the others do with it at the same moment helps nobody yet, and
-//! takes from the machines, disks and networks that all share: for each message a follower wakes up, syncs and answers,
-//! however much is in it. So a leader sends entries at once to as many members as make a majority, itself included, and to
-//! the others after a turn, with all that has come meanwhile.
+//! Each append costs a follower a wakeup, an fsync and a reply, whatever its size. So only an *eager* majority, which
+//! may include the leader, gets entries at once. The *lazy* followers get them after a short delay.
 //!
-//! Whoever has an entry on disk before a member that got it at once changes places with that one. So a member that is slow,
-//! paused or gone holds up an entry for one turn at most.
+//! A lazy follower that overtakes an eager one takes its place. A slow or dead member thus costs at most one delay.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
@@ -15,33 +12,33 @@ use std::time::Duration;
 use crate::runtime::env::NodeId;
 use crate::runtime::watch::Watched;
 
-/// After so long at the latest a member that is not needed for the majority gets what is new.
+/// The longest delay for a lazy follower.
 pub(super) const LAZY_DELAY: Duration = Duration::from_millis(5);
 
-/// What a leader knows of how quick the members are. Followers keep it too, and use it once they lead.
+/// Tracks the eager majority. Followers maintain it too, in case they become leader.
 #[derive(Default)]
 pub(crate) struct Pacing(Mutex<Members>);
 
 #[derive(Default)]
 struct Members {
-    /// Those who get entries at once: a majority.
+    /// The members that get entries at once.
     eager: BTreeSet<NodeId>,
     /// Up to which index each voter has the log on disk.
     stored: BTreeMap<NodeId, u64>,
     urgencies: BTreeMap<NodeId, Watched<Urgency>>,
 }
 
-/// What makes it urgent that a member hears of what is new.
+/// Reasons to send to a follower without delay.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Urgency {
-    /// It is one of the first.
+    /// It belongs to the eager majority.
     pub(super) is_eager: bool,
-    /// Up to which index somebody there waits to hear that the log is committed. There may be no such entry yet.
+    /// The commit index that one of its clients waits for. The entry may not exist yet.
     pub(super) awaited: u64,
 }
 
 impl Pacing {
-    /// Takes up who votes now.
+    /// Updates the voters, and keeps the eager set a majority.
     pub(crate) fn set_voters(&self, voters: &BTreeSet<NodeId>) {
         let mut members = self.lock();
         let majority = voters.len() / 2 + 1;
@@ -60,7 +57,7 @@ impl Pacing {
     /// The member has the log on disk up to `index`.
     pub(crate) fn has_stored(&self, node: NodeId, index: u64) {
         let mut members = self.lock();
-        let Some(stored) = members.stored.get_mut(&node) else { return }; // A learner makes no majority.
+        let Some(stored) = members.stored.get_mut(&node) else { return }; // Learners do not count.
         *stored = index;
         let reached = |node: &NodeId| members.stored.get(node).copied().unwrap_or_default();
         let slowest = members.eager.iter().copied().min_by_key(reached);
@@ -72,7 +69,7 @@ impl Pacing {
         }
     }
 
-    /// Somebody at the member waits to hear that the log is committed up to this entry.
+    /// Sends commits up to `index` to `node` without delay.
     pub(crate) fn await_at(&self, node: NodeId, index: u64) {
         self.urgency_of(node).change(|urgency| {
             let is_new = urgency.awaited < index;
@@ -86,7 +83,7 @@ impl Pacing {
     }
 
     fn lock(&self) -> MutexGuard<'_, Members> {
-        self.0.lock().expect("no code panics while it holds this")
+        self.0.lock().expect("no holder panics")
     }
 }
 

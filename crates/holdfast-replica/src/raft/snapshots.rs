@@ -1,4 +1,4 @@
-//! Snapshots as openraft wants them: built from a copy of the state, kept as files, read back into a table.
+//! Builds, stores and loads snapshots for openraft.
 
 use std::io;
 use std::marker::PhantomData;
@@ -16,10 +16,9 @@ use crate::runtime::metrics::{Metrics, SnapshotWork};
 use crate::storage::log::LogPoint;
 use crate::storage::snapshot_files::{CHUNK_LEN_MAX, SnapshotFile, SnapshotFiles, SnapshotWriter};
 
-/// So many snapshots are kept: the newest, and one in case that it cannot be read.
+/// The newest snapshot and one fallback.
 const KEPT: usize = 2;
 
-/// The snapshots of this node.
 pub(crate) struct SnapshotStore<R> {
     files: SnapshotFiles,
     pub(crate) metrics: Arc<Metrics>,
@@ -37,7 +36,7 @@ impl<R: Runtime> SnapshotStore<R> {
         Self { files, metrics, _runtime: PhantomData }
     }
 
-    /// The newest one. A heading that cannot be read is as good as no snapshot.
+    /// The newest snapshot, if its metadata can be decoded.
     pub(crate) fn current(&self) -> Option<(SnapshotMeta<R>, SnapshotFile)> {
         let file = self.files.newest()?;
         match codec::decode_meta::<R>(file.meta()) {
@@ -54,12 +53,10 @@ impl<R: Runtime> SnapshotStore<R> {
         self.files.newest().map_or((0, 0), |file| (file.point().index, file.file_len()))
     }
 
-    /// File name of the newest one.
     pub(crate) fn newest_file(&self) -> Option<String> {
         self.files.newest().map(|file| file.file().to_owned())
     }
 
-    /// Begins one that ends where `meta` says.
     pub(crate) async fn begin(&self, meta: &SnapshotMeta<R>) -> io::Result<SnapshotWriter> {
         let point = match &meta.last_log_id {
             Some(last) => LogPoint { index: last.index, id: codec::encode_term::<R>(last) },
@@ -68,9 +65,9 @@ impl<R: Runtime> SnapshotStore<R> {
         self.files.create(point, codec::encode_meta::<R>(meta)).await
     }
 
-    /// Makes sure that a snapshot that comes from elsewhere is kept here.
+    /// Copies a snapshot into this folder, unless it is already there.
     ///
-    /// What was received from a leader is already: this is for whoever has it from another folder.
+    /// A snapshot received from a leader never needs the copy.
     pub(crate) async fn adopt(&self, meta: &SnapshotMeta<R>, file: &SnapshotFile) -> io::Result<()> {
         let has_it = self.files.newest().is_some_and(|newest| newest.point().index >= file.point().index);
         if !has_it {
@@ -83,7 +80,6 @@ impl<R: Runtime> SnapshotStore<R> {
         self.retire_old().await
     }
 
-    /// Drops the ones that are not needed any more.
     pub(crate) async fn retire_old(&self) -> io::Result<()> {
         self.files.retain(KEPT).await
     }
@@ -131,7 +127,7 @@ impl<R: Runtime> SnapshotBuilder<R> {
     }
 }
 
-/// The table that a snapshot holds. Others run while a large one is read.
+/// Loads the table from a snapshot, and yields between chunks.
 pub(crate) async fn read_table(file: &SnapshotFile, speaks: VersionRange) -> io::Result<LockTable> {
     let mut reader = SnapshotReader::speaking(speaks);
     for number in 0..file.chunk_count() {
@@ -141,7 +137,7 @@ pub(crate) async fn read_table(file: &SnapshotFile, speaks: VersionRange) -> io:
     reader.finish().map_err(io::Error::other)
 }
 
-/// What the cluster of a snapshot was at, whatever that is.
+/// The cluster version of a snapshot, supported or not.
 pub(crate) async fn version_of(file: &SnapshotFile) -> io::Result<ClusterVersion> {
     let begin = file.read_chunk(0).await?;
     SnapshotReader::version_of(&begin).ok_or_else(|| {

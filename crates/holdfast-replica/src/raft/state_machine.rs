@@ -1,4 +1,4 @@
-//! The state machine as openraft wants it: applies committed entries and passes on what follows from them.
+//! openraft's state machine: applies committed entries and notifies the listener.
 
 use std::future::poll_fn;
 use std::io;
@@ -26,7 +26,6 @@ use crate::storage::snapshot_files::SnapshotFile;
 
 pub(crate) type Raft<R> = openraft::Raft<Types<R>, StateMachine<R>>;
 
-/// What has been applied so far.
 pub(crate) struct MachineState<R: Runtime> {
     pub(crate) table: LockTable,
     pub(crate) last_applied: Option<LogId<R>>,
@@ -38,7 +37,6 @@ impl<R: Runtime> MachineState<R> {
         SnapshotMeta::<R> { last_log_id: self.last_applied, last_membership: self.membership.clone() }
     }
 
-    /// Term and index of the last applied entry.
     pub(crate) fn position(&self) -> Position {
         self.last_applied.as_ref().map_or(Position::default(), |log_id| Position {
             term: codec::term_of::<R>(log_id),
@@ -47,16 +45,16 @@ impl<R: Runtime> MachineState<R> {
     }
 }
 
-/// The replicated state of this node, shared by openraft, which writes it, and everybody who reads.
+/// The replicated state. openraft writes it, and requests read it.
 pub(crate) struct StateMachine<R: Runtime> {
     state: Arc<Mutex<MachineState<R>>>,
     snapshots: SnapshotStore<R>,
     listener: Arc<dyn ApplyListener>,
     on_applied: Option<OnApplied>,
     speaks: VersionRange,
-    /// After so many leases and waits that end in one entry others get to run.
+    /// Applying an entry yields after this many expired leases and waits.
     ended_at_once: usize,
-    /// Where it is said why this node must stop.
+    /// Receives the reason if the node must stop.
     failure: Watched<Option<String>>,
 }
 
@@ -102,7 +100,7 @@ impl<R: Runtime> StateMachine<R> {
         Ok(machine)
     }
 
-    /// Looks at the state; nothing is applied meanwhile, so be quick.
+    /// Runs `f` with the state locked. Applying waits meanwhile.
     pub(crate) fn read<T>(&self, f: impl FnOnce(&MachineState<R>) -> T) -> T {
         f(&self.lock())
     }
@@ -125,14 +123,14 @@ impl<R: Runtime> StateMachine<R> {
         self.notify_replaced(state);
     }
 
-    /// What only a planted bug does: leases end here, and nowhere else.
+    /// For a planted bug only: expires leases on this replica alone.
     pub(crate) fn expire_alone(&self, now: ClusterTime) {
         let mut state = self.lock();
         let Applied { events, .. } = state.table.apply(&Batch { now, ops: Vec::new() });
         self.listener.applied(state.position(), &state.table, events);
     }
 
-    /// The commands of an entry. What this program does not understand is never passed over: the node stops.
+    /// Decodes an entry. Stops the node if this program does not support it.
     pub(crate) fn decode_batch(&self, index: u64, bytes: &[u8]) -> io::Result<Batch> {
         let why = match Batch::decode(bytes) {
             Ok(batch) => {
@@ -151,18 +149,18 @@ impl<R: Runtime> StateMachine<R> {
         io::Error::other(why)
     }
 
-    /// The table after an entry by whose time very many leases are over; none if it is quickly applied.
+    /// Applies an entry with many expiries to a copy, in steps. Returns `None` for an ordinary entry.
     ///
-    /// A leader that did nothing else for a third of a second would be taken for dead.
+    /// A leader that blocks for an election timeout would be replaced.
     async fn apply_in_steps(&self, batch: &Batch) -> Option<(LockTable, Applied)> {
         let mut steps = self.lock().table.apply_in_steps(batch, self.ended_at_once)?;
         while steps.step() {
-            tokio::task::yield_now().await; // Which also looks whether anything has come from peers.
+            tokio::task::yield_now().await; // Also polls the sockets.
         }
         Some(steps.finish(batch))
     }
 
-    /// Applies one entry and tells what followed, before anybody can see the next one.
+    /// Applies one entry and notifies the listener under the same lock.
     async fn apply_entry(
         &self,
         log_id: LogId<R>,
@@ -193,7 +191,7 @@ impl<R: Runtime> StateMachine<R> {
         }
         self.listener.applied(state.position(), &state.table, events);
         drop(state);
-        drop(former); // Which takes a while.
+        drop(former); // Slow, so outside the lock.
         Ok(Outcomes(outcomes))
     }
 }
@@ -219,7 +217,7 @@ impl<R: Runtime> RaftStateMachine<Types<R>> for StateMachine<R> {
                 responder.send(outcomes);
             }
         }
-        // Who was answered goes first: openraft only notes how far it has got.
+        // Lets the answered callers run before openraft's bookkeeping.
         let_woken_run().await;
         Ok(())
     }
@@ -271,7 +269,7 @@ impl<R: Runtime> StateMachine<R> {
     }
 }
 
-/// Gives way once to tasks that are awake already, without a look whether anything has come from outside.
+/// Yields to runnable tasks without polling the sockets.
 async fn let_woken_run() {
     let mut gave_way = false;
     poll_fn(|context| {
@@ -330,8 +328,7 @@ mod tests {
         machine.apply_entry(codec::new_log_id::<TokioRuntime>(1, index), payload).await
     }
 
-    /// What a program says that speaks the first version only, to an entry that raises the cluster, or that it does not
-    /// know.
+    /// The error of a version 1 program that applies `batch`.
     async fn stops_before(batch: Vec<u8>) -> String {
         let failure = Watched::new(None);
         let machine = machine(FIRST_ONLY, 1, failure.clone()).await;

@@ -32,10 +32,10 @@ use crate::storage::snapshot_files::SnapshotFiles;
 type C = Types<TokioRuntime>;
 type Stores = (FromAnywhere, StateMachine<TokioRuntime>);
 
-/// Our log, but that it may begin anywhere, and forgets at once what is purged.
+/// Our log, adapted to start at any index and to hide purged entries.
 ///
-/// The suite begins most logs with entry 1, which no cluster does: what is missing in front is purged with an id that no
-/// entry has, and not shown. And it wants purged entries to be gone, which ours keeps for a while on purpose.
+/// The suite starts most logs at index 1, so the gap is purged with an empty id. It also expects purged entries to
+/// vanish at once.
 #[derive(Clone)]
 struct FromAnywhere {
     store: LogStore<TokioRuntime>,

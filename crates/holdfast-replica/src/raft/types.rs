@@ -44,11 +44,11 @@ pub(crate) type VoteOf<R> = openraft::alias::VoteOf<Types<R>>;
 pub(crate) type StoredMembership<R> = openraft::alias::StoredMembershipOf<Types<R>>;
 pub(crate) type SnapshotMeta<R> = openraft::alias::SnapshotMetaOf<Types<R>>;
 
-/// A group of commands, encoded once.
+/// An encoded batch of commands.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct BatchBytes(pub(crate) Bytes);
 
-/// Without the bytes: there are hashes of tokens in them, and openraft writes what it has to do into the log.
+/// Omits the bytes: they contain token hashes, and openraft logs its entries.
 impl fmt::Debug for BatchBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -87,11 +87,11 @@ impl<'de> Deserialize<'de> for BatchBytes {
     }
 }
 
-/// What the commands of a group came to, in order.
+/// The outcomes of a batch, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outcomes(pub(crate) Vec<Outcome>);
 
-// By hand: the derived ones would ask the same of the runtime, which is only a marker here.
+// Derived impls would put bounds on `R`, which is only a marker.
 impl<R> fmt::Debug for Types<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Types")

@@ -25,19 +25,18 @@ use crate::runtime::request_timing::{self, StepKind};
 use crate::runtime::settings::CALL_TIMEOUT;
 
 const CLAIM_RETRY_DELAY: Duration = Duration::from_millis(30);
-/// How long a call that does not wait for the lock may still take once the node closes.
+/// How long a non-waiting acquire may still run once the node drains.
 const DRAIN_GRACE: Duration = Duration::from_secs(2);
 
-/// The answer to an attempt on its way to the client.
+/// Guards a grant until its response has been written.
 ///
-/// Dropped without [`Delivery::delivered`], it means that the client has hung up: a grant that nobody was told of is
-/// given up at once.
+/// Dropping it without [`Delivery::delivered`] abandons the grant.
 #[must_use = "dropping it gives the grant up"]
 pub struct Delivery(Box<dyn Undelivered>);
 
-/// What happens to an answer that could not be delivered.
+/// Erases the runtime type of a [`Call`].
 trait Undelivered: Send + Sync {
-    /// The client was told: it keeps what it has.
+    /// Keeps the grant on drop.
     fn disarm(&mut self);
 }
 
@@ -54,7 +53,7 @@ impl std::fmt::Debug for Delivery {
     }
 }
 
-/// The client's end of an attempt. Dropping it while it is armed gives the attempt up.
+/// One call of an attempt. Dropping it while armed abandons the call.
 struct Call<R: Runtime> {
     inner: Arc<Components<R>>,
     lock: LockName,
@@ -85,15 +84,12 @@ impl<R: Runtime> Drop for Call<R> {
     }
 }
 
-/// What a step of waiting came to.
 enum Step {
-    /// The client can be told.
     Over(Acquired<Answer>),
-    /// There is more to come.
     Waiting,
     /// It waited for more permits than there are now.
     LimitChanged,
-    /// It waited to make a run that somebody else has completed.
+    /// Another holder has completed the run.
     AlreadyDone,
     /// Its turn came while its caller had no quota left for the hold.
     QuotaFull,
@@ -102,7 +98,7 @@ enum Step {
 }
 
 impl<R: Runtime> Call<R> {
-    /// Of an attempt at many locks it is the first that is spoken of.
+    /// A multi-lock attempt is tracked by its first lock.
     fn begin(inner: Arc<Components<R>>, Place { lock, key }: Place, wait: Wait) -> (Self, Option<Notices>) {
         let call = inner.next_call.fetch_add(1, Ordering::Relaxed);
         let origin = Origin { node: CoreNodeId(inner.node.id), boot: inner.node.boot, call };
@@ -122,7 +118,7 @@ impl<R: Runtime> Call<R> {
         self.inner.consensus.machine.read(|state| state.table.is_waited_for(&self.lock))
     }
 
-    /// Asks the leader until it knows whether a grant from the queue stands.
+    /// Retries the claim until a leader confirms or refuses it.
     async fn claim(&self, grant: &Grant, at: Position) -> ClaimReply {
         if planted(Bug::ClaimNotConfirmed) {
             return ClaimReply::Confirmed;
@@ -148,7 +144,6 @@ impl<G> Acquired<G> {
     }
 }
 
-/// Takes the lock, or waits for it.
 pub(crate) async fn acquire<R: Runtime>(
     inner: Arc<Components<R>>,
     attempt: Attempt,
@@ -187,7 +182,6 @@ fn only_grant(answer: Answer) -> Grant {
     }
 }
 
-/// Takes all of the locks, or waits for them.
 pub(crate) async fn acquire_many<R: Runtime>(
     inner: Arc<Components<R>>,
     attempt: ManyAttempt,
@@ -215,7 +209,7 @@ pub(crate) async fn acquire_many<R: Runtime>(
     Ok((acquired, delivery))
 }
 
-/// A grant from the queue is told by its first lock: this is the whole of it, unless some of it has ended meanwhile.
+/// Builds a multi-lock grant from the notice for its first lock. Fails if one of the holds has ended.
 fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> Acquired<ManyGrant> {
     let mut fences = Vec::new();
     for Item { place, .. } in items.iter() {
@@ -231,7 +225,7 @@ fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> Acquired<
     Acquired::Granted(ManyGrant { fences, ttl: first.ttl, expires_in_ms: first.expires_in_ms })
 }
 
-/// It waited for more permits of one of the locks than there are now.
+/// Finds the lock whose permit limit changed during the wait.
 fn changed_limit(table: &LockTable, items: &LockList<Item>) -> Rejection {
     let limit = |item: &Item| table.limit_of(&item.place.lock);
     let changed = items.iter().find(|item| item.share.limit() != limit(item)).unwrap_or(items.first());
@@ -239,7 +233,7 @@ fn changed_limit(table: &LockTable, items: &LockList<Item>) -> Rejection {
     Rejection::Of { lock: changed.place.lock.clone(), why: Box::new(why) }
 }
 
-/// Follows a call until its client can be told.
+/// Runs a call until it has a result, its deadline passes, or the node drains.
 async fn run_call<R: Runtime>(
     mut call: Call<R>,
     op: &Op,
@@ -248,7 +242,7 @@ async fn run_call<R: Runtime>(
 ) -> Result<(Acquired<Answer>, Delivery), CallFailure> {
     let deadline = R::Instant::now() + Duration::from_millis(wait.ms()) + CALL_TIMEOUT;
     let answer = {
-        // Each of these futures would be there twice if it were handed over.
+        // Pinned here: passing the futures by value would store each twice.
         let work = pin!(propose_and_wait(&call, op, notices));
         let drained = pin!(async {
             call.inner.node.drained().await;
@@ -273,14 +267,14 @@ async fn run_call<R: Runtime>(
             Ok((acquired, Delivery(Box::new(call))))
         }
         Err(failure) => {
-            // Rejected: it has nothing. Unanswered: the client is asked to come back with the same token.
+            // A rejected call holds nothing. An unanswered one is retried with the same token.
             call.disarm();
             Err(failure)
         }
     }
 }
 
-/// Proposes the attempt and follows it until the client can be told.
+/// Proposes the acquire, and waits if it is queued.
 async fn propose_and_wait<R: Runtime>(
     call: &Call<R>,
     op: &Op,
@@ -333,12 +327,12 @@ async fn wait_in_queue<R: Runtime>(
             }
             Step::AlreadyDone => {
                 let done = call.inner.consensus.machine.read(|state| state.table.already_done(&call.lock));
-                // Its period may be over by now; the attempt has left the queue all the same.
+                // Its period may be over by now; the attempt has left the queue anyway.
                 return Ok(done.map_or(Acquired::WaitTimeout, Acquired::Ended));
             }
             Step::Claim(grant, at) => {
                 let since = R::Instant::now();
-                // On the heap: most of the time there is none, and whoever waits would have room for it.
+                // Boxed, to keep the future of a waiting call small.
                 let claim = Box::pin(async {
                     let _step = request_timing::step::<R>(StepKind::Claim);
                     call.claim(&grant, at).await
@@ -348,7 +342,7 @@ async fn wait_in_queue<R: Runtime>(
                         let grant = aged(grant, R::Instant::now() - since);
                         return Ok(Acquired::Granted(Answer::Granted(grant)));
                     }
-                    // It is being taken back or is over: the log will tell.
+                    // The grant is revoked or has ended. An event will follow.
                     Select2::First(ClaimReply::Refused | ClaimReply::NotLeader) => {
                         next_notice::<R>(&mut notices).await
                     }
@@ -359,7 +353,6 @@ async fn wait_in_queue<R: Runtime>(
     }
 }
 
-/// What happens next to an attempt in the queue.
 async fn next_notice<R: Runtime>(notices: &mut Notices) -> Option<Box<Notice>> {
     let _step = request_timing::step::<R>(StepKind::QueueWait);
     notices.next().await
@@ -375,13 +368,13 @@ fn aged(mut grant: Grant, age: Duration) -> Grant {
 fn on_notice(notice: Notice) -> Step {
     match notice {
         Notice::Acquired { grant, at, from_queue: true } => Step::Claim(grant, at),
-        // The outcome of the command itself tells the same.
+        // The command's outcome reports this grant.
         Notice::Acquired { from_queue: false, .. } => Step::Waiting,
         Notice::Left(Cause::WaitTimeout) => Step::Over(Acquired::WaitTimeout),
         Notice::Left(Cause::LimitChanged) => Step::LimitChanged,
         Notice::Left(Cause::AlreadyDone) => Step::AlreadyDone,
         Notice::Left(Cause::QuotaFull) => Step::QuotaFull,
-        // Its client was told of no grant yet.
+        // The client has not seen a grant yet.
         Notice::Left(Cause::SessionExpired | Cause::SessionEnded)
         | Notice::Ended(Cause::SessionExpired | Cause::SessionEnded) => {
             Step::Over(Acquired::Ended(Rejection::SessionExpired))

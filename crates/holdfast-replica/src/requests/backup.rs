@@ -1,7 +1,6 @@
-//! Backups: the whole replicated state in one file, from any member, while it serves; and new clusters made of them.
+//! Takes a backup of the replicated state at any member, while it serves.
 //!
-//! A backup is consistent and no older than the request for it. Taking one costs the apply loop as much as a look does:
-//! the state is a persistent map, whose copy is written out at leisure, a piece at a time.
+//! A backup is a linearizable read. It clones a persistent map and encodes the clone piece by piece.
 
 use bytes::Bytes;
 use holdfast_core::{ClusterId, SnapshotView};
@@ -13,26 +12,26 @@ use crate::runtime::env::{Runtime, random_u128};
 use crate::storage::backup::format::{Heading, HeadingBytes, Sum};
 use crate::storage::snapshot_files::CHUNK_LEN_MAX;
 
-/// So many are taken at the same time at one node: each keeps what has changed since it began in memory twice.
+/// Concurrent backups at one node. Each keeps an old version of the state in memory.
 pub const BACKUPS_AT_ONCE_MAX: usize = 2;
 
 /// Why there is no backup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupFailure {
-    /// The node is taking as many as it takes at the same time.
+    /// The limit of concurrent backups is reached.
     #[error("this node takes {BACKUPS_AT_ONCE_MAX} backups already")]
     Busy,
-    /// The node cannot find out how far the cluster is.
+    /// The node could not get a read index.
     #[error(transparent)]
     Unanswered(#[from] Unanswered),
 }
 
-/// A backup on its way out. It counts as being taken until it is dropped.
+/// A backup in progress. It counts towards the limit until it is dropped.
 #[derive(Debug)]
 pub struct Backup {
     heading: Heading,
     view: SnapshotView,
-    /// What is cut off the next pieces of the state.
+    /// Encoded state that has not been returned yet.
     rest: Bytes,
     sum: Sum,
     stage: Stage,
@@ -47,12 +46,12 @@ enum Stage {
 }
 
 impl Backup {
-    /// What it is a backup of.
+    /// The backup's header.
     pub fn heading(&self) -> &Heading {
         &self.heading
     }
 
-    /// The next bytes of the file, about 256 KiB; none after the last. Takes about a millisecond of work.
+    /// The next bytes of the file, about 256 KiB; `None` after the last. Takes about a millisecond of work.
     pub fn next_piece(&mut self) -> Option<Bytes> {
         match self.stage {
             Stage::Heading => {
@@ -81,7 +80,7 @@ impl<R: Runtime> Replica<R> {
     /// Begins a backup of the state as it is now: it has every change that was answered before.
     ///
     /// # Errors
-    /// [`BackupFailure::Busy`]; or if this node cannot find out how far the cluster is.
+    /// [`BackupFailure::Busy`], or if the node cannot get a read index.
     pub async fn backup(&self) -> Result<Backup, BackupFailure> {
         let inner = &self.0;
         inner.check_open()?;
@@ -92,8 +91,8 @@ impl<R: Runtime> Replica<R> {
             let table = &state.table;
             (state.position(), table.snapshot(), table.last_fence(), table.cluster())
         });
-        let not_born = || Unanswered::NoLeader("the cluster has no identity yet".into());
-        let cluster: ClusterId = cluster.ok_or_else(not_born)?;
+        let not_founded = || Unanswered::NoLeader("the cluster has no identity yet".into());
+        let cluster: ClusterId = cluster.ok_or_else(not_founded)?;
         let heading = Heading {
             id: random_u128::<R>(),
             cluster,

@@ -1,11 +1,11 @@
-//! The face of a replica: what a server may ask of it.
+//! Arguments and results of calls.
 
 use holdfast_core::{
     AttemptKey, Caller, Fence, Grant, HoldOptions, Item, LockList, LockName, Metadata, Owner, Rejection,
     SessionRef, Share, Ttl, Wait,
 };
 
-/// What came of an attempt that was ready to wait.
+/// The result of an acquire.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Acquired<G = Grant> {
     /// It holds the lock, or all of them.
@@ -21,56 +21,56 @@ pub enum Acquired<G = Grant> {
 pub enum Consistency {
     /// It sees every write that was answered before the read began.
     Linearizable,
-    /// Whatever this node has.
+    /// It sees this node's applied state.
     Stale,
 }
 
-/// One acquisition attempt, as a server hands it over.
+/// The arguments of an acquire.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
     /// The lock.
     pub lock: LockName,
-    /// Which attempt.
+    /// Identifies the attempt.
     pub key: AttemptKey,
     /// Public label.
     pub owner: Owner,
-    /// Of the lease, if it is the hold's own.
+    /// The lease's TTL. Unused with a session.
     pub ttl: Ttl,
-    /// The session that is to keep it, if one is.
+    /// The session that keeps the hold alive.
     pub session: Option<SessionRef>,
     /// How long to wait.
     pub wait: Wait,
-    /// The holder's own.
+    /// Data that the holder publishes.
     pub metadata: Metadata,
-    /// How much of the lock.
+    /// Exclusive, shared or a number of permits.
     pub share: Share,
-    /// What it asks for beside the TTL.
+    /// Options besides the TTL.
     pub terms: HoldOptions,
     /// The authenticated caller, if there is one.
     pub caller: Option<Caller>,
 }
 
-/// An attempt that was released.
+/// The result of a release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Released {
-    /// Of its hold; none for a place in a queue.
+    /// The fence of the hold. `None` if the attempt was only queued.
     pub fence: Option<Fence>,
-    /// When its least hold is over and others can have the lock, in milliseconds; 0: already.
+    /// Milliseconds until the minimum hold ends and the lock is free.
     pub effective_in_ms: u64,
     /// Whether it counts as the run that was completed in its period.
     pub is_done: bool,
 }
 
-/// One attempt to acquire many locks, all or none, as a server hands it over.
+/// The arguments of an acquire of several locks, all or none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManyAttempt {
-    /// Which attempt.
+    /// Identifies the attempt.
     pub key: AttemptKey,
     /// The locks.
     pub items: LockList<Item>,
     /// Public label.
     pub owner: Owner,
-    /// Of the leases.
+    /// The TTL of each lease.
     pub ttl: Ttl,
     /// How long to wait.
     pub wait: Wait,

@@ -7,9 +7,9 @@ use crate::raft::leadership::Leader;
 use crate::requests::components::Components;
 use crate::runtime::env::{CallKind, PeerLane, Runtime};
 
-/// One try to claim a grant; another follows.
+/// The timeout of one try.
 const CLAIM_TIMEOUT: Duration = Duration::from_millis(700);
-/// How long a leader waits to be as far as the node that claims a grant.
+/// How long the leader waits to apply the claimed grant itself.
 const APPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl<R: Runtime> Components<R> {
@@ -26,13 +26,13 @@ impl<R: Runtime> Components<R> {
         }
     }
 
-    /// Whether a grant from the queue stands, as the leader knows it (see [`crate::apply::claims`]).
+    /// Confirms or refuses a grant from the queue. See [`crate::apply::claims`].
     pub(crate) async fn answer_claim(&self, call: &ClaimCall) -> ClaimReply {
         let Some(leading) = self.consensus.leadership.leading() else { return ClaimReply::NotLeader };
         if !self.effects.wait_until_applied::<R>(call.index, APPLY_TIMEOUT).await {
             return ClaimReply::NotLeader;
         }
-        // With the state locked: a grant that is looked up here cannot be taken back in between.
+        // The state stays locked, so that no revocation is applied between the two checks.
         self.consensus.machine.read(|state| {
             if state.position().term > leading.term {
                 return ClaimReply::NotLeader;

@@ -15,7 +15,7 @@ use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 /// The cluster, as this node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterStatus {
-    /// 32 hexadecimal digits; None before the cluster is born.
+    /// 32 hexadecimal digits. `None` before the cluster is founded.
     pub cluster_id: Option<String>,
     /// This node.
     pub node_id: NodeId,
@@ -23,13 +23,13 @@ pub struct ClusterStatus {
     pub leader_id: Option<NodeId>,
     /// This node's term.
     pub term: u64,
-    /// What the cluster is at, as far as this node has applied.
+    /// The cluster version that this node has applied.
     pub version: ClusterVersion,
-    /// The version that it will be raised to, if a member speaks a newer one.
+    /// The version that it will be raised to, if a member supports a newer one.
     pub upgrade: Option<Upgrade>,
     /// All members, by id.
     pub members: Vec<Member>,
-    /// How well it can do its work.
+    /// The cluster's health, with reasons.
     pub health: ClusterHealth,
 }
 
@@ -38,23 +38,23 @@ pub struct ClusterStatus {
 pub struct Member {
     /// Its id.
     pub id: NodeId,
-    /// Its role; None where it did not answer.
+    /// Its role; `None` if it did not answer.
     pub role: Option<Role>,
     /// Whether it has a vote.
     pub voter: bool,
     /// `HOST:PORT` for peers.
     pub peer_addr: String,
-    /// Base URL for clients; None where it did not answer.
+    /// Base URL for clients; `None` if it did not answer.
     pub client_url: Option<String>,
-    /// Version of its program; None where it did not answer.
+    /// Version of its program; `None` if it did not answer.
     pub version: Option<String>,
-    /// The cluster versions that its program speaks; None where it did not answer.
+    /// The cluster versions that its program supports; `None` if it did not answer.
     pub speaks: Option<VersionRange>,
-    /// The last log index that it has applied; None where it did not answer.
+    /// The last log index that it has applied; `None` if it did not answer.
     pub applied_index: Option<u64>,
-    /// How many log entries it has applied less than the leader; None where one of them did not answer.
+    /// How many log entries it has applied less than the leader; `None` if one of them did not answer.
     pub lag: Option<u64>,
-    /// How long ago the leader has last heard from it, in milliseconds; None where that is not known.
+    /// How long ago the leader has last heard from it, in milliseconds; `None` if that is not known.
     pub last_seen_ms: Option<u64>,
     /// Who connects to it without TLS although it has certificates.
     pub plain_callers: Vec<PlainCaller>,
@@ -73,19 +73,19 @@ pub enum Role {
     Candidate,
 }
 
-/// How the cluster is, and why.
+/// The cluster's health, with reasons.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterHealth {
-    /// In a word.
+    /// The overall health.
     pub status: HealthStatus,
-    /// For people; empty if all is well.
+    /// Human-readable problems. Empty if healthy.
     pub reasons: Vec<String>,
 }
 
-/// How well the cluster can do its work.
+/// The overall health.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HealthStatus {
-    /// All members do their part.
+    /// All members are healthy.
     Ok,
     /// It serves, but something is wrong.
     Degraded,
@@ -94,10 +94,10 @@ pub enum HealthStatus {
 }
 
 impl<R: Runtime> Replica<R> {
-    /// The cluster as this node sees it; asks the members what they say of themselves, for half a second at most.
+    /// The cluster status. Waits at most half a second for the members' reports.
     pub async fn cluster(&self) -> ClusterStatus {
         let inner = &self.0;
-        // Not whom openraft remembers: a leader that has lost its majority leads nobody.
+        // Unlike openraft's metrics, this ignores a leader without a quorum.
         let leader_id = match inner.consensus.leadership.leader() {
             Leader::Me(_) => Some(inner.node.id),
             Leader::Other(leader) => Some(leader.node),
@@ -167,7 +167,7 @@ fn member(
     }
 }
 
-/// What keeps the cluster from being as well as it could be.
+/// Derives the health from the members' reports.
 fn health(
     obstacle: Option<String>,
     leader_id: Option<NodeId>,

@@ -64,14 +64,14 @@ impl<R: Runtime> Components<R> {
         if self.node.is_draining.get() {
             return Err(Unanswered::Closing);
         }
-        // The cluster may have begun since this node last looked at what was in its way.
+        // The cluster may have begun since the last bootstrap round.
         self.bootstrap.check().or_else(|refused| match self.consensus.leadership.leader() {
             Leader::Nobody(_) => Err(refused),
             _ => Ok(()),
         })
     }
 
-    /// Whether something new may be taken.
+    /// Refuses new holds and sessions while disk space is short.
     pub(crate) fn check_space(&self) -> Result<(), Unanswered> {
         match self.storage.space.is_short() {
             true => Err(Unanswered::NoSpace(format!("node {} has nearly none left", self.node.id))),
@@ -79,7 +79,7 @@ impl<R: Runtime> Components<R> {
         }
     }
 
-    /// Whether anything can be put into the log of this node, if that is where it has to go.
+    /// Refuses all writes at a leader whose disk is full.
     pub(crate) fn check_room(&self) -> Result<(), Unanswered> {
         match self.storage.space.is_full() && self.consensus.leadership.leading().is_some() {
             true => Err(Unanswered::NoSpace(format!("node {} leads and has none left", self.node.id))),
@@ -87,7 +87,7 @@ impl<R: Runtime> Components<R> {
         }
     }
 
-    /// Why this replica has stopped by itself, if it has: of several reasons the one that the others follow from.
+    /// Why the replica has failed. Prefers the root cause.
     pub(crate) fn failure(&self) -> Option<String> {
         let reported = || self.node.failure.get().or_else(|| self.consensus.failure());
         self.storage.log_disk_stats.lost().or_else(reported).or_else(|| self.tasks.failure())
@@ -99,7 +99,7 @@ impl<R: Runtime> Components<R> {
         self.proposals.propose(&op, CALL_TIMEOUT).await
     }
 
-    /// Waits until this node's state shows everything that was answered before now; gives the leader's cluster time.
+    /// Waits until this node has applied a read index. Returns the leader's cluster time.
     pub(crate) async fn read_now(&self) -> Result<ClusterTime, Unanswered> {
         let reached = async {
             let asking = request_timing::step::<R>(StepKind::ReadIndex);

@@ -8,11 +8,10 @@ use crate::requests::calls::Consistency;
 use crate::requests::replica::Replica;
 use crate::runtime::env::Runtime;
 
-/// Those who hold a lock together need not end in the order of their grants: the highest fence is among so many that ended
-/// last.
+/// Shared holds end in any order, so this many are searched for the highest fence.
 const LAST_HOLDS: usize = 1_000;
 
-/// What a node remembers of a lock. Looking at it reads from the disk: not for a thread that must not wait.
+/// The ended holds of a lock. Its methods block on the disk.
 pub struct LockHistory<R: Runtime> {
     replica: Replica<R>,
     lock: LockName,
@@ -20,10 +19,10 @@ pub struct LockHistory<R: Runtime> {
 }
 
 impl<R: Runtime> Replica<R> {
-    /// The past of a lock, as this node remembers it.
+    /// The history of a lock, as far as this node keeps it.
     ///
     /// # Errors
-    /// If this node cannot find out how far the cluster is.
+    /// If the node cannot get a read index.
     pub async fn history(&self, lock: LockName) -> Result<LockHistory<R>, Unanswered> {
         let look = |table: &holdfast_core::LockTable, _| table.event_history();
         let replicated = self.read(Consistency::Linearizable, look).await?;
@@ -32,8 +31,7 @@ impl<R: Runtime> Replica<R> {
 }
 
 impl<R: Runtime> LockHistory<R> {
-    /// The holds that have ended, the last ending first: at most `limit` of them, and only those whose endings come before
-    /// that of the hold with the fence `before`, if that is given and remembered.
+    /// Up to `limit` ended holds, newest first, starting after the hold with the fence `before`.
     pub fn page(&self, before: Option<Fence>, limit: usize) -> Vec<PastHold> {
         if let Some(fence) = before {
             let mut from = self.all().skip_while(|hold| hold.fence != fence);
@@ -44,12 +42,12 @@ impl<R: Runtime> LockHistory<R> {
         self.all().filter(|hold| before.is_none_or(|before| hold.fence < before)).take(limit).collect()
     }
 
-    /// The highest fence of the lock that is remembered, of holds that are over.
+    /// The highest known fence among the ended holds.
     pub fn highest_fence(&self) -> Option<Fence> {
         self.all().take(LAST_HOLDS).map(|hold| hold.fence).max()
     }
 
-    /// First what is replicated, then what lies in this node's store.
+    /// The replicated events, then the node store.
     fn all(&self) -> impl Iterator<Item = PastHold> {
         let wall_clock = |event: &Event| self.replica.wall_clock(event.at);
         let replicated = self.replicated.of_lock(&self.lock);

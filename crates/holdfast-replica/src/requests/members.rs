@@ -1,7 +1,6 @@
-//! Changes of members and of the leader, on behalf of an operator or of a node that joins or moves.
+//! Membership changes and leader transfers.
 //!
-//! Only the leader makes them, one at a time; every other node passes a request on. All of it is safe to repeat: what is
-//! done already is a success. An id is given to one data folder for ever, and does not come back once it was removed.
+//! The leader runs them one at a time, and other nodes forward them. They are idempotent. A node id is never reused.
 
 use holdfast_core::{ClusterId, StorageId};
 use openraft_rt::Instant as _;
@@ -35,7 +34,7 @@ impl<R: Runtime> Replica<R> {
         self.0.consensus.storage_of(node)
     }
 
-    /// Lets a node in as a learner, or notes the present address of one that is a member already.
+    /// Adds a learner, or updates a member's address.
     ///
     /// # Errors
     /// [`ChangeRefusal::Unsafe`] where the id belongs to another folder or was removed, or the leader cannot reach the node.
@@ -50,11 +49,10 @@ impl<R: Runtime> Replica<R> {
         self.0.effects.progress.get().cluster
     }
 
-    /// Lets a member go, whether it answers or not. One that leads lets another node lead first.
-    /// Afterwards this node knows it, too.
+    /// Removes a member, reachable or not, and waits until this node sees the change. A leader steps down first.
     ///
     /// # Errors
-    /// [`ChangeRefusal::Unsafe`] where those who are left would have no majority of nodes that answer.
+    /// [`ChangeRefusal::Unsafe`] if the remaining voters would have no quorum.
     pub async fn remove(&self, node: NodeId, safety: Safety) -> Result<(), ChangeFailure> {
         self.0.check_open()?;
         let begun = R::Instant::now();
@@ -66,7 +64,7 @@ impl<R: Runtime> Replica<R> {
         Ok(())
     }
 
-    /// Lets another node lead: this one, or whichever is best. Gives the leader, which serves by then.
+    /// Transfers leadership to `to`, or to the best follower. Returns the new leader once it serves.
     ///
     /// # Errors
     /// [`ChangeRefusal::Unsafe`] where the node does not answer or does not take over.

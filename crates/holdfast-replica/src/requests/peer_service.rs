@@ -1,4 +1,4 @@
-//! What this node answers to its peers.
+//! Handles calls from peers.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,16 +24,13 @@ use crate::runtime::env::{CallKind, NodeId, PeerService, Runtime};
 use crate::storage::log::LogPoint;
 use crate::storage::snapshot_files::SnapshotWriter;
 
-/// Between two lines about a snapshot that is being received.
 const LOG_EVERY: Duration = Duration::from_secs(1);
 
-/// Answers peers on behalf of one replica.
 struct Service<R: Runtime> {
     inner: Arc<Components<R>>,
     incoming: Mutex<Option<Incoming<R>>>,
 }
 
-/// A snapshot that is being received.
 struct Incoming<R: Runtime> {
     from: NodeId,
     meta: Vec<u8>,
@@ -44,7 +41,6 @@ struct Incoming<R: Runtime> {
 }
 
 impl<R: Runtime> Incoming<R> {
-    /// A long transfer says now and then how far it is.
     fn log_progress(&mut self) {
         if self.logged + LOG_EVERY <= R::Instant::now() {
             self.logged = R::Instant::now();
@@ -53,7 +49,7 @@ impl<R: Runtime> Incoming<R> {
     }
 }
 
-/// What a malformed body, a node that was removed, and whoever asks for a vote too early is answered with: nothing that any caller takes for an answer.
+/// A reply that no caller can decode: for malformed calls, removed nodes and premature vote requests.
 const MALFORMED: Bytes = Bytes::new();
 
 impl<R: Runtime> Service<R> {
@@ -70,7 +66,7 @@ impl<R: Runtime> Service<R> {
         }
         let term = request.vote.leader_id().term;
 
-        // Before its own disk has taken anything: also a node that cannot write knows who leads, and passes calls on.
+        // Recorded before the write, so that a follower with a stuck disk keeps forwarding calls.
         let is_known = self.inner.consensus.leadership.follows_in(term);
         if is_known {
             self.inner.consensus.leadership.heard_from_leader(term, now, has_majority);
@@ -130,8 +126,8 @@ impl<R: Runtime> Service<R> {
     async fn take_chunk(&self, from: NodeId, chunk: ChunkCall) -> std::io::Result<ChunkReply> {
         let meta = codec::decode_meta::<R>(&chunk.meta)?;
         let vote = codec::decode_vote::<R>(&chunk.vote)?;
-        let under_way = self.incoming.lock().expect("no code panics while it holds this").take();
-        let mut incoming = match under_way {
+        let current = self.incoming.lock().expect("no holder panics").take();
+        let mut incoming = match current {
             _ if chunk.number == 0 => {
                 let writer = self.inner.consensus.snapshots.begin(&meta).await?;
                 let logged = R::Instant::now();
@@ -149,7 +145,7 @@ impl<R: Runtime> Service<R> {
         incoming.writer.write_chunk(Bytes::from(chunk.bytes)).await?;
         incoming.next += 1;
         if !chunk.is_last {
-            *self.incoming.lock().expect("no code panics while it holds this") = Some(incoming);
+            *self.incoming.lock().expect("no holder panics") = Some(incoming);
             return Ok(ChunkReply::Next);
         }
         let snapshot = incoming.writer.finish().await?;
@@ -166,14 +162,14 @@ impl<R: Runtime> Service<R> {
 
     async fn propose(&self, from: NodeId, body: Bytes) -> Bytes {
         let Some(call) = messages::decode::<ProposeCall>(&body) else { return MALFORMED };
-        // Whoever is answered may look next at what its own node knows: that is to hear of the commit as soon as this one.
+        // The client may read from the follower next, so the commit is sent to it without delay.
         let last = self.inner.storage.log.last().map_or(0, |last| last.index);
         self.inner.effects.pacing.await_at(from, last + BATCHES_IN_FLIGHT_MAX as u64 + 1);
         let reply: ProposeReply = forward::serve(&self.inner.proposals, call).await;
         messages::encode(&reply)
     }
 
-    /// `vote` is the asking node's; older programs say nothing.
+    /// `vote` is the caller's. Older versions send an empty body.
     async fn read_index(&self, from: NodeId, vote: Bytes) -> Bytes {
         let Consensus { raft, leadership, .. } = &*self.inner.consensus;
         let point = match read_index::point_for_follower(raft, leadership, from, &vote).await {
@@ -205,8 +201,8 @@ fn result<T: Wire, E: std::fmt::Display>(answer: Result<T, E>) -> Bytes {
 }
 
 impl<R: Runtime> Components<R> {
-    /// Whether the log has this committed entry, and others behind it. A snapshot that ends there is not needed, and would do
-    /// harm: openraft would take the log to end with it, and apply nothing further until the next entry comes.
+    /// Whether the log has this entry and later ones. openraft must not install such a snapshot: it would treat the log
+    /// as ending there, and apply nothing until the next entry arrives.
     async fn log_goes_beyond(&self, point: &LogPoint) -> std::io::Result<bool> {
         let LogPoint { index, id } = point;
         if self.storage.log.last().is_none_or(|last| last.index <= *index)
@@ -219,7 +215,7 @@ impl<R: Runtime> Components<R> {
     }
 }
 
-/// The service as the listener wants it: each answer owns what it needs.
+/// Gives each call's future its own handle to the service.
 pub(crate) struct SharedService<R: Runtime>(Arc<Service<R>>);
 
 impl<R: Runtime> SharedService<R> {
@@ -275,7 +271,7 @@ mod tests {
 
     const LEADER: NodeId = 2;
 
-    /// What the leader of term 2 says to a follower.
+    /// A follower, with the test as its leader in term 2.
     struct Led {
         follower: Replica<R>,
         service: Arc<dyn PeerService>,

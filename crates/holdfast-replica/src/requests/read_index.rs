@@ -1,4 +1,4 @@
-//! Linearizable reads: one round to a majority for all that arrived meanwhile, answered from this node's own state.
+//! The read index for linearizable reads. Concurrent reads share one quorum round.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,33 +18,30 @@ use crate::raft::state_machine::Raft;
 use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::metrics::Metrics;
 
-/// Reads that wait in front of the next round.
+/// Reads that may wait for the next round.
 const QUEUE_LEN_MAX: usize = 65_536;
 /// One round is given up after this time.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
-/// How long a read waits for somebody to lead.
 const NO_LEADER_TIMEOUT: Duration = Duration::from_millis(2_000);
 const POLL_EVERY: Duration = Duration::from_millis(20);
 
-/// From which applied index on a read may be answered.
+/// The index that a read must see applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReadPoint {
     pub(crate) index: u64,
-    /// The leader's cluster time.
     pub(crate) now: ClusterTime,
 }
 
 type Reply = oneshot::Sender<Result<ReadPoint, Unanswered>>;
 
-/// A read that waits for its round.
 struct Reader<R: Runtime> {
     reply: Reply,
     since: R::Instant,
-    /// It came from another node: only this node's own leadership can answer it.
+    /// It came from a follower, and is never forwarded again.
     is_forwarded: bool,
 }
 
-/// Where reads go in. Cheap to clone.
+/// The handle for requesting a read index. Cheap to clone.
 pub(crate) struct Reads<R: Runtime>(mpsc::Sender<Reader<R>>);
 
 impl<R: Runtime> Clone for Reads<R> {
@@ -68,7 +65,6 @@ impl<R: Runtime> Reads<R> {
     }
 }
 
-/// Runs the rounds, one after the other.
 pub(crate) struct Rounds<R: Runtime> {
     queue: mpsc::Receiver<Reader<R>>,
     raft: Raft<R>,
@@ -88,7 +84,6 @@ impl<R: Runtime> Rounds<R> {
         (Reads(sender), Self { queue, raft, transport, leadership, metrics })
     }
 
-    /// Works until the replica closes.
     pub(crate) async fn run(mut self) {
         let mut waiting = Vec::new();
         loop {
@@ -122,7 +117,7 @@ impl<R: Runtime> Rounds<R> {
                 let now = R::Instant::now();
                 waiting.drain(..).for_each(|reader| {
                     self.metrics.read_index.count_span(now - reader.since);
-                    let _ = reader.reply.send(Ok(point)); // The caller may have gone.
+                    let _ = reader.reply.send(Ok(point));
                 });
             }
             None => self.retry_later(waiting, why).await,
@@ -150,7 +145,7 @@ impl<R: Runtime> Rounds<R> {
 
     async fn remote_round(&self, leader: &PeerAddress) -> Option<ReadPoint> {
         let lane = PeerLane::Forward;
-        // The core itself is asked: everybody else hears a little later of a vote that it gives.
+        // Reads the vote from the Raft core, because the metrics may lag.
         let vote = self.raft.with_raft_state(|state| *state.vote_ref()).await.ok()?;
         let body = codec::encode_vote::<R>(&vote);
         let call = self.transport.call(leader, lane, CallKind::ReadIndex, body, ROUND_TIMEOUT).await;
@@ -167,10 +162,10 @@ impl<R: Runtime> Rounds<R> {
     }
 }
 
-/// The point for a follower that asks, if it makes a majority together with this leader: then no round is needed.
+/// Returns a read index without a round, if the leader and the calling follower form a quorum.
 ///
-/// `vote` is what the follower had when it asked. If it is this leader's, no other one had been elected until then: that
-/// takes the vote of one of the two. So everything that had been answered before is committed here.
+/// `vote` is the follower's at the time of its call. If it equals the leader's, no other leader had been elected by
+/// then, because that needs the vote of one of the two.
 pub(crate) async fn point_for_follower<R: Runtime>(
     raft: &Raft<R>,
     leadership: &Leadership<R>,
@@ -184,7 +179,7 @@ pub(crate) async fn point_for_follower<R: Runtime>(
         let voters = state.membership_state.effective().membership().get_joint_config();
         let are_majority = match &voters[..] {
             [voters] => voters.len() <= 3 && voters.contains(&follower) && voters.contains(&leader),
-            _ => false, // While the members change, it takes a majority of the old and of the new ones.
+            _ => false, // A joint configuration needs a full round.
         };
         let follows = *state.vote_ref() == vote || planted(Bug::OldLeaderReadsStale);
         let leads =

@@ -1,4 +1,4 @@
-//! What a node needs in order to serve, and what is wrong with one that serves all the same.
+//! Readiness checks and warnings.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use crate::requests::components::Components;
 use crate::runtime::env::Runtime;
 use crate::storage::space::{SPACE_BYTES_LOW, SPACE_BYTES_MIN};
 
-/// A member that is further behind the leader is said to be, in log entries.
+/// A larger lag is reported, in log entries.
 pub(crate) const LAG_WARNING: u64 = 10_000;
-/// A clock on the wall that is further from the leader's is said to be, in milliseconds.
+/// A larger offset from the leader's wall clock is reported.
 const CLOCK_SKEW_WARNING_MS: u64 = 5_000;
 
-/// What a node needs in order to serve.
+/// A condition for readiness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckKind {
     /// It is not shutting down.
@@ -23,7 +23,7 @@ pub enum CheckKind {
     Membership,
     /// Its log can be written.
     Log,
-    /// There is room for more.
+    /// It has enough disk space.
     Disk,
     /// It knows a leader that has a majority.
     Leader,
@@ -32,11 +32,11 @@ pub enum CheckKind {
 }
 
 impl CheckKind {
-    /// All of them, the one that is told of first before the others.
+    /// All checks, in the order of reporting.
     pub const ALL: [Self; 6] =
         [Self::Running, Self::Membership, Self::Log, Self::Disk, Self::Leader, Self::Recovery];
 
-    /// What it is called.
+    /// The name in logs, metrics and responses.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Running => "running",
@@ -49,28 +49,28 @@ impl CheckKind {
     }
 }
 
-/// Whether a node has what it needs.
+/// The result of a readiness check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Check {
-    /// What it needs.
+    /// A condition for readiness.
     pub kind: CheckKind,
-    /// Why it has not got it; none if it has.
+    /// Why the check failed, if it did.
     pub failure: Option<String>,
-    /// More about it, for people; may be empty.
+    /// Human-readable details. May be empty.
     pub detail: String,
 }
 
-/// Something that is wrong although the node may serve.
+/// A problem that does not affect readiness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// What it is about.
+    /// The topic.
     pub about: &'static str,
-    /// What is wrong and what follows from it, for people.
+    /// The problem and its consequences.
     pub detail: String,
 }
 
 impl Warning {
-    /// What a replica's warnings are about: all that there may be.
+    /// All topics of a replica's warnings.
     pub const ABOUT: [&'static str; 8] =
         ["syncs", "disk", "lag", "own_store", "wall_clock", "other_clusters", "settings", "followers"];
 }
@@ -81,7 +81,6 @@ impl<R: Runtime> Components<R> {
         CheckKind::ALL.into_iter().find_map(|kind| self.obstacle_to(kind))
     }
 
-    /// All that this node needs in order to serve.
     pub(crate) fn checks(&self) -> Vec<Check> {
         let check = |kind| Check { kind, failure: self.obstacle_to(kind), detail: self.detail_of(kind) };
         CheckKind::ALL.into_iter().map(check).collect()
@@ -111,7 +110,7 @@ impl<R: Runtime> Components<R> {
                 Leader::Me(_) | Leader::Other(_) => None,
             },
             CheckKind::Recovery => {
-                // What it has to settle comes after its recovery.
+                // Registration follows recovery, so this covers both.
                 let is_registered = self.node.is_registered.load(Ordering::Relaxed);
                 (!is_registered).then(|| "the node is still catching up after its start".into())
             }
@@ -148,7 +147,6 @@ impl<R: Runtime> Components<R> {
         }
     }
 
-    /// What is wrong although this node may serve.
     pub(crate) fn warnings(&self) -> Vec<Warning> {
         let others = self.other_clusters.reasons();
         let stalled: Vec<_> = self.reports.followers.stalled().iter().map(Stalled::describe).collect();
@@ -199,20 +197,19 @@ impl<R: Runtime> Components<R> {
         let health = self.storage.node_store.health();
         if health.stopped {
             return Some(
-                "this node's own store takes nothing until the next start: the past of locks is not kept"
-                    .into(),
+                "the node store has stopped until the next start: lock history is not recorded".into(),
             );
         }
         (health.set_aside > 0).then(|| {
             format!(
-                "{} damaged stores of the past were set aside in the data folder: no lock is concerned. Look at the \
+                "{} damaged node stores were set aside in the data folder: no lock is concerned. Look at the \
                  disk, then remove them",
                 health.set_aside
             )
         })
     }
 
-    /// With data in the folder the list of first members adds nobody to the cluster: whoever thinks so is told.
+    /// Warns of non-members in `--initial-cluster`. The list adds no node to an existing cluster.
     fn contradicted_settings(&self) -> Option<String> {
         self.effects.progress.get().cluster?;
         let membership = self.consensus.membership();
@@ -233,7 +230,7 @@ impl<R: Runtime> Components<R> {
             self.clock.wall_clock_ahead_ms().filter(|ahead| ahead.unsigned_abs() > CLOCK_SKEW_WARNING_MS)?;
         let way = if ahead > 0 { "ahead of" } else { "behind" };
         Some(format!(
-            "this node's wall clock is {} s {way} the leader's: no lease is concerned, but the times of the past and of \
+            "this node's wall clock is {} s {way} the leader's: no lease is concerned, but the times of lock history and of \
              logs are, and whether certificates count as valid. Look at its time synchronisation",
             ahead.unsigned_abs() / 1_000
         ))

@@ -1,4 +1,4 @@
-//! One member of a cluster, as its server uses it.
+//! The commands, reads and lifecycle of a replica.
 
 use std::sync::Arc;
 
@@ -36,8 +36,7 @@ impl<R: Runtime> std::fmt::Debug for Replica<R> {
 impl<R: Runtime> Replica<R> {
     /// Takes the lock, or waits for it.
     ///
-    /// Dropping the future means that the client has hung up: the attempt is given up.
-    /// Answered within the attempt's wait + [`CALL_TIMEOUT`].
+    /// Dropping the future abandons the call. It resolves within the wait plus [`crate::runtime::CALL_TIMEOUT`].
     pub fn acquire(
         &self,
         attempt: Attempt,
@@ -45,7 +44,7 @@ impl<R: Runtime> Replica<R> {
         acquire::acquire(self.0.clone(), attempt)
     }
 
-    /// Sets what is left of the lease to the TTL.
+    /// Resets the lease to its TTL.
     pub async fn renew(
         &self,
         lock: LockName,
@@ -65,16 +64,15 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// About how much is left of a lease, in thousandths of its TTL, as far as this node knows; none if it knows of no
-    /// such lease, or a session keeps the hold. For numbers only.
+    /// Estimates the remaining lease in thousandths of its TTL, for metrics. `None` for unknown holds and those of
+    /// sessions.
     pub fn lease_margin(&self, place: &Place) -> Option<u64> {
         let now = self.0.consensus.leadership.estimated_now(&self.0.effects.progress.get());
         let (left_ms, ttl) = self.0.consensus.machine.read(|state| state.table.lease_left(place, now))?;
         Some((left_ms * 1_000 / ttl.ms()).min(1_000))
     }
 
-    /// What is in the way at the first of these locks that is held, or at the first one, as far as this node knows: for those
-    /// whose wait is over.
+    /// Explains a wait timeout from the local state: the first held lock of `locks`, or else the first lock.
     pub fn blocker<'a>(
         &self,
         locks: impl IntoIterator<Item = &'a LockName>,
@@ -98,7 +96,7 @@ impl<R: Runtime> Replica<R> {
         Ok(self.release_by(Op::Release { lock, key }).await?.fence)
     }
 
-    /// The same, with all that there is to tell. With `run` [`Run::Done`] the holder has done what it took the lock for.
+    /// Releases with the full result. [`Run::Done`] marks the period's run as completed.
     pub async fn release_run(
         &self,
         lock: LockName,
@@ -122,7 +120,7 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Changes what the holder says about itself. The lease stays as it is.
+    /// Replaces the holder's metadata without renewing the lease.
     pub async fn proclaim(
         &self,
         lock: LockName,
@@ -135,7 +133,7 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Ends the hold and grants the lock to the first attempt of `to` that waits for it. Gives the fence of what ended.
+    /// Passes the lock to the first waiter of `to`. Returns the fence of the ended hold.
     pub async fn hand_over(&self, lock: LockName, key: AttemptKey, to: Owner) -> Result<Fence, CallFailure> {
         match self.0.propose(Op::HandOver { lock, key, to }).await?? {
             Answer::Released { fence: Some(fence) } => Ok(fence),
@@ -143,7 +141,7 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Takes all of the locks, or waits for them: else as [`Replica::acquire`].
+    /// Like [`Replica::acquire`], for several locks.
     pub async fn acquire_many(
         &self,
         attempt: ManyAttempt,
@@ -151,7 +149,7 @@ impl<R: Runtime> Replica<R> {
         acquire::acquire_many(self.0.clone(), attempt).await
     }
 
-    /// Sets what is left of all the leases to the TTL: of those that are named, else of all that the attempt holds.
+    /// Renews the named holds, or all holds of the attempt.
     pub async fn renew_many(
         &self,
         key: AttemptKey,
@@ -164,8 +162,7 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Frees those that are named, else all that the attempt holds, or takes it out of the queues (then there are no
-    /// fences).
+    /// Releases the named holds, or all holds of the attempt. A queued attempt leaves its queues and has no fences.
     pub async fn release_many(
         &self,
         key: AttemptKey,
@@ -177,7 +174,7 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Changes how many permits a lock has, while anybody holds some or waits for some.
+    /// Changes the permit limit of a lock that is in use.
     pub async fn set_limit(&self, lock: LockName, limit: Limit) -> Result<(), CallFailure> {
         match self.0.propose(Op::SetLimit { lock, limit }).await?? {
             Answer::Done => Ok(()),
@@ -185,8 +182,8 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Does what an operator asks for. That it was done already is a success only for whoever may have done it: a try of
-    /// this call whose answer was lost.
+    /// Proposes an operator's command. "Already done" is a success only if an earlier try of this call may have done
+    /// it.
     async fn force(&self, op: Op, done_already: Rejection) -> Result<Answer, CallFailure> {
         self.0.check_open()?;
         self.0.check_room()?;
@@ -198,7 +195,7 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Ends a hold as an operator does, if it is this one that holds the lock.
+    /// Ends the hold with this fence by force.
     pub async fn force_release(
         &self,
         lock: LockName,
@@ -211,7 +208,7 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Takes all of an owner's attempts out of the queue, as an operator does. How many there were.
+    /// Removes an owner's waiters by force. Returns their number.
     pub async fn force_leave(
         &self,
         lock: LockName,
@@ -254,7 +251,7 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Frees all that a session holds, and gives up all that it waits for. How many locks it held.
+    /// Ends a session with its holds and waits. Returns the number of released locks.
     pub async fn end_session(&self, session: SessionRef) -> Result<u64, CallFailure> {
         match self.0.propose(Op::EndSession(session)).await?? {
             Answer::SessionEnded { released } => Ok(released),
@@ -262,7 +259,7 @@ impl<R: Runtime> Replica<R> {
         }
     }
 
-    /// Looks at the state; `look` also gets the leader's present cluster time (the table's own for a stale read).
+    /// Runs `look` on the table with the leader's cluster time. A stale read gets the table's time.
     pub async fn read<T>(
         &self,
         consistency: Consistency,
@@ -278,12 +275,12 @@ impl<R: Runtime> Replica<R> {
             Consistency::Stale if !self.has_recovered() => {
                 return Err(Unanswered::NoLeader("this node is still catching up after its start".into()));
             }
-            Consistency::Stale => ClusterTime(0), // Never ahead of the table's own.
+            Consistency::Stale => ClusterTime(0), // The table's time is used below.
         };
         Ok(self.0.consensus.machine.read(|state| look(&state.table, now.max(state.table.now()))))
     }
 
-    /// Index of the last applied entry and the whole state at it, to be hashed at leisure.
+    /// The applied index and a snapshot of the state at it.
     pub fn state(&self) -> (u64, SnapshotView) {
         self.0.consensus.machine.read(|state| (state.position().index, state.table.snapshot()))
     }
@@ -293,13 +290,12 @@ impl<R: Runtime> Replica<R> {
         self.0.node.id
     }
 
-    /// What this replica answers to its peers.
+    /// The handler for calls from peers.
     pub fn service(&self) -> Arc<dyn PeerService> {
         Arc::new(SharedService::new(self.0.clone()))
     }
 
-    /// Resolves once the loop of the consensus has taken a question and answered it, and the state could be looked at.
-    /// False if the consensus has stopped.
+    /// A liveness probe of the Raft core and the state lock. Returns false if the core has stopped.
     pub async fn is_responsive(&self) -> bool {
         let is_answered = self.0.consensus.raft.with_raft_state(|_| ()).await.is_ok();
         self.0.consensus.machine.read(|_| ());
@@ -315,12 +311,11 @@ impl<R: Runtime> Replica<R> {
         let why = match R::select3(reported, self.0.consensus.stopped(), self.0.tasks.failed()).await {
             Select3::First(why) | Select3::Second(why) | Select3::Third(why) => why,
         };
-        // What follows from another failure says less than that does: files that are gone, a core that has stopped.
+        // Prefers the root cause.
         self.0.failure().unwrap_or(why)
     }
 
-    /// Takes no more calls, sends those that wait elsewhere, and hands leadership over if this node leads. Calls that
-    /// are under way are still answered. Idempotent.
+    /// Refuses new calls, ends waiting ones and transfers leadership. Calls in flight still complete. Idempotent.
     pub async fn drain(&self) {
         self.0.node.is_draining.set(true);
         self.0.transfer.to_best().await;

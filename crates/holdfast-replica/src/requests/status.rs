@@ -1,4 +1,4 @@
-//! What a node knows about itself and its cluster.
+//! This node's status for metrics and readiness. Needs no call to a peer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,16 +20,16 @@ use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::metrics::MetricsSnapshot;
 use crate::storage::space::SPACE_BYTES_MIN;
 
-/// Numbers about this node for metrics and readiness. Cheap: no call to a peer.
+/// This node's status for metrics and readiness. Needs no call to a peer.
 #[derive(Clone, Debug, Default)]
 pub struct NodeStatus {
-    /// What this node needs in order to serve, and whether it has it.
+    /// The readiness checks.
     pub checks: Vec<Check>,
-    /// What is wrong although the node may serve.
+    /// Problems that do not affect readiness.
     pub warnings: Vec<Warning>,
-    /// Why this node cannot serve; None if it can: it knows a leader that has a majority, has recovered, and has space.
+    /// The first failed check's reason.
     pub not_ready: Option<String>,
-    /// What the cluster is at.
+    /// The cluster version that this node has applied.
     pub cluster_version: ClusterVersion,
     /// Whether this node leads.
     pub is_leader: bool,
@@ -37,7 +37,7 @@ pub struct NodeStatus {
     pub leader_id: Option<NodeId>,
     /// This node's term.
     pub term: u64,
-    /// How long ago this node last knew of a leader with a majority, itself included; none if it never has.
+    /// How long ago this node last knew of a leader with a majority, itself included; `None` if it never has.
     pub leader_silence: Option<Duration>,
     /// Members with a vote, as this node knows them.
     pub voters: u64,
@@ -55,15 +55,15 @@ pub struct NodeStatus {
     pub snapshot_index: u64,
     /// Size of the newest snapshot in bytes.
     pub snapshot_bytes: u64,
-    /// How long ago the newest snapshot was noted, by the cluster's time; none if there is none.
+    /// The age of the newest snapshot in cluster time.
     pub snapshot_age: Option<Duration>,
     /// Bytes of the log on disk.
     pub log_bytes: u64,
-    /// Bytes of the log behind the newest snapshot.
+    /// Bytes of the log after the newest snapshot.
     pub log_bytes_since_snapshot: u64,
     /// Free bytes on the data folder's file system.
     pub free_bytes: u64,
-    /// With fewer free bytes nothing new is taken.
+    /// Acquires are refused below this many free bytes.
     pub free_bytes_min: u64,
     /// Size of the data folder's file system in bytes.
     pub total_bytes: u64,
@@ -71,7 +71,7 @@ pub struct NodeStatus {
     pub locks_held: u64,
     /// Attempts in queues.
     pub waiters: u64,
-    /// Sessions that live.
+    /// Open sessions.
     pub sessions: u64,
     /// Clients that wait at this node.
     pub local_waiters: u64,
@@ -79,7 +79,7 @@ pub struct NodeStatus {
     pub last_fence: u64,
     /// Commands that were proposed at this node.
     pub commands_proposed: u64,
-    /// Log entries (groups) that this node has proposed as leader.
+    /// Log entries that this node has proposed as leader.
     pub batches_proposed: u64,
     /// Commands waiting to be proposed.
     pub proposal_queue: u64,
@@ -87,32 +87,32 @@ pub struct NodeStatus {
     pub endings: BTreeMap<&'static str, u64>,
     /// Grants since this node started, counted as entries are applied.
     pub grants: u64,
-    /// What was measured since the start.
+    /// Latencies and counters since start.
     pub measured: MetricsSnapshot,
-    /// Damaged stores of this node's own that were set aside.
+    /// Damaged node stores that were set aside.
     pub node_stores_set_aside: u64,
-    /// Whether this node's own store has stopped taking anything, until the next start.
+    /// Whether the node store has stopped until the next start.
     pub node_store_stopped: bool,
-    /// How much this node's clock on the wall is ahead of the leader's, in milliseconds; none if no leader has told.
+    /// The offset of this node's wall clock from the leader's, if known.
     pub wall_clock_ahead_ms: Option<i64>,
     /// Lag of each follower in entries, if this node leads.
     pub follower_lag: BTreeMap<NodeId, u64>,
-    /// How long ago each of the others has answered, if this node leads; for how long it has led if one has not yet.
+    /// Leader only: the time since each follower's last reply, or since the election.
     pub follower_silence: BTreeMap<NodeId, Duration>,
-    /// What was counted of each of the other members.
+    /// The network counters of each other member.
     pub peers: BTreeMap<NodeId, Arc<PeerCounters>>,
-    /// What was counted of the network between the nodes.
+    /// The counters of the peer network.
     pub peer_stats: Arc<PeerStats>,
 }
 
 impl<R: Runtime> Components<R> {
-    /// What was counted of the other members: of nobody else, so that what is shown has a limit.
+    /// Members only, which bounds the metric labels.
     fn peer_counters(&self, members: &[NodeId]) -> BTreeMap<NodeId, Arc<PeerCounters>> {
         let others = members.iter().filter(|node| **node != self.node.id);
         others.map(|node| (*node, self.peer_stats.peer(*node))).collect()
     }
 
-    /// How long ago the newest snapshot was noted, by the cluster's time, which a restart does not set back.
+    /// The age of the newest snapshot in cluster time.
     fn snapshot_age(&self) -> Option<Duration> {
         let newest = self.storage.node_store.snapshots().into_iter().next()?;
         let now = self.consensus.leadership.estimated_now(&self.effects.progress.get());
@@ -121,17 +121,17 @@ impl<R: Runtime> Components<R> {
 }
 
 impl<R: Runtime> Replica<R> {
-    /// What has happened to locks, by group. On every node it counts the whole cluster.
+    /// The cluster's lock metrics by prefix.
     pub fn lock_metrics(&self) -> Vec<PrefixMetrics> {
         self.0.effects.counters.read()
     }
 
-    /// What locks are counted by.
+    /// The lock name prefixes for metrics.
     pub fn metric_prefixes(&self) -> &Arc<MetricPrefixes> {
-        self.0.effects.counters.groups()
+        self.0.effects.counters.prefixes()
     }
 
-    /// Numbers about this node. Cheap.
+    /// This node's status for metrics and readiness. Needs no call to a peer.
     pub fn status(&self) -> NodeStatus {
         let inner = &self.0;
         let checks = inner.checks();
@@ -145,7 +145,7 @@ impl<R: Runtime> Replica<R> {
             let (held, waiting) = state.table.counts();
             (held, waiting, state.table.sessions_len(), state.table.last_fence())
         });
-        // While these are borrowed nothing may borrow them again or wait: see `Leadership::leader`.
+        // A nested borrow would deadlock. See `Leadership::leader`.
         let metrics = inner.consensus.raft.metrics();
         let metrics = metrics.borrow_watched();
         let index = |log_id: &Option<LogId<R>>| log_id.as_ref().map_or(0, |log_id| log_id.index);

@@ -1,4 +1,4 @@
-//! Watching: what has happened since, and what happens next, read from this node's own state.
+//! Event streams and long polls, served from this node's state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,38 +11,37 @@ use crate::requests::replica::Replica;
 use crate::runtime::env::Runtime;
 use crate::runtime::request_timing::{self, StepKind};
 
-/// Most events that are handed out at a time.
+/// The maximum number of events in one update.
 const BATCH_LEN_MAX: usize = 256;
-/// Whoever has just been given something is given no more before this is over: a busy cluster wakes its watchers for many
-/// events at a time.
+/// The minimum pause between updates, so that events are batched under load.
 const COALESCE: Duration = Duration::from_millis(5);
 
-/// What somebody who watches is told next.
+/// The next item of an event stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WatchUpdate {
-    /// These happened, one after the other, with nothing in between that was asked for.
+    /// The next matching events, in order and without gaps.
     Events {
         /// At least one.
         events: Vec<Event>,
-        /// Up to this number nothing is left out.
+        /// The stream is complete up to this sequence number.
         seq: u64,
     },
-    /// What happened in between cannot be told any more: everything that was learned from events has to be read again.
+    /// Events were lost. The watcher must read the state again.
     Reset {
-        /// From here on nothing is left out.
+        /// The stream continues after this sequence number.
         seq: u64,
-        /// Why, for people.
+        /// A human-readable explanation.
         reason: &'static str,
     },
 }
 
-/// The events of locks whose names begin with some text, from some number on.
+/// The events of all locks with a name prefix.
 pub struct EventStream<R: Runtime> {
     inner: Arc<Components<R>>,
     prefix: String,
-    /// Everything up to this number has been told, or was not asked for.
+    /// The stream is complete up to this sequence number.
     seq: u64,
-    /// What is told first.
+    /// The reason for an initial reset.
     reset: Option<&'static str>,
     has_sent: bool,
 }
@@ -51,7 +50,7 @@ impl<R: Runtime> Replica<R> {
     /// Watches the locks whose names begin with `prefix`, from `since` on, or from now on.
     ///
     /// # Errors
-    /// If this node cannot find out how far the cluster is.
+    /// If the node cannot get a read index.
     pub async fn watch(&self, prefix: &str, since: Option<u64>) -> Result<EventStream<R>, Unanswered> {
         let last = self.0.last_event().await?;
         let is_ahead = since.is_some_and(|since| since > last);
@@ -66,11 +65,10 @@ impl<R: Runtime> Replica<R> {
         })
     }
 
-    /// Resolves when something has happened to a lock after `since`, when that cannot be told any more, or when the wait
-    /// is over.
+    /// Waits for an event of `lock` after `since`, a reset, or the timeout.
     ///
     /// # Errors
-    /// If this node cannot find out how far the cluster is, or closes.
+    /// If the node cannot get a read index, or shuts down.
     pub async fn wait_for_event(
         &self,
         lock: &LockName,
@@ -104,14 +102,14 @@ impl<R: Runtime> Replica<R> {
         R::timeout(Duration::from_millis(wait.ms()), Box::pin(happened)).await.unwrap_or(Ok(()))
     }
 
-    /// What the clock on the wall showed at some moment of cluster time, in milliseconds since 1970: for people only.
+    /// Converts cluster time to Unix milliseconds. For display only.
     pub fn wall_clock(&self, at: ClusterTime) -> Option<u64> {
         self.0.consensus.machine.read(|state| state.table.wall_clock(at))
     }
 }
 
 impl<R: Runtime> Components<R> {
-    /// The number of the last event of the cluster, which this node has by then.
+    /// Reads the last sequence number linearizably.
     async fn last_event(&self) -> Result<u64, Unanswered> {
         self.check_open()?;
         self.read_now().await?;
@@ -120,12 +118,12 @@ impl<R: Runtime> Components<R> {
 }
 
 impl<R: Runtime> EventStream<R> {
-    /// The number up to which everything has been told.
+    /// The stream is complete up to this sequence number.
     pub fn seq(&self) -> u64 {
         self.seq
     }
 
-    /// What is to be told next. It may be dropped and called again: nothing is lost.
+    /// Waits for the next update. Cancel-safe.
     ///
     /// # Errors
     /// If this node closes.
@@ -166,10 +164,10 @@ impl<R: Runtime> EventStream<R> {
         (!batch.is_empty()).then_some(WatchUpdate::Events { events: batch, seq: self.seq })
     }
 
-    /// Finds out whether this node still follows the cluster: one that is cut off has nothing to tell, and does not know.
+    /// Checks that the node is not partitioned, which would look like an idle stream.
     ///
     /// # Errors
-    /// If it does not.
+    /// If the node cannot get a read index.
     pub async fn check(&self) -> Result<(), Unanswered> {
         self.inner.last_event().await.map(|_| ())
     }

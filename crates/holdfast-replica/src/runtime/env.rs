@@ -1,8 +1,7 @@
-//! What a replica needs from the world: time, tasks, chance, a disk and a network.
+//! The environment of a replica: time, tasks, randomness, disk and network.
 //!
-//! Everything comes in through these traits, so that a simulation can hand in seeded ones and run the same code.
-//! Nothing else in this crate touches a clock, a thread, a socket or a file, but for the adapters in [`crate::storage::disk`],
-//! [`crate::network`] and [`crate::storage::node_store`].
+//! The simulation replaces these traits with seeded implementations. Only the adapters in [`crate::storage::disk`],
+//! [`crate::network`] and [`crate::storage::node_store`] use the operating system directly.
 
 use std::io;
 use std::time::Duration;
@@ -13,16 +12,16 @@ use rand::Rng as _;
 
 pub use openraft_rt::AsyncRuntime;
 
-/// What an implementation of [`AsyncRuntime`] is made of.
+/// Building blocks for an [`AsyncRuntime`].
 pub mod primitives {
     pub use openraft_rt::{Instant, OptionalSend};
     pub use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot};
 }
 
-/// Identifies a node within its cluster, for ever: a number is not given to another data folder.
+/// Identifies a node within its cluster. Never reused for another data folder.
 pub type NodeId = u64;
 
-/// Time, tasks and chance: whatever implements openraft's runtime.
+/// Time, tasks and randomness, as in openraft's runtime trait.
 pub trait Runtime: AsyncRuntime + Send + Sync {}
 
 impl<T: AsyncRuntime + Send + Sync> Runtime for T {}
@@ -35,11 +34,10 @@ pub enum DiskOp {
     Create { file: String },
     /// Writes at the end of the file. Not durable before a [`DiskOp::Sync`].
     Append { file: String, bytes: Bytes },
-    /// Gives the file room for `len` bytes in all, so that syncs need not record how long it has become. A wish: no error
-    /// where there is no room. After a crash what was not used of it may be there, as zeros behind what was appended.
+    /// Preallocates `len` bytes, best effort, so that syncs need not update the length. A crash may leave the unused
+    /// part as zeros.
     Reserve { file: String, len: u64 },
-    /// Writes over the beginning of the file. What was there may be the same: then the next [`DiskOp::Sync`] takes it to the
-    /// disk, whatever became of it before.
+    /// Overwrites the start of the file. This marks its pages dirty even if the bytes are equal.
     Overwrite { file: String, bytes: Bytes },
     /// Makes the content of the file durable (`fdatasync`).
     Sync { file: String },
@@ -56,9 +54,9 @@ pub enum DiskOp {
 /// Jobs of one lane run strictly in the order of submission; lanes do not wait for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskLane {
-    /// Votes and log entries: nothing slow may stand in front of them.
+    /// Votes and log entries, which are latency-critical.
     Log,
-    /// Snapshots and everything else that may take its time.
+    /// Snapshots and other slow work.
     Bulk,
 }
 
@@ -67,9 +65,8 @@ pub type DiskDone = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// The node's folder.
 ///
-/// A write that finds no room waits until there is some, and the jobs of its lane behind it. Any other failed write or
-/// sync is final for its lane: every later job of that lane fails too, since nobody knows what the kernel has dropped.
-/// Reads see everything whose job is over, synced or not.
+/// On a full disk a write waits, and blocks its lane. Any other failed write or sync fails all later jobs of the lane,
+/// because the kernel may have dropped data. Reads see all finished jobs, synced or not.
 pub trait Disk: Send + Sync + 'static {
     /// Runs the steps in order and then calls `done`. The first error ends the job.
     fn submit(&self, lane: DiskLane, ops: Vec<DiskOp>, done: DiskDone);
@@ -87,13 +84,13 @@ pub trait Disk: Send + Sync + 'static {
     fn free_bytes(&self) -> io::Result<u64>;
     /// Size of that file system, in bytes.
     fn total_bytes(&self) -> io::Result<u64>;
-    /// Whether the next start will find the folder: an operator may have moved, removed or replaced it.
+    /// Fails if the folder was moved, removed or replaced.
     fn check_place(&self) -> io::Result<()> {
         Ok(())
     }
 }
 
-/// Where a peer listens for peers.
+/// The address of a peer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerAddress {
     /// Its id.
@@ -111,12 +108,12 @@ pub enum PeerLane {
     Forward,
     /// Chunks of snapshots.
     Bulk,
-    /// Who a node is: asked and answered also between nodes of different clusters, or of none.
+    /// Introductions, also between nodes of different clusters.
     Inquiry,
 }
 
 impl PeerLane {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 4] = [Self::Consensus, Self::Forward, Self::Bulk, Self::Inquiry];
 
     /// A short name for metrics.
@@ -130,7 +127,7 @@ impl PeerLane {
     }
 }
 
-/// What a peer is asked. The number is the wire's; it never changes its meaning.
+/// The type of a peer call. The numbers are part of the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum CallKind {
@@ -138,7 +135,7 @@ pub enum CallKind {
     Append = 1,
     /// Raft: request for a vote.
     Vote = 2,
-    /// Raft: would you vote for me?
+    /// Raft: request for a pre-vote.
     PreVote = 3,
     /// Raft: take over leadership.
     TransferLeader = 4,
@@ -148,9 +145,9 @@ pub enum CallKind {
     Propose = 16,
     /// A read index from the leader.
     ReadIndex = 17,
-    /// A waiter's node asks the leader whether a grant from the queue still stands.
+    /// Confirmation of a grant from the queue.
     Claim = 18,
-    /// What a node tells of itself (client URL, applied index, version).
+    /// A node's status report.
     Status = 19,
     /// An operator's request for a change of members or of the leader.
     Operate = 20,
@@ -171,7 +168,7 @@ pub enum CallError {
     NoAnswer(String),
 }
 
-/// The way to the peers.
+/// Makes calls to peers.
 pub trait Transport: Send + Sync + 'static {
     /// Sends one request and waits for its answer, at most for `timeout`.
     ///
@@ -186,7 +183,7 @@ pub trait Transport: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<Bytes, CallError>>;
 }
 
-/// Answers what peers ask.
+/// Handles calls from peers.
 pub trait PeerService: Send + Sync + 'static {
     /// Answers one request.
     ///

@@ -1,21 +1,21 @@
-//! Counting how often a number lies within which bounds. Counting is a few additions: no lock, no allocation.
+//! Histograms that need no lock and no allocation.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// What a histogram's numbers are parts of a whole.
+/// The unit of recorded values, relative to the reported unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scale {
-    /// Wholes: a number of things.
+    /// Counts or seconds.
     Wholes,
-    /// Milliseconds of seconds, or permille.
+    /// Milliseconds or permille.
     Thousandths,
-    /// Microseconds of seconds.
+    /// Microseconds.
     Millionths,
 }
 
 impl Scale {
-    fn whole(self, number: u64) -> f64 {
+    fn convert(self, number: u64) -> f64 {
         match self {
             Self::Wholes => number as f64,
             Self::Thousandths => number as f64 / 1e3,
@@ -24,13 +24,13 @@ impl Scale {
     }
 }
 
-/// Upper bounds for how long a node's work takes, in microseconds: from a quick sync to a call's deadline.
+/// Latency buckets in microseconds, from a fast fsync to a call's deadline.
 pub const WORK_BOUNDS_US: [u64; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     2_500_000, 5_000_000, 10_000_000,
 ];
 
-/// How long a node's work takes.
+/// A histogram with the latency buckets.
 pub type LatencyHistogram = Histogram<{ WORK_BOUNDS_US.len() }>;
 
 impl Default for LatencyHistogram {
@@ -39,61 +39,61 @@ impl Default for LatencyHistogram {
     }
 }
 
-/// Whole numbers of one kind of part.
+/// A histogram of integers with fixed buckets.
 #[derive(Debug)]
 pub struct Histogram<const N: usize> {
-    parts: Scale,
-    /// Upper bounds, each higher than the one before it.
+    scale: Scale,
+    /// Ascending upper bounds.
     bounds: &'static [u64; N],
     within: [AtomicU64; N],
     above: AtomicU64,
     sum: AtomicU64,
 }
 
-/// A histogram at one moment, in wholes.
+/// A snapshot of a histogram, in the reported unit.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Distribution {
-    /// Upper bounds, the last one infinite, and how many numbers lie between each and the one before it.
+    /// Upper bound and non-cumulative count of each bucket. The last bound is infinite.
     pub buckets: Vec<(f64, u64)>,
-    /// Of all the numbers.
+    /// The sum of all values.
     pub sum: f64,
 }
 
 impl<const N: usize> Histogram<N> {
-    /// Without any number yet. The bounds rise.
-    pub fn new(parts: Scale, bounds: &'static [u64; N]) -> Self {
+    /// An empty histogram. The bounds must ascend.
+    pub fn new(scale: Scale, bounds: &'static [u64; N]) -> Self {
         let within = std::array::from_fn(|_| AtomicU64::new(0));
-        Self { parts, bounds, within, above: AtomicU64::new(0), sum: AtomicU64::new(0) }
+        Self { scale, bounds, within, above: AtomicU64::new(0), sum: AtomicU64::new(0) }
     }
 
-    /// Counts a number of parts.
+    /// Records a value.
     pub fn count(&self, number: u64) {
         let at = self.bounds.iter().position(|bound| number <= *bound);
         at.map_or(&self.above, |at| &self.within[at]).fetch_add(1, Ordering::Relaxed);
         self.sum.fetch_add(number, Ordering::Relaxed);
     }
 
-    /// Counts a span, in the parts of a second that this histogram has.
+    /// Records a duration in this histogram's scale.
     pub fn count_span(&self, span: Duration) {
-        let parts = match self.parts {
+        let value = match self.scale {
             Scale::Wholes => u128::from(span.as_secs()),
             Scale::Thousandths => span.as_millis(),
             Scale::Millionths => span.as_micros(),
         };
-        self.count(u64::try_from(parts).unwrap_or(u64::MAX));
+        self.count(u64::try_from(value).unwrap_or(u64::MAX));
     }
 
-    /// As it is now.
+    /// Takes a snapshot.
     pub fn read(&self) -> Distribution {
-        let whole = |number: u64| self.parts.whole(number);
-        let bounds = self.bounds.iter().map(|bound| whole(*bound)).chain([f64::INFINITY]);
+        let convert = |number: u64| self.scale.convert(number);
+        let bounds = self.bounds.iter().map(|bound| convert(*bound)).chain([f64::INFINITY]);
         let counts = self.within.iter().chain([&self.above]).map(|count| count.load(Ordering::Relaxed));
-        Distribution { buckets: bounds.zip(counts).collect(), sum: whole(self.sum.load(Ordering::Relaxed)) }
+        Distribution { buckets: bounds.zip(counts).collect(), sum: convert(self.sum.load(Ordering::Relaxed)) }
     }
 }
 
 impl Distribution {
-    /// How many numbers were counted.
+    /// The number of values.
     pub fn count(&self) -> u64 {
         self.buckets.iter().map(|(_, count)| count).sum()
     }

@@ -40,12 +40,11 @@ impl LocalNode {
         self.failure.change(|failure| failure.is_none() && failure.replace(why.into()).is_none());
     }
 
-    /// Resolves once this node takes no more calls.
     pub(crate) async fn drained(&self) {
         self.is_draining.wait_for(|draining| *draining).await;
     }
 
-    /// The others have let this node go.
+    /// Records and logs that this node was removed from the cluster.
     pub(crate) fn note_removal(&self) {
         let why = format!(
             "node {} was removed from the cluster. Stop it; its folder is of no more use. To let the machine in again, \

@@ -1,33 +1,29 @@
-//! What a replica measures of its own work, for the metrics. Counting is a few additions: no lock, no allocation, no map.
+//! Latencies and counters of a replica's own work. Recording needs no lock and no allocation.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::runtime::histogram::{Distribution, Histogram, LatencyHistogram, Scale};
 
-/// Upper bounds for the commands in a log entry.
 const BATCH_BOUNDS: [u64; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
-/// Upper bounds for how long applying an entry takes, in microseconds.
 const APPLY_BOUNDS_US: [u64; 13] =
     [10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 250_000, 1_000_000];
-/// Upper bounds for how long a snapshot takes, in milliseconds.
 const SNAPSHOT_BOUNDS_MS: [u64; 11] =
     [10, 50, 100, 500, 1_000, 5_000, 10_000, 30_000, 60_000, 300_000, 900_000];
 
-/// Everything that is measured.
 #[derive(Debug)]
 pub(crate) struct Metrics {
-    /// From handing entries to the log until they are durable here.
+    /// The time until appended entries are durable.
     pub(crate) append: LatencyHistogram,
-    /// What applying an entry takes.
+    /// The time to apply an entry.
     pub(crate) apply: Histogram<{ APPLY_BOUNDS_US.len() }>,
-    /// Of commands that this node has put into the log: from their arrival to their outcome.
+    /// The latency of commands that this node wrote as leader.
     pub(crate) logged: LatencyHistogram,
-    /// Of commands that this node has passed on: from their arrival to their outcome.
+    /// The latency of commands that this node forwarded.
     pub(crate) forwarded: LatencyHistogram,
-    /// From the arrival of a read to the index that it has to see.
+    /// The time to get a read index.
     pub(crate) read_index: LatencyHistogram,
-    /// Commands in the groups that this node has put into the log.
+    /// Commands per batch that this node wrote as leader.
     pub(crate) batch_len: Histogram<{ BATCH_BOUNDS.len() }>,
     forwards: [AtomicU64; ForwardOutcome::ALL.len()],
     snapshots: [SnapshotCounters; SnapshotWork::ALL.len()],
@@ -48,12 +44,12 @@ impl Default for Metrics {
     }
 }
 
-/// What became of a command that was passed on to a leader, at one try.
+/// The result of one try to forward a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForwardOutcome {
     /// It has its outcome.
     Answered,
-    /// The node that was asked does not lead, or not yet, or has no room: nothing was done.
+    /// The peer is not the leader or is overloaded. Nothing was done.
     NoEffect,
     /// The leader was not reached: nothing was done.
     NotSent,
@@ -62,7 +58,7 @@ pub enum ForwardOutcome {
 }
 
 impl ForwardOutcome {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 4] = [Self::Answered, Self::NoEffect, Self::NotSent, Self::NoAnswer];
 
     /// A short name for metrics.
@@ -76,19 +72,19 @@ impl ForwardOutcome {
     }
 }
 
-/// What is done with snapshots.
+/// A snapshot operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotWork {
     /// Writing out the state.
     Build,
-    /// Reading one, which came from a leader, into the state.
+    /// Loading a leader's snapshot.
     Install,
-    /// Bringing one to a follower, until that has installed it.
+    /// Sending a snapshot, until the follower has installed it.
     Send,
 }
 
 impl SnapshotWork {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 3] = [Self::Build, Self::Install, Self::Send];
 
     /// A short name for metrics.
@@ -118,49 +114,48 @@ impl Default for SnapshotCounters {
     }
 }
 
-/// What was done with snapshots since the start, of one kind of work.
+/// Metrics by snapshot operation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SnapshotMetrics {
-    /// Which.
+    /// A snapshot operation.
     pub work: SnapshotWork,
     /// How often it failed, or was given up.
     pub failed: u64,
-    /// Bytes of those that were done.
+    /// Bytes of the successful operations.
     pub bytes: u64,
-    /// How long those took that were done, in seconds.
+    /// Durations of the successful operations, in seconds.
     pub times: Distribution,
 }
 
-/// What was measured since the start. Times are in seconds.
+/// The metrics since start. Times are in seconds.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MetricsSnapshot {
-    /// From handing entries to the log until they are durable here.
+    /// The time until appended entries are durable.
     pub append: Distribution,
     /// Calls of `fdatasync` and `fsync` for the log.
     pub sync: Distribution,
-    /// What applying an entry takes.
+    /// The time to apply an entry.
     pub apply: Distribution,
-    /// Of commands that this node has put into the log: from their arrival to their outcome.
+    /// The latency of commands that this node wrote as leader.
     pub logged: Distribution,
-    /// Of commands that this node has passed on: from their arrival to their outcome.
+    /// The latency of commands that this node forwarded.
     pub forwarded: Distribution,
-    /// From the arrival of a read to the index that it has to see.
+    /// The time to get a read index.
     pub read_index: Distribution,
-    /// Commands in the groups that this node has put into the log.
+    /// Commands per batch that this node wrote as leader.
     pub batch_len: Distribution,
-    /// What became of commands at each try to pass them on.
+    /// Forwarding tries by result.
     pub forwards: Vec<(ForwardOutcome, u64)>,
-    /// What was done with snapshots.
+    /// Metrics by snapshot operation.
     pub snapshots: Vec<SnapshotMetrics>,
 }
 
 impl Metrics {
-    /// Commands were passed on, and this came of them.
     pub(crate) fn count_forwarded(&self, outcome: ForwardOutcome, commands: usize) {
         self.forwards[outcome as usize].fetch_add(commands as u64, Ordering::Relaxed);
     }
 
-    /// Something was done with a snapshot: of so many bytes, unless it failed.
+    /// Records a snapshot operation with its size, or as failed.
     pub(crate) fn snapshot<E>(&self, work: SnapshotWork, took: Duration, bytes: Result<u64, E>) {
         let of_work = &self.snapshots[work as usize];
         match bytes {
@@ -174,7 +169,6 @@ impl Metrics {
         }
     }
 
-    /// As it is now, with the syncs, which the disk measures.
     pub(crate) fn read(&self, sync: Distribution) -> MetricsSnapshot {
         let snapshots = SnapshotWork::ALL.into_iter().zip(&self.snapshots);
         MetricsSnapshot {

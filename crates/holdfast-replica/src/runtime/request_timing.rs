@@ -1,7 +1,6 @@
-//! What a call was busy with and what it waited for, for whoever wants to know where its time went.
+//! Records where a request's time goes, for slow-request logs and traces.
 //!
-//! Nothing is written down unless the call runs within [`record`]; then it is a look at the clock and a few words for each
-//! step.
+//! Steps outside [`record`] are not timed.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -10,34 +9,34 @@ use openraft_rt::Instant as _;
 
 use crate::runtime::env::{NodeId, Runtime};
 
-/// Most steps that are kept of a call: one that is tried again for ever says the same over and over.
+/// Bounds the memory of a request that retries many times.
 const STEPS_MAX: usize = 64;
 
-/// What a step is.
+/// The kind of step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepKind {
     /// The client sends the body of its request.
     Body,
-    /// A command is on its way from this node's queue of commands to its answer.
+    /// A command waits for its outcome.
     Propose,
-    /// Within [`StepKind::Propose`]: the group of the command is replicated, committed and applied by this leader.
+    /// Within [`StepKind::Propose`]: this leader replicates, commits and applies the batch.
     Commit,
     /// Within [`StepKind::Propose`]: the command is with the leader.
     Forward(NodeId),
-    /// The leader makes sure that it leads.
+    /// The leader confirms its quorum.
     ReadIndex,
     /// This node applies what the leader has committed.
     ApplyWait,
     /// The attempt waits in the queue of a lock.
     QueueWait,
-    /// The leader is asked whether a grant from the queue stands.
+    /// The leader confirms a grant from the queue.
     Claim,
     /// The client waits until something happens to a lock.
     EventWait,
 }
 
 impl StepKind {
-    /// What it is called.
+    /// The name in logs, metrics and responses.
     pub fn name(self) -> &'static str {
         match self {
             Self::Body => "body",
@@ -52,7 +51,7 @@ impl StepKind {
         }
     }
 
-    /// What is waited for, if it is the client's own wish, or its own slowness, that takes the time.
+    /// What the step waits for, if the client causes the wait.
     pub fn waits_for(self) -> Option<&'static str> {
         match self {
             Self::Body => Some("the request's body"),
@@ -71,9 +70,9 @@ impl StepKind {
 /// One step of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// What it was.
+    /// The kind of step.
     pub kind: StepKind,
-    /// When it began, counted from where the recording's clock begins.
+    /// When it began, by the recording's clock.
     pub began: Duration,
     /// How long it took.
     pub took: Duration,
@@ -89,8 +88,7 @@ tokio::task_local! {
     static RECORDING: Recording;
 }
 
-/// Does some work and writes down its steps, in the order in which they ended. `clock` counts from any moment on, and
-/// `begins` hears of each step as it begins.
+/// Runs `work` and returns its steps in order of completion. `begins` is called at the start of each step.
 pub async fn record<T>(
     clock: impl Fn() -> Duration + Send + 'static,
     begins: impl Fn(StepKind) + Send + 'static,
@@ -105,21 +103,21 @@ pub async fn record<T>(
 }
 
 /// Begins a step, which ends when the value is dropped.
-pub fn step<R: Runtime>(kind: StepKind) -> UnderWay<R> {
+pub fn step<R: Runtime>(kind: StepKind) -> StepGuard<R> {
     let is_recorded = RECORDING.try_with(|recording| (recording.begins)(kind)).is_ok();
-    UnderWay { kind, began: is_recorded.then(R::Instant::now) }
+    StepGuard { kind, began: is_recorded.then(R::Instant::now) }
 }
 
 /// A step that has not ended yet.
 #[derive(Debug)]
 #[must_use = "it ends when it is dropped"]
-pub struct UnderWay<R: Runtime> {
+pub struct StepGuard<R: Runtime> {
     kind: StepKind,
-    /// None where nobody wants to know.
+    /// `None` outside a recording.
     began: Option<R::Instant>,
 }
 
-impl<R: Runtime> Drop for UnderWay<R> {
+impl<R: Runtime> Drop for StepGuard<R> {
     fn drop(&mut self) {
         if let Some(began) = self.began {
             note::<R>(self.kind, began);
@@ -127,9 +125,8 @@ impl<R: Runtime> Drop for UnderWay<R> {
     }
 }
 
-/// Writes down a step that began then and ends now.
+/// Records a step that ends now.
 pub(crate) fn note<R: Runtime>(kind: StepKind, began: R::Instant) {
-    // Outside of a recording there is nothing to be done.
     let _ = RECORDING.try_with(|recording| {
         let mut steps = recording.steps.borrow_mut();
         if steps.len() < STEPS_MAX {

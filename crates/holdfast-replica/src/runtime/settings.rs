@@ -5,14 +5,14 @@ use std::time::Duration;
 /// Longest time that any call may take beyond its own wait.
 pub const CALL_TIMEOUT: Duration = Duration::from_millis(4_500);
 
-/// How quickly a cluster notices that its leader has gone, in milliseconds.
+/// Raft's timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// Between two heartbeats.
+    /// The heartbeat interval.
     pub heartbeat_ms: u64,
-    /// Shortest silence after which a follower asks for votes.
+    /// The minimum election timeout.
     pub election_min_ms: u64,
-    /// Longest.
+    /// The maximum election timeout.
     pub election_max_ms: u64,
 }
 
@@ -22,23 +22,22 @@ impl Default for Timing {
     }
 }
 
-/// When a node shortens its log, and how much it does in one go. The defaults are for service; a simulation wants small ones.
+/// Thresholds for snapshots and log purges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Housekeeping {
-    /// How often it looks.
+    /// The interval of the periodic checks.
     pub every: Duration,
-    /// A snapshot is due once the log behind the last one is larger than it, and than this, in bytes.
+    /// A snapshot is due when the log since the last one exceeds both this and that snapshot's size.
     pub snapshot_log_bytes_min: u64,
-    /// How much log stays behind a snapshot for followers that are a little late, in bytes.
+    /// Log bytes that a purge keeps for lagging followers.
     pub log_kept_bytes: u64,
-    /// After so many leases and waits that end in one entry of the log others get to run.
+    /// Applying an entry yields after this many expired leases and waits.
     pub ended_at_once: usize,
 }
 
 impl Default for Housekeeping {
     fn default() -> Self {
-        // A snapshot comes when the log is well into its second segment: else it might cover all of the first but the end,
-        // and that one would stay until the next snapshot.
+        // The snapshot threshold exceeds one segment, so that each snapshot frees at least one.
         Self {
             every: Duration::from_millis(500),
             snapshot_log_bytes_min: 20 << 20,

@@ -1,6 +1,6 @@
-//! The tasks of a replica: they end when it closes, and closing waits for them.
+//! Supervises the background tasks of a replica.
 //!
-//! One that ends before leaves a node that looks well and does only part of its work. So that is noted, and the node stops.
+//! A task that panics or ends early stops the node, which would otherwise look healthy without working.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, resume_unwind};
@@ -22,23 +22,18 @@ impl Closing {
         R::select2(self.closed(), task).await;
     }
 
-    /// Resolves once the replica is closing.
     pub(crate) async fn closed(&self) {
         self.0.wait_for(|closing| *closing).await;
     }
 
-    /// Whether the replica is closing.
     pub(crate) fn is_closed(&self) -> bool {
         self.0.get()
     }
 }
 
-/// When a task may end.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
-    /// Only once the replica is closing.
     WithReplica,
-    /// Once it has done its work.
     WhenDone,
 }
 
@@ -94,16 +89,15 @@ impl<R: Runtime> Tasks<R> {
                 resume_unwind(panic);
             }
         });
-        self.handles.lock().expect("no code panics while it holds this").push(handle);
+        self.handles.lock().expect("no holder panics").push(handle);
     }
 
-    /// Resolves once a task has ended that must not have, with the reason.
+    /// Resolves with the reason when a task panics or ends early.
     pub(crate) async fn failed(&self) -> String {
         let failure = self.failure.wait_for(Option::is_some).await;
         failure.expect("that is what was waited for")
     }
 
-    /// The same, as it is now.
     pub(crate) fn failure(&self) -> Option<String> {
         self.failure.get()
     }
@@ -112,7 +106,7 @@ impl<R: Runtime> Tasks<R> {
     pub(crate) async fn close(&self) {
         self.closing.set(true);
         loop {
-            let handle = self.handles.lock().expect("no code panics while it holds this").pop();
+            let handle = self.handles.lock().expect("no holder panics").pop();
             match handle {
                 Some(handle) => drop(handle.await), // A task that has panicked has ended as well.
                 None => return,
@@ -121,7 +115,6 @@ impl<R: Runtime> Tasks<R> {
     }
 }
 
-/// What a panic says.
 fn text_of(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no reason given")

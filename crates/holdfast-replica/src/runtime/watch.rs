@@ -1,6 +1,6 @@
-//! A value that can be waited on: what tokio's watch channel is, but that it wakes in the order of waiting.
+//! A watch channel that wakes its waiters in FIFO order.
 //!
-//! tokio's draws lots whom to wake first, outside the runtime's own chance, so that a simulation could not be repeated.
+//! tokio's watch channel wakes in random order, which would make the simulation non-deterministic.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -11,11 +11,11 @@ struct State<T> {
     value: T,
     version: u64,
     next_waiter: u64,
-    /// Those who wait for the next change, by number, in the order of waiting.
+    /// Keyed in order of arrival.
     waiters: BTreeMap<u64, Waker>,
 }
 
-/// Holds the value. Cheap to clone: all clones hold the same.
+/// A shared, observable value. Cheap to clone.
 #[derive(Default)]
 pub(crate) struct Watched<T>(Arc<Mutex<State<T>>>);
 
@@ -31,12 +31,11 @@ impl<T: Clone + Send> Watched<T> {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    /// The value as it is now.
     pub(crate) fn get(&self) -> T {
         self.lock().value.clone()
     }
 
-    /// Replaces the value and wakes everybody.
+    /// Replaces the value and wakes all waiters.
     pub(crate) fn set(&self, value: T) {
         self.change(|current| {
             *current = value;
@@ -44,7 +43,7 @@ impl<T: Clone + Send> Watched<T> {
         });
     }
 
-    /// Changes the value in place; says whether it did, and wakes everybody if so.
+    /// Modifies the value, and wakes all waiters if `change` returns true.
     pub(crate) fn change(&self, change: impl FnOnce(&mut T) -> bool) {
         let woken = {
             let mut state = self.lock();
@@ -59,12 +58,12 @@ impl<T: Clone + Send> Watched<T> {
         }
     }
 
-    /// Looks at the value from now on.
+    /// Subscribes to later changes.
     pub(crate) fn watch(&self) -> Watch<T> {
         Watch { watched: self.clone(), seen: self.lock().version }
     }
 
-    /// Resolves with the first value, the present one included, that fits.
+    /// Waits until the value satisfies `fits`.
     pub(crate) async fn wait_for(&self, fits: impl Fn(&T) -> bool) -> T {
         let mut watch = self.watch();
         loop {
@@ -77,18 +76,18 @@ impl<T: Clone + Send> Watched<T> {
     }
 
     fn lock(&self) -> MutexGuard<'_, State<T>> {
-        self.0.lock().expect("no code panics while it holds this")
+        self.0.lock().expect("no holder panics")
     }
 }
 
-/// Somebody who looks at a value and has seen it up to some change.
+/// A subscription that remembers the last version seen.
 pub(crate) struct Watch<T> {
     watched: Watched<T>,
     seen: u64,
 }
 
 impl<T: Clone + Send> Watch<T> {
-    /// The value as it is now, which counts as seen.
+    /// Returns the value and marks it as seen.
     pub(crate) fn take(&mut self) -> T {
         let state = self.watched.lock();
         self.seen = state.version;

@@ -1,4 +1,4 @@
-//! Whom a node talks to, as its replicated state and its folder have it.
+//! Admits peers according to the replicated state and the data folder.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
@@ -11,11 +11,11 @@ use crate::requests::replica::Replica;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::start::open::OpenFolder;
 
-/// Knows the members by their folders and by how often those were opened.
+/// Checks the storage ids and boots of peers.
 pub struct Directory<R: Runtime> {
-    /// What the log said at the start, applied or not.
+    /// Registrations found in the log at start, applied or not.
     from_log: Arc<BTreeMap<NodeId, StorageId>>,
-    /// Empty until the replica is there.
+    /// Set once the replica has started.
     replica: Arc<OnceLock<Weak<Components<R>>>>,
 }
 
@@ -26,12 +26,12 @@ impl<R: Runtime> Clone for Directory<R> {
 }
 
 impl<R: Runtime> Directory<R> {
-    /// Of a node that is about to start.
+    /// Creates the directory before the replica starts.
     pub fn new(folder: &OpenFolder) -> Self {
         Self { from_log: Arc::new(folder.registered.clone()), replica: Arc::default() }
     }
 
-    /// From now on the replica's state counts.
+    /// Uses the replica's applied state from now on.
     pub fn follow(&self, replica: &Replica<R>) {
         let _ = self.replica.set(Arc::downgrade(&replica.0)); // There is one replica for each directory.
     }
@@ -87,7 +87,7 @@ impl<R: Runtime> PeerDirectory for Directory<R> {
             Some(RefusalReason::NotMember) => inner.node.note_removal(),
             // Only a cluster that has registered this folder says so.
             Some(RefusalReason::OlderCopy | RefusalReason::LostEntries) => inner.node.fail(text),
-            // Of a node that has no cluster yet, whoever it asks may be of another one.
+            // Without a cluster of its own, the refusal may come from an unrelated one.
             Some(RefusalReason::Outdated) if has_cluster => inner.node.fail(text),
             _ => {}
         }

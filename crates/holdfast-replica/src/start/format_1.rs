@@ -1,9 +1,7 @@
-//! The first format, for ever: a folder, and what nodes say to each other, as the first day's program wrote it.
+//! Compatibility tests for format 1 of the data folder and the peer messages.
 //!
-//! `tests/fixtures/format-1` has the files of a folder as they are, and what nodes say in `peers.txt`: a name and the bytes,
-//! in hexadecimal, to a line. A format that changes needs a new version of the cluster (`ARCHITECTURE.md`), and gets
-//! fixtures of its own beside these. With `HOLDFAST_WRITE_FIXTURES=1` the tests write what is written now, instead of
-//! comparing it.
+//! `tests/fixtures/format-1` has the folder's files, and `peers.txt` with one named message per line in hexadecimal. A
+//! changed format needs a new cluster version and its own fixtures. `HOLDFAST_WRITE_FIXTURES=1` rewrites the fixtures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -67,7 +65,6 @@ const FILES: [(&str, &[u8]); 3] = [
 ];
 const PEERS: &str = include_str!("../../tests/fixtures/format-1/peers.txt");
 
-/// Where fixtures are to be written, if that is asked for.
 fn to_write(file: &str) -> Option<std::path::PathBuf> {
     std::env::var_os("HOLDFAST_WRITE_FIXTURES")?;
     Some(std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/format-1").join(file))
@@ -206,7 +203,6 @@ async fn open(disk: &Arc<MemoryDisk>, speaks: VersionRange) -> Result<OpenFolder
     opened.map_err(|error| error.to_string())
 }
 
-/// A cluster of one needs nobody.
 struct Nobody;
 
 impl Transport for Nobody {
@@ -269,7 +265,7 @@ async fn todays_program_serves_the_folder_of_the_first_day() {
     replica.shutdown().await;
 }
 
-/// What a newer program leaves behind once the cluster has risen: the older one refuses it at the first look.
+/// An older program refuses the folder after the cluster version was raised.
 #[tokio::test]
 async fn a_folder_of_a_cluster_that_has_risen_is_refused_by_a_program_that_does_not_speak_it() {
     let disk = folder_of_the_first_day(|_, _| {}).await;
@@ -285,7 +281,7 @@ async fn a_folder_of_a_cluster_that_has_risen_is_refused_by_a_program_that_does_
     );
     assert!(refused.contains("Start the program that this node ran before, or a newer one"), "{refused}");
 
-    // Also where a crash has come between the rise and the note of it.
+    // Also after a crash between the raise and the update of the identity file.
     let old_note = FILES[0].1;
     let ops = vec![
         DiskOp::Remove { file: "identity.hf".into() },
@@ -299,7 +295,7 @@ async fn a_folder_of_a_cluster_that_has_risen_is_refused_by_a_program_that_does_
     assert!(too_new.contains("at version 1, but this program speaks versions 3 to 4. It is too new for it"));
 }
 
-/// A message names the version, and does not call for throwing the folder away, as it would for damage.
+/// The message names the version, and does not advise deleting the folder.
 #[tokio::test]
 async fn files_of_a_later_format_are_told_apart_from_damaged_ones() {
     let later_snapshot = |file: &str, bytes: &mut Vec<u8>| {
@@ -368,7 +364,7 @@ fn operate(request: OperatorRequest) -> Bytes {
     messages::encode(&OperateCall { may_forward: true, timeout_ms: 4_500, request })
 }
 
-/// One of everything that nodes say to each other.
+/// One sample of each peer message.
 fn said() -> Vec<(&'static str, Bytes)> {
     let (vote, log_id) = (VoteOf::<R>::new_committed(3, 1), |index| Some(codec::new_log_id::<R>(3, index)));
     let appends = AppendEntriesRequest::<Types<R>> {
@@ -474,7 +470,7 @@ fn nodes_talk_as_they_did_on_the_first_day() {
     let mut text = String::new();
     for (name, bytes) in said() {
         let hex = bytes.iter().fold(String::new(), |mut hex, byte| {
-            let _ = write!(hex, "{byte:02x}"); // A text takes whatever is written to it.
+            let _ = write!(hex, "{byte:02x}");
             hex
         });
         text += &format!("{name}: {hex}\n");
@@ -485,7 +481,6 @@ fn nodes_talk_as_they_did_on_the_first_day() {
     }
 }
 
-/// What was said on the first day means the same today, to whoever hears it.
 #[test]
 fn what_nodes_said_on_the_first_day_is_understood() {
     let said_then = |name: &str| -> Bytes {

@@ -1,4 +1,4 @@
-//! A replica in the real world: tokio, a folder, TCP.
+//! Starts a replica on tokio, a data folder and TCP.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -24,13 +24,13 @@ use crate::storage::disk::blocking;
 use crate::storage::disk::{FolderDisk, OpenFolderError};
 use crate::storage::node_store::SledNodeStore;
 
-/// What a start needs on the disk, in bytes.
+/// The free disk space that a start needs.
 const START_BYTES_MIN: u64 = 4 << 20;
 const ROOM_CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// A replica on tokio.
 pub type NodeReplica = Replica<TokioRuntime>;
-/// What a node of the real world watches with.
+/// An event stream on tokio.
 pub type NodeEventStream = EventStream<TokioRuntime>;
 
 /// What a node needs to start.
@@ -38,42 +38,42 @@ pub type NodeEventStream = EventStream<TokioRuntime>;
 pub struct NodeOptions {
     /// Its id within the cluster.
     pub node_id: NodeId,
-    /// Its folder; made if it is not there.
+    /// The data folder. Created if missing.
     pub data_dir: PathBuf,
-    /// Bound already.
+    /// The bound peer socket.
     pub peer_listener: std::net::TcpListener,
     /// `HOST:PORT` that peers reach it by.
     pub peer_addr: String,
     /// Base URL that clients reach it by.
     pub client_url: String,
-    /// The first members, by id with `HOST:PORT` for peers; empty: a cluster of one. With existing data only an address
-    /// book: a member that does not answer at its stored address is tried at this one.
+    /// The initial members with their peer addresses. Empty for a single node. With existing data they are only
+    /// fallback addresses.
     pub initial_cluster: Vec<(NodeId, String)>,
     /// Whether the node forms a cluster, if it has none yet.
     pub mode: StartMode,
     /// Whether it stays a learner.
     pub promotion: Promotion,
-    /// Where the node is, if that is certain: the others are told if they think that it is elsewhere.
+    /// The peer address, if it is known for certain. It replaces a different one in the membership.
     pub announced: Option<String>,
-    /// How quickly a lost leader is noticed.
+    /// Raft's timeouts.
     pub timing: Timing,
     /// Version of the program.
     pub version: String,
-    /// The cluster versions that it speaks: what this program does, unless a test wants something else.
+    /// The supported cluster versions.
     pub speaks: VersionRange,
-    /// What locks are counted by.
+    /// The lock name prefixes for metrics.
     pub metric_prefixes: MetricPrefixes,
     /// The certificates for peer connections. None: plain TCP.
     pub tls: Option<NodeTls>,
 }
 
-/// Where the cluster of a node with an empty folder comes from.
+/// How a node with an empty data folder gets its cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StartMode {
-    /// It forms one, with the other first members.
+    /// It founds one with the other initial members.
     #[default]
     Form,
-    /// It waits until one lets it in.
+    /// It waits until a leader adds it.
     Join,
 }
 
@@ -138,7 +138,7 @@ async fn open_folder(
             OpenError::Folder(format!("a recovery that was interrupted cannot be finished: {error}"))
         })?;
         let node_store = SledNodeStore::open(disk.folder())
-            .map_err(|error| OpenError::Folder(format!("the node's own store cannot be opened: {error}")))?;
+            .map_err(|error| OpenError::Folder(format!("the node store cannot be opened: {error}")))?;
         let folder = OpenFolder::open::<TokioRuntime>(disk.clone(), Arc::new(node_store), node_id, speaks);
         Ok((disk, tokio::runtime::Handle::current().block_on(folder)?))
     });
@@ -165,7 +165,7 @@ fn listen(listener: std::net::TcpListener) -> Result<tokio::net::TcpListener, Op
     tokio::net::TcpListener::from_std(listener).map_err(refused)
 }
 
-/// The node's own store cannot be opened on a full disk, and may be damaged by trying.
+/// Waits for free space. Opening the node store on a full disk fails and may damage it.
 async fn wait_for_room(disk: Arc<dyn Disk>) {
     let mut is_logged = false;
     while blocking(&disk, |disk| disk.free_bytes()).await.is_ok_and(|free| free < START_BYTES_MIN) {

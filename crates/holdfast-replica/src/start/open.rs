@@ -1,4 +1,4 @@
-//! Starting a replica from its folder.
+//! Opens and verifies a data folder.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,43 +20,40 @@ use crate::storage::log::{Log, LogError, LogLimits, LogPoint, TrimmedTail, WHAT_
 use crate::storage::node_store::{NodeStore, check_high_water_mark};
 use crate::storage::snapshot_files::{FoundSnapshot, SnapshotFiles, Unsound};
 
-/// How much of the log is looked through at a time.
 const LOG_READ_BYTES: usize = 4 << 20;
 
-/// A folder that was opened and checked: everything that has to be known before the network is.
+/// A verified data folder, ready for a replica to start on.
 pub struct OpenFolder {
-    /// Where it lies.
+    /// The disk.
     pub disk: Arc<dyn Disk>,
-    /// What is known of it from before, off the safety path.
+    /// The node store.
     pub node_store: Arc<dyn NodeStore>,
-    /// Whose it is.
+    /// The content of the identity file.
     pub identity: Identity,
     /// Its log.
     pub log: Log,
     /// Its snapshots.
     pub snapshots: SnapshotFiles,
-    /// What a crash had left incomplete at the end of the log.
+    /// The torn log tail that was removed, if any.
     pub trimmed: Option<TrimmedTail>,
-    /// The cluster versions that whoever opened it speaks.
+    /// The supported cluster versions.
     pub speaks: VersionRange,
-    /// What the cluster is at, as far as the folder tells for certain: not by the log, which may have what never comes to
-    /// pass.
+    /// The cluster version from identity and snapshot. The log is ignored, because its entries may be uncommitted.
     pub version: ClusterVersion,
-    /// Which folder belongs to which node, as far as the log says so, also where it is not applied yet.
+    /// The registrations in the log, applied or not.
     ///
-    /// After a restart of all nodes nothing may be applied for a while, and yet a wiped folder must not be counted on.
+    /// After a full restart nothing is applied until an election, in which a wiped folder must not vote.
     pub(crate) registered: BTreeMap<NodeId, StorageId>,
-    /// Where the folder comes from, this start included.
+    /// The lineage, including this boot.
     pub(crate) lineage: Watched<Lineage>,
 }
 
 impl OpenFolder {
-    /// Opens a node's folder, or makes a new one of an empty one.
+    /// Opens a data folder, or initializes an empty one.
     ///
     /// # Errors
-    /// [`OpenError::Damaged`] if it is not what was written, or has lost what `node_store` has seen in it;
-    /// [`OpenError::Refused`] if it belongs to another node; [`OpenError::OtherVersion`] if a program that speaks `speaks`
-    /// does not understand it.
+    /// [`OpenError::Damaged`] if it is corrupt or below its high-water mark, [`OpenError::Refused`] if it belongs to
+    /// another node, [`OpenError::OtherVersion`] if its version is outside `speaks`.
     pub async fn open<R: Runtime>(
         disk: Arc<dyn Disk>,
         node_store: Arc<dyn NodeStore>,
@@ -122,7 +119,7 @@ impl OpenFolder {
                 Op::Register { node, storage } => Some((node.0, *storage)),
                 _ => None,
             }));
-            // Also what is not committed yet: better not to start than to stop in the middle.
+            // Includes uncommitted entries, which could stop the node later.
             raised_by(batch).filter(|to| *to > version).try_for_each(|to| check_supported(to, speaks))
         })?;
         let mut lineage = Lineage::load(&*disk);
@@ -152,7 +149,7 @@ impl OpenFolder {
     }
 }
 
-/// Shows every group of the log, in order, until one is refused.
+/// Visits the batches of the log in order, until the first error.
 fn scan_batches(log: &Log, mut look: impl FnMut(&Batch) -> Result<(), OpenError>) -> Result<(), OpenError> {
     let end = log.last().map_or(0, |last| last.index + 1);
     let mut next = log.first_index();
@@ -207,7 +204,7 @@ fn bad_entry(index: u64, error: DecodeError) -> OpenError {
     }
 }
 
-/// Every snapshot must be what was written, and the log must go on where the newest ends.
+/// Checks that all snapshots are intact and that the log continues from the newest.
 fn check_snapshots(log: &Log, snapshots: &SnapshotFiles, found: &[FoundSnapshot]) -> Result<(), OpenError> {
     let unsound = |found: &FoundSnapshot| found.snapshot.as_ref().err().cloned();
     if let Some(Unsound::OtherVersion(what)) = found.first().and_then(unsound) {
@@ -229,11 +226,10 @@ fn check_snapshots(log: &Log, snapshots: &SnapshotFiles, found: &[FoundSnapshot]
     }
 }
 
-/// Lets the log go on from the newest snapshot, if it does not yet.
+/// Repairs the log after a crash between the installation of a snapshot and the purge.
 ///
-/// A snapshot that came from a leader is kept before the log is changed to go on from it, and a crash may come in between.
-/// What it covers is committed: where the log has another entry at its last index, that one and all behind it were not.
-/// Where the log ends before, its last entries may be of a later term than the snapshot's: they were not committed either.
+/// The snapshot is committed. A conflicting entry at its last index is therefore uncommitted, as are all later ones. A
+/// log that ends before the snapshot is purged, whatever its terms.
 async fn align_log(log: &Log, snapshots: &SnapshotFiles) -> io::Result<()> {
     let Some(newest) = snapshots.newest() else { return Ok(()) };
     let LogPoint { index, id } = newest.point().clone();
@@ -307,8 +303,7 @@ mod tests {
         assert_eq!(log.first_index(), 8);
     }
 
-    /// What a leader's snapshot and a crash have left: a log of so many entries of this term, and a state that ends with entry
-    /// 7 of term 2.
+    /// A folder after an interrupted installation: `entries` entries of `term`, and a snapshot up to entry 7 of term 2.
     async fn interrupted(term: u64, entries: u64) -> Arc<MemoryDisk> {
         let disk = Arc::new(MemoryDisk::new());
         let folder = open_folder(&disk).await.unwrap();

@@ -14,8 +14,7 @@ use crate::runtime::settings::CALL_TIMEOUT;
 use crate::storage::identity::Identity;
 
 impl<R: Runtime> Components<R> {
-    /// What a node has to get done once after each start: recover, give the cluster its identity, say whose folder
-    /// this is.
+    /// Waits for recovery, stores the cluster id and registers the data folder. Then keeps the stored version current.
     pub(crate) async fn complete_start(self: Arc<Self>, mut identity: Identity) {
         while self.consensus.raft.wait_for_recovery(Some(Duration::from_secs(60))).await.is_err() {
             if self.consensus.failure().is_some() {
@@ -36,7 +35,7 @@ impl<R: Runtime> Components<R> {
         }
     }
 
-    /// The cluster's identity; the first leader makes it.
+    /// Waits for the cluster id. The leader proposes one if there is none.
     async fn find_cluster(&self) -> ClusterId {
         let mut progress = self.effects.progress.watch();
         loop {
@@ -45,14 +44,14 @@ impl<R: Runtime> Components<R> {
             }
             if self.consensus.leadership.leading().is_some() {
                 let found = Op::Found { cluster: ClusterId(random_u128::<R>()) };
-                let _ = self.proposals.propose(&found, CALL_TIMEOUT).await; // Tried until somebody's is applied.
+                let _ = self.proposals.propose(&found, CALL_TIMEOUT).await; // The loop retries.
             }
             let pause = R::sleep(Duration::from_millis(100));
             R::select2(progress.changed(), pause).await;
         }
     }
 
-    /// Ties this node's id to its folder, and stops the node if the id is tied to another one: then it is false.
+    /// Registers the data folder. Stops the node and returns false if its id belongs to another folder.
     async fn register(&self, storage: StorageId) -> bool {
         let register = Op::Register { node: CoreNodeId(self.node.id), storage };
         loop {
@@ -75,7 +74,7 @@ impl<R: Runtime> Components<R> {
         }
     }
 
-    /// Keeps what the cluster is at in the identity of the folder, which is what a start looks at first.
+    /// Writes each new cluster version to the identity file, which a start checks first.
     pub(crate) async fn save_version(&self, identity: &mut Identity) {
         loop {
             let known = identity.version;

@@ -50,34 +50,33 @@ use crate::storage::disk::DiskStats;
 use crate::storage::space::Space;
 use crate::storage::stores::Storage;
 
-/// What a replica is made of.
+/// The inputs of [`Replica::start`].
 pub struct ReplicaParts {
     /// Its folder.
     pub folder: OpenFolder,
-    /// The way to its peers.
+    /// Makes calls to peers.
     pub transport: Arc<dyn Transport>,
-    /// Names peers whose connections have ended, as those of a process do that was killed.
+    /// Reports peers whose connections have closed.
     pub lost_peers: broadcast::Receiver<NodeId>,
-    /// The first members, by id with `HOST:PORT` for peers: whom a node without a cluster founds one with. Without any, it
-    /// waits until the leader of a cluster lets it in.
+    /// The initial members with their peer addresses. If empty, the node waits to be added to a cluster.
     pub initial_cluster: BTreeMap<NodeId, String>,
-    /// What the disk has counted, for metrics.
+    /// The counters of the disk's log lane.
     pub log_disk_stats: Arc<DiskStats>,
-    /// What the network between the nodes has counted, for metrics.
+    /// The counters of the peer network.
     pub peer_stats: Arc<PeerStats>,
-    /// How quickly a lost leader is noticed.
+    /// Raft's timeouts.
     pub timing: Timing,
-    /// When the log is shortened.
+    /// Thresholds for snapshots and log purges.
     pub housekeeping: Housekeeping,
-    /// Hears of everything that is applied, if anybody wants to.
+    /// An optional observer of state changes.
     pub on_applied: Option<OnApplied>,
     /// Base URL that clients reach it by.
     pub client_url: String,
     /// Version of the program.
     pub version: String,
-    /// What locks are counted by.
+    /// The lock name prefixes for metrics.
     pub metric_prefixes: Arc<MetricPrefixes>,
-    /// This node's clock on the wall, in milliseconds since 1970. Only people are shown what it says.
+    /// Unix time in milliseconds. For display only.
     pub wall_clock: fn() -> u64,
 }
 

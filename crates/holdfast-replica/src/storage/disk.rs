@@ -1,7 +1,6 @@
-//! Where bytes are kept: the folder of a node, and a folder in memory that can lose power.
+//! A real data folder, and an in-memory one that simulates power loss.
 //!
-//! Both implement [`crate::runtime::env::Disk`]. Everything above this module (log, snapshots, identity) speaks to the trait
-//! alone, so that the same code runs on a real disk, in a simulation and in unit tests.
+//! Both implement [`crate::runtime::env::Disk`], which is all that log, snapshots and identity use.
 
 mod folder;
 mod folder_guard;
@@ -26,7 +25,7 @@ pub use self::stats::{DiskStats, Stuck};
 pub async fn run(disk: &dyn Disk, lane: DiskLane, ops: Vec<DiskOp>) -> io::Result<()> {
     let (sender, receiver) = oneshot::channel();
     let done = Box::new(move |result| {
-        // Nobody listens any more if the waiting future was dropped; the job is done all the same.
+        // The job completes even if the waiting future was dropped.
         let _ = sender.send(result);
     });
     disk.submit(lane, ops, done);
@@ -64,4 +63,18 @@ pub(crate) async fn blocking<T: Send + 'static>(
         let _ = sender.send(result);
     }));
     receiver.await.unwrap_or_else(|_| Err(io::Error::other("the disk dropped a read")))
+}
+
+/// Replaces a small file atomically and durably.
+pub(crate) async fn replace_file(disk: &dyn Disk, file: &str, content: String) -> io::Result<()> {
+    let part = || format!("{file}.part");
+    let ops = vec![
+        DiskOp::Remove { file: part() },
+        DiskOp::Create { file: part() },
+        DiskOp::Append { file: part(), bytes: content.into() },
+        DiskOp::Sync { file: part() },
+        DiskOp::Rename { from: part(), to: file.to_owned() },
+        DiskOp::SyncDir,
+    ];
+    run(disk, DiskLane::Bulk, ops).await
 }

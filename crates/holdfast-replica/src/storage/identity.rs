@@ -1,4 +1,4 @@
-//! Who a data folder belongs to: a small file, written when the folder is made.
+//! The identity file, which names a data folder's node and cluster.
 //!
 //! Six lines of text, so that a human can read it. The last is the CRC32C of the five before:
 //!
@@ -11,31 +11,28 @@
 //! crc32c 1f00ab42
 //! ```
 //!
-//! `cluster -` until the node has learnt which cluster it belongs to; that is set once. `version` is the highest that the
-//! node knows its cluster to have been at: whoever does not speak it has no use for the folder.
+//! `cluster` is `-` until it is set, once. `version` is the highest known cluster version, which a program must
+//! support.
 
 use std::io;
 
-use bytes::Bytes;
 use holdfast_core::ClusterVersion;
 
-use crate::runtime::env::{Disk, DiskLane, DiskOp, NodeId};
-use crate::storage::disk::run;
+use crate::runtime::env::{Disk, NodeId};
+use crate::storage::disk::replace_file;
 use crate::storage::log::WHAT_TO_DO;
 
-/// Identifies a data folder, for ever: chosen at random when the folder is made.
+/// The permanent, random id of a data folder.
 pub type StorageId = u128;
 
 const FILE: &str = "identity.hf";
-const PART: &str = "identity.hf.part";
 const TITLE: &str = "holdfast identity ";
-/// What stands behind the title, and the only format that this program reads.
+/// The only supported format.
 const FORMAT: &str = "1";
-/// A file that is longer is not one of ours.
 const LEN_MAX: usize = 4 << 10;
 const CLUSTER_ID_LEN_MAX: usize = 64;
 
-/// What a data folder says of itself.
+/// The content of the identity file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The node.
@@ -44,14 +41,14 @@ pub struct Identity {
     pub storage_id: StorageId,
     /// The cluster, once it is known: 1 to 64 characters of `[0-9a-z-]`.
     pub cluster_id: Option<String>,
-    /// What the cluster is at, or has been when this was noted.
+    /// The last recorded cluster version.
     pub version: ClusterVersion,
 }
 
-/// Why there is no using an identity.
+/// Why the identity cannot be read or updated.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// The file is not what was written.
+    /// The file is corrupt.
     #[error("{FILE} is damaged: {0}. This node must not start with it. {WHAT_TO_DO}")]
     Damaged(String),
     /// Another version of the program wrote it.
@@ -60,10 +57,10 @@ pub enum IdentityError {
          or a newer one"
     )]
     OtherFormat(String),
-    /// There is data, but nobody knows whose.
+    /// The folder has data but no identity file.
     #[error("{FILE} is missing, but the folder has {0}. This node must not start with it. {WHAT_TO_DO}")]
     Lost(String),
-    /// It is fixed already, to this.
+    /// The folder already belongs to this other cluster.
     #[error("the data folder belongs to cluster {0}")]
     OtherCluster(String),
     /// Not a cluster id.
@@ -108,7 +105,7 @@ impl Identity {
         Ok(identity)
     }
 
-    /// Like [`Identity::create`], of a node whose cluster is known, and what that is at.
+    /// Like [`Identity::create`], with a known cluster id and version.
     ///
     /// # Errors
     /// [`IdentityError::NoClusterId`], or if the disk fails.
@@ -127,7 +124,7 @@ impl Identity {
         Ok(identity)
     }
 
-    /// Says, durably and for ever, to which cluster the folder belongs. Saying it again is no error.
+    /// Stores the cluster id durably. Idempotent.
     ///
     /// # Errors
     /// [`IdentityError::OtherCluster`] if it belongs to another one; [`IdentityError::NoClusterId`].
@@ -146,7 +143,7 @@ impl Identity {
         Ok(())
     }
 
-    /// Notes, durably, what the cluster is at. Never goes back.
+    /// Stores the cluster version durably, if it is higher.
     ///
     /// # Errors
     /// If the disk fails.
@@ -165,16 +162,7 @@ impl Identity {
     }
 
     async fn save(&self, disk: &dyn Disk) -> Result<(), IdentityError> {
-        let part = || PART.to_owned();
-        let ops = vec![
-            DiskOp::Remove { file: part() },
-            DiskOp::Create { file: part() },
-            DiskOp::Append { file: part(), bytes: Bytes::from(self.to_text()) },
-            DiskOp::Sync { file: part() },
-            DiskOp::Rename { from: part(), to: FILE.to_owned() },
-            DiskOp::SyncDir,
-        ];
-        run(disk, DiskLane::Bulk, ops).await.map_err(IdentityError::Io)
+        replace_file(disk, FILE, self.to_text()).await.map_err(IdentityError::Io)
     }
 
     fn to_text(&self) -> String {
@@ -208,7 +196,7 @@ impl Identity {
     }
 }
 
-/// The format that a sound file says it has, if it is another one. Its checksum is where it always was, at the end.
+/// The format of an intact file, if it is unsupported. Every format ends with the checksum.
 fn other_format(bytes: &[u8]) -> Option<String> {
     let text = str::from_utf8(bytes).ok()?;
     let format = text.lines().next()?.strip_prefix(TITLE)?;
@@ -306,10 +294,7 @@ mod tests {
         let text = format!("{text}crc32c {:08x}\n", crc32c::crc32c(text.as_bytes()));
         let write = |text: &str| {
             let disk = MemoryDisk::new();
-            let file = || FILE.to_owned();
-            let bytes = Bytes::copy_from_slice(text.as_bytes());
-            let ops = vec![DiskOp::Create { file: file() }, DiskOp::Append { file: file(), bytes }];
-            run(&disk, DiskLane::Bulk, ops).now_or_never().unwrap().unwrap();
+            replace_file(&disk, FILE, text.into()).now_or_never().unwrap().unwrap();
             disk
         };
         let error = Identity::load(&write(&text)).unwrap_err();
@@ -324,8 +309,7 @@ mod tests {
     #[test]
     fn a_folder_with_data_but_without_identity_is_refused() {
         let disk = MemoryDisk::new();
-        let file = "log-00000000000000000001.hf".to_owned();
-        run(&disk, DiskLane::Log, vec![DiskOp::Create { file }]).now_or_never().unwrap().unwrap();
+        replace_file(&disk, "log-00000000000000000001.hf", String::new()).now_or_never().unwrap().unwrap();
         assert!(matches!(Identity::load(&disk), Err(IdentityError::Lost(_))));
     }
 }

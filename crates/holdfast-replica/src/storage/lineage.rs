@@ -1,10 +1,8 @@
-//! Where a data folder comes from and whom its node has met: a small file beside the identity.
+//! The lineage file: a data folder's ancestor clusters, its own boots and those of its peers.
 //!
-//! Folders are copied: machines are cloned, moved, and set back to older states of their disks. Two copies say the same of
-//! themselves, and only one may go on. So each start draws a random mark and keeps it here with its number, and the other
-//! members remember the last start of each node. A start that does not follow the one that they know is that of an older
-//! copy. The leader alone decides which start is the last one, and the others take that over from it: each for itself, they
-//! could take different copies for the right one.
+//! Cloning or rolling back a machine copies its folder, and only one copy may continue. So each boot records a random
+//! mark, and the members remember each node's last boot. A boot that does not descend from it comes from an older copy.
+//! Only the leader accepts a new boot, so that the members cannot choose different copies.
 //!
 //! ```text
 //! holdfast lineage 1
@@ -19,56 +17,53 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::network::BootRecord;
 use crate::network::limits::{ANCESTORS_MAX, BOOTS_MAX};
-use crate::runtime::env::{Disk, DiskLane, DiskOp, NodeId};
-use crate::storage::disk::run;
+use crate::runtime::env::{Disk, NodeId};
+use crate::storage::disk::replace_file;
 use crate::storage::identity::StorageId;
 
 const FILE: &str = "lineage.hf";
-const PART: &str = "lineage.hf.part";
 const TITLE: &str = "holdfast lineage 1";
-/// A file that is longer is not one of ours.
 const LEN_MAX: usize = 256 << 10;
 
-/// What the other members remember of a node.
+/// The last known boot of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownPeer {
     /// Its folder.
     pub storage: StorageId,
-    /// Its last start.
+    /// Its last boot.
     pub record: BootRecord,
 }
 
-/// What a folder knows of its past.
+/// The content of the lineage file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
-    /// The clusters that this one was made of by a restore or a recovery, the nearest first.
+    /// The clusters that this one was restored or recovered from, nearest first.
     pub ancestors: Vec<u128>,
-    /// Members of the nearest ancestor that this cluster does without, with `HOST:PORT` for peers.
+    /// Members of the nearest ancestor that were left out, with their peer addresses.
     pub former_members: BTreeMap<NodeId, String>,
-    /// The last starts, the present one last.
+    /// Recent boots, the current one last.
     pub boots: Vec<BootRecord>,
-    /// The other members, as they were met last.
+    /// The last known boot of each other member.
     pub peers: BTreeMap<NodeId, KnownPeer>,
 }
 
-/// What a node's start is to those who know an earlier one.
+/// How a boot relates to the last known one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BootOrder {
-    /// It is the start that is known.
+    /// It is the known boot.
     Same,
-    /// It is a later one, or the first that is heard of.
+    /// It is a later boot, or none is known.
     Later,
     /// Another copy of the folder was started since this one was made.
     OlderCopy(KnownPeer),
 }
 
 impl Lineage {
-    /// Reads it. A folder without one has none yet; a damaged one is told of, and begins anew.
+    /// Reads the file. A missing or damaged one gives an empty lineage, and damage is logged.
     pub fn load(disk: &dyn Disk) -> Self {
         let Ok(bytes) = disk.read_at(FILE, 0, LEN_MAX) else { return Self::default() };
         Self::parse(&bytes).unwrap_or_else(|| {
@@ -84,26 +79,17 @@ impl Lineage {
     /// # Errors
     /// If the disk fails.
     pub async fn save(&self, disk: &dyn Disk) -> io::Result<()> {
-        let part = || PART.to_owned();
-        let ops = vec![
-            DiskOp::Remove { file: part() },
-            DiskOp::Create { file: part() },
-            DiskOp::Append { file: part(), bytes: Bytes::from(self.to_text()) },
-            DiskOp::Sync { file: part() },
-            DiskOp::Rename { from: part(), to: FILE.to_owned() },
-            DiskOp::SyncDir,
-        ];
-        run(disk, DiskLane::Bulk, ops).await
+        replace_file(disk, FILE, self.to_text()).await
     }
 
-    /// Notes a start of this folder.
+    /// Records a boot of this folder.
     pub fn open(&mut self, record: BootRecord) {
         self.boots.push(record);
         let too_many = self.boots.len().saturating_sub(BOOTS_MAX);
         self.boots.drain(..too_many);
     }
 
-    /// Takes over what another member of the same cluster knows of the clusters before. Says whether that was news.
+    /// Adopts a peer's list of ancestors if this folder has none. Returns whether it did.
     pub fn learn_ancestors(&mut self, theirs: &[u128]) -> bool {
         if !self.ancestors.is_empty() || theirs.is_empty() {
             return false;
@@ -112,8 +98,14 @@ impl Lineage {
         true
     }
 
-    /// What a start of a node is to the one that is known here. `boots` are its last starts, this one last.
-    pub fn judge(&self, node: NodeId, storage: StorageId, boot: u64, boots: &[BootRecord]) -> BootOrder {
+    /// Compares a node's boot with the known one. `boots` ends with the current boot.
+    pub fn compare_boot(
+        &self,
+        node: NodeId,
+        storage: StorageId,
+        boot: u64,
+        boots: &[BootRecord],
+    ) -> BootOrder {
         let Some(known) = self.peers.get(&node).filter(|known| known.storage == storage) else {
             return BootOrder::Later;
         };
@@ -121,7 +113,7 @@ impl Lineage {
         if known.record == (BootRecord { boot, mark }) {
             return BootOrder::Same;
         }
-        // A program that draws no marks may have started in between: then only the number tells.
+        // An older version records no marks, so only the boot number can be compared.
         let then = boots.iter().find(|record| record.boot == known.record.boot);
         let follows = match then {
             Some(then) => known.record.mark == 0 || then.mark == known.record.mark,
@@ -130,7 +122,7 @@ impl Lineage {
         if follows { BootOrder::Later } else { BootOrder::OlderCopy(*known) }
     }
 
-    /// Remembers a start of a member.
+    /// Records a member's boot.
     pub fn note_peer(&mut self, node: NodeId, storage: StorageId, boot: u64, boots: &[BootRecord]) {
         let mark = boots.last().map_or(0, |record| record.mark);
         self.peers.insert(node, KnownPeer { storage, record: BootRecord { boot, mark } });
@@ -180,7 +172,7 @@ impl Lineage {
                     let known = KnownPeer { storage, record: record(boot, mark)? };
                     lineage.peers.insert(node.parse().ok()?, known);
                 }
-                _ => {} // What a later version has added.
+                _ => {} // A line from a later version.
             }
         }
         Some(lineage)
@@ -204,7 +196,7 @@ mod tests {
         marks.iter().map(|(boot, mark)| BootRecord { boot: *boot, mark: *mark }).collect()
     }
 
-    /// What a node with these starts is to somebody who knows the last of those.
+    /// Compares the boots `now` with the last boot of `known`.
     fn judged(known: &[(u64, u64)], now: &[(u64, u64)]) -> BootOrder {
         let mut lineage = Lineage::default();
         let boot = |last_boots: &[(u64, u64)]| last_boots.last().unwrap().0;
@@ -212,7 +204,7 @@ mod tests {
             last_boots(all).into_iter().filter(|start| start.mark != 0).collect::<Vec<_>>()
         };
         lineage.note_peer(1, STORAGE, boot(known), &marked(known));
-        lineage.judge(1, STORAGE, boot(now), &marked(now))
+        lineage.compare_boot(1, STORAGE, boot(now), &marked(now))
     }
 
     #[test]

@@ -1,17 +1,14 @@
 //! The Raft log and vote: one ordered, append-only sequence of checksummed records in a few files.
 //!
-//! It stores opaque bytes: what an id, a payload or a vote means is its user's business. Entries have consecutive
-//! indexes from 0. Everything that must not be reordered (votes, entries, truncation, purge) goes through the one
-//! sequence, and a callback tells when it is durable.
+//! Ids, payloads and votes are opaque bytes. Entries have consecutive indexes from 0. Votes, entries, truncations and
+//! purges share one sequence, so they are never reordered. A callback reports when a write is durable.
 //!
-//! - **Segments.** Files of about 16 MiB, each of which begins with a state record: what older segments said and cannot
-//!   be derived without them. So whole segments are removed once all their entries are purged.
-//! - **Damage.** A tail that a crash has left incomplete is trimmed when the log is opened, and said. Everything else
-//!   that is not as it was written is an error with file, offset and what to do: a log that lost an acknowledged entry
-//!   must not take part in elections.
+//! - **Segments.** Each file has about 16 MiB and starts with a state record, so purged segments can be deleted whole.
+//! - **Damage.** Opening trims and reports a torn tail. Any other corruption is an error with file and offset, because
+//!   a node that has lost acknowledged entries must not vote.
 //! - **Memory.** 16 bytes per entry, and the newest payloads up to a bound, so that replication does not read the disk.
 //!
-//! No clock, thread, or chance in here: it is pure logic over [`crate::runtime::env::Disk`].
+//! The log uses no clock, thread or randomness, only [`crate::runtime::env::Disk`].
 
 mod body;
 mod cache;
@@ -49,17 +46,16 @@ use crate::runtime::env::{Disk, DiskDone};
 use crate::storage::disk::blocking;
 use crate::storage::identity::StorageId;
 
-/// How far behind the end of the log the entry of [`Log::high_water_point`] lies at least, in bytes: a sector.
+/// The minimum distance of [`Log::high_water_point`] from the end of the log: one sector.
 ///
-/// A crash leaves at most an incomplete tail, which is trimmed and fetched again from the leader. The witness is for
-/// losses beyond that.
+/// A torn tail is trimmed and fetched again. The high-water mark detects larger losses.
 pub const HIGH_WATER_LAG_BYTES: u64 = 512;
 
 /// The Raft log and vote of one node. Clones are handles of the same log.
 ///
 /// Writes go to the disk in the order of the calls and show in reads at once. `done` is called when the write is
 /// durable, or with the error that closed the log: after a failed write every later one fails too, and the process has
-/// to open the log anew. `done` may run on the disk's thread or within the call, and must not block.
+/// to open the log again. `done` may run on the disk's thread or within the call, and must not block.
 #[derive(Clone)]
 pub struct Log(Arc<Shared>);
 
@@ -74,7 +70,7 @@ struct Shared {
 /// How far the log is known to be durable. Only grows.
 struct Durable {
     last_seq: AtomicU64,
-    /// Counts as [`Core::end_of_log`] does.
+    /// In the units of [`Core::end_of_log`].
     end_of_log: AtomicU64,
 }
 
@@ -84,7 +80,7 @@ impl Log {
     /// Counts the boot durably before it returns. Reads all segments, one at a time.
     ///
     /// # Errors
-    /// [`LogError::Damaged`] if the log is not what was written, beyond an incomplete tail.
+    /// [`LogError::Damaged`] for any corruption other than a torn tail.
     pub async fn open(disk: Arc<dyn Disk>, storage_id: StorageId) -> Result<(Self, OpenReport), LogError> {
         Self::open_with(disk, storage_id, LogLimits::default()).await
     }
@@ -105,8 +101,7 @@ impl Log {
         Ok((log, report))
     }
 
-    /// Reads the log of a folder and changes nothing there: no boot is counted, and an incomplete tail stays where it is,
-    /// left out. For looking only: nothing may be written to what this returns.
+    /// Opens the log read-only: counts no boot and ignores a torn tail. The caller must not write to the result.
     ///
     /// # Errors
     /// As [`Log::open`].
@@ -140,7 +135,7 @@ impl Log {
 
     /// Appends entries, as one write: the first index must follow [`Log::last`].
     ///
-    /// Keeps the newest as they are given: bytes that are part of something larger keep that in memory, too.
+    /// The cache keeps the given `Bytes`, and with them any larger buffer that they belong to.
     ///
     /// `done` gets `InvalidInput`, and nothing is written, if the indexes have a gap or an entry is over 63 MiB.
     pub fn append(&self, entries: Vec<LogRecord>, done: DiskDone) {
@@ -150,7 +145,7 @@ impl Log {
         );
     }
 
-    /// Removes all entries behind `index`, or all entries. Memory forgets them at once.
+    /// Removes the entries after `index`, or all entries. Reads see this at once.
     ///
     /// `done` gets `InvalidInput`, and nothing is written, if `index` is purged.
     pub fn truncate_after(&self, index: Option<u64>, done: DiskDone) {
@@ -163,10 +158,10 @@ impl Log {
         self.write(|core| Ok(vec![Record::TruncateAfter(self.point_to_keep(core, index, last)?)]), done);
     }
 
-    /// Says that the entries up to `index`, whose id is `id`, are covered by a snapshot.
+    /// Purges the entries up to `index`, which has the id `id`. A snapshot must cover them.
     ///
-    /// `index` may lie beyond the end: then the log is empty and goes on behind it. Segments without any other entry are
-    /// removed once the purge is durable. `done` gets `InvalidInput` if more than that is purged already.
+    /// If `index` is beyond the end, the log continues after it. Unneeded segments are deleted once the purge is
+    /// durable. `done` gets `InvalidInput` if a later entry is already purged.
     pub fn purge(&self, index: u64, id: Bytes, done: DiskDone) {
         let point = LogPoint { index, id };
         let job = {
@@ -189,7 +184,7 @@ impl Log {
         self.core().set_committed(committed);
     }
 
-    /// What [`Log::set_committed`] last said, as far as it reached the disk before the log was opened.
+    /// The last value of [`Log::set_committed`]. After a restart, the last one that reached the disk.
     ///
     /// It may name an entry that is not in the log: clamp it to [`Log::last`].
     pub fn committed(&self) -> Option<Bytes> {
@@ -201,7 +196,7 @@ impl Log {
         self.core().state().first_index()
     }
 
-    /// The last entry, or the purged point if there is none behind it; `None` for a log that never had an entry.
+    /// The last entry, or else the purged point. `None` if the log never had an entry.
     pub fn last(&self) -> Option<LogPoint> {
         self.core().state().last.clone()
     }
@@ -218,11 +213,11 @@ impl Log {
 
     /// The entries of `range`, oldest first, up to `max_bytes` of records but at least one.
     ///
-    /// Purged entries are included as long as they are in memory. So the answer may begin later than asked, or be
-    /// empty; from its first entry on it has no gap. Reads the disk for what is not in memory.
+    /// The result includes purged entries that are still cached. It may start later than asked, but has no gaps. Blocks
+    /// on the disk for uncached entries.
     ///
     /// # Errors
-    /// `InvalidData` if an entry on disk is not what was written.
+    /// `InvalidData` if an entry on disk is corrupt.
     pub fn entries(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<LogRecord>> {
         loop {
             let plan = self.core().plan_read(range.clone(), max_bytes);
@@ -245,15 +240,14 @@ impl Log {
         blocking(&self.0.disk, move |disk| plan.run(disk).or_else(|_| log.entries(range, max_bytes))).await
     }
 
-    /// Bytes of log behind the entry at `index`: what a replica that has it would still have to read.
+    /// Bytes of log after the entry at `index`.
     ///
     /// Counts from the oldest entry left if `index` is purged.
     pub fn bytes_since(&self, index: u64) -> u64 {
         self.core().bytes_since(index)
     }
 
-    /// Up to which entry to purge if those up to `covered` are not needed here and the last `kept_bytes` are to stay for
-    /// others: the last entry of a segment, since only whole ones are removed. None if no segment can go.
+    /// The purge index that frees whole segments, but keeps the entries after `covered` and the last `kept_bytes`.
     pub fn removable_upto(&self, covered: u64, kept_bytes: u64) -> Option<u64> {
         self.core().removable_upto(covered, kept_bytes)
     }
@@ -268,8 +262,7 @@ impl Log {
         self.core().files(self.0.durable.end_of_log.load(Ordering::Acquire))
     }
 
-    /// The newest entry up to `committed` that the witness may vouch for: durable, and more than
-    /// [`HIGH_WATER_LAG_BYTES`] before the end. None if no entry that is left is that old.
+    /// The newest durable entry up to `committed` that is more than [`HIGH_WATER_LAG_BYTES`] before the end.
     ///
     /// # Errors
     /// If the entry has to be read and cannot be.
@@ -282,14 +275,14 @@ impl Log {
     }
 
     fn core(&self) -> MutexGuard<'_, Core> {
-        self.0.core.lock().expect("no code panics while it holds this")
+        self.0.core.lock().expect("no holder panics")
     }
 
     fn durable_seq(&self) -> u64 {
         self.0.durable.last_seq.load(Ordering::Acquire)
     }
 
-    /// Writes what `records` makes of the present state, as one job.
+    /// Builds records from the current state and writes them as one job.
     fn write(&self, records: impl FnOnce(&Core) -> io::Result<Vec<Record>>, done: DiskDone) {
         let refused = {
             let mut core = self.core();
@@ -305,7 +298,7 @@ impl Log {
         self.finish(refused);
     }
 
-    /// Puts a job in line. Called with the core locked, so that the order of jobs is that of the records.
+    /// Queues a job. The caller holds the core's lock, so jobs have the order of their records.
     fn send(&self, staged: Staged, done: DiskDone) {
         let durable = self.0.durable.clone();
         let done = Box::new(move |result: io::Result<()>| {
@@ -318,15 +311,15 @@ impl Log {
         self.0.outbox.push(Job { ops: staged.ops, done });
     }
 
-    /// Hands over what is in line, or tells a caller that was refused. Called without the lock, since `done` may run.
+    /// Submits the queued jobs and reports a refusal. Must be called without the lock, because `done` may run.
     fn finish(&self, refused: Option<(DiskDone, io::Error)>) {
-        self.0.outbox.pump(&*self.0.disk);
+        self.0.outbox.flush(&*self.0.disk);
         if let Some((done, error)) = refused {
             done(Err(error));
         }
     }
 
-    /// The last entry that a truncation leaves. Reads it if it is neither the last nor in memory.
+    /// The last entry after a truncation. Reads it unless it is `known` or cached.
     fn point_to_keep(
         &self,
         core: &Core,

@@ -1,9 +1,7 @@
-//! The node's own store, off the safety path: a witness of how long the log was, a catalogue of snapshots, and the past
-//! of the locks.
+//! The node store: the log's high-water mark, the snapshot catalog and the lock history.
 //!
-//! Nothing that a client was told depends on it. If it is damaged or cannot be written, the node runs without it: that
-//! costs history. The witness is also in a small file of its own, so that a log that has lost what it once had is noticed
-//! all the same.
+//! Safety does not depend on it. If it fails, the node runs on and loses history. The high-water mark also has its own
+//! file.
 
 mod catalog;
 mod inspect;
@@ -21,7 +19,7 @@ pub use self::log_high_water_mark::{HighWaterMark, HighWaterMarkError, check_hig
 pub use self::memory::MemoryNodeStore;
 pub use self::sled_store::SledNodeStore;
 
-/// What the catalogue says of a snapshot.
+/// A snapshot in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotEntry {
     /// Name of the file in the node's folder.
@@ -34,19 +32,19 @@ pub struct SnapshotEntry {
     pub created_ms: u64,
 }
 
-/// Longest block of the past, in bytes.
+/// The maximum size of a history block.
 pub const BLOCK_LEN_MAX: usize = 4 << 10;
 
-/// Which blocks of the past a store has. A block is named by the number of its last event.
+/// The range of stored history blocks. Each is keyed by its last sequence number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HistoryExtent {
-    /// How many.
+    /// The number of blocks.
     pub blocks: u64,
-    /// The newest; 0 if there is none.
+    /// The newest key, or 0.
     pub last: u64,
 }
 
-/// How the store is doing, for the metrics.
+/// The store's health.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeStoreHealth {
     /// Damaged stores that were set aside and still lie in the folder.
@@ -55,12 +53,11 @@ pub struct NodeStoreHealth {
     pub stopped: bool,
 }
 
-/// Remembers what it is told, a little later, without making anybody wait.
+/// A write-behind store: updates never block.
 pub trait NodeStore: Send + Sync + 'static {
     /// The newest entry that was once known to be committed and durable.
     fn high_water_mark(&self) -> Option<HighWaterMark>;
-    /// Vouches for an entry that is committed and durable on this node, and so is never truncated. Older ones than the
-    /// present one are ignored. See [`crate::storage::log::Log::high_water_point`].
+    /// Raises the mark to a committed, durable entry. See [`crate::storage::log::Log::high_water_point`].
     fn set_high_water_mark(&self, high_water_mark: HighWaterMark);
     /// All known snapshots, newest first.
     fn snapshots(&self) -> Vec<SnapshotEntry>;
@@ -68,16 +65,16 @@ pub trait NodeStore: Send + Sync + 'static {
     fn add_snapshot(&self, entry: SnapshotEntry);
     /// Forgets a snapshot.
     fn remove_snapshot(&self, file: &str);
-    /// Keeps blocks of the past, each of at most [`BLOCK_LEN_MAX`] bytes, behind all that are there.
+    /// Appends history blocks of at most [`BLOCK_LEN_MAX`] bytes each.
     fn append_history(&self, blocks: Vec<(u64, Bytes)>);
-    /// Forgets the oldest blocks of the past, so many of them.
+    /// Removes this many of the oldest history blocks.
     fn trim_history(&self, blocks: u64);
-    /// The newest block of the past before this number. It may have to be read from the disk.
+    /// The newest history block before `number`. May block on the disk.
     fn history_before(&self, number: u64) -> Option<(u64, Bytes)>;
-    /// The oldest block of the past. It may have to be read from the disk.
+    /// The oldest history block. May block on the disk.
     fn oldest_history(&self) -> Option<(u64, Bytes)>;
-    /// Which blocks there are.
+    /// The range of stored history blocks. Each is keyed by its last sequence number.
     fn history_extent(&self) -> HistoryExtent;
-    /// How the store is doing.
+    /// The store's health.
     fn health(&self) -> NodeStoreHealth;
 }

@@ -1,6 +1,6 @@
-//! Snapshots as plain files: written in checksummed chunks beside the others, verified, and only then given their name.
+//! Snapshot files: written in checksummed chunks, verified, then renamed.
 //!
-//! What a snapshot contains and what its `meta` means is its user's business. See [`format`] for the layout.
+//! Content and `meta` are opaque here. `format.rs` describes the layout.
 
 mod file;
 pub(crate) mod format;
@@ -20,7 +20,7 @@ use crate::storage::disk::blocking;
 use crate::storage::disk::run;
 use crate::storage::log::LogPoint;
 
-/// Files with this ending are incomplete and of no use after a restart.
+/// The suffix of incomplete files.
 const PART: &str = ".part";
 
 /// The snapshots of one folder. Clones are handles of the same.
@@ -31,7 +31,7 @@ struct Shared {
     disk: Arc<dyn Disk>,
     next_part: AtomicU64,
     /// Verified ones, newest first.
-    sound: Mutex<Vec<SnapshotFile>>,
+    verified: Mutex<Vec<SnapshotFile>>,
 }
 
 /// A file that was there when the folder was opened.
@@ -45,13 +45,13 @@ pub struct FoundSnapshot {
     pub snapshot: Result<SnapshotFile, Unsound>,
 }
 
-/// Why a file is no snapshot that this program can read.
+/// Why a snapshot file is unreadable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unsound {
-    /// It is not what was written.
+    /// The file is corrupt.
     #[error("{0}")]
     Damaged(String),
-    /// It is sound as far as can be told, and has a format that this program does not know.
+    /// The file has an unsupported format.
     #[error("{0}")]
     OtherVersion(String),
 }
@@ -68,7 +68,7 @@ impl From<io::Error> for Unsound {
 impl SnapshotFiles {
     /// Removes incomplete files and reads and verifies all others; they are returned newest first.
     ///
-    /// A damaged one is no error here: whether an older one will do depends on whether the log still has what follows it.
+    /// A damaged file is reported, not an error. The caller decides whether the log makes up for it.
     ///
     /// # Errors
     /// If the disk fails.
@@ -92,8 +92,8 @@ impl SnapshotFiles {
             let snapshot = SnapshotFile::verify(disk.clone(), &file, &file).await.map_err(Unsound::from);
             found.push(FoundSnapshot { file, index, snapshot });
         }
-        let sound = found.iter().filter_map(|found| found.snapshot.as_ref().ok().cloned()).collect();
-        let shared = Shared { disk, next_part: AtomicU64::new(1), sound: Mutex::new(sound) };
+        let verified = found.iter().filter_map(|found| found.snapshot.as_ref().ok().cloned()).collect();
+        let shared = Shared { disk, next_part: AtomicU64::new(1), verified: Mutex::new(verified) };
         Ok((Self(Arc::new(shared)), found))
     }
 
@@ -108,16 +108,16 @@ impl SnapshotFiles {
 
     /// The newest snapshot.
     pub fn newest(&self) -> Option<SnapshotFile> {
-        self.sound().first().cloned()
+        self.verified().first().cloned()
     }
 
-    /// Removes snapshots, sound or damaged, that are older than the `count` newest sound ones, unless somebody still
-    /// holds them. Nothing is removed while there are fewer.
+    /// Removes unused snapshots that are older than the `count` newest valid ones.
     ///
     /// # Errors
     /// If the disk fails.
     pub async fn retain(&self, count: usize) -> io::Result<()> {
-        let Some(oldest_kept) = count.checked_sub(1).and_then(|at| Some(self.sound().get(at)?.point().index))
+        let Some(oldest_kept) =
+            count.checked_sub(1).and_then(|at| Some(self.verified().get(at)?.point().index))
         else {
             return Ok(());
         };
@@ -127,11 +127,11 @@ impl SnapshotFiles {
         remove(&*self.0.disk, files.iter().filter(|file| is_old(file) && !in_use.contains(file))).await
     }
 
-    /// Forgets the snapshots before `index` that nobody holds, and names those that somebody does.
+    /// Drops unused snapshots before `index`, and returns the names of those in use.
     fn release_older(&self, index: u64) -> Vec<String> {
-        let mut sound = self.sound();
-        sound.retain(|snapshot| snapshot.point().index >= index || snapshot.is_held_elsewhere());
-        let older = sound.iter().filter(|snapshot| snapshot.point().index < index);
+        let mut verified = self.verified();
+        verified.retain(|snapshot| snapshot.point().index >= index || snapshot.is_held_elsewhere());
+        let older = verified.iter().filter(|snapshot| snapshot.point().index < index);
         older.map(|snapshot| snapshot.file().to_owned()).collect()
     }
 
@@ -140,14 +140,14 @@ impl SnapshotFiles {
     }
 
     fn add(&self, snapshot: SnapshotFile) {
-        let mut sound = self.sound();
-        sound.retain(|other| other.file() != snapshot.file());
-        let at = sound.partition_point(|other| other.point().index > snapshot.point().index);
-        sound.insert(at, snapshot);
+        let mut verified = self.verified();
+        verified.retain(|other| other.file() != snapshot.file());
+        let at = verified.partition_point(|other| other.point().index > snapshot.point().index);
+        verified.insert(at, snapshot);
     }
 
-    fn sound(&self) -> MutexGuard<'_, Vec<SnapshotFile>> {
-        self.0.sound.lock().expect("no code panics while it holds this")
+    fn verified(&self) -> MutexGuard<'_, Vec<SnapshotFile>> {
+        self.0.verified.lock().expect("no holder panics")
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a node does not take any more as its disk fills up.
+//! Free disk space, and the thresholds at which commands are refused.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::runtime::env::Disk;
 use crate::storage::disk::blocking;
 
-/// With less free space on the disk, in bytes, operators are told to make room.
+/// Below this the node warns.
 pub(crate) const SPACE_BYTES_LOW: u64 = 16 * SPACE_BYTES_MIN;
-/// With less free space on the disk, in bytes, nothing new is taken.
+/// Below this the node refuses new holds and sessions.
 pub(crate) const SPACE_BYTES_MIN: u64 = 16 << 20;
-/// With less, a leader that cannot get rid of its part puts nothing into its log: it would wait there for room.
+/// Below this a leader refuses all writes, which would block.
 const ROOM_BYTES_MIN: u64 = 256 << 10;
 
-/// Free space on the disk when it was last looked at.
+/// The last measurement of the file system.
 #[derive(Debug)]
 pub(crate) struct Space {
     free: AtomicU64,
@@ -45,12 +45,12 @@ impl Space {
         self.total.load(Ordering::Relaxed)
     }
 
-    /// No new attempts: what is left is for those who hold something.
+    /// The remaining space is reserved for existing holders.
     pub(crate) fn is_short(&self) -> bool {
         self.free_bytes() < SPACE_BYTES_MIN
     }
 
-    /// Nothing at all.
+    /// The log cannot be written.
     pub(crate) fn is_full(&self) -> bool {
         self.free_bytes() < ROOM_BYTES_MIN
     }

@@ -21,13 +21,13 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// Writes down whom this node has met, until the replica closes.
+    /// Saves the lineage whenever it changes.
     pub(crate) async fn save_lineage(self: Arc<Self>) {
         let mut lineage = self.lineage.watch();
         loop {
             lineage.changed().await;
             if let Err(error) = lineage.take().save(&*self.disk).await {
-                tracing::warn!(%error, "the other members' last starts cannot be noted");
+                tracing::warn!(%error, "the lineage file cannot be saved");
                 return;
             }
         }

@@ -26,7 +26,7 @@ async fn a_learner_that_was_removed_while_it_was_away_is_told_so() {
     stop(vec![learner, first]).await;
 }
 
-/// What it was told before its start says nothing of the time that it was away.
+/// The replicated wall clock is stale after a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_a_leader_does_not_judge_its_wall_clock() {
     let machines = Machines::of(2);

@@ -74,9 +74,8 @@ pub(crate) async fn cluster() -> Vec<Node> {
     nodes
 }
 
-/// Lets paused time pass.
 pub(crate) async fn advance(ms: u64) {
-    tokio::time::sleep(Duration::from_millis(ms)).await;
+    tokio::time::sleep(Duration::from_millis(ms)).await; // The clock is paused.
 }
 
 struct Network {

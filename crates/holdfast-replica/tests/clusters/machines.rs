@@ -31,7 +31,7 @@ impl Machines {
         self.start_as(id, speaks, StartMode::Form).await
     }
 
-    /// A node that was stopped just before may have its folder for a moment more.
+    /// Retries while the stopped node still holds its folder's lock.
     pub(crate) async fn start_as(
         &self,
         id: u64,

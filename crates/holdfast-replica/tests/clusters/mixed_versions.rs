@@ -1,4 +1,4 @@
-//! Old and new programs in one cluster: replicas in one process that speak different versions.
+//! Old and new programs in one cluster: replicas in one process that support different versions.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::machines::{Machines, end, eventually, is_ready, stop};
 
 pub(crate) const OLD: VersionRange = VersionRange { oldest: ClusterVersion(1), newest: ClusterVersion(1) };
 const NEW: VersionRange = VersionRange { oldest: ClusterVersion(1), newest: ClusterVersion(2) };
-/// Within this time a leader would have asked a few times whether all speak it.
+/// Long enough for several version checks by the leader.
 const A_WHILE: Duration = Duration::from_millis(1_500);
 
 fn version(node: &NodeReplica) -> u16 {
@@ -53,7 +53,7 @@ async fn a_cluster_rises_once_its_last_member_speaks_the_newer_version_and_each_
     for node in &nodes[..2] {
         assert_eq!(waits_for(node).await, ["node 3 speaks version 1 only: upgrade it"]);
     }
-    // Back, with what the newer program has written.
+    // Downgrade, on the files of the newer program.
     machines.restart(&mut nodes, 1, OLD).await;
     assert_eq!(holder(&nodes[1], "db").await, Some(fence));
     machines.restart(&mut nodes, 1, NEW).await;
@@ -111,7 +111,7 @@ async fn a_node_without_a_vote_counts_and_one_that_is_too_old_is_not_let_in() {
     assert_eq!(version(&first), 1);
     assert_eq!(waits_for(&first).await, ["node 2 speaks version 1 only: upgrade it"]);
 
-    // Without it the cluster rises, and then nobody like it gets in any more.
+    // Without it the version is raised, and old programs can no longer join.
     first.remove(2, Safety::Checked).await.unwrap();
     end(learner).await;
     rises(std::slice::from_ref(&first)).await;
@@ -123,7 +123,7 @@ async fn a_node_without_a_vote_counts_and_one_that_is_too_old_is_not_let_in() {
     assert_eq!(first.cluster().await.members.len(), 1);
     end(learner).await;
     learner = machines.start_as(3, NEW, StartMode::Join).await.unwrap();
-    // The leader waits a moment before it calls an address again that has just turned it away.
+    // The leader backs off after a refused connection.
     let is_let_in = async || first.join(Joiner { node: 3, ..ask(&learner) }).await.ok();
     eventually("the newer program is let in", is_let_in).await;
     rises(std::slice::from_ref(&learner)).await;
@@ -142,7 +142,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Its folder does not tell it yet: the others do.
+/// The node learns the new version from its peers, not from its folder.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_missed_the_rise_is_stopped_with_what_to_do() {
     let (machines, mut nodes) = three(OLD).await;
@@ -155,7 +155,7 @@ async fn a_node_that_has_missed_the_rise_is_stopped_with_what_to_do() {
     }
     rises(&nodes).await;
     end(nodes.remove(2)).await;
-    // As if it had been away all the time. (Never do this with a vote that counts: here it is not even heard.)
+    // Simulates a node that was down during the raise. Safe only because its peers refuse it.
     std::fs::remove_dir_all(&dir).unwrap();
     std::fs::rename(&kept, &dir).unwrap();
     let late = machines.start(3, OLD).await.unwrap();

@@ -28,7 +28,7 @@ fn snapshots(folder: &Path) -> Vec<PathBuf> {
     files.filter(|file| file.file_name().unwrap().to_str().unwrap().starts_with("snap-")).collect()
 }
 
-/// The log of a recovered node goes on from a snapshot: without it the next start has only the end of the story.
+/// A recovered node's log starts after its snapshot, so the snapshot is required.
 async fn remove_snapshot_and_await_another(folder: &Path) {
     let removed = snapshots(folder);
     assert_eq!(removed.len(), 1);
@@ -40,8 +40,7 @@ async fn remove_snapshot_and_await_another(folder: &Path) {
     .await;
 }
 
-/// The node's own store remembers entries that the log has lost. The new cluster's log has to go on behind them: else the
-/// node would take it for one that has lost something, and never start.
+/// The new log must start after the old high-water mark, or the node would refuse to start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_log_has_lost_entries_is_recovered_starts_again_and_lets_others_in() {
     let mut machines = Machines::of(2);
@@ -57,7 +56,7 @@ async fn a_node_whose_log_has_lost_entries_is_recovered_starts_again_and_lets_ot
     end(node).await;
     copy_log(&folder, &kept);
     let kept_up_to = Recovery::look(&folder, 1).await.unwrap().findings().last_index;
-    eventually("the node's own store has seen later entries", async || {
+    eventually("the node store has seen later entries", async || {
         let node = start().await.unwrap();
         for number in 0..50 {
             hold(&node, &format!("later {number}")).await;

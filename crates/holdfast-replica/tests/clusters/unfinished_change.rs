@@ -33,7 +33,7 @@ async fn the_next_leader_finishes_a_removal_in_whose_middle_the_last_one_died() 
     assert!(matches!(cut_short, Err(ChangeFailure::Unanswered(_))), "{cut_short:?}");
     let refused = nodes[0].remove(4, Safety::Forced).await;
     assert!(matches!(refused, Err(ChangeFailure::Refused(ChangeRefusal::InProgress))), "{refused:?}");
-    // Whoever asks again for what was begun is not told that nothing was done, whichever node is asked.
+    // A repeated request has an unknown outcome, at any node.
     for node in &nodes[..2] {
         let again = node.remove(5, Safety::Forced).await;
         let is_unknown = matches!(&again, Err(ChangeFailure::Unanswered(Unanswered::UnknownOutcome(_))));
@@ -47,7 +47,7 @@ async fn the_next_leader_finishes_a_removal_in_whose_middle_the_last_one_died() 
     let left = [(1, true), (2, true), (3, true), (4, true)];
     let done = async || (members(&nodes[0]).await == left).then_some(());
     eventually("the removal is finished", done).await;
-    // Nothing is in the way of the next one.
+    // The next change succeeds.
     nodes[0].remove(1, Safety::Checked).await.unwrap();
     assert_eq!(members(&nodes[0]).await, left[1..]);
     stop(nodes).await;

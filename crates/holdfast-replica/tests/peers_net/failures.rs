@@ -166,7 +166,7 @@ async fn a_peer_that_stops_reading_does_not_hold_calls_until_their_timeouts() {
     assert!(is_not_sent(&answers[7]), "never left the queue");
 }
 
-/// Accepts a connection and everything that it greets with.
+/// Accepts a connection and its handshake, then stops reading.
 async fn greet_and_read_no_more(listener: &TcpListener) -> TcpStream {
     let (mut stream, _) = listener.accept().await.unwrap();
     read_handshake(&mut stream).await.unwrap();

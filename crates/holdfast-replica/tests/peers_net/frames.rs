@@ -1,4 +1,4 @@
-//! The codec of frames and greetings.
+//! The codec of frames and handshakes.
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
@@ -70,7 +70,7 @@ fn replies() -> impl Strategy<Value = Reply> {
     ]
 }
 
-/// The greeting's body; the bytes are all there, so the reading never waits.
+/// The handshake's body; the bytes are all there, so the reading never waits.
 fn body_of(mut message: &[u8]) -> Option<Vec<u8>> {
     let body = read_handshake(&mut message).now_or_never().expect("a slice is always ready").ok();
     body.filter(|_| message.is_empty())
@@ -125,7 +125,7 @@ proptest! {
     }
 
     #[test]
-    fn greetings_survive_the_wire(opening in boots(), reply in replies()) {
+    fn handshakes_survive_the_wire(opening in boots(), reply in replies()) {
         prop_assert_eq!(Opening::decode(&body_of(&opening.encode()).unwrap()), Ok(opening));
         prop_assert_eq!(Reply::decode(&body_of(&reply.encode()).unwrap()), Ok(reply));
     }

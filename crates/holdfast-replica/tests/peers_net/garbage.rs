@@ -27,7 +27,7 @@ async fn is_well(listening: &Listening) {
     transport.shutdown().await;
 }
 
-/// The listener closes a connection that starts with these bytes, at the latest after the time for greetings.
+/// The listener closes a connection that starts with these bytes, at the latest after the time for handshakes.
 async fn is_turned_away(bytes: &[u8], reason: RefusalReason) {
     let listening = Listening::start(1, echo()).await;
     let mut stream = TcpStream::connect(listening.socket_addr()).await.unwrap();

@@ -1,4 +1,4 @@
-//! Who may not talk to whom.
+//! Refused connections.
 
 use std::sync::{Arc, Mutex};
 
@@ -242,7 +242,7 @@ async fn whoever_asks_is_told_who_a_node_is_and_gets_nothing_else() {
     }
 }
 
-/// Writes down which other clusters it hears of.
+/// Records the other clusters that it sees.
 #[derive(Default)]
 struct Meetings(Mutex<Vec<(NodeId, ClusterAncestry)>>);
 

@@ -1,4 +1,4 @@
-//! Nodes to call, and a hand to write raw bytes with.
+//! Test nodes, and helpers for raw connections.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ pub fn silent() -> (Arc<dyn PeerService>, tokio::sync::mpsc::UnboundedReceiver<B
     (service, requests)
 }
 
-/// What a node says of itself that has the storage id 1000 + node, in its first boot.
+/// The hello of a node with storage id 1000 + node, in its first boot.
 pub fn hello(node: NodeId, cluster: Option<u128>) -> Hello {
     let (speaks, version) = (speaks(1, 1), ClusterVersion::FIRST);
     let software = "0.0.0-test".to_owned();
@@ -112,13 +112,13 @@ impl Listening {
         self.address.addr.parse().unwrap()
     }
 
-    /// Stops it in good order.
+    /// Stops it gracefully.
     pub async fn stop(self) {
         drop(self.stop);
         tokio::time::timeout(SOON, self.task).await.unwrap().unwrap();
     }
 
-    /// Drops it where it stands, with all its connections.
+    /// Aborts it with all its connections.
     pub async fn kill(self) {
         self.task.abort();
         assert!(self.task.await.unwrap_err().is_cancelled());
@@ -143,7 +143,7 @@ pub fn opening() -> Opening {
     Opening { lane: CONSENSUS, to: 1, connection: 0, hello: identity(2, Some(7)).hello() }
 }
 
-/// Sends the bytes of a greeting and reads the reply.
+/// Sends the bytes of a handshake and reads the reply.
 pub async fn greet_raw(to: SocketAddr, bytes: &[u8]) -> (TcpStream, Reply) {
     let mut stream = TcpStream::connect(to).await.unwrap();
     stream.write_all(bytes).await.unwrap();

@@ -11,7 +11,7 @@ use holdfast_replica::runtime::env::CallError;
 
 use crate::support::{Listening, call, echo, greet_raw, hello, opening, speaks};
 
-/// A node by the range that it speaks, and what its cluster 7 is at; 0: it has no cluster.
+/// A node's supported range and cluster version. 0 means no cluster.
 type Side = ((u16, u16), u16);
 
 fn side(node: u64, ((oldest, newest), version): Side) -> Hello {
@@ -20,7 +20,7 @@ fn side(node: u64, ((oldest, newest), version): Side) -> Hello {
     Hello { speaks: speaks(oldest, newest), version, ..hello(node, cluster) }
 }
 
-/// Trusts everybody, and writes down what it is told of itself.
+/// Accepts every peer, and records why it should stop.
 #[derive(Default)]
 struct Listener {
     on_refused: Mutex<Vec<(Option<RefusalReason>, String)>>,
@@ -46,7 +46,7 @@ fn peering(hello: Hello) -> (Peering, Arc<Listener>) {
     (Peering::new(Arc::new(PeerIdentity::new(hello)), directory.clone()), directory)
 }
 
-/// Has node 2, which is `theirs`, call node 1. Gives why it is refused, if it is, and what both were told of themselves.
+/// Lets node 2 (`theirs`) call node 1. Returns the refusal, if any, and each node's reasons to stop.
 async fn meet(ours: Side, theirs: Side) -> (Option<(RefusalReason, String)>, Arc<Listener>, Arc<Listener>) {
     let ((listening, at_1), (calling, at_2)) = (peering(side(1, ours)), peering(side(2, theirs)));
     let listening = Listening::start_as(1, listening, echo()).await;
@@ -78,17 +78,17 @@ async fn nodes_talk_if_each_speaks_what_the_others_cluster_is_at() {
         (((1, 2), 2), ((1, 2), 1), None),
         (((2, 3), 2), ((1, 2), 1), None),
         (((1, 2), 1), ((2, 3), 2), None),
-        // Nodes without a cluster: what is at version 1 is none yet. They call no members.
+        // Nodes without a cluster.
         (((2, 3), 0), ((1, 2), 0), None),
         (((2, 3), 0), ((2, 3), 2), None),
         (((1, 2), 2), ((1, 2), 0), Some(NoCluster)),
         // The caller is too old for its cluster.
         (((1, 2), 2), ((1, 1), 1), Some(Outdated)),
         (((1, 3), 3), ((1, 2), 2), Some(Outdated)),
-        // So is the one who is called.
+        // The listener is too old.
         (((1, 1), 1), ((1, 2), 2), Some(Version)),
         (((1, 1), 0), ((1, 2), 2), Some(Version)),
-        // One is too new: its program does not speak the cluster's version any more.
+        // One is too new: its program does not support the cluster's version any more.
         (((2, 3), 0), ((1, 2), 1), Some(Version)),
         // Nothing in common.
         (((1, 1), 0), ((2, 2), 0), Some(Version)),
@@ -109,12 +109,12 @@ async fn who_is_too_old_is_told_both_versions_and_what_to_do_and_nobody_else_is(
     }
     assert!(at_1.outdated.lock().unwrap().is_empty() && at_2.outdated.lock().unwrap().is_empty());
 
-    // The one who is called finds it out by itself.
+    // The listener detects it by itself.
     let (_, at_1, at_2) = meet(((1, 1), 1), ((1, 2), 2)).await;
     assert!(at_1.outdated.lock().unwrap()[0].contains("node 1 (0.0.0-test) cannot talk to node 2"));
     assert!(at_2.outdated.lock().unwrap().is_empty());
 
-    // Whoever has no cluster is not of the one that calls.
+    // A node without a cluster is not bound by the caller's version.
     let (_, at_1, _) = meet(((1, 1), 0), ((1, 2), 2)).await;
     assert!(at_1.outdated.lock().unwrap().is_empty());
 }

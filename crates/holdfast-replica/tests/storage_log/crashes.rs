@@ -11,11 +11,11 @@ use crate::model::{Change, Model, apply, open};
 #[derive(Clone, Debug)]
 enum Event {
     Change(Change),
-    /// The power goes now, and of what was not synced this share in percent survives.
+    /// A power cut in which this percentage of unsynced data survives.
     Cut {
         kept: usize,
     },
-    /// The power goes after so many further steps of the disk.
+    /// A power cut after this many disk steps.
     CutAfter {
         steps: u64,
         kept: usize,
@@ -56,7 +56,7 @@ proptest! {
         let (mut log, _) = open(&disk);
         let mut model = Model::default();
         let mut boot = 1;
-        // Set while the power is about to go: what survives of what is unsynced then.
+        // The surviving percentage of a pending power cut.
         let mut doomed = None;
         for event in &events {
             match event {

@@ -1,4 +1,4 @@
-//! Torn tails are trimmed and said; everything else that is not as it was written is refused.
+//! Torn tails are trimmed and reported. Other corruption is refused.
 
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use crate::model::{Change, Model, apply, open};
 
 const APPEND: Change = Change::Append { count: 2, payload_len: 50, term: 1 };
 
-/// What a change was told, so far.
+/// The result of a change, once it has one.
 type Told = Arc<Mutex<Option<io::Result<()>>>>;
 
 fn begin(model: &Model, log: &Log, change: &Change) -> (Model, Told) {

@@ -31,11 +31,11 @@ pub(crate) enum Change {
         payload_len: usize,
         term: u64,
     },
-    /// So many of the newest entries go.
+    /// Removes this many of the newest entries.
     Truncate(usize),
-    /// So many of the oldest entries go.
+    /// Removes this many of the oldest entries.
     Purge(usize),
-    /// A snapshot from elsewhere: so far beyond the end.
+    /// A leader's snapshot, this far beyond the end.
     PurgeBeyond(u64),
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn open(disk: &Arc<MemoryDisk>) -> (Log, OpenReport) {
     try_open(disk).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Makes a change and returns what its `done` was told, which a disk in memory does at once.
+/// Makes a change and returns its result.
 pub(crate) fn apply(model: &Model, log: &Log, change: &Change) -> (Model, io::Result<()>) {
     let told = Arc::new(Mutex::new(None));
     let tell = told.clone();

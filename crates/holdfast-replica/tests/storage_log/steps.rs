@@ -1,4 +1,4 @@
-//! The power goes at each single step of what takes several: a new segment, a purge, opening itself.
+//! A power cut at each step of a segment switch, a purge and an open.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A backup as a file: written beside and renamed, so that nobody ever finds half of it under its name.
+//! Writes a backup to a temporary file and renames it, so that no partial file has the final name.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Write};
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::format::{self, BadBackup, Summary};
 
-/// What is written is synced in portions: one large sync at the end would hold up those of a log on the same disk.
+/// Syncs in portions, because one large fsync would delay those of the log.
 const UNSYNCED_MAX: usize = 4 << 20;
 const BUFFER_LEN: usize = 1 << 20;
 
@@ -20,18 +20,17 @@ pub struct NewFile {
     is_finished: bool,
 }
 
-/// Longer chains of links are taken for endless, as the system does.
+/// A longer symlink chain counts as a loop, as in the kernel.
 const LINKS_MAX: usize = 40;
 
-/// Ends the names of files that are not finished.
+/// The suffix of incomplete files.
 pub(crate) const PART: &str = ".part";
 
 impl NewFile {
-    /// Begins a file that is to be found as `target`, beside it. What is there already stays until the new one is finished.
-    /// Where `target` is a link, it stays one: the file that it leads to is replaced.
+    /// Creates a temporary file that will replace `target`. If `target` is a symlink, its destination is replaced.
     ///
     /// # Errors
-    /// If there can be no file in that folder, or `target` is a folder or another thing that cannot be replaced by a file.
+    /// If the file cannot be created, or `target` is not a regular file.
     pub fn create(target: &Path) -> io::Result<Self> {
         let target = &follow(target)?;
         if fs::metadata(target).is_ok_and(|there| !there.is_file() && !there.is_dir()) {
@@ -64,7 +63,7 @@ impl NewFile {
         Ok(())
     }
 
-    /// Makes it durable, reads and checks all of it, and gives it its name.
+    /// Syncs, verifies and renames the file.
     ///
     /// # Errors
     /// If it is not a whole backup, or the disk is full or broken.
@@ -79,7 +78,7 @@ impl NewFile {
     }
 }
 
-/// Where a chain of links ends, also if nothing is there yet.
+/// Resolves a symlink chain, even a dangling one.
 fn follow(path: &Path) -> io::Result<PathBuf> {
     let mut at = path.to_owned();
     for _ in 0..LINKS_MAX {
@@ -98,7 +97,7 @@ fn follow(path: &Path) -> io::Result<PathBuf> {
 impl Drop for NewFile {
     fn drop(&mut self) {
         if !self.is_finished {
-            let _ = fs::remove_file(&self.part); // It is in nobody's way: its name says that it is incomplete.
+            let _ = fs::remove_file(&self.part); // Best effort: the name marks it as incomplete.
         }
     }
 }
@@ -106,7 +105,7 @@ impl Drop for NewFile {
 /// Reads a backup to its end.
 ///
 /// # Errors
-/// If it is damaged, cut, or none.
+/// If the file is damaged, truncated or not a backup.
 pub fn check_file(file: &Path) -> Result<Summary, BadBackup> {
     read_file(file, |_| Ok(()))
 }

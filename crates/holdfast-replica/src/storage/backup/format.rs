@@ -20,15 +20,15 @@ use crate::storage::snapshot_files::format::{self as chunks, CHUNK_HEADER_LEN, T
 /// Version of the layout. Readers refuse others.
 pub const BACKUP_FORMAT: u32 = 1;
 const MAGIC: [u8; 8] = *b"HFBACKUP";
-/// Of the heading, without its rest.
+/// The length of the header's fixed part.
 const FIXED_LEN: usize = 20;
 const REST_LEN_MIN: usize = 73;
 const REST_LEN_MAX: usize = REST_LEN_MIN + u8::MAX as usize;
 
-/// What a backup says of itself.
+/// The backup's header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heading {
-    /// Of this backup, at random.
+    /// A random id.
     pub id: u128,
     /// The cluster that it was taken from.
     pub cluster: ClusterId,
@@ -46,7 +46,6 @@ pub struct Heading {
     pub version: String,
 }
 
-/// A heading as it lies in the file.
 pub(crate) struct HeadingBytes {
     pub(crate) bytes: Bytes,
     pub(crate) crc: u32,
@@ -89,13 +88,13 @@ impl Heading {
 pub(crate) struct Sum(chunks::Sum);
 
 impl Sum {
-    /// Of a file that has its heading and nothing else yet.
+    /// The state after the header.
     pub(crate) fn behind(heading_crc: u32) -> Self {
         let crc_of_crcs = crc32c::crc32c(&heading_crc.to_le_bytes());
         Self(chunks::Sum { crc_of_crcs, ..chunks::Sum::default() })
     }
 
-    /// A chunk as it lies in the file: at most 1 MiB.
+    /// Encodes a chunk of at most 1 MiB.
     pub(crate) fn chunk(&mut self, bytes: &[u8]) -> Bytes {
         self.0.add(bytes.len(), crc32c::crc32c(bytes));
         let mut chunk = BytesMut::with_capacity(CHUNK_HEADER_LEN + bytes.len());
@@ -109,10 +108,10 @@ impl Sum {
     }
 }
 
-/// Why a file is no backup that can be used.
+/// Why a file is not a usable backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BadBackup {
-    /// Something else.
+    /// It is not a backup.
     #[error("it is no backup of Holdfast: it does not begin as one")]
     Foreign,
     /// Written by another version of the program.
@@ -120,12 +119,12 @@ pub enum BadBackup {
         "it has backup format {0}, and this program reads format {BACKUP_FORMAT} only: use the version that wrote it"
     )]
     Format(u32),
-    /// Not what was written, or not all of it.
+    /// It is corrupt or truncated.
     #[error("it is damaged at offset {offset}: {what}")]
     Damaged {
         /// In bytes from the beginning of the file.
         offset: u64,
-        /// For people.
+        /// A human-readable explanation.
         what: String,
     },
     /// It cannot be read.
@@ -136,14 +135,13 @@ pub enum BadBackup {
 /// A backup that was read to its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
-    /// What it says of itself.
+    /// The backup's header.
     pub heading: Heading,
     /// Length of the file, in bytes.
     pub bytes: u64,
 }
 
-/// Reads a backup to its end and hands out its chunks, each of which is as it was written. Says what is wrong with them
-/// where `take` does.
+/// Verifies a backup and passes each chunk to `take`, whose errors are reported as damage.
 pub(crate) fn read(
     source: &mut impl Read,
     mut take: impl FnMut(&[u8]) -> Result<(), String>,

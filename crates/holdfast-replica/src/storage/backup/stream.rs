@@ -1,6 +1,6 @@
-//! A backup on its way into what is no regular file: a pipe, a device, standard output.
+//! Writes a backup to a pipe, a device or standard output.
 //!
-//! Nothing there can be replaced once the backup is whole. So it is written as it comes, and checked as it passes.
+//! These cannot be renamed or read back, so the data is verified while it is written.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -9,10 +9,10 @@ use std::thread::{self, JoinHandle};
 
 use super::format::{self, BadBackup, Summary};
 
-/// So many pieces may be written and not yet checked.
+/// Pieces that may wait for verification.
 const UNCHECKED_MAX: usize = 4;
 
-/// A backup that is being written, and cannot be taken back.
+/// A backup that is being streamed.
 #[derive(Debug)]
 pub struct Stream {
     out: File,
@@ -21,7 +21,7 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// Writes at the present place of `out`.
+    /// Writes at the current position of `out`.
     ///
     /// # Errors
     /// If no thread can be started.
@@ -38,11 +38,11 @@ impl Stream {
     /// If they cannot be written, for instance because nobody reads any more.
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.out.write_all(bytes)?;
-        let _ = self.pieces.send(bytes.to_vec()); // The checker ends early where it finds damage, and tells at the end.
+        let _ = self.pieces.send(bytes.to_vec()); // The checker stops at damage, which `finish` reports.
         Ok(())
     }
 
-    /// Tells whether all that was written is a whole backup.
+    /// Verifies that the written data is a complete backup.
     ///
     /// # Errors
     /// If it is not.

@@ -15,13 +15,13 @@ use super::owner::{create_folder, give_to_owner_of};
 use super::stats::DiskStats;
 use crate::runtime::env::{Disk, DiskDone, DiskLane, DiskOp};
 
-/// Held exclusively for as long as a process uses the folder. It is no file of the disk.
+/// Locked exclusively while a process uses the folder. Hidden from listings.
 const LOCK_FILE: &str = "lock";
 
 /// Why a folder cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenFolderError {
-    /// Another process works in it. Two of them would ruin each other's files.
+    /// Another process has locked it.
     #[error("the data folder {} is in use by another process", .0.display())]
     InUse(PathBuf),
     /// It cannot be created, locked or synced.
@@ -29,18 +29,16 @@ pub enum OpenFolderError {
     Io {
         /// The folder asked for.
         folder: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
 /// The files of one folder, which no other process may use at the same time.
 ///
-/// Each lane is a thread. While one sync is under way further jobs queue up; those which only append to the same file
-/// and sync it then share one write and one sync. A file belongs to one lane from its creation until it is removed.
+/// Each lane is a thread. Queued appends to one file share a write and an fsync. A file belongs to one lane for life.
 ///
-/// A sync counts only if the folder's path still leads to what was synced. What root creates belongs to whom the folder
-/// belongs.
+/// A sync succeeds only if the path still leads to the synced file. Files that root creates get the folder's owner.
 pub struct FolderDisk {
     guard: Arc<FolderGuard>,
     log: Lane,
@@ -77,7 +75,7 @@ impl FolderDisk {
         self.guard.path()
     }
 
-    /// What a lane has done so far.
+    /// The counters of a lane.
     pub fn stats(&self, lane: DiskLane) -> Arc<DiskStats> {
         match lane {
             DiskLane::Log => self.log_stats.clone(),
@@ -152,7 +150,6 @@ impl Disk for FolderDisk {
 }
 
 impl FolderDisk {
-    /// What the operating system says of the file system that the folder is on.
     fn file_system(&self) -> io::Result<StatVfs> {
         Ok(statvfs(self.folder())?)
     }

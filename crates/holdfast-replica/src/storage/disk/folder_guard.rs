@@ -1,7 +1,7 @@
-//! Whether the next start will find what is written here: the folder, its lock, and the files behind their names.
+//! Detects that the data folder, its lock file or an open file was moved or replaced.
 //!
-//! A descriptor goes on working after its file was moved or deleted, and after another file system was mounted over the
-//! folder. So the path is looked up again after each sync, and a sync counts only if the path leads to the same file.
+//! A descriptor keeps working after its file is deleted, moved or mounted over. So each sync is followed by a path
+//! lookup.
 
 use std::fs::File;
 use std::io;
@@ -13,15 +13,14 @@ use rustix::io::Errno;
 
 use super::stats::DiskStats;
 
-/// The folder as it was opened.
 pub(super) struct FolderGuard {
     path: PathBuf,
-    /// Kept open: a process that has run out of descriptors must still be able to go on.
+    /// Kept open, so that syncs work when the process runs out of descriptors.
     folder: TrackedFile,
     lock_path: PathBuf,
-    /// Released when nothing writes here any more.
+    /// Released when the last lane stops.
     lock: TrackedFile,
-    /// Where a loss is told.
+    /// Receives the reason for a failed check.
     stats: Arc<DiskStats>,
 }
 
@@ -49,7 +48,7 @@ impl FolderGuard {
     /// Whether the path still leads to the folder, and its lock still keeps others out.
     ///
     /// # Errors
-    /// What has become of it, and what to do.
+    /// A message with the cause and the remedy.
     pub(super) fn check(&self) -> io::Result<()> {
         self.check_folder()?;
         self.lock.look_up(&self.lock_path).map_err(|found| {
@@ -86,7 +85,7 @@ impl FolderGuard {
         })
     }
 
-    /// The error, or what is behind it: a folder that is gone.
+    /// Replaces `error` with its root cause if the folder is gone.
     pub(super) fn explain(&self, error: io::Error) -> io::Error {
         self.check().err().unwrap_or(error)
     }
@@ -100,10 +99,10 @@ impl FolderGuard {
 const IF_GONE: &str = "If it is gone for good, remove the node from the cluster and let it join anew with an empty folder; \
                        if it was the only voter, restore a backup";
 
-/// An open file or folder, and what the system knows it by.
+/// An open file or folder with its inode.
 pub(super) struct TrackedFile {
     pub(super) file: File,
-    /// Device and number on it.
+    /// Device and inode number.
     id: (u64, u64),
 }
 
@@ -112,14 +111,14 @@ impl TrackedFile {
         Ok(Self { id: id_of(&fstat(&file)?), file })
     }
 
-    /// Looks whether a path leads to it; what there is instead is the error.
+    /// Checks that `path` leads to this file.
     fn look_up(&self, path: &Path) -> Result<(), String> {
         let there = match stat(path) {
             Ok(there) => id_of(&there),
             Err(Errno::NOENT | Errno::NOTDIR) => return Err("there is nothing under that name".to_owned()),
             Err(error) => return Err(format!("it cannot be looked up ({error})")),
         };
-        // Some file systems number a file anew while it is open.
+        // Some file systems change the inode number of an open file.
         if there == self.id || fstat(&self.file).is_ok_and(|now| id_of(&now) == there) {
             return Ok(());
         }

@@ -11,8 +11,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use super::folder_guard::TrackedFile;
 use super::owner::give_to_owner_of;
 
-/// A lane writes one file at a time and touches a second when it changes over. More would only keep the space of
-/// removed files from being freed.
+/// A lane uses two files only while it switches. More open files would pin the space of deleted ones.
 const OPEN_MAX: usize = 2;
 
 /// Open files of one lane, the most recently used last.
@@ -44,7 +43,7 @@ impl Handles {
         Ok(self.keep(name, file))
     }
 
-    /// Closes a file whose name is about to mean another one, or none.
+    /// Closes a file before it is renamed or removed.
     pub(super) fn forget(&mut self, name: &str) {
         self.open.retain(|(open, _)| open != name);
     }
@@ -58,13 +57,13 @@ impl Handles {
     }
 }
 
-/// A file that is written at its end, and may have room behind it until it is closed.
+/// A file that is open for appending. It may have preallocated space until it is closed.
 pub(super) struct OpenFile {
     /// Its cursor stands at `end`.
     file: TrackedFile,
     /// How much was appended.
     end: u64,
-    /// Length of the file: what lies behind `end` are zeros.
+    /// The file's length, including preallocated zeros after `end`.
     len: u64,
 }
 
@@ -75,10 +74,10 @@ impl OpenFile {
         Ok(Self { file: TrackedFile::new(file)?, end, len: end })
     }
 
-    /// Appends all buffers, or none of them: what a failed write has left is cut off again.
+    /// Appends all buffers or none: a partial write is truncated.
     ///
     /// # Errors
-    /// The write's own. If its rest cannot be cut off, another one: the tail is torn, and opening the log trims it.
+    /// The write's error. If the truncation fails too, a different error, and the next open trims the torn tail.
     pub(super) fn append_all(&mut self, buffers: &[&Bytes]) -> io::Result<()> {
         let mut written = 0;
         let result = write_all(&mut self.file.file, buffers, &mut written);
@@ -87,7 +86,7 @@ impl OpenFile {
             self.len = self.len.max(self.end);
             return Ok(());
         };
-        // A file system that takes no writes does not let anything be cut off either, nor is there anything to cut off.
+        // A read-only file system also refuses truncation, and has written nothing.
         if written == 0 {
             return Err(error);
         }
@@ -99,12 +98,12 @@ impl OpenFile {
         })
     }
 
-    /// Writes over what was appended, from the beginning on.
+    /// Overwrites the start of the file.
     pub(super) fn overwrite(&self, bytes: &Bytes) -> io::Result<()> {
         self.file.file.write_all_at(bytes, 0)
     }
 
-    /// Cuts the file to `len` bytes, and its room off.
+    /// Truncates the file, including its preallocated space.
     pub(super) fn cut(&mut self, len: u64) -> io::Result<()> {
         self.file.file.set_len(len)?;
         self.file.file.seek(SeekFrom::Start(len))?;
@@ -112,15 +111,15 @@ impl OpenFile {
         Ok(())
     }
 
-    /// Makes the file `len` bytes long with zeros for which there is room on the disk, if the file system can do that.
+    /// Preallocates up to `len` bytes, if the file system supports it.
     pub(super) fn reserve(&mut self, len: u64) {
         if len <= self.len {
             return;
         }
         match fallocate(&self.file.file, FallocateFlags::empty(), self.end, len - self.end) {
             Ok(()) => self.len = len,
-            // It may have come half the way.
-            Err(_) => self.give_back(),
+            // It may have partly succeeded.
+            Err(_) => self.free_preallocated(),
         }
     }
 
@@ -128,13 +127,12 @@ impl OpenFile {
         self.file.file.sync_data()
     }
 
-    /// What its name has to lead to.
     pub(super) fn file(&self) -> &TrackedFile {
         &self.file
     }
 
-    /// Cuts the room off. Where that fails, whoever opens the file finds zeros at its end.
-    fn give_back(&mut self) {
+    /// Frees the preallocated space. If that fails, trailing zeros remain.
+    fn free_preallocated(&mut self) {
         let _ = self.file.file.set_len(self.end);
         self.len = self.end;
     }
@@ -143,7 +141,7 @@ impl OpenFile {
 impl Drop for OpenFile {
     fn drop(&mut self) {
         if self.len > self.end {
-            self.give_back();
+            self.free_preallocated();
         }
     }
 }
@@ -190,7 +188,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a");
         std::fs::write(&path, b"xyz").unwrap();
-        // Neither written nor cut: what a read-only file system refuses, a descriptor for reading refuses, too.
+        // A read-only descriptor refuses writes and truncation, like a read-only file system.
         let mut file =
             OpenFile { file: TrackedFile::new(File::open(&path).unwrap()).unwrap(), end: 3, len: 3 };
         let error = file.append_all(&[&Bytes::from_static(b"more")]).unwrap_err();

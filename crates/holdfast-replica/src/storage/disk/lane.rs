@@ -1,4 +1,4 @@
-//! One lane of a folder: a thread that runs jobs in order and lets one sync serve as many as it can.
+//! A disk lane: a thread that runs jobs in order, with group commit.
 
 use std::fs;
 use std::io;
@@ -15,9 +15,8 @@ use super::handles::Handles;
 use super::stats::{DiskStats, Stuck};
 use crate::runtime::env::{DiskDone, DiskOp};
 
-/// So many jobs at most are taken up at once: a bound on how long the first of them waits for its sync.
-const TAKEN_UP_MAX: usize = 256;
-/// How often a lane tries whether it can write again.
+/// Jobs per group commit. Bounds the wait of the first one.
+const BATCH_LEN_MAX: usize = 256;
 const RETRY_EVERY: Duration = Duration::from_millis(100);
 
 struct Job {
@@ -25,16 +24,16 @@ struct Job {
     done: DiskDone,
 }
 
-/// The lane as its folder sees it. Dropping it lets the queued jobs finish first, but for those that wait until they can be done.
+/// The handle of a lane. Dropping it finishes the queued jobs, unless the disk is stuck.
 pub(super) struct Lane {
-    /// Dropped to tell the thread that nobody waits for a disk that takes nothing any more.
+    /// Dropped to stop the retries on a stuck disk.
     open: Option<Sender<()>>,
     queue: Option<Sender<Job>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Lane {
-    /// Starts the thread. It has its part in the place, and so in the lock, until it can write no more.
+    /// Starts the thread, which holds the folder's lock until it exits.
     pub(super) fn start(name: &str, guard: Arc<FolderGuard>, stats: Arc<DiskStats>) -> io::Result<Self> {
         let (queue, jobs) = channel();
         let (open, closed) = channel();
@@ -58,7 +57,7 @@ impl Drop for Lane {
         let Some(thread) = self.thread.take() else { return };
         // The last user of the folder may be a callback that runs on this very thread.
         if thread.thread().id() != thread::current().id() {
-            // A panic in it was a panic in somebody's callback, and was reported then.
+            // Only a callback can panic there, and that was already reported.
             let _ = thread.join();
         }
     }
@@ -68,7 +67,7 @@ struct Worker {
     guard: Arc<FolderGuard>,
     handles: Handles,
     stats: Arc<DiskStats>,
-    /// Why the lane is closed for ever. Once a write or sync has failed, nobody knows what the kernel has dropped.
+    /// Why the lane is closed. After a failed write or sync the kernel may have dropped data.
     failure: Option<String>,
     /// Disconnected once the lane is dropped.
     closed: Receiver<()>,
@@ -82,7 +81,7 @@ impl Worker {
     fn work(mut self, jobs: &Receiver<Job>) {
         while let Ok(first) = jobs.recv() {
             let mut taken: Vec<Job> = vec![first];
-            taken.extend(jobs.try_iter().take(TAKEN_UP_MAX - 1));
+            taken.extend(jobs.try_iter().take(BATCH_LEN_MAX - 1));
             let mut taken = taken.into_iter().peekable();
             while let Some(job) = taken.next() {
                 match appended_file(&job.ops).map(str::to_owned) {
@@ -101,20 +100,20 @@ impl Worker {
 
     /// Runs jobs that all append to one file and sync it, as one write and one sync.
     fn run_batch(&mut self, file: &str, batch: Vec<Job>) {
-        let result = self.open_for_work().and_then(|()| {
+        let result = self.check_open().and_then(|()| {
             let buffers =
                 batch.iter().flat_map(|job| &job.ops).filter_map(appended_bytes).collect::<Vec<_>>();
             let appended = self.append(file, &buffers).and_then(|()| self.sync(file));
             self.note(appended)
         });
         for job in batch {
-            (job.done)(again(&result));
+            (job.done)(clone_result(&result));
         }
     }
 
     fn run_alone(&mut self, job: Job) {
-        let result = self.open_for_work().and_then(|()| {
-            // Files are found by their paths here: those of another folder must not be touched.
+        let result = self.check_open().and_then(|()| {
+            // These steps use paths, which must not lead into a replaced folder.
             let in_place = self.guard.check();
             self.note(in_place)?;
             job.ops.iter().try_for_each(|op| self.step(op))
@@ -124,16 +123,16 @@ impl Worker {
 
     fn step(&mut self, op: &DiskOp) -> io::Result<()> {
         match op {
-            DiskOp::Create { file } => self.until_possible(|worker| worker.handles.create(file)),
+            DiskOp::Create { file } => self.retry_while_stuck(|worker| worker.handles.create(file)),
             DiskOp::Append { file, bytes } => {
                 let result = self.append(file, &[bytes]);
                 self.note(result)
             }
             DiskOp::Reserve { file, len } => {
-                self.until_possible(|worker| worker.handles.get(file).map(|open| open.reserve(*len)))
+                self.retry_while_stuck(|worker| worker.handles.get(file).map(|open| open.reserve(*len)))
             }
             DiskOp::Overwrite { file, bytes } => {
-                let result = self.until_possible(|worker| worker.handles.get(file)?.overwrite(bytes));
+                let result = self.retry_while_stuck(|worker| worker.handles.get(file)?.overwrite(bytes));
                 self.note(result)
             }
             DiskOp::Sync { file } => {
@@ -142,17 +141,17 @@ impl Worker {
             }
             DiskOp::Truncate { file, len } => {
                 let result =
-                    self.until_possible(|worker| worker.handles.get(file).and_then(|open| open.cut(*len)));
+                    self.retry_while_stuck(|worker| worker.handles.get(file).and_then(|open| open.cut(*len)));
                 self.note(result)
             }
             DiskOp::Rename { from, to } => {
                 self.handles.forget(from);
                 self.handles.forget(to);
-                self.until_possible(|worker| fs::rename(worker.path_of(from), worker.path_of(to)))
+                self.retry_while_stuck(|worker| fs::rename(worker.path_of(from), worker.path_of(to)))
             }
             DiskOp::Remove { file } => {
                 self.handles.forget(file);
-                self.until_possible(|worker| remove_if_there(&worker.path_of(file)))
+                self.retry_while_stuck(|worker| remove_if_there(&worker.path_of(file)))
             }
             DiskOp::SyncDir => {
                 let result = self.sync_folder();
@@ -163,7 +162,7 @@ impl Worker {
     }
 
     fn append(&mut self, file: &str, buffers: &[&Bytes]) -> io::Result<()> {
-        self.until_possible(|worker| worker.handles.get(file)?.append_all(buffers))?;
+        self.retry_while_stuck(|worker| worker.handles.get(file)?.append_all(buffers))?;
         for bytes in buffers {
             self.stats.appended(bytes.len() as u64);
         }
@@ -189,10 +188,10 @@ impl Worker {
         self.guard.path().join(file)
     }
 
-    /// Does a step that leaves nothing behind when it cannot be done now, again and again until it can.
+    /// Retries a step while the disk is stuck. A failed try must have no effect.
     ///
-    /// What has not reached the kernel can be tried again, unlike a sync that has failed.
-    fn until_possible(&mut self, mut step: impl FnMut(&mut Self) -> io::Result<()>) -> io::Result<()> {
+    /// A refused write can be retried. A failed fsync cannot.
+    fn retry_while_stuck(&mut self, mut step: impl FnMut(&mut Self) -> io::Result<()>) -> io::Result<()> {
         loop {
             let result = step(self);
             let stuck = result.as_ref().err().and_then(waits_for);
@@ -211,7 +210,7 @@ impl Worker {
         }
     }
 
-    fn open_for_work(&self) -> io::Result<()> {
+    fn check_open(&self) -> io::Result<()> {
         match &self.failure {
             None => Ok(()),
             Some(why) => {
@@ -220,7 +219,7 @@ impl Worker {
         }
     }
 
-    /// Closes the lane if a write or sync failed, or does not count.
+    /// Closes the lane if `result` is an error.
     fn note(&mut self, result: io::Result<()>) -> io::Result<()> {
         let result = result.map_err(|error| self.guard.explain(error));
         if let Err(error) = &result {
@@ -247,7 +246,7 @@ fn appended_bytes(op: &DiskOp) -> Option<&Bytes> {
     }
 }
 
-/// What has to be over before a step that failed can be tried again; none if it has failed for good.
+/// The temporary condition behind an error. `None` if the error is permanent.
 fn waits_for(error: &io::Error) -> Option<Stuck> {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Some(Stuck::Full),
@@ -278,8 +277,8 @@ fn with_step(op: &DiskOp, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{step}: {error}"))
 }
 
-/// The same result once more, for the next job of a group.
-fn again(result: &io::Result<()>) -> io::Result<()> {
+/// Clones a result for the next job of a batch.
+fn clone_result(result: &io::Result<()>) -> io::Result<()> {
     match result {
         Ok(()) => Ok(()),
         Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
@@ -304,7 +303,7 @@ mod tests {
         let (_open, closed) = channel();
         let mut worker = worker(folder.path(), closed);
         let (mut errors, mut seen) = (errors.iter(), Vec::new());
-        let result = worker.until_possible(|worker| {
+        let result = worker.retry_while_stuck(|worker| {
             seen.push(worker.stats.stuck());
             errors.next().map_or(Ok(()), |code| Err(io::Error::from_raw_os_error(*code)))
         });
@@ -339,6 +338,6 @@ mod tests {
         let (open, closed) = channel();
         drop(open);
         let refused = || Err(io::Error::from_raw_os_error(libc::EROFS));
-        assert!(worker(folder.path(), closed).until_possible(|_| refused()).is_err());
+        assert!(worker(folder.path(), closed).retry_while_stuck(|_| refused()).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! A folder in memory that forgets what was not synced when the power goes.
+//! An in-memory disk that loses unsynced data in a simulated power cut.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -27,10 +27,9 @@ struct Inner {
     next_id: u64,
     capacity: Option<u64>,
     steps_left: Option<u64>,
-    /// See [`MemoryDisk::fail_next_sync`].
     fails_next_sync: bool,
     closed: BTreeMap<&'static str, String>,
-    /// Jobs that wait for room, and those behind them, with what is left of each.
+    /// Jobs that are blocked by a full disk, with their remaining steps.
     stalled: BTreeMap<&'static str, VecDeque<(VecDeque<DiskOp>, DiskDone)>>,
 }
 
@@ -39,13 +38,13 @@ struct MemoryFile {
     content: Vec<u8>,
     durable: Vec<u8>,
     changes: VecDeque<ContentChange>,
-    /// So long the file may be after a crash, with zeros at its end.
+    /// The preallocated length, which a crash may expose as zeros.
     reserved: usize,
 }
 
 enum ContentChange {
     Appended(Bytes),
-    /// From the beginning on.
+    /// At offset 0.
     Overwritten(Bytes),
     Cut(u64),
 }
@@ -70,29 +69,28 @@ impl MemoryDisk {
         }
     }
 
-    /// After so many more steps every step fails and changes nothing, until the next [`MemoryDisk::crash`].
+    /// Fails every step after the next `steps`, until [`MemoryDisk::crash`].
     pub fn stop_after(&self, steps: u64) {
         self.inner().steps_left = Some(steps);
     }
 
-    /// The next sync of a file of the log fails as on Linux: what was not synced can be read until the power goes, and no
-    /// later sync writes it unless it is written again.
+    /// Fails the next fsync of a log file as Linux does: the pages are marked clean. They stay readable until a power
+    /// cut, and reach the disk only if they are rewritten.
     pub fn fail_next_sync(&self) {
         self.inner().fails_next_sync = true;
     }
 
-    /// Another process opens the folder: lanes that a failure had closed work again.
+    /// Simulates a process restart without a power cut. Failed lanes work again.
     pub fn reopen(&self) {
         self.inner().reopen();
     }
 
-    /// The power goes and comes back.
+    /// Simulates a power cut.
     ///
-    /// For the names and then for each file by name, `keep` is asked how much survives of what was not synced: it is
-    /// given the number of unsynced name changes, or of unsynced bytes (a cut counts as one), and that many of the oldest
-    /// survive. Where that number is even, the file still has its room, as zeros.
+    /// `keep` gets the number of unsynced name changes, then each file's unsynced bytes (a truncation counts as one).
+    /// It returns how many of the oldest survive. An even number also keeps the preallocated zeros.
     ///
-    /// Lanes that a failure had closed work again; jobs that waited for room are gone without an answer.
+    /// Failed lanes work again. Blocked jobs are dropped.
     pub fn crash(&self, mut keep: impl FnMut(usize) -> usize) {
         let mut inner = self.inner();
         inner.keep_names(&mut keep);
@@ -106,7 +104,7 @@ impl MemoryDisk {
         inner.steps_left = None;
     }
 
-    /// Damages a file: writes over what is there, as if it had always been so.
+    /// Damages a file: overwrites bytes durably.
     pub fn overwrite(&self, file: &str, offset: usize, bytes: &[u8]) {
         self.damage(file, |content| content[offset..offset + bytes.len()].copy_from_slice(bytes));
     }
@@ -144,7 +142,7 @@ impl MemoryDisk {
         *file = MemoryFile::durable(std::mem::take(&mut file.content));
     }
 
-    /// Does the jobs of a lane until none is left or one finds no room.
+    /// Runs a lane's jobs until the queue is empty or the disk is full.
     fn work(&self, lane: DiskLane) {
         loop {
             let Some((done, result)) = self.inner().next_done(name_of(lane)) else { return };
@@ -153,7 +151,7 @@ impl MemoryDisk {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().expect("no code panics while it holds this")
+        self.inner.lock().expect("no holder panics")
     }
 }
 
@@ -190,7 +188,7 @@ impl Disk for MemoryDisk {
 }
 
 impl Inner {
-    /// The next job of a lane that is over, and what came of it.
+    /// Runs the next job, and returns its callback and result.
     fn next_done(&mut self, lane: &'static str) -> Option<(DiskDone, io::Result<()>)> {
         let (mut ops, done) = self.stalled.get_mut(lane)?.pop_front()?;
         let result = self.run(lane, &mut ops);
@@ -347,7 +345,7 @@ impl MemoryFile {
         }
     }
 
-    /// Of what was appended since the last sync only the length can still become durable.
+    /// Unsynced appends can now reach the disk only as zeros.
     fn lose_unsynced(&mut self) {
         for change in &mut self.changes {
             match change {
@@ -369,7 +367,7 @@ impl MemoryFile {
                 break;
             }
         }
-        // Not every file system gives room beforehand.
+        // Not every file system preallocates.
         if kept.is_multiple_of(2) && self.durable.len() < self.reserved {
             self.durable.resize(self.reserved, 0);
         }
@@ -387,7 +385,7 @@ impl ContentChange {
         }
     }
 
-    /// What of it is left when only its first `size` bytes reached the disk.
+    /// The change, reduced to its first `size` bytes.
     fn up_to(self, size: usize) -> Self {
         match self {
             Self::Appended(bytes) => Self::Appended(bytes.slice(..size.min(bytes.len()))),

@@ -1,4 +1,4 @@
-//! Files belong to whom their folder belongs: what root writes into the folder of a service, the service has to open.
+//! Gives files that root creates to the folder's owner, so that the service user can open them.
 
 use std::fs::{self, File};
 use std::io;
@@ -20,7 +20,7 @@ pub(crate) fn give_to_owner_of(folder: &Path, made: &File) -> io::Result<()> {
         return Ok(());
     }
     match fchown(made, Some(owner.uid()), Some(owner.gid())) {
-        // Some file systems know no owners, or let nobody change them: then they decide who may open the file.
+        // Some file systems have no owners or forbid `chown`.
         Err(error) if is_unsupported(&error) => Ok(()),
         result => result,
     }
@@ -52,7 +52,7 @@ pub(crate) fn give_all_to_owner_of(folder: &Path, made: &Path) -> io::Result<()>
     Ok(())
 }
 
-/// Creates a folder with all that is missing above it. Each belongs to whom the folder above it belongs.
+/// Creates a folder and its missing parents. Each gets its parent's owner.
 ///
 /// # Errors
 /// If it cannot be created, or something else is there.
@@ -64,7 +64,7 @@ pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
     create_folder(above)?;
     match fs::create_dir(folder) {
         Ok(()) => give_to_owner_of(above, &File::open(folder)?),
-        // Somebody else was quicker.
+        // Created concurrently.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && folder.is_dir() => Ok(()),
         Err(error) => Err(error),
     }
@@ -83,7 +83,7 @@ mod tests {
         (found.uid(), found.gid())
     }
 
-    /// None, and said, unless these tests are run by root.
+    /// `None`, with a message, unless the tests run as root.
     fn folder_of_a_service() -> Option<tempfile::TempDir> {
         let folder = tempfile::tempdir().unwrap();
         match chown(folder.path(), Some(SERVICE.0), Some(SERVICE.1)) {

@@ -1,4 +1,4 @@
-//! What a lane of the disk has done and how long its syncs took, for the metrics.
+//! Counters and fsync times of a disk lane.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::runtime::histogram::{Distribution, LatencyHistogram};
 
-/// A sync weighs so little in [`DiskStats::recent_sync_time`]: it takes some eight of them until it has changed.
+/// Each fsync contributes `1 / WEIGHT` to the moving average.
 const WEIGHT: u64 = 8;
 
 /// Running counters of one lane.
@@ -21,14 +21,14 @@ pub struct DiskStats {
     lost: OnceLock<String>,
 }
 
-/// What a lane waits for, with all that is to be written behind it.
+/// A temporary condition that blocks a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stuck {
-    /// There is no room on the disk.
+    /// The disk is full.
     Full,
-    /// The file system takes no writes.
+    /// The file system is read-only.
     ReadOnly,
-    /// The process may not open one more file.
+    /// The process has no file descriptor left.
     NoDescriptor,
 }
 
@@ -63,29 +63,29 @@ impl DiskStats {
         self.syncs.read()
     }
 
-    /// How long a sync takes of late: a mean in which the last ones weigh most.
+    /// The exponential moving average of the fsync time.
     pub fn recent_sync_time(&self) -> Duration {
         Duration::from_micros(self.recent_micros.load(Ordering::Relaxed))
     }
 
-    /// What the lane waits for, if it cannot write for now.
+    /// A temporary condition that blocks a lane.
     pub fn stuck(&self) -> Option<Stuck> {
-        *self.stuck.lock().expect("nothing panics with this lock held")
+        *self.stuck.lock().expect("no holder panics")
     }
 
-    /// Why the next start would not find what is written, and what to do; none as long as it would.
+    /// The error message, if the folder or one of its files was moved or removed.
     pub fn lost(&self) -> Option<String> {
         self.lost.get().cloned()
     }
 
-    /// What is told first counts: the rest follows from it.
+    /// Keeps the first reason, which is the root cause.
     pub(super) fn set_lost(&self, what: &str) {
         self.lost.get_or_init(|| what.to_owned());
     }
 
-    /// Returns what the lane waited for before.
+    /// Returns the previous condition.
     pub(super) fn set_stuck(&self, stuck: Option<Stuck>) -> Option<Stuck> {
-        std::mem::replace(&mut *self.stuck.lock().expect("nothing panics with this lock held"), stuck)
+        std::mem::replace(&mut *self.stuck.lock().expect("no holder panics"), stuck)
     }
 
     pub(super) fn appended(&self, bytes: u64) {

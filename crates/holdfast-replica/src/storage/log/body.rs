@@ -1,4 +1,4 @@
-//! What the records say.
+//! The record types and their encoding.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -11,36 +11,34 @@ pub(super) enum Record {
     Entry(LogRecord),
     /// 2: the vote from now on.
     Vote(Bytes),
-    /// 3: entries behind this one are gone; `None` leaves no entry.
+    /// 3: removes the entries after this one, or all.
     TruncateAfter(Option<LogPoint>),
     /// 4: entries up to this one are covered by a snapshot and no longer needed.
     Purge(LogPoint),
     /// 5: how far the log was committed, as far as this node knew.
     Committed(Bytes),
-    /// 6: the folder was opened; how often so far.
+    /// 6: the boot counter.
     Boot(u64),
-    /// 7: everything that older segments said, at the beginning of each segment.
+    /// 7: the hard state, at the start of each segment.
     State(Box<HardState>),
 }
 
-/// What the log remembers besides its entries.
+/// The log's state besides its entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HardState {
     pub(super) boot: u64,
     pub(super) vote: Option<Bytes>,
     pub(super) committed: Option<Bytes>,
     pub(super) purged: Option<LogPoint>,
-    /// The last entry, or the purged point if there is none behind it.
+    /// The last entry, or else the purged point.
     pub(super) last: Option<LogPoint>,
 }
 
 impl HardState {
-    /// Index of the next entry to be appended.
     pub(super) fn next_index(&self) -> u64 {
         self.last.as_ref().map_or(0, |last| last.index + 1)
     }
 
-    /// The lowest index that is not purged.
     pub(super) fn first_index(&self) -> u64 {
         self.purged.as_ref().map_or(0, |purged| purged.index + 1)
     }
@@ -59,7 +57,7 @@ impl Record {
         }
     }
 
-    /// About how many bytes the body has, to make room for it at once.
+    /// Estimates the body's length, to size the buffer.
     pub(super) fn body_len_hint(&self) -> usize {
         match self {
             Self::Entry(entry) => 12 + entry.id.len() + entry.payload.len(),

@@ -4,11 +4,10 @@ use std::collections::VecDeque;
 
 use super::entry::LogRecord;
 
-/// So many purged entries stay readable while there is room: whoever applies entries may still be about to read some
-/// that a purge has just overtaken.
+/// Purged entries that stay cached, because openraft's apply can race with a purge.
 pub(super) const PURGED_KEPT_MAX: u64 = 4_096;
 
-/// What an entry costs besides its bytes.
+/// The memory overhead of an entry.
 const OVERHEAD: usize = 96;
 
 /// Consecutive entries up to the end of the log.
@@ -46,7 +45,7 @@ impl Cache {
         Some(&self.entries.get(at)?.entry)
     }
 
-    /// Adds the entry that follows the last one. If it does not, the older ones are of no use any more.
+    /// Appends an entry. A gap clears the cache.
     pub(super) fn push(&mut self, seq: u64, entry: LogRecord) {
         if self.entries.back().is_some_and(|last| last.entry.index + 1 != entry.index) {
             self.clear();
@@ -63,8 +62,7 @@ impl Cache {
         }
     }
 
-    /// Drops the oldest entries until the rest fits, but none that only memory has: one behind `durable_seq`. Of the
-    /// entries before `first_index`, which are purged, few are kept.
+    /// Evicts the oldest entries, but none after `durable_seq`. Keeps few of the purged entries before `first_index`.
     pub(super) fn shrink(&mut self, durable_seq: u64, first_index: u64) {
         while let Some(oldest) = self.entries.front() {
             let too_much = self.bytes > self.bytes_max && oldest.seq <= durable_seq;

@@ -1,4 +1,4 @@
-//! The log in memory, and how a change becomes bytes.
+//! The in-memory state of the log, and the encoding of changes into disk steps.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,27 +12,26 @@ use super::entry::{LogFile, LogLimits, LogPoint, LogRecord};
 use super::error::invalid;
 use super::index::{Index, Location};
 use super::read::ReadPlan;
-use super::record::{BODY_LEN_MAX, HEADER_LEN, Seal};
+use super::record::{BODY_LEN_MAX, Framer, HEADER_LEN};
 use super::segment::{self, Segment};
 use crate::runtime::env::DiskOp;
 use crate::storage::identity::StorageId;
 
-/// A segment gets room for so much of its full size at a time, since a sync that need not record a new length is quicker.
-const ROOM_SHARE: u64 = 32;
-/// The first time when it has grown to so much of that: a small log is as long as what was written, and on a full disk nobody
-/// goes on for long.
-const SHARE_WITHOUT_ROOM: u64 = 16;
-/// What an entry may have besides its payload: its id and a few numbers.
+/// A segment is preallocated in steps of this fraction. An fsync is faster if the length stays the same.
+const PREALLOCATE_DIVISOR: u64 = 32;
+/// Preallocation starts at this fraction of a segment, so that small logs stay small.
+const PREALLOCATE_FROM_DIVISOR: u64 = 16;
+/// The allowance for an entry's id and header.
 const ENTRY_EXTRA_MAX: usize = 1 << 20;
 
-/// Everything the log knows. What was staged last is in it, durable or not.
+/// The log's state, including staged writes that are not durable yet.
 pub(super) struct Core {
     storage_id: StorageId,
-    seal: Seal,
+    framer: Framer,
     limits: LogLimits,
     /// Oldest first; the last one is written to. Empty only while the log is being opened.
     segments: VecDeque<Segment>,
-    /// For so many bytes room was made in the last segment.
+    /// The preallocated length of the last segment.
     reserved: u64,
     last_seq: u64,
     state: HardState,
@@ -50,11 +49,10 @@ pub(super) struct Staged {
 }
 
 impl Core {
-    /// A log without any record or segment.
     pub(super) fn new(storage_id: StorageId, limits: LogLimits) -> Self {
         Self {
             storage_id,
-            seal: Seal::new(storage_id),
+            framer: Framer::new(storage_id),
             limits,
             segments: VecDeque::new(),
             reserved: 0,
@@ -70,15 +68,14 @@ impl Core {
         &self.state
     }
 
-    pub(super) fn seal(&self) -> Seal {
-        self.seal
+    pub(super) fn framer(&self) -> Framer {
+        self.framer
     }
 
     pub(super) fn last_seq(&self) -> u64 {
         self.last_seq
     }
 
-    /// Index of the first entry that there is.
     pub(super) fn first_entry(&self) -> u64 {
         self.index.first()
     }
@@ -87,16 +84,16 @@ impl Core {
         &self.segments
     }
 
-    /// Takes up a segment that follows the last one.
+    /// Registers the next segment.
     pub(super) fn add_segment(&mut self, first_seq: u64, len: u64) {
         let bytes_before = self.segments.back().map_or(0, |last| last.bytes_before + last.len);
         self.segments.push_back(Segment { first_seq, len, bytes_before });
     }
 
-    /// Takes up a record that is, or is about to be, at `location`.
+    /// Applies the record at `location` to the in-memory state.
     ///
     /// # Errors
-    /// What is wrong with it, if it cannot follow what came before.
+    /// If the record is inconsistent with the earlier ones.
     pub(super) fn apply(&mut self, seq: u64, record: Record, location: Location) -> Result<(), String> {
         match record {
             Record::Entry(entry) => self.apply_entry(seq, entry, location)?,
@@ -129,7 +126,7 @@ impl Core {
     fn apply_purge(&mut self, point: LogPoint) {
         let next = self.state.next_index();
         if point.index + 1 > next || (point.index + 1 == next && self.state.last.as_ref() != Some(&point)) {
-            // A snapshot from elsewhere: what is in memory may be of another history.
+            // A leader's snapshot: the cached entries may conflict with it.
             self.cache.clear();
             self.state.last = Some(point.clone());
         }
@@ -154,7 +151,7 @@ impl Core {
         Ok(())
     }
 
-    /// Makes bytes of `records` and takes them up. The caller has checked that they fit.
+    /// Encodes and applies records that the caller has validated.
     pub(super) fn stage(&mut self, records: Vec<Record>, durable_seq: u64) -> Staged {
         let mut ops = Vec::with_capacity(2);
         if self.active().len >= self.limits.segment_bytes {
@@ -167,19 +164,19 @@ impl Core {
         Staged { ops, last_seq: self.last_seq, end_of_log: self.end_of_log() }
     }
 
-    /// Drops what need not be in memory; entries up to `durable_seq` can be read from disk.
+    /// Shrinks the cache. Entries up to `durable_seq` can be read from disk.
     pub(super) fn shrink(&mut self, durable_seq: u64) {
         self.cache.shrink(durable_seq, self.state.first_index());
     }
 
-    /// Begins a segment with the present state; it is durable before anything else is written.
+    /// Begins a segment with the current state; it is durable before anything else is written.
     pub(super) fn begin_segment(&mut self, ops: &mut Vec<DiskOp>, durable_seq: u64) {
         let first_seq = self.last_seq + 1;
         let file = segment::file_name(first_seq);
         let mut bytes = BytesMut::new();
         segment::write_header(&mut bytes, first_seq, self.storage_id);
         let state = Record::State(Box::new(self.state.clone()));
-        self.seal.write(&mut bytes, state.kind(), first_seq, durable_seq, |out| state.write_body(out));
+        self.framer.write(&mut bytes, state.kind(), first_seq, durable_seq, |out| state.write_body(out));
         self.add_segment(first_seq, bytes.len() as u64);
         self.reserved = 0;
         self.last_seq = first_seq;
@@ -205,7 +202,7 @@ impl Core {
         let mut out = BytesMut::with_capacity(len_hint);
         for record in first.into_iter().chain(records) {
             let (seq, at) = (self.last_seq + 1, out.len());
-            self.seal.write(&mut out, record.kind(), seq, durable_seq, |out| record.write_body(out));
+            self.framer.write(&mut out, record.kind(), seq, durable_seq, |out| record.write_body(out));
             let location = Location {
                 segment,
                 offset: u32::try_from(start + at as u64).expect("a segment is far below 4 GiB"),
@@ -221,18 +218,18 @@ impl Core {
         ops.push(DiskOp::Sync { file });
     }
 
-    /// Whether a segment that has grown to `len` bytes is given room.
-    pub(super) fn has_room_from(&self, len: u64) -> bool {
-        len >= self.limits.segment_bytes / SHARE_WITHOUT_ROOM
+    /// Whether a segment of `len` bytes is preallocated.
+    pub(super) fn is_preallocated_at(&self, len: u64) -> bool {
+        len >= self.limits.segment_bytes / PREALLOCATE_FROM_DIVISOR
     }
 
-    /// Makes room before `more` bytes are appended that find none, up to where the segment is closed.
+    /// Preallocates for `more` bytes if needed, up to the segment size.
     fn reserve(&mut self, more: u64, ops: &mut Vec<DiskOp>) {
         let (end, full) = (self.active().len + more, self.limits.segment_bytes);
-        if end <= self.reserved || !self.has_room_from(end) {
+        if end <= self.reserved || !self.is_preallocated_at(end) {
             return;
         }
-        self.reserved = end.max(full.min(end + full / ROOM_SHARE));
+        self.reserved = end.max(full.min(end + full / PREALLOCATE_DIVISOR));
         ops.push(DiskOp::Reserve { file: self.active().file(), len: self.reserved });
     }
 
@@ -267,7 +264,7 @@ impl Core {
         self.committed_is_new = true;
     }
 
-    /// Forgets the segments that have no entry which is still needed, and names their files. The last one stays.
+    /// Drops the fully purged segments, except the last one, and returns their file names.
     pub(super) fn take_purged_segments(&mut self) -> Vec<String> {
         let needed = self.index.get(self.index.first()).map_or(u64::MAX, |location| location.segment);
         let is_needed = |segment: &Segment| segment.first_seq >= needed;
@@ -276,7 +273,7 @@ impl Core {
         self.segments.drain(..count).map(|segment| segment.file()).collect()
     }
 
-    /// The last entry of all segments that can go while entries behind `covered` and the last `kept_bytes` stay.
+    /// The purge index that frees whole segments, but keeps the entries after `covered` and the last `kept_bytes`.
     pub(super) fn removable_upto(&self, covered: u64, kept_bytes: u64) -> Option<u64> {
         let newest = self.newest_before(self.end_of_log().saturating_sub(kept_bytes), covered)?;
         let needed = self.index.get(newest + 1).map_or(self.active().first_seq, |location| location.segment);
@@ -284,11 +281,11 @@ impl Core {
         (before > 0).then(|| self.index.first() + before - 1)
     }
 
-    /// Which entries of `range` to answer with, and where they are.
+    /// Locates the entries of `range` in the cache or on disk.
     pub(super) fn plan_read(&self, range: Range<u64>, bytes_max: usize) -> ReadPlan {
         let in_memory = self.cache.first().unwrap_or(u64::MAX);
         let first = range.start.max(self.index.first().min(in_memory));
-        let mut plan = ReadPlan::new(self.seal, first);
+        let mut plan = ReadPlan::new(self.framer, first);
         let mut bytes = 0;
         for index in first..range.end.min(self.state.next_index()) {
             let cached = self.cache.get(index);
@@ -324,7 +321,7 @@ impl Core {
         self.segments.iter().map(|segment| segment.len).sum()
     }
 
-    /// The segments that begin before `durable`, which counts as [`Core::end_of_log`] does.
+    /// The segments that start before the log position `durable`.
     pub(super) fn files(&self, durable: u64) -> Vec<LogFile> {
         let segments = self.segments.iter().filter(|segment| segment.bytes_before < durable);
         let file = |segment: &Segment| {
@@ -335,7 +332,7 @@ impl Core {
         segments.map(file).collect()
     }
 
-    /// The newest entry up to `committed` that ends before `limit`, which counts as [`Core::end_of_log`] does.
+    /// The newest entry up to `committed` that ends before the log position `limit`.
     pub(super) fn newest_before(&self, limit: u64, committed: u64) -> Option<u64> {
         let ends_before = |location: &Location| self.position(*location) + u64::from(location.len) <= limit;
         let before = self.index.partition_point(ends_before);
@@ -343,13 +340,13 @@ impl Core {
         (newest >= self.index.first()).then_some(newest)
     }
 
-    /// How many bytes of log lie before a record, counted since the log was opened.
+    /// The log position of a record: its byte offset from the oldest segment at open.
     fn position(&self, location: Location) -> u64 {
         let at = self.segments.partition_point(|segment| segment.first_seq < location.segment);
         self.segments[at].bytes_before + u64::from(location.offset)
     }
 
-    /// Bytes of log written or under way, counted since the log was opened.
+    /// The log position after the last staged write.
     pub(super) fn end_of_log(&self) -> u64 {
         self.active().bytes_before + self.active().len
     }

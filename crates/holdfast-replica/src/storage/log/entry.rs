@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-/// An entry of the log. The bytes are the user's; `id` is what [`LogPoint`]s give back.
+/// A log entry. `id` and `payload` are opaque.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "said above")]
 pub struct LogRecord {
@@ -11,7 +11,7 @@ pub struct LogRecord {
     pub payload: Bytes,
 }
 
-/// A place in the log: an index and the id of the entry that is, or was, there.
+/// The index and id of an entry, which may be purged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "said above")]
 pub struct LogPoint {
@@ -19,19 +19,18 @@ pub struct LogPoint {
     pub id: Bytes,
 }
 
-/// A file of the log that has something durable in it.
+/// A segment with durable content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogFile {
-    /// Its name in the node's folder.
     pub(crate) file: String,
     /// Index of the last entry up to its end that is not purged, if there is any.
     pub(crate) last_entry: Option<u64>,
 }
 
-/// Sizes of a log. The defaults are for service; tests want small ones.
+/// Size limits of a log. Tests use small ones.
 #[derive(Clone, Copy, Debug)]
 pub struct LogLimits {
-    /// A segment is closed with the first write after it has grown to so many bytes.
+    /// A new segment starts once the last one has this size.
     pub segment_bytes: u64,
     /// Payloads of the newest entries kept in memory, in bytes. Entries that are not yet durable are kept beyond it.
     pub cache_bytes: usize,

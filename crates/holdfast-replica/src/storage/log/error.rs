@@ -1,15 +1,15 @@
-//! Why a log does not open, and what was found when it does.
+//! Errors and the report of opening a log.
 
 use std::io;
 
-/// Of a folder that a node cannot go on with. That of an only voter is all that there is.
+/// The advice for an unusable data folder. A sole voter's folder is the only copy of the data.
 pub(crate) const WHAT_TO_DO: &str = "Remove the node from the cluster, then let it join anew with an empty data folder. If \
                                      it is the only voter, keep the folder, and restore a backup into another one";
 
 /// Why a log cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// It is not what this node once wrote: it may have lost what was acknowledged.
+    /// The log is corrupt, and may have lost acknowledged entries.
     #[error(
         "{file} is damaged at offset {offset} ({}): {what}. This node must not start with it. {WHAT_TO_DO}",
         near(.index)
@@ -42,7 +42,7 @@ pub enum LogError {
     Io {
         /// What was being done.
         doing: String,
-        /// What the disk said.
+        /// The underlying error.
         source: io::Error,
     },
 }

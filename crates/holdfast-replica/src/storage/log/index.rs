@@ -1,26 +1,24 @@
-//! Where each entry lies.
+//! Maps entry indexes to file locations.
 
 use std::collections::VecDeque;
 
-/// The place of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Location {
     /// First sequence number of the segment.
     pub(super) segment: u64,
-    /// Offset in the file, in bytes.
     pub(super) offset: u32,
     /// Length of the whole record, in bytes.
     pub(super) len: u32,
 }
 
 impl Location {
-    /// Offset of the byte behind the record.
+    /// The offset after the record.
     pub(super) fn end(self) -> u64 {
         u64::from(self.offset) + u64::from(self.len)
     }
 }
 
-/// The places of consecutive entries.
+/// The locations of consecutive entries.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     first: u64,
@@ -33,7 +31,7 @@ impl Index {
         self.first
     }
 
-    /// Index behind the last entry.
+    /// The index after the last entry.
     pub(super) fn next(&self) -> u64 {
         self.first + self.locations.len() as u64
     }
@@ -71,7 +69,7 @@ impl Index {
         self.first = first;
     }
 
-    /// The number of entries for which `before` holds, which must be so for a first part of them only.
+    /// Like `slice::partition_point`.
     pub(super) fn partition_point(&self, before: impl FnMut(&Location) -> bool) -> u64 {
         self.locations.partition_point(before) as u64
     }

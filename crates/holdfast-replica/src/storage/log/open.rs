@@ -9,7 +9,7 @@ use super::body::Record;
 use super::core::Core;
 use super::entry::LogLimits;
 use super::error::{LogError, OpenReport, TrimmedTail};
-use super::replay::{Rest, SegmentFile};
+use super::replay::{SegmentFile, Tail};
 use super::segment;
 use crate::runtime::env::{Disk, DiskLane, DiskOp};
 use crate::storage::disk::{read_exact_at, run};
@@ -24,35 +24,35 @@ pub(super) async fn open(
     let Found { mut core, report, repair: mut ops, newest } = look(&**disk, storage_id, limits)?;
     let fresh = report.fresh;
     if let Some(segment) = core.segments().back() {
-        // After a sync that has failed, the system shows bytes that the disk has never got, and no later sync writes them.
-        // Older segments were synced before a newer one was begun.
+        // After a failed fsync the page cache has clean pages that never reached the disk. Rewriting makes them dirty
+        // again. Older segments were synced before the next one was created.
         let len = usize::try_from(segment.len).expect("addresses have 64 bits");
         ops.push(DiskOp::Overwrite { file: segment.file(), bytes: newest.slice(..len) });
     }
-    // A process that was killed may have named files whose names would not outlive a power cut.
+    // A killed process may have left unsynced directory entries.
     ops.push(DiskOp::SyncDir);
     let boot = Record::Boot(core.state().boot + 1);
     if fresh {
         core.begin_segment(&mut ops, 0);
     }
     let last_seq = core.last_seq();
-    // Nothing is known to be durable yet of what a crash may have left unsynced.
+    // The records found on disk are not known to be durable yet.
     ops.extend(core.stage(vec![boot], if fresh { last_seq } else { 0 }).ops);
     run(&**disk, DiskLane::Log, ops).await.map_err(failed("write the boot record"))?;
     Ok((core, report))
 }
 
-/// A log as it lies there.
+/// The result of reading all segments.
 pub(super) struct Found {
     pub(super) core: Core,
     pub(super) report: OpenReport,
-    /// What has to be done before anything is written to it.
+    /// Steps to run before the first write.
     repair: Vec<DiskOp>,
-    /// What the last segment has in it, with what is cut off.
+    /// The content of the last segment, including a torn tail.
     newest: Bytes,
 }
 
-/// What there is, and what is wrong with its tail. Nothing is written.
+/// Reads the log without writing.
 pub(super) fn look(disk: &dyn Disk, storage_id: StorageId, limits: LogLimits) -> Result<Found, LogError> {
     let mut core = Core::new(storage_id, limits);
     let segments = list(disk)?;
@@ -66,7 +66,7 @@ pub(super) fn look(disk: &dyn Disk, storage_id: StorageId, limits: LogLimits) ->
         if rest.as_ref().is_none_or(|rest| rest.offset > 0) {
             newest = segment.data.clone();
         }
-        let Some(Rest { offset, torn }) = rest else { continue };
+        let Some(Tail { offset, torn }) = rest else { continue };
         repair = cut(&file, offset as u64, torn.is_some());
         let bytes = written_len(&segment.data[offset..]);
         trimmed = torn.map(|what| TrimmedTail { file, offset: offset as u64, bytes, what });
@@ -76,7 +76,7 @@ pub(super) fn look(disk: &dyn Disk, storage_id: StorageId, limits: LogLimits) ->
     Ok(Found { core, report: OpenReport { fresh, trimmed }, repair, newest })
 }
 
-/// How much there is without the zeros at the end, which may be room that was never used.
+/// The length without trailing zeros, which may be preallocated space.
 fn written_len(rest: &[u8]) -> u64 {
     rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1)
 }
@@ -118,8 +118,7 @@ fn check_beginning(core: &Core) -> Result<(), LogError> {
     Err(LogError::Damaged { file: oldest.file(), offset: 0, index: Some(needed), what })
 }
 
-/// Cuts the tail off: a torn one durably, before anything is written in its place, or the rest of it might come back behind
-/// that.
+/// Truncates the tail. A torn one is synced first, so that it cannot reappear after new records.
 fn cut(file: &str, offset: u64, is_torn: bool) -> Vec<DiskOp> {
     let file = file.to_owned();
     match offset {

@@ -1,4 +1,4 @@
-//! Jobs on their way to the disk, in order, without a lock held while the disk takes them.
+//! Submits jobs to the disk in order, without holding a lock.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard};
@@ -10,8 +10,8 @@ pub(super) struct Job {
     pub(super) done: DiskDone,
 }
 
-/// A disk may call `done` while it takes a job, and `done` may write to the log again. So whoever comes first hands
-/// over everything that is in line, also what others put there meanwhile, and the others go on.
+/// `submit` may call `done`, which may write to the log again. So the first caller submits all queued jobs, and others
+/// only enqueue.
 #[derive(Default)]
 pub(super) struct Outbox(Mutex<Line>);
 
@@ -26,8 +26,8 @@ impl Outbox {
         self.line().jobs.push_back(job);
     }
 
-    /// Hands all jobs over, unless somebody is doing so already.
-    pub(super) fn pump(&self, disk: &dyn Disk) {
+    /// Submits all queued jobs, unless another caller is doing so.
+    pub(super) fn flush(&self, disk: &dyn Disk) {
         {
             let mut line = self.line();
             if line.somebody_hands_over {
@@ -48,6 +48,6 @@ impl Outbox {
     }
 
     fn line(&self) -> MutexGuard<'_, Line> {
-        self.0.lock().expect("no code panics while it holds this")
+        self.0.lock().expect("no holder panics")
     }
 }

@@ -1,4 +1,4 @@
-//! Reading entries: some from memory, older ones from disk, checked again.
+//! Reads entries from the cache or the disk, and verifies their checksums.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use super::body::Record;
 use super::entry::LogRecord;
 use super::error::WHAT_TO_DO;
 use super::index::Location;
-use super::record::Seal;
+use super::record::Framer;
 use super::segment;
 use crate::runtime::env::Disk;
 use crate::storage::disk::read_exact_at;
@@ -18,15 +18,15 @@ const GAP_MAX: u64 = 64 << 10;
 
 /// Consecutive entries: first those on disk, then those in memory.
 pub(super) struct ReadPlan {
-    seal: Seal,
+    framer: Framer,
     first: u64,
     on_disk: Vec<Location>,
     in_memory: Vec<LogRecord>,
 }
 
 impl ReadPlan {
-    pub(super) fn new(seal: Seal, first: u64) -> Self {
-        Self { seal, first, on_disk: Vec::new(), in_memory: Vec::new() }
+    pub(super) fn new(framer: Framer, first: u64) -> Self {
+        Self { framer, first, on_disk: Vec::new(), in_memory: Vec::new() }
     }
 
     pub(super) fn add_on_disk(&mut self, location: Location) {
@@ -41,7 +41,6 @@ impl ReadPlan {
         (!self.on_disk.is_empty()).then_some(self.first)
     }
 
-    /// Reads what has to be read.
     pub(super) fn run(&self, disk: &dyn Disk) -> io::Result<Vec<LogRecord>> {
         let mut entries = Vec::with_capacity(self.on_disk.len() + self.in_memory.len());
         for stretch in self.on_disk.chunk_by(|a, b| are_near(*a, *b)) {
@@ -63,7 +62,7 @@ impl ReadPlan {
     }
 
     fn entry(&self, record: Bytes, index: u64) -> Option<LogRecord> {
-        let frame = self.seal.read(&record).ok()?;
+        let frame = self.framer.read(&record).ok()?;
         match Record::read(frame.kind, frame.body)? {
             Record::Entry(entry) if entry.index == index => Some(entry),
             _ => None,

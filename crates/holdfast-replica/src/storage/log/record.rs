@@ -19,17 +19,16 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::storage::identity::StorageId;
 
-/// Length of the header.
 pub(super) const HEADER_LEN: usize = 24;
-/// Longer bodies are neither written nor believed.
+/// The limit for both writing and reading.
 pub(super) const BODY_LEN_MAX: usize = 64 << 20;
 
 const MAGIC: [u8; 2] = *b"HR";
 const CRC_AT: usize = 20;
 
-/// Seals the records of one folder with its checksum.
+/// Checksums records with the folder's storage id as the seed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Seal(u32);
+pub(super) struct Framer(u32);
 
 /// One record whose checksum was right.
 #[derive(Clone, Debug)]
@@ -48,7 +47,7 @@ impl Frame {
     }
 }
 
-impl Seal {
+impl Framer {
     pub(super) fn new(storage_id: StorageId) -> Self {
         Self(crc32c::crc32c(&storage_id.to_le_bytes()))
     }
@@ -104,7 +103,7 @@ impl Seal {
         Ok(Frame { kind, seq, durable_seq, body: data.slice(HEADER_LEN..HEADER_LEN + body_len) })
     }
 
-    /// The first record in `data` from `from` on that looks sound, wherever it begins, and where that is.
+    /// Finds the first valid record at any offset from `from`.
     pub(super) fn search(self, data: &Bytes, from: usize) -> Option<(usize, Frame)> {
         let begins = |at: &usize| data[*at..].starts_with(&MAGIC);
         let sound = |at: usize| Some((at, self.read(&data.slice(at..)).ok()?));
@@ -116,7 +115,7 @@ impl Seal {
     }
 }
 
-/// How long the whole record at the beginning of `data` says it is; none where even the header is not all there.
+/// The record length according to its header. `None` if the header is incomplete.
 pub(super) fn announced_len(data: &[u8]) -> Option<usize> {
     let body_len = data.get(..HEADER_LEN)?.get(4..8)?;
     Some(HEADER_LEN + u32::from_le_bytes(body_len.try_into().ok()?) as usize)
@@ -126,41 +125,41 @@ pub(super) fn announced_len(data: &[u8]) -> Option<usize> {
 mod tests {
     use super::*;
 
-    fn written(seal: Seal, body: &[u8]) -> Bytes {
+    fn written(framer: Framer, body: &[u8]) -> Bytes {
         let mut out = BytesMut::new();
-        seal.write(&mut out, 3, 10, 7, |out| out.put_slice(body));
+        framer.write(&mut out, 3, 10, 7, |out| out.put_slice(body));
         out.freeze()
     }
 
     #[test]
     fn a_record_reads_back_as_it_was_written() {
-        let seal = Seal::new(7);
-        let frame = seal.read(&written(seal, b"abc")).unwrap();
+        let framer = Framer::new(7);
+        let frame = framer.read(&written(framer, b"abc")).unwrap();
         assert_eq!((frame.kind, frame.seq, frame.durable_seq, &frame.body[..]), (3, 10, 7, &b"abc"[..]));
     }
 
     #[test]
     fn any_flipped_bit_is_noticed() {
-        let seal = Seal::new(7);
-        let good = written(seal, b"abc");
+        let framer = Framer::new(7);
+        let good = written(framer, b"abc");
         for bit in 0..good.len() * 8 {
             let mut bad = BytesMut::from(&good[..]);
             bad[bit / 8] ^= 1 << (bit % 8);
-            assert!(seal.read(&bad.freeze()).is_err(), "bit {bit}");
+            assert!(framer.read(&bad.freeze()).is_err(), "bit {bit}");
         }
     }
 
     #[test]
     fn a_record_of_another_folder_is_none_of_ours() {
-        assert!(Seal::new(8).read(&written(Seal::new(7), b"abc")).is_err());
+        assert!(Framer::new(8).read(&written(Framer::new(7), b"abc")).is_err());
     }
 
     #[test]
     fn a_search_finds_a_record_behind_rubbish() {
-        let seal = Seal::new(7);
+        let framer = Framer::new(7);
         let mut data = BytesMut::from(&b"HR rubbish HR"[..]);
         let at = data.len();
-        data.put_slice(&written(seal, b"abc"));
-        assert_eq!(seal.search(&data.freeze(), 0).map(|(at, frame)| (at, frame.seq)), Some((at, 10)));
+        data.put_slice(&written(framer, b"abc"));
+        assert_eq!(framer.search(&data.freeze(), 0).map(|(at, frame)| (at, frame.seq)), Some((at, 10)));
     }
 }

@@ -5,10 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::runtime::env::{Disk, DiskLane, DiskOp};
 
-/// Segments on their way out, oldest first.
+/// Segments that wait for deletion, oldest first.
 ///
-/// A gap between segments is damage. So they go one at a time, each durably before the next; and one that could not be
-/// removed is tried again before any newer one.
+/// A gap between segments counts as damage, so each deletion is durable before the next. A failed one is retried first.
 #[derive(Default)]
 pub(super) struct Removal(Mutex<Vec<String>>);
 
@@ -39,6 +38,6 @@ impl Removal {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Vec<String>> {
-        self.0.lock().expect("no code panics while it holds this")
+        self.0.lock().expect("no holder panics")
     }
 }

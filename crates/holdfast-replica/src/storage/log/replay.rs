@@ -1,4 +1,4 @@
-//! Taking up what the segments say, one after the other.
+//! Replays the segments into memory.
 
 use bytes::Bytes;
 
@@ -11,11 +11,11 @@ use super::scan::Scan;
 use super::segment::{self, Header, SEGMENT_HEADER_LEN, VERSION};
 use crate::storage::identity::StorageId;
 
-/// What lies behind the last record of a segment that a crash has left, and has to go.
-pub(super) struct Rest {
-    /// Where it begins; 0: nothing of the segment is of use.
+/// The bytes after a segment's last valid record.
+pub(super) struct Tail {
+    /// Zero if the whole segment is unusable.
     pub(super) offset: usize,
-    /// What is wrong with it; none if it is room that was never written to.
+    /// Why the tail is torn. `None` for unused preallocated space.
     pub(super) torn: Option<String>,
 }
 
@@ -23,16 +23,20 @@ pub(super) struct Rest {
 pub(super) struct SegmentFile {
     pub(super) first_seq: u64,
     pub(super) data: Bytes,
-    /// Only the last one can end in a torn tail: it is durable before the next one is begun.
+    /// Only the last segment can be torn, because each is synced before the next is created.
     pub(super) is_last: bool,
 }
 
 impl SegmentFile {
-    /// Takes up all records of the segment, up to the rest that a crash has left if there is one.
-    pub(super) fn replay(&self, core: &mut Core, storage_id: StorageId) -> Result<Option<Rest>, LogError> {
+    /// Applies the segment's records, and returns what follows them.
+    pub(super) fn replay(&self, core: &mut Core, storage_id: StorageId) -> Result<Option<Tail>, LogError> {
         self.check_order(core)?;
-        let mut scan =
-            Scan { data: &self.data, seal: core.seal(), at: SEGMENT_HEADER_LEN, next_seq: self.first_seq };
+        let mut scan = Scan {
+            data: &self.data,
+            framer: core.framer(),
+            at: SEGMENT_HEADER_LEN,
+            next_seq: self.first_seq,
+        };
         if let Some(what) = self.check_header(core, storage_id)? {
             scan.at = 0;
             return self.torn_or_damaged(core, &scan, what).map(Some);
@@ -41,8 +45,12 @@ impl SegmentFile {
         while let Some(next) = scan.next() {
             match next {
                 Ok((at, frame)) => self.take_up(core, at, frame)?,
-                Err(_) if self.is_last && core.has_room_from(scan.at as u64) && scan.is_at_room() => {
-                    rest = Some(Rest { offset: scan.at, torn: None });
+                Err(_)
+                    if self.is_last
+                        && core.is_preallocated_at(scan.at as u64)
+                        && scan.is_at_preallocated() =>
+                {
+                    rest = Some(Tail { offset: scan.at, torn: None });
                     break;
                 }
                 Err(what) => {
@@ -53,7 +61,7 @@ impl SegmentFile {
         }
         if scan.next_seq == self.first_seq {
             let what = rest.and_then(|rest| rest.torn).unwrap_or_else(|| "it has no record".to_owned());
-            return self.torn_or_damaged(core, &scan, what).map(|rest| Some(Rest { offset: 0, ..rest }));
+            return self.torn_or_damaged(core, &scan, what).map(|rest| Some(Tail { offset: 0, ..rest }));
         }
         core.add_segment(self.first_seq, scan.at as u64);
         Ok(rest)
@@ -71,7 +79,7 @@ impl SegmentFile {
         Ok(())
     }
 
-    /// What is wrong with the header, if it is so that a crash may have done it.
+    /// Returns the defect if a crash can explain it. Other defects are errors.
     fn check_header(&self, core: &Core, storage_id: StorageId) -> Result<Option<String>, LogError> {
         let what = match segment::read_header(&self.data) {
             Header::Broken => return Ok(Some("its header is not complete".to_owned())),
@@ -94,7 +102,7 @@ impl SegmentFile {
             offset: u32::try_from(at).map_err(|_| self.damaged(core, at, "it is too long".to_owned()))?,
             len: u32::try_from(frame.len()).expect("a record is at most 64 MiB"),
         };
-        // A copy, or whoever keeps the record would keep the whole segment in memory.
+        // Copied, so that a cached record does not pin the whole segment.
         let applied = match Record::read(frame.kind, Bytes::copy_from_slice(&frame.body)) {
             None => Err("it is no record that this version knows".to_owned()),
             Some(Record::State(_)) if seq != self.first_seq => {
@@ -110,10 +118,10 @@ impl SegmentFile {
         Ok(())
     }
 
-    fn torn_or_damaged(&self, core: &Core, scan: &Scan<'_>, what: String) -> Result<Rest, LogError> {
+    fn torn_or_damaged(&self, core: &Core, scan: &Scan<'_>, what: String) -> Result<Tail, LogError> {
         let is_needed = scan.next_seq == self.first_seq && core.segments().is_empty() && self.first_seq != 1;
         if self.is_last && !is_needed && scan.is_torn_here() {
-            return Ok(Rest { offset: scan.at, torn: Some(what) });
+            return Ok(Tail { offset: scan.at, torn: Some(what) });
         }
         Err(self.damaged(core, scan.at, what))
     }

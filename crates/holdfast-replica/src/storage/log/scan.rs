@@ -1,21 +1,19 @@
-//! Walking through the records of a segment, and telling a torn tail from damage.
+//! Scans the records of a segment, and distinguishes a torn tail from damage.
 
 use bytes::Bytes;
 
-use super::record::{Frame, Seal, announced_len};
+use super::record::{Frame, Framer, announced_len};
 
-/// A disk writes a sector of so many bytes as a whole or not at all.
+/// The unit of atomic disk writes.
 const SECTOR: usize = 512;
-/// Fewer zeros than this in a row, at the beginning of a sector's unwritten rest, are no sign of anything.
+/// A shorter run of zeros does not count as an unwritten sector.
 const ZEROS_MIN: usize = 8;
 
 /// The records of one segment, one after the other.
 pub(super) struct Scan<'a> {
     pub(super) data: &'a Bytes,
-    pub(super) seal: Seal,
-    /// Offset of the next record.
+    pub(super) framer: Framer,
     pub(super) at: usize,
-    /// Sequence number of the next record.
     pub(super) next_seq: u64,
 }
 
@@ -34,22 +32,21 @@ impl Scan<'_> {
     }
 
     fn read(&self) -> Result<Frame, String> {
-        let frame = self.seal.read(&self.data.slice(self.at..))?;
+        let frame = self.framer.read(&self.data.slice(self.at..))?;
         if frame.seq != self.next_seq {
             return Err(format!("record {} is where record {} should be", frame.seq, self.next_seq));
         }
         Ok(frame)
     }
 
-    /// Whether what begins at the present place is what a crash leaves of writes that were never acknowledged.
+    /// Whether the data at the current offset is an unacknowledged write that a crash has torn.
     ///
-    /// Where nothing sound follows, it is if something of it is missing: a crash leaves bytes out, and never changes any.
-    /// If something sound follows, a write was acknowledged that came later, or bits have changed: that is damage. But one group of writes reaches the disk in any order, so what follows may have
-    /// been written while a sector before it was not. Such a sector reads as zeros, and none of the records behind it
-    /// says that what was here is durable.
+    /// A crash omits bytes but never changes them. So a last record is torn only if part of it is missing. If valid
+    /// records follow, it is damage, with one exception: the sectors of a group commit reach the disk in any order.
+    /// Then the gap has a zeroed sector, and no later record reports this one as durable.
     pub(super) fn is_torn_here(&self) -> bool {
-        let mut followers = Followers { scan: self, at: self.at };
-        let Some((first, frame)) = followers.next() else { return self.lacks_something_here() };
+        let mut followers = LaterRecords { scan: self, at: self.at };
+        let Some((first, frame)) = followers.next() else { return self.is_incomplete_here() };
         let is_known_durable = |frame: &Frame| frame.durable_seq >= self.next_seq;
         has_unwritten_sector(self.data, self.at, first)
             && !is_known_durable(&frame)
@@ -58,32 +55,32 @@ impl Scan<'_> {
 }
 
 impl Scan<'_> {
-    /// Whether nothing was ever written from the present place on: there is only the room that the file was given.
-    pub(super) fn is_at_room(&self) -> bool {
+    /// Whether only preallocated zeros remain.
+    pub(super) fn is_at_preallocated(&self) -> bool {
         self.data[self.at..].iter().all(|byte| *byte == 0)
     }
 
-    /// Whether the record that should be here ends with the file, or with zeros, or has an unwritten sector inside.
-    fn lacks_something_here(&self) -> bool {
+    /// Whether the record here is truncated, ends in zeros or has a zeroed sector.
+    fn is_incomplete_here(&self) -> bool {
         let rest = &self.data[self.at..];
-        // Zeros behind the record say nothing of it: that may be room.
+        // Zeros after the record may be preallocated space.
         let Some(record) = announced_len(rest).and_then(|len| rest.get(..len)) else { return true };
         record.ends_with(&[0]) || has_unwritten_sector(self.data, self.at, self.at + record.len())
     }
 }
 
-/// Sound records behind a bad place.
-struct Followers<'a> {
+/// Valid records after an invalid one.
+struct LaterRecords<'a> {
     scan: &'a Scan<'a>,
     at: usize,
 }
 
-impl Iterator for Followers<'_> {
+impl Iterator for LaterRecords<'_> {
     type Item = (usize, Frame);
 
     fn next(&mut self) -> Option<(usize, Frame)> {
         loop {
-            let (at, frame) = self.scan.seal.search(self.scan.data, self.at)?;
+            let (at, frame) = self.scan.framer.search(self.scan.data, self.at)?;
             self.at = at + frame.len();
             if frame.seq >= self.scan.next_seq {
                 return Some((at, frame));
@@ -120,7 +117,7 @@ mod tests {
     fn records(count: u64, body_len: usize, durable: impl Fn(u64) -> u64) -> BytesMut {
         let mut out = BytesMut::new();
         for seq in 1..=count {
-            Seal::new(SEAL_OF)
+            Framer::new(SEAL_OF)
                 .write(&mut out, 1, seq, durable(seq).min(seq - 1), |out| out.put_bytes(b'x', body_len));
         }
         out
@@ -129,7 +126,7 @@ mod tests {
     /// Whether the data reads to its end, or is torn; `None` if it is damaged.
     fn verdict(data: BytesMut) -> Option<bool> {
         let data = data.freeze();
-        let mut scan = Scan { data: &data, seal: Seal::new(SEAL_OF), at: 0, next_seq: 1 };
+        let mut scan = Scan { data: &data, framer: Framer::new(SEAL_OF), at: 0, next_seq: 1 };
         loop {
             match scan.next() {
                 None => return Some(true),
@@ -194,7 +191,7 @@ mod tests {
     #[test]
     fn a_record_out_of_order_is_damage() {
         let mut data = records(2, 10, |seq| seq - 1);
-        Seal::new(SEAL_OF).write(&mut data, 1, 4, 2, |_| {});
+        Framer::new(SEAL_OF).write(&mut data, 1, 4, 2, |_| {});
         assert_eq!(verdict(data), None);
     }
 }

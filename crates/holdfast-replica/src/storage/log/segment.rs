@@ -1,4 +1,4 @@
-//! The files of the log: their names and how they begin.
+//! Segment names and headers.
 //!
 //! A segment is named after its first sequence number and begins with 48 bytes, little-endian:
 //!
@@ -12,13 +12,12 @@
 //! | 40 | 4 | 0 |
 //! | 44 | 4 | CRC32C of the other 44 bytes |
 //!
-//! The first record behind it is a state record.
+//! A state record follows the header.
 
 use bytes::{Buf, BufMut, BytesMut};
 
 use crate::storage::identity::StorageId;
 
-/// Length of what a segment begins with.
 pub(super) const SEGMENT_HEADER_LEN: usize = 48;
 /// What this program writes, and the only version it reads.
 pub(super) const VERSION: u32 = 1;
@@ -26,7 +25,6 @@ pub(super) const VERSION: u32 = 1;
 const MAGIC: [u8; 8] = *b"HFLOG\r\n\x1a";
 const CRC_AT: usize = 44;
 
-/// One file of the log.
 #[derive(Clone, Debug)]
 pub(super) struct Segment {
     /// Sequence number of its first record; also its name.
@@ -43,7 +41,6 @@ impl Segment {
     }
 }
 
-/// What the header of a file says.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Header {
     Sound { first_seq: u64, storage_id: StorageId },
@@ -55,7 +52,7 @@ pub(super) fn file_name(first_seq: u64) -> String {
     format!("log-{first_seq:020}.hf")
 }
 
-/// `None` if the file has nothing to do with the log, `Some(None)` if it only looks like it.
+/// `None` for other files. `Some(None)` for a malformed segment name.
 pub(super) fn parse_file_name(file: &str) -> Option<Option<u64>> {
     let number = file.strip_prefix("log-")?.strip_suffix(".hf")?;
     Some(number.parse().ok().filter(|seq| file_name(*seq) == file))

@@ -19,7 +19,7 @@ fn try_open(disk: &Arc<MemoryDisk>) -> Result<(Log, OpenReport), LogError> {
     Log::open_with(disk.clone(), STORAGE, small()).now_or_never().expect("a disk in memory never waits")
 }
 
-/// Does one write and returns what `done` was told.
+/// Runs one write and returns its result.
 fn write(act: impl FnOnce(DiskDone)) -> io::Result<()> {
     let (tell, told) = oneshot::channel();
     act(Box::new(move |result| tell.send(result).unwrap()));
@@ -268,7 +268,7 @@ fn bytes_since_counts_the_records_behind_an_entry() {
     assert_eq!((log.bytes_since(0), log.bytes_since(2)), (2 * one, 0));
 }
 
-/// A disk whose process is always killed before it comes to making names durable.
+/// A disk that never syncs its directory.
 struct WithoutNames(Arc<MemoryDisk>);
 
 impl Disk for WithoutNames {

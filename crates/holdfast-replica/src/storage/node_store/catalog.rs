@@ -1,4 +1,4 @@
-//! What the store remembers, and as which keys and values.
+//! The high-water mark and the snapshot list as sled keys and values.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,6 @@ const HIGH_WATER_MARK: &[u8] = b"1/witness";
 const SNAPSHOT_PREFIX: &[u8] = b"1/snapshot/";
 const DIGEST: &[u8] = b"1/digest";
 
-/// Keys and values as they are stored.
 pub(super) type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,7 +54,7 @@ impl Catalog {
         self.snapshots.remove(file);
     }
 
-    /// All pairs, with a digest of them. What would be too long is left out.
+    /// Encodes the catalog with a digest. Skips oversized values.
     pub(super) fn to_pairs(&self) -> Pairs {
         let mut pairs = Pairs::new();
         if let Some(LogPoint { index, id }) = &self.high_water_mark {
@@ -69,7 +68,7 @@ impl Catalog {
         pairs
     }
 
-    /// `None` if the pairs are not all of what was once stored: an empty book has a digest, too.
+    /// `None` if the digest is missing or wrong.
     pub(super) fn from_pairs(mut pairs: Pairs) -> Option<Self> {
         if pairs.remove(DIGEST)? != digest(&pairs) {
             return None;

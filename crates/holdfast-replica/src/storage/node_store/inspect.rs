@@ -1,4 +1,4 @@
-//! What a folder's witness says, without a change to the folder.
+//! Reads a data folder's high-water mark without changing the folder.
 
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::worker::FOLDER;
 use super::{HighWaterMark, NodeStore as _, SledNodeStore, mark_file};
 
-/// The witness of a data folder that no process uses. sled cannot open a store without writing to it, so it is shown a copy.
+/// The folder must not be in use. sled writes when it opens a store, so it gets a copy.
 pub(crate) fn read_high_water_mark(folder: &Path) -> Option<HighWaterMark> {
     let marked = mark_file::read(folder);
     let stored = Copy::of(&folder.join(FOLDER)).and_then(|copy| {
@@ -30,7 +30,7 @@ struct Copy(PathBuf);
 
 impl Copy {
     fn of(store: &Path) -> io::Result<Self> {
-        // It has the names of locks and owners: nobody else may look.
+        // Private, because it contains lock names and owners.
         let folder = std::env::temp_dir().join(format!("holdfast-look-{:032x}", rand::random::<u128>()));
         DirBuilder::new().mode(0o700).create(&folder)?;
         let copy = Self(folder);
@@ -41,7 +41,7 @@ impl Copy {
 
 impl Drop for Copy {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0); // What is left over lies where such things are cleared away.
+        let _ = fs::remove_dir_all(&self.0); // Best effort.
     }
 }
 

@@ -1,31 +1,31 @@
-//! Does the log still have what it once had?
+//! Detects a log that has lost committed entries.
 
 use std::{fmt, io};
 
 use crate::storage::log::{Log, LogPoint};
 
-/// What was once known of the log, so that a later start can tell whether something is missing.
+/// An entry that the log must still cover at the next start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HighWaterMark {
     /// An entry that was committed, and durable here.
     pub point: LogPoint,
-    /// Whether the node was the only voter of its cluster then; none if nobody has noted that.
+    /// Whether the node was the only voter, if recorded.
     pub is_only_voter: Option<bool>,
 }
 
 impl HighWaterMark {
-    /// Of whom no more is known than the entry.
+    /// A mark without voter information.
     pub fn of(point: LogPoint) -> Self {
         Self { point, is_only_voter: None }
     }
 }
 
-/// The log is not the one that the witness saw.
+/// The log does not match its high-water mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HighWaterMarkError {
     /// It ends too early.
     Lost {
-        /// Index of the entry that the witness saw.
+        /// The index of the mark.
         marked: u64,
         /// Index of the last entry, if there is any.
         last: Option<u64>,
@@ -44,7 +44,7 @@ pub enum HighWaterMarkError {
 }
 
 impl HighWaterMarkError {
-    /// What has happened, without what to do about it.
+    /// The message without advice.
     pub fn fact(&self) -> String {
         match self {
             Self::Lost { marked, last, .. } => {
@@ -57,7 +57,7 @@ impl HighWaterMarkError {
             Self::Replaced { index, .. } => {
                 format!("entry {index} of the log is not the one that was once committed and durable here")
             }
-            Self::Io(error) => format!("the log cannot be compared with its witness: {error}"),
+            Self::Io(error) => format!("the log cannot be compared with its high-water mark: {error}"),
         }
     }
 }
@@ -76,7 +76,7 @@ impl fmt::Display for HighWaterMarkError {
 
 impl std::error::Error for HighWaterMarkError {}
 
-/// The folder of an only voter is all that there is: whoever empties it has lost every lock.
+/// A sole voter must keep its folder, which is the only copy of the data.
 fn what_to_do(is_only_voter: Option<bool>) -> &'static str {
     match is_only_voter {
         Some(true) => {
@@ -95,7 +95,7 @@ fn what_to_do(is_only_voter: Option<bool>) -> &'static str {
     }
 }
 
-/// Compares a log that was just opened with what its witness says, if there is one.
+/// Checks a newly opened log against its high-water mark.
 ///
 /// # Errors
 /// If the log has lost or exchanged a committed entry: the node must not start.

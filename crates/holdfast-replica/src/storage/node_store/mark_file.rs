@@ -1,4 +1,4 @@
-//! The witness of the log in a small file of its own, which does not depend on sled.
+//! Stores the log's high-water mark in a small file, independent of sled.
 //!
 //! Five lines of text. The last is the CRC32C of the four before:
 //!
@@ -10,8 +10,7 @@
 //! crc32c 1f00ab42
 //! ```
 //!
-//! `voters` is `one` if this node was the only voter, `several`, or `-` if that is not known. A missing or damaged file is
-//! no error: the store's own witness remains. Older programs ignore the file.
+//! `voters` is `one`, `several`, or `-` if unknown. If the file is missing or damaged, the mark in sled is used.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
@@ -30,12 +29,10 @@ use crate::storage::log::LogPoint;
 const FILE: &str = "witness.hf";
 const PART: &str = "witness.hf.part";
 const TITLE: &str = "holdfast witness 1";
-/// A file that is longer is not one of ours.
 const LEN_MAX: u64 = 4 << 10;
-/// Pause between two writes.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Writes the newest witness about once a second, on a thread of its own. Dropping it writes what is left.
+/// Writes the newest mark about once a second on its own thread, and on drop.
 pub(super) struct MarkFile {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
@@ -64,8 +61,9 @@ impl MarkFile {
         let shared = Arc::new(Shared { state: Mutex::new(state), changed: Condvar::new() });
         let writer = Writer { folder: File::open(folder)?, path: folder.to_owned() };
         let for_thread = shared.clone();
-        let thread =
-            thread::Builder::new().name("witness".to_owned()).spawn(move || writer.work(&for_thread))?;
+        let thread = thread::Builder::new()
+            .name("high-water-mark".to_owned())
+            .spawn(move || writer.work(&for_thread))?;
         Ok(Self { shared, thread: Some(thread) })
     }
 
@@ -92,20 +90,20 @@ impl Drop for MarkFile {
         self.shared.state().is_closing = true;
         self.shared.changed.notify_one();
         if let Some(thread) = self.thread.take() {
-            let _ = thread.join(); // It has nothing to panic about.
+            let _ = thread.join();
         }
     }
 }
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no code panics while it holds this")
+        self.state.lock().expect("no holder panics")
     }
 
-    /// Waits until there is something to write, or nothing ever will be again: then `None`.
+    /// Waits for the next write. Returns `None` once the store is closed.
     fn next(&self) -> Option<HighWaterMark> {
         let waited = self.changed.wait_while(self.state(), |state| state.is_written && !state.is_closing);
-        let mut state = waited.expect("no code panics while it holds this");
+        let mut state = waited.expect("no holder panics");
         let is_written = std::mem::replace(&mut state.is_written, true);
         state.newest.clone().filter(|_| !is_written)
     }
@@ -113,12 +111,12 @@ impl Shared {
     /// Waits until the next write is due, or the store is being closed.
     fn pause(&self) {
         let waited = self.changed.wait_timeout_while(self.state(), PAUSE, |state| !state.is_closing);
-        drop(waited.expect("no code panics while it holds this"));
+        drop(waited.expect("no holder panics"));
     }
 }
 
 struct Writer {
-    /// Files are named relative to it: a folder that was put in its place is none of this node's business.
+    /// Files are opened relative to it, so that a replaced folder is never written to.
     folder: File,
     path: std::path::PathBuf,
 }
@@ -131,14 +129,14 @@ impl Writer {
             if let Err(error) = &written
                 && !has_failed
             {
-                tracing::warn!(file = FILE, %error, "the witness of the log cannot be written");
+                tracing::warn!(file = FILE, %error, "the log's high-water mark cannot be written");
             }
             has_failed = written.is_err();
             shared.pause();
         }
     }
 
-    /// After a crash there is the old file or the new one. Which of them does not matter, so the name is not synced.
+    /// Either version of the file is valid after a crash, so the rename is not synced.
     fn write(&self, high_water_mark: &HighWaterMark) -> io::Result<()> {
         let flags = OFlags::CREATE | OFlags::TRUNC | OFlags::WRONLY | OFlags::CLOEXEC;
         let mut file = File::from(openat(&self.folder, PART, flags, Mode::from_raw_mode(0o666))?);
@@ -149,14 +147,14 @@ impl Writer {
     }
 }
 
-/// The witness that is noted in a data folder. Changes nothing there.
+/// Reads a data folder's high-water mark without changing the folder.
 pub(super) fn read(folder: &Path) -> Option<HighWaterMark> {
     let mut text = String::new();
     let file = File::open(folder.join(FILE)).ok()?;
     file.take(LEN_MAX).read_to_string(&mut text).ok()?;
     let high_water_mark = parse(&text);
     if high_water_mark.is_none() {
-        tracing::warn!(file = FILE, "the witness of the log is damaged: going on without it");
+        tracing::warn!(file = FILE, "the log's high-water mark is damaged: going on without it");
     }
     high_water_mark
 }
@@ -183,7 +181,7 @@ fn parse(text: &str) -> Option<HighWaterMark> {
         _ => None,
     };
     let high_water_mark = HighWaterMark { point: LogPoint { index, id }, is_only_voter };
-    // Title and checksum are right if nothing else than this text can have been written.
+    // Re-encoding verifies the title and the checksum.
     (to_text(&high_water_mark) == text).then_some(high_water_mark)
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::catalog::Catalog;
 use super::{HighWaterMark, HistoryExtent, NodeStore, NodeStoreHealth, SnapshotEntry};
 
-/// Remembers at once, for as long as it lives: hand the same one to a node that starts again.
+/// Pass the same store to a restarted node to keep its content.
 #[derive(Default)]
 pub struct MemoryNodeStore {
     catalog: Mutex<Catalog>,
@@ -22,11 +22,11 @@ impl MemoryNodeStore {
     }
 
     fn catalog(&self) -> MutexGuard<'_, Catalog> {
-        self.catalog.lock().expect("no code panics while it holds this")
+        self.catalog.lock().expect("no holder panics")
     }
 
     fn history(&self) -> MutexGuard<'_, BTreeMap<u64, Bytes>> {
-        self.history.lock().expect("no code panics while it holds this")
+        self.history.lock().expect("no holder panics")
     }
 }
 

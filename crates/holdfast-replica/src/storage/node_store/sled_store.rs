@@ -16,28 +16,27 @@ use super::worker::{FOLDER, Worker, guarded};
 use super::{HighWaterMark, HistoryExtent, NodeStore, NodeStoreHealth, SnapshotEntry};
 use crate::storage::disk::owner::give_all_to_owner_of;
 
-/// A store that takes longer to open is done without.
+/// After this time the node starts without the store.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Works on a thread of its own and writes about once a second. Dropping it writes what is left.
+/// Writes about once a second on its own thread, and on drop.
 ///
 /// sled may panic, hang, or find its files damaged. None of that reaches the caller: a damaged store is renamed to
 /// `node-store.damaged-N` and a new one begun; a store that cannot be opened or written stops until the next start.
 ///
-/// The witness is also kept in a file of its own, which works while sled does not. The newer of both counts.
+/// The high-water mark also has its own file. The newer of the two is used.
 pub struct SledNodeStore {
     mark: MarkFile,
     folder: PathBuf,
     shared: Arc<Shared>,
-    /// `None` if the thread hangs: it is left alone.
+    /// `None` if the thread hangs and was detached.
     thread: Option<JoinHandle<()>>,
 }
 
-/// What the store and its thread share.
 pub(super) struct Shared {
     state: Mutex<State>,
     changed: Condvar,
-    /// Blocks of the past, by number (big endian). Empty until the store is open.
+    /// History blocks by big-endian key. Set once the store is open.
     pub(super) history: OnceLock<sled::Tree>,
 }
 
@@ -48,15 +47,14 @@ pub(super) struct State {
     /// The store is being closed: write once more and end.
     pub(super) closing: bool,
     pub(super) health: NodeStoreHealth,
-    /// Blocks of the past that are not written yet.
+    /// History blocks that are not written yet.
     pub(super) new_history: BTreeMap<u64, Bytes>,
-    /// How many of the oldest blocks are to be forgotten.
+    /// The number of oldest blocks to remove.
     pub(super) stale_blocks: u64,
-    /// With what is not written yet.
+    /// Includes unwritten blocks.
     pub(super) history: HistoryExtent,
 }
 
-/// What the thread writes next.
 #[derive(Default)]
 pub(super) struct Work {
     pub(super) catalog: Option<Catalog>,
@@ -113,7 +111,7 @@ impl NodeStore for SledNodeStore {
     fn high_water_mark(&self) -> Option<HighWaterMark> {
         let (marked, stored) = (self.mark.high_water_mark(), self.shared.state().catalog.high_water_mark());
         match (marked, stored) {
-            // An older program has gone on without the mark.
+            // An older version has updated only sled.
             (Some(marked), Some(stored)) if marked.point.index < stored.index => {
                 Some(HighWaterMark::of(stored))
             }
@@ -141,7 +139,7 @@ impl NodeStore for SledNodeStore {
     fn append_history(&self, blocks: Vec<(u64, Bytes)>) {
         let mut state = self.shared.state();
         if state.health.stopped {
-            return; // Nobody would ever write them.
+            return; // The worker has exited.
         }
         state.history.blocks += blocks.len() as u64;
         state.history.last = blocks.last().map_or(state.history.last, |(number, _)| *number);
@@ -181,7 +179,7 @@ impl NodeStore for SledNodeStore {
     }
 }
 
-/// A block of the past as it lies in the store.
+/// Decodes a history block's key and value.
 fn named((key, block): (sled::IVec, sled::IVec)) -> Option<(u64, Bytes)> {
     let number = u64::from_be_bytes(key.as_ref().try_into().ok()?);
     Some((number, Bytes::copy_from_slice(&block)))
@@ -194,7 +192,7 @@ impl Drop for SledNodeStore {
         if let Some(thread) = self.thread.take() {
             // It catches panics of sled itself and reports them.
             let _ = thread.join();
-            // What root has written here would be of no use to a service of another user: it would do without its history.
+            // The service user could not open files that root owns.
             if let Err(error) = give_all_to_owner_of(&self.folder, &self.folder.join(FOLDER)) {
                 tracing::debug!(%error, "the node store cannot be given to the owner of its folder");
             }
@@ -204,15 +202,15 @@ impl Drop for SledNodeStore {
 
 impl Shared {
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no code panics while it holds this")
+        self.state.lock().expect("no holder panics")
     }
 
-    /// Waits until there is something to write, or nothing ever will be again: then `None`.
+    /// Waits for the next write. Returns `None` once the store is closed.
     pub(super) fn next_work(&self) -> Option<Work> {
         let mut state = self
             .changed
             .wait_while(self.state(), |state| !state.has_work() && !state.closing)
-            .expect("no code panics while it holds this");
+            .expect("no holder panics");
         if !state.has_work() {
             return None;
         }
@@ -222,16 +220,16 @@ impl Shared {
         Some(Work { catalog, new_history: state.new_history.clone(), stale_blocks })
     }
 
-    /// These blocks can be found in the store from now on.
+    /// Drops blocks from memory once sled has them.
     pub(super) fn note_written(&self, blocks: &BTreeMap<u64, Bytes>) {
         let mut state = self.state();
         blocks.keys().for_each(|number| drop(state.new_history.remove(number)));
     }
 
-    /// Waits for so long, or less if the store is being closed.
+    /// Sleeps, unless the store closes.
     pub(super) fn pause(&self, pause: Duration) {
         let waited = self.changed.wait_timeout_while(self.state(), pause, |state| !state.closing);
-        drop(waited.expect("no code panics while it holds this"));
+        drop(waited.expect("no holder panics"));
     }
 }
 

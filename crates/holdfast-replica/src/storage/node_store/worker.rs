@@ -1,4 +1,4 @@
-//! The thread that works with sled, and what becomes of it when sled fails.
+//! The thread that writes to sled and handles its failures.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -16,18 +16,16 @@ use super::catalog::{Catalog, Pairs};
 use super::sled_store::{Shared, Work};
 use crate::storage::disk::owner::create_folder;
 
-/// Pause between two writes.
 const PAUSE: Duration = Duration::from_secs(1);
 /// For how long a store that was just closed may be locked.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_EVERY: Duration = Duration::from_millis(10);
-/// The store is small.
 const CACHE_BYTES: u64 = 1 << 20;
-/// Of sled, within the data folder.
+/// sled's folder within the data folder.
 pub(super) const FOLDER: &str = "node-store";
-/// Of the blocks of the past.
+/// The name of the history tree.
 const HISTORY: &[u8] = b"past";
-/// Lies beside sled's files once they have content. sled opens some damaged files as an empty store.
+/// Marks a store that has content, because sled opens some damaged files as empty.
 const BEGUN: &str = "begun";
 const SET_ASIDE_PREFIX: &str = "node-store.damaged-";
 
@@ -36,7 +34,6 @@ pub(super) struct Worker {
     shared: Arc<Shared>,
 }
 
-/// A store that can be used, and what is in it.
 struct Opened {
     store: sled::Db,
     catalog: Catalog,
@@ -44,11 +41,10 @@ struct Opened {
     extent: HistoryExtent,
 }
 
-/// Why a store is of no use.
 pub(super) enum Failure {
-    /// The files are there but not as they should be.
+    /// The files are corrupt.
     Damaged(String),
-    /// The system would not let us: a full disk, for instance. The files may be fine.
+    /// An I/O error, such as a full disk. The files may be intact.
     Io(io::Error),
 }
 
@@ -57,7 +53,7 @@ impl Worker {
         Self { data_folder: data_folder.to_owned(), shared }
     }
 
-    /// Opens the store, if need be a new one in place of a damaged one; `None` if there is no opening any.
+    /// Opens the store, and replaces a damaged one. Returns `None` on failure.
     pub(super) fn open(&self) -> Option<sled::Db> {
         let opened = self.try_open().or_else(|failure| match failure {
             Failure::Damaged(what) => self.set_aside(&what).and_then(|()| self.try_open()),
@@ -68,7 +64,7 @@ impl Worker {
         match opened {
             Ok(Opened { store, catalog, history, extent }) => {
                 (state.catalog, state.history) = (catalog, extent);
-                drop(self.shared.history.set(history)); // It is opened once.
+                drop(self.shared.history.set(history));
                 Some(store)
             }
             Err(failure) => {
@@ -174,8 +170,7 @@ impl std::fmt::Display for Failure {
     }
 }
 
-/// A flush of sled's ends when the bytes are written, and the thread that has written them may hold the locked file a little
-/// longer than the store that was closed. Nobody else does: the data folder has a lock of its own.
+/// Retries while the file is locked: sled's I/O thread can hold it briefly after the previous store was dropped.
 fn open_once_unlocked(config: &sled::Config) -> sled::Result<sled::Db> {
     let begun = Instant::now();
     loop {
@@ -188,7 +183,7 @@ fn open_once_unlocked(config: &sled::Config) -> sled::Result<sled::Db> {
     }
 }
 
-/// sled says so in words only.
+/// sled has no error kind for this.
 fn is_locked(error: &io::Error) -> bool {
     error.to_string().starts_with("could not acquire lock")
 }
@@ -203,17 +198,17 @@ fn write_history(history: &sled::Tree, new: &BTreeMap<u64, Bytes>, stale_blocks:
     Ok(())
 }
 
-/// Runs something of sled's. Its panics mean that it found what it did not expect.
+/// Calls sled, and treats a panic as damage.
 pub(super) fn guarded<T>(act: impl FnOnce() -> sled::Result<T>) -> Result<T, Failure> {
     match catch_unwind(AssertUnwindSafe(act)) {
         Ok(Ok(value)) => Ok(value),
-        Ok(Err(sled::Error::Io(error))) if !speaks_of_content(&error) => Err(Failure::Io(error)),
+        Ok(Err(sled::Error::Io(error))) if !is_corruption(&error) => Err(Failure::Io(error)),
         Ok(Err(error)) => Err(Failure::Damaged(error.to_string())),
         Err(_) => Err(Failure::Damaged("sled panicked".to_owned())),
     }
 }
 
-fn speaks_of_content(error: &io::Error) -> bool {
+fn is_corruption(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
     matches!(error.kind(), InvalidData | InvalidInput | UnexpectedEof)
 }

@@ -12,8 +12,7 @@ use crate::storage::disk::blocking;
 use crate::storage::disk::read_exact_at;
 use crate::storage::log::LogPoint;
 
-/// A snapshot whose every byte was found right when it was written or found. Chunks are read and checked again one
-/// at a time. The file stays as long as somebody has a clone of this.
+/// A verified snapshot. Each read checks its chunk again. The file is kept while a clone exists.
 #[derive(Clone)]
 pub struct SnapshotFile(Arc<Content>);
 
@@ -45,7 +44,7 @@ impl SnapshotFile {
         &self.0.point
     }
 
-    /// What its writer said of it.
+    /// The writer's metadata.
     pub fn meta(&self) -> &Bytes {
         &self.0.meta
     }
@@ -68,7 +67,7 @@ impl SnapshotFile {
     /// One chunk, counted from 0.
     ///
     /// # Errors
-    /// `InvalidInput` if there is no such chunk, `InvalidData` if it is not what was written.
+    /// `InvalidInput` if there is no such chunk, `InvalidData` if it is corrupt.
     pub async fn read_chunk(&self, number: usize) -> io::Result<Bytes> {
         let content = &*self.0;
         let Some(&chunk) = content.chunks.get(number) else {
@@ -79,7 +78,7 @@ impl SnapshotFile {
         blocking(&content.disk, move |disk| read_chunk(disk, &file, &chunk)).await
     }
 
-    /// Reads all of `file`, which has or is to get the name `name`.
+    /// Verifies all of `file`, whose final name is `name`.
     pub(super) async fn verify(disk: Arc<dyn Disk>, file: &str, name: &str) -> io::Result<Self> {
         let (handle, file, name) = (disk.clone(), file.to_owned(), name.to_owned());
         blocking(&disk, move |_| Self::read_all(handle, &file, &name)).await
@@ -110,7 +109,6 @@ impl SnapshotFile {
         Ok(Self(Arc::new(Content { disk, file: name.to_owned(), point, meta, sum, file_len, chunks })))
     }
 
-    /// Whether anybody but one holds this.
     pub(super) fn is_held_elsewhere(&self) -> bool {
         Arc::strong_count(&self.0) > 1
     }
@@ -126,7 +124,7 @@ fn read_header(disk: &dyn Disk, file: &str) -> io::Result<(LogPoint, Bytes, u64)
     let header = disk.read_at(file, 0, HEADER_LEN)?;
     let begin = format::read_header(&header).map_err(|what| damaged(file, what))?;
     let rest = disk.read_at(file, HEADER_LEN as u64, begin.rest_len)?;
-    if !begin.is_sound(&rest) {
+    if !begin.is_intact(&rest) {
         return Err(damaged(file, "the checksum of its header is wrong".to_owned()));
     }
     if begin.version != VERSION {

@@ -10,18 +10,15 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::storage::log::LogPoint;
 
-/// A chunk has at least one byte and at most so many.
+/// The maximum size of a chunk. Chunks are never empty.
 pub const CHUNK_LEN_MAX: usize = 1 << 20;
 
-/// What the names of snapshots begin with.
 pub(super) const NAME_PREFIX: &str = "snap-";
-/// Length of the header without its rest.
+/// The length of the header's fixed part.
 pub(super) const HEADER_LEN: usize = 20;
-/// Length of what stands before the bytes of a chunk.
 pub(crate) const CHUNK_HEADER_LEN: usize = 8;
-/// Length of the trailer.
 pub(crate) const TRAILER_LEN: usize = 32;
-/// The rest of the header is not believed to be longer.
+/// The limit of the header's variable part.
 pub(super) const HEADER_REST_MAX: usize = 16 << 20;
 
 const MAGIC: [u8; 8] = *b"HFSNAP\r\n";
@@ -58,15 +55,15 @@ pub(super) fn header(point: &LogPoint, meta: &[u8]) -> Bytes {
     out.freeze()
 }
 
-/// What a header begins with, in every version.
-pub(super) struct Beginning {
+/// The fixed part of the header, the same in every version.
+pub(super) struct FixedHeader {
     pub(super) version: u32,
     pub(super) rest_len: usize,
     crc_so_far: u32,
     crc: u32,
 }
 
-pub(super) fn read_header(mut header: &[u8]) -> Result<Beginning, String> {
+pub(super) fn read_header(mut header: &[u8]) -> Result<FixedHeader, String> {
     if header.len() < HEADER_LEN || header[..MAGIC.len()] != MAGIC {
         return Err("it does not begin as a snapshot".to_owned());
     }
@@ -77,17 +74,17 @@ pub(super) fn read_header(mut header: &[u8]) -> Result<Beginning, String> {
     if rest_len > HEADER_REST_MAX {
         return Err("the length of its header is impossible".to_owned());
     }
-    Ok(Beginning { version, rest_len, crc_so_far, crc: header.get_u32_le() })
+    Ok(FixedHeader { version, rest_len, crc_so_far, crc: header.get_u32_le() })
 }
 
-impl Beginning {
-    /// Whether the header is as it was written.
-    pub(super) fn is_sound(&self, rest: &[u8]) -> bool {
+impl FixedHeader {
+    /// Verifies the header's checksum.
+    pub(super) fn is_intact(&self, rest: &[u8]) -> bool {
         crc32c::crc32c_append(self.crc_so_far, rest) == self.crc
     }
 }
 
-/// The point and the meta in the rest of a sound header.
+/// Decodes the variable part of a verified header.
 pub(super) fn read_header_rest(mut rest: Bytes) -> Option<(LogPoint, Bytes)> {
     let index = rest.try_get_u64_le().ok()?;
     let id_len = rest.try_get_u32_le().ok()? as usize;
@@ -112,7 +109,6 @@ pub(crate) fn read_chunk_header(mut header: &[u8]) -> Result<Option<(usize, u32)
     }
 }
 
-/// What the trailer sums up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sum {
     pub(crate) chunks: u32,

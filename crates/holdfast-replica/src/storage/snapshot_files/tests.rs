@@ -3,7 +3,7 @@ use futures_util::FutureExt;
 use super::*;
 use crate::storage::disk::MemoryDisk;
 
-/// Polls a future that gives way but never waits.
+/// Polls a future that yields but never waits.
 fn now<T>(future: impl Future<Output = T>) -> T {
     let mut future = std::pin::pin!(future);
     loop {

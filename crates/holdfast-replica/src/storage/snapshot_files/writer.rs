@@ -10,7 +10,7 @@ use crate::runtime::env::{DiskLane, DiskOp};
 use crate::storage::disk::run;
 use crate::storage::log::LogPoint;
 
-/// What is written is synced in portions: one large sync at the end would hold up those of the log.
+/// Syncs in portions, because one large fsync would delay those of the log.
 const UNSYNCED_MAX: usize = 4 << 20;
 
 /// Dropping it unfinished removes what was written.
@@ -64,7 +64,7 @@ impl SnapshotWriter {
         self.run(ops).await
     }
 
-    /// Makes the file durable, reads all of it again, and gives it its name.
+    /// Syncs, verifies and renames the file.
     ///
     /// # Errors
     /// `InvalidData` if it does not read as it was written; otherwise the disk failed.

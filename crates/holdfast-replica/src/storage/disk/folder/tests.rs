@@ -90,7 +90,7 @@ fn every_step_does_what_it_says() {
     assert!(free > 0 && free <= disk.total_bytes().unwrap());
 }
 
-/// A folder with a log that is written to, and what comes of the next sync once somebody has interfered.
+/// The result of the next sync after the folder was tampered with.
 fn after(interfere: impl FnOnce(&Path)) -> String {
     let guard = tempfile::tempdir().unwrap();
     let folder = guard.path().join("data");
