@@ -6,7 +6,7 @@ use holdfast_client::api::ErrorCode;
 use holdfast_client::{Acquire, CallError, Client, Consistency, fresh_token};
 use tokio::io::AsyncWriteExt;
 
-use crate::fake::{Fake, Reply, grant, problem};
+use crate::fake::{Fake, Reply, problem};
 use crate::{agreeing, client};
 
 #[tokio::test]
@@ -19,33 +19,6 @@ async fn a_call_goes_on_to_the_next_endpoint_when_a_node_is_gone_and_stays_there
     client.acquire("db", &Acquire::default()).await.unwrap();
     assert!(began.elapsed() < Duration::from_secs(1));
     assert_eq!(fake.seen("acquire").len(), 2);
-}
-
-#[tokio::test]
-async fn no_leader_an_unknown_outcome_and_a_lost_answer_are_asked_again_with_the_same_token() {
-    let first = Fake::replying([problem(503, "no_leader"), Reply::HangUp]).await;
-    let second = Fake::replying([
-        problem(504, "unknown_outcome"),
-        Reply::Body(502, "<html>Bad gateway</html>".into()),
-    ])
-    .await;
-    let third = Fake::start({
-        let mut count = 0;
-        move |seen| {
-            count += 1;
-            if count == 1 { Reply::HangUp } else { grant(seen, 7) }
-        }
-    })
-    .await;
-    let client = client(&[&first, &second, &third]);
-    let answer = client.acquire("db", &Acquire::default()).await.unwrap();
-    let tokens: Vec<_> = [&first, &second, &third]
-        .iter()
-        .flat_map(|fake| fake.all())
-        .map(|seen| seen.token().to_owned())
-        .collect();
-    assert_eq!(tokens.len(), 6);
-    assert!(tokens.iter().all(|token| token == answer.token.expose()));
 }
 
 #[tokio::test]

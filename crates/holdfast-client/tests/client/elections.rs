@@ -73,19 +73,6 @@ async fn a_proclamation_that_finds_the_lead_over_loses_it() {
     assert_eq!(lead.lost().await, Some(LossReason::Expired));
 }
 
-#[tokio::test]
-async fn after_a_hand_over_nothing_is_held_and_nothing_was_lost() {
-    let fake = agreeing(LONG).await;
-    let mut lead = leads(&fake, LONG).await;
-    let lost = lead.lost();
-    lead.hand_over("other").await.unwrap();
-    assert_eq!(fake.seen("hand-over")[0].body["to"], "other");
-    assert_eq!((lost.await, lead.is_held()), (None, false));
-    assert_eq!(lead.hand_over("other").await, Err(HandOverError::Lost(LossReason::Released)));
-    lead.resign().await.unwrap();
-    assert!(fake.seen("release").is_empty(), "there is nothing to give back");
-}
-
 /// A renewal would be told of the hand-over before the leader is, and take it for a loss.
 #[tokio::test]
 async fn renewals_rest_while_a_hand_over_is_under_way() {
@@ -100,16 +87,6 @@ async fn renewals_rest_while_a_hand_over_is_under_way() {
     lead.hand_over("other").await.unwrap();
     assert!(fake.seen("renew").iter().all(|renewal| renewal.at < fake.seen("hand-over")[0].at));
     assert_eq!(lost.await, None);
-}
-
-#[tokio::test]
-async fn without_the_candidate_the_leader_goes_on_leading_and_renewing() {
-    let fake = answering("hand-over", problem(409, "no_such_candidate")).await;
-    let mut lead = leads(&fake, LONG).await;
-    assert_eq!(lead.hand_over("other").await, Err(HandOverError::NoSuchCandidate));
-    assert!(lead.is_held());
-    fake.until_seen("renew", 1).await;
-    lead.resign().await.unwrap();
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_client::{Client, Guard, LossReason};
 
-use crate::fake::{Fake, Reply, agree, grant, problem};
+use crate::fake::{Fake, agree, grant, problem};
 use crate::{LONG, SHORT, agreeing, client, hold, request};
 
 #[tokio::test]
@@ -19,35 +19,6 @@ async fn a_guard_renews_every_third_of_its_ttl_one_renewal_at_a_time() {
     for pair in renewals.windows(2) {
         assert!(pair[1].at - pair[0].at > ttl / 6, "{renewals:?}");
     }
-    guard.release().await.unwrap();
-}
-
-#[tokio::test]
-async fn renewals_that_fail_for_a_while_are_repeated_elsewhere_and_lose_nothing() {
-    let kinds = [
-        problem(503, "no_leader"),
-        problem(504, "unknown_outcome"),
-        Reply::HangUp,
-        Reply::Body(502, "<html>".into()),
-    ];
-    let first = Fake::replying([kinds[0].clone(), kinds[1].clone(), kinds[2].clone()]).await;
-    let mut renewals = 0;
-    let second = Fake::start(move |seen| {
-        if seen.action == "renew" {
-            renewals += 1;
-            if renewals % 2 == 1 {
-                return kinds[3].clone();
-            }
-        }
-        agree(seen, 3_000)
-    })
-    .await;
-    let client = client(&[&second, &first]);
-    let mut guard = hold(&client, Duration::from_secs(3)).await;
-    let before = guard.deadline().unwrap();
-    second.until_seen("renew", 6).await;
-    assert!(guard.is_held());
-    assert!(guard.deadline().unwrap() > before);
     guard.release().await.unwrap();
 }
 

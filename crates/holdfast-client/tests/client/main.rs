@@ -5,6 +5,7 @@
 mod access;
 mod acquiring;
 mod calls;
+mod conformance;
 mod elections;
 mod fake;
 mod guards;

@@ -49,19 +49,6 @@ async fn the_loss_of_one_lock_is_the_loss_of_the_guard_and_the_others_are_given_
 }
 
 #[tokio::test]
-async fn a_deadlock_is_an_error_of_its_own_with_the_locks_of_the_cycle() {
-    let body = r#"{"code":"deadlock","detail":"scripted","status":409,"cycle":["a","b"]}"#;
-    let fake = Fake::start(move |_| Reply::Body(409, body.into())).await;
-    let client = client(&[&fake]);
-    let cycle = vec!["a".to_owned(), "b".to_owned()];
-    let error = client.lock("a").wait(LONG).acquire().await.unwrap_err();
-    assert_eq!(error, AcquireError::Deadlock { cycle: cycle.clone() });
-    let error = client.lock_many(["a", "c"]).wait(LONG).acquire().await.unwrap_err();
-    assert_eq!(error, AcquireError::Deadlock { cycle });
-    assert_eq!(fake.all().len(), 2);
-}
-
-#[tokio::test]
 async fn an_attempt_that_is_stopped_gives_back_all_of_them() {
     let fake = Fake::start(|seen| match seen.path.as_str() {
         "/v1/acquire" => Reply::Hang,

@@ -24,19 +24,6 @@ async fn a_release_after_the_lease_is_over_takes_one_request_and_says_so() {
 }
 
 #[tokio::test]
-async fn a_loss_that_only_the_release_brings_to_light_is_told_by_it() {
-    let fake = Fake::start(|seen| match seen.action.as_str() {
-        "release" => problem(409, "lease_forced"),
-        _ => agree(seen, 6_000),
-    })
-    .await;
-    let mut guard = hold(&client(&[&fake]), LONG).await;
-    assert_eq!(guard.release().await, Err(ReleaseError::Lost(LossReason::Forced)));
-    assert_eq!(guard.state(), LeaseState::Lost(LossReason::Forced));
-    assert_eq!(fake.seen("release").len(), 1);
-}
-
-#[tokio::test]
 async fn a_release_that_failed_can_be_repeated_and_stops_the_renewals_all_the_same() {
     let ttl = Duration::from_secs(2);
     let fake = Fake::start(|seen| match seen.action.as_str() {
@@ -70,17 +57,6 @@ async fn a_cancelled_release_keeps_the_token_and_the_deadline() {
     fake.now(|seen| agree(seen, 400));
     assert_eq!(guard.release().await, Err(ReleaseError::Lost(LossReason::Deadline)));
     assert_eq!(fake.seen("release")[1].token(), guard.token().expose());
-}
-
-#[tokio::test]
-async fn a_release_does_not_wait_for_a_renewal_in_flight_and_is_not_skipped_for_it() {
-    let ttl = Duration::from_secs(3);
-    let fake =
-        Fake::start(|seen| if seen.action == "renew" { Reply::Hang } else { agree(seen, 3_000) }).await;
-    let mut guard = hold(&client(&[&fake]), ttl).await;
-    fake.until_seen("renew", 1).await;
-    guard.release().await.unwrap();
-    assert_eq!(fake.all().last().unwrap().action, "release");
 }
 
 #[tokio::test]

@@ -54,41 +54,6 @@ async fn one_renewal_keeps_all_locks_of_a_session() {
 }
 
 #[tokio::test]
-async fn a_session_that_the_service_says_is_over_is_lost_with_all_its_locks_at_once() {
-    for (status, code, reason) in [
-        (409, "session_expired", LossReason::Expired),
-        (404, "session_not_found", LossReason::NotHolder),
-        (409, "session_not_yours", LossReason::NotHolder),
-    ] {
-        let ttl = Duration::from_secs(3);
-        let fake = Fake::start(move |seen| match seen.action.as_str() {
-            "renew" => problem(status, code),
-            _ => keep(seen, ttl),
-        })
-        .await;
-        let client = client(&[&fake]);
-        let session = open(&client, ttl).await;
-        let guard = client.lock("a").session(&session).acquire().await.unwrap();
-        assert_eq!((session.lost().await, guard.lost().await), (Some(reason), Some(LossReason::Session)));
-        assert!(!session.is_alive() && !guard.is_held());
-    }
-}
-
-#[tokio::test]
-async fn a_session_that_cannot_be_renewed_is_lost_with_all_its_locks_before_it_is_over() {
-    let fake = keeping(SHORT).await;
-    let client = client(&[&fake]);
-    let session = open(&client, SHORT).await;
-    let guard = client.lock("a").session(&session).acquire().await.unwrap();
-    fake.until_seen("renew", 1).await;
-    fake.now(|_| Reply::Hang);
-    let last_good = fake.all().last().unwrap().at;
-    assert_eq!(guard.lost().await, Some(LossReason::Session));
-    assert_eq!(session.state(), LeaseState::Lost(LossReason::Deadline));
-    assert!(last_good.elapsed() < SHORT, "told after {:?}", last_good.elapsed());
-}
-
-#[tokio::test]
 async fn a_dropped_session_is_ended() {
     let fake = keeping(LONG).await;
     let client = client(&[&fake]);

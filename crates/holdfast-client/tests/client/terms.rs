@@ -73,16 +73,6 @@ async fn a_lock_in_a_delay_says_how_long_it_is_kept() {
 }
 
 #[tokio::test]
-async fn a_guard_is_lost_before_its_longest_hold_is_over_however_it_is_renewed() {
-    let (since, max) = (Instant::now(), SHORT * 3);
-    let fake = Fake::start(move |seen| bounded(seen, since, max)).await;
-    let guard = request(&client(&[&fake]), SHORT).max_hold(max).acquire().await.unwrap();
-    assert_eq!(guard.lost().await, Some(LossReason::MaxHold));
-    assert!(since.elapsed() < max && since.elapsed() > max / 2, "{:?}", since.elapsed());
-    assert!(fake.seen("renew").len() > 2);
-}
-
-#[tokio::test]
 async fn a_longest_hold_below_the_ttl_cuts_the_first_lease() {
     let (since, max) = (Instant::now(), SHORT);
     let fake = Fake::start(move |seen| bounded(seen, since, max)).await;

@@ -8,38 +8,8 @@ use holdfast_client::api::{Fenced, Token};
 use holdfast_client::{Acquire, AcquireError, CallError, Client, Clock, Consistency, Wait};
 use serde_json::json;
 
-use crate::fake::{Fake, Reply, agree, grant, problem};
+use crate::fake::{Fake, Reply, agree, grant};
 use crate::{LONG, client, request};
-
-#[tokio::test]
-async fn a_wait_that_is_interrupted_is_asked_for_again_with_the_same_token_and_what_is_left_of_it() {
-    let mut acquires = 0;
-    let fake = Fake::start(move |seen| {
-        acquires += 1;
-        match acquires {
-            1 => problem(503, "no_leader").later(Duration::from_millis(300)),
-            _ => grant(seen, 7),
-        }
-    })
-    .await;
-    let client = client(&[&fake]);
-    let _guard = request(&client, LONG).wait(Duration::from_secs(20)).acquire().await.unwrap();
-    let seen = fake.seen("acquire");
-    assert_eq!(seen[0].token(), seen[1].token());
-    let passed = u64::try_from((seen[1].at - seen[0].at).as_millis()).unwrap();
-    let left = 20_000 - passed;
-    assert!((left.saturating_sub(200)..=left + 200).contains(&seen[1].wait_ms()), "{left} {seen:?}");
-}
-
-#[tokio::test]
-async fn a_wait_never_ends_early_even_if_the_place_in_the_queue_is_lost() {
-    let fake = Fake::start(|_| problem(409, "wait_timeout").later(Duration::from_millis(100))).await;
-    let wait = Duration::from_millis(700);
-    let began = Instant::now();
-    let error = request(&client(&[&fake]), LONG).wait(wait).acquire().await.unwrap_err();
-    assert_eq!(error, AcquireError::WaitTimeout);
-    assert!((wait..wait + Duration::from_secs(1)).contains(&began.elapsed()), "{:?}", began.elapsed());
-}
 
 #[tokio::test]
 async fn a_wait_of_two_hours_outlives_the_longest_wait_of_one_request_and_keeps_its_token() {
