@@ -23,7 +23,8 @@ pub(crate) struct Attempt<'a> {
     releases: Vec<&'a Operation>,
     /// Fences of its own that an operator may have ended, and when that was asked for.
     forced: Vec<(u64, u64)>,
-    ttl_min_ms: u64,
+    /// The shortest TTL that any of its calls asked for.
+    pub(crate) ttl_min_ms: u64,
 }
 
 /// The attempts of operations at one lock, which stand in the order of their invocation.
@@ -51,6 +52,10 @@ impl<'a> Attempt<'a> {
         let ttl_min_ms = calls.iter().filter_map(|call| asked_ttl_ms(call)).min().unwrap_or(0);
         let unknown = unknown(&calls, ttl_min_ms);
         Self { calls, fences, reach, unknown, releases, forced, ttl_min_ms }
+    }
+
+    pub(crate) fn may_be_forced(&self) -> bool {
+        !self.forced.is_empty()
     }
 
     /// Its calls to acquire.

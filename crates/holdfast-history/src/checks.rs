@@ -4,6 +4,7 @@
 //! invoked, or never. Moments that are equal say nothing about what came first.
 
 mod fence_order;
+mod hold_options;
 mod linearizable;
 mod no_early_grant;
 mod no_late_expiry;
@@ -21,9 +22,6 @@ use crate::holds::{View, attempts_of_several};
 use crate::lease::Clock;
 use crate::verdict::{Check, Counts, NotMade, Verdict};
 
-/// For so long at least the service remembers how an attempt has ended, and refuses its later calls.
-const ENDING_KEPT_NS: u64 = 60_000_000_000;
-
 /// Checks a history.
 pub fn check(history: &History) -> Verdict {
     let clock = Clock::new(history.header.clock_error_ppm);
@@ -38,6 +36,7 @@ pub fn check(history: &History) -> Verdict {
             violations.extend(no_stale_waiter::check(lock));
             violations.extend(linearizable::check(lock));
             violations.extend(no_late_expiry::check(lock, history, clock));
+            violations.extend(hold_options::check(lock, history, clock));
             violations.extend(queue_order::check(lock, history, clock));
             violations.extend(one_effect::check_times(lock, clock));
         }

@@ -8,7 +8,7 @@ use crate::outcome::Outcome;
 use crate::request::Request;
 
 /// The version of the format that this crate writes. It reads the ones before, too: they have less in them.
-pub const VERSION: u32 = 3;
+pub const VERSION: u32 = 4;
 
 /// The first line of a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,6 +103,7 @@ pub struct Mark {
 mod tests {
     use super::*;
     use crate::outcome::{Answer, Code, Holder, Refusal};
+    use crate::request::HoldOptions;
     use crate::share::Mode;
 
     fn as_json(entry: &Entry) -> String {
@@ -121,6 +122,7 @@ mod tests {
             mode: Mode::Exclusive,
             limit: None,
             permits: None,
+            options: HoldOptions::default(),
         };
         let shared = Request::Acquire {
             lock: "report".into(),
@@ -131,6 +133,7 @@ mod tests {
             mode: Mode::Shared,
             limit: None,
             permits: None,
+            options: HoldOptions::default(),
         };
         let permits = Request::Acquire {
             lock: "imports".into(),
@@ -141,6 +144,7 @@ mod tests {
             mode: Mode::Exclusive,
             limit: Some(5),
             permits: Some(2),
+            options: HoldOptions { delay_ms: Some(200), ..HoldOptions::default() },
         };
         let (process, node): (Arc<str>, Arc<str>) = ("c1".into(), "http://10.0.0.1:7101".into());
         let complete = |outcome| Entry::Complete(Complete { id: 1, at_ns: 2_100_000, outcome });

@@ -6,7 +6,8 @@ const RESOLUTION_NS: u64 = NS_PER_MS;
 /// An expiry may be this late while a leader serves, and once more after a change of leaders.
 pub(crate) const LATE_MAX_NS: u64 = 1_000 * NS_PER_MS;
 /// For at least this long the service remembers how an attempt ended.
-const MEMORY_MS: u64 = 60_000;
+const TOMBSTONE_TTL_MS: u64 = 60_000;
+pub(crate) const TOMBSTONE_TTL_NS: u64 = TOMBSTONE_TTL_MS * NS_PER_MS;
 
 /// Turns spans of the service's clocks into spans of the history's.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +40,7 @@ impl Clock {
 
     /// For at least this long an ended attempt is remembered.
     pub(crate) fn memory(self) -> u64 {
-        self.at_least(MEMORY_MS)
+        self.at_least(TOMBSTONE_TTL_MS)
     }
 }
 

@@ -26,7 +26,7 @@ pub use history::{Condition, History, HistoryError, Operation};
 pub use outcome::{Answer, Code, Holder, Outcome, Refusal};
 pub use picture::picture;
 pub use read::read;
-pub use request::Request;
+pub use request::{HoldOptions, Request};
 pub use share::Mode;
 pub use timeline::Timeline;
 pub use verdict::{Check, Counts, NotMade, Verdict, Violation};

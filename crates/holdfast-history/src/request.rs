@@ -31,6 +31,9 @@ pub enum Request {
         /// How many of them to take; one if a limit is named and this is not.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         permits: Option<u32>,
+        /// The delay, the least hold and the longest hold.
+        #[serde(default, skip_serializing_if = "HoldOptions::is_empty")]
+        options: HoldOptions,
     },
     /// Set the lease to its TTL again.
     Renew {
@@ -68,6 +71,27 @@ pub enum Request {
         /// Of the hold.
         fence: u64,
     },
+}
+
+/// The options of an acquire. An option that is left out is not checked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HoldOptions {
+    /// How long nobody gets the lock after an expiry or a forced end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delay_ms: Option<u64>,
+    /// The earliest time after the grant at which a release takes effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_hold_ms: Option<u64>,
+    /// The latest time after the grant at which the hold ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_hold_ms: Option<u64>,
+}
+
+impl HoldOptions {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl Request {

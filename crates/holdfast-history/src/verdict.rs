@@ -27,6 +27,8 @@ pub enum Check {
     NoRevival,
     /// Whoever was told that the wait is over has left the queue.
     NoStaleWaiter,
+    /// Delays, least holds and longest holds last as long as asked.
+    HoldOptions,
     /// First come, first served.
     QueueOrder,
     /// For each lock there is one order of all that happened that explains every answer.
@@ -35,7 +37,7 @@ pub enum Check {
 
 impl Check {
     /// All of them, in the order in which they are made.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::OneHolder,
         Self::FenceOrder,
         Self::OneEffect,
@@ -44,6 +46,7 @@ impl Check {
         Self::NothingLost,
         Self::NoRevival,
         Self::NoStaleWaiter,
+        Self::HoldOptions,
         Self::QueueOrder,
         Self::Linearizable,
     ];
@@ -59,6 +62,7 @@ impl Check {
             Self::NothingLost => "nothing_lost",
             Self::NoRevival => "no_revival",
             Self::NoStaleWaiter => "no_stale_waiter",
+            Self::HoldOptions => "hold_options",
             Self::QueueOrder => "queue_order",
             Self::Linearizable => "linearizable",
         }
@@ -75,6 +79,7 @@ impl Check {
             Self::NothingLost => "an acknowledged hold is there for its whole lease",
             Self::NoRevival => "a hold that has ended does not come back",
             Self::NoStaleWaiter => "who was told that the wait is over is in no queue",
+            Self::HoldOptions => "delays, least holds and longest holds last as long as asked",
             Self::QueueOrder => "who waits is served in the order of the queue",
             Self::Linearizable => "one order of all that happened explains every answer",
         }

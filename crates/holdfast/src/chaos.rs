@@ -1,11 +1,12 @@
 //! `holdfast chaos`: clients that do everything that clients may do, and write down what they were told.
 
 mod answer;
+mod call;
 mod client;
 mod connection;
-mod holding;
 mod marks;
 mod recorder;
+mod workload;
 
 use std::fs::File;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use holdfast_client::fresh_token;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use self::client::Client;
+use self::client::{Client, Run};
 use self::recorder::{Recorder, clock_name};
 use crate::args::ChaosArgs;
 use crate::exit::Failure;
@@ -55,11 +56,11 @@ async fn run_clients(
 ) -> Result<(), Failure> {
     let signals = StopSignals::new()?;
     let end = Instant::now() + Duration::from_secs(args.seconds);
-    let run = &fresh_token().expose()[..8].to_owned();
+    let locks = workload::locks(&fresh_token().expose()[..8], args.locks);
+    let run = Run { endpoints, locks, recorder: recorder.clone(), end };
     let mut clients = JoinSet::new();
     for number in 1..=args.clients {
-        let client = Client::new(number, run, args, endpoints.clone(), recorder.clone());
-        clients.spawn(client.run(end));
+        clients.spawn(Client::new(number, args.seed, run.clone()).run());
     }
     let mut marking = JoinSet::new();
     if args.marks {

@@ -1,11 +1,10 @@
 //! A hold that has ended does not come back: neither for its holder nor for others' eyes. And whoever was told that it was
 //! lost is not told later that its release was in time.
 
-use super::ENDING_KEPT_NS;
 use crate::attempt::Attempt;
 use crate::history::Operation;
 use crate::holds::{Fact, Lock, What};
-use crate::lease::ms;
+use crate::lease::{TOMBSTONE_TTL_NS, ms};
 use crate::outcome::{Code, Outcome};
 use crate::verdict::{Check, Violation};
 
@@ -29,7 +28,7 @@ fn late_release(attempt: &Attempt<'_>) -> Option<Violation> {
         !is_acquire && matches!(&call.outcome, Outcome::Refused(refusal) if is_loss(refusal.code))
     };
     let lost = attempt.calls.iter().filter(is_lost).min_by_key(|call| call.completed)?;
-    let remembered = lost.completed..lost.completed.saturating_add(ENDING_KEPT_NS);
+    let remembered = lost.completed..lost.completed.saturating_add(TOMBSTONE_TTL_NS);
     let is_late = |release: &&&Operation| {
         let is_known = matches!(release.outcome, Outcome::Ok(_));
         is_known && release.invoked > remembered.start && release.completed < remembered.end

@@ -3,12 +3,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::ENDING_KEPT_NS;
 use super::queue_order::{owners, queue_seen};
 use crate::attempt::Attempt;
 use crate::history::Operation;
 use crate::holds::Lock;
-use crate::lease::ms;
+use crate::lease::{TOMBSTONE_TTL_NS, ms};
 use crate::outcome::{Code, Outcome};
 use crate::verdict::{Check, Violation};
 
@@ -46,7 +45,7 @@ fn end_of_wait<'a>(attempt: &Attempt<'a>, read: &Operation) -> Option<&'a Operat
     // Such an ending is remembered: whatever call of the attempt comes in later is refused, too.
     let is_remembered = |call: &&Operation| {
         let is_final = matches!(&call.outcome, Outcome::Refused(refusal) if ends_for_good(refusal.code));
-        is_final && read.completed < call.completed.saturating_add(ENDING_KEPT_NS)
+        is_final && read.completed < call.completed.saturating_add(TOMBSTONE_TTL_NS)
     };
     if let Some(end) = attempt.acquires().filter(told).find(is_remembered) {
         return Some(end);

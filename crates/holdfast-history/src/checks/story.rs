@@ -177,7 +177,17 @@ impl<'s> Teller<'s> {
         let (lock, owner) = (self.lock.clone(), attempt.into());
         let (permits, limit) = permits.unzip();
         let name = attempt.into();
-        let acquire = Request::Acquire { lock, attempt: name, owner, ttl_ms, wait_ms, mode, limit, permits };
+        let acquire = Request::Acquire {
+            lock,
+            attempt: name,
+            owner,
+            ttl_ms,
+            wait_ms,
+            mode,
+            limit,
+            permits,
+            options: Default::default(),
+        };
         self.asks(attempt, during, acquire)
     }
 

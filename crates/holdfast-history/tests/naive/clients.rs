@@ -280,7 +280,17 @@ impl Run {
     fn acquire(&self, going: Going) -> Request {
         let Going { lock, name, ttl_ms, wait_ms, mode, permits, .. } = going;
         let (permits, limit) = permits.unzip();
-        Request::Acquire { lock, attempt: name.clone(), owner: name, ttl_ms, wait_ms, mode, limit, permits }
+        Request::Acquire {
+            lock,
+            attempt: name.clone(),
+            owner: name,
+            ttl_ms,
+            wait_ms,
+            mode,
+            limit,
+            permits,
+            options: Default::default(),
+        }
     }
 
     /// Now and then a client names a limit of its own.

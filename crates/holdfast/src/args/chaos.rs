@@ -8,10 +8,10 @@ use clap::builder::FalseyValueParser;
 use super::ConnectionArgs;
 
 const AFTER_HELP: &str = "\
-The clients take locks, wait, renew, read, release, hang up, and ask again elsewhere with the same token, through every
-endpoint, and write down what they were told (docs/history-format.md). Half of the locks are held alone; the others in
-turn by readers and writers, and by permits, whose limit is changed now and then. What happens to the cluster meanwhile is
-up to you. `holdfast check FILE` has the verdict.
+The clients acquire, wait, renew, read, release, disconnect and retry through every endpoint, and record a history
+(docs/history-format.md). Of every five locks, two are exclusive, one is read-write, one has permits and one is an election.
+The clients also use sessions, several locks at once, delays, least and longest holds, limit changes and forced ends.
+Name each node as an endpoint, not a proxy. Inject faults with your own tools, then run `holdfast check FILE`.
 
 With --marks, each line of standard input becomes a mark of the history: `fault TEXT` when something is about to be done
 to the cluster, `healthy TEXT` when nothing is any more and a leader serves, `note TEXT` for people.";
@@ -31,7 +31,7 @@ pub(crate) struct ChaosArgs {
     #[arg(long, env = "HOLDFAST_CLIENTS", value_name = "N", default_value_t = 12)]
     pub(crate) clients: u64,
     /// How many locks they share
-    #[arg(long, env = "HOLDFAST_LOCKS", value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, env = "HOLDFAST_LOCKS", value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) locks: u64,
     /// What the clients choose at random is chosen by this
     #[arg(long, env = "HOLDFAST_SEED", value_name = "N", default_value_t = 1)]

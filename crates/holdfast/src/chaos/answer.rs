@@ -1,140 +1,185 @@
-//! What an answer of the HTTP API means for the history.
+//! Turns HTTP answers into outcomes of the history. The history must never say more than the client knows.
 
-use holdfast_api::{ErrorCode, ForceReleased, Grant, LimitSet, Lock, Problem, Released};
-use holdfast_history::{Answer, Code, Holder, Mode, Outcome, Refusal, Request};
-use serde::de::DeserializeOwned;
+use holdfast_api::{ErrorCode, GrantMany, Released, ReleasedMany};
+use holdfast_history::{Answer, Code, Holder, Mode, Outcome, Refusal};
+use serde::Deserialize;
+use serde_json::Value;
 
-/// Reads an answer. What is not understood is unknown: the history must not say more than the client knows.
-pub(super) fn outcome_of(request: &Request, status: u16, body: &[u8]) -> Outcome {
-    if status != 200 {
-        return refusal(status, body);
+use super::call::{Attempt, Call, Kind};
+use super::workload::Usage;
+
+/// An HTTP answer. The body is null if it is not JSON.
+pub(super) struct Response {
+    pub(super) status: u16,
+    pub(super) body: Value,
+}
+
+impl Response {
+    /// Whether a retry would add nothing.
+    pub(super) fn is_definite(&self) -> bool {
+        self.status < 500
     }
-    let answer = match request {
-        Request::Acquire { .. } | Request::Renew { .. } => read(body).map(granted),
-        Request::Release { .. } => {
-            read(body).map(|released: Released| Answer::Released { fence: released.fence })
-        }
-        Request::Read { .. } => read(body).map(seen),
-        Request::Limit { .. } => read(body).map(|set: LimitSet| Answer::Limited { limit: set.limit }),
-        Request::Force { .. } => {
-            read(body).map(|forced: ForceReleased| Answer::Forced { fence: forced.fence })
-        }
+
+    /// What the answer says about one lock of the call. `may_be_forced` tells whether a client has tried to end a fence.
+    pub(super) fn outcome(&self, call: Call<'_>, lock: &str, may_be_forced: impl Fn(u64) -> bool) -> Outcome {
+        let known = match self.status {
+            200 => success(call, lock, &self.body, may_be_forced).map(Outcome::Ok),
+            _ => refusal(call, lock, &self.body).map(Outcome::Refused),
+        };
+        known.unwrap_or_else(|| {
+            let unclear = || format!("status {} does not show the state of the hold", self.status);
+            Outcome::unknown(self.body["code"].as_str().map_or_else(unclear, String::from))
+        })
+    }
+}
+
+fn success(call: Call<'_>, lock: &str, body: &Value, may_be_forced: impl Fn(u64) -> bool) -> Option<Answer> {
+    let number = |field: &str| body[field].as_u64();
+    let granted = |fence, ttl_field| {
+        Some(Answer::Granted { fence, ttl_ms: number(ttl_field)?, expires_in_ms: number("expires_in_ms")? })
     };
-    answer.map_or_else(Outcome::unknown, Outcome::Ok)
-}
-
-fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
-    serde_json::from_slice(body).map_err(|error| format!("status 200 with something else: {error}"))
-}
-
-fn granted(grant: Grant) -> Answer {
-    Answer::Granted { fence: grant.fence, ttl_ms: grant.ttl_ms, expires_in_ms: grant.expires_in_ms }
-}
-
-fn seen(lock: Lock) -> Answer {
-    let holders = lock.holders.into_iter();
-    let holders = holders.map(|holder| Holder {
-        owner: holder.owner.into(),
-        fence: holder.fence,
-        expires_in_ms: holder.expires_in_ms,
-        mode: mode(holder.mode),
-        permits: holder.permits,
-    });
-    let queue = lock.queue.into_iter().map(|waiter| waiter.owner.into());
-    Answer::Seen { holders: holders.collect(), queue: queue.collect() }
-}
-
-fn mode(mode: holdfast_api::Mode) -> Mode {
-    match mode {
-        holdfast_api::Mode::Exclusive => Mode::Exclusive,
-        holdfast_api::Mode::Shared => Mode::Shared,
+    match call {
+        Call::Acquire(attempt) | Call::Renew(attempt, _) => match &attempt.kind {
+            Kind::Many => {
+                let grants = GrantMany::deserialize(body).ok()?.grants;
+                granted(grants.iter().find(|grant| grant.name == lock)?.fence, "ttl_ms")
+            }
+            // These leases may be shorter than their TTL.
+            Kind::InSession(_) => granted(number("fence")?, "expires_in_ms"),
+            Kind::Single(options) if options.max_hold_ms.is_some() => {
+                granted(number("fence")?, "expires_in_ms")
+            }
+            Kind::Single(_) | Kind::Campaign => granted(number("fence")?, "ttl_ms"),
+        },
+        Call::Proclaim(_) => granted(number("fence")?, "expires_in_ms"),
+        Call::Release(Attempt { kind: Kind::Many, .. }) => {
+            let locks = ReleasedMany::deserialize(body).ok()?.locks;
+            Some(Answer::Released { fence: locks.iter().find(|released| released.name == lock)?.fence })
+        }
+        Call::Release(_) => {
+            // During a least hold, a release takes effect later.
+            let Released { fence, effective_in_ms, .. } = Released::deserialize(body).ok()?;
+            effective_in_ms.is_none().then_some(Answer::Released { fence })
+        }
+        Call::HandOver(..) => Some(Answer::Released { fence: Some(number("fence")?) }),
+        Call::RenewSession(_, holds) | Call::EndSession(_, holds) => {
+            let fence = holds.iter().find(|(attempt, _)| *attempt.parts[0].lock == *lock)?.1;
+            match call {
+                // A session outlives a hold that is ended by force.
+                _ if may_be_forced(fence) => None,
+                Call::RenewSession(..) => granted(fence, "expires_in_ms"),
+                _ => (body["ended"] == true).then_some(Answer::Released { fence: Some(fence) }),
+            }
+        }
+        Call::Read(lock) => {
+            let holders = body["holders"].as_array()?.iter().map(holder).collect::<Option<_>>()?;
+            // A hand-over skips the queue, so an election's queue promises no order.
+            let queue = body["queue"].as_array()?.iter().filter(|_| lock.usage != Usage::Election);
+            let queue =
+                queue.map(|waiter| waiter["owner"].as_str().map(Into::into)).collect::<Option<_>>()?;
+            Some(Answer::Seen { holders, queue })
+        }
+        Call::SetLimit(..) => Some(Answer::Limited { limit: u32::deserialize(&body["limit"]).ok()? }),
+        Call::Force(..) => Some(Answer::Forced { fence: number("fence")? }),
+        Call::OpenSession { .. } => None,
     }
 }
 
-fn refusal(status: u16, body: &[u8]) -> Outcome {
-    let Ok(problem) = serde_json::from_slice::<Problem>(body) else {
-        return Outcome::unknown(format!("status {status} without a known problem"));
-    };
-    let holder = problem.holder.map(|holder| Holder {
-        owner: holder.owner.into(),
-        fence: holder.fence,
-        expires_in_ms: holder.expires_in_ms,
-        mode: Mode::Exclusive,
-        permits: None,
-    });
-    match code(problem.code) {
-        Some(code) => Outcome::Refused(Refusal { code, holder, limit: problem.limit }),
-        None => Outcome::unknown(problem.code.as_str().into()),
-    }
+fn holder(json: &Value) -> Option<Holder> {
+    Some(Holder {
+        owner: json["owner"].as_str()?.into(),
+        fence: json["fence"].as_u64()?,
+        expires_in_ms: json["expires_in_ms"].as_u64()?,
+        mode: Mode::deserialize(&json["mode"]).unwrap_or_default(),
+        permits: u32::deserialize(&json["permits"]).ok(),
+    })
 }
 
-/// None where nobody knows what was done.
-fn code(code: ErrorCode) -> Option<Code> {
-    match code {
-        ErrorCode::Held => Some(Code::Held),
-        ErrorCode::WaitTimeout => Some(Code::WaitTimeout),
-        ErrorCode::LeaseExpired => Some(Code::LeaseExpired),
-        ErrorCode::LeaseReleased => Some(Code::LeaseReleased),
-        ErrorCode::LeaseForced => Some(Code::LeaseForced),
-        ErrorCode::NotHolder => Some(Code::NotHolder),
-        ErrorCode::TokenConflict => Some(Code::TokenConflict),
-        ErrorCode::QueueFull => Some(Code::QueueFull),
-        ErrorCode::NoLeader => Some(Code::NoLeader),
-        ErrorCode::NoSpace => Some(Code::NoSpace),
-        ErrorCode::RequestTimeout => Some(Code::RequestTimeout),
-        ErrorCode::InvalidArgument
-        | ErrorCode::ForeignOrigin | ErrorCode::TlsRequired
-        | ErrorCode::NotFound
-        | ErrorCode::MethodNotAllowed
-        | ErrorCode::TooLarge
-        | ErrorCode::UnsupportedMediaType
-        // These clients have no sessions, hold one lock at a time and hand nothing over: it would be as wrong as any other
-        // field.
-        | ErrorCode::SessionNotFound
-        | ErrorCode::SessionNotYours
-        | ErrorCode::SessionFull
-        | ErrorCode::AlreadyDone
-        | ErrorCode::Unsafe
-        | ErrorCode::ChangeInProgress
-        | ErrorCode::BackupInProgress
-        | ErrorCode::Unauthenticated
-        | ErrorCode::Forbidden
-        | ErrorCode::QuotaFull
-        | ErrorCode::RateLimited
-        | ErrorCode::RevisionConflict
-        | ErrorCode::UpgradePending => Some(Code::InvalidArgument),
-        ErrorCode::LimitConflict => Some(Code::LimitConflict),
-        ErrorCode::NoLimit => Some(Code::NoLimit),
-        ErrorCode::Deadlock => Some(Code::Deadlock),
-        ErrorCode::NoSuchCandidate => Some(Code::NoSuchCandidate),
-        ErrorCode::SessionExpired => Some(Code::SessionExpired),
-        ErrorCode::UnknownOutcome | ErrorCode::Internal => None,
+fn refusal(call: Call<'_>, lock: &str, body: &Value) -> Option<Refusal> {
+    /// The history's code for "nothing was done, and nothing else is known".
+    const NO_EFFECT: Code = Code::InvalidArgument;
+    let error = ErrorCode::deserialize(&body["code"]).ok()?;
+    if !error.had_no_effect() && error != ErrorCode::WaitTimeout {
+        return None;
     }
+    let code = Code::deserialize(&body["code"]).unwrap_or(NO_EFFECT);
+    if let Call::Acquire(attempt) | Call::Renew(attempt, _) | Call::Release(attempt) = call {
+        if matches!(attempt.kind, Kind::Many) && body["name"] != lock {
+            let is_about_all = matches!(code, Code::WaitTimeout | Code::NoLeader);
+            return Some(if is_about_all { code } else { NO_EFFECT }.into());
+        }
+        // A released hold stays until its least hold is over.
+        if code == Code::LeaseReleased && attempt.options().min_hold_ms.is_some() {
+            return Some(NO_EFFECT.into());
+        }
+    }
+    let limit = u32::deserialize(&body["limit"]).ok().filter(|_| code == Code::LimitConflict);
+    Some(Refusal { code, holder: holder(&body["holder"]), limit })
 }
 
 #[cfg(test)]
 mod tests {
+    use holdfast_history::HoldOptions;
+    use serde_json::json;
+
+    use super::super::call::Session;
+    use super::super::workload::Part;
     use super::*;
 
-    fn problem(code: ErrorCode) -> Vec<u8> {
-        serde_json::to_vec(&Problem::new(code, "")).unwrap()
+    const FORCED: u64 = 8;
+
+    fn attempt(kind: Kind, locks: &[&str]) -> Attempt {
+        let part =
+            |lock: &&str| Part { lock: (*lock).into(), mode: Mode::Exclusive, limit: None, permits: None };
+        let parts = locks.iter().map(part).collect();
+        Attempt { name: "c1-1".into(), token: String::new(), kind, parts, ttl_ms: 900, wait_ms: 0 }
+    }
+
+    /// The outcome for each lock, or `None` where it is unknown.
+    fn outcomes(call: Call<'_>, status: u16, body: Value) -> Vec<Option<Outcome>> {
+        let response = Response { status, body };
+        let all = call
+            .requests()
+            .into_iter()
+            .map(|request| response.outcome(call, request.lock(), |fence| fence == FORCED));
+        all.map(|outcome| Some(outcome).filter(|it| !matches!(it, Outcome::Unknown { .. }))).collect()
     }
 
     #[test]
-    fn only_a_code_that_promises_it_makes_an_answer_a_refusal() {
-        let read = Request::Read { lock: "a".into() };
-        for error in ErrorCode::ALL {
-            let outcome = outcome_of(&read, error.status(), &problem(error));
-            let is_refused = matches!(outcome, Outcome::Refused(_));
-            assert_eq!(is_refused, error.had_no_effect() || error == ErrorCode::WaitTimeout, "{error:?}");
+    fn an_answer_that_promises_nothing_is_unknown() {
+        let plain = attempt(Kind::Single(HoldOptions::default()), &["a"]);
+        for (status, body) in [
+            (200, Value::Null),
+            (200, json!({"name": "a", "fence": 7, "released": true, "effective_in_ms": 5})),
+            (502, Value::Null),
+            (409, json!({"code": "of_the_future"})),
+            (500, json!({"code": "internal"})),
+            (504, json!({"code": "unknown_outcome"})),
+        ] {
+            assert_eq!(outcomes(Call::Release(&plain), status, body), [None], "{status}");
         }
     }
 
     #[test]
-    fn a_strangers_answer_is_unknown() {
-        let read = Request::Read { lock: "a".into() };
-        for (status, body) in [(200, "<html>"), (502, "Bad gateway"), (409, r#"{"code":"of_the_future"}"#)] {
-            assert!(matches!(outcome_of(&read, status, body.as_bytes()), Outcome::Unknown { .. }), "{body}");
-        }
+    fn a_refusal_of_many_locks_is_about_the_one_that_it_names() {
+        let many = attempt(Kind::Many, &["a", "b"]);
+        let expected =
+            [Code::InvalidArgument, Code::LeaseForced].map(|code| Some(Outcome::Refused(code.into())));
+        assert_eq!(
+            outcomes(Call::Renew(&many, None), 409, json!({"code": "lease_forced", "name": "b"})),
+            expected
+        );
+    }
+
+    #[test]
+    fn a_session_renews_each_hold_that_nobody_has_forced() {
+        let session = Session { id: "1".into(), token: String::new(), ttl_ms: 900 };
+        let holds = [("a", 7), ("b", FORCED)]
+            .map(|(lock, fence)| (attempt(Kind::InSession(session.clone()), &[lock]), fence));
+        let renewed = Outcome::Ok(Answer::Granted { fence: 7, ttl_ms: 900, expires_in_ms: 900 });
+        assert_eq!(
+            outcomes(Call::RenewSession(&session, &holds), 200, json!({"expires_in_ms": 900})),
+            [Some(renewed), None]
+        );
     }
 }

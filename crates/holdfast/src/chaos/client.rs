@@ -1,319 +1,268 @@
-//! One client: one process of the history.
+//! The behaviour of one client, which is one process of the history.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::{AcquireRequest, ForceReleaseRequest, ReleaseRequest, RenewRequest, SetLimitRequest};
 use holdfast_bench::holdfast::Endpoint;
 use holdfast_client::fresh_token;
-use holdfast_history::{Answer, Code, Mode, Outcome, Refusal, Request};
-use hyper::Method;
-use rand::rngs::SmallRng;
-use rand::seq::IndexedRandom as _;
-use rand::{RngExt as _, SeedableRng as _};
+use holdfast_history::{Answer, HoldOptions, Outcome, Refusal};
+use serde_json::Value;
 use tokio::time::Instant;
 
-use super::answer::outcome_of;
+use super::answer::Response;
+use super::call::{Attempt, Call, Kind, Session};
 use super::connection::Connection;
-use super::holding::{Holding, Wish};
 use super::recorder::Recorder;
-use crate::args::ChaosArgs;
+use super::workload::{Lock, Random, Usage};
 
-const TTLS_MS: [u64; 4] = [500, 1_000, 2_000, 3_000];
 const WAITS_MS: [u64; 5] = [0, 0, 500, 2_000, 6_000];
-/// A node answers within the wait and 5 s, whatever happens. Most clients have less patience.
-const PATIENCES_MS: [u64; 4] = [700, 1_500, 1_500, 6_000];
-/// Between two calls, at most.
+/// Added to the wait. A node answers within 5 s of it, but most clients give up earlier.
+const TIMEOUTS_MS: [u64; 4] = [700, 1_500, 1_500, 6_000];
+const LIMITS: [u32; 4] = [2, 3, 4, 6];
 const PAUSE_MAX_MS: u64 = 60;
-/// How often an acquire whose outcome nobody knows is asked again.
-const ASKED_AGAIN: u64 = 4;
-/// What a node that cannot be reached costs.
-const UNREACHABLE_PAUSE: Duration = Duration::from_millis(50);
+const UNREACHABLE_PAUSE_MS: u64 = 50;
+/// How often a call without a definite answer is sent.
+const TRIES: u64 = 4;
 
-/// A client with connections of its own.
+/// What the clients of a run share.
+#[derive(Clone)]
+pub(super) struct Run {
+    pub(super) endpoints: Arc<[Endpoint]>,
+    pub(super) locks: Arc<[Lock]>,
+    pub(super) recorder: Arc<Recorder>,
+    pub(super) end: Instant,
+}
+
 pub(super) struct Client {
     name: Arc<str>,
-    endpoints: Arc<[Endpoint]>,
-    /// One for each node, while it is open.
-    connections: Vec<Option<Connection>>,
-    recorder: Arc<Recorder>,
-    chance: SmallRng,
-    /// Of this run alone.
-    lock_prefix: String,
-    locks: u64,
+    run: Run,
+    /// The idle connections, by URL.
+    connections: HashMap<Arc<str>, Connection>,
+    random: Random,
     attempts: u64,
-    /// The limits of locks, as it was told last.
+    /// The last limit that it has seen of each semaphore.
     limits: HashMap<Arc<str>, u32>,
 }
 
-/// What stays the same in all calls of an attempt.
-struct Attempt {
-    lock: Arc<str>,
-    name: Arc<str>,
-    token: String,
-    ttl_ms: u64,
-    wait_ms: u64,
-    wish: Wish,
-}
-
 impl Client {
-    /// `run` is the same for all clients of a run, and another for each run.
-    pub(super) fn new(
-        number: u64,
-        run: &str,
-        args: &ChaosArgs,
-        endpoints: Arc<[Endpoint]>,
-        recorder: Arc<Recorder>,
-    ) -> Self {
-        Self {
-            name: format!("c{number}").into(),
-            connections: endpoints.iter().map(|_| None).collect(),
-            endpoints,
-            recorder,
-            chance: SmallRng::seed_from_u64(args.seed.wrapping_mul(1_000).wrapping_add(number)),
-            lock_prefix: format!("chaos-{run}"),
-            locks: args.locks,
-            attempts: 0,
-            limits: HashMap::new(),
-        }
+    pub(super) fn new(number: u64, seed: u64, run: Run) -> Self {
+        let random = Random::new(seed.wrapping_mul(1_000).wrapping_add(number));
+        let (connections, limits) = Default::default();
+        Self { name: format!("c{number}").into(), run, connections, random, attempts: 0, limits }
     }
 
-    /// Goes on until the end of its time.
-    pub(super) async fn run(mut self, end: Instant) {
-        while Instant::now() < end {
-            let (lock, holding) = self.any_lock();
-            if self.one_in(4) {
-                self.read(&lock).await;
-            } else if let Some(limit) = holding.new_limit(&mut self.chance) {
-                self.set_limit(lock, limit).await;
-            } else {
-                self.attempt(lock, holding, end).await;
+    pub(super) async fn run(mut self) {
+        while Instant::now() < self.run.end {
+            let lock = self.random.pick(&self.run.locks);
+            match (self.random.below(24), lock.usage) {
+                (0..6, _) => drop(self.call(Call::Read(&lock)).await),
+                (6, _) => self.force(&lock).await,
+                (_, Usage::Election) => self.hold(Kind::Campaign, &[lock]).await,
+                (7..9, Usage::Semaphore) => {
+                    let limit = self.random.pick(&LIMITS);
+                    self.call(Call::SetLimit(&lock, limit)).await;
+                }
+                (9..11, _) => self.session(lock).await,
+                (11..13, _) => {
+                    let locks = self.random.with_others(lock, &self.run.locks);
+                    self.hold(Kind::Many, &locks).await;
+                }
+                (13..17, _) => {
+                    let options = self.random.hold_options();
+                    self.hold(Kind::Single(options), &[lock]).await;
+                }
+                _ => self.hold(Kind::Single(HoldOptions::default()), &[lock]).await,
             }
-            self.pause().await;
+            self.pause(PAUSE_MAX_MS).await;
         }
     }
 
-    /// One attempt from its first call to its end, or until it is forgotten.
-    async fn attempt(&mut self, lock: Arc<str>, holding: Holding, end: Instant) {
+    fn attempt(&mut self, kind: Kind, locks: &[Lock]) -> Attempt {
         self.attempts += 1;
-        let wish = holding.wish(self.limits.get(&lock).copied(), &mut self.chance);
-        let attempt = Attempt {
-            lock,
-            name: format!("{}-{}", self.name, self.attempts).into(),
-            token: fresh_token().expose().to_owned(),
-            ttl_ms: self.pick(&TTLS_MS),
-            wait_ms: self.pick(&WAITS_MS),
-            wish,
+        let (suffix, ttl_ms) = match &kind {
+            Kind::Single(_) => ("", self.random.ttl_ms()),
+            Kind::Many => ("-many", self.random.ttl_ms()),
+            Kind::Campaign => ("-election", self.random.ttl_ms()),
+            Kind::InSession(session) => ("-session", session.ttl_ms),
         };
-        if !self.acquire(&attempt, end).await {
-            return;
+        Attempt {
+            name: format!("{}-{}{suffix}", self.name, self.attempts).into(),
+            token: fresh_token().into(),
+            kind,
+            parts: locks
+                .iter()
+                .map(|lock| self.random.part(lock, self.limits.get(&lock.name).copied()))
+                .collect(),
+            ttl_ms,
+            wait_ms: self.random.pick(&WAITS_MS),
         }
-        for _ in 0..self.below(6) {
-            self.pause().await;
-            if !self.use_hold(&attempt).await {
+    }
+
+    /// Acquires, uses the hold, and ends it or lets it expire.
+    async fn hold(&mut self, kind: Kind, locks: &[Lock]) {
+        let attempt = &self.attempt(kind, locks);
+        match self.retry(Call::Acquire(attempt)).await {
+            Some(Response { status: 200, .. }) => {}
+            None if self.random.one_in(2) => return self.release(Call::Release(attempt)).await,
+            _ => return,
+        }
+        for _ in 0..self.random.below(6) {
+            self.pause(PAUSE_MAX_MS).await;
+            let response = self.use_hold(attempt, &locks[0]).await;
+            if response
+                .is_some_and(|response| response.status == 409 && response.body["code"] != "token_conflict")
+            {
                 break;
             }
         }
-        if self.one_in(5) {
-            let away = attempt.ttl_ms + self.below(400);
-            return tokio::time::sleep(Duration::from_millis(away)).await; // It runs out.
+        if self.random.one_in(5) {
+            return self.let_expire(attempt.ttl_ms).await;
         }
-        self.release(&attempt, end).await;
-    }
-
-    /// Asks again, with the same token and mostly elsewhere, while nobody knows. Whether the lock is held.
-    async fn acquire(&mut self, attempt: &Attempt, end: Instant) -> bool {
-        for _ in 0..ASKED_AGAIN {
-            match self.call(self.acquire_request(attempt), Some(attempt)).await {
-                Some(Outcome::Ok(_)) => return true,
-                Some(Outcome::Refused(refusal)) if refusal.code != Code::NoLeader => {
-                    self.learn(&attempt.lock, &refusal);
-                    return false;
-                }
-                Some(Outcome::Refused(_) | Outcome::Unknown { .. }) | None if Instant::now() > end => {
-                    return false;
-                }
-                Some(Outcome::Refused(_) | Outcome::Unknown { .. }) | None => self.pause().await,
-            }
-        }
-        if self.one_in(2) {
-            self.release(attempt, end).await;
-        }
-        false
-    }
-
-    /// Whoever named another limit than the one in force names that one from now on.
-    fn learn(&mut self, lock: &Arc<str>, refusal: &Refusal) {
-        if let Some(limit) = refusal.limit {
-            self.limits.insert(lock.clone(), limit);
+        let hands_over = matches!(attempt.kind, Kind::Campaign) && self.random.one_in(2);
+        if !hands_over || self.hand_over(attempt, &locks[0]).await.is_none() {
+            self.release(Call::Release(attempt)).await;
         }
     }
 
-    fn acquire_request(&self, attempt: &Attempt) -> Request {
-        let Wish { mode, limit, permits } = attempt.wish;
-        Request::Acquire {
-            lock: attempt.lock.clone(),
-            attempt: attempt.name.clone(),
-            owner: attempt.name.clone(),
-            ttl_ms: attempt.ttl_ms,
-            wait_ms: attempt.wait_ms,
-            mode,
-            limit,
-            permits,
-        }
-    }
-
-    /// Something that a holder may do. Whether it still holds the lock as far as it knows.
-    async fn use_hold(&mut self, attempt: &Attempt) -> bool {
-        let (lock, name) = (attempt.lock.clone(), attempt.name.clone());
-        let request = match self.below(10) {
-            0 => self.acquire_request(attempt),
-            1..3 => Request::Read { lock },
-            3 => Request::Renew { lock, attempt: name, ttl_ms: Some(self.pick(&TTLS_MS)) },
+    async fn use_hold(&mut self, attempt: &Attempt, lock: &Lock) -> Option<Response> {
+        let call = match self.random.below(10) {
+            0 => Call::Acquire(attempt),
+            1..3 => Call::Read(lock),
+            3 => Call::Renew(attempt, Some(self.random.ttl_ms())),
             4 => {
-                let idle = self.below(attempt.ttl_ms);
-                tokio::time::sleep(Duration::from_millis(idle)).await;
-                Request::Renew { lock, attempt: name, ttl_ms: None }
+                self.pause(attempt.ttl_ms).await;
+                Call::Renew(attempt, None)
             }
-            _ => Request::Renew { lock, attempt: name, ttl_ms: None },
+            5..7 if matches!(attempt.kind, Kind::Campaign) => Call::Proclaim(attempt),
+            _ => Call::Renew(attempt, None),
         };
-        let is_read = matches!(request, Request::Read { .. });
-        match self.call(request, Some(attempt)).await {
-            Some(Outcome::Refused(refusal)) => is_read || !refusal.code.denies_hold(),
-            Some(Outcome::Ok(_) | Outcome::Unknown { .. }) | None => true,
-        }
+        self.call(call).await
     }
 
-    /// Until it is known to be done, and one time in six once more.
-    async fn release(&mut self, attempt: &Attempt, end: Instant) {
-        for _ in 0..ASKED_AGAIN {
-            let request = Request::Release { lock: attempt.lock.clone(), attempt: attempt.name.clone() };
-            let is_settled = match self.call(request, Some(attempt)).await {
-                Some(Outcome::Ok(Answer::Released { .. })) => true,
-                Some(Outcome::Refused(refusal)) => refusal.code.denies_hold(),
-                _ => false,
-            };
-            if Instant::now() > end || is_settled && !self.one_in(6) {
-                return;
+    /// Hands over to the last candidate. Returns the answer if that is confirmed.
+    async fn hand_over(&mut self, attempt: &Attempt, lock: &Lock) -> Option<Value> {
+        let election = self.success(Call::Read(lock)).await?;
+        self.success(Call::HandOver(attempt, election["queue"].as_array()?.last()?["owner"].as_str()?)).await
+    }
+
+    /// All acquires come before the first renewal, so the history has every renewal of every known hold.
+    async fn session(&mut self, first: Lock) {
+        let (token, ttl_ms) = (String::from(fresh_token()), self.random.ttl_ms());
+        let opened = self.success(Call::OpenSession { token: &token, ttl_ms }).await.unwrap_or_default();
+        let Some(id) = opened["id"].as_str() else { return };
+        let (session, mut holds) = (Session { id: id.into(), token, ttl_ms }, Vec::new());
+        for lock in self.random.with_others(first, &self.run.locks) {
+            let attempt = self.attempt(Kind::InSession(session.clone()), &[lock]);
+            if let Some(Response { status: 200, body }) = self.retry(Call::Acquire(&attempt)).await {
+                holds.extend(body["fence"].as_u64().map(|fence| (attempt, fence)));
             }
-            self.pause().await;
+        }
+        for _ in 0..self.random.below(4) {
+            self.pause(ttl_ms / 4).await;
+            self.call(Call::RenewSession(&session, &holds)).await;
+        }
+        match self.random.one_in(5) {
+            true => self.let_expire(ttl_ms).await,
+            false => self.release(Call::EndSession(&session, &holds)).await,
         }
     }
 
-    /// Changes the limit of a lock, as an operator does.
-    async fn set_limit(&mut self, lock: Arc<str>, limit: u32) {
-        let request = Request::Limit { lock: lock.clone(), limit };
-        if let Some(Outcome::Ok(_)) = self.call(request, None).await {
-            self.limits.insert(lock, limit);
+    /// Ends the first hold of a lock, as an operator does.
+    async fn force(&mut self, lock: &Lock) {
+        let seen = self.success(Call::Read(lock)).await.unwrap_or_default();
+        if let Some(fence) = seen["holders"][0]["fence"].as_u64() {
+            self.retry(Call::Force(lock, fence)).await;
         }
     }
 
-    async fn read(&mut self, lock: &Arc<str>) {
-        // What comes of it is in the history.
-        let _ = self.call(Request::Read { lock: lock.clone() }, None).await;
+    /// Sometimes repeats a release that was answered.
+    async fn release(&mut self, call: Call<'_>) {
+        while self.retry(call).await.is_some() && self.random.one_in(6) {
+            self.pause(PAUSE_MAX_MS).await;
+        }
     }
 
-    /// One call through any node. None if nothing was sent.
-    async fn call(&mut self, request: Request, attempt: Option<&Attempt>) -> Option<Outcome> {
-        let at = usize::try_from(self.below(self.endpoints.len() as u64)).expect("nodes are few");
-        let Some(mut connection) = self.connection(at).await else {
-            tokio::time::sleep(UNREACHABLE_PAUSE).await;
+    /// Returns the first definite answer.
+    async fn retry(&mut self, call: Call<'_>) -> Option<Response> {
+        for _ in 0..TRIES {
+            let response = self.call(call).await.filter(Response::is_definite);
+            if response.is_some() || Instant::now() > self.run.end {
+                return response;
+            }
+            self.pause(PAUSE_MAX_MS).await;
+        }
+        None
+    }
+
+    async fn success(&mut self, call: Call<'_>) -> Option<Value> {
+        self.call(call).await.filter(|response| response.status == 200).map(|response| response.body)
+    }
+
+    /// Sends one request to a random node, and records it.
+    async fn call(&mut self, call: Call<'_>) -> Option<Response> {
+        let endpoint = self.random.pick(&self.run.endpoints);
+        let Some(mut connection) = self.connect(&endpoint).await else {
+            sleep(UNREACHABLE_PAUSE_MS).await;
             return None;
         };
-        let (method, path, body) = http_of(&request, attempt);
-        let patience = self.patience(&request);
-        let id = self.recorder.invoke(&self.name, &self.endpoints[at].url, request.clone());
-        let exchange = connection.exchange(method, &path, body);
-        let outcome = match tokio::time::timeout(patience, exchange).await {
+        let ((method, path, body), timeout, recorder) = (call.http(), self.timeout(call), &self.run.recorder);
+        let invoked = call
+            .requests()
+            .into_iter()
+            .map(|request| (request.lock().clone(), recorder.invoke(&self.name, &endpoint.url, request)));
+        let invoked: Vec<_> = invoked.collect();
+        let response = match tokio::time::timeout(timeout, connection.exchange(method, &path, body)).await {
             Ok(Ok((status, body))) => {
-                self.connections[at] = Some(connection);
-                outcome_of(&request, status, &body)
+                self.connections.insert(endpoint.url, connection);
+                Ok(Response { status, body: serde_json::from_slice(&body).unwrap_or_default() })
             }
-            Ok(Err(why)) => Outcome::unknown(why),
-            // The connection goes with its last user: the node sees the client hang up.
-            Err(_) => Outcome::unknown(format!("hung up after {} ms", patience.as_millis())),
+            Ok(Err(why)) => Err(why),
+            // The connection is dropped, so the node sees the client disconnect.
+            Err(_) => Err(format!("hung up after {} ms", timeout.as_millis())),
         };
-        self.recorder.complete(id, outcome.clone());
-        Some(outcome)
+        for (lock, id) in invoked {
+            let outcome = match &response {
+                Ok(response) => response.outcome(call, &lock, |fence| recorder.may_be_forced(fence)),
+                Err(why) => Outcome::unknown(why.clone()),
+            };
+            if let Outcome::Ok(Answer::Limited { limit })
+            | Outcome::Refused(Refusal { limit: Some(limit), .. }) = outcome
+            {
+                self.limits.insert(lock, limit);
+            }
+            recorder.complete(id, outcome);
+        }
+        response.ok()
     }
 
-    async fn connection(&mut self, at: usize) -> Option<Connection> {
-        if let Some(mut connection) = self.connections[at].take()
+    async fn connect(&mut self, endpoint: &Endpoint) -> Option<Connection> {
+        if let Some(mut connection) = self.connections.remove(&endpoint.url)
             && connection.is_open().await
         {
             return Some(connection);
         }
-        Connection::open(&self.endpoints[at]).await
+        Connection::open(endpoint).await
     }
 
     /// One call in twelve is given up early.
-    fn patience(&mut self, request: &Request) -> Duration {
-        let wait_ms = match request {
-            Request::Acquire { wait_ms, .. } => *wait_ms,
-            _ => 0,
-        };
-        let patience_ms = match self.one_in(12) {
-            true => self.below(wait_ms + 20),
-            false => wait_ms + self.pick(&PATIENCES_MS),
-        };
-        Duration::from_millis(patience_ms)
+    fn timeout(&mut self, call: Call<'_>) -> Duration {
+        let wait_ms = if let Call::Acquire(attempt) = call { attempt.wait_ms } else { 0 };
+        Duration::from_millis(match self.random.one_in(12) {
+            true => self.random.below(wait_ms + 20),
+            false => wait_ms + self.random.pick(&TIMEOUTS_MS),
+        })
     }
 
-    async fn pause(&mut self) {
-        let pause = self.below(PAUSE_MAX_MS);
-        tokio::time::sleep(Duration::from_millis(pause)).await;
+    async fn let_expire(&mut self, ttl_ms: u64) {
+        sleep(ttl_ms + self.random.below(400)).await;
     }
 
-    fn any_lock(&mut self) -> (Arc<str>, Holding) {
-        let number = self.below(self.locks);
-        (format!("{}-{number}", self.lock_prefix).into(), Holding::of_lock(number))
-    }
-
-    fn below(&mut self, bound: u64) -> u64 {
-        self.chance.random_range(0..bound.max(1))
-    }
-
-    fn one_in(&mut self, of: u64) -> bool {
-        self.below(of) == 0
-    }
-
-    fn pick(&mut self, of: &[u64]) -> u64 {
-        *of.choose(&mut self.chance).expect("there are some")
+    async fn pause(&mut self, max_ms: u64) {
+        sleep(self.random.below(max_ms)).await;
     }
 }
 
-/// Names of locks need no encoding here.
-fn http_of(request: &Request, attempt: Option<&Attempt>) -> (Method, String, Vec<u8>) {
-    let path = |action: &str| format!("/v1/locks/{}{action}", request.lock());
-    let token = attempt.map(|attempt| attempt.token.clone()).unwrap_or_default();
-    match request {
-        Request::Acquire { owner, ttl_ms, wait_ms, mode, limit, permits, .. } => {
-            let (owner, token) = (Some(owner.to_string()), Some(token));
-            let (ttl_ms, wait_ms) = (Some(*ttl_ms), Some(*wait_ms));
-            let mode = (*mode == Mode::Shared).then_some(holdfast_api::Mode::Shared);
-            let (limit, permits) = (limit.map(u64::from), permits.map(u64::from));
-            let body =
-                AcquireRequest { owner, token, ttl_ms, wait_ms, mode, limit, permits, ..Default::default() };
-            (Method::POST, path("/acquire"), json(&body))
-        }
-        Request::Renew { ttl_ms, .. } => {
-            (Method::POST, path("/renew"), json(&RenewRequest { token, ttl_ms: *ttl_ms }))
-        }
-        Request::Release { .. } => {
-            (Method::POST, path("/release"), json(&ReleaseRequest { token, done: false }))
-        }
-        Request::Read { .. } => (Method::GET, path(""), Vec::new()),
-        Request::Limit { limit, .. } => {
-            (Method::POST, path("/limit"), json(&SetLimitRequest { limit: u64::from(*limit) }))
-        }
-        Request::Force { fence, .. } => {
-            let body = ForceReleaseRequest { fence: *fence, reason: "chaos".into(), by: None };
-            (Method::POST, path("/force-release"), json(&body))
-        }
-    }
-}
-
-fn json(body: &impl serde::Serialize) -> Vec<u8> {
-    serde_json::to_vec(body).expect("requests of the API have string keys only")
+async fn sleep(ms: u64) {
+    tokio::time::sleep(Duration::from_millis(ms)).await;
 }

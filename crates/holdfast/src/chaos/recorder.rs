@@ -1,5 +1,6 @@
 //! Writes down what clients do and are told.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::fs::File;
 use std::io;
@@ -33,6 +34,8 @@ pub(crate) struct Recorder {
 struct Book {
     writer: Writer<File>,
     last_id: u64,
+    /// The fences that a client has tried to end by force.
+    forced: HashSet<u64>,
     tally: Tally,
     /// The first one; what comes after it is not written.
     failure: Option<io::Error>,
@@ -41,13 +44,17 @@ struct Book {
 impl Recorder {
     pub(crate) fn begin(file: File, clock: String, about: String) -> io::Result<Self> {
         let writer = Writer::begin(file, &Header { about, ..Header::of_one_clock(clock) })?;
-        let book = Book { writer, last_id: 0, tally: Tally::default(), failure: None };
+        let book =
+            Book { writer, last_id: 0, forced: HashSet::new(), tally: Tally::default(), failure: None };
         Ok(Self { book: Mutex::new(book) })
     }
 
     /// To be called before the request is sent. Gives the operation's id.
     pub(crate) fn invoke(&self, process: &Arc<str>, node: &Arc<str>, request: Request) -> u64 {
         let mut book = self.book();
+        if let Request::Force { fence, .. } = request {
+            book.forced.insert(fence);
+        }
         book.last_id += 1;
         let id = book.last_id;
         let (process, node, at_ns) = (process.clone(), node.clone(), monotonic_ns());
@@ -65,6 +72,10 @@ impl Recorder {
             Outcome::Unknown { .. } => book.tally.unknown += 1,
         }
         book.write(&Entry::Complete(Complete { id, at_ns, outcome }));
+    }
+
+    pub(crate) fn may_be_forced(&self, fence: u64) -> bool {
+        self.book().forced.contains(&fence)
     }
 
     /// Adds what happened now.

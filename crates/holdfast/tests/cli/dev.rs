@@ -10,13 +10,13 @@ use tokio::task::JoinSet;
 
 use crate::processes::{Notes, holdfast, run, signal, status, stderr, until, until_gone};
 
-struct Dev {
+pub(crate) struct Dev {
     process: Child,
-    urls: Vec<String>,
+    pub(crate) urls: Vec<String>,
 }
 
 impl Dev {
-    async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
         let mut command = holdfast("");
         command.args(["dev", "--base-port", "0"]).stderr(Stdio::null());
         let mut process = command.spawn().unwrap();
@@ -39,11 +39,11 @@ impl Dev {
         self.urls.join(",")
     }
 
-    fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> Client {
         Client::builder().endpoints(self.urls.clone()).build().unwrap()
     }
 
-    async fn stop(self, number: i32) -> i32 {
+    pub(crate) async fn stop(self, number: i32) -> i32 {
         signal(self.process.id().unwrap(), number);
         status(self.process).await
     }
@@ -222,7 +222,7 @@ async fn what_the_clients_of_chaos_are_told_by_a_healthy_cluster_is_clean() {
     let notes = Notes::new();
     let history = notes.path("history");
     let mut chaos = holdfast(&dev.endpoints());
-    chaos.args(["chaos", "--seconds", "6", "--history"]).arg(&history);
+    chaos.args(["chaos", "--seconds", "6", "--clients", "32", "--locks", "20", "--history"]).arg(&history);
     let output = run(chaos).await;
     assert!(output.status.success(), "{}", stderr(&output));
     let mut check = holdfast("");
@@ -230,7 +230,27 @@ async fn what_the_clients_of_chaos_are_told_by_a_healthy_cluster_is_clean() {
     let output = run(check).await;
     let verdict = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success() && verdict.starts_with("clean: "), "{verdict}");
-    assert!(!verdict.contains(", 0 grants"), "{verdict}");
+    let operations = holdfast_history::read(&*std::fs::read(history).unwrap()).unwrap().operations;
+    let successes = operations.iter().filter(|it| matches!(it.outcome, holdfast_history::Outcome::Ok(_)));
+    let requests: String = successes.map(|it| serde_json::to_string(&it.request).unwrap()).collect();
+    for kind in ["-session", "-many", "-election", "delay_ms", "min_hold_ms", "max_hold_ms", "force"] {
+        assert!(requests.contains(kind), "no {kind} succeeded: {verdict}");
+    }
+}
+
+#[tokio::test]
+async fn names_that_urls_treat_specially_are_locks_of_their_own() {
+    let dev = Dev::start().await;
+    let (client, mut leads) = (dev.client(), Vec::new());
+    for name in [".", "..", "-", "%2E", "a/../b"] {
+        leads.push(client.election(name).wait(Duration::ZERO).campaign(name.into()).await.unwrap());
+        let lock = client.get_after(name, None, Duration::from_millis(1)).await.unwrap();
+        assert_eq!((lock.name.as_str(), lock.holders.len()), (name, 1));
+    }
+    for mut lead in leads {
+        lead.resign().await.unwrap();
+    }
+    assert_eq!(dev.stop(libc::SIGTERM).await, 0);
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ mod outcomes;
 mod privileges;
 mod processes;
 mod pty;
+mod released;
 mod sessions;
 mod signals;
 mod statuses;

@@ -81,7 +81,17 @@ fn request(line: &Line, is_doubled: bool) -> Request {
         Deed::Acquire { wait_ms } => {
             let (owner, ttl_ms) = (line.owner.as_str().into(), line.ttl_ms);
             let (mode, limit, permits) = wish(line.share);
-            Request::Acquire { lock, attempt, owner, ttl_ms, wait_ms, mode, limit, permits }
+            Request::Acquire {
+                lock,
+                attempt,
+                owner,
+                ttl_ms,
+                wait_ms,
+                mode,
+                limit,
+                permits,
+                options: Default::default(),
+            }
         }
         Deed::Renew | Deed::Proclaim | Deed::RenewSession => Request::Renew { lock, attempt, ttl_ms: None },
         // Refused, these say no more than a renewal that is refused, unless a copy does it later.
