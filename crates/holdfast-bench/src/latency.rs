@@ -1,16 +1,16 @@
-//! How long requests took.
+//! Latency histograms and percentiles.
 
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-/// Longest latency that is told apart, in microseconds: an hour, longer than any wait.
+/// The histogram's upper bound: an hour, which is longer than any wait.
 const MAX_US: u64 = 3_600_000_000;
 /// Values within a thousandth of each other count as equal.
 const DIGITS: u8 = 3;
 
-/// Latencies as they come in.
+/// A histogram of latencies.
 #[derive(Debug)]
 pub(crate) struct Latencies(Histogram<u64>);
 
@@ -37,21 +37,21 @@ impl Latencies {
     }
 }
 
-/// Latencies in short, in microseconds.
+/// Percentiles of the latency, in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Latency {
-    /// Half of the requests were answered within it.
+    /// The median.
     pub p50_us: u64,
-    /// 99 of 100 were.
+    /// The 99th percentile.
     pub p99_us: u64,
-    /// 999 of 1,000 were.
+    /// The 99.9th percentile.
     pub p999_us: u64,
-    /// All were.
+    /// The maximum.
     pub max_us: u64,
 }
 
 impl Latency {
-    /// Of single latencies in microseconds; none if there are none.
+    /// The percentiles of these latencies in microseconds, if there are any.
     pub fn of(all_us: impl IntoIterator<Item = u64>) -> Option<Self> {
         let mut latencies = Latencies::new();
         all_us.into_iter().for_each(|us| latencies.record(Duration::from_micros(us)));

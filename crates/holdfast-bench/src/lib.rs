@@ -1,11 +1,10 @@
 //! The load generator: against Holdfast, or against anything else that locks.
 //!
-//! A [`Target`] is a system under test, and a [`LockClient`] one client of it with a connection of its own.
-//! [`measure`] runs one [`Plan`] once: every client sends its next request when the last one was answered, so that
-//! the load is what the system can bear, and its latencies are those under that load; or at a rate that does not ask
-//! how the system fares. A [`Report`] holds the
-//! repetitions of a plan and speaks of their medians. [`memory`] fills a system with locks and weighs them.
+//! A [`Target`] is a system under test, and a [`LockClient`] is one client with its own connection. [`measure`] runs a
+//! [`Plan`] once, in a closed loop or at a fixed rate. A [`Report`] has the repetitions of a plan and their medians.
+//! [`memory`] measures the memory per held lock.
 
+mod counters;
 mod failures;
 pub mod holdfast;
 mod latency;
@@ -16,9 +15,8 @@ mod pace;
 mod plan;
 pub mod process;
 mod report;
-mod session;
-mod tally;
 mod target;
+mod worker;
 
 pub use failures::Failures;
 pub use latency::Latency;

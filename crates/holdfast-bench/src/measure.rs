@@ -6,24 +6,24 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::counters::{Counters, Phase};
 use crate::pace::Pace;
 use crate::plan::Plan;
 use crate::process::{Cpu, ProcessError};
 use crate::report::{Measurement, Served};
-use crate::session::Session;
-use crate::tally::{Phase, Tally};
 use crate::target::{Settings, Target, TargetError};
+use crate::worker::Worker;
 
-/// Of everything that is held: longer than a measurement, so that only renewals renew.
+/// Longer than a measurement, so that no workload needs extra renewals.
 const TTL: Duration = Duration::from_secs(120);
-/// How long clients may take to finish what they are at. Waiters in a long queue each get their turn.
+/// How long clients may take to finish their last operation, including the waiters of a long queue.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Why there is nothing to report.
+/// Why a measurement failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MeasureError {
-    /// A client could not even begin.
+    /// A client could not connect.
     #[error("client {number} of {target}: {source}")]
     Connect {
         /// The system.
@@ -33,7 +33,7 @@ pub enum MeasureError {
         /// What went wrong.
         source: TargetError,
     },
-    /// Not one operation succeeded while it counted, and something failed.
+    /// Every operation in the measured phase failed.
     #[error("{target} completed not a single operation of `{workload}`; first failure: {first_failure}")]
     Nothing {
         /// The system.
@@ -43,7 +43,7 @@ pub enum MeasureError {
         /// What went wrong first.
         first_failure: String,
     },
-    /// The system's processes are not what they were.
+    /// A process of the system cannot be read.
     #[error(transparent)]
     Process(#[from] ProcessError),
 }
@@ -53,14 +53,14 @@ pub enum MeasureError {
 pub struct Progress {
     /// Since the clients began, warm-up included.
     pub elapsed: Duration,
-    /// Operations that count so far.
+    /// The measured operations so far.
     pub operations: u64,
-    /// Requests that came to nothing so far.
+    /// The failed requests so far.
     pub failures: u64,
 }
 
-/// Connects the clients, lets them run as planned, and says what they did. `watch` hears of it once a second.
-/// `pids` are the system's processes where they are on this machine: their CPU time is taken.
+/// Connects the clients and runs the plan. It calls `watch` once a second, and measures the CPU time of the local
+/// processes `pids`.
 ///
 /// # Errors
 /// A client that cannot connect at the beginning, or nothing but failures. Single ones are counted instead.
@@ -70,18 +70,18 @@ pub async fn measure<T: Target>(
     pids: &[u32],
     watch: impl Fn(Progress),
 ) -> Result<Measurement, MeasureError> {
-    let tally = Arc::new(Tally::new(plan.clients));
-    let sessions = connect(target, plan, &tally).await?;
+    let counters = Arc::new(Counters::new(plan.clients));
+    let workers = connect(target, plan, &counters).await?;
     let start = Instant::now();
     let mut clients = JoinSet::new();
-    for (number, session) in sessions.into_iter().enumerate() {
-        clients.spawn(session.run(plan.workload, Pace::new(&plan, number, start)));
+    for (number, worker) in workers.into_iter().enumerate() {
+        clients.spawn(worker.run(plan.workload, Pace::new(&plan, number, start)));
     }
-    let (elapsed, cpu) = count(plan, start, &tally, pids, watch).await?;
+    let (elapsed, cpu) = count(plan, start, &counters, pids, watch).await?;
     finish(clients).await;
-    let failures = tally.failures();
+    let failures = counters.failures();
     if let Some(first_failure) = &failures.first
-        && tally.operations() == 0
+        && counters.operations() == 0
     {
         return Err(MeasureError::Nothing {
             target: target.name().into(),
@@ -90,10 +90,13 @@ pub async fn measure<T: Target>(
         });
     }
     Ok(Measurement {
-        operations: tally.operations(),
+        operations: counters.operations(),
         elapsed,
-        latency: tally.latency(),
-        served: Served { least: tally.served().min().unwrap_or(0), most: tally.served().max().unwrap_or(0) },
+        latency: counters.latency(),
+        served: Served {
+            least: counters.served().min().unwrap_or(0),
+            most: counters.served().max().unwrap_or(0),
+        },
         failures,
         cpu,
     })
@@ -102,45 +105,45 @@ pub async fn measure<T: Target>(
 async fn connect<T: Target>(
     target: &Arc<T>,
     plan: Plan,
-    tally: &Arc<Tally>,
-) -> Result<Vec<Session<T>>, MeasureError> {
+    counters: &Arc<Counters>,
+) -> Result<Vec<Worker<T>>, MeasureError> {
     let prefix: Arc<str> = run_prefix().into();
-    let mut sessions = Vec::with_capacity(plan.clients);
+    let mut workers = Vec::with_capacity(plan.clients);
     for number in 0..plan.clients {
         let settings = Settings { number, owner: format!("bench-{number}"), ttl: TTL };
-        let session = Session::connect(target.clone(), settings, tally.clone(), prefix.clone());
+        let worker = Worker::connect(target.clone(), settings, counters.clone(), prefix.clone());
         let failed = |source| MeasureError::Connect { target: target.name().into(), number, source };
-        sessions.push(session.await.map_err(failed)?);
+        workers.push(worker.await.map_err(failed)?);
     }
-    Ok(sessions)
+    Ok(workers)
 }
 
-/// What the locks of one run begin with: no two runs get in each other's way.
+/// A random prefix for lock names, so that runs do not contend.
 pub(crate) fn run_prefix() -> String {
     format!("bench.{:08x}", getrandom::u32().expect("the system gives random numbers"))
 }
 
-/// Takes the tally through its phases. Returns how long operations counted, and the CPU time of that.
+/// Steps through the phases. Returns the duration and the CPU time of the measured one.
 async fn count(
     plan: Plan,
     start: Instant,
-    tally: &Tally,
+    counters: &Counters,
     pids: &[u32],
     watch: impl Fn(Progress),
 ) -> Result<(Duration, Cpu), ProcessError> {
     let report = || {
         watch(Progress {
             elapsed: start.elapsed(),
-            operations: tally.operations(),
-            failures: tally.failures().count(),
+            operations: counters.operations(),
+            failures: counters.failures().count(),
         });
     };
     wait_until(start + plan.warm_up, report).await;
     let cpu_before = Cpu::taken(pids)?;
-    tally.enter(Phase::Measured);
+    counters.enter(Phase::Measured);
     let measured_from = Instant::now();
     wait_until(measured_from + plan.measured, report).await;
-    tally.enter(Phase::Over);
+    counters.enter(Phase::Over);
     Ok((measured_from.elapsed(), Cpu::taken(pids)?.since(cpu_before)))
 }
 
@@ -154,7 +157,7 @@ async fn wait_until(deadline: Instant, report: impl Fn()) {
 /// Lets the clients finish, and ends those that do not.
 async fn finish(mut clients: JoinSet<()>) {
     let all_done = async { while clients.join_next().await.is_some() {} };
-    // Those that are left wait for what will not come; their connections close with them.
+    // Aborting a stuck client closes its connection.
     let _ = tokio::time::timeout(FINISH_TIMEOUT, all_done).await;
     clients.shutdown().await;
 }

@@ -1,4 +1,4 @@
-//! What a held lock weighs: fills a system with locks and looks at its processes.
+//! Measures the resident memory per held lock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,7 +11,7 @@ use crate::measure::run_prefix;
 use crate::process::{ProcessError, resident};
 use crate::target::{LockClient, Settings, Target, TargetError};
 
-/// Longer than anybody looks at the memory.
+/// Longer than any measurement.
 const TTL: Duration = Duration::from_secs(3_600);
 /// Length of a lock's name, in bytes.
 const NAME_LEN: usize = 64;
@@ -20,12 +20,12 @@ const OWNER_LEN: usize = 32;
 /// How many locks go by between two reports of progress.
 const PROGRESS_LOCKS: usize = 5_000;
 
-/// A system that refuses more often than that will not be full soon.
+/// The measurement is aborted after this many failures.
 const FAILURES_MAX: usize = 10_000;
 /// Between a failure and the next try.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
-/// What to fill a system with, and which processes to weigh.
+/// The locks to acquire and the processes to measure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemoryPlan {
     /// How many locks are held in the end.
@@ -34,13 +34,13 @@ pub struct MemoryPlan {
     pub clients: usize,
     /// The system's processes.
     pub pids: Vec<u32>,
-    /// How long the processes may come to rest before they are weighed again.
+    /// The pause before the second reading.
     pub settle: Duration,
 }
 
 /// Resident memory of one process, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Weight {
+pub struct ProcessMemory {
     /// The process.
     pub pid: u32,
     /// Before the first lock.
@@ -49,17 +49,17 @@ pub struct Weight {
     pub after: u64,
 }
 
-/// What came out.
+/// The result of a memory measurement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MemoryReport {
-    /// What was weighed.
+    /// The name of the system.
     pub target: String,
     /// How many locks are held.
     pub locks: usize,
     /// How long it took to acquire them, in milliseconds.
     pub filled_in_ms: u64,
     /// In the order of the plan.
-    pub processes: Vec<Weight>,
+    pub processes: Vec<ProcessMemory>,
 }
 
 impl MemoryReport {
@@ -70,18 +70,18 @@ impl MemoryReport {
     }
 }
 
-/// Why there is nothing to report.
+/// Why a memory measurement failed.
 #[derive(Debug, thiserror::Error)]
 pub enum MemoryError {
     /// The system did not take the locks.
     #[error("{0}")]
     Target(#[from] TargetError),
-    /// A process cannot be looked at.
+    /// A process cannot be read.
     #[error(transparent)]
     Process(#[from] ProcessError),
 }
 
-/// Acquires the locks, which stay held, and weighs the processes before and after. `watch` hears how many there are.
+/// Acquires the locks, which stay held, and reads the memory before and after. It calls `watch` with the number so far.
 ///
 /// # Errors
 /// A lock that is not granted, or a process that does not exist.
@@ -97,12 +97,12 @@ pub async fn fill<T: Target>(
     tokio::time::sleep(plan.settle).await;
     let after = weigh(&plan.pids)?;
     let processes = plan.pids.iter().zip(before.into_iter().zip(after));
-    let processes = processes.map(|(&pid, (before, after))| Weight { pid, before, after }).collect();
+    let processes = processes.map(|(&pid, (before, after))| ProcessMemory { pid, before, after }).collect();
     Ok(MemoryReport { target: target.name().into(), locks, filled_in_ms, processes })
 }
 
-/// Returns how many there are: at least as many as planned. What fails is tried again as another lock, since nobody may know
-/// what became of the first one.
+/// Returns the number of acquired locks. A failed acquire is retried with a new name, because its outcome may be
+/// unknown.
 async fn acquire_all<T: Target>(
     target: &Arc<T>,
     plan: &MemoryPlan,
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn the_weight_of_a_lock_is_what_the_worst_process_grew_by() {
-        let weight = |before, after| Weight { pid: 1, before, after };
+        let weight = |before, after| ProcessMemory { pid: 1, before, after };
         let processes = vec![weight(1_000, 51_000), weight(9_000, 9_000), weight(500, 400)];
         let report = MemoryReport { target: "x".into(), locks: 100, filled_in_ms: 1, processes };
         assert_eq!(report.bytes_per_lock(), 500);

@@ -1,4 +1,4 @@
-//! Spans in files: whole milliseconds.
+//! Serializes durations as whole milliseconds.
 
 use std::time::Duration;
 

@@ -6,10 +6,10 @@ use tokio::time::Instant;
 
 use crate::plan::Plan;
 
-/// How late a timer may fire. An operation that begins within it of its moment began in time.
+/// An operation that starts within this time of its schedule counts as punctual.
 const TIMER_LATENESS: Duration = Duration::from_millis(2);
 
-/// One client's.
+/// The schedule of one client.
 #[derive(Debug)]
 pub(crate) enum Pace {
     /// The next operation begins when the last one is done.
@@ -18,13 +18,13 @@ pub(crate) enum Pace {
     Fixed {
         next: Instant,
         interval: Duration,
-        /// Nothing begins from here on.
+        /// No operation starts after this time.
         end: Instant,
     },
 }
 
 impl Pace {
-    /// All clients of a plan that begins at `start` share its rate evenly, one after the other.
+    /// Spreads the plan's rate evenly over its clients.
     pub(crate) fn new(plan: &Plan, number: usize, start: Instant) -> Self {
         let Some(rate) = plan.rate else { return Self::Closed };
         let clients = u32::try_from(plan.clients).expect("clients have connections, which are fewer");
@@ -34,8 +34,8 @@ impl Pace {
         Self::Fixed { next, interval, end: start + plan.warm_up + plan.measured }
     }
 
-    /// Waits for the next operation's moment. Returns from when on its latency counts: from its moment if it begins late,
-    /// so that a stall is seen by all that would have been sent meanwhile. None when the plan is over.
+    /// Waits for the next operation, or returns `None` at the end of the plan. The latency of a late operation counts
+    /// from its scheduled start, which avoids coordinated omission.
     pub(crate) async fn turn(&mut self) -> Option<Instant> {
         let Self::Fixed { next, interval, end } = self else { return Some(Instant::now()) };
         let intended = *next;

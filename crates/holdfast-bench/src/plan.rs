@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Workload {
-    /// Pairs with one client only: what one acquire costs where nobody else is.
+    /// Like `Pairs` with one client: the latency without load.
     Single,
     /// Acquires and releases a lock that nobody else wants. One operation is a pair.
     Pairs,
@@ -24,10 +24,10 @@ pub enum Workload {
 }
 
 impl Workload {
-    /// All of them, in the order in which they are best run: the quietest first.
+    /// All workloads, the lightest first.
     pub const ALL: [Self; 6] = [Self::Single, Self::Pairs, Self::Hot, Self::Renew, Self::Reads, Self::Mix];
 
-    /// As it is written.
+    /// The name on the command line and in reports.
     pub fn name(self) -> &'static str {
         match self {
             Self::Single => "single",
@@ -50,7 +50,7 @@ impl Workload {
         }
     }
 
-    /// How many clients take part if so many are asked for.
+    /// The number of clients that the workload uses, given the requested number.
     pub fn clients(self, asked: usize) -> usize {
         match self {
             Self::Single => 1,
@@ -72,13 +72,12 @@ pub struct Plan {
     pub workload: Workload,
     /// How many of them.
     pub clients: usize,
-    /// Operations a second that all clients together begin, whether or not the earlier ones are done; none: each client
-    /// begins the next one when the last one is done.
+    /// The total rate of an open loop, in operations a second. `None` is a closed loop.
     pub rate: Option<u32>,
-    /// How long they run before anything counts.
+    /// The duration of the warm-up.
     #[serde(rename = "warm_up_ms", with = "crate::millis")]
     pub warm_up: Duration,
-    /// How long they run while it counts.
+    /// The duration of the measured phase.
     #[serde(rename = "measured_ms", with = "crate::millis")]
     pub measured: Duration,
 }

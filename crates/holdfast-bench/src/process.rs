@@ -1,11 +1,11 @@
-//! What the kernel knows of a system's processes.
+//! Reads memory and CPU time from `/proc`.
 
 use serde::{Deserialize, Serialize};
 
 /// Clock ticks a second in `/proc`: the same on every Linux.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// A process cannot be looked at.
+/// A process cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot read {what} of process {pid}: {why}")]
 pub struct ProcessError {
@@ -58,14 +58,14 @@ fn ticks(stat: &str) -> Option<u64> {
 /// CPU time, in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cpu {
-    /// Of the load generator.
+    /// The load generator's time.
     pub generator_us: u64,
-    /// Of the system's processes, all together.
+    /// The total of the system's processes.
     pub system_us: u64,
 }
 
 impl Cpu {
-    /// Taken so far.
+    /// The CPU time used so far.
     ///
     /// # Errors
     /// One of the system's processes does not exist.
@@ -74,7 +74,7 @@ impl Cpu {
         Ok(Self { generator_us: cpu_us(std::process::id())?, system_us })
     }
 
-    /// Taken after `earlier`.
+    /// The CPU time used since `earlier`.
     pub fn since(self, earlier: Self) -> Self {
         Self {
             generator_us: self.generator_us - earlier.generator_us,

@@ -1,4 +1,4 @@
-//! What came out, for people and for programs.
+//! Results, as tables and as JSON.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -11,35 +11,35 @@ use crate::latency::Latency;
 use crate::plan::Plan;
 use crate::process::Cpu;
 
-/// What came out of one repetition.
+/// The result of one repetition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Measurement {
-    /// Operations that were completed while they counted.
+    /// The operations completed in the measured phase.
     pub operations: u64,
-    /// How long they counted.
+    /// The duration of the measured phase.
     #[serde(rename = "elapsed_ms", with = "crate::millis")]
     pub elapsed: Duration,
-    /// Of the requests that the workload is about: renewals, reads, in all others acquires.
+    /// The latency of renewals or reads in those workloads, and of acquires in all others.
     pub latency: Option<Latency>,
     /// How evenly the clients were served.
     pub served: Served,
-    /// Requests that came to nothing, warm-up included.
+    /// The failed requests, including those of the warm-up.
     pub failures: Failures,
-    /// Taken while operations counted.
+    /// The CPU time of the measured phase.
     pub cpu: Cpu,
 }
 
-/// Operations of single clients.
+/// The range of operations per client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Served {
-    /// Of the client that had the fewest.
+    /// The minimum.
     pub least: u64,
-    /// Of the client that had the most.
+    /// The maximum.
     pub most: u64,
 }
 
 impl Served {
-    /// How many times as much the most served client had as the least served one.
+    /// The ratio of the maximum to the minimum.
     pub fn unfairness(self) -> f64 {
         self.most as f64 / self.least.max(1) as f64
     }
@@ -70,7 +70,7 @@ pub struct Report {
     pub runs: Vec<Measurement>,
 }
 
-/// The middle of some values, the lower one of two.
+/// The median; the lower one for an even count.
 pub fn median<T: PartialOrd + Copy>(mut values: Vec<T>) -> Option<T> {
     values.sort_by(|a, b| a.partial_cmp(b).expect("measurements are numbers"));
     values.get(values.len().saturating_sub(1) / 2).copied()
@@ -87,7 +87,7 @@ impl Report {
         self.median(Measurement::per_second)
     }
 
-    /// The medians of the repetitions' latencies, each taken for itself.
+    /// The median of each percentile over the repetitions.
     pub fn latency(&self) -> Option<Latency> {
         let all: Vec<Latency> = self.runs.iter().filter_map(|run| run.latency).collect();
         let of = |get: fn(&Latency) -> u64| median(all.iter().map(get).collect());
@@ -99,7 +99,7 @@ impl Report {
         })
     }
 
-    /// Of all repetitions.
+    /// The failures of all repetitions.
     pub fn failures(&self) -> Failures {
         let mut all = Failures::default();
         self.runs.iter().for_each(|run| all.add(&run.failures));
@@ -119,7 +119,7 @@ impl Report {
         (rates().fold(f64::INFINITY, f64::min), rates().fold(0.0, f64::max))
     }
 
-    /// All there is to know, for programs. A report can be read back from it.
+    /// The full report as JSON, from which it can be deserialized.
     pub fn to_json(&self) -> Value {
         let mut json = serde_json::to_value(self).expect("it has string keys only");
         json["unit"] = self.plan.workload.unit().into();
@@ -179,7 +179,7 @@ pub fn table<'a>(reports: impl IntoIterator<Item = &'a Report>) -> String {
 fn line(row: &[String], widths: &[usize]) -> String {
     let mut text = String::new();
     for (at, (cell, &width)) in row.iter().zip(widths).enumerate() {
-        // Words begin at the left, numbers end at the right.
+        // Text is aligned left, numbers right.
         match at {
             0 | 1 => write!(text, "{cell:<width$}  "),
             _ => write!(text, "{cell:>width$}  "),

@@ -1,16 +1,16 @@
-//! What can be measured: a system that locks, and its clients.
+//! The interface of a system under test.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Why a request to the system under test came to nothing.
+/// Why a request to the system under test failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TargetError {
-    /// There was no connection to send it over.
+    /// The connection could not be opened.
     #[error("cannot connect to {address}: {why}")]
     Unreachable {
-        /// Where to.
+        /// The address of the node.
         address: String,
         /// What the operating system or the protocol said.
         why: String,
@@ -18,21 +18,21 @@ pub enum TargetError {
     /// The connection broke before the answer was there.
     #[error("no answer: {0}")]
     Broken(String),
-    /// An answer came, and it was not the one that the workload needs.
+    /// The system refused the request.
     #[error("refused: {0}")]
     Refused(String),
-    /// So it was, and the system names the reason by a code.
+    /// The system refused the request with an error code.
     #[error("refused: {code}: {detail}")]
     Coded {
-        /// The system's own.
+        /// The system's error code.
         code: String,
-        /// What else it said.
+        /// The system's message.
         detail: String,
     },
 }
 
 impl TargetError {
-    /// What failures are counted by.
+    /// The key under which the failure is counted.
     pub fn kind(&self) -> &str {
         match self {
             Self::Unreachable { .. } => "unreachable",
@@ -59,7 +59,7 @@ impl Placement {
     /// All of them.
     pub const ALL: [Self; 3] = [Self::All, Self::Leader, Self::Follower];
 
-    /// As it is written.
+    /// The name on the command line and in reports.
     pub fn name(self) -> &'static str {
         match self {
             Self::All => "all",
@@ -69,14 +69,14 @@ impl Placement {
     }
 }
 
-/// What a client is told when it connects.
+/// The settings of one client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// From 0; decides which endpoint it talks to.
     pub number: usize,
     /// Its public label.
     pub owner: String,
-    /// Of everything that it acquires.
+    /// The TTL of its acquires.
     pub ttl: Duration,
 }
 
@@ -85,7 +85,7 @@ pub trait Target: Send + Sync + 'static {
     /// One client of it.
     type Client: LockClient;
 
-    /// What reports call it.
+    /// The name in reports.
     fn name(&self) -> &str;
 
     /// Connects one client, ready to acquire.
@@ -97,7 +97,7 @@ pub trait Target: Send + Sync + 'static {
 
 /// One client. It holds at most one lock that it can name: the last one it acquired.
 ///
-/// Dropping it closes its connection. What it waits for ends then; what it holds ends with its TTL at the latest.
+/// Dropping it closes its connection and ends its wait. Its hold ends with the TTL at the latest.
 pub trait LockClient: Send + 'static {
     /// Acquires a lock, as a new attempt. Waits for at most `wait` if it is busy.
     ///
@@ -118,7 +118,7 @@ pub trait LockClient: Send + 'static {
     /// Nobody knows, or not surely.
     fn read(&mut self) -> impl Future<Output = Result<(), TargetError>> + Send;
 
-    /// Gives the lock back that was acquired last.
+    /// Releases the lock that was acquired last.
     ///
     /// # Errors
     /// The lock was not given back, or nobody knows.

@@ -1,4 +1,4 @@
-//! All calls of one attempt, and how long a lease that it was told of lasts at least.
+//! The calls of one attempt, and the lower bound of its lease.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,11 +13,11 @@ use crate::share::Share;
 pub(crate) struct Attempt<'a> {
     /// In the order of their invocation.
     pub(crate) calls: Vec<&'a Operation>,
-    /// Those that it was told of.
+    /// The fences in its own answers.
     pub(crate) fences: BTreeSet<u64>,
-    /// For each call, until when any of those up to it whose outcome is known can have taken effect.
+    /// For each call, the latest completion among the calls up to it that have a known outcome.
     reach: Vec<u64>,
-    /// Calls that can have taken effect at any time since; each with the shortest TTL that it or one before may set.
+    /// The calls with an unknown outcome, each with the shortest TTL that it or an earlier one may set.
     unknown: Vec<(&'a Operation, Option<u64>)>,
     /// Calls that may have released it.
     releases: Vec<&'a Operation>,
@@ -27,7 +27,7 @@ pub(crate) struct Attempt<'a> {
     pub(crate) ttl_min_ms: u64,
 }
 
-/// The attempts of operations at one lock, which stand in the order of their invocation.
+/// Groups the operations of one lock by attempt. They must be sorted by invocation.
 pub(crate) fn attempts<'a>(operations: &[&'a Operation]) -> BTreeMap<&'a str, Attempt<'a>> {
     let mut calls: BTreeMap<&str, Vec<&'a Operation>> = BTreeMap::new();
     for operation in operations {
@@ -68,24 +68,23 @@ impl<'a> Attempt<'a> {
         &self.releases
     }
 
-    /// It can have come to the service at this moment, and not before; none if it was never sent.
+    /// The invocation of its first acquire.
     pub(crate) fn asked(&self) -> Option<u64> {
         self.acquires().map(|call| call.invoked).min()
     }
 
     /// How much of the lock it takes, and the limit that it names; none if its calls contradict each other.
-    pub(crate) fn wish(&self) -> Option<(Share, Option<u32>)> {
-        let wish = |call: &Operation| Some((call.request.share()?, call.request.limit_named()));
+    pub(crate) fn requested_share(&self) -> Option<(Share, Option<u32>)> {
+        let requested_share = |call: &Operation| Some((call.request.share()?, call.request.limit_named()));
         if let Some(granted) = self.acquires().find(|call| call.granted().is_some()) {
-            return wish(granted);
+            return requested_share(granted);
         }
-        let mut wishes = self.acquires().filter_map(wish);
-        let first = wishes.next()?;
-        wishes.all(|other| other == first).then_some(first)
+        let mut shares = self.acquires().filter_map(requested_share);
+        let first = shares.next()?;
+        shares.all(|other| other == first).then_some(first)
     }
 
-    /// Until when the hold that a grant tells of lasts at least: its lease, unless a call of the attempt may have ended
-    /// or shortened it, or an operator may have ended it.
+    /// The earliest end of a granted hold: the end of its lease, or an earlier release, shorter renewal or forced end.
     pub(crate) fn lease_end_min(&self, grant: &Operation, ttl_ms: u64, clock: Clock) -> u64 {
         let mut end = clock.lease_end_min(grant.invoked, ttl_ms);
         for release in &self.releases {

@@ -47,7 +47,7 @@ pub fn check(history: &History) -> Verdict {
     Verdict { counts: Counts::of(history), violations, not_made: not_made(history) }
 }
 
-/// What the history does not tell enough for.
+/// The checks for which the history lacks information.
 fn not_made(history: &History) -> Vec<NotMade> {
     let mut not_made = Vec::new();
     if !history.has_one_clock() {

@@ -30,7 +30,7 @@ impl HealthyTimes {
         spans.map(|(begin, end)| until.min(*end) - from.max(*begin)).sum()
     }
 
-    /// Whether all of it was.
+    /// Whether the whole interval was healthy.
     pub(crate) fn throughout(&self, from: u64, until: u64) -> bool {
         self.spans.iter().any(|(begin, end)| *begin <= from && until <= *end)
     }

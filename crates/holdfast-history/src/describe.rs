@@ -15,7 +15,7 @@ pub(crate) fn request(operation: &Operation) -> String {
             if *wait_ms > 0 {
                 text += &format!(", waiting {wait_ms} ms");
             }
-            text + &wish(&operation.request)
+            text + &requested_share(&operation.request)
         }
         Request::Renew { attempt, ttl_ms: Some(ttl_ms), .. } => format!("renew {attempt} for {ttl_ms} ms"),
         Request::Renew { attempt, ttl_ms: None, .. } => format!("renew {attempt}"),
@@ -26,7 +26,7 @@ pub(crate) fn request(operation: &Operation) -> String {
     }
 }
 
-fn wish(acquire: &Request) -> String {
+fn requested_share(acquire: &Request) -> String {
     match (acquire.share(), acquire.limit_named()) {
         (Some(Share::Permits(taken)), Some(limit)) => format!(", {taken} of {limit} permits"),
         (Some(Share::Shared), _) => ", shared".into(),
@@ -34,7 +34,7 @@ fn wish(acquire: &Request) -> String {
     }
 }
 
-/// What came of it.
+/// Describes the outcome.
 pub(crate) fn outcome(operation: &Operation) -> String {
     match &operation.outcome {
         Outcome::Ok(Answer::Granted { fence, ttl_ms, .. }) => format!("granted, fence {fence}, {ttl_ms} ms"),

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use crate::outcome::Outcome;
 use crate::request::Request;
 
-/// The version of the format that this crate writes. It reads the ones before, too: they have less in them.
+/// The format version that this crate writes. It also reads all earlier ones.
 pub const VERSION: u32 = 4;
 
 /// The first line of a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Header {
-    /// Of the format.
+    /// The format version.
     #[serde(rename = "holdfast_history")]
     pub version: u32,
     /// The one clock that every time in this history was read from. Histories that name the same clock can be compared.
@@ -23,7 +23,7 @@ pub struct Header {
     /// By how many millionths the clocks of the cluster's leaders may run faster or slower than those of the history.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub clock_error_ppm: u32,
-    /// For people.
+    /// A free-form description.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub about: String,
 }
@@ -52,11 +52,11 @@ pub enum Entry {
     Invoke(Invoke),
     /// A client has the answer, or has stopped waiting for it. An invocation without one has an unknown outcome.
     Complete(Complete),
-    /// From here on something is being done to the cluster, or may still be felt.
+    /// A fault or its effects begin.
     Fault(Mark),
-    /// From here on nothing is, and a leader serves.
+    /// All faults have ended, and a leader serves.
     Healthy(Mark),
-    /// A word for whoever reads the history; it means nothing to the checks.
+    /// A comment, which the checks ignore.
     Note(Mark),
 }
 
@@ -64,9 +64,9 @@ pub enum Entry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Invoke {
-    /// Of this operation; used once in the file.
+    /// The operation's id, unique in the file.
     pub id: u64,
-    /// The client. What one process does is told on one clock.
+    /// The client. All its times come from one clock.
     pub process: Arc<str>,
     /// The process's monotonic time, in nanoseconds, before the request was sent.
     pub at_ns: u64,
@@ -80,15 +80,15 @@ pub struct Invoke {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Complete {
-    /// Of the operation.
+    /// The id of the invocation.
     pub id: u64,
     /// The process's monotonic time, in nanoseconds, after the answer was there.
     pub at_ns: u64,
-    /// What came of it.
+    /// The result.
     pub outcome: Outcome,
 }
 
-/// Something that happened at a time, told by nobody in particular.
+/// An event that belongs to no client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Mark {

@@ -1,4 +1,4 @@
-//! A history as the checks read it: operations, each with its invocation and what came of it.
+//! A parsed history: operations with their invocations and outcomes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub struct Operation {
     /// After the answer was there; `u64::MAX` (null in JSON) if the history ends before.
     #[serde(rename = "completed_ns", serialize_with = "null_for_never")]
     pub completed: u64,
-    /// What came of it.
+    /// The result.
     pub outcome: Outcome,
 }
 
@@ -43,7 +43,7 @@ impl Operation {
         }
     }
 
-    /// Whether nobody knows what came of it.
+    /// Whether the outcome is unknown.
     pub fn is_unknown(&self) -> bool {
         matches!(self.outcome, Outcome::Unknown { .. })
     }
@@ -57,29 +57,29 @@ impl Operation {
     }
 }
 
-/// Whether something was being done to the cluster.
+/// The health of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// Something was, or may still be felt.
+    /// A fault or its effects lasted.
     Faulty,
-    /// Nothing was, and a leader served.
+    /// There was no fault, and a leader served.
     Healthy,
 }
 
 /// Everything that clients did and were told.
 #[derive(Clone, Debug)]
 pub struct History {
-    /// Of the first file.
+    /// The header of the first file.
     pub header: Header,
     /// In the order of their invocation.
     pub operations: Vec<Operation>,
-    /// From when on the cluster was in which condition, in order of time.
+    /// The changes of the condition, sorted by time.
     pub conditions: Vec<(u64, Condition)>,
-    /// What else is to be known, in order of time.
+    /// The notes, sorted by time.
     pub notes: Vec<Mark>,
 }
 
-/// Why lines make no history.
+/// Why a history is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {why}")]
 pub struct HistoryError {
@@ -89,7 +89,7 @@ pub struct HistoryError {
     pub why: String,
 }
 
-/// Puts entries together.
+/// Pairs invocations with completions.
 #[derive(Debug, Default)]
 pub(crate) struct Assembly {
     open: HashMap<u64, usize>,

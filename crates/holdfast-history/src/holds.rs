@@ -10,11 +10,11 @@ use crate::outcome::{Answer, Code, Holder, Outcome};
 use crate::request::Request;
 use crate::share::Share;
 
-/// A grant of which somebody was told.
+/// A grant that appears in some answer.
 #[derive(Debug)]
 pub(crate) struct Hold<'a> {
     pub(crate) fence: u64,
-    /// Whose it is; none if nobody whose calls are all known was told that it is its own.
+    /// The attempt that got it, if that is known and all its calls are in the view.
     pub(crate) attempt: Option<&'a str>,
     /// How much of the lock it takes; none if nobody knows.
     pub(crate) share: Option<Share>,
@@ -22,11 +22,11 @@ pub(crate) struct Hold<'a> {
     pub(crate) limit: Option<u32>,
     /// The operation that first proves that it was granted: at the latest when that completed.
     pub(crate) known_by: &'a Operation,
-    /// It cannot have been granted before.
+    /// The earliest possible time of the grant.
     pub(crate) asked: u64,
-    /// It has not ended before, and which operation proves it.
+    /// The earliest possible end, and the operation that proves it.
     pub(crate) sure_until: (u64, &'a Operation),
-    /// The same, as its leases alone prove it.
+    /// The earliest possible end according to the leases alone.
     pub(crate) leased_until: (u64, &'a Operation),
 }
 
@@ -37,9 +37,9 @@ impl Hold<'_> {
     }
 
     /// Whether another can hold the lock at the same time, as far as is known of the two.
-    pub(crate) fn fits_beside(&self, other: &Self) -> bool {
+    pub(crate) fn is_compatible(&self, other: &Self) -> bool {
         match (self.share, other.share) {
-            (Some(one), Some(other)) => one.fits_beside(other),
+            (Some(one), Some(other)) => one.is_compatible(other),
             _ => true,
         }
     }
@@ -50,31 +50,31 @@ impl Hold<'_> {
     }
 }
 
-/// Something that was so at some moment between an operation's invocation and its completion.
+/// A state that held at some moment between an operation's invocation and its completion.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Fact<'a> {
     pub(crate) by: &'a Operation,
-    pub(crate) what: What,
+    pub(crate) what: Observed,
 }
 
-/// Holds are named by their place in the order of fences.
+/// The numbers are indices into the lock's holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum What {
-    /// The hold was there.
+pub(crate) enum Observed {
+    /// The hold existed.
     Held(usize),
-    /// There was none.
+    /// The lock was free.
     Free,
-    /// This hold was not there: not yet, or not any more.
+    /// The hold had not started, or had ended.
     NotHeld(usize),
-    /// This hold had been there and was no more.
+    /// The hold had ended.
     Ended(usize),
 }
 
 /// All who held the lock at some moment of a read.
 #[derive(Debug)]
-pub(crate) struct Look<'a> {
+pub(crate) struct Read<'a> {
     pub(crate) by: &'a Operation,
-    /// Places in the order of fences, in order.
+    /// Sorted indices into the lock's holds.
     pub(crate) holders: Vec<usize>,
 }
 
@@ -86,7 +86,7 @@ struct LimitChange {
     limit: u32,
 }
 
-/// What others did whose clocks cannot be compared with those of a view.
+/// The effects of processes whose clocks cannot be compared with the view's.
 #[derive(Debug, Default)]
 pub(crate) struct Others<'a> {
     /// Attempts of which not all calls are in the view.
@@ -103,8 +103,8 @@ pub(crate) struct Lock<'a> {
     /// In the order of their fences.
     pub(crate) holds: Vec<Hold<'a>>,
     pub(crate) facts: Vec<Fact<'a>>,
-    pub(crate) looks: Vec<Look<'a>>,
-    /// Nobody shares it, as far as is known.
+    pub(crate) reads: Vec<Read<'a>>,
+    /// Whether all known uses are exclusive.
     pub(crate) is_plain: bool,
     limits: Vec<LimitChange>,
 }
@@ -119,9 +119,9 @@ impl<'a> Lock<'a> {
         }
         let places = holds.iter().enumerate().map(|(place, hold)| (hold.fence, place)).collect();
         let facts = operations.iter().flat_map(|operation| facts(operation, &attempts, &places)).collect();
-        let looks = operations.iter().filter_map(|operation| look(operation, &places)).collect();
+        let reads = operations.iter().filter_map(|operation| read(operation, &places)).collect();
         let limits = limit_changes(&operations, others);
-        Self { operations, attempts, holds, facts, looks, is_plain, limits }
+        Self { operations, attempts, holds, facts, reads, is_plain, limits }
     }
 
     /// The highest limit that can have been in force when a hold was granted; none if nobody knows what it named.
@@ -188,11 +188,11 @@ fn is_plain(operation: &Operation) -> bool {
     }
 }
 
-fn look<'a>(operation: &'a Operation, places: &HashMap<u64, usize>) -> Option<Look<'a>> {
+fn read<'a>(operation: &'a Operation, places: &HashMap<u64, usize>) -> Option<Read<'a>> {
     let Outcome::Ok(Answer::Seen { holders, .. }) = &operation.outcome else { return None };
     let mut holders: Vec<_> = holders.iter().map(|holder| places[&holder.fence]).collect();
     holders.sort_unstable();
-    Some(Look { by: operation, holders })
+    Some(Read { by: operation, holders })
 }
 
 fn limit_changes(operations: &[&Operation], others: &Others<'_>) -> Vec<LimitChange> {
@@ -209,7 +209,7 @@ fn limit_changes(operations: &[&Operation], others: &Others<'_>) -> Vec<LimitCha
 /// The limit that this call may have set.
 fn limit_set(operation: &Operation) -> Option<u32> {
     match (&operation.request, &operation.outcome) {
-        // It was carried out a second time, perhaps, when nobody used the lock any more.
+        // The refusal may be that of an internal retry, after the first try succeeded.
         (Request::Limit { limit, .. }, Outcome::Refused(refusal)) => {
             (refusal.code == Code::NoLimit).then_some(*limit)
         }
@@ -261,12 +261,12 @@ fn first_known<'a>(
     of_attempt: Option<&Attempt<'a>>,
     by: &'a Operation,
 ) -> Hold<'a> {
-    let wish = of_attempt.and_then(Attempt::wish);
+    let requested_share = of_attempt.and_then(Attempt::requested_share);
     Hold {
         fence,
         attempt,
-        share: wish.map(|(share, _)| share),
-        limit: wish.and_then(|(_, limit)| limit),
+        share: requested_share.map(|(share, _)| share),
+        limit: requested_share.and_then(|(_, limit)| limit),
         known_by: by,
         asked: of_attempt.and_then(Attempt::asked).unwrap_or(0),
         sure_until: (0, by),
@@ -295,17 +295,17 @@ fn facts<'a>(
 ) -> Vec<Fact<'a>> {
     let fact = |what| Fact { by: operation, what };
     let mut facts = Vec::new();
-    facts.extend(fences_seen(operation).map(|fence| fact(What::Held(places[&fence]))));
+    facts.extend(fences_seen(operation).map(|fence| fact(Observed::Held(places[&fence]))));
     match &operation.outcome {
-        Outcome::Ok(Answer::Seen { holders, .. }) if holders.is_empty() => facts.push(fact(What::Free)),
+        Outcome::Ok(Answer::Seen { holders, .. }) if holders.is_empty() => facts.push(fact(Observed::Free)),
         Outcome::Ok(Answer::Released { fence: Some(fence) } | Answer::Forced { fence }) => {
-            facts.push(fact(What::Ended(places[fence])));
+            facts.push(fact(Observed::Ended(places[fence])));
         }
         Outcome::Ok(Answer::Released { fence: None }) => {
-            facts.extend(holds_of(operation, attempts, places).map(What::NotHeld).map(fact));
+            facts.extend(holds_of(operation, attempts, places).map(Observed::NotHeld).map(fact));
         }
         Outcome::Refused(refusal) if refusal.code.denies_hold() => {
-            facts.extend(holds_of(operation, attempts, places).map(What::NotHeld).map(fact));
+            facts.extend(holds_of(operation, attempts, places).map(Observed::NotHeld).map(fact));
         }
         Outcome::Ok(_) | Outcome::Refused(_) | Outcome::Unknown { .. } => {}
     }
@@ -354,7 +354,7 @@ impl<'a> View<'a> {
     }
 }
 
-/// Attempts that more than one process had a hand in. An operator who ends a hold has one in the attempt that holds.
+/// The attempts that several processes took part in. A forced end counts as taking part.
 pub(crate) fn attempts_of_several(history: &History) -> HashSet<&str> {
     let mut first: HashMap<&str, &str> = HashMap::new();
     let mut several = HashSet::new();

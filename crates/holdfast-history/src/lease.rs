@@ -48,7 +48,7 @@ fn part(span: u64, ppm: u64) -> u64 {
     u64::try_from(u128::from(span) * u128::from(ppm) / 1_000_000).expect("a part is less than the whole")
 }
 
-/// A moment or a span for people.
+/// Formats nanoseconds as milliseconds.
 pub(crate) fn ms(ns: u64) -> String {
     format!("{}.{:03} ms", ns / NS_PER_MS, ns % NS_PER_MS / 1_000)
 }

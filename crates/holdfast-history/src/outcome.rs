@@ -1,4 +1,4 @@
-//! What comes of requests.
+//! The outcomes of requests.
 
 use std::sync::Arc;
 
@@ -14,16 +14,16 @@ pub enum Outcome {
     Ok(Answer),
     /// The service said no, and the request has changed nothing but what the code says.
     Refused(Refusal),
-    /// It may or may not have been done, or be done yet: no answer, or one that says so.
+    /// The request may have taken effect, or may still do so.
     Unknown {
-        /// For people.
+        /// A free-form explanation.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         why: String,
     },
 }
 
 impl Outcome {
-    /// Unknown, with a word on why.
+    /// An unknown outcome with its explanation.
     pub fn unknown(why: String) -> Self {
         Self::Unknown { why }
     }
@@ -33,36 +33,36 @@ impl Outcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Answer {
-    /// To acquire and renew.
+    /// The answer to an acquire or a renewal.
     Granted {
-        /// Of the grant.
+        /// The grant's fence.
         fence: u64,
-        /// In force.
+        /// The current TTL.
         ttl_ms: u64,
         /// What is left of the lease.
         expires_in_ms: u64,
     },
-    /// To release.
+    /// The answer to a release.
     Released {
-        /// Of the hold; none for an attempt that was only queued.
+        /// The hold's fence, or `None` if the attempt was only queued.
         fence: Option<u64>,
     },
-    /// To read.
+    /// The answer to a read.
     Seen {
         /// Who holds the lock.
         holders: Vec<Holder>,
-        /// The owners of those who wait, first come first.
+        /// The owners of the waiters, in queue order.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         queue: Vec<Arc<str>>,
     },
-    /// To a change of the limit.
+    /// The answer to a change of the limit.
     Limited {
-        /// In force from now on.
+        /// The new limit.
         limit: u32,
     },
-    /// To an end by force.
+    /// The answer to a forced end.
     Forced {
-        /// Of the hold, which is over.
+        /// The fence of the ended hold.
         fence: u64,
     },
 }
@@ -73,11 +73,11 @@ pub enum Answer {
 pub struct Holder {
     /// Public label.
     pub owner: Arc<str>,
-    /// Of the grant.
+    /// The grant's fence.
     pub fence: u64,
     /// What is left of the lease.
     pub expires_in_ms: u64,
-    /// Alone or beside others; only reads tell.
+    /// The mode, which only reads show.
     #[serde(default, skip_serializing_if = "Mode::is_exclusive")]
     pub mode: Mode,
     /// How many permits it has; only reads tell, and only where the lock counts them.
@@ -91,13 +91,13 @@ impl Holder {
     }
 }
 
-/// A no.
+/// A definite refusal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Refusal {
-    /// Why.
+    /// The error code.
     pub code: Code,
-    /// With `held`: who is in the way.
+    /// With `held`: the holder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holder: Option<Holder>,
     /// With `limit_conflict`: the limit in force; none if the lock is in use without one.
@@ -106,7 +106,7 @@ pub struct Refusal {
 }
 
 impl From<Code> for Refusal {
-    /// With nothing else to tell.
+    /// A refusal without details.
     fn from(code: Code) -> Self {
         Self { code, holder: None, limit: None }
     }

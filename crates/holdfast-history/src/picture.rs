@@ -1,4 +1,4 @@
-//! Violations as pictures: one page of HTML that needs nothing else.
+//! Draws violations on a self-contained HTML page.
 
 use std::fmt::{self, Write};
 
@@ -10,7 +10,7 @@ use crate::verdict::{Verdict, Violation};
 
 const WIDTH: u64 = 1_000;
 const ROW: u64 = 22;
-/// Of one violation so many other operations at the same lock are drawn.
+/// The limit of other operations on the same lock that are drawn with a violation.
 const CONTEXT_MAX: usize = 40;
 /// So many violations are drawn.
 const VIOLATIONS_MAX: usize = 50;

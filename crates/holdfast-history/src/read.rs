@@ -42,7 +42,7 @@ fn read_header(text: &str) -> Result<Header, String> {
     serde_json::from_str(text).map_err(|error| said(&error))
 }
 
-/// Every text is one line: its number in the text says nothing.
+/// The parser's message without its line number, which is always 1.
 fn said(error: &serde_json::Error) -> String {
     error.to_string().replace(" at line 1 column ", " at column ")
 }

@@ -18,11 +18,11 @@ pub enum Request {
         attempt: Arc<str>,
         /// The public label. Where each attempt has its own, the queues that reads show tell more.
         owner: Arc<str>,
-        /// Of the lease.
+        /// The lease's TTL.
         ttl_ms: u64,
         /// How long to wait if it is busy.
         wait_ms: u64,
-        /// Alone or beside others.
+        /// Exclusive or shared.
         #[serde(default, skip_serializing_if = "Mode::is_exclusive")]
         mode: Mode,
         /// How many permits the lock has; none if it counts none.
@@ -61,14 +61,14 @@ pub enum Request {
     Limit {
         /// The lock.
         lock: Arc<str>,
-        /// How many.
+        /// The new limit.
         limit: u32,
     },
     /// End this hold of the lock, as an operator does.
     Force {
         /// The lock.
         lock: Arc<str>,
-        /// Of the hold.
+        /// The hold's fence.
         fence: u64,
     },
 }
@@ -117,7 +117,7 @@ impl Request {
         }
     }
 
-    /// In one word.
+    /// The name of the operation.
     pub fn verb(&self) -> &'static str {
         match self {
             Self::Acquire { .. } => "acquire",

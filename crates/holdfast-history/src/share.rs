@@ -1,8 +1,8 @@
-//! How much of a lock an attempt takes, and what fits beside what.
+//! Shares of a lock, and their compatibility.
 
 use serde::{Deserialize, Serialize};
 
-/// Alone, or beside others.
+/// Exclusive or shared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
@@ -14,7 +14,7 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// Whether it is what is meant where nothing is said.
+    /// Whether this is the default mode.
     #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
     pub(crate) fn is_exclusive(&self) -> bool {
         *self == Self::Exclusive
@@ -38,8 +38,8 @@ impl Share {
         }
     }
 
-    /// Whether two may hold the lock at once, as far as they two are concerned.
-    pub(crate) fn fits_beside(self, other: Self) -> bool {
+    /// Whether two shares are compatible, regardless of the limit.
+    pub(crate) fn is_compatible(self, other: Self) -> bool {
         match (self, other) {
             (Self::Shared, Self::Shared) | (Self::Permits(_), Self::Permits(_)) => true,
             (Self::All | Self::Shared | Self::Permits(_), _) => false,

@@ -1,4 +1,4 @@
-//! What the checks came to.
+//! The result of the checks.
 
 use std::sync::Arc;
 
@@ -10,8 +10,7 @@ use crate::history::{History, Operation};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Check {
-    /// Those who may believe that they hold a lock fit beside each other: one alone, several that share it, or as many as
-    /// there are permits for.
+    /// Clients that may believe they hold a lock are compatible.
     OneHolder,
     /// Fences go up with time, over all locks.
     FenceOrder,
@@ -110,16 +109,16 @@ impl Violation {
     }
 }
 
-/// A check that could not be made, or not of everything.
+/// A check that was skipped, fully or in part.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct NotMade {
-    /// Which.
+    /// The check.
     pub check: Check,
     /// What is missing in the history.
     pub why: String,
 }
 
-/// What a history has in it.
+/// The statistics of a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counts {
     /// Calls.
@@ -138,10 +137,10 @@ pub struct Counts {
     pub processes: usize,
 }
 
-/// What the checks came to.
+/// The result of all checks.
 #[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
-    /// What was looked at.
+    /// The statistics.
     pub counts: Counts,
     /// What is wrong, by check.
     pub violations: Vec<Violation>,

@@ -29,7 +29,7 @@ impl<W: Write> Writer<W> {
         self.line(entry)
     }
 
-    /// Passes on what is buffered, and gives `out` back.
+    /// Flushes, and returns the writer.
     ///
     /// # Errors
     /// Those of `out`.
@@ -39,7 +39,7 @@ impl<W: Write> Writer<W> {
     }
 
     fn line(&mut self, line: &impl serde::Serialize) -> io::Result<()> {
-        // In one piece: `out` need not be buffered.
+        // One write for each line, so `out` needs no buffer.
         let mut text = serde_json::to_vec(line)?;
         text.push(b'\n');
         self.out.write_all(&text)

@@ -1,5 +1,4 @@
-//! `holdfast cluster add`: a node that was started to join becomes a member by itself; this waits until it is one, and says
-//! how far it is.
+//! `holdfast cluster add`: waits until a joining node is a voter, and reports its progress.
 
 use std::time::{Duration, Instant};
 
@@ -10,22 +9,22 @@ use crate::args::AddMemberArgs;
 use crate::exit::{BUSY, Failure, note};
 use crate::{api, output, runtime};
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// Whoever waits longer is told what for.
-const TELL_EVERY: Duration = Duration::from_secs(2);
+const POLL_EVERY: Duration = Duration::from_millis(200);
+/// The shortest interval between two progress messages.
+const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// A node with a vote has caught up if it is at most so many log entries behind.
 const LAG_MAX: u64 = 100;
-/// A node that is to vote gets its vote sooner after it has caught up.
-const LEARNER_PATIENCE: Duration = Duration::from_secs(15);
+/// A learner that has caught up is normally promoted within this time.
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How far a node is on its way.
+/// The progress of a joining node.
 #[derive(Debug, PartialEq, Eq)]
 enum Stage {
     /// The cluster does not know it.
     Unknown,
     /// It has no vote yet, or it had one before and is behind.
     Behind { voter: bool, lag: Option<u64> },
-    /// It has everything, and no vote.
+    /// It has caught up, but has no vote.
     Learner,
     /// It is a voter like the others.
     Voter,
@@ -41,7 +40,7 @@ impl Stage {
         }
     }
 
-    /// What is still to come.
+    /// The progress message.
     fn text(&self, id: u64, endpoints: &str) -> String {
         let lag = |lag: &Option<u64>| {
             lag.map_or_else(|| "it does not answer".into(), |lag| format!("{lag} log entries behind"))
@@ -72,20 +71,20 @@ pub(crate) fn run(args: AddMemberArgs) -> Result<(), Failure> {
     output::line(&Stage::Voter.text(member.id, ""))
 }
 
-/// Until the node is a voter and up to date.
+/// Waits until the node is a voter and has caught up.
 async fn wait(client: &Client, args: &AddMemberArgs) -> Result<Member, Failure> {
     let endpoints = args.client.connection.endpoints.join(",");
     let begun = Instant::now();
-    let (mut told_at, mut told, mut learner_since) = (begun, String::new(), None);
+    let (mut reported_at, mut reported, mut learner_since) = (begun, String::new(), None);
     loop {
-        let look: Result<Answer<Cluster>, CallError> = client.cluster().await;
-        let cluster = look.map_err(|error| Failure::of_call(&error))?.value;
+        let status: Result<Answer<Cluster>, CallError> = client.cluster().await;
+        let cluster = status.map_err(|error| Failure::of_call(&error))?.value;
         let member = cluster.members.into_iter().find(|member| member.id == args.id);
         let stage = Stage::of(member.as_ref());
         match (&stage, member) {
             (Stage::Voter, Some(member)) => return Ok(member),
             (Stage::Learner, _) => {
-                if learner_since.get_or_insert_with(Instant::now).elapsed() > LEARNER_PATIENCE {
+                if learner_since.get_or_insert_with(Instant::now).elapsed() > PROMOTION_TIMEOUT {
                     let what = "If it was started with --learner, start it without that option";
                     return Err(Failure::other(format!("{}. {what}", stage.text(args.id, &endpoints))));
                 }
@@ -96,11 +95,11 @@ async fn wait(client: &Client, args: &AddMemberArgs) -> Result<Member, Failure> 
         if begun.elapsed() >= args.wait {
             return Err(Failure::new(BUSY, format!("{}. Waited for {:?}", text(), args.wait)));
         }
-        if told_at.elapsed() >= TELL_EVERY && told != text() {
-            (told_at, told) = (Instant::now(), text());
-            note(&told);
+        if reported_at.elapsed() >= REPORT_EVERY && reported != text() {
+            (reported_at, reported) = (Instant::now(), text());
+            note(&reported);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_EVERY).await;
     }
 }
 

@@ -55,7 +55,7 @@ fn is_token_inherited(matches: Option<&ArgMatches>) -> bool {
     matches.is_some_and(|matches| matches.value_source("token") == Some(ValueSource::EnvVariable))
 }
 
-/// Under `holdfast lock` the token in the environment is that of its own attempt, and a token is for one attempt only.
+/// Ignores a token inherited from `holdfast lock`, because a token belongs to one attempt.
 pub(crate) fn own_token(
     text: Option<String>,
     matches: Option<&ArgMatches>,
@@ -64,7 +64,7 @@ pub(crate) fn own_token(
     given(text).filter(|_| !is_for_another).map(token).transpose()
 }
 
-/// What is in the way of an acquire, in more words than other refusals get.
+/// Explains a failed acquire, with the holder if there is one.
 fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Failure {
     let mut failure = Failure::of_call(error);
     let CallError::Refused(refusal) = error else { return failure };
@@ -140,7 +140,7 @@ pub(crate) fn list(args: ListArgs) -> Result<(), Failure> {
     answer(client.list(&page, consistency(&args.read)), &args.output, print::list)
 }
 
-/// Makes the call, prints what came of it, and explains a refusal.
+/// Makes the call, and prints the answer or returns the failure.
 pub(crate) fn answer<T>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,
@@ -149,7 +149,7 @@ pub(crate) fn answer<T>(
     call(future, how, text)?.map_err(|error| Failure::of_call(&error))
 }
 
-/// Makes the call and prints what came of it. The inner error is what the call ended with, still to be explained.
+/// Makes the call and prints the answer. The caller explains the inner error.
 pub(crate) fn call<T>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,
@@ -194,7 +194,7 @@ pub(crate) fn checked_credentials(args: &ConnectionArgs, lock: &str) -> Result<C
     }
 }
 
-/// An empty text in the environment is as good as none.
+/// An empty value counts as unset.
 pub(crate) fn given(text: Option<String>) -> Option<String> {
     text.filter(|text| !text.is_empty())
 }

@@ -52,7 +52,7 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// What goes to stderr.
+/// The logging options.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LogArgs {
     /// How log lines look: text, or json with one object a line [default: text]
@@ -71,9 +71,9 @@ pub(crate) enum Command {
     Dev(DevArgs),
     /// Run a command while holding a lock
     Lock(LockArgs),
-    /// Run a command while leading: once the election is won
+    /// Win an election, and run a command while leading
     Elect(ElectArgs),
-    /// Look at an election, or lead in it
+    /// Show an election, or act as its leader
     #[command(subcommand, after_help = STATUSES_HELP)]
     Election(ElectionCommand),
     /// Acquire a lock and print its token and fence
@@ -97,31 +97,31 @@ pub(crate) enum Command {
     /// Show a lock, its holder and its queue
     #[command(after_help = STATUSES_HELP)]
     Get(GetArgs),
-    /// Change how many permits a lock has, while anybody holds some or waits for some
+    /// Change the number of permits of a lock that is in use
     #[command(after_help = STATUSES_HELP)]
     Limit(LimitArgs),
     /// List the locks that somebody holds or waits for
     #[command(after_help = STATUSES_HELP)]
     List(ListArgs),
-    /// Print what happens to locks, as it happens
+    /// Print the events of locks as they happen
     #[command(after_help = STATUSES_HELP)]
     Watch(WatchArgs),
-    /// Explain what keeps a lock from whoever asks for it now
+    /// Explain why an acquire of a lock would have to wait
     #[command(after_help = STATUSES_HELP)]
     Why(WhyArgs),
-    /// List the holds of the past of a lock
+    /// List the past holds of a lock
     #[command(after_help = STATUSES_HELP)]
     History(HistoryArgs),
-    /// Tell what became of an attempt, for whoever has lost an answer
+    /// Show the state of an attempt whose answer was lost
     #[command(after_help = STATUSES_HELP)]
     Attempt(AttemptArgs),
-    /// Exit with 0 if a fence is that of a hold in force, with 76 otherwise
+    /// Exit with 0 if a fence belongs to a current hold, with 76 otherwise
     #[command(after_help = STATUSES_HELP)]
     CheckFence(CheckFenceArgs),
-    /// End a hold, whoever has it
+    /// End another client's hold
     #[command(after_help = STATUSES_HELP)]
     ForceRelease(ForceReleaseArgs),
-    /// Take all attempts of an owner out of a queue
+    /// Remove all waiters of an owner from a queue
     #[command(after_help = STATUSES_HELP)]
     ForceLeave(ForceLeaveArgs),
     /// Keep many locks with one renewal
@@ -133,10 +133,10 @@ pub(crate) enum Command {
     /// Make, renew and revoke certificates
     #[command(subcommand)]
     Certs(CertsCommand),
-    /// Make the data folder of a node of a new cluster out of a backup
+    /// Create the data folder for a node of a new cluster from a backup
     #[command(after_help = STATUSES_HELP)]
     Restore(RestoreArgs),
-    /// Make a cluster of one of a stopped node's folder, once the majority is lost for good
+    /// Turn a stopped node's folder into a single-node cluster, after the quorum is lost for good
     #[command(after_help = STATUSES_HELP)]
     Recover(RecoverArgs),
     /// Watch the cluster, its locks and its queues in the terminal
@@ -144,13 +144,13 @@ pub(crate) enum Command {
     Top(TopArgs),
     /// Measure how fast a cluster is
     Bench(BenchArgs),
-    /// Use a cluster as badly as clients may, and write down what they were told
+    /// Run random, unreliable clients against a cluster, and record their history
     Chaos(ChaosArgs),
-    /// Check what clients were told against what is promised
+    /// Check a history against the guarantees
     Check(CheckArgs),
     /// Exit with 0 if a URL is answered with status 200 within 3 s, with 1 otherwise
     Healthcheck(HealthcheckArgs),
-    /// Print what a shell needs to complete this command line
+    /// Print a shell completion script
     Completions(CompletionsArgs),
     /// Write man pages, one for each command, into a folder
     Man(ManArgs),

@@ -1,4 +1,4 @@
-//! Backups, new clusters from them, and a cluster of one from what is left.
+//! `holdfast cluster backup` and `holdfast restore`.
 
 mod destination;
 mod recover;
@@ -16,10 +16,10 @@ use crate::args::{BackupArgs, RestoreArgs};
 use crate::exit::{Failure, note};
 use crate::{api, output, print, runtime};
 
-/// A stream that has broken is begun anew at another node so often.
+/// How often a download is started before the backup fails.
 const TRIES: usize = 3;
 
-/// Writes a backup, and says what it has written: on standard error if the backup itself has gone to standard output.
+/// Writes a backup and prints a summary, on standard error if the backup goes to standard output.
 pub(crate) fn backup(args: &BackupArgs) -> Result<(), Failure> {
     let client = api::client(&args.client)?;
     let mut destination = open(args)?;
@@ -29,7 +29,7 @@ pub(crate) fn backup(args: &BackupArgs) -> Result<(), Failure> {
             let is_stream = matches!(destination, Destination::Stream { .. });
             match download(&client, destination).await? {
                 Ok(summary) => return Ok(summary),
-                // What was sent down a pipe cannot be begun anew.
+                // A download into a pipe cannot be restarted.
                 Err(error) if is_stream => return Err(cut_short(args, &error)),
                 Err(BadBackup::Io(error)) => return Err(not_written(args, &error)),
                 Err(error) => note(&format!("what arrived is no whole backup: {error}; trying again")),
@@ -49,7 +49,7 @@ fn open(args: &BackupArgs) -> Result<Destination, Failure> {
     Destination::open(&args.file).map_err(|error| not_written(args, &error))
 }
 
-/// The inner error is of what was written.
+/// The inner error means that the downloaded bytes are no complete backup.
 async fn download(
     client: &Client,
     mut destination: Destination,

@@ -13,7 +13,7 @@ use crate::args::{BenchArgs, BenchWorkload};
 use crate::exit::{Failure, UNREACHABLE, note};
 use crate::{api, output, runtime};
 
-/// How long the nodes may come to rest before they are weighed.
+/// The pause before the nodes' memory is read.
 const SETTLE: Duration = Duration::from_secs(5);
 
 /// Runs the workloads one after the other.
@@ -37,7 +37,7 @@ async fn run_all(args: &BenchArgs, credentials: &Credentials) -> Result<(), Fail
     for workload in chosen(&args.workload) {
         match workload.in_a_loop() {
             Some(workload) => reports.push(repeat(args, &target, workload).await?),
-            None => weigh(args, &target).await?,
+            None => measure_memory(args, &target).await?,
         }
     }
     if args.json || reports.is_empty() {
@@ -62,7 +62,7 @@ async fn repeat(args: &BenchArgs, target: &Arc<Holdfast>, workload: Workload) ->
     let mut runs = Vec::new();
     for repetition in 1..=args.repetitions {
         let title = format!("{workload} {repetition}/{}", args.repetitions);
-        let run = measure(target, plan, &args.pids, |progress| say(&title, progress)).await;
+        let run = measure(target, plan, &args.pids, |progress| report_progress(&title, progress)).await;
         runs.push(run.map_err(|error| Failure::new(UNREACHABLE, error.to_string()))?);
     }
     let report = Report { target: "holdfast".into(), plan, runs };
@@ -76,7 +76,7 @@ async fn repeat(args: &BenchArgs, target: &Arc<Holdfast>, workload: Workload) ->
     Ok(report)
 }
 
-async fn weigh(args: &BenchArgs, target: &Arc<Holdfast>) -> Result<(), Failure> {
+async fn measure_memory(args: &BenchArgs, target: &Arc<Holdfast>) -> Result<(), Failure> {
     let (locks, clients, pids) = (args.locks, args.clients, args.pids.clone());
     let plan = MemoryPlan { locks, clients, pids, settle: SETTLE };
     let report = memory::fill(target, &plan, |done| note(&format!("memory: {done} of {locks} locks")))
@@ -90,7 +90,7 @@ async fn weigh(args: &BenchArgs, target: &Arc<Holdfast>) -> Result<(), Failure> 
     output::line(&format!("memory: {per_lock} bytes of resident memory per held lock, with {locks} locks"))
 }
 
-fn say(title: &str, progress: Progress) {
+fn report_progress(title: &str, progress: Progress) {
     let Progress { elapsed, operations, failures } = progress;
     note(&format!("{title}: {:.0} s, {operations} operations, {failures} failures", elapsed.as_secs_f64()));
 }

@@ -1,4 +1,4 @@
-//! `holdfast chaos`: clients that do everything that clients may do, and write down what they were told.
+//! `holdfast chaos`: random, unreliable clients that record a history.
 
 mod answer;
 mod call;
@@ -42,7 +42,7 @@ pub(crate) fn run(args: &ChaosArgs) -> Result<(), Failure> {
     let recorder = Arc::new(recorder);
     let runtime = runtime::single_threaded()?;
     let signals = runtime.block_on(run_clients(args, endpoints.into(), &recorder));
-    // A reader of standard input may be stuck in it.
+    // The thread that reads standard input may be blocked.
     runtime.shutdown_background();
     signals?;
     let counts = recorder.finish().map_err(cannot)?;
@@ -72,7 +72,7 @@ async fn run_clients(
         () = tokio::time::sleep_until(end) => {}
     }
     let ended = async { while clients.join_next().await.is_some() {} };
-    // Whoever is not done by then is cut off, like its call.
+    // Clients that are still running after that are aborted.
     let _ = tokio::time::timeout(LAST_CALLS, ended).await;
     Ok(())
 }

@@ -13,10 +13,10 @@ use crate::args::CheckArgs;
 use crate::exit::{Failure, OTHER};
 use crate::output;
 
-/// Of each check so many violations are shown as text; the others mostly follow from the first.
+/// The limit of printed violations for each check. Later ones mostly follow from the first.
 const SHOWN_MAX: usize = 3;
 
-/// Reads, checks, tells.
+/// Checks the histories and prints the verdict.
 pub(crate) fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
     let histories = args.histories.iter().map(|path| read_file(path)).collect::<Result<Vec<_>, _>>()?;
     let history = History::merge(histories).expect("clap asks for one at least");

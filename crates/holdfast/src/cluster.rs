@@ -1,4 +1,4 @@
-//! `holdfast cluster …`: looking at the cluster, and changing it.
+//! `holdfast cluster`: shows and changes the members and the leader.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use crate::args::{ClientArgs, ClusterCommand, ConnectionArgs, RemoveMemberArgs, 
 use crate::exit::{Failure, UNREACHABLE, note};
 use crate::{add_member, api, backup, print, runtime};
 
-/// How the API calls the health of a cluster where all is well, and of one that does not serve.
+/// Values of `health.status` in the API.
 const OK: &str = "ok";
 const DOWN: &str = "down";
-/// How long each node is asked where the first one knows no leader.
-const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for each other node if the first one knows no leader.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whoever waits longer is told what for.
-const TELL_EVERY: Duration = Duration::from_secs(2);
+/// The interval of progress messages.
+const REPORT_EVERY: Duration = Duration::from_secs(2);
 
 pub(crate) fn run(command: ClusterCommand) -> Result<(), Failure> {
     match command {
@@ -34,7 +34,7 @@ fn status(args: StatusArgs) -> Result<(), Failure> {
     let clients = Clients::new(&args.client)?;
     let mut seen = None;
     let asked = async {
-        let answer = clients.look().await?;
+        let answer = clients.status().await?;
         seen = Some(answer.value.clone());
         Ok(answer)
     };
@@ -43,11 +43,11 @@ fn status(args: StatusArgs) -> Result<(), Failure> {
         false => api::answer(asked, &args.output, print::cluster)?,
     }
     let cluster = seen.expect("an answer was printed");
-    standing(&cluster, args.check)
+    health_result(&cluster, args.check)
 }
 
-/// What the status of the process tells of a cluster.
-fn standing(cluster: &Cluster, is_check: bool) -> Result<(), Failure> {
+/// Maps the cluster's health to the exit status.
+fn health_result(cluster: &Cluster, is_check: bool) -> Result<(), Failure> {
     let why = cluster.health.reasons.join("; ");
     if !has_leader(cluster) {
         let message = format!("no leader with a majority is known to node {}: {why}", cluster.node_id);
@@ -74,7 +74,7 @@ impl Clients {
         let of_one = |endpoint: &String| {
             api::client(&ClientArgs {
                 connection: ConnectionArgs { endpoints: vec![endpoint.clone()], ..args.connection.clone() },
-                timeout: args.timeout.min(LOOK_TIMEOUT),
+                timeout: args.timeout.min(NODE_TIMEOUT),
                 ..args.clone()
             })
         };
@@ -84,8 +84,8 @@ impl Clients {
         })
     }
 
-    /// How a node sees the cluster. One that knows no leader may be cut off alone: then all others are asked as well.
-    async fn look(&self) -> Result<Answer<Cluster>, CallError> {
+    /// Reads the status. A node that knows no leader may be partitioned, so then all others are asked too.
+    async fn status(&self) -> Result<Answer<Cluster>, CallError> {
         let first = self.all.cluster().await?;
         if has_leader(&first.value) || self.each.len() < 2 {
             return Ok(first);
@@ -103,7 +103,7 @@ fn remove(args: RemoveMemberArgs) -> Result<(), Failure> {
             false => client.remove_member(id).await,
         }
     };
-    let call = telling(call, format!("node {id} is being removed; waiting until that is done"));
+    let call = with_progress(call, format!("node {id} is being removed; waiting until that is done"));
     api::call(call, &args.output, print::member_removed)?.map_err(|error| match &error {
         CallError::Unanswered(unanswered) if unanswered.may_have_happened => unfinished(id, unanswered),
         _ => needs_majority(Failure::of_call(&error)),
@@ -122,11 +122,11 @@ fn unfinished(id: u64, unanswered: &Unanswered) -> Failure {
 
 fn transfer(args: TransferArgs) -> Result<(), Failure> {
     let client = api::client(&args.client)?;
-    let call = telling(client.transfer(args.to), "waiting until another node leads".into());
+    let call = with_progress(client.transfer(args.to), "waiting until another node leads".into());
     api::answer(call, &args.output, print::transferred).map_err(needs_majority)
 }
 
-/// Nobody who leads has answered: that is no matter of patience if the majority is gone.
+/// Adds advice for a lost quorum to a failure without an answer.
 fn needs_majority(failure: Failure) -> Failure {
     if failure.status != UNREACHABLE {
         return failure;
@@ -136,11 +136,11 @@ fn needs_majority(failure: Failure) -> Failure {
     Failure::new(failure.status, format!("{} {advice}", failure.message))
 }
 
-/// Says on stderr what is waited for, while it takes long.
-async fn telling<T>(work: impl Future<Output = T>, what: String) -> T {
+/// Prints a progress message while the work is pending.
+async fn with_progress<T>(work: impl Future<Output = T>, what: String) -> T {
     let mut work = std::pin::pin!(work);
     loop {
-        match tokio::time::timeout(TELL_EVERY, work.as_mut()).await {
+        match tokio::time::timeout(REPORT_EVERY, work.as_mut()).await {
             Ok(done) => return done,
             Err(_) => note(&what),
         }
@@ -158,7 +158,7 @@ mod tests {
         let health = ClusterHealth { status: health.into(), reasons: vec!["node 3 does not answer".into()] };
         let cluster = serde_json::json!({"cluster_id": null, "node_id": 1, "leader_id": leader_id, "term": 1, "members": []});
         let cluster = Cluster { health, ..serde_json::from_value(cluster).unwrap() };
-        standing(&cluster, is_check).err().map_or(0, |failure| failure.status)
+        health_result(&cluster, is_check).err().map_or(0, |failure| failure.status)
     }
 
     #[test]

@@ -72,7 +72,7 @@ fn plain(help: Option<&StyledStr>) -> String {
     help.map(ToString::to_string).unwrap_or_default()
 }
 
-/// What stands in brackets at the end of the first paragraph, and the paragraph without it.
+/// Splits the bracketed note off the end of the first paragraph.
 fn note(help: &str) -> (Option<&str>, &str) {
     match help.strip_suffix(']').and_then(|rest| rest.rsplit_once(" [")) {
         Some((text, note)) => (Some(note), text),
@@ -80,7 +80,7 @@ fn note(help: &str) -> (Option<&str>, &str) {
     }
 }
 
-/// The default as it could be given; none where it is no value but has to be told in words.
+/// The default, if it is a literal value and not a description.
 fn literal_default(option: &Arg) -> Option<String> {
     let help = plain(option.get_help());
     let told = note(&help).0?.strip_prefix("default: ")?;

@@ -8,11 +8,11 @@ const UNITS_MS: [(&str, u64); 5] =
 /// The service's limits.
 const TTL_MIN: Duration = Duration::from_millis(100);
 const TTL_MAX: Duration = Duration::from_secs(24 * 3_600);
-/// The client's.
+/// The client's limits.
 const LONG_POLL_MIN: Duration = Duration::from_secs(1);
 const LONG_POLL_MAX: Duration = Duration::from_secs(570);
 
-/// Reads whole numbers with units, one after the other. A bare number is refused: of what?
+/// Parses a sequence of whole numbers with units. A number without a unit is refused.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let error =
         || format!("`{text}` is no duration: write numbers with units (ms, s, m, h, d), like 500ms or 1h30m");
@@ -45,7 +45,7 @@ pub(crate) fn parse_ttl(value: &str) -> Result<Duration, String> {
     }
 }
 
-/// Reads how long a request may be quiet, within the client's limits.
+/// Parses a long-poll interval, within the client's limits.
 pub(crate) fn parse_long_poll(value: &str) -> Result<Duration, String> {
     let long_poll = parse(value)?;
     match (LONG_POLL_MIN..=LONG_POLL_MAX).contains(&long_poll) {
@@ -58,7 +58,7 @@ fn split(text: &str, is_first: impl Fn(u8) -> bool) -> (&str, &str) {
     text.split_at(text.bytes().take_while(|byte| is_first(*byte)).count())
 }
 
-/// A span for people: the two largest units that matter, tenths for short seconds.
+/// Formats milliseconds with at most two units, and with tenths for a few seconds.
 pub(crate) fn text(ms: u64) -> String {
     let seconds = ms / 1_000;
     match ms {
@@ -71,7 +71,7 @@ pub(crate) fn text(ms: u64) -> String {
     }
 }
 
-/// The same of a span that is no number of milliseconds.
+/// Formats a duration like [`text`].
 pub(crate) fn text_of(span: Duration) -> String {
     text(u64::try_from(span.as_millis()).unwrap_or(u64::MAX))
 }

@@ -36,7 +36,7 @@ fn hand_over(args: HandOverArgs) -> Result<(), Failure> {
     answer(client.hand_over(&args.name, &token, &args.to), &args.output, print::handed_over)
 }
 
-/// What a leader says.
+/// Parses a leader's value.
 pub(crate) fn value(text: &str) -> Result<Value, Failure> {
     serde_json::from_str(text).map_err(|_| {
         Failure::usage(r#"--value (HOLDFAST_VALUE) must be JSON like {"url": "http://node-1"} or "node-1""#)

@@ -1,9 +1,9 @@
-//! Variables of the environment that are set to nothing, as build systems and Compose pass on what nobody has set.
+//! Empty environment variables. Build systems and Compose pass unset variables on as empty ones.
 
 use clap::Command;
 use clap::builder::{OsStr, Resettable};
 
-/// The same command line, whose options do not look at variables that are empty: those count as not set.
+/// Makes all options ignore their variable if it is empty.
 pub(crate) fn without_empty_variables(command: Command) -> Command {
     let command = command.mut_args(|arg| {
         let is_empty =

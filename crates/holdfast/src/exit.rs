@@ -23,7 +23,7 @@ pub(crate) const BUSY: u8 = 75;
 pub(crate) const LOST: u8 = 76;
 /// A certificate or the API key was refused, or the caller lacks a right (`EX_NOPERM`).
 pub(crate) const DENIED: u8 = 77;
-/// What was asked for does not fit how the lock is used, or the cluster as it is (`EX_CONFIG`).
+/// The request conflicts with the lock's use or with the cluster's state (`EX_CONFIG`).
 pub(crate) const CONFLICT: u8 = 78;
 
 /// For the end of every help text.
@@ -46,7 +46,7 @@ Exit status:
   69  no leader with a majority is known, or no node answers
   77  access is denied: a certificate, the API key or a right";
 
-/// An unhappy end: a status for programs, a message for people.
+/// An exit status with its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub(crate) status: u8,
@@ -117,13 +117,13 @@ impl Failure {
     }
 }
 
-/// Somebody has done it in this period.
+/// The message for a completed run.
 pub(crate) fn already_done(name: &str, done: &AlreadyDone) -> String {
     let AlreadyDone { owner, fence, done_ago, .. } = done;
     format!("{name:?} was done already by {owner:?} (fence {fence}), {} ago", duration::text_of(*done_ago))
 }
 
-/// The wait would never end by itself.
+/// The message for a deadlock.
 pub(crate) fn deadlock(cycle: &[String]) -> String {
     if let [name] = cycle {
         return format!(
@@ -137,7 +137,7 @@ pub(crate) fn deadlock(cycle: &[String]) -> String {
     )
 }
 
-/// A word for whoever waits. If nobody takes it, the work goes on.
+/// Prints a message to standard error, and ignores a failed write.
 pub(crate) fn note(text: &str) {
     let _ = writeln!(std::io::stderr(), "holdfast: {text}");
 }

@@ -3,14 +3,13 @@
 mod command;
 mod lease;
 mod owner;
-mod sentinel;
 mod signals;
 mod supervision;
 mod system;
 mod terminal;
+mod watchdog;
 
 use std::ffi::c_int;
-use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitCode, ExitStatus};
 use std::sync::{Arc, Mutex};
@@ -20,33 +19,33 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use holdfast_client::{
     AcquireError, AlreadyDone, Client, Guard, HoldOptions, Leadership, LossReason, Refusal, ReleaseError,
-    WaitNotice,
+    Wait, WaitNotice,
 };
 use serde_json::Value;
 
 use self::command::NotStarted;
-use self::lease::LastMoments;
-use self::sentinel::Sentinel;
+use self::lease::StopTimes;
 use self::signals::Signals;
 use self::supervision::{Ended, Supervision};
 use self::system::SignalMask;
 pub(crate) use self::system::host_name;
 use self::terminal::Terminal;
+use self::watchdog::Watchdog;
 use crate::args::{ElectArgs, LockArgs, RunArgs, ShareArgs};
-use crate::exit::{BUSY, CONFLICT, Failure, LOST, OTHER, SYSTEM, deadlock};
+use crate::exit::{BUSY, CONFLICT, Failure, LOST, OTHER, SYSTEM, deadlock, note};
 use crate::{api, duration, election, exit, runtime};
 
 /// How long the release at the end may take. The lease runs out by itself otherwise.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The same once the lease is given up for lost: it is over soon in any case.
+/// The timeout if the lease is about to expire anyway.
 const LATE_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// What is asked for before the command runs.
-enum Plea {
-    /// The lock, and others with it.
+/// What to acquire before the command runs.
+enum Target {
+    /// A lock, with further locks and options.
     Lock(ShareArgs, Vec<String>, HoldOptions),
-    /// The lead, with what the leader says.
-    Lead(Value),
+    /// An election, with the candidate's value.
+    Election(Value),
 }
 
 /// Runs the command while it holds a lock.
@@ -55,12 +54,12 @@ pub(crate) fn run(args: &LockArgs, matches: Option<&ArgMatches>) -> Result<ExitC
     if args.once_exit.is_some() && terms.once.is_none() {
         return Err(Failure::usage("--once-exit needs --once: how long the period is"));
     }
-    let plea = Plea::Lock(args.share.clone(), args.also.clone(), terms);
-    match run_under(&plea, &args.run, matches)? {
+    let target = Target::Lock(args.share.clone(), args.also.clone(), terms);
+    match run_under(&target, &args.run, matches)? {
         Outcome::Ran(code) => Ok(code),
         Outcome::AlreadyDone(done) => {
             if !args.run.quiet {
-                say(&already_done(&args.run.name, &done));
+                note(&already_done(&args.run.name, &done));
             }
             Ok(ExitCode::from(args.once_exit.unwrap_or(0)))
         }
@@ -70,21 +69,21 @@ pub(crate) fn run(args: &LockArgs, matches: Option<&ArgMatches>) -> Result<ExitC
 /// Runs the command while it leads.
 pub(crate) fn elect(args: &ElectArgs, matches: Option<&ArgMatches>) -> Result<ExitCode, Failure> {
     let value = api::given(args.value.clone()).map(|text| election::value(&text)).transpose()?;
-    match run_under(&Plea::Lead(value.unwrap_or_default()), &args.run, matches)? {
+    match run_under(&Target::Election(value.unwrap_or_default()), &args.run, matches)? {
         Outcome::Ran(code) => Ok(code),
         Outcome::AlreadyDone(done) => Err(Failure::new(BUSY, already_done(&args.run.name, &done))),
     }
 }
 
-/// What came of the command.
+/// The result of `lock` or `elect`.
 enum Outcome {
-    /// It ran, and this is what to exit with.
+    /// The command ran. This is the exit status.
     Ran(ExitCode),
-    /// Somebody has done it in this period.
+    /// The run of this period was completed before.
     AlreadyDone(AlreadyDone),
 }
 
-impl Plea {
+impl Target {
     /// Whether a command that succeeds is the run of its period.
     fn is_once(&self) -> bool {
         matches!(self, Self::Lock(_, _, HoldOptions { once: Some(_), .. }))
@@ -97,15 +96,19 @@ fn already_done(name: &str, done: &AlreadyDone) -> String {
 }
 
 /// Runs the command and returns its exit status, or one of our own: never 1, which would look like the command's.
-fn run_under(plea: &Plea, args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Outcome, Failure> {
-    run_on_this_thread(plea, args, matches).map_err(|failure| match failure.status {
+fn run_under(target: &Target, args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Outcome, Failure> {
+    run_on_this_thread(target, args, matches).map_err(|failure| match failure.status {
         OTHER => Failure { status: SYSTEM, ..failure },
         _ => failure,
     })
 }
 
 /// Everything happens on this thread: the kernel kills the command when the thread that started it is gone.
-fn run_on_this_thread(plea: &Plea, args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Outcome, Failure> {
+fn run_on_this_thread(
+    target: &Target,
+    args: &RunArgs,
+    matches: Option<&ArgMatches>,
+) -> Result<Outcome, Failure> {
     let wait = resolve_wait(args, matches)?;
     let mask = SignalMask::block(libc::SIGTTOU); // To handle the terminal from the background.
     runtime::calling()?.block_on(async {
@@ -113,81 +116,71 @@ fn run_on_this_thread(plea: &Plea, args: &RunArgs, matches: Option<&ArgMatches>)
         let client = api::client(&args.client)?;
         let mut stopped_by = None;
         let stop = async { stopped_by = Some(signals.next_ending().await) };
-        let notes = Arc::new(WaitNotes { is_quiet: args.quiet, in_vain: Mutex::default() });
-        let guard = match acquire(&client, plea, args, wait, notes.clone(), stop).await {
+        let reporter = Arc::new(WaitReporter { is_quiet: args.quiet, blocked_by: Mutex::default() });
+        let guard = match acquire(&client, target, args, wait, reporter.clone(), stop).await {
             Ok(guard) => guard,
             Err(AcquireError::AlreadyDone(done)) => return Ok(Outcome::AlreadyDone(done)),
-            Err(error) => return Err(not_acquired(args, error, stopped_by, &notes)),
+            Err(error) => return Err(not_acquired(args, error, stopped_by, &reporter)),
         };
-        let is_once = plea.is_once();
+        let is_once = target.is_once();
         under_lock(args, &client, guard, &mut signals, mask, is_once).await.map(Outcome::Ran)
     })
 }
 
-/// What is said of those who are in the way.
-struct WaitNotes {
+/// Reports the holder that blocks the attempt.
+struct WaitReporter {
     is_quiet: bool,
-    /// Who held which lock when the wait was over without a grant.
-    in_vain: Mutex<Option<String>>,
+    /// The lock and its holder, after an attempt without a grant.
+    blocked_by: Mutex<Option<String>>,
 }
 
-impl WaitNotes {
+impl WaitReporter {
     fn take(&self, notice: WaitNotice) {
         match notice {
             WaitNotice::Waiting { lock, holder } if !self.is_quiet => {
-                say(&format!("waiting for {lock:?}, held by {:?} (fence {})", holder.owner, holder.fence));
+                note(&format!("waiting for {lock:?}, held by {:?} (fence {})", holder.owner, holder.fence));
             }
             WaitNotice::Waiting { .. } => {}
             WaitNotice::NotGranted { lock, holder } => {
                 let held = format!("{lock:?} is held by {:?} (fence {})", holder.owner, holder.fence);
-                *self.in_vain.lock().expect("nothing panics while it holds this") = Some(held);
+                *self.blocked_by.lock().expect("nothing panics while it holds this") = Some(held);
             }
         }
     }
 
     fn holder(&self) -> Option<String> {
-        self.in_vain.lock().expect("nothing panics while it holds this").take()
+        self.blocked_by.lock().expect("nothing panics while it holds this").take()
     }
 }
 
-/// How long to wait for the lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Waiting {
-    No,
-    AtMost(Duration),
-    Forever,
-}
-
-/// A flag goes before the environment, also before the other flag's.
-fn resolve_wait(args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Waiting, Failure> {
+/// A flag overrides both its own variable and that of the other flag.
+fn resolve_wait(args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Wait, Failure> {
     let is_flag =
         |id| matches.is_some_and(|matches| matches.value_source(id) == Some(ValueSource::CommandLine));
     match (args.wait, args.no_wait) {
         (Some(_), true) if is_flag("wait") && is_flag("no_wait") => {
             Err(Failure::usage("--wait and --no-wait exclude each other: give one of them"))
         }
-        (Some(wait), no_wait) if !wait.is_zero() && (!no_wait || is_flag("wait")) => {
-            Ok(Waiting::AtMost(wait))
-        }
-        (None, false) => Ok(Waiting::Forever),
-        (Some(_) | None, _) => Ok(Waiting::No),
+        (Some(wait), no_wait) if !wait.is_zero() && (!no_wait || is_flag("wait")) => Ok(Wait::AtMost(wait)),
+        (None, false) => Ok(Wait::Forever),
+        (Some(_) | None, _) => Ok(Wait::No),
     }
 }
 
 async fn acquire(
     client: &Client,
-    plea: &Plea,
+    target: &Target,
     args: &RunArgs,
-    waiting: Waiting,
-    notes: Arc<WaitNotes>,
+    waiting: Wait,
+    reporter: Arc<WaitReporter>,
     stop: impl Future<Output = ()>,
 ) -> Result<Guard, AcquireError> {
-    let tell = move |notice| notes.take(notice);
+    let notify = move |notice| reporter.take(notice);
     let owner = api::given(args.owner.clone()).unwrap_or_else(owner::default_owner);
-    match plea {
-        Plea::Lock(share, also, terms) => {
+    match target {
+        Target::Lock(share, also, terms) => {
             let (any_limit, share) = (share.any_limit, share.share());
-            let mut request = client.lock(&args.name).ttl(args.ttl).owner(owner).share(share).on_wait(tell);
+            let mut request = client.lock(&args.name).ttl(args.ttl).owner(owner).share(share).on_wait(notify);
             if any_limit {
                 request = request.any_limit();
             }
@@ -196,18 +189,18 @@ async fn acquire(
             }
             let request = request.hold_options(*terms);
             let request = match waiting {
-                Waiting::No => request,
-                Waiting::AtMost(wait) => request.wait(wait),
-                Waiting::Forever => request.wait_forever(),
+                Wait::No => request,
+                Wait::AtMost(wait) => request.wait(wait),
+                Wait::Forever => request.wait_forever(),
             };
             request.acquire_until(stop).await
         }
-        Plea::Lead(value) => {
-            let election = client.election(&args.name).ttl(args.ttl).owner(owner).on_wait(tell);
+        Target::Election(value) => {
+            let election = client.election(&args.name).ttl(args.ttl).owner(owner).on_wait(notify);
             let election = match waiting {
-                Waiting::No => election.wait(Duration::ZERO),
-                Waiting::AtMost(wait) => election.wait(wait),
-                Waiting::Forever => election,
+                Wait::No => election.wait(Duration::ZERO),
+                Wait::AtMost(wait) => election.wait(wait),
+                Wait::Forever => election,
             };
             election.campaign_until(value.clone(), stop).await.map(Leadership::into_guard)
         }
@@ -218,10 +211,10 @@ fn not_acquired(
     args: &RunArgs,
     error: AcquireError,
     stopped_by: Option<c_int>,
-    notes: &WaitNotes,
+    reporter: &WaitReporter,
 ) -> Failure {
     let name = &args.name;
-    // Nothing is wrong: the lock has done its work.
+    // A busy lock is no error, so --quiet and --busy-exit apply.
     let busy = |text: String| Failure::new(args.busy_exit, if args.quiet { String::new() } else { text });
     match error {
         AcquireError::Stopped => {
@@ -236,14 +229,14 @@ fn not_acquired(
             busy(format!("{name:?}: {error}. The command was not run; leave out --no-wait to wait for it"))
         }
         AcquireError::WaitTimeout => {
-            let holder = notes.holder().map(|held| format!(": {held}")).unwrap_or_default();
+            let holder = reporter.holder().map(|held| format!(": {held}")).unwrap_or_default();
             busy(format!("{name:?}: {error}{holder}. The command was not run; --wait may be longer"))
         }
         AcquireError::Deadlock { cycle } => {
             Failure::new(BUSY, format!("{name:?}: {}. The command was not run", deadlock(&cycle)))
         }
         AcquireError::SessionOver => Failure::new(LOST, error.to_string()),
-        // Whether it waited or had just been granted: somebody did not want it to run now.
+        // An operator has ended the wait or the fresh grant.
         AcquireError::Lost(LossReason::Forced) => Failure::new(
             BUSY,
             format!(
@@ -275,7 +268,7 @@ fn lost_before_start(name: &str, reason: LossReason) -> String {
     )
 }
 
-/// Runs the command, and releases the lock when nothing of it is left.
+/// Runs the command, and releases the lock when its process group is empty.
 async fn under_lock(
     args: &RunArgs,
     client: &Client,
@@ -288,18 +281,18 @@ async fn under_lock(
     system::adopt_orphans().map_err(|error| Failure::other(format!("cannot adopt orphans: {error}")))?;
     let terminal = Terminal::open();
     let deadline = guard.deadline().unwrap_or_else(|| clock.now());
-    let moments = LastMoments::before(deadline, guard.ttl(), args.kill_after);
-    // Before the command, so that it has nothing of what that one opens.
-    let sentinel = Sentinel::start(clock)
-        .inspect_err(|error| say(&format!("nobody ends the command if this program is killed: {error}")))
+    let times = StopTimes::before(deadline, guard.ttl(), args.kill_after);
+    // The watchdog starts first, so that it inherits no files opened for the command.
+    let watchdog = Watchdog::start(clock)
+        .inspect_err(|error| note(&format!("nobody ends the command if this program is killed: {error}")))
         .ok();
-    let introduction = sentinel.as_ref().map(|sentinel| sentinel.introduction(moments));
-    let introduce = move || introduction.iter().for_each(|introduction| introduction());
-    let (start_by, terminal_of) = (moments.terminate_at, terminal.as_ref());
-    let ended = match command::start(&args.command, &guard, start_by, introduce, client, terminal_of, mask) {
+    let registration = watchdog.as_ref().map(|watchdog| watchdog.registration(times));
+    let register = move || registration.iter().for_each(|registration| registration());
+    let (start_by, terminal_of) = (times.terminate_at, terminal.as_ref());
+    let ended = match command::start(&args.command, &guard, start_by, register, client, terminal_of, mask) {
         Ok(group) => {
             let supervision =
-                Supervision::new(group, &guard, clock, terminal.as_ref(), args.kill_after, sentinel);
+                Supervision::new(group, &guard, clock, terminal.as_ref(), args.kill_after, watchdog);
             let ended = supervision.run(signals).await;
             if let Some(terminal) = &terminal {
                 terminal.take_from(group);
@@ -312,7 +305,7 @@ async fn under_lock(
         Err(NotStarted::Failed(failure)) => Err(failure),
     };
     let is_late = ended.as_ref().is_ok_and(|ended| ended.lost);
-    // What failed is not done: somebody else may try.
+    // A failed run does not count, so another machine may retry it.
     let is_done = is_once && ended.as_ref().is_ok_and(|ended| !ended.lost && ended.status.success());
     let loss = release(&mut guard, is_late, is_done).await;
     let Ended { status, lost } = ended?;
@@ -322,7 +315,7 @@ async fn under_lock(
     Ok(ExitCode::from(shell_status(status)))
 }
 
-/// Returns the loss that only the release has brought to light.
+/// Releases the lock. Returns the reason if it turns out to be lost.
 async fn release(guard: &mut Guard, is_late: bool, is_done: bool) -> Option<LossReason> {
     let was_held = guard.is_held();
     let patience = if is_late { LATE_RELEASE_TIMEOUT } else { RELEASE_TIMEOUT };
@@ -334,20 +327,22 @@ async fn release(guard: &mut Guard, is_late: bool, is_done: bool) -> Option<Loss
     };
     match tokio::time::timeout(patience, released).await {
         Ok(Ok(())) => None,
-        // The command was over in time: that the release was late makes no difference to it.
+        // The command ended in time, so a late release does not matter.
         Ok(Err(ReleaseError::Lost(LossReason::Deadline | LossReason::MaxHold))) if !is_done => None,
         Ok(Err(ReleaseError::Lost(reason))) => {
             if was_held {
-                say(&format!("the lock was lost while the command ran ({reason})"));
+                note(&format!("the lock was lost while the command ran ({reason})"));
             }
             Some(reason)
         }
         Ok(Err(error)) => {
-            say(&format!("{error}; the lock stays taken until its lease has run out"));
+            note(&format!("{error}; the lock stays taken until its lease has run out"));
             None
         }
         Err(_) => {
-            say("the release was not confirmed in time; the lock may stay taken until its lease has run out");
+            note(
+                "the release was not confirmed in time; the lock may stay taken until its lease has run out",
+            );
             None
         }
     }
@@ -357,9 +352,4 @@ async fn release(guard: &mut Guard, is_late: bool, is_done: bool) -> Option<Loss
 fn shell_status(status: ExitStatus) -> u8 {
     let number = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
     u8::try_from(number).unwrap_or(u8::MAX)
-}
-
-/// Messages go to stderr. That nobody reads them is no reason to stop.
-fn say(what: &str) {
-    let _ = writeln!(std::io::stderr(), "holdfast: {what}");
 }

@@ -21,10 +21,10 @@ use self::writer::{FlushOnDrop, LogWriter};
 use crate::args::LogArgs;
 use crate::exit::Failure;
 
-/// Libraries that write down what they read from clients, and with it tokens, as soon as they are asked for more than this.
-const DISCREET: [&str; 4] = ["h2=warn", "hyper=warn", "hyper_util=warn", "tokio_util=warn"];
+/// These libraries log request bytes, and so tokens, at more verbose levels.
+const CAPPED_TARGETS: [&str; 4] = ["h2=warn", "hyper=warn", "hyper_util=warn", "tokio_util=warn"];
 
-/// Who writes the lines, as far as that is known.
+/// The node and the cluster that log lines name.
 #[derive(Debug)]
 pub(crate) struct Identity {
     node_id: u64,
@@ -50,7 +50,7 @@ pub(crate) struct NodeLog {
 }
 
 impl NodeLog {
-    /// Writes the message of the failure that ends the process. What is left of the failure is its exit status.
+    /// Logs the failure that ends the process, and returns it without its message.
     pub(crate) fn write_failure(mut self, failure: Failure) -> Failure {
         let _ = writeln!(self.writer, "holdfast: {}", failure.message); // Dropping it is counted.
         Failure::already_written(failure.status)
@@ -130,7 +130,7 @@ fn filter(level: &str) -> Result<EnvFilter, Failure> {
         Failure::usage(format!("--log-level (HOLDFAST_LOG_LEVEL) `{level}`: {error}"))
     };
     let filter = EnvFilter::try_new(level).map_err(|error| usage(&error))?;
-    DISCREET.iter().try_fold(filter, |filter, directive| {
+    CAPPED_TARGETS.iter().try_fold(filter, |filter, directive| {
         Ok(filter.add_directive(directive.parse().map_err(|error| usage(&error))?))
     })
 }
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn libraries_that_see_what_clients_send_stay_discreet_whatever_is_asked_for() {
         let filter = filter("trace,h2=trace").unwrap().to_string();
-        for directive in DISCREET {
+        for directive in CAPPED_TARGETS {
             assert!(filter.contains(directive), "{filter}");
         }
         assert!(!filter.contains("h2=trace"), "{filter}");

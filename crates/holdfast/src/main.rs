@@ -39,7 +39,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use crate::args::{Cli, Command};
 use crate::exit::{Failure, USAGE};
 
-/// A node allocates many small things, and this one takes less time and less memory for them than the C library's.
+/// mimalloc needs less time and memory for a node's many small allocations than the C library.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -15,7 +15,7 @@ pub(crate) fn line_on_stderr(text: &str) -> Result<(), Failure> {
     written.map_err(|error| Failure::other(format!("cannot write to standard error: {error}")))
 }
 
-/// Writes bytes as they are, and ends the line if they do not. Whoever closed the pipe has read enough.
+/// Writes bytes unchanged, with a final newline. A closed pipe is no error.
 pub(crate) fn bytes_and_newline(bytes: &[u8]) -> Result<(), Failure> {
     write(bytes).map(|_| ())
 }

@@ -1,4 +1,4 @@
-//! Answers for people.
+//! Formats answers as text.
 
 use holdfast_client::api::{
     Cluster, Election, Fenced, Grant, GrantMany, HandedOver, Holder, Leader, Leadership, LimitSet, Lock,
@@ -21,12 +21,12 @@ pub(crate) fn grant(grant: &Grant) -> String {
     ])
 }
 
-/// What is left of the longest hold; nothing where there is none.
+/// The rest of the longest hold, or an empty text.
 fn max_left(grant: &Grant) -> String {
     grant.max_left_ms.map(text).unwrap_or_default()
 }
 
-/// The token is known to whoever renews: it is not shown again.
+/// Omits the token, which the caller has.
 pub(crate) fn renewed(grant: &Grant) -> String {
     pairs(&[
         ("lock", grant.name.clone()),
@@ -46,7 +46,7 @@ pub(crate) fn released(released: &Released) -> String {
     format!("released {} (fence {fence}){when}", released.name)
 }
 
-/// The same for a holder who says that it is done.
+/// The text of `release --done`.
 pub(crate) fn released_done(outcome: &Released) -> String {
     let done = match outcome.done {
         true => "it is done for this period",
@@ -162,7 +162,7 @@ fn holder_line(holder: &Holder) -> String {
     )
 }
 
-/// Nothing is said with `{}`, and in an election with null.
+/// Empty for `{}` and null.
 fn metadata_text(metadata: &Value) -> String {
     let is_nothing = metadata.is_null() || metadata.as_object().is_some_and(Map::is_empty);
     if is_nothing { String::new() } else { format!(", {metadata}") }
@@ -204,7 +204,7 @@ pub(crate) fn session(session: &Session) -> String {
     ])
 }
 
-/// The token is known to whoever renews: it is not shown again.
+/// Omits the token, which the caller has.
 pub(crate) fn renewed_session(session: &Session) -> String {
     pairs(&[
         ("session", session.id.clone()),
@@ -286,7 +286,7 @@ fn plain_callers(cluster: &Cluster) -> String {
     format!("\n\ncame in plain, without TLS, within the last day:\n{}", table(&rows))
 }
 
-/// What the cluster is at, and what it waits for before it rises.
+/// The cluster version, and what blocks an upgrade.
 fn cluster_version(cluster: &Cluster) -> String {
     let Some(upgrade) = &cluster.upgrade else { return cluster.cluster_version.to_string() };
     let waits_for = upgrade.waits_for.iter().map(|what| format!("; {what}")).collect::<String>();
@@ -324,7 +324,7 @@ pub(crate) fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
     cells.map(String::from).to_vec()
 }
 
-/// A row each; what is empty is left out.
+/// One row for each pair that has a value.
 pub(crate) fn pairs(pairs: &[(&str, String)]) -> String {
     let there = pairs.iter().filter(|(_, value)| !value.is_empty());
     table(&there.map(|(key, value)| vec![(*key).to_owned(), value.clone()]).collect::<Vec<_>>())

@@ -14,7 +14,7 @@ pub(crate) fn single_threaded() -> Result<Runtime, Failure> {
 
 /// For one call of the API, or one command under a lock.
 ///
-/// Its end waits for nothing: not for a name server either, which is asked on a thread of its own and may be silent for long.
+/// Dropping it does not wait for blocking tasks, such as a DNS lookup that hangs.
 pub(crate) struct Calling(Option<Runtime>);
 
 pub(crate) fn calling() -> Result<Calling, Failure> {
@@ -37,8 +37,8 @@ impl Drop for Calling {
 
 /// For nodes: half of the cores.
 ///
-/// The disk and the network need the others. And as long as there are few requests, a second thread only takes over, at the
-/// price of waking up, what the first one would have done sooner (docs/performance.md).
+/// The disk and the network need the other half. Under light load a second thread only adds wake-ups
+/// (docs/performance.md).
 pub(crate) fn multi_threaded() -> Result<Runtime, Failure> {
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
     let threads = (cores / 2).max(1);

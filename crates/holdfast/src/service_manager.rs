@@ -1,6 +1,6 @@
-//! What the service manager is told of a node: systemd's notify protocol, `sd_notify(3)`.
+//! systemd's notify protocol, `sd_notify(3)`.
 //!
-//! A process that was not started by one, without `NOTIFY_SOCKET`, tells nobody.
+//! Without `NOTIFY_SOCKET` nothing is sent.
 
 use std::convert::Infallible;
 use std::ffi::OsStr;
@@ -12,18 +12,18 @@ use std::time::Duration;
 
 use tokio::net::UnixDatagram;
 
-/// How often it is looked whether the node's standing has changed.
-const STANDING_EVERY: Duration = Duration::from_secs(1);
+/// The polling interval for the node's status.
+const STATUS_EVERY: Duration = Duration::from_secs(1);
 
-/// The way to the service manager, if there is one.
+/// The socket of the service manager, if there is one.
 pub(crate) struct ServiceManager {
     socket: Option<UnixDatagram>,
-    /// It takes the process for dead if it hears nothing for so long.
+    /// The service manager's watchdog timeout.
     watchdog: Option<Duration>,
 }
 
 impl ServiceManager {
-    /// The one that has started this process, as the environment says. Within a runtime only.
+    /// Connects as the environment says, inside a runtime.
     pub(crate) fn of_this_process() -> Self {
         let number = |name: &str| std::env::var(name).ok()?.parse::<u64>().ok();
         let is_meant = number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(std::process::id()));
@@ -41,18 +41,17 @@ impl ServiceManager {
         Self { socket, watchdog }
     }
 
-    /// Says what the node does, as a line for people.
+    /// Sends a status line.
     pub(crate) async fn say(&self, standing: &str) {
-        self.tell(&format!("STATUS={standing}")).await;
+        self.notify(&format!("STATUS={standing}")).await;
     }
 
-    /// Says that the node was told to stop.
+    /// Reports that the node is stopping.
     pub(crate) async fn is_stopping(&self) {
-        self.tell("STOPPING=1").await;
+        self.notify("STOPPING=1").await;
     }
 
-    /// Says that the node is ready; then its standing whenever it changes, and, each time that it has shown that it is alive,
-    /// that it is.
+    /// Reports readiness, then each change of the status, and a watchdog ping after each successful liveness check.
     pub(crate) async fn accompany(
         &self,
         standing: impl Fn() -> String,
@@ -62,10 +61,10 @@ impl ServiceManager {
             return std::future::pending().await;
         }
         let mut said = standing();
-        self.tell(&format!("READY=1\nSTATUS={said}")).await;
+        self.notify(&format!("READY=1\nSTATUS={said}")).await;
         let saying = async {
             loop {
-                tokio::time::sleep(STANDING_EVERY).await;
+                tokio::time::sleep(STATUS_EVERY).await;
                 let now = standing();
                 if now != said {
                     self.say(&now).await;
@@ -75,22 +74,22 @@ impl ServiceManager {
         };
         tokio::select! {
             never = saying => never,
-            never = self.keep_telling_of_life(shows_life) => never,
+            never = self.ping_watchdog(shows_life) => never,
         }
     }
 
-    /// Three times within the span after which it would be missed.
-    async fn keep_telling_of_life(&self, shows_life: impl AsyncFn()) -> Infallible {
+    /// Sends three pings per watchdog timeout.
+    async fn ping_watchdog(&self, shows_life: impl AsyncFn()) -> Infallible {
         let Some(span) = self.watchdog else { return std::future::pending().await };
         loop {
             shows_life().await;
-            self.tell("WATCHDOG=1").await;
+            self.notify("WATCHDOG=1").await;
             tokio::time::sleep(span / 3).await;
         }
     }
 
     /// Waits for room if the manager is behind, so that nothing gets lost.
-    async fn tell(&self, state: &str) {
+    async fn notify(&self, state: &str) {
         let Some(socket) = &self.socket else { return };
         if let Err(error) = socket.send(state.as_bytes()).await {
             tracing::warn!(%error, state, "the service manager was not told");

@@ -47,7 +47,7 @@ fn list(args: ListSessionsArgs) -> Result<(), Failure> {
     answer(client.list_sessions(&page, consistency(&args.read)), &args.output, print::sessions)
 }
 
-/// The session that an acquire is to be kept by, if any is named.
+/// The session of an acquire, if one is given.
 pub(crate) fn named(id: Option<String>, token: Option<String>) -> Result<Option<SessionRef>, Failure> {
     let Some(id) = given(id) else { return Ok(None) };
     known(id, SessionTokenArgs { session_token: token }).map(Some)

@@ -15,7 +15,7 @@ use crate::exit::{Failure, LOST};
 use crate::lock::host_name;
 use crate::{output, print, runtime};
 
-/// Prints what happens, one line each, until it is ended.
+/// Prints one line for each event, until it is interrupted.
 pub(crate) fn watch(args: WatchArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
     let watch = client.watch(args.prefix, args.since);

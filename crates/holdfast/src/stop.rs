@@ -44,7 +44,7 @@ impl StopSignals {
         Ok(Self { terminate: take(SignalKind::terminate())?, interrupt: take(SignalKind::interrupt())? })
     }
 
-    /// Resolves at the first signal. The process ends without further ado at the next one.
+    /// Completes at the first signal. The second one ends the process at once.
     pub(crate) async fn first(mut self) {
         let number = self.next().await;
         tracing::info!(signal = number, "stopping; the same signal again ends the process at once");

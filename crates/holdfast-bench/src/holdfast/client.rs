@@ -15,9 +15,9 @@ pub struct HoldfastClient {
     settings: Settings,
     /// The first half of all its tokens.
     secret: u64,
-    /// The second half of the last one: attempts so far.
+    /// The number of attempts, which is the second half of the current token.
     attempts: u64,
-    /// Of the lock that was acquired last.
+    /// The lock that was acquired last.
     name: String,
 }
 
@@ -27,12 +27,12 @@ impl HoldfastClient {
         Self { connection, settings, secret, attempts: 0, name: String::new() }
     }
 
-    /// Of all that it acquires from now on.
+    /// Sets the TTL of later acquires.
     pub fn set_ttl(&mut self, ttl: Duration) {
         self.settings.ttl = ttl;
     }
 
-    /// Of the last attempt.
+    /// The token of the last attempt.
     fn token(&self) -> String {
         format!("{:016x}{:016x}", self.secret, self.attempts)
     }

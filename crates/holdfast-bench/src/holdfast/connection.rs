@@ -1,7 +1,6 @@
 //! One kept-alive HTTP/1.1 connection, one request at a time.
 //!
-//! As little as it takes: the load generator shares the cores with the nodes that it measures, and whatever a request costs
-//! here is missing there.
+//! It is minimal on purpose: the load generator shares its cores with the nodes that it measures.
 
 use std::io::Write;
 use std::ops::Range;
@@ -13,14 +12,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::endpoint::{Endpoint, Stream, explain};
 use crate::target::TargetError;
 
-/// A node answers with a dozen.
+/// A node sends about a dozen headers.
 const HEADERS_MAX: usize = 32;
 /// What is read at once. Most answers are shorter.
 const READ_LEN: usize = 4_096;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const OK: u16 = 200;
 
-/// Dropping it closes the connection, also with a request on its way.
+/// Dropping it closes the connection, even with a request in flight.
 pub(crate) struct Connection {
     stream: Box<dyn Stream>,
     endpoint: Endpoint,
@@ -28,11 +27,11 @@ pub(crate) struct Connection {
     incoming: Vec<u8>,
 }
 
-/// An answer that has come as a whole.
+/// A complete response.
 #[derive(Debug, PartialEq, Eq)]
 struct Answer {
     status: u16,
-    /// Where the body is in what has come.
+    /// The position of the body in the read buffer.
     body: Range<usize>,
 }
 
@@ -90,7 +89,7 @@ impl Connection {
     }
 }
 
-/// None until all of it has come.
+/// Returns `None` while the response is incomplete.
 fn parse(bytes: &[u8]) -> Result<Option<Answer>, TargetError> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut head = httparse::Response::new(&mut headers);

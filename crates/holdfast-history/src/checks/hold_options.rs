@@ -20,7 +20,7 @@ pub(super) fn check(lock: &Lock<'_>, history: &History, clock: Clock) -> Vec<Vio
         let Some(grant) = attempt.acquires().find(|call| call.granted().is_some()) else { continue };
         let Request::Acquire { options, .. } = grant.request else { continue };
         let granted_before = |end: u64, what: &str| {
-            let next = lock.holds[place + 1..].iter().find(|next| !hold.fits_beside(next))?;
+            let next = lock.holds[place + 1..].iter().find(|next| !hold.is_compatible(next))?;
             (next.known_at() < end).then(|| {
                 let (next_fence, fence, end) = (next.fence, hold.fence, ms(end));
                 let what =

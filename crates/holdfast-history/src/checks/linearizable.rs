@@ -1,23 +1,21 @@
 //! For each lock there is one order of all that happened that explains every answer.
 //!
-//! A lock that several may hold at once is looked at in [`spans`]. The model of any other is naive: it is free, or held under a fence; fences go up; a hold does not begin before it was
-//! asked for, and does not end before its lease is over unless its attempt may have released it. So all that the lock can
-//! go through is one line of stations, which the known fences give in advance: free, held under the first, free, held under
-//! the second, and so on. Only when it went from one to the next is open. Each answer says that the lock was at a
-//! certain station at some moment of the call.
+//! [`spans`] checks locks with several holders. An exclusive lock passes through a fixed sequence of states, which the
+//! fences give: free, held with the first fence, free, held with the second, and so on. Only the times of the
+//! transitions are unknown. A hold starts after its acquire, and lasts for its lease unless it may have been released.
+//! Each answer shows one state at some moment of its call.
 //!
-//! That makes the search a walk without a way back: the lock stays where it is until a call ends whose answer it has not
-//! met yet, and then goes no farther than that answer needs. Whoever is behind can still go wherever one who is ahead has
-//! gone, at the same moment, and meets on the way every answer that is still open; so staying behind is never wrong.
+//! So a greedy walk needs no backtracking. It advances only when a call ends whose state it has not reached, and only
+//! that far. Advancing late is never wrong: the walk can still pass through all later states in one instant.
 
 mod spans;
 
 use crate::history::Operation;
-use crate::holds::{Fact, Lock, What};
+use crate::holds::{Fact, Lock, Observed};
 use crate::lease::ms;
 use crate::verdict::{Check, Violation};
 
-/// Of one lock no more are told: they only follow from the first.
+/// The limit for one lock. Later violations only follow from the first.
 const VIOLATIONS_MAX: usize = 3;
 
 pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
@@ -27,12 +25,12 @@ pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
 }
 
 fn walk(lock: &Lock<'_>) -> Vec<Violation> {
-    let mut walk = Walk { lock, station: 0, led_by: vec![None; 2 * lock.holds.len() + 1] };
+    let mut walk = Walk { lock, state: 0, led_by: vec![None; 2 * lock.holds.len() + 1] };
     let mut violations = Vec::new();
     let mut begun = vec![0; lock.facts.len()];
     for event in events(&lock.facts) {
         match event {
-            Event::Begin(at) => begun[at] = walk.station,
+            Event::Begin(at) => begun[at] = walk.state,
             Event::End(at) => violations.extend(walk.meet(&lock.facts[at], begun[at]).err()),
         }
         if violations.len() >= VIOLATIONS_MAX {
@@ -42,14 +40,14 @@ fn walk(lock: &Lock<'_>) -> Vec<Violation> {
     violations
 }
 
-/// The beginning or the end of a call, with the place of its fact.
+/// The invocation or completion of a call, with the index of its fact.
 #[derive(Clone, Copy)]
 enum Event {
     Begin(usize),
     End(usize),
 }
 
-/// In order of time. Of what happens at one moment, calls begin first: they may have met what others end with.
+/// Sorted by time. At equal times invocations come first, so such calls count as concurrent.
 fn events(facts: &[Fact<'_>]) -> Vec<Event> {
     let mut events = Vec::with_capacity(2 * facts.len());
     for (at, fact) in facts.iter().enumerate() {
@@ -60,31 +58,31 @@ fn events(facts: &[Fact<'_>]) -> Vec<Event> {
     events.into_iter().map(|(.., event)| event).collect()
 }
 
-/// Where the lock is. Even stations are free, odd ones are held: 2n + 1 under the n-th fence.
+/// The walk's position. Even states are free, and state 2n + 1 is held with the n-th fence.
 struct Walk<'a, 'b> {
     lock: &'b Lock<'a>,
-    station: usize,
-    /// Whose answer made the lock go on to a station.
+    state: usize,
+    /// The operation that forced the transition to each state.
     led_by: Vec<Option<&'a Operation>>,
 }
 
 impl<'a> Walk<'a, '_> {
-    /// Meets a fact at the end of its call, which began while the lock was at `begun`.
+    /// Satisfies a fact at the completion of its call, which was invoked in state `begun`.
     fn meet(&mut self, fact: &Fact<'a>, begun: usize) -> Result<(), Violation> {
-        let been = begun..=self.station;
+        let been = begun..=self.state;
         match fact.what {
-            What::Held(place) if begun > station_of(place) => Err(self.too_late(fact, place)),
-            What::Held(place) => self.go_to(station_of(place), fact),
-            What::Ended(place) => self.go_to(station_of(place) + 1, fact),
-            What::Free if been.clone().any(|station| station.is_multiple_of(2)) => Ok(()),
-            What::NotHeld(place) if been.clone().any(|station| station != station_of(place)) => Ok(()),
-            What::Free | What::NotHeld(_) => self.go_to(self.station + 1, fact),
+            Observed::Held(place) if begun > state_of(place) => Err(self.too_late(fact, place)),
+            Observed::Held(place) => self.go_to(state_of(place), fact),
+            Observed::Ended(place) => self.go_to(state_of(place) + 1, fact),
+            Observed::Free if been.clone().any(|state| state.is_multiple_of(2)) => Ok(()),
+            Observed::NotHeld(place) if been.clone().any(|state| state != state_of(place)) => Ok(()),
+            Observed::Free | Observed::NotHeld(_) => self.go_to(self.state + 1, fact),
         }
     }
 
-    fn go_to(&mut self, station: usize, fact: &Fact<'a>) -> Result<(), Violation> {
+    fn go_to(&mut self, state: usize, fact: &Fact<'a>) -> Result<(), Violation> {
         let now = fact.by.completed;
-        for next in self.station + 1..=station {
+        for next in self.state + 1..=state {
             let hold = &self.lock.holds[(next - 1) / 2];
             let enters = next % 2 == 1;
             if enters && hold.asked > now {
@@ -102,21 +100,21 @@ impl<'a> Walk<'a, '_> {
                 return Err(violation(what, &[Some(by), Some(hold.known_by), Some(fact.by)]));
             }
         }
-        for next in self.station + 1..=station {
+        for next in self.state + 1..=state {
             self.led_by[next] = Some(fact.by);
         }
-        self.station = self.station.max(station);
+        self.state = self.state.max(state);
         Ok(())
     }
 
     fn too_late(&self, fact: &Fact<'a>, place: usize) -> Violation {
         let what =
             format!("{} saw fence {}, which had ended before", fact.by.process, self.lock.holds[place].fence);
-        violation(what, &[self.led_by[station_of(place) + 1], Some(fact.by)])
+        violation(what, &[self.led_by[state_of(place) + 1], Some(fact.by)])
     }
 }
 
-fn station_of(place: usize) -> usize {
+fn state_of(place: usize) -> usize {
     2 * place + 1
 }
 
@@ -193,7 +191,7 @@ mod against_trying_everything {
 
     use super::check;
     use crate::checks::story::Story;
-    use crate::holds::{Fact, Lock, Others, What};
+    use crate::holds::{Fact, Lock, Observed, Others};
     use crate::lease::Clock;
 
     /// Whether any assignment of moments to the moves explains all facts.
@@ -221,32 +219,32 @@ mod against_trying_everything {
     fn is_met(fact: &Fact<'_>, moves: &[u64]) -> bool {
         let first = moves.iter().filter(|moment| **moment < fact.by.invoked).count();
         let last = moves.iter().filter(|moment| **moment <= fact.by.completed).count();
-        (first..=last).any(|station| match fact.what {
-            What::Held(place) => station == 2 * place + 1,
-            What::Free => station.is_multiple_of(2),
-            What::NotHeld(place) => station != 2 * place + 1,
-            What::Ended(place) => station > 2 * place + 1,
+        (first..=last).any(|state| match fact.what {
+            Observed::Held(place) => state == 2 * place + 1,
+            Observed::Free => state.is_multiple_of(2),
+            Observed::NotHeld(place) => state != 2 * place + 1,
+            Observed::Ended(place) => state > 2 * place + 1,
         })
     }
 
     #[derive(Clone, Debug)]
-    struct Look {
+    struct Read {
         from: u64,
         span: u64,
         what: u8,
     }
 
-    fn looks() -> impl Strategy<Value = Vec<Look>> {
-        let look = (0..40_u64, 0..15_u64, 0..9_u8).prop_map(|(from, span, what)| Look { from, span, what });
-        prop::collection::vec(look, 1..7)
+    fn reads() -> impl Strategy<Value = Vec<Read>> {
+        let read = (0..40_u64, 0..15_u64, 0..9_u8).prop_map(|(from, span, what)| Read { from, span, what });
+        prop::collection::vec(read, 1..7)
     }
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
         #[test]
-        fn the_walk_finds_what_trying_everything_finds(looks in looks()) {
+        fn the_walk_finds_what_trying_everything_finds(reads in reads()) {
             let mut story = Story::default();
-            for Look { from, span, what } in looks {
+            for Read { from, span, what } in reads {
                 let during = from..from + span;
                 match what {
                     0..3 => story.reads(during).sees(&[("x", u64::from(what) + 1)], &[]),

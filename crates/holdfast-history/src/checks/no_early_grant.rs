@@ -1,5 +1,4 @@
-//! Nobody is granted a lock within a lease that is in the way: the fence of a later grant is told only after the leases of
-//! all earlier ones that it does not fit beside are over, unless those were released.
+//! A lock is granted only after each conflicting earlier hold has expired or was released.
 
 use crate::holds::{Hold, Lock};
 use crate::lease::ms;
@@ -8,13 +7,13 @@ use crate::verdict::{Check, Violation};
 pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
     let known_first = known_first(lock);
     let mut violations = Vec::new();
-    // Earlier grants that may be in the way of one that comes yet.
+    // Earlier grants that may conflict with a later one.
     let mut earlier: Vec<&Hold<'_>> = Vec::new();
     for (hold, known_first) in lock.holds.iter().zip(known_first) {
         earlier.retain(|earlier| earlier.sure_until.0 > known_first);
         let there = earlier.iter().copied().filter(|earlier| earlier.sure_until.0 > hold.known_at());
         let there: Vec<&Hold<'_>> = there.collect();
-        violations.extend(in_the_way(lock, &there, hold));
+        violations.extend(conflict(lock, &there, hold));
         earlier.push(hold);
     }
     violations
@@ -29,10 +28,10 @@ fn known_first(lock: &Lock<'_>) -> Vec<u64> {
     known_first
 }
 
-/// What is wrong with a grant beside those that were surely there at that moment.
-fn in_the_way(lock: &Lock<'_>, there: &[&Hold<'_>], later: &Hold<'_>) -> Option<Violation> {
-    let misfits = there.iter().filter(|other| !other.fits_beside(later));
-    if let Some(other) = misfits.max_by_key(|other| other.sure_until.0) {
+/// Checks a grant against the holds that certainly existed at that moment.
+fn conflict(lock: &Lock<'_>, there: &[&Hold<'_>], later: &Hold<'_>) -> Option<Violation> {
+    let conflicts = there.iter().filter(|other| !other.is_compatible(later));
+    if let Some(other) = conflicts.max_by_key(|other| other.sure_until.0) {
         return Some(within_lease(other, later));
     }
     if let Some(other) = there.iter().find(|other| !lock.limits_agree(other, later)) {

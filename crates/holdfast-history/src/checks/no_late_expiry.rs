@@ -5,7 +5,7 @@
 
 use crate::conditions::HealthyTimes;
 use crate::history::{History, Operation};
-use crate::holds::{Fact, Hold, Lock, What};
+use crate::holds::{Fact, Hold, Lock, Observed};
 use crate::lease::{Clock, LATE_MAX_NS, ms};
 use crate::request::Request;
 use crate::verdict::{Check, Violation};
@@ -18,7 +18,7 @@ pub(super) fn check(lock: &Lock<'_>, history: &History, clock: Clock) -> Vec<Vio
     let extensions: Vec<_> = lock.holds.iter().map(|hold| Extensions::of(lock, hold)).collect();
     let mut violations = Vec::new();
     for fact in &lock.facts {
-        let What::Held(place) = fact.what else { continue };
+        let Observed::Held(place) = fact.what else { continue };
         let Some(last) = extensions[place].last_before(fact.by, &times, clock) else { continue };
         violations.push(violation(&lock.holds[place], last, fact));
     }
@@ -27,7 +27,7 @@ pub(super) fn check(lock: &Lock<'_>, history: &History, clock: Clock) -> Vec<Vio
 
 /// Everything that has set the lease of a hold.
 struct Extensions<'a> {
-    /// Empty where something may have that is not known.
+    /// Empty if any acquire or renewal has an unknown outcome.
     grants: Vec<(&'a Operation, u64)>,
 }
 
@@ -47,7 +47,7 @@ impl<'a> Extensions<'a> {
 
     /// The one that lasts longest, if the lease had to be over before an operation was invoked.
     fn last_before(&self, seen: &Operation, times: &HealthyTimes, clock: Clock) -> Option<&'a Operation> {
-        // Most are seen in time: one grant that lasts long enough is all that is to be found.
+        // One grant that lasts long enough ends the search, which is the usual case.
         let may_last = |(grant, ttl_ms): &&(&Operation, u64)| !is_over(grant, *ttl_ms, seen, times, clock);
         if self.grants.iter().rev().any(|grant| may_last(&grant)) {
             return None;

@@ -1,9 +1,8 @@
-//! A hold that has ended does not come back: neither for its holder nor for others' eyes. And whoever was told that it was
-//! lost is not told later that its release was in time.
+//! No answer shows a hold after its end, and no release succeeds after the holder was told of the loss.
 
 use crate::attempt::Attempt;
 use crate::history::Operation;
-use crate::holds::{Fact, Lock, What};
+use crate::holds::{Fact, Lock, Observed};
 use crate::lease::{TOMBSTONE_TTL_NS, ms};
 use crate::outcome::{Code, Outcome};
 use crate::verdict::{Check, Violation};
@@ -12,7 +11,7 @@ pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
     let ends = ends(lock);
     let mut violations = Vec::new();
     for fact in &lock.facts {
-        let What::Held(place) = fact.what else { continue };
+        let Observed::Held(place) = fact.what else { continue };
         if let Some(end) = ends[place].filter(|end| end.completed < fact.by.invoked) {
             violations.push(violation(lock.holds[place].fence, end, fact));
         }
@@ -51,9 +50,9 @@ fn ends<'a>(lock: &Lock<'a>) -> Vec<Option<&'a Operation>> {
     let mut ends: Vec<Option<&'a Operation>> = vec![None; lock.holds.len()];
     for fact in &lock.facts {
         let place = match fact.what {
-            What::Ended(place) => place,
-            What::NotHeld(place) if lock.holds[place].known_at() < fact.by.invoked => place,
-            What::NotHeld(_) | What::Held(_) | What::Free => continue,
+            Observed::Ended(place) => place,
+            Observed::NotHeld(place) if lock.holds[place].known_at() < fact.by.invoked => place,
+            Observed::NotHeld(_) | Observed::Held(_) | Observed::Free => continue,
         };
         if ends[place].is_none_or(|end| fact.by.completed < end.completed) {
             ends[place] = Some(fact.by);

@@ -1,5 +1,4 @@
-//! Whoever was told that his wait is over is in no queue any more. One who is left there gets the lock when his turn comes,
-//! and nobody is there to take it.
+//! An attempt whose wait has ended is in no queue. A stale waiter would get a grant that nobody uses.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -39,10 +38,10 @@ fn of_one_attempt<'a, 'b>(lock: &'b Lock<'a>) -> HashMap<&'a str, &'b Attempt<'a
         .collect()
 }
 
-/// What told the attempt, before the read, that it waits no longer and will not wait again.
+/// The answer before the read that ended the attempt's wait for good.
 fn end_of_wait<'a>(attempt: &Attempt<'a>, read: &Operation) -> Option<&'a Operation> {
     let told = |call: &&Operation| call.completed < read.invoked;
-    // Such an ending is remembered: whatever call of the attempt comes in later is refused, too.
+    // The tombstone also refuses every later call of the attempt.
     let is_remembered = |call: &&Operation| {
         let is_final = matches!(&call.outcome, Outcome::Refused(refusal) if ends_for_good(refusal.code));
         is_final && read.completed < call.completed.saturating_add(TOMBSTONE_TTL_NS)

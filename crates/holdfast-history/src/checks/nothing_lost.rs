@@ -4,18 +4,18 @@
 use std::collections::BTreeSet;
 
 use crate::history::Operation;
-use crate::holds::{Hold, Lock, Look, What, share_seen};
+use crate::holds::{Hold, Lock, Observed, Read, share_seen};
 use crate::lease::ms;
 use crate::verdict::{Check, Violation};
 
 pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
     let mut violations = missing(lock);
     for fact in &lock.facts {
-        let What::NotHeld(place) = fact.what else { continue };
+        let Observed::NotHeld(place) = fact.what else { continue };
         let hold = Some(&lock.holds[place]).filter(|hold| is_sure_throughout(hold, fact.by));
         violations.extend(hold.map(|hold| violation(hold, fact.by)));
     }
-    violations.extend(lock.looks.iter().flat_map(|look| changed(lock, look)));
+    violations.extend(lock.reads.iter().flat_map(|read| changed(lock, read)));
     violations
 }
 
@@ -28,33 +28,33 @@ fn missing(lock: &Lock<'_>) -> Vec<Violation> {
     let mut by_known: Vec<_> = lock.holds.iter().enumerate().collect();
     by_known.sort_by_key(|(_, hold)| hold.known_at());
     let mut by_known = by_known.into_iter().peekable();
-    // By the end that is sure.
+    // Sorted by the earliest possible end.
     let mut known: BTreeSet<(u64, usize)> = BTreeSet::new();
     let mut violations = Vec::new();
     // Reads stand in the order of their invocation.
-    for look in &lock.looks {
-        while let Some((place, hold)) = by_known.next_if(|(_, hold)| hold.known_at() < look.by.invoked) {
+    for read in &lock.reads {
+        while let Some((place, hold)) = by_known.next_if(|(_, hold)| hold.known_at() < read.by.invoked) {
             known.insert((hold.sure_until.0, place));
         }
-        let throughout = known.iter().rev().take_while(|(until, _)| look.by.completed < *until);
+        let throughout = known.iter().rev().take_while(|(until, _)| read.by.completed < *until);
         let missing =
-            throughout.map(|(_, place)| place).find(|place| look.holders.binary_search(place).is_err());
-        violations.extend(missing.map(|place| violation(&lock.holds[*place], look.by)));
+            throughout.map(|(_, place)| place).find(|place| read.holders.binary_search(place).is_err());
+        violations.extend(missing.map(|place| violation(&lock.holds[*place], read.by)));
     }
     violations
 }
 
 /// Holders that a read shows with another share of the lock than they asked for.
-fn changed(lock: &Lock<'_>, look: &Look<'_>) -> Vec<Violation> {
-    let holds = look.holders.iter().map(|place| &lock.holds[*place]);
+fn changed(lock: &Lock<'_>, read: &Read<'_>) -> Vec<Violation> {
+    let holds = read.holders.iter().map(|place| &lock.holds[*place]);
     let is_changed = |hold: &&Hold<'_>| {
-        let asked = lock.attempt_of(hold).and_then(|attempt| attempt.wish());
-        asked.is_some_and(|(asked, _)| share_seen(look.by, hold.fence).is_some_and(|seen| seen != asked))
+        let asked = lock.attempt_of(hold).and_then(|attempt| attempt.requested_share());
+        asked.is_some_and(|(asked, _)| share_seen(read.by, hold.fence).is_some_and(|seen| seen != asked))
     };
     let changed = holds.filter(is_changed).map(|hold| {
         let what =
             format!("a read shows fence {} with another share of the lock than it asked for", hold.fence);
-        Violation::new(Check::NothingLost, what, &[hold.known_by, look.by])
+        Violation::new(Check::NothingLost, what, &[hold.known_by, read.by])
     });
     changed.collect()
 }

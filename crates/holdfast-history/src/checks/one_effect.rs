@@ -13,7 +13,7 @@ use crate::outcome::{Answer, Outcome};
 use crate::request::Request;
 use crate::verdict::{Check, Violation};
 
-/// What needs no time: a fence belongs to one lock, and to one attempt.
+/// The part that needs no clock: a fence belongs to one lock and one attempt.
 pub(super) fn check(history: &History) -> Vec<Violation> {
     let mut locks: HashMap<u64, &Operation> = HashMap::new();
     let mut attempts: HashMap<u64, &Operation> = HashMap::new();
@@ -40,7 +40,7 @@ fn is_told_as_its_own(operation: &Operation) -> bool {
     matches!(operation.outcome, Outcome::Ok(Answer::Granted { .. } | Answer::Released { .. }))
 }
 
-/// What needs it: within the memory of the service an attempt has one fence, and one end.
+/// The part that needs a clock: while its tombstone lasts, an attempt has one fence and one end.
 pub(super) fn check_times(lock: &Lock<'_>, clock: Clock) -> Vec<Violation> {
     let mut violations = Vec::new();
     for hold in &lock.holds {
@@ -73,7 +73,7 @@ fn releases_that_forget<'a>(attempt: &Attempt<'a>) -> impl Iterator<Item = &'a O
 fn second_release_refused(attempt: &Attempt<'_>, clock: Clock) -> Option<Violation> {
     let is_success = |call: &&&Operation| matches!(call.outcome, Outcome::Ok(_));
     let first = attempt.releases().iter().filter(is_success).min_by_key(|call| call.completed)?;
-    // It had come to its end after the last call that was told of the hold was sent, or after it was first asked for.
+    // The tombstone is younger than the last call that showed the hold, or than the first acquire.
     let granted = attempt.calls.iter().filter(|call| call.granted().is_some());
     let alive = granted.map(|call| call.invoked).max().or(attempt.asked())?;
     let remembered = alive.saturating_add(clock.memory());

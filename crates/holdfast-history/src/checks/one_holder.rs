@@ -1,5 +1,5 @@
-//! Those who may believe that they hold a lock fit beside each other: one alone, several that share it, or as many as there
-//! are permits for.
+//! Clients that may believe they hold a lock are compatible: one exclusive holder, shared holders, or permits within
+//! the limit.
 //!
 //! A client may believe so from the moment it has the answer until its TTL after it *sent* the request, or until it asks
 //! for the release.
@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::history::Operation;
-use crate::holds::{Hold, Lock, Look, share_seen};
+use crate::holds::{Hold, Lock, Read, share_seen};
 use crate::lease::{Clock, ms};
 use crate::verdict::{Check, Violation};
 
@@ -21,12 +21,12 @@ struct Belief<'a, 'b> {
 }
 
 pub(super) fn check(lock: &Lock<'_>, clock: Clock) -> Vec<Violation> {
-    let mut violations: Vec<_> = lock.looks.iter().filter_map(|look| seen_too_many(lock, look)).collect();
+    let mut violations: Vec<_> = lock.reads.iter().filter_map(|read| seen_too_many(lock, read)).collect();
     // Of each hold the belief that lasts longest so far.
     let mut current: BTreeMap<u64, Belief<'_, '_>> = BTreeMap::new();
     for belief in beliefs(lock, clock) {
         current.retain(|_, other| other.until > belief.from);
-        let others = current.values().filter(|other| !other.hold.fits_beside(belief.hold));
+        let others = current.values().filter(|other| !other.hold.is_compatible(belief.hold));
         let other =
             others.filter(|other| other.hold.fence != belief.hold.fence).max_by_key(|other| other.until);
         if let Some(other) = other {
@@ -56,7 +56,8 @@ fn overlap(one: &Belief<'_, '_>, other: &Belief<'_, '_>) -> String {
     )
 }
 
-/// All who believe at once held the lock when the last of them was granted: there were permits for all of them then.
+/// Concurrent believers all held the lock at the last of their grants, so their permits must fit the limit of that
+/// time.
 fn too_many_permits(
     lock: &Lock<'_>,
     current: &BTreeMap<u64, Belief<'_, '_>>,
@@ -69,8 +70,7 @@ fn too_many_permits(
     Some(Violation::new(Check::OneHolder, what, &operations))
 }
 
-/// How many permits these have, and how many there can have been when the last of them was granted, if those are fewer.
-/// They stand in the order of their fences.
+/// The permits of these holds and the limit at the last grant, if they exceed it. The holds are sorted by fence.
 fn permits_beyond_limit(lock: &Lock<'_>, holds: &[&Hold<'_>]) -> Option<(u64, u64)> {
     let out = holds.iter().map(|hold| hold.permits()).sum();
     let last = holds.last().filter(|_| out > 0)?;
@@ -96,18 +96,18 @@ fn beliefs<'a, 'b>(lock: &'b Lock<'a>, clock: Clock) -> Vec<Belief<'a, 'b>> {
     beliefs
 }
 
-fn seen_too_many(lock: &Lock<'_>, look: &Look<'_>) -> Option<Violation> {
-    let holds: Vec<&Hold<'_>> = look.holders.iter().map(|place| &lock.holds[*place]).collect();
-    let shares: Vec<_> = holds.iter().filter_map(|hold| share_seen(look.by, hold.fence)).collect();
-    let apart = |at: usize| shares[at + 1..].iter().any(|other| !shares[at].fits_beside(*other));
-    let node = &look.by.node;
+fn seen_too_many(lock: &Lock<'_>, read: &Read<'_>) -> Option<Violation> {
+    let holds: Vec<&Hold<'_>> = read.holders.iter().map(|place| &lock.holds[*place]).collect();
+    let shares: Vec<_> = holds.iter().filter_map(|hold| share_seen(read.by, hold.fence)).collect();
+    let apart = |at: usize| shares[at + 1..].iter().any(|other| !shares[at].is_compatible(*other));
+    let node = &read.by.node;
     let what = if (0..shares.len()).any(apart) {
         format!("a read of {node} saw several holders at once")
     } else {
         let (out, limit) = permits_beyond_limit(lock, &holds)?;
         format!("a read of {node} saw {out} permits of {limit} held")
     };
-    Some(Violation::new(Check::OneHolder, what, &[look.by]))
+    Some(Violation::new(Check::OneHolder, what, &[read.by]))
 }
 
 #[cfg(test)]

@@ -1,12 +1,11 @@
 //! First come, first served: of two waiters that a read showed in the queue, the one ahead is granted first, and before
 //! anybody who asks later than the read. So neither a writer among readers starves nor a request for many permits.
 //!
-//! A waiter whose node is cut off, or too slow to take a grant, is rightly passed over. So only waiters of one node are
-//! compared, which are passed over together; or any in times that were healthy throughout and in which all grants were
-//! taken. Of a lock that several may hold at once, waiters of one node may be granted at once, and one of them take it too
-//! late: there, too, all grants must have been taken. And only a waiter counts as passed over that has kept its place: it
-//! made one call, which was answered. Of two at one node both have to have kept it: one who comes anew may find the lock
-//! free before the other has been heard of again.
+//! The service may skip a waiter whose node is partitioned or slow to claim a grant. So two waiters are compared only
+//! if they share a node, or if the cluster was healthy and every grant was claimed. On a lock with several holders,
+//! every grant must have been claimed in both cases. The skipped waiter must have kept its place: it made one call,
+//! which was answered. Two waiters of one node must both have kept theirs, because a retry may find the lock free
+//! before the other waiter is back.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -19,10 +18,10 @@ use crate::outcome::{Answer, Code, Outcome};
 use crate::request::Request;
 use crate::verdict::{Check, Violation};
 
-/// For so long before the read it must have been healthy: a node that was cut off has been heard of again by then.
+/// The healthy time before a read after which every node has reconnected.
 const SETTLED_NS: u64 = 3_000_000_000;
 
-/// Whether any read shows a queue that says something.
+/// Whether any read shows at least two waiters.
 pub(super) fn can_be_seen(history: &History) -> bool {
     history.operations.iter().any(|read| queue_seen(read).len() > 1)
 }
@@ -65,7 +64,7 @@ struct Waiter<'a> {
     call: &'a Operation,
     /// The node that all its calls went to; none if they went to several.
     node: Option<&'a str>,
-    /// What told it of its grant, and the fence.
+    /// The first operation that showed its grant.
     grant: Option<&'a Operation>,
     fence: Option<u64>,
     /// It asked once.
@@ -151,7 +150,7 @@ fn kept_until(call: &Operation, clock: Clock) -> Option<Kept> {
     }
 }
 
-/// All who were granted the lock, by the time that they first asked for it.
+/// All granted attempts, sorted by their first acquire.
 struct Newcomers<'a, 'b> {
     by_asking: Vec<(&'b Hold<'a>, &'a Operation)>,
     /// For each, the lowest fence, and the earliest answer, of it and all who asked later.
@@ -181,8 +180,7 @@ impl<'a, 'b> Newcomers<'a, 'b> {
         Self { by_asking, best_since, calls }
     }
 
-    /// Those who first asked after a read had shown this one to wait, and were granted the lock before it: what they asked,
-    /// and what told them.
+    /// The acquire and the grant of each attempt that started after the read and overtook this waiter.
     fn let_in_before(
         &self,
         ahead: &Waiter<'_>,
@@ -200,8 +198,7 @@ impl<'a, 'b> Newcomers<'a, 'b> {
     }
 }
 
-/// Pairs of a queue of which the one behind was granted before the one ahead, and that grant. For each one ahead the first
-/// of them.
+/// For each waiter of a queue, the first later waiter that overtook it, with its grant.
 fn passed_over<'a, 'b>(
     queue: Vec<&'b Waiter<'a>>,
     read: &Operation,
@@ -236,8 +233,8 @@ fn were_all_reached(grant: &Operation, read: &Operation, times: &HealthyTimes) -
     settled.is_some_and(|settled| times.throughout(settled, grant.completed))
 }
 
-/// Whether somebody was told of every grant from a while before the read to this one. One that nobody was told of may have
-/// been the one ahead's, or one of its node's, which did not take it in time and was passed over.
+/// Whether every grant from shortly before the read up to this one reached its client. An unclaimed grant may explain
+/// why a waiter was skipped.
 fn were_all_taken(grant: &Operation, read: &Operation, history: &History) -> bool {
     let (Some((until, _)), Some(settled)) = (grant.granted(), read.invoked.checked_sub(SETTLED_NS)) else {
         return false;

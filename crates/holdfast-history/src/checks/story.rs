@@ -28,14 +28,14 @@ impl Default for Story {
 }
 
 /// What the next call differs in.
-pub(crate) struct Teller<'s> {
+pub(crate) struct CallBuilder<'s> {
     story: &'s mut Story,
     lock: Arc<str>,
     node: Arc<str>,
 }
 
 /// A call that was made and has to be answered.
-pub(crate) struct Asked<'s> {
+pub(crate) struct PendingCall<'s> {
     story: &'s mut Story,
     completed_ms: u64,
     attempt: Arc<str>,
@@ -60,15 +60,15 @@ impl Story {
         self.entries.push(Entry::Healthy(mark(at_ms)));
     }
 
-    pub(crate) fn at(&mut self, lock: &str) -> Teller<'_> {
-        Teller { story: self, lock: lock.into(), node: "n1".into() }
+    pub(crate) fn at(&mut self, lock: &str) -> CallBuilder<'_> {
+        CallBuilder { story: self, lock: lock.into(), node: "n1".into() }
     }
 
-    pub(crate) fn through(&mut self, node: &str) -> Teller<'_> {
-        Teller { story: self, lock: "db".into(), node: node.into() }
+    pub(crate) fn through(&mut self, node: &str) -> CallBuilder<'_> {
+        CallBuilder { story: self, lock: "db".into(), node: node.into() }
     }
 
-    pub(crate) fn acquires(&mut self, attempt: &str, during: Range<u64>, ttl_ms: u64) -> Asked<'_> {
+    pub(crate) fn acquires(&mut self, attempt: &str, during: Range<u64>, ttl_ms: u64) -> PendingCall<'_> {
         self.at("db").acquires(attempt, during, ttl_ms)
     }
 
@@ -78,11 +78,11 @@ impl Story {
         during: Range<u64>,
         ttl_ms: u64,
         wait_ms: u64,
-    ) -> Asked<'_> {
+    ) -> PendingCall<'_> {
         self.at("db").waits(attempt, during, ttl_ms, wait_ms)
     }
 
-    pub(crate) fn reader(&mut self, attempt: &str, during: Range<u64>, ttl_ms: u64) -> Asked<'_> {
+    pub(crate) fn reader(&mut self, attempt: &str, during: Range<u64>, ttl_ms: u64) -> PendingCall<'_> {
         self.at("db").takes((Mode::Shared, None), attempt, during, ttl_ms, 0)
     }
 
@@ -93,34 +93,34 @@ impl Story {
         attempt: &str,
         during: Range<u64>,
         ttl_ms: u64,
-    ) -> Asked<'_> {
+    ) -> PendingCall<'_> {
         self.at("db").takes_waiting((taken, limit), attempt, during, ttl_ms, 0)
     }
 
-    pub(crate) fn limits(&mut self, during: Range<u64>, limit: u32) -> Asked<'_> {
+    pub(crate) fn limits(&mut self, during: Range<u64>, limit: u32) -> PendingCall<'_> {
         self.at("db").asks("operator", during, Request::Limit { lock: "db".into(), limit })
     }
 
-    pub(crate) fn renews(&mut self, attempt: &str, during: Range<u64>) -> Asked<'_> {
+    pub(crate) fn renews(&mut self, attempt: &str, during: Range<u64>) -> PendingCall<'_> {
         let request = Request::Renew { lock: "db".into(), attempt: attempt.into(), ttl_ms: None };
         self.at("db").asks(attempt, during, request)
     }
 
-    pub(crate) fn renews_for(&mut self, attempt: &str, during: Range<u64>, ttl_ms: u64) -> Asked<'_> {
+    pub(crate) fn renews_for(&mut self, attempt: &str, during: Range<u64>, ttl_ms: u64) -> PendingCall<'_> {
         let request = Request::Renew { lock: "db".into(), attempt: attempt.into(), ttl_ms: Some(ttl_ms) };
         self.at("db").asks(attempt, during, request)
     }
 
-    pub(crate) fn releases(&mut self, attempt: &str, during: Range<u64>) -> Asked<'_> {
+    pub(crate) fn releases(&mut self, attempt: &str, during: Range<u64>) -> PendingCall<'_> {
         let request = Request::Release { lock: "db".into(), attempt: attempt.into() };
         self.at("db").asks(attempt, during, request)
     }
 
-    pub(crate) fn forces(&mut self, during: Range<u64>, fence: u64) -> Asked<'_> {
+    pub(crate) fn forces(&mut self, during: Range<u64>, fence: u64) -> PendingCall<'_> {
         self.at("db").asks("operator", during, Request::Force { lock: "db".into(), fence })
     }
 
-    pub(crate) fn reads(&mut self, during: Range<u64>) -> Asked<'_> {
+    pub(crate) fn reads(&mut self, during: Range<u64>) -> PendingCall<'_> {
         self.at("db").reads(during)
     }
 
@@ -146,12 +146,18 @@ impl Story {
     }
 }
 
-impl<'s> Teller<'s> {
-    pub(crate) fn acquires(self, attempt: &str, during: Range<u64>, ttl_ms: u64) -> Asked<'s> {
+impl<'s> CallBuilder<'s> {
+    pub(crate) fn acquires(self, attempt: &str, during: Range<u64>, ttl_ms: u64) -> PendingCall<'s> {
         self.waits(attempt, during, ttl_ms, 0)
     }
 
-    pub(crate) fn waits(self, attempt: &str, during: Range<u64>, ttl_ms: u64, wait_ms: u64) -> Asked<'s> {
+    pub(crate) fn waits(
+        self,
+        attempt: &str,
+        during: Range<u64>,
+        ttl_ms: u64,
+        wait_ms: u64,
+    ) -> PendingCall<'s> {
         self.takes((Mode::Exclusive, None), attempt, during, ttl_ms, wait_ms)
     }
 
@@ -162,7 +168,7 @@ impl<'s> Teller<'s> {
         during: Range<u64>,
         ttl_ms: u64,
         wait_ms: u64,
-    ) -> Asked<'s> {
+    ) -> PendingCall<'s> {
         self.takes((Mode::Exclusive, Some(permits)), attempt, during, ttl_ms, wait_ms)
     }
 
@@ -173,7 +179,7 @@ impl<'s> Teller<'s> {
         during: Range<u64>,
         ttl_ms: u64,
         wait_ms: u64,
-    ) -> Asked<'s> {
+    ) -> PendingCall<'s> {
         let (lock, owner) = (self.lock.clone(), attempt.into());
         let (permits, limit) = permits.unzip();
         let name = attempt.into();
@@ -191,23 +197,23 @@ impl<'s> Teller<'s> {
         self.asks(attempt, during, acquire)
     }
 
-    pub(crate) fn reads(self, during: Range<u64>) -> Asked<'s> {
+    pub(crate) fn reads(self, during: Range<u64>) -> PendingCall<'s> {
         let lock = self.lock.clone();
         self.asks("reader", during, Request::Read { lock })
     }
 
     /// Each attempt has a process of its own.
-    pub(crate) fn asks(self, process: &str, during: Range<u64>, request: Request) -> Asked<'s> {
+    pub(crate) fn asks(self, process: &str, during: Range<u64>, request: Request) -> PendingCall<'s> {
         let id = self.story.next_id;
         self.story.next_id += 1;
         let (process, attempt): (Arc<str>, Arc<str>) = (process.into(), process.into());
         let at_ns = ns(during.start);
         self.story.entries.push(Entry::Invoke(Invoke { id, process, at_ns, node: self.node, request }));
-        Asked { story: self.story, completed_ms: during.end, attempt }
+        PendingCall { story: self.story, completed_ms: during.end, attempt }
     }
 }
 
-impl Asked<'_> {
+impl PendingCall<'_> {
     /// As the acquire asked for it, or as long as a renewal finds in force.
     pub(crate) fn granted(self, grant: impl IntoGrant) {
         let asked = self.story.entries.iter().find_map(|entry| match entry {

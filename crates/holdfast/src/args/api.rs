@@ -27,8 +27,7 @@ pub(crate) struct AcquireArgs {
     /// A public label, shown in listings; default `anonymous`
     #[arg(long, env = "HOLDFAST_OWNER", value_name = "LABEL")]
     pub(crate) owner: Option<String>,
-    /// The secret of the attempt; default: a new random one. Under `holdfast lock`, whose token is in the environment for
-    /// its own lock, only the flag counts
+    /// The secret of the attempt; default: a new random one. Under `holdfast lock` the variable is ignored
     #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
     /// A JSON object of at most 1024 bytes, shown to everybody
@@ -38,7 +37,7 @@ pub(crate) struct AcquireArgs {
     pub(crate) share: ShareArgs,
     #[command(flatten)]
     pub(crate) terms: HoldOptionArgs,
-    /// The id of the session that is to keep the lock, instead of a TTL
+    /// The id of the session whose lease to use, instead of a TTL
     #[arg(long, env = "HOLDFAST_SESSION", value_name = "ID")]
     pub(crate) session: Option<String>,
     /// The secret of that session
@@ -53,16 +52,16 @@ pub(crate) struct AcquireArgs {
 /// How much of a lock to take.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ShareArgs {
-    /// Beside others that share it, instead of alone
+    /// Take a shared lock instead of an exclusive one
     #[arg(long, env = "HOLDFAST_SHARED", value_parser = FalseyValueParser::new(), conflicts_with = "share_limit")]
     pub(crate) shared: bool,
-    /// How many permits the lock has, 1 to 1000000; everybody has to name the same
+    /// The lock's total of permits, 1 to 1000000; all its users must give the same
     #[arg(long = "limit", id = "share_limit", env = "HOLDFAST_LIMIT", value_name = "N", value_parser = parse_limit)]
     pub(crate) limit: Option<u32>,
     /// How many of them to take, 1 to the limit [default: 1]
     #[arg(long, env = "HOLDFAST_PERMITS", value_name = "K", value_parser = parse_limit, requires = "share_limit")]
     pub(crate) permits: Option<u32>,
-    /// If the lock is in use with another limit, take the permits under that one: while the number is being changed
+    /// Accept the lock's current limit if it differs, for example during a rollout
     #[arg(long, env = "HOLDFAST_ANY_LIMIT", value_parser = FalseyValueParser::new(), requires = "share_limit")]
     pub(crate) any_limit: bool,
 }
@@ -77,21 +76,21 @@ impl ShareArgs {
     }
 }
 
-/// What to agree on beside the TTL.
+/// The options of a hold beside its TTL.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct HoldOptionArgs {
-    /// After the lock was lost (expired, or ended by an operator), nobody is granted it for this long, at most 5m
+    /// Block the lock for this long after an expiry or a forced end, at most 5m
     #[arg(long, env = "HOLDFAST_DELAY", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) delay: Option<Duration>,
-    /// A release takes effect no earlier than this long after the grant, less the tolerance for a schedule whose interval it
-    /// is: a tenth, of short ones a quarter up to a minute. At most 24h
+    /// Keep the lock for at least this long after the grant, at most 24h. It is shortened to tolerate a schedule's
+    /// jitter: by a tenth, or by a quarter up to one minute if that is more
     #[arg(long, env = "HOLDFAST_MIN_HOLD", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) min_hold: Option<Duration>,
-    /// However it is renewed, the lock is lost this long after the grant, 100ms to 366d
+    /// End the hold this long after the grant, despite renewals, 100ms to 366d
     #[arg(long, env = "HOLDFAST_MAX_HOLD", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) max_hold: Option<Duration>,
-    /// Once in each interval of a schedule, 1s to 366d: only where it was not done within this long, less the same tolerance,
-    /// counted from the grant of the run that was done
+    /// Allow one completed run per interval of a schedule, 1ms to 366d. It counts from that run's grant, and is
+    /// shortened like --min-hold
     #[arg(long, env = "HOLDFAST_ONCE", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) once: Option<Duration>,
 }
@@ -99,7 +98,7 @@ pub(crate) struct HoldOptionArgs {
 impl HoldOptionArgs {
     pub(crate) fn terms(&self) -> HoldOptions {
         let Self { delay, min_hold, max_hold, once } = *self;
-        // A longer one is refused, with the number that was given.
+        // A value out of range is sent unchanged, so that the refusal names it.
         let min_hold = min_hold.map(|span| if span <= MIN_HOLD_MAX { schedule_period(span) } else { span });
         HoldOptions { delay, min_hold, max_hold, once }
     }
@@ -125,7 +124,7 @@ pub(crate) struct RenewArgs {
     /// The secret of the hold; in the environment it does not show in `ps`
     #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
-    /// A new TTL; default: the one in force
+    /// A new TTL; default: the current one
     #[arg(long, env = "HOLDFAST_TTL", value_name = "DURATION", value_parser = duration::parse_ttl)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]
@@ -141,7 +140,7 @@ pub(crate) struct ReleaseArgs {
     /// The secret of the attempt; in the environment it does not show in `ps`
     #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
-    /// It is done: nobody who asks with --once is granted the lock until the period is over
+    /// Mark the run as completed: acquires with --once are refused until the period is over
     #[arg(long, env = "HOLDFAST_DONE", value_parser = FalseyValueParser::new())]
     pub(crate) done: bool,
     #[command(flatten)]
@@ -153,7 +152,7 @@ pub(crate) struct ReleaseArgs {
 /// How fresh a read must be.
 #[derive(Debug, Args)]
 pub(crate) struct ReadArgs {
-    /// Take what any node has, which may be old; works without a majority
+    /// Read one node's state, which may be old; works without a quorum
     #[arg(long, env = "HOLDFAST_STALE", value_parser = FalseyValueParser::new())]
     pub(crate) stale: bool,
 }
@@ -162,7 +161,7 @@ pub(crate) struct ReadArgs {
 pub(crate) struct GetArgs {
     /// The lock's name
     pub(crate) name: String,
-    /// Answer once something has happened to the lock, or after so long
+    /// Wait up to this long for a change of the lock
     #[arg(long, env = "HOLDFAST_WAIT", value_name = "DURATION", value_parser = duration::parse, conflicts_with = "stale")]
     pub(crate) wait: Option<Duration>,
     /// With --wait: since this event number, a `seq` of another answer; default: from now on
@@ -178,13 +177,13 @@ pub(crate) struct GetArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
-    /// Only names that begin so
+    /// Only names with this prefix
     #[arg(long, env = "HOLDFAST_PREFIX", value_name = "TEXT")]
     pub(crate) prefix: Option<String>,
-    /// Only names behind this one
+    /// Only names that sort after this one
     #[arg(long, env = "HOLDFAST_AFTER", value_name = "NAME")]
     pub(crate) after: Option<String>,
-    /// Most locks to list, 1 to 1000; default 100
+    /// The page size, 1 to 1000; default 100
     #[arg(long, env = "HOLDFAST_LIMIT", value_name = "N", value_parser = parse_list_limit)]
     pub(crate) limit: Option<usize>,
     #[command(flatten)]
@@ -212,7 +211,7 @@ pub(crate) enum ClusterCommand {
     /// Remove a member, dead or alive
     #[command(after_help = STATUSES_HELP)]
     Remove(RemoveMemberArgs),
-    /// Let another node lead
+    /// Transfer leadership to another node
     #[command(after_help = STATUSES_HELP)]
     Transfer(TransferArgs),
     /// Write the whole state into a file, from any node, while the cluster serves
@@ -240,7 +239,7 @@ pub(crate) struct AddMemberArgs {
 pub(crate) struct RemoveMemberArgs {
     /// The member's id
     pub(crate) id: u64,
-    /// Also if the cluster would have no majority of nodes that answer, and may stop until others come back
+    /// Remove it even if the cluster loses its quorum until other nodes return
     #[arg(long, env = "HOLDFAST_FORCE", value_parser = FalseyValueParser::new())]
     pub(crate) force: bool,
     #[command(flatten)]
@@ -251,7 +250,7 @@ pub(crate) struct RemoveMemberArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct TransferArgs {
-    /// The voter that is to lead [default: whichever is best]
+    /// The voter that becomes the leader [default: the best one]
     #[arg(long, env = "HOLDFAST_TO", value_name = "ID")]
     pub(crate) to: Option<u64>,
     #[command(flatten)]
@@ -262,7 +261,7 @@ pub(crate) struct TransferArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
-    /// Say nothing if all is well; else say on standard error what is wrong, and end with 1, or with 69 if no leader is known
+    /// Print only problems, on standard error; exit with 1 for them, or with 69 if no leader is known
     #[arg(long, env = "HOLDFAST_CHECK", value_parser = FalseyValueParser::new())]
     pub(crate) check: bool,
     #[command(flatten)]
@@ -273,7 +272,7 @@ pub(crate) struct StatusArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct HealthcheckArgs {
-    /// What to ask, such as http://127.0.0.1:7101/readyz
+    /// The URL to probe, such as http://127.0.0.1:7101/readyz
     #[arg(long, env = "HOLDFAST_URL", value_name = "URL")]
     pub(crate) url: String,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! Arguments of the commands that make backups, and new clusters of them.
+//! Arguments of backup, restore and recovery.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use super::{ClientArgs, OutputArgs};
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
-    /// Where the backup goes; a file that is there already is replaced once the new one is whole. - is standard output
+    /// The output file, or - for standard output. An existing file is replaced once the backup is complete
     pub(crate) file: PathBuf,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
@@ -21,7 +21,7 @@ pub(crate) struct BackupArgs {
 pub(crate) struct RestoreArgs {
     /// The backup
     pub(crate) file: PathBuf,
-    /// The new node's folder: empty, or not there
+    /// The new node's folder, which must be empty or missing
     #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
     /// The new node's number within the new cluster, from 1
@@ -31,7 +31,7 @@ pub(crate) struct RestoreArgs {
     /// cluster of one]
     #[arg(long, env = "HOLDFAST_INITIAL_CLUSTER", value_name = "LIST")]
     pub(crate) initial_cluster: Option<String>,
-    /// Free all locks that are held in the backup; the same on each of the first members
+    /// Release all locks that are held in the backup; give it on all initial members or on none
     #[arg(long, env = "HOLDFAST_DROP_HOLDS", value_parser = FalseyValueParser::new())]
     pub(crate) drop_holds: bool,
     #[command(flatten)]
@@ -46,7 +46,7 @@ pub(crate) struct RecoverArgs {
     /// The node's number within its cluster
     #[arg(long, env = "HOLDFAST_NODE_ID", value_name = "N")]
     pub(crate) node_id: u64,
-    /// Do it. Without this, nothing is changed, and the exit status is 64
+    /// Confirm the recovery. Without this, nothing is changed, and the exit status is 64
     #[arg(long, env = "HOLDFAST_YES", value_parser = FalseyValueParser::new())]
     pub(crate) yes: bool,
     #[command(flatten)]

@@ -6,7 +6,7 @@ use holdfast_bench::{Placement, Workload};
 
 use super::ConnectionArgs;
 
-/// More than any measurement needs, and fewer than a process may have open files at first.
+/// Enough for any measurement, and within the usual limit of open files.
 const CLIENTS_MAX: usize = 1_024;
 
 const AFTER_HELP: &str = "\
@@ -17,7 +17,7 @@ Workloads:
   renew   each client holds a lock of its own and renews it
   reads   each client holds a lock of its own and asks who holds it (linearizable)
   mix     each client acquires a lock of its own, three times renews and reads it, and releases it
-  memory  all clients acquire --locks locks, which stay held for an hour, and --pids are weighed
+  memory  all clients acquire --locks locks, which stay held for an hour, and the memory of --pids is read
 
 Without WORKLOAD: all but memory. Shown are medians of the repetitions; latencies are those of renewals in renew, of
 reads in reads, and of acquires in all others. Progress goes to stderr.
@@ -34,7 +34,7 @@ pub(crate) struct BenchArgs {
     pub(crate) workload: Vec<BenchWorkload>,
     #[command(flatten)]
     pub(crate) connection: ConnectionArgs,
-    /// Which of them the clients talk to
+    /// Which nodes the clients use
     #[arg(long, env = "HOLDFAST_PLACEMENT", value_enum, default_value = "all")]
     pub(crate) placement: PlacementArg,
     /// Short for --placement leader
@@ -43,7 +43,7 @@ pub(crate) struct BenchArgs {
     /// How many clients, each with a connection of its own
     #[arg(long, env = "HOLDFAST_CLIENTS", value_name = "N", default_value_t = 64, value_parser = clients)]
     pub(crate) clients: usize,
-    /// How many operations all clients together begin in a second [default: as many as are answered]
+    /// A fixed total rate, in operations a second [default: as fast as they are answered]
     #[arg(long, env = "HOLDFAST_RATE", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
     /// How long each repetition is measured
@@ -58,7 +58,7 @@ pub(crate) struct BenchArgs {
     /// For memory: how many locks
     #[arg(long, env = "HOLDFAST_LOCKS", value_name = "N", default_value_t = 100_000, value_parser = positive)]
     pub(crate) locks: usize,
-    /// The nodes' processes, on this machine: their CPU time is shown, and memory weighs them
+    /// The nodes' process ids on this machine, to measure their CPU time and memory
     #[arg(long, env = "HOLDFAST_PIDS", value_name = "PID,PID,…", value_delimiter = ',')]
     pub(crate) pids: Vec<u32>,
     /// Print one JSON object a workload instead of a table
@@ -81,11 +81,11 @@ pub(crate) enum BenchWorkload {
 /// Which nodes clients talk to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum PlacementArg {
-    /// All, in turns
+    /// All nodes, round robin
     All,
-    /// The one that leads at the beginning
+    /// The leader at the start
     Leader,
-    /// One that does not lead
+    /// One follower
     Follower,
 }
 
@@ -100,7 +100,7 @@ impl From<PlacementArg> for Placement {
 }
 
 impl BenchWorkload {
-    /// None for the one that is not a loop.
+    /// `None` for the memory workload.
     pub(crate) fn in_a_loop(self) -> Option<Workload> {
         match self {
             Self::Single => Some(Workload::Single),

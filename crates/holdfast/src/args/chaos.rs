@@ -21,10 +21,10 @@ to the cluster, `healthy TEXT` when nothing is any more and a leader serves, `no
 pub(crate) struct ChaosArgs {
     #[command(flatten)]
     pub(crate) connection: ConnectionArgs,
-    /// The file to write; one that is there is overwritten
+    /// The file to write; an existing one is overwritten
     #[arg(long, env = "HOLDFAST_HISTORY", value_name = "FILE")]
     pub(crate) history: PathBuf,
-    /// How long to go on; SIGINT or SIGTERM end it earlier
+    /// How long to run; SIGINT or SIGTERM ends it earlier
     #[arg(long, env = "HOLDFAST_SECONDS", value_name = "N", default_value_t = 60)]
     pub(crate) seconds: u64,
     /// How many clients
@@ -33,10 +33,10 @@ pub(crate) struct ChaosArgs {
     /// How many locks they share
     #[arg(long, env = "HOLDFAST_LOCKS", value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) locks: u64,
-    /// What the clients choose at random is chosen by this
+    /// The seed of the clients' random choices
     #[arg(long, env = "HOLDFAST_SEED", value_name = "N", default_value_t = 1)]
     pub(crate) seed: u64,
-    /// Make marks of the lines of standard input
+    /// Record each line of standard input as a mark
     #[arg(long, env = "HOLDFAST_MARKS", value_parser = FalseyValueParser::new())]
     pub(crate) marks: bool,
 }

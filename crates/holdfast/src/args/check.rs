@@ -23,7 +23,7 @@ pub(crate) struct CheckArgs {
     /// Print the verdict as one JSON object
     #[arg(long, env = "HOLDFAST_JSON", value_parser = FalseyValueParser::new())]
     pub(crate) json: bool,
-    /// If something is wrong, draw it into this file too
+    /// Also draw the violations into this HTML file
     #[arg(long, env = "HOLDFAST_HTML", value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
 }

@@ -6,13 +6,13 @@ use super::{ClientArgs, GetArgs, OutputArgs, ReleaseArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ElectionCommand {
-    /// Show who leads, what it says, and who waits to lead
+    /// Show the leader, its value and the candidates
     Get(GetArgs),
-    /// Change what the leader says
+    /// Change the leader's value
     Proclaim(ProclaimArgs),
-    /// Give the lead up, or stop waiting for it
+    /// Give up leadership, or stop campaigning
     Resign(ReleaseArgs),
-    /// Give the lead to the first candidate of an owner, with nobody in between
+    /// Pass leadership directly to a waiting candidate
     HandOver(HandOverArgs),
 }
 
@@ -20,10 +20,10 @@ pub(crate) enum ElectionCommand {
 pub(crate) struct ProclaimArgs {
     /// The election's name
     pub(crate) name: String,
-    /// What the leader says from now on, shown to everybody: any JSON of at most 1024 bytes
+    /// The leader's new public value: any JSON of at most 1024 bytes
     #[arg(long, env = "HOLDFAST_VALUE", value_name = "JSON", allow_negative_numbers = true)]
     pub(crate) value: String,
-    /// The secret of the lead; in the environment it does not show in `ps`
+    /// The leader's token; in the environment it does not show in `ps`
     #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
     #[command(flatten)]
@@ -36,10 +36,10 @@ pub(crate) struct ProclaimArgs {
 pub(crate) struct HandOverArgs {
     /// The election's name
     pub(crate) name: String,
-    /// The label of the candidate that is to lead
+    /// The owner label of the candidate
     #[arg(long, env = "HOLDFAST_TO", value_name = "LABEL")]
     pub(crate) to: String,
-    /// The secret of the lead; in the environment it does not show in `ps`
+    /// The leader's token; in the environment it does not show in `ps`
     #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
     #[command(flatten)]

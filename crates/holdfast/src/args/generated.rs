@@ -1,4 +1,4 @@
-//! Arguments of the commands that print what is made from the command line's own definition.
+//! Arguments of `holdfast man` and `holdfast completions`.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use clap_complete::Shell;
 
 #[derive(Debug, Args)]
 pub(crate) struct ManArgs {
-    /// The folder; made if it is not there
+    /// The output folder; created if it is missing
     #[arg(value_name = "DIR")]
     pub(crate) folder: PathBuf,
 }

@@ -34,8 +34,7 @@ Exit status: CMD's own (128+n if signal n ended it, 126 if it cannot be run, 127
 pub(crate) struct LockArgs {
     #[command(flatten)]
     pub(crate) run: RunArgs,
-    /// Another lock, as often as it is given: CMD runs while all of them are held, or not at all. In the environment: one
-    /// name a line
+    /// A further lock; can be repeated. CMD runs only while all are held. In the environment: one name a line
     #[arg(
         long,
         env = "HOLDFAST_ALSO",
@@ -59,7 +58,7 @@ pub(crate) struct LockArgs {
 pub(crate) struct ElectArgs {
     #[command(flatten)]
     pub(crate) run: RunArgs,
-    /// What the leader says, shown to everybody: any JSON of at most 1024 bytes [default: null]
+    /// The leader's public value: any JSON of at most 1024 bytes [default: null]
     #[arg(long, env = "HOLDFAST_VALUE", value_name = "JSON", allow_negative_numbers = true)]
     pub(crate) value: Option<String>,
 }
@@ -67,7 +66,7 @@ pub(crate) struct ElectArgs {
 /// A command, and the hold that it runs under.
 #[derive(Debug, Args)]
 pub(crate) struct RunArgs {
-    /// The name of the lock, which is the election's too
+    /// The name of the lock or election
     pub(crate) name: String,
     /// How long the lease lasts without renewal, 100ms to 24h; it is renewed every third of it
     #[arg(long, env = "HOLDFAST_TTL", value_name = "DURATION", default_value = "60s", value_parser = duration::parse_ttl)]
@@ -78,10 +77,10 @@ pub(crate) struct RunArgs {
     /// Do not wait: exit with 75 if the lock is busy
     #[arg(long, env = "HOLDFAST_NO_WAIT", value_parser = FalseyValueParser::new())]
     pub(crate) no_wait: bool,
-    /// The exit status if the lock is busy or the wait for it is over: one that CMD itself does not end with, or 0
+    /// The exit status if the lock is busy or the wait is over; choose 0, or one that CMD does not use
     #[arg(long, env = "HOLDFAST_BUSY_EXIT", value_name = "N", default_value_t = BUSY)]
     pub(crate) busy_exit: u8,
-    /// Say nothing of what is no fault: who holds the lock meanwhile, that it stayed busy, that it was done already
+    /// Print no messages about a busy lock or a completed run; errors are still printed
     #[arg(long, env = "HOLDFAST_QUIET", value_parser = FalseyValueParser::new())]
     pub(crate) quiet: bool,
     /// A public label, shown in listings [default: HOST:PID]

@@ -25,7 +25,7 @@ pub(crate) struct AcquireManyArgs {
     /// The secret of the attempt; default: a new random one. Under `holdfast lock` only the flag counts
     #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
-    /// All of them beside others that share them, instead of alone
+    /// Take shared locks instead of exclusive ones
     #[arg(long, env = "HOLDFAST_SHARED", value_parser = FalseyValueParser::new())]
     pub(crate) shared: bool,
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub(crate) struct RenewManyArgs {
     /// The secret of the holds; in the environment it does not show in `ps`
     #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
-    /// A new TTL; default: those in force
+    /// A new TTL; default: the current ones
     #[arg(long, env = "HOLDFAST_TTL", value_name = "DURATION", value_parser = duration::parse_ttl)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]

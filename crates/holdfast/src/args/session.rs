@@ -17,13 +17,13 @@ pub(crate) enum SessionCommand {
     /// Renew a session, and with it everything that it holds
     #[command(after_help = STATUSES_HELP)]
     Renew(KnownSessionArgs),
-    /// End a session: free everything that it holds, give up everything that it waits for
+    /// End a session with all its holds and waits
     #[command(after_help = STATUSES_HELP)]
     End(KnownSessionArgs),
     /// Show a session, what it holds and what it waits for
     #[command(after_help = STATUSES_HELP)]
     Get(GetSessionArgs),
-    /// List the sessions that live
+    /// List the live sessions
     #[command(after_help = STATUSES_HELP)]
     List(ListSessionsArgs),
 }
@@ -47,7 +47,7 @@ pub(crate) struct OpenSessionArgs {
 /// The secret of a session.
 #[derive(Debug, Args)]
 pub(crate) struct SessionTokenArgs {
-    /// The secret of the session; a new session makes one where it is left out. In the environment it does not show in `ps`
+    /// The session's secret; `open` makes one by default. In the environment it does not show in `ps`
     #[arg(
         long,
         visible_alias = "token",
@@ -86,10 +86,10 @@ pub(crate) struct GetSessionArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ListSessionsArgs {
-    /// Only sessions behind this one
+    /// Only sessions after the one with this id
     #[arg(long, env = "HOLDFAST_AFTER", value_name = "ID")]
     pub(crate) after: Option<String>,
-    /// Most sessions to list, 1 to 1000; default 100
+    /// The page size, 1 to 1000; default 100
     #[arg(long, env = "HOLDFAST_LIMIT", value_name = "N", value_parser = parse_list_limit)]
     pub(crate) limit: Option<usize>,
     #[command(flatten)]

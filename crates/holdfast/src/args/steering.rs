@@ -1,4 +1,4 @@
-//! Arguments of the commands that watch, look back, and intervene.
+//! Arguments of the commands that inspect locks and end holds.
 
 use clap::Args;
 
@@ -7,10 +7,10 @@ use super::{ClientArgs, OutputArgs};
 
 #[derive(Debug, Args)]
 pub(crate) struct WatchArgs {
-    /// Only locks whose names begin so
+    /// Only locks with this prefix
     #[arg(default_value = "")]
     pub(crate) prefix: String,
-    /// Go on after this event number, a `seq` of another answer; default: what happens from now on
+    /// Start after this event number, the `seq` of another answer; default: now
     #[arg(long, env = "HOLDFAST_SINCE", value_name = "SEQ")]
     pub(crate) since: Option<u64>,
     #[command(flatten)]
@@ -47,10 +47,10 @@ pub(crate) struct CheckFenceArgs {
 /// Who intervenes, and why.
 #[derive(Debug, Args)]
 pub(crate) struct InterventionArgs {
-    /// Why, for those who watch or read the history
+    /// The reason, shown in events and in the history
     #[arg(long, env = "HOLDFAST_REASON", value_name = "TEXT")]
     pub(crate) reason: String,
-    /// Who, for those who watch or read the history; default: this user and host
+    /// The operator, shown in events and in the history; default: USER@HOST
     #[arg(long, env = "HOLDFAST_BY", value_name = "LABEL")]
     pub(crate) by: Option<String>,
 }
@@ -59,7 +59,7 @@ pub(crate) struct InterventionArgs {
 pub(crate) struct ForceReleaseArgs {
     /// The lock's name
     pub(crate) name: String,
-    /// Of the hold that is to end, as `holdfast get` shows it; no other one is ended
+    /// The fence of the hold to end, as `holdfast get` shows it
     #[arg(long, env = "HOLDFAST_FENCE", value_name = "N")]
     pub(crate) fence: u64,
     #[command(flatten)]
@@ -74,7 +74,7 @@ pub(crate) struct ForceReleaseArgs {
 pub(crate) struct ForceLeaveArgs {
     /// The lock's name
     pub(crate) name: String,
-    /// The label of those who are to wait no more
+    /// The owner label of the waiters to remove
     #[arg(long, env = "HOLDFAST_OWNER", value_name = "LABEL")]
     pub(crate) owner: String,
     #[command(flatten)]
@@ -89,7 +89,7 @@ pub(crate) struct ForceLeaveArgs {
 pub(crate) struct HistoryArgs {
     /// The lock's name
     pub(crate) name: String,
-    /// Most holds to list, 1 to 1000; default 100
+    /// The page size, 1 to 1000; default 100
     #[arg(long, env = "HOLDFAST_LIMIT", value_name = "N", value_parser = parse_list_limit)]
     pub(crate) limit: Option<usize>,
     /// Only holds whose fence is below this one

@@ -8,15 +8,15 @@ use clap::builder::FalseyValueParser;
 use super::ClientArgs;
 use crate::duration;
 
-/// Shortest and longest pause between two looks.
+/// The range of the refresh interval.
 const INTERVAL: std::ops::RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(crate) struct TopArgs {
-    /// How often to look, 100ms to 60s
+    /// The refresh interval, 100ms to 60s
     #[arg(long, env = "HOLDFAST_INTERVAL", value_name = "DURATION", default_value = "1s", value_parser = parse_interval)]
     pub(crate) interval: Duration,
-    /// Look twice, print one frame as plain text, and end; so it does where there is no terminal
+    /// Take two samples, print one frame as plain text, and exit; the default without a terminal
     #[arg(long, env = "HOLDFAST_ONCE", value_parser = FalseyValueParser::new())]
     pub(crate) once: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! Where a backup goes: a file, or what is none.
+//! The destination of a backup: a regular file or a stream.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -13,9 +13,9 @@ const STDOUT: &str = "-";
 
 #[derive(Debug)]
 pub(super) enum Destination {
-    /// It gets its name once it is whole.
+    /// A file that is renamed into place once it is complete.
     File(NewFile),
-    /// It is written as it comes.
+    /// A pipe or device, which is written directly.
     Stream { stream: Stream, is_stdout: bool },
 }
 

@@ -1,4 +1,4 @@
-//! `holdfast recover`: a cluster of one from what a node has.
+//! `holdfast recover`: turns one node's folder into a single-node cluster.
 
 use holdfast_server::backup::{Findings, Recovered, Recovery, SignOfLife};
 use serde_json::json;
@@ -7,7 +7,7 @@ use crate::args::RecoverArgs;
 use crate::exit::{Failure, USAGE, note};
 use crate::{duration, output, print, runtime};
 
-/// Makes a cluster of one of what a node has.
+/// Inspects the folder, and recovers it if that is confirmed.
 pub(crate) fn recover(args: &RecoverArgs) -> Result<(), Failure> {
     let runtime = runtime::single_threaded()?;
     let failed = |error: holdfast_server::backup::RecoverError| Failure::other(error.to_string());
@@ -31,7 +31,7 @@ pub(crate) fn recover(args: &RecoverArgs) -> Result<(), Failure> {
     Err(Failure::new(USAGE, format!("nothing was changed. {}", next_step(&findings))))
 }
 
-/// What to do after a look.
+/// The advice after a dry run.
 fn next_step(findings: &Findings) -> String {
     if let Some(objection) = findings.objection() {
         return objection;

@@ -13,12 +13,12 @@ use tokio::task::JoinSet;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Dropping it closes the connection, also with a request on its way.
+/// Dropping it closes the connection, even with a request in flight.
 #[derive(Debug)]
 pub(super) struct Connection {
     sender: SendRequest<Full<Bytes>>,
     endpoint: Endpoint,
-    /// The one task that moves bytes; it ends with the connection.
+    /// The task that drives the connection.
     _driver: JoinSet<()>,
 }
 
@@ -32,7 +32,7 @@ impl Connection {
         let (sender, connection) = handshake(TokioIo::new(stream)).await.ok()?;
         let mut driver = JoinSet::new();
         driver.spawn(async move {
-            // Whoever has a request on its way is told by the sender.
+            // The sender reports the error to a request in flight.
             let _ = connection.await;
         });
         Some(Self { sender, endpoint: to.clone(), _driver: driver })
@@ -43,7 +43,7 @@ impl Connection {
         self.sender.ready().await.is_ok()
     }
 
-    /// Sends a request and reads all of the answer. After an error nobody knows what came of it.
+    /// Sends a request and reads the whole answer. After an error the outcome is unknown.
     pub(super) async fn exchange(
         &mut self,
         method: Method,

@@ -1,4 +1,4 @@
-//! Marks of the history out of lines of text.
+//! Parses lines of text into marks of the history.
 
 use std::io::BufRead;
 
@@ -7,7 +7,7 @@ use holdfast_history::format::{Entry, Mark};
 use super::recorder::Recorder;
 use crate::exit;
 
-/// Reads to the end of the input. A line that is no mark is said to be none.
+/// Reads to the end of the input, and reports invalid lines.
 pub(super) fn read(input: impl BufRead, recorder: &Recorder) {
     for line in input.lines().map_while(Result::ok) {
         match parse(&line) {

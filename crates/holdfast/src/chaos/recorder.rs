@@ -1,4 +1,4 @@
-//! Writes down what clients do and are told.
+//! Writes the history file.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -9,95 +9,95 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use holdfast_history::format::{Complete, Entry, Header, Invoke};
 use holdfast_history::{Outcome, Request, Writer};
 
-/// How often which outcome came.
+/// The number of operations by outcome.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Tally {
+pub(crate) struct Counts {
     ok: u64,
     refused: u64,
     unknown: u64,
 }
 
-impl fmt::Display for Tally {
+impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { ok, refused, unknown } = self;
         write!(f, "{} operations: {ok} ok, {refused} refused, {unknown} unknown", ok + refused + unknown)
     }
 }
 
-/// The history of a run. Each line is written at once: it is there whatever becomes of this process.
+/// The history of a run. Lines are not buffered, so they survive a crash of this process.
 #[derive(Debug)]
 pub(crate) struct Recorder {
-    book: Mutex<Book>,
+    state: Mutex<State>,
 }
 
 #[derive(Debug)]
-struct Book {
+struct State {
     writer: Writer<File>,
     last_id: u64,
     /// The fences that a client has tried to end by force.
     forced: HashSet<u64>,
-    tally: Tally,
-    /// The first one; what comes after it is not written.
+    counts: Counts,
+    /// The first write error. Nothing is written after it.
     failure: Option<io::Error>,
 }
 
 impl Recorder {
     pub(crate) fn begin(file: File, clock: String, about: String) -> io::Result<Self> {
         let writer = Writer::begin(file, &Header { about, ..Header::of_one_clock(clock) })?;
-        let book =
-            Book { writer, last_id: 0, forced: HashSet::new(), tally: Tally::default(), failure: None };
-        Ok(Self { book: Mutex::new(book) })
+        let state =
+            State { writer, last_id: 0, forced: HashSet::new(), counts: Counts::default(), failure: None };
+        Ok(Self { state: Mutex::new(state) })
     }
 
     /// To be called before the request is sent. Gives the operation's id.
     pub(crate) fn invoke(&self, process: &Arc<str>, node: &Arc<str>, request: Request) -> u64 {
-        let mut book = self.book();
+        let mut state = self.state();
         if let Request::Force { fence, .. } = request {
-            book.forced.insert(fence);
+            state.forced.insert(fence);
         }
-        book.last_id += 1;
-        let id = book.last_id;
+        state.last_id += 1;
+        let id = state.last_id;
         let (process, node, at_ns) = (process.clone(), node.clone(), monotonic_ns());
-        book.write(&Entry::Invoke(Invoke { id, process, at_ns, node, request }));
+        state.write(&Entry::Invoke(Invoke { id, process, at_ns, node, request }));
         id
     }
 
     /// To be called when the answer is there.
     pub(crate) fn complete(&self, id: u64, outcome: Outcome) {
         let at_ns = monotonic_ns();
-        let mut book = self.book();
+        let mut state = self.state();
         match &outcome {
-            Outcome::Ok(_) => book.tally.ok += 1,
-            Outcome::Refused(_) => book.tally.refused += 1,
-            Outcome::Unknown { .. } => book.tally.unknown += 1,
+            Outcome::Ok(_) => state.counts.ok += 1,
+            Outcome::Refused(_) => state.counts.refused += 1,
+            Outcome::Unknown { .. } => state.counts.unknown += 1,
         }
-        book.write(&Entry::Complete(Complete { id, at_ns, outcome }));
+        state.write(&Entry::Complete(Complete { id, at_ns, outcome }));
     }
 
     pub(crate) fn may_be_forced(&self, fence: u64) -> bool {
-        self.book().forced.contains(&fence)
+        self.state().forced.contains(&fence)
     }
 
-    /// Adds what happened now.
+    /// Records a mark at the current time.
     pub(crate) fn mark(&self, make: impl FnOnce(u64) -> Entry) {
-        self.book().write(&make(monotonic_ns()));
+        self.state().write(&make(monotonic_ns()));
     }
 
-    /// The counts, or why the history is not whole.
-    pub(crate) fn finish(&self) -> io::Result<Tally> {
-        let mut book = self.book();
-        match book.failure.take() {
+    /// Returns the counts, or the first write error.
+    pub(crate) fn finish(&self) -> io::Result<Counts> {
+        let mut state = self.state();
+        match state.failure.take() {
             Some(error) => Err(error),
-            None => Ok(book.tally),
+            None => Ok(state.counts),
         }
     }
 
-    fn book(&self) -> MutexGuard<'_, Book> {
-        self.book.lock().expect("nothing panics while it holds this")
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("nothing panics while it holds this")
     }
 }
 
-impl Book {
+impl State {
     fn write(&mut self, entry: &Entry) {
         if self.failure.is_none() {
             self.failure = self.writer.write(entry).err();
@@ -115,7 +115,7 @@ fn monotonic_ns() -> u64 {
     seconds * 1_000_000_000 + u64::try_from(now.tv_nsec).expect("it is below a second")
 }
 
-/// Names the clock: this start of this machine. Elsewhere it has another name, and its times mean nothing.
+/// Names the clock by the boot id, because monotonic times compare only within one boot.
 pub(crate) fn clock_name() -> String {
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
     let boot = boot.unwrap_or_else(|_| format!("process-{}", std::process::id()));

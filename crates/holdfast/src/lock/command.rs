@@ -10,14 +10,14 @@ use super::system::{self, BeforeExec, MAY_NOT_RUN, Pid, SignalMask};
 use super::terminal::Terminal;
 use crate::exit::Failure;
 
-/// There is no such command, as shells say it.
+/// The shell's status for a missing command.
 const NOT_FOUND: u8 = 127;
-/// The command cannot be run, as shells say it.
+/// The shell's status for a command that is not executable.
 const NOT_RUNNABLE: u8 = 126;
 
 /// Why the command was not started.
 pub(crate) enum NotStarted {
-    /// The lease ran out on the last metres.
+    /// The lease was about to expire.
     TooLate,
     /// It cannot be run.
     Failed(Failure),
@@ -25,13 +25,13 @@ pub(crate) enum NotStarted {
 
 /// Starts the command as the leader of a group of its own, and returns its process id, which is the group's too.
 ///
-/// The last thing before the command itself, in the new process, is a look at the clock: whatever held it up, it
-/// does not begin after `start_by`. Before that it calls `introduce`, which must neither allocate nor take a lock.
+/// The child reads the clock just before exec, and does not start after `start_by`. It then calls `register`, which
+/// must neither allocate nor take a lock.
 pub(crate) fn start(
     command: &[OsString],
     guard: &Guard,
     start_by: Moment,
-    introduce: impl Fn() + Send + Sync + 'static,
+    register: impl Fn() + Send + Sync + 'static,
     client: &Client,
     terminal: Option<&Terminal>,
     mask: SignalMask,
@@ -49,7 +49,7 @@ pub(crate) fn start(
         prepared.env(format!("HOLDFAST_LOCK_{number}"), &grant.name);
         prepared.env(format!("HOLDFAST_FENCE_{number}"), grant.fence.to_string());
     }
-    // Those of an outer `holdfast lock` are not this command's.
+    // Removes the numbered variables of an outer `holdfast lock`.
     let further = (guard.grants().len() + 1..)
         .map(|number| [format!("HOLDFAST_LOCK_{number}"), format!("HOLDFAST_FENCE_{number}")]);
     for [lock, fence] in further.take_while(|[lock, _]| std::env::var_os(lock).is_some()) {
@@ -59,7 +59,7 @@ pub(crate) fn start(
     let may_run = move || {
         let may_run = clock.now() < start_by;
         if may_run {
-            introduce();
+            register();
         }
         may_run
     };

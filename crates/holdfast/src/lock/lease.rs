@@ -1,4 +1,4 @@
-//! When a command must be told to stop, so that it is gone before the lease is over anywhere.
+//! When to stop a command, so that it is gone before the lease ends.
 
 use std::time::Duration;
 
@@ -8,16 +8,16 @@ const GRACE_MAX: Duration = Duration::from_secs(5);
 const LEAD_MIN: Duration = Duration::from_millis(10);
 const LEAD_MAX: Duration = Duration::from_secs(1);
 
-/// The last moments of a lease that is not renewed any more.
+/// The times of the two signals if the lease is not renewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LastMoments {
-    /// The command's group is told to stop (SIGTERM).
+pub(crate) struct StopTimes {
+    /// When the process group gets SIGTERM.
     pub(crate) terminate_at: Moment,
-    /// What is left of it is killed (SIGKILL).
+    /// When the process group gets SIGKILL.
     pub(crate) kill_at: Moment,
 }
 
-impl LastMoments {
+impl StopTimes {
     /// Counted back from the local deadline, which itself lies the library's safety margin before the lease's end.
     ///
     /// The kill comes a twentieth of the TTL before the deadline (10 ms to 1 s), so that the kernel has time for it.
@@ -39,9 +39,9 @@ mod tests {
         for ttl in [100, 500, 1_000, 3_000, 10_000, 60_000, 3_600_000].map(Duration::from_millis) {
             let sent = Clock::system().now();
             let deadline = sent.after(ttl - safety_margin(ttl));
-            let moments = LastMoments::before(deadline, ttl, Duration::from_secs(10));
-            assert!(moments.terminate_at > sent.after(ttl / 2), "{ttl:?}");
-            assert!(moments.terminate_at < moments.kill_at && moments.kill_at < deadline, "{ttl:?}");
+            let times = StopTimes::before(deadline, ttl, Duration::from_secs(10));
+            assert!(times.terminate_at > sent.after(ttl / 2), "{ttl:?}");
+            assert!(times.terminate_at < times.kill_at && times.kill_at < deadline, "{ttl:?}");
         }
     }
 }

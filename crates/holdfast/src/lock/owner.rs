@@ -1,8 +1,8 @@
-//! The label of a holder that names none.
+//! The default owner.
 
 use super::system::host_name;
 
-/// `HOST:PID`: enough for whoever finds the lock taken to find the process.
+/// `HOST:PID`, which lets an operator find the holding process.
 pub(crate) fn default_owner() -> String {
     let pid = std::process::id();
     match host_name() {

@@ -9,8 +9,8 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use super::system::{self, Stopping, is_ignored};
 use crate::exit::Failure;
 
-/// Passed on to the command, and by their default action the end of a process. Those of a fault of this program itself
-/// (SIGSEGV and its like) are not among them, nor is SIGPIPE, which is ignored.
+/// Forwarded signals whose default action ends a process. Faults such as SIGSEGV are not forwarded, and SIGPIPE is
+/// ignored.
 const ENDING: [c_int; 15] = [
     libc::SIGTERM,
     libc::SIGINT,
@@ -28,10 +28,10 @@ const ENDING: [c_int; 15] = [
     libc::SIGTRAP,
     libc::SIGSYS,
 ];
-/// Passed on to the command, and otherwise without a meaning.
+/// Forwarded signals that do not end a process.
 const HARMLESS: [c_int; 5] = [libc::SIGWINCH, libc::SIGCONT, libc::SIGTSTP, libc::SIGTTIN, libc::SIGURG];
 
-/// The end of a process too: what a system has beyond the signals of old.
+/// The platform's further signals that end a process.
 #[cfg(target_os = "linux")]
 fn more_ending() -> impl Iterator<Item = c_int> {
     [libc::SIGPWR, libc::SIGSTKFLT].into_iter().chain(libc::SIGRTMIN()..=libc::SIGRTMAX())
@@ -47,14 +47,14 @@ pub(crate) fn asks_to_end(number: c_int) -> bool {
     [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT].contains(&number)
 }
 
-/// All signals that are passed on, from the moment of its making.
+/// The handlers of all forwarded signals.
 pub(crate) struct Signals {
     streams: Vec<(c_int, Signal)>,
     children: Signal,
 }
 
 impl Signals {
-    /// Takes the signals over. Within a runtime only. SIGHUP stays ignored under `nohup`.
+    /// Installs the handlers, inside a runtime. SIGHUP stays ignored under `nohup`.
     pub(crate) fn new() -> Result<Self, Failure> {
         let wanted = ENDING.into_iter().chain(more_ending()).chain(HARMLESS);
         let wanted = wanted.filter(|number| *number != libc::SIGHUP || !is_ignored(libc::SIGHUP));
@@ -80,7 +80,7 @@ impl Signals {
         }
     }
 
-    /// The next signal that is passed on; none if there is news of a child first.
+    /// The next signal to forward, or `None` for SIGCHLD.
     pub(crate) async fn next_or_child(&mut self) -> Option<c_int> {
         tokio::select! {
             _ = self.children.recv() => None,

@@ -1,4 +1,4 @@
-//! Watching over a running command: its end, its lease, the signals for it.
+//! Supervises a running command: its exit, its lease and its signals.
 
 use std::ffi::c_int;
 use std::process::ExitStatus;
@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use holdfast_client::{Clock, Guard, LeaseState, Moment};
 
-use super::lease::LastMoments;
-use super::say;
-use super::sentinel::Sentinel;
+use super::lease::StopTimes;
 use super::signals::{Signals, asks_to_end};
-use super::system::{self, Change, Pid, Reach, Stopping};
+use super::system::{self, Change, Delivery, Pid, Stopping};
 use super::terminal::Terminal;
+use super::watchdog::Watchdog;
+use crate::exit::note;
 
-/// How often to look for the last of a group: those that are not children of ours end without our being told.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// The polling interval for the end of the group. Only our own children cause a SIGCHLD.
+const POLL_EVERY: Duration = Duration::from_millis(50);
 
-/// Of a command that no signal reaches.
+/// The message for a command that cannot be signalled.
 const OF_ANOTHER_USER: &str = "belongs to another user (sudo?) and cannot be stopped";
 
 /// How a command and its group have ended.
@@ -34,14 +34,14 @@ pub(crate) struct Supervision<'a> {
     pub(crate) terminal: Option<&'a Terminal>,
     /// How long the group may take to end after it was told to.
     pub(crate) kill_after: Duration,
-    /// Ends the group in time if this program cannot. None where the system gives no process for it.
-    sentinel: Option<Sentinel>,
+    /// `None` if the watchdog could not be started.
+    watchdog: Option<Watchdog>,
     progress: Progress,
 }
 
 #[derive(Default)]
 struct Progress {
-    /// The command's own, once it is over. Others of its group may live on.
+    /// The command's exit status. Other processes of its group may still run.
     status: Option<ExitStatus>,
     lost: bool,
     told_to_stop: bool,
@@ -51,7 +51,7 @@ struct Progress {
     unstoppable: Option<Moment>,
     /// The command is stopped until SIGCONT comes, from a shell or from whoever has stopped it.
     is_suspended: bool,
-    /// The command was continued together with this program, whose SIGCONT is still to be taken note of.
+    /// The command was resumed with this program, whose own SIGCONT is still pending.
     is_resumed: bool,
 }
 
@@ -62,56 +62,56 @@ impl<'a> Supervision<'a> {
         clock: &'a Clock,
         terminal: Option<&'a Terminal>,
         kill_after: Duration,
-        sentinel: Option<Sentinel>,
+        watchdog: Option<Watchdog>,
     ) -> Self {
-        Self { group, guard, clock, terminal, kill_after, sentinel, progress: Progress::default() }
+        Self { group, guard, clock, terminal, kill_after, watchdog, progress: Progress::default() }
     }
 
     /// Returns when no process of the group is left.
     pub(crate) async fn run(mut self, signals: &mut Signals) -> Ended {
         let mut standing = self.guard.watch();
         loop {
-            self.heed_children();
+            self.reap_children();
             if let (Some(status), true) = (self.progress.status, system::is_group_gone(self.group)) {
-                if let Some(sentinel) = self.sentinel.take() {
-                    sentinel.dismiss();
+                if let Some(watchdog) = self.watchdog.take() {
+                    watchdog.dismiss();
                 }
                 return Ended { status, lost: self.progress.lost || self.is_late() };
             }
-            self.heed_orphans();
-            self.heed_lease();
+            self.stop_orphans();
+            self.check_lease();
             self.kill_if_due();
             let wake_at = self.wake_at();
             tokio::select! {
                 happening = signals.next_or_child() => {
                     if let Some(number) = happening {
-                        self.pass_on(number);
+                        self.forward(number);
                     }
                 }
                 Ok(()) = standing.changed() => {}
                 () = self.clock.sleep_until(wake_at.unwrap_or_else(|| self.clock.now())), if wake_at.is_some() => {}
-                () = tokio::time::sleep(LOOK_AGAIN), if self.progress.status.is_some() => {}
+                () = tokio::time::sleep(POLL_EVERY), if self.progress.status.is_some() => {}
             }
         }
     }
 
-    /// Takes note of the children that have ended or stopped: the command, and orphans of its making.
-    fn heed_children(&mut self) {
+    /// Handles the exits and stops of the command and of adopted orphans.
+    fn reap_children(&mut self) {
         while let Some((pid, change)) = system::next_change() {
             match change {
                 Change::Ended(status) if pid == self.group => self.progress.status = Some(status),
-                Change::Stopped(signal) if pid == self.group => self.heed_stop(signal),
+                Change::Stopped(signal) if pid == self.group => self.handle_stop(signal),
                 Change::Ended(_) | Change::Stopped(_) => {}
             }
         }
     }
 
     /// Once the command is over, the rest of its group has to end too. The lock is held until then.
-    fn heed_orphans(&mut self) {
+    fn stop_orphans(&mut self) {
         if self.progress.status.is_some() && !self.progress.told_to_stop {
             let kill_at = self.clock.now().after(self.kill_after);
-            if self.tell_to_stop(libc::SIGTERM, kill_at) == Reach::Forbidden {
-                say(&format!(
+            if self.terminate(libc::SIGTERM, kill_at) == Delivery::Forbidden {
+                note(&format!(
                     "what the command has left behind {OF_ANOTHER_USER}: the lock is held until it ends"
                 ));
             }
@@ -119,27 +119,27 @@ impl<'a> Supervision<'a> {
     }
 
     /// Stops the group in time if the lease is not renewed, and at once if it is lost already.
-    fn heed_lease(&mut self) {
+    fn check_lease(&mut self) {
         let now = self.clock.now();
         match self.guard.state() {
             LeaseState::Held { deadline } => {
-                let LastMoments { terminate_at, kill_at } = self.last_moments(deadline);
+                let StopTimes { terminate_at, kill_at } = self.last_moments(deadline);
                 if !self.progress.lost && self.progress.unstoppable != Some(deadline) && now >= terminate_at {
                     self.stop_in_time(deadline, kill_at);
                 }
                 let (group, is_told) = (self.group, self.progress.lost);
-                if let Some(sentinel) = &mut self.sentinel {
-                    sentinel.order(group, LastMoments { terminate_at, kill_at }, is_told);
+                if let Some(watchdog) = &mut self.watchdog {
+                    watchdog.set_times(group, StopTimes { terminate_at, kill_at }, is_told);
                 }
             }
             LeaseState::Lost(reason) => {
-                let reach = self.tell_to_stop(libc::SIGTERM, now);
+                let reach = self.terminate(libc::SIGTERM, now);
                 if !self.progress.lost {
-                    say(&match reach {
-                        Reach::Forbidden => format!(
+                    note(&match reach {
+                        Delivery::Forbidden => format!(
                             "the lock is lost ({reason}), and the command {OF_ANOTHER_USER}: it goes on without the lock"
                         ),
-                        Reach::Somebody | Reach::Nobody => {
+                        Delivery::Delivered | Delivery::GroupGone => {
                             format!("the lock is lost ({reason}): the command is killed")
                         }
                     });
@@ -150,28 +150,28 @@ impl<'a> Supervision<'a> {
         }
     }
 
-    /// The last moments of the lease have come. A command that cannot be stopped keeps it for as long as it can be had: a
-    /// renewal may still succeed.
+    /// Stops the group before the deadline. If it cannot be signalled, the lease is kept, because a renewal may still
+    /// succeed.
     fn stop_in_time(&mut self, deadline: Moment, kill_at: Moment) {
         let is_at_most = self.guard.latest().is_some_and(|latest| latest <= deadline);
         let why = match is_at_most {
             true => "the longest hold is nearly over",
             false => "the lease could not be renewed in time",
         };
-        if self.tell_to_stop(libc::SIGTERM, kill_at) == Reach::Forbidden {
-            say(&format!("{why}, and the command {OF_ANOTHER_USER}: it goes on, and so do the renewals"));
+        if self.terminate(libc::SIGTERM, kill_at) == Delivery::Forbidden {
+            note(&format!("{why}, and the command {OF_ANOTHER_USER}: it goes on, and so do the renewals"));
             self.progress.unstoppable = Some(deadline);
         } else {
-            say(&format!("{why}: the command is told to stop"));
+            note(&format!("{why}: the command is told to stop"));
             self.progress.lost = true;
         }
     }
 
-    fn last_moments(&self, deadline: Moment) -> LastMoments {
-        LastMoments::before(deadline, self.guard.ttl(), self.kill_after)
+    fn last_moments(&self, deadline: Moment) -> StopTimes {
+        StopTimes::before(deadline, self.guard.ttl(), self.kill_after)
     }
 
-    /// Whether this program has been stopped beyond the last moments of the lease: the sentinel has done its work.
+    /// Whether this program was stopped for so long that the watchdog has acted.
     fn is_late(&self) -> bool {
         match self.guard.state() {
             LeaseState::Held { deadline } => self.clock.now() >= self.last_moments(deadline).kill_at,
@@ -180,14 +180,14 @@ impl<'a> Supervision<'a> {
         }
     }
 
-    /// Tells the group to stop, and when it will be killed at the latest.
-    fn tell_to_stop(&mut self, signal: c_int, kill_at: Moment) -> Reach {
+    /// Sends SIGTERM, and schedules SIGKILL.
+    fn terminate(&mut self, signal: c_int, kill_at: Moment) -> Delivery {
         self.progress.told_to_stop = true;
         if self.progress.killed {
-            return Reach::Somebody;
+            return Delivery::Delivered;
         }
         let reach = system::signal_group(self.group, signal);
-        if reach != Reach::Forbidden {
+        if reach != Delivery::Forbidden {
             system::signal_group(self.group, libc::SIGCONT); // A stopped process would not hear it.
             self.progress.kill_at = Some(self.progress.kill_at.map_or(kill_at, |before| before.min(kill_at)));
         }
@@ -197,14 +197,14 @@ impl<'a> Supervision<'a> {
     fn kill_if_due(&mut self) {
         let is_due = self.progress.kill_at.is_some_and(|kill_at| self.clock.now() >= kill_at);
         if is_due && !self.progress.killed {
-            if system::signal_group(self.group, libc::SIGKILL) == Reach::Forbidden {
-                say(&format!("what is left of the command {OF_ANOTHER_USER}: it goes on"));
+            if system::signal_group(self.group, libc::SIGKILL) == Delivery::Forbidden {
+                note(&format!("what is left of the command {OF_ANOTHER_USER}: it goes on"));
             }
             self.progress.killed = true;
         }
     }
 
-    /// When the clock alone makes something due; none if nothing does.
+    /// The time of the next scheduled action, if there is one.
     fn wake_at(&self) -> Option<Moment> {
         let kill_at = self.progress.kill_at.filter(|_| !self.progress.killed);
         let terminate_at = match self.guard.state() {
@@ -219,47 +219,46 @@ impl<'a> Supervision<'a> {
     }
 
     /// Passes a signal on to the whole group.
-    fn pass_on(&mut self, number: c_int) {
+    fn forward(&mut self, number: c_int) {
         let reach = match asks_to_end(number) {
-            true => self.tell_to_stop(number, self.clock.now().after(self.kill_after)),
+            true => self.terminate(number, self.clock.now().after(self.kill_after)),
             false if number == libc::SIGCONT && std::mem::take(&mut self.progress.is_suspended) => {
                 self.terminal.map(|terminal| terminal.hand_to(self.group));
-                return self.go_on();
+                return self.resume();
             }
-            // The command goes on already. By now it may have been stopped anew.
+            // The command was resumed already, and may have been stopped again since.
             false if number == libc::SIGCONT && std::mem::take(&mut self.progress.is_resumed) => return,
             false => system::signal_group(self.group, number),
         };
-        if reach == Reach::Forbidden {
-            say(&format!(
+        if reach == Delivery::Forbidden {
+            note(&format!(
                 "signal {number} does not reach the command, which {OF_ANOTHER_USER}: it goes on under the lock"
             ));
         }
     }
 
-    /// The command was stopped. In a session with a terminal this is job control: the command may be asking for the terminal;
-    /// otherwise all of the job stops, so that its shell takes over, until it is continued.
-    fn heed_stop(&mut self, signal: c_int) {
+    /// Job control for a stopped command: gives it the terminal if it needs that, and otherwise stops the whole job.
+    fn handle_stop(&mut self, signal: c_int) {
         let Some(terminal) = self.terminal else { return };
         let wants_terminal = [libc::SIGTTIN, libc::SIGTTOU].contains(&signal);
         if wants_terminal && terminal.hand_to(self.group) {
-            return self.go_on();
+            return self.resume();
         }
         let had_terminal = terminal.take_from(self.group);
         system::stop(Stopping::Job);
-        // Where there is no shell, Ctrl-Z means nothing. Whoever has stopped the command in another way has to continue it.
+        // Without a shell, Ctrl-Z is ignored. After any other stop, the command waits for a SIGCONT.
         self.progress.is_suspended = signal != libc::SIGTSTP;
         if !self.progress.is_suspended {
             if had_terminal {
                 terminal.hand_to(self.group);
             }
-            self.go_on();
+            self.resume();
             self.progress.is_resumed = true;
         }
     }
 
-    /// Continues the command, unless the lease has not outlived the time that this program was stopped for.
-    fn go_on(&self) {
+    /// Resumes the command, unless the lease ran out while this program was stopped.
+    fn resume(&self) {
         let deadline = self.guard.deadline();
         if deadline.is_some_and(|deadline| self.clock.now() < self.last_moments(deadline).terminate_at) {
             system::signal_group(self.group, libc::SIGCONT);

@@ -1,4 +1,4 @@
-//! The operating system's calls that the standard library does not offer. All unsafe code of the program is here.
+//! The system calls of `holdfast lock` that the standard library does not offer.
 
 use std::ffi::c_int;
 use std::io;
@@ -10,10 +10,10 @@ use std::time::Duration;
 /// A process, or the group that it leads.
 pub(crate) type Pid = libc::pid_t;
 
-/// What has become of a child.
+/// A state change of a child.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// It is over.
+    /// The child has exited.
     Ended(ExitStatus),
     /// A signal has stopped it; it may go on.
     Stopped(c_int),
@@ -25,14 +25,14 @@ pub(crate) struct BeforeExec<F> {
     pub(crate) terminal: Option<c_int>,
     /// The signal mask to go back to.
     pub(crate) mask: SignalMask,
-    /// The last thing that is asked: whether to go on at all. It must neither allocate nor take a lock.
+    /// The last check before exec. It must neither allocate nor take a lock.
     pub(crate) may_run: F,
 }
 
-/// More files than a program for one command ever has open.
+/// An upper bound for this program's file descriptors.
 const OPEN_FILES_CLOSED: c_int = 1_024;
 
-/// What the child fails with if it may not run. No exec fails with this.
+/// The child's errno if `may_run` is false. No exec fails with it.
 pub(crate) const MAY_NOT_RUN: c_int = libc::ETIME;
 
 /// Has a command run in a process group of its own that dies with this thread.
@@ -64,7 +64,7 @@ fn die_with(parent: Pid) -> io::Result<()> {
     checked(unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) })?;
     // SAFETY: getppid has no preconditions.
     if unsafe { libc::getppid() } != parent {
-        // The parent died before the kernel knew what to do about it.
+        // The parent died before the death signal was set.
         return Err(io::Error::from_raw_os_error(libc::ESRCH));
     }
     Ok(())
@@ -87,9 +87,9 @@ pub(crate) fn adopt_orphans() -> io::Result<()> {
     Ok(())
 }
 
-/// Runs `life` in a copy of this process, with a session of its own and no open file but `kept`. It has this thread only, and
-/// whatever locks another one held are never released there: `life` must neither allocate nor take one.
-pub(crate) fn fork_apart(kept: OwnedFd, life: impl FnOnce(OwnedFd)) -> io::Result<()> {
+/// Runs `life` in a forked process with its own session and no open file but `kept`. Locks of other threads stay locked
+/// after a fork, so `life` must neither allocate nor take one.
+pub(crate) fn fork_detached(kept: OwnedFd, life: impl FnOnce(OwnedFd)) -> io::Result<()> {
     // SAFETY: the child makes system calls that are async-signal-safe, and nothing else, until it ends.
     if checked(unsafe { libc::fork() })? != 0 {
         return Ok(());
@@ -112,13 +112,13 @@ pub(crate) fn own_pid() -> Pid {
     unsafe { libc::getpid() }
 }
 
-/// Writes a few numbers to a pipe, between fork and exec: nothing is allocated, and no error is of use to anybody.
+/// Writes numbers to a pipe between fork and exec. It does not allocate, and ignores errors.
 pub(crate) fn write_words(pipe: c_int, words: &[u64]) {
     // SAFETY: the pointer and the length are those of a slice.
     let _ = unsafe { libc::write(pipe, words.as_ptr().cast(), size_of_val(words)) };
 }
 
-/// Waits at most so long until there is something to read, or nobody is left who could write it.
+/// Waits with a timeout until the pipe is readable or closed.
 pub(crate) fn is_readable(file: &impl AsRawFd, within: Duration) -> bool {
     let mut asked = libc::pollfd { fd: file.as_raw_fd(), events: libc::POLLIN, revents: 0 };
     let ms = c_int::try_from(within.as_millis()).unwrap_or(c_int::MAX).saturating_add(1);
@@ -126,7 +126,7 @@ pub(crate) fn is_readable(file: &impl AsRawFd, within: Duration) -> bool {
     unsafe { libc::poll(&raw mut asked, 1, ms) > 0 }
 }
 
-/// The next child of which there is news, if there is any.
+/// The next state change of any child, without blocking.
 pub(crate) fn next_change() -> Option<(Pid, Change)> {
     let mut status: c_int = 0;
     // SAFETY: the pointer is to an integer of our own.
@@ -141,24 +141,24 @@ pub(crate) fn next_change() -> Option<(Pid, Change)> {
     Some((pid, change))
 }
 
-/// Whom a signal for a group has reached.
+/// The result of signalling a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reach {
-    /// Some process of it at least.
-    Somebody,
+pub(crate) enum Delivery {
+    /// At least one process got the signal.
+    Delivered,
     /// The group is gone.
-    Nobody,
+    GroupGone,
     /// All that is left of it belongs to another user.
     Forbidden,
 }
 
 /// Sends a signal to every process of a group that this user may signal.
-pub(crate) fn signal_group(group: Pid, signal: c_int) -> Reach {
+pub(crate) fn signal_group(group: Pid, signal: c_int) -> Delivery {
     // SAFETY: kill takes two numbers.
     match checked(unsafe { libc::kill(-group, signal) }) {
-        Ok(_) => Reach::Somebody,
-        Err(error) if error.raw_os_error() == Some(libc::EPERM) => Reach::Forbidden,
-        Err(_) => Reach::Nobody,
+        Ok(_) => Delivery::Delivered,
+        Err(error) if error.raw_os_error() == Some(libc::EPERM) => Delivery::Forbidden,
+        Err(_) => Delivery::GroupGone,
     }
 }
 
@@ -178,7 +178,7 @@ pub(crate) fn is_ignored(signal: c_int) -> bool {
     status == 0 && action.sa_sigaction == libc::SIG_IGN
 }
 
-/// The signals that a thread does not take.
+/// A thread's blocked signals.
 #[derive(Clone, Copy)]
 pub(crate) struct SignalMask(libc::sigset_t);
 
@@ -203,19 +203,18 @@ impl SignalMask {
     }
 }
 
-/// Who stops.
+/// Which processes to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stopping {
-    /// This process: the others have had the same signal.
+    /// Only this process, because the others got the same signal.
     Itself,
-    /// All of its group: what a shell takes for one job.
+    /// This process's whole group, which is the shell's job.
     Job,
 }
 
 /// Stops as Ctrl-Z does, until a shell continues what it has stopped.
 ///
-/// Where there is no shell that could do that, as in the sessions of `ssh -t` and `kubectl exec`, the kernel takes no notice of
-/// the signal, and this returns at once.
+/// Without job control, as under `ssh -t` and `kubectl exec`, the kernel ignores the signal and this returns at once.
 pub(crate) fn stop(who: Stopping) {
     // SAFETY: all-zero actions are valid values of this plain structure, and mean the default action.
     let (default, mut before): (libc::sigaction, libc::sigaction) = unsafe { std::mem::zeroed() };

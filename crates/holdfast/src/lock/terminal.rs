@@ -1,8 +1,7 @@
 //! The controlling terminal, which one process group at a time has in the foreground.
 //!
-//! The command's group gets it, so that Ctrl-C reaches the command once and from the terminal itself. At once, if
-//! the command is alone with the terminal; where standard output goes elsewhere, as in `… | less`, only when the
-//! command asks for it: others in the pipeline may need it too.
+//! The command's group becomes the foreground group, so Ctrl-C reaches it exactly once. In a pipeline such as `… |
+//! less`, others may need the terminal too, so the command gets it only when it uses it.
 
 use std::fs::File;
 use std::io::{IsTerminal, stdin, stdout};
@@ -23,7 +22,7 @@ impl Terminal {
         Some(Self { device, own_group: system::own_group() })
     }
 
-    /// Whether this program, or what started it, is what the user sees.
+    /// Whether this program's group is in the foreground.
     fn is_ours(&self) -> bool {
         system::foreground_group(self.device.as_fd()) == Some(self.own_group)
     }
@@ -34,7 +33,7 @@ impl Terminal {
         alone.then(|| self.device.as_raw_fd())
     }
 
-    /// Gives the terminal to a group, if it is this program's to give.
+    /// Moves a group to the foreground, if this program is there.
     pub(crate) fn hand_to(&self, group: Pid) -> bool {
         let is_ours = self.is_ours();
         if is_ours {

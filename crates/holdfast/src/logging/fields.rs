@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
 
-/// What the line itself has: a field of an event never takes its place.
+/// Keys of the line itself, which an event's fields never replace.
 const RESERVED: [&str; 6] = ["timestamp", "level", "target", "message", "cluster_id", "request_id"];
 
 /// An event's message and its other fields.

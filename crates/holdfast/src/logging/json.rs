@@ -1,4 +1,4 @@
-//! A line for programs: one JSON object.
+//! The JSON log format: one object a line.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::fields::Fields;
 /// Writes objects.
 #[derive(Debug)]
 pub(super) struct Json {
-    /// None where several nodes write, or none does.
+    /// `None` unless the process runs exactly one node.
     pub(super) identity: Option<Arc<Identity>>,
 }
 
@@ -49,7 +49,7 @@ where
             line.insert("request_id".into(), request_id.into());
         });
         for (name, value) in fields.others {
-            // A node that says its id says it of itself.
+            // An event's own node id takes precedence.
             line.entry(name).or_insert(value);
         }
         writeln!(writer, "{}", Value::Object(line))

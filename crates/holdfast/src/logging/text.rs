@@ -1,4 +1,4 @@
-//! A line for people.
+//! The text log format.
 
 use std::fmt;
 
@@ -37,7 +37,7 @@ where
     }
 }
 
-/// As terminals number them.
+/// The ANSI colour code.
 fn colour(level: Level) -> u8 {
     match level {
         Level::ERROR => 31,

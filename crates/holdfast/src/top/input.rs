@@ -7,10 +7,10 @@ use tokio::sync::mpsc;
 
 use super::ranking::Order;
 
-/// How long a look at the terminal waits for a key.
+/// The timeout of one poll for a key.
 const POLL: Duration = Duration::from_millis(200);
 
-/// What is to be done.
+/// The action of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Quit,
@@ -23,20 +23,20 @@ pub(super) enum Action {
 }
 
 /// Reads the terminal on a thread of its own until nobody listens.
-pub(super) fn read(tell: mpsc::Sender<Action>) {
+pub(super) fn read(sender: mpsc::Sender<Action>) {
     std::thread::spawn(move || {
-        while !tell.is_closed() {
+        while !sender.is_closed() {
             let action = match event::poll(POLL) {
                 Ok(true) => event::read().map(|event| action(&event)),
                 Ok(false) => continue,
                 Err(error) => Err(error),
             };
             let is_heard = match action {
-                Ok(Some(action)) => tell.blocking_send(action).is_ok(),
+                Ok(Some(action)) => sender.blocking_send(action).is_ok(),
                 Ok(None) => true,
                 // The terminal has gone.
                 Err(_) => {
-                    let _ = tell.blocking_send(Action::Quit); // If nobody listens, it ends anyway.
+                    let _ = sender.blocking_send(Action::Quit); // If nobody listens, it ends anyway.
                     false
                 }
             };

@@ -1,32 +1,32 @@
-//! What the view shows: the last two looks at the cluster and what they say together, events, and what was chosen.
+//! The state of the view: the last two samples, recent events and the selection.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use holdfast_client::api::{Cluster, LockEvent, LockList};
 
-use super::numbers::{Numbers, Syncs};
+use super::metrics::{Metrics, Syncs};
 use super::ranking::{Order, Ranked, Ranking};
 
 /// Events that are kept.
 const EVENTS_MAX: usize = 200;
 
-/// One look at the cluster.
+/// One sample of the cluster.
 #[derive(Clone, Debug)]
 pub(super) struct Sample {
     /// On the view's own clock.
     pub(super) at: Duration,
-    /// Or why no node told anything.
+    /// The cluster's status, or the error.
     pub(super) cluster: Result<Cluster, String>,
-    /// Of the members that told them.
-    pub(super) nodes: BTreeMap<u64, Numbers>,
-    /// Behind which name a page of locks begins, and the page; none if no node gave one.
+    /// The metrics of the members that answered.
+    pub(super) nodes: BTreeMap<u64, Metrics>,
+    /// The cursor and the page of locks, if a node answered.
     pub(super) page: Option<(Option<String>, LockList)>,
 }
 
-/// Something that has happened.
+/// An event, as the view shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Told {
+pub(super) struct EventRow {
     pub(super) seq: u64,
     pub(super) kind: String,
     pub(super) name: String,
@@ -34,7 +34,7 @@ pub(super) struct Told {
     pub(super) fence: Option<u64>,
 }
 
-/// How many of something happen in a second; none where that cannot be known.
+/// A rate per second, if it is known.
 pub(super) type Rate = Option<f64>;
 
 /// What the cluster does in a second.
@@ -42,7 +42,7 @@ pub(super) type Rate = Option<f64>;
 pub(super) struct Totals {
     pub(super) grants: Rate,
     pub(super) endings: Rate,
-    /// By cause, those that happen, the most frequent first.
+    /// The rates that are not zero, by cause, the highest first.
     pub(super) causes: Vec<(String, f64)>,
     pub(super) held: u64,
     pub(super) waiting: u64,
@@ -52,9 +52,9 @@ pub(super) struct Totals {
 /// How long syncs of the log take.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum SyncTime {
-    /// 99 of 100 took no longer, in seconds.
+    /// The 99th percentile, in seconds.
     P99(f64),
-    /// On average, in seconds, where the node tells no more.
+    /// The mean in seconds, if the node reports no buckets.
     Mean(f64),
 }
 
@@ -64,9 +64,9 @@ pub(super) struct Model {
     last: Option<Sample>,
     before: Option<Sample>,
     pub(super) ranking: Ranking,
-    pub(super) events: VecDeque<Told>,
+    pub(super) events: VecDeque<EventRow>,
     pub(super) order: Order,
-    /// Of the locks that are held, the one that was chosen.
+    /// The index of the selected held lock.
     pub(super) selected: Option<usize>,
     pub(super) is_paused: bool,
 }
@@ -84,7 +84,7 @@ impl Model {
 
     pub(super) fn take_event(&mut self, kind: &str, event: &LockEvent) {
         self.ranking.take_event(kind, event);
-        self.events.push_front(Told {
+        self.events.push_front(EventRow {
             seq: event.seq,
             kind: kind.into(),
             name: event.name.clone(),
@@ -94,12 +94,12 @@ impl Model {
         self.events.truncate(EVENTS_MAX);
     }
 
-    /// The view's time, as of the last look.
+    /// The time of the last sample.
     pub(super) fn now(&self) -> Duration {
         self.last.as_ref().map_or(Duration::ZERO, |sample| sample.at)
     }
 
-    /// The cluster, or why it does not tell anything.
+    /// The cluster's status, or the error.
     pub(super) fn cluster(&self) -> Result<&Cluster, &str> {
         match &self.last {
             Some(Sample { cluster: Ok(cluster), .. }) => Ok(cluster),
@@ -112,44 +112,44 @@ impl Model {
         self.ranking.held(self.order)
     }
 
-    /// Moves the choice by so many locks; the first time it is the first one.
+    /// Moves the selection. The first move selects the first lock.
     pub(super) fn select(&mut self, by: isize) {
         let last = self.held().len().checked_sub(1);
         let wanted = self.selected.map_or(0, |at| at.saturating_add_signed(by));
         self.selected = last.map(|last| wanted.min(last));
     }
 
-    /// The numbers that a node tells now.
-    pub(super) fn numbers(&self, node: u64) -> Option<&Numbers> {
+    /// A node's latest metrics.
+    pub(super) fn metrics(&self, node: u64) -> Option<&Metrics> {
         self.last.as_ref()?.nodes.get(&node)
     }
 
-    /// The numbers of a node before and now, and the seconds between.
-    fn both(&self, node: u64) -> Option<(&Numbers, &Numbers, f64)> {
+    /// A node's previous and latest metrics, and the seconds between them.
+    fn both(&self, node: u64) -> Option<(&Metrics, &Metrics, f64)> {
         let (before, last) = (self.before.as_ref()?, self.last.as_ref()?);
         let seconds = last.at.checked_sub(before.at)?.as_secs_f64();
         let both = (before.nodes.get(&node)?, last.nodes.get(&node)?, seconds);
         (seconds > 0.0).then_some(both)
     }
 
-    fn rate(&self, node: u64, count: impl Fn(&Numbers) -> f64) -> Rate {
+    fn rate(&self, node: u64, count: impl Fn(&Metrics) -> f64) -> Rate {
         let (before, last, seconds) = self.both(node)?;
-        grown(count(before), count(last)).map(|more| more / seconds)
+        increase(count(before), count(last)).map(|more| more / seconds)
     }
 
     /// Requests that a node answers in a second.
     pub(super) fn requests(&self, node: u64) -> Rate {
-        self.rate(node, |numbers| numbers.requests)
+        self.rate(node, |metrics| metrics.requests)
     }
 
-    /// How long syncs took at a node since the look before.
+    /// A node's fsync latency since the previous sample.
     pub(super) fn sync_time(&self, node: u64) -> Option<SyncTime> {
         let (before, last, _) = self.both(node)?;
         sync_time(&before.syncs, &last.syncs)
     }
 
-    /// Whose numbers stand for the cluster, which every node counts: the leader's, or those of any node that tells some.
-    fn spokesman(&self) -> Option<u64> {
+    /// The node whose metrics represent the cluster: the leader, or any node that answered.
+    fn reporting_node(&self) -> Option<u64> {
         let nodes = &self.last.as_ref()?.nodes;
         let leader = self.cluster().ok().and_then(|cluster| cluster.leader_id);
         let preferred = leader.filter(|leader| self.both(*leader).is_some());
@@ -157,46 +157,46 @@ impl Model {
     }
 
     pub(super) fn totals(&self) -> Totals {
-        let Some(node) = self.spokesman() else { return Totals::default() };
-        let Some(numbers) = self.numbers(node) else { return Totals::default() };
+        let Some(node) = self.reporting_node() else { return Totals::default() };
+        let Some(metrics) = self.metrics(node) else { return Totals::default() };
         let rate_of =
-            |cause: &str| self.rate(node, |numbers| numbers.endings.get(cause).copied().unwrap_or_default());
-        let causes = numbers.endings.keys().filter_map(|cause| Some((cause.clone(), rate_of(cause)?)));
+            |cause: &str| self.rate(node, |metrics| metrics.endings.get(cause).copied().unwrap_or_default());
+        let causes = metrics.endings.keys().filter_map(|cause| Some((cause.clone(), rate_of(cause)?)));
         let mut causes: Vec<_> = causes.filter(|(_, rate)| *rate > 0.0).collect();
         causes.sort_by(|(_, one), (_, other)| other.total_cmp(one));
         Totals {
-            grants: self.rate(node, |numbers| numbers.grants),
-            endings: self.rate(node, |numbers| numbers.endings.values().sum()),
+            grants: self.rate(node, |metrics| metrics.grants),
+            endings: self.rate(node, |metrics| metrics.endings.values().sum()),
             causes,
-            held: numbers.held,
-            waiting: numbers.waiting,
-            sessions: numbers.sessions,
+            held: metrics.held,
+            waiting: metrics.waiting,
+            sessions: metrics.sessions,
         }
     }
 
-    /// The groups that locks are counted by, where there are several: name, holds, places in queues, endings a second.
+    /// For each metric prefix, if there are several: name, holds, waiters, ended holds per second.
     pub(super) fn groups(&self) -> Vec<(&str, f64, f64, Rate)> {
-        let Some(node) = self.spokesman() else { return Vec::new() };
-        let Some(numbers) = self.numbers(node).filter(|numbers| numbers.groups.len() > 1) else {
+        let Some(node) = self.reporting_node() else { return Vec::new() };
+        let Some(metrics) = self.metrics(node).filter(|metrics| metrics.groups.len() > 1) else {
             return Vec::new();
         };
         let rate = |name: &str| {
-            self.rate(node, |numbers| numbers.groups.get(name).map_or(0.0, |group| group.endings))
+            self.rate(node, |metrics| metrics.groups.get(name).map_or(0.0, |group| group.endings))
         };
-        let groups = numbers.groups.iter();
+        let groups = metrics.groups.iter();
         groups.map(|(name, group)| (&**name, group.holders, group.queued, rate(name))).collect()
     }
 }
 
-/// How much a counter has grown; none if it began anew.
-fn grown(before: f64, now: f64) -> Option<f64> {
+/// The increase of a counter, or `None` after a reset.
+fn increase(before: f64, now: f64) -> Option<f64> {
     (now >= before).then_some(now - before)
 }
 
 fn sync_time(before: &Syncs, now: &Syncs) -> Option<SyncTime> {
     let new_in = |(bound, count): &(f64, f64)| {
         let known = before.buckets.iter().find(|(other, _)| other == bound);
-        Some((*bound, grown(known.map_or(0.0, |(_, count)| *count), *count)?))
+        Some((*bound, increase(known.map_or(0.0, |(_, count)| *count), *count)?))
     };
     let grown_buckets: Option<Vec<_>> = now.buckets.iter().map(new_in).collect();
     let grown_buckets = grown_buckets?;
@@ -207,7 +207,7 @@ fn sync_time(before: &Syncs, now: &Syncs) -> Option<SyncTime> {
         let bound = within.map(|(bound, _)| *bound).filter(|bound| bound.is_finite()).or(last);
         return bound.map(SyncTime::P99);
     }
-    let (syncs, seconds) = (grown(before.count, now.count)?, grown(before.seconds, now.seconds)?);
+    let (syncs, seconds) = (increase(before.count, now.count)?, increase(before.seconds, now.seconds)?);
     (syncs > 0.0).then(|| SyncTime::Mean(seconds / syncs))
 }
 
@@ -215,7 +215,7 @@ fn sync_time(before: &Syncs, now: &Syncs) -> Option<SyncTime> {
 mod tests {
     use super::*;
 
-    fn sample(at_s: u64, nodes: &[(u64, Numbers)]) -> Sample {
+    fn sample(at_s: u64, nodes: &[(u64, Metrics)]) -> Sample {
         Sample {
             at: Duration::from_secs(at_s),
             cluster: Err("not asked".into()),
@@ -224,17 +224,17 @@ mod tests {
         }
     }
 
-    fn numbers(grants: f64, expired: f64) -> Numbers {
+    fn metrics(grants: f64, expired: f64) -> Metrics {
         let endings = BTreeMap::from([("expired".into(), expired)]);
-        Numbers { grants, endings, requests: grants * 2.0, held: 7, ..Numbers::default() }
+        Metrics { grants, endings, requests: grants * 2.0, held: 7, ..Metrics::default() }
     }
 
     #[test]
     fn rates_are_what_two_looks_say_together() {
         let mut model = Model::default();
-        model.take_sample(sample(10, &[(1, numbers(100.0, 4.0))]));
+        model.take_sample(sample(10, &[(1, metrics(100.0, 4.0))]));
         assert_eq!(model.totals(), Totals { held: 7, ..Totals::default() });
-        model.take_sample(sample(12, &[(1, numbers(130.0, 5.0))]));
+        model.take_sample(sample(12, &[(1, metrics(130.0, 5.0))]));
         let totals = model.totals();
         assert_eq!((totals.grants, totals.endings), (Some(15.0), Some(0.5)));
         assert_eq!(totals.causes, [("expired".to_owned(), 0.5)]);
@@ -244,10 +244,10 @@ mod tests {
     #[test]
     fn a_node_that_has_restarted_has_no_rate_until_it_is_looked_at_again() {
         let mut model = Model::default();
-        model.take_sample(sample(1, &[(1, numbers(100.0, 4.0)), (2, numbers(100.0, 4.0))]));
-        model.take_sample(sample(2, &[(1, numbers(3.0, 0.0)), (2, numbers(101.0, 4.0))]));
+        model.take_sample(sample(1, &[(1, metrics(100.0, 4.0)), (2, metrics(100.0, 4.0))]));
+        model.take_sample(sample(2, &[(1, metrics(3.0, 0.0)), (2, metrics(101.0, 4.0))]));
         assert_eq!((model.requests(1), model.requests(2)), (None, Some(2.0)));
-        model.take_sample(sample(3, &[(1, numbers(4.0, 0.0))]));
+        model.take_sample(sample(3, &[(1, metrics(4.0, 0.0))]));
         assert_eq!((model.requests(1), model.requests(2)), (Some(2.0), None));
     }
 

@@ -1,6 +1,6 @@
 //! Which locks are held longest, and which have the longest queues, found by reading one page of locks at a time.
 //!
-//! There may be a million locks: they are gone over in turn, and only those that stand out are kept.
+//! There may be a million locks, so only the top ones are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use holdfast_client::api::{LockEvent, LockList};
 /// Locks that are kept for each order.
 const KEPT_MAX: usize = 100;
 
-/// A lock that stands out.
+/// A lock in the ranking.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Ranked {
     pub(super) name: String,
@@ -20,7 +20,7 @@ pub(super) struct Ranked {
     pub(super) waiting_since_ms: Option<i64>,
 }
 
-/// A hold; times are in milliseconds on the view's own clock, from before it began for what is older.
+/// A hold. Times are milliseconds since the view started, and negative for older holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct HeldSince {
     pub(super) owner: String,
@@ -35,24 +35,24 @@ impl Ranked {
         self.holders.iter().map(|holder| holder.since_ms).min()
     }
 
-    /// When the hold ends that ends first, unless it is renewed.
+    /// The earliest expiry of its holds.
     pub(super) fn ends_ms(&self) -> Option<i64> {
         self.holders.iter().map(|holder| holder.ends_ms).min()
     }
 }
 
-/// The locks that stand out, as far as they were come across.
+/// The top locks among those scanned so far.
 #[derive(Debug, Default)]
 pub(super) struct Ranking {
     locks: BTreeMap<String, Ranked>,
-    /// Locks of the present round so far.
-    looked_at: u64,
-    /// Whether the last page was the only one of its round.
+    /// The number of locks in the current scan.
+    scanned: u64,
+    /// Whether all locks fit into one page.
     is_one_page: bool,
 }
 
 impl Ranking {
-    /// A page that begins behind a name, or at the beginning.
+    /// Merges a page of the list.
     pub(super) fn take_page(&mut self, after: Option<&str>, page: &LockList, now: Duration) {
         let last = page.next.as_deref();
         let is_covered =
@@ -61,12 +61,12 @@ impl Ranking {
         let now_ms = ms(now);
         self.locks.extend(page.locks.iter().map(|lock| (lock.name.clone(), ranked(lock, now_ms))));
         self.is_one_page = after.is_none() && last.is_none();
-        self.looked_at = if after.is_none() { 0 } else { self.looked_at };
-        self.looked_at += page.locks.len() as u64;
+        self.scanned = if after.is_none() { 0 } else { self.scanned };
+        self.scanned += page.locks.len() as u64;
         self.keep_the_outstanding();
     }
 
-    /// Between two looks at a lock, its events say what becomes of it.
+    /// Updates a lock from an event between two scans.
     pub(super) fn take_event(&mut self, kind: &str, event: &LockEvent) {
         let Some(lock) = self.locks.get_mut(&event.name) else { return };
         match kind {
@@ -97,14 +97,14 @@ impl Ranking {
         self.locks.retain(|name, _| kept.contains(name));
     }
 
-    /// In the order of some number, names among equals.
+    /// Sorts by a key, then by name.
     fn by(&self, key: impl Fn(&Ranked) -> i64) -> impl Iterator<Item = &Ranked> {
         let mut locks: Vec<_> = self.locks.values().collect();
         locks.sort_by_key(|lock| key(lock));
         locks.into_iter()
     }
 
-    /// Those that somebody holds: longest first, or by what is left, or by name.
+    /// The held locks in the given order.
     pub(super) fn held(&self, order: Order) -> Vec<&Ranked> {
         let held = self.by(|lock| match order {
             Order::Held => lock.since_ms().unwrap_or(i64::MAX),
@@ -114,15 +114,15 @@ impl Ranking {
         held.filter(|lock| !lock.holders.is_empty()).collect()
     }
 
-    /// Those that somebody waits for, longest queue first.
+    /// The locks with waiters, longest queue first.
     pub(super) fn longest_queues(&self) -> impl Iterator<Item = &Ranked> {
         let key = |lock: &Ranked| -i64::try_from(lock.queue_length).unwrap_or(i64::MAX);
         self.by(key).filter(|lock| lock.queue_length > 0)
     }
 
-    /// How many locks of the present round were looked at; none if all of them are looked at each time.
-    pub(super) fn looked_at(&self) -> Option<u64> {
-        (!self.is_one_page && self.looked_at > 0).then_some(self.looked_at)
+    /// The progress of the current scan, or `None` if all locks fit into one page.
+    pub(super) fn scanned(&self) -> Option<u64> {
+        (!self.is_one_page && self.scanned > 0).then_some(self.scanned)
     }
 }
 
@@ -132,7 +132,7 @@ pub(super) enum Order {
     /// Longest held first.
     #[default]
     Held,
-    /// Whatever ends first.
+    /// Earliest expiry first.
     Left,
     /// By name.
     Name,
@@ -217,9 +217,9 @@ mod tests {
         let mut ranking = Ranking::default();
         ranking.take_page(None, &page(vec![lock("a", 1, 10, 0), lock("c", 2, 90, 0)], Some("c")), NOW);
         ranking.take_page(Some("c"), &page(vec![lock("d", 3, 50, 0)], None), NOW);
-        assert_eq!((names(&ranking), ranking.looked_at()), (vec!["c", "d", "a"], Some(3)));
+        assert_eq!((names(&ranking), ranking.scanned()), (vec!["c", "d", "a"], Some(3)));
         ranking.take_page(None, &page(vec![lock("b", 4, 1, 0)], Some("c")), NOW);
-        assert_eq!((names(&ranking), ranking.looked_at()), (vec!["d", "b"], Some(1)));
+        assert_eq!((names(&ranking), ranking.scanned()), (vec!["d", "b"], Some(1)));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The terminal: taken over, and given back as it was, whatever happens.
+//! Sets up the terminal, and restores it on every exit.
 
 use std::io::{self, Stdout, Write};
 
@@ -13,18 +13,18 @@ use ratatui_crossterm::crossterm::terminal::{
 use super::model::Model;
 use super::view;
 
-/// The screen while it is ours. Dropped, it is given back.
+/// The full-screen terminal. Dropping it restores the terminal.
 pub(super) struct Screen {
     terminal: Terminal<CrosstermBackend<Stdout>>,
 }
 
 impl Screen {
-    /// Takes the screen over. A panic gives it back before it is told of.
+    /// Enters full-screen mode. A panic restores the terminal before its message is printed.
     pub(super) fn enter() -> io::Result<Self> {
-        let tell = std::panic::take_hook();
+        let sender = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
             leave();
-            tell(panic);
+            sender(panic);
         }));
         take()?;
         Ok(Self { terminal: Terminal::new(CrosstermBackend::new(io::stdout()))? })
@@ -38,17 +38,17 @@ impl Screen {
         Ok(())
     }
 
-    /// Gives the screen back, stops this process until it is continued, and takes the screen again.
+    /// Restores the terminal, stops this process, and enters full-screen mode again after SIGCONT.
     pub(super) fn suspend(&mut self) -> io::Result<()> {
         leave();
         // SAFETY: a signal to this very process, which it cannot handle.
         unsafe { libc::raise(libc::SIGSTOP) };
         take()?;
-        self.draw_anew()
+        self.invalidate()
     }
 
-    /// Forgets what is on the screen: everything is written the next time.
-    pub(super) fn draw_anew(&mut self) -> io::Result<()> {
+    /// Makes the next draw repaint everything.
+    pub(super) fn invalidate(&mut self) -> io::Result<()> {
         execute!(io::stdout(), Clear(ClearType::All))?;
         self.terminal = Terminal::new(CrosstermBackend::new(io::stdout()))?;
         Ok(())
@@ -66,7 +66,7 @@ fn take() -> io::Result<()> {
     execute!(io::stdout(), EnterAlternateScreen, Hide)
 }
 
-/// Whatever of it fails, the rest is tried.
+/// Restores the terminal. A failed step does not skip the others.
 fn leave() {
     let _ = execute!(io::stdout(), LeaveAlternateScreen, Show);
     let _ = disable_raw_mode();

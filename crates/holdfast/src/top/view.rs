@@ -9,7 +9,7 @@ use super::model::{Model, Rate, SyncTime};
 use super::ranking::{Order, Ranked, ms};
 use crate::duration;
 
-/// From so many lines on there is room for empty ones, and for all members.
+/// A screen of this height has room for empty lines and for all members.
 const HIGH: u16 = 30;
 /// Most members and groups that are shown on a low screen.
 const MEMBERS_MAX: usize = 7;
@@ -69,7 +69,7 @@ struct Page<'a> {
 type Widths<'a> = &'a [u16];
 
 impl Page<'_> {
-    /// How many lines are left in front of the last one.
+    /// The number of free lines above the last one.
     fn room(&self) -> u16 {
         self.area.bottom().saturating_sub(self.y + 1)
     }
@@ -153,11 +153,11 @@ impl Page<'_> {
         self.heading(&heading, &widths);
         let shown = if self.area.height < HIGH { MEMBERS_MAX } else { usize::MAX };
         for member in cluster.members.iter().take(shown) {
-            let numbers = model.numbers(member.id);
+            let metrics = model.metrics(member.id);
             let count = |number: Option<u64>| number.map_or_else(|| "-".into(), |number| number.to_string());
             let seen = member.last_seen_ms.map_or_else(|| "-".into(), duration::text);
-            let ready = numbers.map_or("-", |numbers| if numbers.is_ready { "yes" } else { "no" });
-            let free = numbers.map_or_else(|| "-".into(), |numbers| bytes(numbers.free_bytes));
+            let ready = metrics.map_or("-", |metrics| if metrics.is_ready { "yes" } else { "no" });
+            let free = metrics.map_or_else(|| "-".into(), |metrics| bytes(metrics.free_bytes));
             let columns = [
                 member.id.to_string(),
                 member.role.clone(),
@@ -214,8 +214,8 @@ impl Page<'_> {
             Order::Left => "LEAST LEFT",
             Order::Name => "HELD, BY NAME",
         };
-        let looked_at = model.ranking.looked_at();
-        let by = match looked_at {
+        let scanned = model.ranking.scanned();
+        let by = match scanned {
             Some(count) => format!("{by}, {count} looked at so far"),
             None => by.into(),
         };
@@ -255,7 +255,7 @@ impl Page<'_> {
         self.y += self.gap;
     }
 
-    /// They take what is left.
+    /// Events fill the rest of the screen.
     fn events(&mut self, model: &Model) {
         let widths = [9, 11, self.name_width(54), 20, 10];
         self.heading(&["EVENT", "WHAT", "LOCK", "OWNER", "FENCE"], &widths);
@@ -293,7 +293,7 @@ fn holding(lock: &Ranked, now_ms: i64) -> [String; 4] {
     [owner, first.fence.to_string(), span(now_ms - first.since_ms), left]
 }
 
-/// Writes a text into so many cells; where it is cut, that shows.
+/// Writes a text into a number of cells, and marks a truncation.
 fn put(buffer: &mut Buffer, x: u16, y: u16, text: &str, width: u16, style: Style) {
     if width == 0 || !buffer.area.contains((x, y).into()) {
         return;

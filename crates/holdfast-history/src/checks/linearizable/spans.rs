@@ -1,15 +1,13 @@
-//! A lock that several may hold at once: each grant, and each end of a hold, has a span of moments at which it can have
-//! been.
+//! Checks a lock with several holders. Each grant and each end of a hold has a span of possible times.
 //!
-//! What clients were told narrows the spans: grants come in the order of their fences; who does not fit beside another comes
-//! after its end; who is not in a read's answer had not come yet, or had gone. Where a span has no moment left, or a read
-//! none at which all that it showed and nobody else was there, no order explains the answers. Unlike a search it may
-//! miss that answers agree one by one and not together; what it finds is always wrong.
+//! The answers narrow the spans: grants follow the order of their fences, a grant follows the end of each conflicting
+//! hold, and a hold that a read omits has not started or has ended. An empty span is a violation, and so is a read that
+//! fits no moment. The check is sound but not complete: it can miss answers that conflict only in combination.
 
 use std::collections::BTreeSet;
 
 use crate::history::Operation;
-use crate::holds::{Lock, Look, What};
+use crate::holds::{Lock, Observed, Read};
 use crate::lease::ms;
 use crate::share::Share;
 use crate::verdict::{Check, Violation};
@@ -19,7 +17,7 @@ type Bound<'a> = (u64, Option<&'a Operation>);
 
 const NEVER: Bound<'static> = (u64::MAX, None);
 
-/// When something can have been, at the earliest and at the latest.
+/// The earliest and the latest possible time of an event.
 #[derive(Clone, Copy, Debug)]
 struct Span<'a> {
     from: Bound<'a>,
@@ -28,12 +26,12 @@ struct Span<'a> {
 
 pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
     let spans = Spans::of(lock);
-    let mut violations = spans.without_a_moment();
-    violations.extend(spans.looks_without_a_moment());
+    let mut violations = spans.empty_spans();
+    violations.extend(spans.impossible_reads());
     violations
 }
 
-/// Of each hold, in the order of fences.
+/// The spans of all holds, in the order of their fences.
 struct Spans<'a, 'b> {
     lock: &'b Lock<'a>,
     grants: Vec<Span<'a>>,
@@ -53,12 +51,12 @@ impl<'a, 'b> Spans<'a, 'b> {
         let mut spans = Self { lock, grants: grants.collect(), ends: ends.collect() };
         spans.narrow_grants();
         spans.narrow_ends_by_answers();
-        spans.narrow_ends_by_looks();
+        spans.narrow_ends_by_reads();
         spans.narrow_ends_by_grants();
         spans
     }
 
-    /// Grants follow each other, and each comes after the end of what it does not fit beside.
+    /// Each grant follows the previous one, and the end of each conflicting hold.
     fn narrow_grants(&mut self) {
         for at in (1..self.grants.len()).rev() {
             self.grants[at - 1].until = earlier(self.grants[at - 1].until, self.grants[at].until);
@@ -69,7 +67,7 @@ impl<'a, 'b> Spans<'a, 'b> {
             if at > 0 {
                 from = later(from, self.grants[at - 1].from);
             }
-            for kind in self.misfits(at) {
+            for kind in self.conflicts(at) {
                 from = later(from, last_ends[kind]);
             }
             self.grants[at].from = from;
@@ -83,27 +81,27 @@ impl<'a, 'b> Spans<'a, 'b> {
     fn narrow_ends_by_answers(&mut self) {
         for fact in &self.lock.facts {
             let place = match fact.what {
-                What::Ended(place) => place,
-                What::NotHeld(place) if self.grants[place].until.0 < fact.by.invoked => place,
-                What::NotHeld(_) | What::Held(_) | What::Free => continue,
+                Observed::Ended(place) => place,
+                Observed::NotHeld(place) if self.grants[place].until.0 < fact.by.invoked => place,
+                Observed::NotHeld(_) | Observed::Held(_) | Observed::Free => continue,
             };
             self.has_ended_by(place, fact.by);
         }
     }
 
-    /// Whoever surely came before a read, or before one that it shows, and is not shown, had gone.
-    fn narrow_ends_by_looks(&mut self) {
-        let mut looks: Vec<_> = self.lock.looks.iter().collect();
-        looks.sort_by_key(|look| look.by.completed);
+    /// A hold has ended if a read omits it although it started before the read, or before a hold that the read shows.
+    fn narrow_ends_by_reads(&mut self) {
+        let mut reads: Vec<_> = self.lock.reads.iter().collect();
+        reads.sort_by_key(|read| read.by.completed);
         let mut there: BTreeSet<usize> = (0..self.grants.len()).collect();
-        for look in looks {
-            let came = self.grants.partition_point(|grant| grant.until.0 < look.by.invoked);
-            let came = came.max(look.holders.last().copied().unwrap_or(0));
-            let is_gone = |place: &usize| look.holders.binary_search(place).is_err();
+        for read in reads {
+            let came = self.grants.partition_point(|grant| grant.until.0 < read.by.invoked);
+            let came = came.max(read.holders.last().copied().unwrap_or(0));
+            let is_gone = |place: &usize| read.holders.binary_search(place).is_err();
             let gone: Vec<_> = there.range(..came).copied().filter(is_gone).collect();
             for place in gone {
                 there.remove(&place);
-                self.has_ended_by(place, look.by);
+                self.has_ended_by(place, read.by);
             }
         }
     }
@@ -111,7 +109,7 @@ impl<'a, 'b> Spans<'a, 'b> {
     fn narrow_ends_by_grants(&mut self) {
         let mut next_grants = [NEVER; 3];
         for at in (0..self.grants.len()).rev() {
-            for kind in self.misfits(at) {
+            for kind in self.conflicts(at) {
                 self.ends[at].until = earlier(self.ends[at].until, next_grants[kind]);
             }
             if let Some(kind) = self.kind(at) {
@@ -133,13 +131,13 @@ impl<'a, 'b> Spans<'a, 'b> {
         })
     }
 
-    /// The ways that a hold does not fit beside.
-    fn misfits(&self, at: usize) -> impl Iterator<Item = usize> + use<> {
+    /// The kinds of share that conflict with a hold.
+    fn conflicts(&self, at: usize) -> impl Iterator<Item = usize> + use<> {
         let kind = self.kind(at);
         (0..3).filter(move |other| kind.is_some_and(|kind| kind == 0 || kind != *other))
     }
 
-    fn without_a_moment(&self) -> Vec<Violation> {
+    fn empty_spans(&self) -> Vec<Violation> {
         let mut violations = Vec::new();
         for ((hold, grant), end) in self.lock.holds.iter().zip(&self.grants).zip(&self.ends) {
             for (span, what) in [(grant, "granted"), (end, "ended")] {
@@ -155,40 +153,40 @@ impl<'a, 'b> Spans<'a, 'b> {
         violations
     }
 
-    fn looks_without_a_moment(&self) -> Vec<Violation> {
-        // Those who may be there yet when a read begins.
+    fn impossible_reads(&self) -> Vec<Violation> {
+        // The holds that may still exist when a read is invoked.
         let (mut there, mut next) = (Vec::new(), 0);
         let mut violations = Vec::new();
         // Reads stand in the order of their invocation.
-        for look in &self.lock.looks {
-            while self.grants.get(next).is_some_and(|grant| grant.until.0 <= look.by.completed) {
+        for read in &self.lock.reads {
+            while self.grants.get(next).is_some_and(|grant| grant.until.0 <= read.by.completed) {
                 there.push(next);
                 next += 1;
             }
-            there.retain(|place| self.ends[*place].from.0 > look.by.invoked);
-            violations.extend(self.without_its_moment(look, &there));
+            there.retain(|place| self.ends[*place].from.0 > read.by.invoked);
+            violations.extend(self.impossible_read(read, &there));
         }
         violations
     }
 
     /// Looks for a moment at which all of the holders were there and nobody else.
-    fn without_its_moment(&self, look: &Look<'a>, there: &[usize]) -> Option<Violation> {
-        let (mut from, mut until) = ((look.by.invoked, None), (look.by.completed, None));
-        for place in &look.holders {
+    fn impossible_read(&self, read: &Read<'a>, there: &[usize]) -> Option<Violation> {
+        let (mut from, mut until) = ((read.by.invoked, None), (read.by.completed, None));
+        for place in &read.holders {
             from = later(from, self.grants[*place].from);
             until = earlier(until, self.ends[*place].until);
         }
-        let last = look.holders.last().copied().unwrap_or(0);
-        // They stand in the order of their grants, which makes one walk enough.
-        for place in there.iter().filter(|place| look.holders.binary_search(place).is_err()) {
+        let last = read.holders.last().copied().unwrap_or(0);
+        // They are sorted by grant, so one pass is enough.
+        for place in there.iter().filter(|place| read.holders.binary_search(place).is_err()) {
             let (grant, end) = (self.grants[*place], self.ends[*place]);
             if *place < last || grant.until.0 < from.0 {
                 from = later(from, end.from);
             }
         }
         (from.0 > until.0).then(|| {
-            let what = format!("{} saw what the lock was at no moment of the call", look.by.process);
-            violation(what, &[from.1, until.1, Some(look.by)])
+            let what = format!("{} saw what the lock was at no moment of the call", read.by.process);
+            violation(what, &[from.1, until.1, Some(read.by)])
         })
     }
 }
@@ -284,7 +282,7 @@ mod against_trying_everything {
 
     use super::check;
     use crate::checks::story::{SHARED, Story};
-    use crate::holds::{Lock, Others, What};
+    use crate::holds::{Lock, Observed, Others};
     use crate::lease::Clock;
 
     /// When holds were granted, and when they ended.
@@ -317,34 +315,34 @@ mod against_trying_everything {
         let is_met = |fact: &crate::holds::Fact<'_>| {
             let mut moments = during(fact.by.invoked, fact.by.completed);
             match fact.what {
-                What::Held(place) => moments.any(|at| is_there(place, at)),
-                What::NotHeld(place) => moments.any(|at| is_away(place, at)),
-                What::Ended(place) => course[place].1 <= fact.by.completed,
-                What::Free => true,
+                Observed::Held(place) => moments.any(|at| is_there(place, at)),
+                Observed::NotHeld(place) => moments.any(|at| is_away(place, at)),
+                Observed::Ended(place) => course[place].1 <= fact.by.completed,
+                Observed::Free => true,
             }
         };
-        let is_seen = |look: &crate::holds::Look<'_>| {
+        let is_seen = |read: &crate::holds::Read<'_>| {
             // One that came before another which is there, and is not, has gone.
-            let has_come = |place: usize| look.holders.iter().any(|holder| place < *holder);
-            let fits = |place: usize, at: u64| match look.holders.contains(&place) {
+            let has_come = |place: usize| read.holders.iter().any(|holder| place < *holder);
+            let fits = |place: usize, at: u64| match read.holders.contains(&place) {
                 true => is_there(place, at),
                 false if has_come(place) => course[place].1 <= at,
                 false => is_away(place, at),
             };
-            let mut moments = during(look.by.invoked, look.by.completed);
+            let mut moments = during(read.by.invoked, read.by.completed);
             moments.any(|at| (0..course.len()).all(|place| fits(place, at)))
         };
-        lock.facts.iter().all(is_met) && lock.looks.iter().all(is_seen)
+        lock.facts.iter().all(is_met) && lock.reads.iter().all(is_seen)
     }
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 600, ..ProptestConfig::default() })]
         #[test]
         fn the_spans_of_two_holds_find_what_trying_everything_finds(
-            looks in prop::collection::vec((0..40_u64, 0..15_u64, 0..9_u8), 1..7),
+            reads in prop::collection::vec((0..40_u64, 0..15_u64, 0..9_u8), 1..7),
         ) {
             let mut story = Story::default();
-            for (from, span, what) in looks {
+            for (from, span, what) in reads {
                 let during = from..from + span;
                 match what {
                     0..2 => story.reads(during).sees_shares(&[("a", 1, SHARED)]),

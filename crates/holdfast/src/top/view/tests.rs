@@ -7,8 +7,8 @@ use holdfast_client::api::{Cluster, LockEvent, LockList};
 use serde_json::json;
 
 use super::*;
+use crate::top::metrics::{Group, Metrics, Syncs};
 use crate::top::model::Sample;
-use crate::top::numbers::{Group, Numbers, Syncs};
 
 fn cluster(leader: Option<u64>, health: &str, reasons: &[&str]) -> Cluster {
     let member = |id: u64| {
@@ -29,12 +29,12 @@ fn cluster(leader: Option<u64>, health: &str, reasons: &[&str]) -> Cluster {
     serde_json::from_value(cluster).unwrap()
 }
 
-fn numbers(round: f64, groups: &[&str]) -> Numbers {
+fn metrics(round: f64, groups: &[&str]) -> Metrics {
     let group = |name: &&str| {
         let group = Group { holders: 3.0, queued: 2.0, endings: round * 4.0 };
         ((*name).to_owned(), group)
     };
-    Numbers {
+    Metrics {
         is_ready: true,
         requests: round * 150.0,
         held: 3,
@@ -68,7 +68,7 @@ fn model(cluster: &Cluster, groups: &[&str], page: &LockList) -> Model {
         model.take_sample(Sample {
             at: Duration::from_secs(u64::from(round)),
             cluster: Ok(cluster.clone()),
-            nodes: nodes.map(|member| (member.id, numbers(f64::from(round), groups))).collect(),
+            nodes: nodes.map(|member| (member.id, metrics(f64::from(round), groups))).collect(),
             page: Some((None, page.clone())),
         });
     }
@@ -105,7 +105,7 @@ fn busy() -> Model {
     for (seq, kind) in [(7, "acquired"), (8, "queued"), (9, "handed_over")] {
         let event =
             json!({"seq": seq, "name": "jobs/nightly", "owner": "host-c", "fence": seq, "cause": null});
-        model.events.push_front(crate::top::model::Told {
+        model.events.push_front(crate::top::model::EventRow {
             seq,
             kind: kind.into(),
             name: "jobs/nightly".into(),

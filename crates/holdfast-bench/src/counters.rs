@@ -1,4 +1,4 @@
-//! What all clients of one measurement have done so far.
+//! The counters of one measurement.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
@@ -8,27 +8,27 @@ use crate::failures::Failures;
 use crate::latency::{Latencies, Latency};
 use crate::target::TargetError;
 
-/// Where a measurement is.
+/// The phase of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Phase {
     WarmUp,
     Measured,
-    /// Clients finish what they are at.
+    /// The clients finish their last operation.
     Over,
 }
 
 /// Shared by all clients of one measurement.
 #[derive(Debug)]
-pub(crate) struct Tally {
+pub(crate) struct Counters {
     phase: AtomicU8,
-    /// Of each client.
+    /// One counter for each client.
     operations: Box<[AtomicU64]>,
     latencies: Mutex<Latencies>,
     failures: Mutex<Failures>,
 }
 
-impl Tally {
+impl Counters {
     pub(crate) fn new(clients: usize) -> Self {
         Self {
             phase: AtomicU8::new(Phase::WarmUp as u8),
@@ -50,26 +50,26 @@ impl Tally {
         self.is(Phase::Over)
     }
 
-    /// A client has done one operation. It counts if it was done while it was measured.
+    /// Counts an operation, in the measured phase only.
     pub(crate) fn done(&self, client: usize) {
         if self.is(Phase::Measured) {
             self.operations[client].fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// The request that the workload is about was answered.
+    /// Records a latency.
     pub(crate) fn answered(&self, after: Duration) {
         if self.is(Phase::Measured) {
             self.latencies.lock().expect("nothing panics while it holds this").record(after);
         }
     }
 
-    /// A request came to nothing. That counts at all times: a warm-up must not fail either.
+    /// Counts a failure, in every phase.
     pub(crate) fn failed(&self, error: &TargetError) {
         self.failures.lock().expect("nothing panics while it holds this").count_one(error);
     }
 
-    /// Of each client.
+    /// The number of operations of each client.
     pub(crate) fn served(&self) -> impl Iterator<Item = u64> {
         self.operations.iter().map(|operations| operations.load(Ordering::Relaxed))
     }

@@ -1,10 +1,10 @@
-//! What a node says of itself in its metrics.
+//! Parses a node's Prometheus metrics.
 
 use std::collections::BTreeMap;
 
-/// The numbers of one node at one moment. What it does not say is 0, or empty.
+/// The metrics of one node at one moment. A missing metric is 0 or empty.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Numbers {
+pub(super) struct Metrics {
     pub(super) is_ready: bool,
     /// Answered requests.
     pub(super) requests: f64,
@@ -23,7 +23,7 @@ pub(super) struct Numbers {
 pub(super) struct Syncs {
     pub(super) count: f64,
     pub(super) seconds: f64,
-    /// How many took no longer than so many seconds, by the bound; empty where the node does not say.
+    /// Cumulative histogram buckets, with bounds in seconds.
     pub(super) buckets: Vec<(f64, f64)>,
 }
 
@@ -35,12 +35,12 @@ pub(super) struct Group {
     pub(super) endings: f64,
 }
 
-impl Numbers {
+impl Metrics {
     /// Reads Prometheus's text format. Series that are not known are left out.
     pub(super) fn parse(text: &str) -> Self {
-        let mut numbers = Self::default();
-        text.lines().filter_map(series).for_each(|series| numbers.take(&series));
-        numbers
+        let mut metrics = Self::default();
+        text.lines().filter_map(series).for_each(|series| metrics.take(&series));
+        metrics
     }
 
     fn take(&mut self, Series { name, labels, value }: &Series<'_>) {
@@ -110,7 +110,7 @@ fn series(line: &str) -> Option<Series<'_>> {
     Some(Series { name, labels, value })
 }
 
-/// A text up to its closing quote, and what comes behind that.
+/// Splits a quoted text from the rest of the line.
 fn quoted(text: &str) -> Option<(String, &str)> {
     let mut value = String::new();
     let mut letters = text.char_indices();
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn the_numbers_of_a_node_are_read_from_its_metrics() {
-        let numbers = Numbers::parse(
+        let metrics = Metrics::parse(
             "# HELP holdfast_ready 1 if this node can serve.\n\
              holdfast_ready 1\n\
              holdfast_http_requests_total{route=\"/v1/locks/{name}\",status=\"200\",code=\"ok\"} 7\n\
@@ -146,10 +146,10 @@ mod tests {
              holdfast_log_sync_seconds_total 1.5\n\
              # EOF\n",
         );
-        assert!(numbers.is_ready);
-        assert_eq!((numbers.requests, numbers.endings["expired"], numbers.syncs.seconds), (9.0, 3.0, 1.5));
-        assert_eq!(numbers.syncs.buckets, [(0.001, 5.0), (f64::INFINITY, 6.0)]);
-        assert_eq!(numbers.groups["a\"b,=}/"].endings, 5.0);
+        assert!(metrics.is_ready);
+        assert_eq!((metrics.requests, metrics.endings["expired"], metrics.syncs.seconds), (9.0, 3.0, 1.5));
+        assert_eq!(metrics.syncs.buckets, [(0.001, 5.0), (f64::INFINITY, 6.0)]);
+        assert_eq!(metrics.groups["a\"b,=}/"].endings, 5.0);
     }
 
     #[test]

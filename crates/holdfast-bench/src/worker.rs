@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::counters::Counters;
 use crate::pace::Pace;
 use crate::plan::Workload;
-use crate::tally::Tally;
 use crate::target::{LockClient, Settings, Target, TargetError};
 
 /// How long a client of the hot lock waits for its turn: longer than any measurement's queue.
@@ -18,36 +18,36 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 const MIX_ROUNDS: usize = 3;
 
 /// One client, its connection and its part of the measurement.
-pub(crate) struct Session<T: Target> {
+pub(crate) struct Worker<T: Target> {
     target: Arc<T>,
     client: T::Client,
     settings: Settings,
-    tally: Arc<Tally>,
-    /// What all locks of the measurement begin with.
+    counters: Arc<Counters>,
+    /// The prefix of all lock names.
     prefix: Arc<str>,
-    /// How often it failed: a lock that it lost track of is not asked for again.
+    /// The number of failures. It is part of the lock's name, so a lock in an unknown state is not reused.
     generation: u64,
 }
 
-impl<T: Target> Session<T> {
+impl<T: Target> Worker<T> {
     pub(crate) async fn connect(
         target: Arc<T>,
         settings: Settings,
-        tally: Arc<Tally>,
+        counters: Arc<Counters>,
         prefix: Arc<str>,
     ) -> Result<Self, TargetError> {
         let client = target.connect(settings.clone()).await?;
-        Ok(Self { target, client, settings, tally, prefix, generation: 0 })
+        Ok(Self { target, client, settings, counters, prefix, generation: 0 })
     }
 
     /// Goes on until the measurement is over.
     pub(crate) async fn run(mut self, workload: Workload, mut pace: Pace) {
-        while !self.tally.is_over() {
+        while !self.counters.is_over() {
             match self.work(workload, &mut pace).await {
                 Ok(()) => return,
-                Err(error) => self.tally.failed(&error),
+                Err(error) => self.counters.failed(&error),
             }
-            self.start_anew().await;
+            self.reconnect().await;
         }
     }
 
@@ -59,11 +59,11 @@ impl<T: Target> Session<T> {
         };
         let holds_on = matches!(workload, Workload::Renew | Workload::Reads);
         if holds_on {
-            // Not one of those that are measured.
+            // This acquire is not measured.
             self.client.acquire(&name, Duration::ZERO).await?;
         }
         while let Some(start) = pace.turn().await
-            && !self.tally.is_over()
+            && !self.counters.is_over()
         {
             self.operation(workload, &name, start).await?;
         }
@@ -74,27 +74,27 @@ impl<T: Target> Session<T> {
         match workload {
             Workload::Single | Workload::Pairs => {
                 self.client.acquire(name, Duration::ZERO).await?;
-                self.tally.answered(start.elapsed());
+                self.counters.answered(start.elapsed());
                 self.client.release().await?;
             }
             Workload::Hot => {
                 self.client.acquire(name, HOT_WAIT).await?;
-                self.tally.answered(start.elapsed());
+                self.counters.answered(start.elapsed());
                 // The hand-over is done; the release is part of the next one.
-                self.tally.done(self.settings.number);
+                self.counters.done(self.settings.number);
                 return self.client.release().await;
             }
             Workload::Renew => {
                 self.client.renew().await?;
-                self.tally.answered(start.elapsed());
+                self.counters.answered(start.elapsed());
             }
             Workload::Reads => {
                 self.client.read().await?;
-                self.tally.answered(start.elapsed());
+                self.counters.answered(start.elapsed());
             }
             Workload::Mix => {
                 self.client.acquire(name, Duration::ZERO).await?;
-                self.tally.answered(start.elapsed());
+                self.counters.answered(start.elapsed());
                 for _ in 0..MIX_ROUNDS {
                     self.client.renew().await?;
                     self.client.read().await?;
@@ -102,17 +102,17 @@ impl<T: Target> Session<T> {
                 self.client.release().await?;
             }
         }
-        self.tally.done(self.settings.number);
+        self.counters.done(self.settings.number);
         Ok(())
     }
 
-    /// After a failure nobody knows what the connection and the lock are good for: takes new ones.
-    async fn start_anew(&mut self) {
+    /// Takes a new connection and a new lock, because the state of the old ones is unknown.
+    async fn reconnect(&mut self) {
         self.generation += 1;
         tokio::time::sleep(PAUSE_AFTER_FAILURE).await;
         match self.target.connect(self.settings.clone()).await {
             Ok(client) => self.client = client,
-            Err(error) => self.tally.failed(&error),
+            Err(error) => self.counters.failed(&error),
         }
     }
 }

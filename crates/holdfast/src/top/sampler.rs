@@ -1,4 +1,4 @@
-//! Looking at the cluster: a few calls each time, however many locks there are.
+//! Samples the cluster with a fixed number of calls, however many locks it has.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,37 +8,37 @@ use holdfast_client::api::{Cluster, LockEvent};
 use holdfast_client::{Client, Consistency, Page, WatchItem};
 use tokio::sync::mpsc;
 
+use super::metrics::Metrics;
 use super::model::Sample;
-use super::numbers::Numbers;
 
-/// Locks that are read with each look.
+/// The number of locks in each sample.
 const PAGE_LEN: usize = 500;
-/// A node that does not tell its numbers within this time is shown without.
-const NUMBERS_TIMEOUT: Duration = Duration::from_millis(900);
+/// A slower node is shown without its metrics.
+const METRICS_TIMEOUT: Duration = Duration::from_millis(900);
 /// A refusal comes back at once, so a retry needs a pause.
 const WATCH_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Where the looks come from.
+/// Takes the samples.
 #[derive(Debug)]
-pub(super) struct Gatherer {
+pub(super) struct Sampler {
     client: Client,
     begun: Instant,
     /// Where the next page of locks begins.
     after: Option<String>,
 }
 
-impl Gatherer {
+impl Sampler {
     pub(super) fn new(client: Client) -> Self {
         Self { client, begun: Instant::now(), after: None }
     }
 
-    /// One look.
-    pub(super) async fn look(&mut self) -> Sample {
+    /// Takes one sample.
+    pub(super) async fn take(&mut self) -> Sample {
         let cluster = self.client.cluster().await;
         let cluster = cluster.map(|answer| answer.value).map_err(|error| error.to_string());
         let (mut nodes, mut page) = (BTreeMap::new(), None);
         if let Ok(cluster) = &cluster {
-            nodes = numbers(&self.client, cluster).await;
+            nodes = metrics(&self.client, cluster).await;
             page = self.page().await;
         }
         Sample { at: self.begun.elapsed(), cluster, nodes, page }
@@ -46,28 +46,28 @@ impl Gatherer {
 
     async fn page(&mut self) -> Option<(Option<String>, holdfast_client::api::LockList)> {
         let page = Page { prefix: None, after: self.after.clone(), limit: Some(PAGE_LEN) };
-        // As old as it may be: it must not cost the cluster a round.
+        // A stale read causes no traffic between the nodes.
         let list = self.client.list(&page, Consistency::Stale).await.ok()?.value;
         let after = std::mem::replace(&mut self.after, list.next.clone());
         Some((after, list))
     }
 }
 
-/// Of all members that tell them.
-async fn numbers(client: &Client, cluster: &Cluster) -> BTreeMap<u64, Numbers> {
+/// The metrics of all members that answer.
+async fn metrics(client: &Client, cluster: &Cluster) -> BTreeMap<u64, Metrics> {
     let reads = cluster.members.iter().map(async |member| {
-        Some((member.id, Numbers::parse(&client.member_metrics(member, NUMBERS_TIMEOUT).await.ok()?)))
+        Some((member.id, Metrics::parse(&client.member_metrics(member, METRICS_TIMEOUT).await.ok()?)))
     });
     join_all(reads).await.into_iter().flatten().collect()
 }
 
-/// Passes on what happens from now on, until nobody listens.
-pub(super) async fn follow(client: Client, tell: mpsc::Sender<(String, LockEvent)>) {
+/// Forwards events until the receiver is dropped.
+pub(super) async fn follow(client: Client, sender: mpsc::Sender<(String, LockEvent)>) {
     let mut watch = client.watch("", None);
-    while !tell.is_closed() {
+    while !sender.is_closed() {
         match watch.next().await {
             Ok(WatchItem::Event { kind, event, .. }) => {
-                if tell.send((kind, *event)).await.is_err() {
+                if sender.send((kind, *event)).await.is_err() {
                     return;
                 }
             }
