@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use holdfast_client::{Client, Clock, LeaseState, LossReason};
 
@@ -25,8 +25,8 @@ async fn whatever_keeps_renewals_from_being_confirmed_the_loss_is_told_before_th
     for kind in kinds {
         let (fake, seconds) = (agreeing(TTL).await, Arc::new(AtomicU64::new(0)));
         let clock = Clock::from_fn({
-            let seconds = seconds.clone();
-            move || Duration::from_secs(seconds.load(Ordering::SeqCst))
+            let (started, seconds) = (Instant::now(), seconds.clone());
+            move || started.elapsed() + Duration::from_secs(seconds.load(Ordering::SeqCst))
         });
         let guard = hold(&Client::builder().endpoints([fake.url()]).clock(clock).build().unwrap(), TTL).await;
         let answer = kind.clone();
@@ -35,6 +35,7 @@ async fn whatever_keeps_renewals_from_being_confirmed_the_loss_is_told_before_th
         fake.until_seen("renew", 2).await;
         assert!(guard.is_held(), "{kind:?}");
         seconds.store(TTL.as_secs() - 1, Ordering::SeqCst);
+        assert!(!guard.is_held(), "{kind:?}");
         assert_eq!(guard.lost().await, Some(LossReason::Deadline), "{kind:?}");
     }
 }

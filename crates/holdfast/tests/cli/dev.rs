@@ -222,20 +222,30 @@ async fn what_the_clients_of_chaos_are_told_by_a_healthy_cluster_is_clean() {
     let notes = Notes::new();
     let history = notes.path("history");
     let mut chaos = holdfast(&dev.endpoints());
-    chaos.args(["chaos", "--seconds", "6", "--clients", "32", "--locks", "20", "--history"]).arg(&history);
-    let output = run(chaos).await;
-    assert!(output.status.success(), "{}", stderr(&output));
+    chaos.args(["chaos", "--seconds", "200", "--clients", "16", "--locks", "10", "--history"]).arg(&history);
+    let mut chaos = chaos.spawn().unwrap();
+    let mut polls = tokio::time::interval(Duration::from_secs(1));
+    for kind in ["-session", "-many", "-election", "delay_ms", "min_hold_ms", "max_hold_ms", "force"] {
+        while !has_succeeded(&std::fs::read(&history).unwrap_or_default(), kind) {
+            assert_eq!(chaos.try_wait().unwrap(), None, "no {kind} has succeeded");
+            polls.tick().await;
+        }
+    }
+    signal(chaos.id().unwrap(), libc::SIGTERM);
+    assert_eq!(status(chaos).await, 0);
     let mut check = holdfast("");
     check.arg("check").arg(&history);
     let output = run(check).await;
     let verdict = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success() && verdict.starts_with("clean: "), "{verdict}");
-    let operations = holdfast_history::read(&*std::fs::read(history).unwrap()).unwrap().operations;
-    let successes = operations.iter().filter(|it| matches!(it.outcome, holdfast_history::Outcome::Ok(_)));
-    let requests: String = successes.map(|it| serde_json::to_string(&it.request).unwrap()).collect();
-    for kind in ["-session", "-many", "-election", "delay_ms", "min_hold_ms", "max_hold_ms", "force"] {
-        assert!(requests.contains(kind), "no {kind} succeeded: {verdict}");
-    }
+}
+
+/// Whether a request with this text has succeeded, in a history that is still being written.
+fn has_succeeded(history: &[u8], text: &str) -> bool {
+    holdfast_history::read(history).into_iter().flat_map(|history| history.operations).any(|operation| {
+        let is_ok = matches!(operation.outcome, holdfast_history::Outcome::Ok(_));
+        is_ok && serde_json::to_string(&operation.request).unwrap().contains(text)
+    })
 }
 
 #[tokio::test]
