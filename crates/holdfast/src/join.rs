@@ -1,21 +1,21 @@
-//! How a node that is to join a cluster gets in.
+//! `holdfast serve --join`: asks a cluster to add this node.
 
 use std::time::Duration;
 
 use holdfast_client::api::ErrorCode;
-use holdfast_client::{CallError, Client};
+use holdfast_client::{CallError, Client, Credentials};
 use holdfast_server::Candidate;
 
 /// How long one round of asking all members may take.
 const ROUND: Duration = Duration::from_secs(10);
-/// How long to look whether a folder with data belongs to the cluster at all.
-const LOOK: Duration = Duration::from_secs(2);
+/// The timeout for checking that a folder with data belongs to the cluster.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Asks the members until one of them has let the node in. A node with data is a member already, and only makes sure that
 /// it is of this cluster.
 pub(crate) async fn join(candidate: Candidate) -> Result<(), String> {
-    let client = client(&candidate, if candidate.cluster.is_some() { LOOK } else { ROUND })?;
+    let client = client(&candidate, if candidate.cluster.is_some() { CHECK_TIMEOUT } else { ROUND })?;
     if let Some(own) = &candidate.cluster {
         return check_cluster(&client, own).await;
     }
@@ -41,15 +41,17 @@ pub(crate) async fn join(candidate: Candidate) -> Result<(), String> {
 }
 
 fn client(candidate: &Candidate, timeout: Duration) -> Result<Client, String> {
-    let mut builder = Client::builder().endpoints(candidate.urls.clone()).timeout(timeout);
-    if let Some(certificates) = &candidate.certificates {
-        builder = builder.certificates(certificates.clone());
-    }
+    let builder = Client::builder().endpoints(candidate.urls.clone()).timeout(timeout);
+    // A node's certificate is its right to join. A key from the environment would override it.
+    let builder = match &candidate.certificates {
+        Some(certificates) => builder.certificates(certificates.clone()),
+        None => builder.credentials(Credentials::from_env().map_err(|error| format!("--join: {error}"))?),
+    };
     builder.build().map_err(|error| format!("--join: {error}"))
 }
 
 async fn check_cluster(client: &Client, own: &str) -> Result<(), String> {
-    let Ok(answer) = client.cluster().await else { return Ok(()) }; // It will see by itself.
+    let Ok(answer) = client.cluster().await else { return Ok(()) }; // The peer handshake checks it too.
     match answer.value.cluster_id {
         Some(theirs) if !own.is_empty() && theirs != own => Err(format!(
             "the data folder belongs to cluster {own}, but --join names cluster {theirs}. To let the node in there, give it \
