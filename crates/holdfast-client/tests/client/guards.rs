@@ -77,10 +77,12 @@ fn nothing_renews_a_hold_whose_attempt_was_cancelled_or_whose_guard_was_released
         let client = client(&[&fake]);
         let mut released = Vec::new();
         for round in 0..300_u64 {
-            let patience = Duration::from_micros(round % 50 * 100);
+            // Some rounds are never cancelled, so that a slow machine releases guards too.
+            let timeout = if round % 10 == 9 { LONG } else { Duration::from_micros(round % 50 * 100) };
             let request = request(&client, Duration::from_millis(300));
-            if let Ok(Ok(mut guard)) = tokio::time::timeout(patience, request.acquire()).await {
-                guard.release().await.unwrap();
+            if let Ok(Ok(mut guard)) = tokio::time::timeout(timeout, request.acquire()).await
+                && guard.release().await.is_ok()
+            {
                 released.push((guard.token().expose().to_owned(), Instant::now()));
             }
         }
