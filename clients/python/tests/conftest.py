@@ -2,6 +2,7 @@
 
 import os
 import sys
+import sysconfig
 import textwrap
 import uuid
 from contextlib import ExitStack
@@ -10,6 +11,11 @@ import pytest
 
 import holdfast
 from support import BINARY, PATIENCE, PROGRAMS, Clock, Process
+
+
+def pytest_runtest_setup(item):
+    if sysconfig.get_config_var("Py_GIL_DISABLED") and "gevent" in item.name:
+        pytest.skip("gevent has no wheel for Python without the GIL")
 
 
 @pytest.fixture(scope="session", autouse=True)

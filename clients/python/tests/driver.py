@@ -111,7 +111,8 @@ class SyncDriver(Driver):
                 emit("failed", **failure_of(error))
 
     def cancel(self):
-        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+        # The kernel may give a signal to any thread. On this one it does not interrupt the main thread's wait.
+        signal.pthread_kill(threading.get_ident(), signal.SIGUSR1)
 
     def follow(self, watch):
         for event in watch:

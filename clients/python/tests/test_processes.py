@@ -113,7 +113,7 @@ def test_a_body_that_computes_beyond_the_lease_keeps_its_lock(python, locks, nam
     eventually(lambda: has_outlived_its_ttl(locks, name))
 
 
-def test_greenlets_exclude_each_other_and_renew(python):
+def test_gevents_greenlets_exclude_each_other_and_renew(python):
     code = f"""
         lock, inside = locks.lock(name, ttl={SHORT}, wait=None), []
         def work(seconds):
@@ -126,7 +126,7 @@ def test_greenlets_exclude_each_other_and_renew(python):
     assert python(code, first=GEVENT).wait() == 0
 
 
-def test_a_body_that_blocks_the_renewals_beyond_the_lease_is_told(python, locks, name):
+def test_a_body_that_blocks_gevent_beyond_the_lease_is_told(python, locks, name):
     code = f"""
         try:
             with locks.lock(name, ttl={SHORT}):

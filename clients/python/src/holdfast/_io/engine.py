@@ -77,7 +77,9 @@ class Engine:
             raise ClientClosed("a finalizer cannot wait for the client; the call continues in the background")
         try:
             self.submit(task, done.release)
-            done.acquire()
+            # A wait without a timeout would miss a signal that comes just before it, or goes to another thread.
+            while not done.acquire(timeout=_SLEEP_MAX):
+                pass
         except BaseException:
             if not shielded:
                 self.cancel(task)

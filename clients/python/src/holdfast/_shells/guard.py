@@ -158,6 +158,8 @@ def _on_collected(engine: Engine, hold: Hold) -> None:
     if engine.is_inherited or hold.session or hold.is_releasing or hold.lease.ending(engine.now()):
         return
     engine.post(lambda: hold.lease.end("dropped"))
+    if not hold.is_granted:
+        return
     message = f"the guard of {hold.target.label} was collected without a release; its lease will run out. Use `with`"
     log.warning("%s", message)  # Python hides a ResourceWarning by default.
     warnings.warn(message, ResourceWarning, stacklevel=1)
