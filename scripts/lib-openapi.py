@@ -1,5 +1,8 @@
 """What schemathesis is told of the API that no schema says."""
 
+import re
+from urllib.parse import unquote
+
 import schemathesis
 
 WAIT_MS = 20
@@ -48,3 +51,15 @@ def fits(body):
 @schemathesis.hook
 def filter_body(context, body):
     return fits(body)
+
+
+@schemathesis.hook
+def before_call(context, case, kwargs):
+    """A name in the query needs the placeholder in the path. An invalid name in the path stays, and must be refused."""
+    name = (case.path_parameters or {}).get("name")
+    if isinstance(case.query, dict) and "name" in case.query and name is not None and is_name(unquote(str(name))):
+        case.path_parameters["name"] = "-"
+
+
+def is_name(text):
+    return re.fullmatch(r"[^\x00-\x1f\x7f-\x9f]{1,512}", text) is not None

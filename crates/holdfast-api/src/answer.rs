@@ -1,4 +1,4 @@
-//! What the service answers. All spans are integer milliseconds.
+//! Answers about locks, the cluster and a node's health. Durations are whole milliseconds.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -6,33 +6,33 @@ use utoipa::ToSchema;
 
 use crate::token::Token;
 
-/// A hold, as its holder is told of it.
+/// The answer to a successful acquire or renewal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Grant {
     /// The lock.
     pub name: String,
     /// Public label of the holder.
     pub owner: String,
-    /// The holder's own secret.
+    /// The secret token of the attempt.
     #[schema(value_type = String, min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: Token,
-    /// The number to send along with every write that the lock protects.
+    /// The fencing token. Send it with every write that the lock protects.
     #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
     pub fence: u64,
-    /// In force.
+    /// The length of the lease.
     pub ttl_ms: u64,
     /// What is left of the lease, as the leader counts.
     pub expires_in_ms: u64,
-    /// The holder's own: an object, or any JSON where the lock was taken as an election.
+    /// The holder's metadata: an object, or any JSON if the lock was taken as an election.
     #[schema(value_type = Value)]
     pub metadata: Value,
-    /// With `max_hold_ms`: what is left of it.
+    /// With `max_hold_ms`: the time until the hold ends at the latest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub max_left_ms: Option<u64>,
 }
 
-/// An attempt that holds nothing and waits for nothing any more, or will not once its least hold is over.
+/// The answer to a release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Released {
     /// The lock.
@@ -46,28 +46,28 @@ pub struct Released {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub effective_in_ms: Option<u64>,
-    /// True where it counts as the run that was completed in its period, which is not over yet.
+    /// True if the release completed the run of the current period.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub done: bool,
 }
 
-/// One of many locks, with the number to send along with every write that it protects.
+/// A lock and its fencing token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Fenced {
     /// The lock.
     pub name: String,
-    /// The grant's number.
+    /// The fencing token of the hold.
     #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
     pub fence: u64,
 }
 
-/// The holds of one attempt at many locks, as their holder is told of them.
+/// The answer to an acquire or renewal of many locks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct GrantMany {
-    /// The holder's own secret.
+    /// The secret token of the attempt.
     #[schema(value_type = String, min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: Token,
-    /// The shortest in force.
+    /// The shortest TTL of the leases.
     pub ttl_ms: u64,
     /// What is left of the lease that is over first, as the leader counts.
     pub expires_in_ms: u64,
@@ -75,7 +75,7 @@ pub struct GrantMany {
     pub grants: Vec<Fenced>,
 }
 
-/// One of many locks that are held and waited for no more.
+/// One released lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReleasedLock {
     /// The lock.
@@ -85,7 +85,7 @@ pub struct ReleasedLock {
     pub fence: Option<u64>,
 }
 
-/// Locks that are held and waited for no more.
+/// The answer to a release of many locks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReleasedMany {
     /// Always true.
@@ -118,13 +118,13 @@ pub struct LimitSet {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LockState {
-    /// Somebody does.
+    /// The lock has a holder.
     Held,
-    /// Nobody does.
+    /// The lock has no holder.
     Free,
 }
 
-/// A holder, as everybody may see it.
+/// The public view of a holder.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Holder {
     /// Public label.
@@ -133,13 +133,13 @@ pub struct Holder {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub caller: Option<String>,
-    /// The grant's number.
+    /// The fencing token of the hold.
     pub fence: u64,
-    /// In force.
+    /// The length of the lease.
     pub ttl_ms: u64,
     /// What is left of the lease.
     pub expires_in_ms: u64,
-    /// Since the grant.
+    /// The time since the grant.
     pub held_ms: u64,
     /// Whether others may hold the lock beside it.
     #[serde(default)]
@@ -152,19 +152,19 @@ pub struct Holder {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub session: Option<String>,
-    /// The holder's own: an object, or any JSON where the lock was taken as an election.
+    /// The holder's metadata: an object, or any JSON if the lock was taken as an election.
     #[schema(value_type = Value)]
     pub metadata: Value,
-    /// With `max_hold_ms`: what is left of it.
+    /// With `max_hold_ms`: the time until the hold ends at the latest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub max_left_ms: Option<u64>,
-    /// True once it was released before its least hold was over: it goes when that is.
+    /// True if it was released before `min_hold_ms` was over. The hold ends then.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub releasing: bool,
 }
 
-/// A waiter, as everybody may see it.
+/// The public view of a waiter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Waiter {
     /// Public label.
@@ -173,18 +173,18 @@ pub struct Waiter {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub caller: Option<String>,
-    /// Since it took its place.
+    /// The time since it joined the queue.
     pub waiting_ms: u64,
 }
 
-/// A lock, as everybody may see it.
+/// The public view of a lock.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Lock {
     /// Its name.
     pub name: String,
     /// Whether anybody holds it.
     pub state: LockState,
-    /// Those who hold it.
+    /// The holders.
     pub holders: Vec<Holder>,
     /// How many permits there are, while anybody holds some or waits for some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -194,13 +194,13 @@ pub struct Lock {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub permits_out: Option<u64>,
-    /// The first 100 of those who wait.
+    /// The first 100 waiters.
     pub queue: Vec<Waiter>,
     /// How many wait.
     pub queue_length: u64,
-    /// The event counter that this is true at.
+    /// The number of the last event that this answer reflects.
     pub seq: u64,
-    /// True where a stale answer was asked for.
+    /// True if a stale answer was asked for.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
     /// After a holder was lost that had asked for a delay: for how long nobody is granted the lock.
@@ -217,19 +217,19 @@ pub struct LockList {
     /// Give this as `after` to get the next page; null on the last one.
     #[schema(required)]
     pub next: Option<String>,
-    /// The event counter that this is true at.
+    /// The number of the last event that this answer reflects.
     pub seq: u64,
-    /// True where a stale answer was asked for.
+    /// True if a stale answer was asked for.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
 }
 
-/// Who is in the way of an attempt.
+/// The holder that blocks an attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HeldBy {
     /// Public label.
     pub owner: String,
-    /// The grant's number.
+    /// The fencing token of the hold.
     pub fence: u64,
     /// What is left of the lease.
     pub expires_in_ms: u64,
@@ -238,32 +238,32 @@ pub struct HeldBy {
 /// One member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Member {
-    /// Its id.
+    /// The node's id.
     pub id: u64,
-    /// `leader`, `follower`, `learner`, `candidate`; `unknown` where it did not answer.
+    /// `leader`, `follower`, `learner` or `candidate`.
     pub role: String,
     /// Whether it has a vote.
     pub voter: bool,
     /// `HOST:PORT` for peers.
     pub peer_addr: String,
-    /// Base URL for clients; null where it did not answer.
+    /// Base URL for clients; null if it did not answer.
     #[schema(required)]
     pub client_url: Option<String>,
-    /// Version of its program; null where it did not answer.
+    /// Version of its program; null if it did not answer.
     #[schema(required)]
     pub version: Option<String>,
-    /// The cluster versions that its program speaks; null where it did not answer.
+    /// The cluster versions that its program speaks; null if it did not answer.
     #[serde(default)]
     #[schema(required)]
     pub speaks: Option<VersionRange>,
-    /// The last log index that it has applied; null where it did not answer.
+    /// The last log index that it has applied; null if it did not answer.
     #[schema(required)]
     pub applied_index: Option<u64>,
-    /// How many log entries it has applied less than the leader; null where one of them did not answer.
+    /// How many log entries it has applied less than the leader; null if one of them did not answer.
     #[serde(default)]
     #[schema(required)]
     pub lag: Option<u64>,
-    /// How long ago the leader has last heard from it; null where that is not known.
+    /// How long ago the leader has last heard from it; null if that is not known.
     #[serde(default)]
     #[schema(required)]
     pub last_seen_ms: Option<u64>,
@@ -290,7 +290,7 @@ pub struct Upgrade {
 /// The cluster, as one node sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Cluster {
-    /// Made when the cluster was born; null before.
+    /// The cluster's random id; null until the cluster has formed.
     #[schema(required)]
     pub cluster_id: Option<String>,
     /// The node that answers.
@@ -300,7 +300,7 @@ pub struct Cluster {
     pub leader_id: Option<u64>,
     /// The answering node's term.
     pub term: u64,
-    /// What the cluster is at; see [`Member::speaks`].
+    /// The cluster version in effect; see [`Member::speaks`].
     #[serde(default)]
     pub cluster_version: u16,
     /// The version that it will be raised to; null unless a member speaks a newer one.
@@ -309,7 +309,7 @@ pub struct Cluster {
     pub upgrade: Option<Upgrade>,
     /// All members, by id.
     pub members: Vec<Member>,
-    /// How well it can do its work.
+    /// The health of the cluster.
     #[serde(default)]
     pub health: ClusterHealth,
     /// Who came in without TLS within the last day, at members with `tls = "both"`. Left out if nobody did.
@@ -331,7 +331,7 @@ pub struct PlainCaller {
     pub last_seen_ms: u64,
 }
 
-/// How well a cluster can do its work, as one node sees it.
+/// The health of a cluster, as one node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterHealth {
     /// `ok`; `degraded`: it serves, but something is wrong; `down`: it does not serve, as far as the node knows.
@@ -340,7 +340,7 @@ pub struct ClusterHealth {
     pub reasons: Vec<String>,
 }
 
-/// That a node is alive or ready.
+/// The answer of `/livez` and `/readyz`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Health {
     /// `alive` or `ready`.
@@ -355,18 +355,18 @@ pub struct Health {
     pub warnings: Option<Vec<ReadyWarning>>,
 }
 
-/// Whether a node has something that it needs in order to serve.
+/// The result of one readiness check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReadyCheck {
     /// `running`, `membership`, `log`, `disk`, `leader`, `recovery`; more may come.
     pub name: String,
-    /// Whether it has.
+    /// Whether the check passed.
     pub ok: bool,
     /// More about it, for people; may be empty.
     pub detail: String,
 }
 
-/// Something that is wrong with a node although it may serve.
+/// A problem that does not stop a node from serving.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReadyWarning {
     /// `syncs`, `disk`, `lag`, `own_store`, `wall_clock`, `descriptors`; more may come.

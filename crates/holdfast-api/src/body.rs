@@ -1,7 +1,7 @@
 //! Reading a request's body strictly, with errors that name the field, its limit and its unit.
 //!
-//! The quick way is plain deserialisation. Only when that fails is the body read a second time, field by field, to
-//! find out what to tell the client. Texts that the client sent are never repeated in an error: they may be secret.
+//! A body is deserialised directly. If that fails, it is read again field by field to find the cause. An error never
+//! repeats a string from the body, which may be a secret.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use crate::request::InvalidArgument;
 /// Longest name of an unknown field that an error repeats in full, in characters.
 const FIELD_SHOWN_MAX: usize = 64;
 
-/// What files begin with that were saved on Windows.
+/// The UTF-8 byte order mark, which some Windows editors write.
 pub const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// A body that can be read with [`read_body`].
@@ -39,14 +39,14 @@ pub struct Field {
 pub enum Presence {
     /// It must be there.
     Required,
-    /// It may be left out. Null is the same: many a serialiser writes all fields that it has.
+    /// It may be left out. Null means the same, because many serialisers write every field.
     Optional,
 }
 
 /// What a field holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FieldKind {
-    /// A text; the words say which ones.
+    /// A string, with a description of the allowed values.
     Text(&'static str),
     /// A whole number of milliseconds.
     Millis {
@@ -55,7 +55,7 @@ pub enum FieldKind {
         /// Largest allowed.
         max: u64,
     },
-    /// A JSON object; the words say how long.
+    /// A JSON object, with a description of its size limit.
     Object(&'static str),
     /// A whole number.
     Count {
@@ -66,13 +66,13 @@ pub enum FieldKind {
     },
     /// One of a few words; the text names them.
     Word(&'static [&'static str]),
-    /// Anything; the words say how long.
+    /// Any JSON, with a description of its size limit.
     Json(&'static str),
-    /// A list of texts; the words say which ones.
+    /// A list of strings, with a description.
     Texts(&'static str),
-    /// A list of JSON objects; the words say of what.
+    /// A list of JSON objects, with a description and their fields.
     Objects(&'static str, &'static [Field]),
-    /// A JSON object with these fields; the words say of what.
+    /// A JSON object, with a description and its fields.
     Nested(&'static str, &'static [Field]),
     /// Yes or no.
     Flag,
@@ -222,7 +222,7 @@ fn unknown(name: &str, fields: &[Field]) -> InvalidArgument {
     InvalidArgument::new(shown, format_args!("is not a field of this call, which takes {}", known.join(", ")))
 }
 
-/// A value in an error: numbers where numbers belong, but no text, and nothing that may be meant as one.
+/// Describes a value for an error. Strings, and numbers in place of strings, are not shown.
 fn shown(kind: FieldKind, value: &Value) -> String {
     match value {
         Value::Null => "null".into(),

@@ -23,11 +23,11 @@ pub struct CampaignRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub owner: Option<String>,
-    /// The secret of this attempt, 16 to 128 characters of `[A-Za-z0-9_-]`. Left out: the service makes one.
+    /// The secret of this attempt, 16 to 128 characters of `[A-Za-z0-9_-]`. Default: the node generates one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: Option<String>,
-    /// Of the lease, 100 to 86400000. Default 30000.
+    /// The length of the lease, 100 to 86400000. Default 30000.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -35,7 +35,7 @@ pub struct CampaignRequest {
     )]
     #[schema(minimum = 100, maximum = 86_400_000)]
     pub ttl_ms: Option<u64>,
-    /// How long to wait if there is a leader, 0 to 600000. Default 0: try once.
+    /// How long to wait in the queue, 0 to 600000. Default 0: try once.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -43,15 +43,14 @@ pub struct CampaignRequest {
     )]
     #[schema(minimum = 0, maximum = 600_000)]
     pub wait_ms: Option<u64>,
-    /// The id of the session that is to keep the lead, instead of `ttl_ms`.
+    /// The id of a session that keeps the hold, instead of `ttl_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
     /// The secret of that session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub session_token: Option<String>,
-    /// For how long nobody is granted the lock after the hold has expired or an operator has ended it, 0 to 300000.
-    /// Default 0.
+    /// How long the lock stays blocked after this hold expires or is ended by force, 0 to 300000. Default 0.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -59,8 +58,8 @@ pub struct CampaignRequest {
     )]
     #[schema(minimum = 0, maximum = 300_000)]
     pub delay_ms: Option<u64>,
-    /// How long after the grant a release takes effect at the earliest, 0 to 86400000, and at most `max_hold_ms`.
-    /// Default 0.
+    /// A release takes effect no earlier than this after the grant, 0 to 86400000 and at most `max_hold_ms`. Default
+    /// 0.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -68,8 +67,7 @@ pub struct CampaignRequest {
     )]
     #[schema(minimum = 0, maximum = 86_400_000)]
     pub min_hold_ms: Option<u64>,
-    /// How long after the grant the hold is over at the latest, however it is renewed, 100 to 31622400000. Left out: as
-    /// long as it is renewed.
+    /// The hold ends no later than this after the grant, 100 to 31622400000. Default: no limit.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -77,10 +75,10 @@ pub struct CampaignRequest {
     )]
     #[schema(minimum = 100, maximum = 31_622_400_000_u64)]
     pub max_hold_ms: Option<u64>,
-    /// Only where no such run was completed within the period.
+    /// `{"period_ms":P}`, 1 to 31622400000: refuses the attempt if a run was completed within the period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub once: Option<Once>,
-    /// What the leader says, for everybody: any JSON of at most 1024 bytes. Default null.
+    /// The leader's public value: any JSON of at most 1024 bytes. Default null.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     #[schema(value_type = Value, required = false)]
     pub value: Value,
@@ -103,7 +101,7 @@ impl RequestBody for CampaignRequest {
 }
 
 impl CampaignRequest {
-    /// The same as a request for the lock, and the value, checked, in place of its metadata.
+    /// Converts it into an acquire, and the checked value that replaces its metadata.
     pub fn into_acquire(self) -> Result<(AcquireRequest, Metadata), InvalidArgument> {
         let value = parse_value(&self.value)?;
         let request = AcquireRequest {
@@ -147,10 +145,10 @@ impl ResignRequest {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProclaimRequest {
-    /// The secret of the attempt that leads.
+    /// The secret of the attempt.
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: String,
-    /// What the leader says from now on: any JSON of at most 1024 bytes.
+    /// The new value: any JSON of at most 1024 bytes.
     #[schema(value_type = Value)]
     pub value: Value,
 }
@@ -178,7 +176,7 @@ impl ProclaimRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HandOverRequest {
-    /// The secret of the attempt that leads.
+    /// The secret of the attempt.
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: String,
     /// The label of the candidate that is to lead, 1 to 256 bytes without control characters.
@@ -209,24 +207,24 @@ fn parse_value(value: &Value) -> Result<Metadata, InvalidArgument> {
     Metadata::new(&value.to_string()).map_err(|error| InvalidArgument::new("value", error))
 }
 
-/// A lead, as its leader is told of it.
+/// The answer to a successful campaign, renewal or proclamation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Leadership {
     /// The election.
     pub name: String,
     /// Public label of the leader.
     pub owner: String,
-    /// The leader's own secret.
+    /// The secret token of the attempt.
     #[schema(value_type = String, min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: Token,
-    /// The number to send along with everything that the leader does.
+    /// The fencing token. Send it with every write of the leader.
     #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
     pub fence: u64,
-    /// In force.
+    /// The length of the lease.
     pub ttl_ms: u64,
     /// What is left of the lease, as the cluster's leader counts.
     pub expires_in_ms: u64,
-    /// What the leader says; null if it says nothing.
+    /// The leader's value, or null.
     #[schema(value_type = Value)]
     pub value: Value,
     /// For how long it can be kept at most, where `max_hold_ms` was asked for.
@@ -260,16 +258,16 @@ pub struct Leader {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub caller: Option<String>,
-    /// The number of its grant: another leader has another one, and a later one a higher one.
+    /// The fencing token. A later leader has a higher one.
     pub fence: u64,
-    /// What it says; null if it says nothing.
+    /// The leader's value, or null.
     #[schema(value_type = Value)]
     pub value: Value,
     /// What is left of the lease.
     pub expires_in_ms: u64,
 }
 
-/// An election, as everybody may see it.
+/// The public view of an election.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Election {
     /// Its name.
@@ -277,23 +275,23 @@ pub struct Election {
     /// Who leads; null if nobody does.
     #[schema(required)]
     pub leader: Option<Leader>,
-    /// The first 100 of those who wait to lead.
+    /// The first 100 candidates.
     pub candidates: Vec<Waiter>,
     /// How many wait.
     pub candidate_count: u64,
-    /// The event counter that this is true at.
+    /// The number of the last event that this answer reflects.
     pub seq: u64,
-    /// True where a stale answer was asked for.
+    /// True if a stale answer was asked for.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
 }
 
-/// A lead that its leader has handed over.
+/// The answer to a hand-over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HandedOver {
     /// The election.
     pub name: String,
-    /// The number of the lead that has ended.
+    /// The fence of the leadership that has ended.
     pub fence: u64,
     /// The label of the candidate that it went to.
     pub to: String,

@@ -40,7 +40,7 @@ pub struct LockItem {
     )]
     #[schema(minimum = 1, maximum = 1_000_000)]
     pub limit: Option<u64>,
-    /// How many of them to take, 1 to `limit`. Default 1.
+    /// How many permits to take, 1 to `limit`. Default 1.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -54,18 +54,18 @@ pub struct LockItem {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AcquireManyRequest {
-    /// 1 to 64 different locks.
+    /// 1 to 64 different locks: objects with `name` and optionally `mode`, `limit` and `permits`.
     #[schema(min_items = 1, max_items = 64)]
     pub locks: Vec<LockItem>,
     /// Public label, 1 to 256 bytes without control characters. Default `anonymous`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub owner: Option<String>,
-    /// The secret of this attempt, 16 to 128 characters of `[A-Za-z0-9_-]`. Left out: the service makes one.
+    /// The secret of this attempt, 16 to 128 characters of `[A-Za-z0-9_-]`. Default: the node generates one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: Option<String>,
-    /// Of the leases, 100 to 86400000. Default 30000.
+    /// The length of the lease, 100 to 86400000. Default 30000.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -73,7 +73,7 @@ pub struct AcquireManyRequest {
     )]
     #[schema(minimum = 100, maximum = 86_400_000)]
     pub ttl_ms: Option<u64>,
-    /// How long to wait if any of the locks is busy, 0 to 600000. Default 0: try once.
+    /// How long to wait in the queue, 0 to 600000. Default 0: try once.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -133,14 +133,14 @@ impl AcquireManyRequest {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RenewManyRequest {
-    /// The secret of the attempt that holds the locks.
+    /// The secret of the attempt.
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: String,
     /// Which locks, 1 to 64. Left out: all that the attempt holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_items = 1, max_items = 64)]
     pub names: Option<Vec<String>>,
-    /// A new TTL, 100 to 86400000. Left out: the one in force.
+    /// A new TTL, 100 to 86400000. Default: the current one.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",

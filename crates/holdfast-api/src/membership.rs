@@ -16,7 +16,7 @@ const ADDR_LEN_MAX: usize = 261;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JoinRequest {
-    /// Its id.
+    /// The node's id.
     #[serde(deserialize_with = "crate::body::whole")]
     #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
     pub id: u64,
@@ -67,7 +67,7 @@ impl JoinRequest {
     }
 }
 
-/// That a node has been let in: as a learner, until it has caught up and asks for a vote.
+/// The answer to a join. The node is a learner until it has caught up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Joined {
     /// The node.
@@ -83,7 +83,7 @@ pub struct Joined {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveMemberRequest {
-    /// Whether to remove it although the cluster would have no majority of nodes that answer. Default false.
+    /// Removes the member even if the reachable nodes would have no quorum. Default false.
     #[serde(default, deserialize_with = "crate::body::flag")]
     #[schema(value_type = Option<bool>)]
     pub force: bool,
@@ -94,7 +94,7 @@ impl RequestBody for RemoveMemberRequest {
         &[Field { name: "force", presence: Presence::Optional, kind: FieldKind::Flag }];
 }
 
-/// That a node is no member any more.
+/// The answer to the removal of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MemberRemoved {
     /// The node.
@@ -107,7 +107,7 @@ pub struct MemberRemoved {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TransferRequest {
-    /// The voter that is to lead; left out: whichever is best.
+    /// The voter that is to lead. Default: the leader chooses.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -128,7 +128,7 @@ impl TransferRequest {
     }
 }
 
-/// That a node leads, and serves.
+/// The answer to a leadership transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Transferred {
     /// The node.

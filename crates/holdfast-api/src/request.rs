@@ -1,4 +1,4 @@
-//! What clients ask for. All spans are integer milliseconds. Unknown fields are refused.
+//! What clients ask for. Durations are whole milliseconds. Unknown fields are refused.
 
 use std::borrow::Cow;
 
@@ -38,11 +38,11 @@ pub struct AcquireRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub owner: Option<String>,
-    /// The secret of this attempt, 16 to 128 characters of `[A-Za-z0-9_-]`. Left out: the service makes one.
+    /// The secret of this attempt, 16 to 128 characters of `[A-Za-z0-9_-]`. Default: the node generates one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: Option<String>,
-    /// Of the lease, 100 to 86400000. Default 30000.
+    /// The length of the lease, 100 to 86400000. Default 30000.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -50,7 +50,7 @@ pub struct AcquireRequest {
     )]
     #[schema(minimum = 100, maximum = 86_400_000)]
     pub ttl_ms: Option<u64>,
-    /// How long to wait if the lock is busy, 0 to 600000. Default 0: try once.
+    /// How long to wait in the queue, 0 to 600000. Default 0: try once.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -58,14 +58,14 @@ pub struct AcquireRequest {
     )]
     #[schema(minimum = 0, maximum = 600_000)]
     pub wait_ms: Option<u64>,
-    /// What the holder says about itself, at most 1024 bytes of JSON.
+    /// A public JSON object, at most 1024 bytes in compact form. Default `{}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
     pub metadata: Option<Map<String, Value>>,
-    /// Whether others may hold the lock beside it. Default `exclusive`.
+    /// `exclusive` or `shared`. Default `exclusive`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
-    /// How many permits the lock has; everybody has to name the same. Left out: it counts none.
+    /// The lock's number of permits, 1 to 1000000. All users must give the same. Default: no permits.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -73,7 +73,7 @@ pub struct AcquireRequest {
     )]
     #[schema(minimum = 1, maximum = 1_000_000)]
     pub limit: Option<u64>,
-    /// How many of them to take, 1 to `limit`. Default 1.
+    /// How many permits to take, 1 to `limit`. Default 1.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -81,15 +81,14 @@ pub struct AcquireRequest {
     )]
     #[schema(minimum = 1, maximum = 1_000_000)]
     pub permits: Option<u64>,
-    /// The id of the session that is to keep the hold, instead of `ttl_ms`.
+    /// The id of a session that keeps the hold, instead of `ttl_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
     /// The secret of that session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub session_token: Option<String>,
-    /// For how long nobody is granted the lock after the hold has expired or an operator has ended it, 0 to 300000.
-    /// Default 0.
+    /// How long the lock stays blocked after this hold expires or is ended by force, 0 to 300000. Default 0.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -97,8 +96,8 @@ pub struct AcquireRequest {
     )]
     #[schema(minimum = 0, maximum = 300_000)]
     pub delay_ms: Option<u64>,
-    /// How long after the grant a release takes effect at the earliest, 0 to 86400000, and at most `max_hold_ms`.
-    /// Default 0.
+    /// A release takes effect no earlier than this after the grant, 0 to 86400000 and at most `max_hold_ms`. Default
+    /// 0.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -106,8 +105,7 @@ pub struct AcquireRequest {
     )]
     #[schema(minimum = 0, maximum = 86_400_000)]
     pub min_hold_ms: Option<u64>,
-    /// How long after the grant the hold is over at the latest, however it is renewed, 100 to 31622400000. Left out: as
-    /// long as it is renewed.
+    /// The hold ends no later than this after the grant, 100 to 31622400000. Default: no limit.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -115,12 +113,12 @@ pub struct AcquireRequest {
     )]
     #[schema(minimum = 100, maximum = 31_622_400_000_u64)]
     pub max_hold_ms: Option<u64>,
-    /// Only where no such run was completed within the period.
+    /// `{"period_ms":P}`, 1 to 31622400000: refuses the attempt if a run was completed within the period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub once: Option<Once>,
 }
 
-/// Once per period: from the grant of a run that was completed until the period is over there is no other.
+/// Allows one completed run per period. The period starts at that run's grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Once {
@@ -226,7 +224,7 @@ impl AcquireRequest {
         parse_share(self.mode, self.limit, self.permits)
     }
 
-    /// What it asks for beside the TTL, checked.
+    /// The options of the hold, checked.
     pub fn terms(&self) -> Result<HoldOptions, InvalidArgument> {
         let (delay_ms, min_hold_ms) = (self.delay_ms.unwrap_or(0), self.min_hold_ms.unwrap_or(0));
         let period_ms = self.once.map(|once| once.period_ms);
@@ -264,7 +262,7 @@ impl SetLimitRequest {
     }
 }
 
-/// What is wrong with a share stands under the fields' plain names.
+/// Errors name the fields without a prefix.
 pub(crate) fn parse_share(
     mode: Option<Mode>,
     limit: Option<u64>,
@@ -304,10 +302,10 @@ fn parse_limit(limit: u64) -> Result<Limit, InvalidArgument> {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RenewRequest {
-    /// The secret of the attempt that holds the lock.
+    /// The secret of the attempt.
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: String,
-    /// A new TTL, 100 to 86400000. Left out: the one in force.
+    /// A new TTL, 100 to 86400000. Default: the current one.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -343,8 +341,7 @@ pub struct ReleaseRequest {
     /// The secret of the attempt.
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: String,
-    /// The run that the lock was taken for is completed: with `once`, there is no other until its period is over. Of any
-    /// other attempt it says nothing. Default false.
+    /// Marks the run of an attempt with `once` as completed. Other attempts ignore it. Default false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not", deserialize_with = "crate::body::flag")]
     #[schema(value_type = Option<bool>)]
     pub done: bool,

@@ -17,7 +17,7 @@ pub struct OpenSessionRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub owner: Option<String>,
-    /// The session's secret, 16 to 128 characters of `[A-Za-z0-9_-]`. Left out: the service makes one.
+    /// The session's secret, 16 to 128 characters of `[A-Za-z0-9_-]`. Default: the node generates one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: Option<String>,
@@ -76,23 +76,23 @@ impl SessionTokenRequest {
     }
 }
 
-/// The id that a text is; none if no session can have it.
+/// Parses the id of a session.
 pub fn parse_session_id(text: &str) -> Option<SessionId> {
     // As the service writes it, and in no other way: no sign, no leading zero.
     text.parse().ok().map(SessionId).filter(|id| id.to_string() == text)
 }
 
-/// A session, as its owner is told of it.
+/// The answer to opening or renewing a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Session {
     /// Names the session. It is no secret.
     pub id: String,
     /// Public label.
     pub owner: String,
-    /// The owner's own secret.
+    /// The secret token of the session.
     #[schema(value_type = String, min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
     pub token: Token,
-    /// In force.
+    /// The length of the lease.
     pub ttl_ms: u64,
     /// What is left of it, as the leader counts.
     pub expires_in_ms: u64,
@@ -120,7 +120,7 @@ pub struct SessionEnded {
     pub released: u64,
 }
 
-/// A session and what it keeps, as everybody may see it.
+/// The public view of a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SessionInfo {
     /// Names the session.
@@ -131,7 +131,7 @@ pub struct SessionInfo {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub caller: Option<String>,
-    /// In force.
+    /// The length of the lease.
     pub ttl_ms: u64,
     /// What is left of it.
     pub expires_in_ms: u64,
@@ -143,9 +143,9 @@ pub struct SessionInfo {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub hidden: Option<u64>,
-    /// The event counter that this is true at.
+    /// The number of the last event that this answer reflects.
     pub seq: u64,
-    /// True where a stale answer was asked for.
+    /// True if a stale answer was asked for.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
 }
@@ -161,7 +161,7 @@ pub struct SessionSummary {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub caller: Option<String>,
-    /// In force.
+    /// The length of the lease.
     pub ttl_ms: u64,
     /// What is left of it.
     pub expires_in_ms: u64,
@@ -174,14 +174,14 @@ pub struct SessionSummary {
 /// One page of sessions, in the order in which they were opened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SessionList {
-    /// Sessions that live.
+    /// The open sessions.
     pub sessions: Vec<SessionSummary>,
     /// Give this as `after` to get the next page; null on the last one.
     #[schema(required)]
     pub next: Option<String>,
-    /// The event counter that this is true at.
+    /// The number of the last event that this answer reflects.
     pub seq: u64,
-    /// True where a stale answer was asked for.
+    /// True if a stale answer was asked for.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
 }

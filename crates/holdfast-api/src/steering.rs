@@ -1,4 +1,4 @@
-//! Looking an attempt up, checking a fence, and an operator's hand. All spans are integer milliseconds.
+//! Requests and answers for looking up an attempt, checking a fence, and ending holds and waits by force.
 
 use holdfast_core::{Fence, Intervention, Owner, Reason};
 use serde::{Deserialize, Serialize};
@@ -31,7 +31,7 @@ impl AttemptRequest {
     }
 }
 
-/// How an attempt stands.
+/// The state of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum AttemptState {
@@ -41,7 +41,7 @@ pub enum AttemptState {
     Held,
     /// It is over.
     Ended,
-    /// Nothing is known of it: it never came here, has not come here yet, or is so long ago that it is forgotten.
+    /// The attempt never arrived, has not arrived yet, or ended too long ago.
     Unknown,
 }
 
@@ -50,13 +50,13 @@ pub enum AttemptState {
 pub struct AttemptStatus {
     /// The lock.
     pub name: String,
-    /// How it stands.
+    /// The state of the attempt.
     pub state: AttemptState,
     /// Where it stands in the queue: 1 is the next in turn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub place: Option<u64>,
-    /// Of its hold, also of one that is over.
+    /// The fence of its hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub fence: Option<u64>,
@@ -78,7 +78,7 @@ pub struct AttemptStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CheckRequest {
-    /// The number of a grant.
+    /// The fence to check.
     #[serde(deserialize_with = "crate::body::whole")]
     #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
     pub fence: u64,
@@ -112,14 +112,14 @@ pub struct FenceCheck {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ForceReleaseRequest {
-    /// Of the hold that is to end: no other one is ended.
+    /// The fence of the hold to end.
     #[serde(deserialize_with = "crate::body::whole")]
     #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
     pub fence: u64,
-    /// Why, for those who read of it: 1 to 512 bytes without control characters.
+    /// The reason for the event, the history and the log: 1 to 512 bytes without control characters.
     #[schema(min_length = 1, max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub reason: String,
-    /// Who, for those who read of it: 1 to 256 bytes without control characters. Default `anonymous`.
+    /// The operator: 1 to 256 bytes without control characters. Default `anonymous`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub by: Option<String>,
@@ -150,7 +150,7 @@ impl ForceReleaseRequest {
 pub struct ForceReleased {
     /// The lock.
     pub name: String,
-    /// Of the hold that is over.
+    /// The fence of the hold that has ended.
     pub fence: u64,
     /// Always true.
     pub forced: bool,
@@ -160,13 +160,13 @@ pub struct ForceReleased {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ForceLeaveRequest {
-    /// Label of those who are to wait no more, 1 to 256 bytes without control characters.
+    /// The owner whose waits end, 1 to 256 bytes without control characters.
     #[schema(min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub owner: String,
-    /// Why, for those who read of it: 1 to 512 bytes without control characters.
+    /// The reason for the event, the history and the log: 1 to 512 bytes without control characters.
     #[schema(min_length = 1, max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub reason: String,
-    /// Who, for those who read of it: 1 to 256 bytes without control characters. Default `anonymous`.
+    /// The operator: 1 to 256 bytes without control characters. Default `anonymous`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub by: Option<String>,

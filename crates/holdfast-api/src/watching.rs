@@ -1,4 +1,4 @@
-//! What those who watch are told, and what is told of the past. All spans are integer milliseconds.
+//! Events, past holds and the explanation of a blocked lock.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -22,10 +22,10 @@ pub struct LockEvent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub caller: Option<String>,
-    /// Of the hold; null for somebody who waits or waited.
+    /// The fence of the hold; null for a waiter.
     #[schema(required)]
     pub fence: Option<u64>,
-    /// Why something ended; null where nothing did.
+    /// Why something ended; null if nothing did.
     #[schema(required)]
     pub cause: Option<String>,
     /// Whether others may hold the lock beside it.
@@ -47,7 +47,7 @@ pub struct LockEvent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub held_ms: Option<u64>,
-    /// What the holder says, of a new hold and where it changes.
+    /// The holder's metadata, in `acquired` and `changed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Value>, nullable = false)]
     pub metadata: Option<Value>,
@@ -61,7 +61,7 @@ pub struct LockEvent {
     pub reason: Option<String>,
 }
 
-/// `data` of the event `reset`: what happened in between cannot be told. Read again, then go on from `seq`.
+/// `data` of the event `reset`: some events are lost. Read the state again, then continue from `seq`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EventReset {
     /// `reset`.
@@ -76,7 +76,7 @@ pub struct EventReset {
 /// A hold of the past.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PastHold {
-    /// The grant's number.
+    /// The fencing token of the hold.
     pub fence: u64,
     /// Public label of the holder.
     pub owner: String,
@@ -116,7 +116,7 @@ pub struct PastHolds {
     pub name: String,
     /// Holds that have ended, as far back as the answering node remembers.
     pub endings: Vec<PastHold>,
-    /// Give this as `before` to get the next page; null where nothing older is known.
+    /// Give this as `before` to get the next page; null if nothing older is known.
     #[schema(required)]
     pub next: Option<u64>,
 }
@@ -126,7 +126,7 @@ pub struct PastHolds {
 pub struct DoneRun {
     /// Whose it was.
     pub owner: String,
-    /// Of its hold.
+    /// The fence of its hold.
     pub fence: u64,
     /// When the next run may be.
     pub next_in_ms: u64,
@@ -134,7 +134,7 @@ pub struct DoneRun {
     pub done_ms_ago: u64,
 }
 
-/// What keeps a lock from whoever asks for it now.
+/// What would block an acquire now.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Why {
     /// The lock.
@@ -143,9 +143,9 @@ pub struct Why {
     pub state: LockState,
     /// All of it in one sentence, for people.
     pub why: String,
-    /// Those who hold it.
+    /// The holders.
     pub holders: Vec<Holder>,
-    /// The first 100 of those who wait, and would go before.
+    /// The first 100 waiters.
     pub ahead: Vec<Waiter>,
     /// How many wait.
     pub queue_length: u64,
@@ -165,9 +165,9 @@ pub struct Why {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub permits_out: Option<u64>,
-    /// The event counter that this is true at.
+    /// The number of the last event that this answer reflects.
     pub seq: u64,
-    /// True where an answer from this node's own state was asked for, which may be late.
+    /// True if an answer from this node's own state was asked for, which may be late.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
 }

@@ -229,6 +229,16 @@ mod tests {
         Heading { id: 1, cluster, applied_index, term: 1, taken_unix_ms, last_fence: 0, node: 2, version }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_backup_that_hangs_is_counted_as_failed_again_and_again() {
+        let (plan, stats) =
+            (BackupPlan { every: RETRY_AFTER, dir: "hung".into(), keep: 1 }, BackupStats::default());
+        let (_disk, hang) = std::sync::mpsc::channel::<()>();
+        let hung = on_own_thread(&plan, &stats, move |_| hang.recv());
+        assert!(tokio::time::timeout(OVERDUE_AFTER * 5 / 2, hung).await.is_err());
+        assert_eq!(stats.failures(), 2);
+    }
+
     #[test]
     fn a_name_tells_whose_it_is_and_when_it_was_taken() {
         let name = own().name(&heading(1_700_000_000_123, 42));

@@ -1,4 +1,4 @@
-//! What a node is told to do: options as they are given, and the checked configuration that comes of them.
+//! The options of a node, and the validated configuration that results from them.
 
 mod address;
 mod duration;
@@ -19,11 +19,11 @@ use holdfast_tls::NodeTls;
 pub use self::options::ServeOptions;
 pub use self::traces::TraceConfig;
 
-/// Where clients are served, unless it is told otherwise: over IPv4 and IPv6, from this machine.
+/// The default client address: loopback, over IPv4 and IPv6.
 pub const LISTEN_DEFAULT: &str = "localhost:7101";
-/// Where peers are served, unless it is told otherwise.
+/// The default peer address.
 pub const PEER_LISTEN_DEFAULT: &str = "127.0.0.1:7201";
-/// What is logged, unless it is told otherwise.
+/// The default log filter.
 pub const LOG_LEVEL_DEFAULT: &str = "info,openraft=error";
 
 /// An option that cannot be used: which, in all its spellings, and what its limit is.
@@ -60,7 +60,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// Everything that a node has to know, checked.
+/// The validated configuration of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServeConfig {
     /// Its id within the cluster, from 1.
@@ -79,7 +79,7 @@ pub struct ServeConfig {
     pub initial_cluster: Vec<(u64, String)>,
     /// Base URLs of members of the cluster to join, if the folder is empty.
     pub join: Vec<String>,
-    /// Whether it wants a vote.
+    /// Whether it becomes a voter.
     pub promotion: Promotion,
     /// How quickly a lost leader is noticed.
     pub timing: Timing,
@@ -87,13 +87,13 @@ pub struct ServeConfig {
     pub log_format: LogFormat,
     /// What is logged: a level, or a filter as `tracing` has it.
     pub log_level: String,
-    /// A request whose work takes so long is told of; zero: none is.
+    /// The threshold for logging slow requests. Zero disables it.
     pub slow_request: Duration,
     /// Where traces are sent; none: there are none.
     pub traces: Option<TraceConfig>,
-    /// What locks are counted by.
+    /// The name prefixes by which metrics group locks.
     pub metric_prefixes: MetricPrefixes,
-    /// Which backups it takes by itself, if any.
+    /// The backup schedule, if any.
     pub backups: Option<BackupPlan>,
     /// After so long without a request a client's connection is closed.
     pub idle_timeout: Duration,
@@ -105,10 +105,10 @@ pub struct ServeConfig {
     pub health_listen: Option<String>,
 }
 
-/// The backups that a node takes by itself.
+/// The schedule of a node's backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupPlan {
-    /// Between two of them.
+    /// The interval between backups.
     pub every: Duration,
     /// Where their files go; made if it is not there.
     pub dir: PathBuf,
@@ -116,8 +116,8 @@ pub struct BackupPlan {
     pub keep: usize,
 }
 
-/// Reads a list of first members, `ID=HOST:PORT,…`, which has to name the node. None: a cluster of one, where nodes are
-/// served unless it is told otherwise.
+/// Parses the initial members, `ID=HOST:PORT,…`, which must include this node. Without a list, the node is the only
+/// member, at the default peer address.
 ///
 /// # Errors
 /// A list that cannot be used.
@@ -131,7 +131,7 @@ pub fn first_members(node_id: u64, list: Option<&str>) -> Result<BTreeMap<u64, S
     }
 }
 
-/// What is left out, or an empty text, is not given.
+/// Treats an empty string as an absent option.
 fn given(text: Option<String>) -> Option<String> {
     text.filter(|text| !text.is_empty())
 }

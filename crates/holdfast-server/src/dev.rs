@@ -12,7 +12,7 @@ use holdfast_replica::runtime::Timing;
 use holdfast_replica::start::NodeReplica;
 use tempfile::TempDir;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 
 use self::certs::DevCerts;
 use self::stored::Shape;
@@ -42,7 +42,7 @@ pub struct DevOptions {
     pub data_dir: Option<PathBuf>,
     /// How quickly a lost leader is noticed.
     pub timing: Timing,
-    /// `PREFIX,PREFIX,…`: what locks are counted by.
+    /// `PREFIX,PREFIX,…`: the name prefixes by which metrics group locks.
     pub metrics_prefixes: Option<String>,
     /// Whether the nodes take only TLS, with a CA in the data folder.
     pub secure: bool,
@@ -82,6 +82,31 @@ pub async fn dev_cluster(options: DevOptions) -> Result<DevCluster, ServeError> 
         let what = format!("a development cluster has 1 to {NODES_MAX} nodes, got {}", options.nodes);
         return Err(ServeError::Refused(what));
     }
+    let prepared = spawn_blocking({
+        let options = options.clone();
+        move || prepare(&options)
+    })
+    .await;
+    let Prepared { folder, temporary, listeners, certs } =
+        prepared.map_err(|panic| ServeError::Folder(panic.into()))??;
+    let shared = ServeOptions {
+        metrics_prefixes: options.metrics_prefixes,
+        certs: certs.as_ref().map(|certs| certs.node.clone()),
+        ..ServeOptions::default()
+    };
+    let nodes = start_all(listeners, &folder, options.timing, &shared).await?;
+    Ok(run_all(nodes, temporary, certs))
+}
+
+struct Prepared {
+    folder: PathBuf,
+    temporary: Option<TempDir>,
+    listeners: Vec<Listeners>,
+    certs: Option<DevCerts>,
+}
+
+/// Creates the folder and the certificates, and binds the ports. It blocks.
+fn prepare(options: &DevOptions) -> Result<Prepared, ServeError> {
     let temporary = match options.data_dir {
         Some(_) => None,
         None => Some(tempfile::Builder::new().prefix("holdfast-dev-").tempdir().map_err(ServeError::Folder)?),
@@ -94,13 +119,7 @@ pub async fn dev_cluster(options: DevOptions) -> Result<DevCluster, ServeError> 
     shape.save(folder)?;
     let certs = options.secure.then(|| DevCerts::issue(folder)).transpose();
     let certs = certs.map_err(|error| ServeError::Refused(error.to_string()))?;
-    let shared = ServeOptions {
-        metrics_prefixes: options.metrics_prefixes,
-        certs: certs.as_ref().map(|certs| certs.node.clone()),
-        ..ServeOptions::default()
-    };
-    let nodes = start_all(listeners, folder, options.timing, &shared).await?;
-    Ok(run_all(nodes, temporary, certs))
+    Ok(Prepared { folder: folder.to_owned(), temporary, listeners, certs })
 }
 
 fn listeners(nodes: u16, base_port: u16) -> Result<Vec<Listeners>, ServeError> {
@@ -220,7 +239,8 @@ impl DevCluster {
         }
         self.replicas.clear();
         if let Some(folder) = self.temporary.take() {
-            result = result.and(folder.close().map_err(ServeError::Folder));
+            let removed = spawn_blocking(|| folder.close()).await.unwrap_or_else(|panic| Err(panic.into()));
+            result = result.and(removed.map_err(ServeError::Folder));
         }
         result
     }

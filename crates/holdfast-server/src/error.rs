@@ -7,7 +7,7 @@ use holdfast_replica::start::OpenError;
 /// Why a node did not start, or had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    /// A listener cannot be had.
+    /// An address cannot be bound.
     #[error("cannot listen on {addr}: {source}")]
     Listen {
         /// As it was given.

@@ -1,4 +1,4 @@
-//! Numbers for Prometheus. No label ever carries the name of a lock.
+//! Prometheus metrics. No label ever carries the name of a lock.
 
 mod backups;
 mod http;
@@ -18,7 +18,7 @@ use prometheus_client::registry::Registry;
 use self::backups::BackupMetrics;
 pub(crate) use self::http::{CloseReason, HttpMetrics, RouteMetrics};
 pub(crate) use self::locks::LockMetrics;
-use self::locks::LockNumbers;
+use self::locks::LockScrape;
 use self::node::NodeMetrics;
 use self::process::ProcessMetrics;
 pub(crate) use self::tls::TlsMetrics;
@@ -28,8 +28,8 @@ use crate::process::{Process, Stalls};
 /// Of the text that [`encode`] makes.
 pub(crate) const CONTENT_TYPE: &str = prometheus_text::CONTENT_TYPE;
 
-/// All that a node counts.
-pub(crate) struct Numbers<'a> {
+/// The sources of one scrape.
+pub(crate) struct Scrape<'a> {
     pub(crate) status: NodeStatus,
     pub(crate) version: &'a str,
     /// Of the whole cluster.
@@ -41,20 +41,20 @@ pub(crate) struct Numbers<'a> {
     pub(crate) tls: &'a Arc<TlsMetrics>,
     /// How often and how long the process stood still.
     pub(crate) stalls: Stalls,
-    /// What the node may be warned of, and whether it is now.
+    /// Each possible warning, and whether it is active.
     pub(crate) warnings: Vec<(&'static str, bool)>,
 }
 
 /// All numbers of a node, in Prometheus's text format.
-pub(crate) fn encode(numbers: Numbers<'_>) -> String {
-    let Numbers { status, version, groups, locks, backups, http, tls, stalls, warnings } = numbers;
+pub(crate) fn encode(numbers: Scrape<'_>) -> String {
+    let Scrape { status, version, groups, locks, backups, http, tls, stalls, warnings } = numbers;
     let mut registry = Registry::default();
     registry.register_collector(Box::new(NodeMetrics { status, version: version.into(), stalls, warnings }));
-    registry.register_collector(Box::new(LockNumbers { calls: locks.clone(), groups }));
+    registry.register_collector(Box::new(LockScrape { calls: locks.clone(), groups }));
     registry.register_collector(Box::new(BackupMetrics(backups.clone())));
     registry.register_collector(Box::new(http.clone()));
     registry.register_collector(Box::new(tls.clone()));
-    registry.register_collector(Box::new(ProcessMetrics(Process::look())));
+    registry.register_collector(Box::new(ProcessMetrics(Process::sample())));
     let mut text = String::new();
     prometheus_text::encode(&mut text, &registry).expect("writing to a string does not fail");
     text

@@ -26,11 +26,11 @@ use crate::tls::Transport;
 use crate::traces::Traces;
 use crate::{backups, health, routes};
 
-/// What the program says of itself.
+/// The version of the program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Longest time for the replica to hand leadership over and to answer what is in flight.
 const REPLICA_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(6);
-/// Longest time that a node takes from being told to stop to its end: whoever kills it earlier cuts something off.
+/// The longest time that a graceful shutdown takes.
 pub const STOP_TIMEOUT: Duration =
     REPLICA_SHUTDOWN_TIMEOUT.saturating_add(DRAIN_TIMEOUT).saturating_add(REPLICA_SHUTDOWN_TIMEOUT);
 
@@ -56,7 +56,7 @@ pub struct Node {
 pub struct Candidate {
     /// Base URLs of members.
     pub urls: Vec<String>,
-    /// What the node says of itself.
+    /// The node's request to join.
     pub request: JoinRequest,
     /// The cluster that its folder belongs to already, if it does; empty if it has not learnt its id yet.
     pub cluster: Option<String>,
@@ -87,7 +87,7 @@ impl Node {
         tasks.spawn(transport.clone().watch_certificates());
         let announced = config.announced(peer_bound);
         let traces = config.traces.as_ref().and_then(|traces| {
-            // The exporter also reads variables that all programs of the machine share. None of them is worth a node.
+            // The exporter reads machine-wide `OTEL_*` variables. A bad one must not stop the node.
             Traces::start(traces, config.node_id, version, transport.certificates())
                 .inspect_err(|error| {
                     tracing::warn!(error, "traces are off: their exporter cannot be started")
@@ -97,10 +97,10 @@ impl Node {
         let mode = if config.join.is_empty() { StartMode::Form } else { StartMode::Join };
         // A task of its own: opening a folder may keep this one busy for seconds.
         let client_listeners = Arc::new(client_listeners);
-        let mut meanwhile = JoinSet::new();
+        let mut startup_server = JoinSet::new();
         let opening = || ConnectionDriver::new(routes::startup_router(), transport.clone());
-        meanwhile.spawn(short_calls::serve_while_opening(client_listeners.clone(), opening()));
-        meanwhile.spawn(short_calls::serve_health_port(health_listeners.clone(), opening()));
+        startup_server.spawn(short_calls::serve_while_opening(client_listeners.clone(), opening()));
+        startup_server.spawn(short_calls::serve_health_port(health_listeners.clone(), opening()));
         let replica = open(NodeOptions {
             node_id: config.node_id,
             data_dir: config.data_dir,
@@ -118,7 +118,7 @@ impl Node {
             tls: config.tls,
         })
         .await?;
-        meanwhile.shutdown().await;
+        startup_server.shutdown().await;
         let client_listeners = Arc::into_inner(client_listeners).expect("the task that shared it has ended");
         let log = RequestLog::new(config.slow_request);
         let certified = transport.certificates().map(Certificates::dns_names).unwrap_or_default();
@@ -152,12 +152,12 @@ impl Node {
         &self.replica
     }
 
-    /// How the node is, while it runs.
+    /// A handle for the watchdog.
     pub fn liveness(&self) -> Liveness {
         Liveness::new(self.app.clone(), self.probe.clone())
     }
 
-    /// What there is to know for joining, if the node was told to.
+    /// The join request, if the node is configured to join.
     fn candidate(&self) -> Option<Candidate> {
         let storage = self.replica.storage().to_string();
         let request = JoinRequest { id: self.replica.node_id(), peer_addr: self.peer_addr.clone(), storage };
@@ -235,8 +235,8 @@ impl Node {
     }
 }
 
-/// Runs one node from start to stop. One that is to join a cluster is let in by `join`, which says why if it is not. Once the
-/// node's folder is open, `accompany` runs beside it to its end. `born` is told the cluster's id once the node knows it.
+/// Runs one node until `shutdown` resolves. `join` asks a cluster to admit the node. `accompany` runs alongside once
+/// the data folder is open. `on_formed` receives the cluster's id.
 ///
 /// # Errors
 /// The node did not start, was not let in, or its replica has stopped by itself.
@@ -246,7 +246,7 @@ pub async fn serve<J: Future<Output = Result<(), String>>, A: Future<Output = In
     shutdown: impl Future<Output = ()>,
     join: impl FnOnce(Candidate) -> J,
     accompany: impl FnOnce(Liveness) -> A,
-    born: impl FnOnce(String),
+    on_formed: impl FnOnce(String),
 ) -> Result<(), ServeError> {
     let mut shutdown = pin!(shutdown);
     let node = tokio::select! {
@@ -264,15 +264,15 @@ pub async fn serve<J: Future<Output = Result<(), String>>, A: Future<Output = In
     };
     let mut why = None;
     let replica = node.replica().clone();
-    let told = async {
-        born(replica.formed().await.to_string());
+    let formed = async {
+        on_formed(replica.formed().await.to_string());
         std::future::pending::<()>().await;
     };
     let stop = async {
         tokio::select! {
             () = shutdown => {}
             refusal = refused => why = Some(refusal),
-            () = told => {}
+            () = formed => {}
         }
     };
     let accompanied = accompany(node.liveness());
@@ -281,4 +281,48 @@ pub async fn serve<J: Future<Output = Result<(), String>>, A: Future<Output = In
         never = accompanied => match never {},
     }
     why.map_or(Ok(()), |why| Err(ServeError::Refused(why)))
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use axum::http::Request;
+    use axum::routing::get;
+    use tower::ServiceExt;
+
+    use super::*;
+    use crate::config::ServeOptions;
+    use crate::connections::Connection;
+    use crate::http::{Deferred, Route, RouteLayer};
+
+    async fn bug() {
+        panic!("a bug");
+    }
+
+    #[tokio::test]
+    async fn a_panic_in_a_handler_or_in_a_wait_becomes_a_problem_with_the_request_id() {
+        let folder = tempfile::tempdir().unwrap();
+        let options = ServeOptions {
+            node_id: Some(1),
+            data_dir: Some(folder.path().into()),
+            listen: Some("127.0.0.1:0".into()),
+            peer_listen: Some("127.0.0.1:0".into()),
+            ..ServeOptions::default()
+        };
+        let config = options.resolve().unwrap();
+        let listeners = Listeners::bind(&config).unwrap();
+        let node = Node::start(config, listeners).await.unwrap();
+        let router = Router::new()
+            .route("/handler", get(bug))
+            .route("/wait", get(|| async { Deferred::response(bug()) }))
+            .layer(RouteLayer::new(&node.app, Route::default()));
+        for path in ["/handler", "/wait"] {
+            let request =
+                Request::get(path).header("x-request-id", "7").extension(Arc::<Connection>::default());
+            let response = router.clone().oneshot(request.body(String::new()).unwrap()).await.unwrap();
+            let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
+            let problem: holdfast_api::Problem = serde_json::from_slice(&body).unwrap();
+            assert_eq!((problem.status, problem.request_id.as_deref()), (500, Some("7")), "{path}");
+        }
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Lines of the log that nobody took.
+/// Log lines that could not be written.
 static LOG_LINES_DROPPED: AtomicU64 = AtomicU64::new(0);
 
 /// Counts lines of the log that could not be written, for the node's metrics and warnings.
@@ -27,7 +27,7 @@ pub(crate) struct Stalls {
     pub(crate) total: Duration,
 }
 
-/// One look. What the operating system does not tell is left out.
+/// A sample of the process. Values that the operating system does not report are none.
 #[derive(Debug, Default)]
 pub(crate) struct Process {
     pub(crate) stat: Option<Stat>,
@@ -49,8 +49,8 @@ pub(crate) struct Stat {
 }
 
 impl Process {
-    /// Looks now.
-    pub(crate) fn look() -> Self {
+    /// Takes a sample. It reads files, so call it on a blocking thread.
+    pub(crate) fn sample() -> Self {
         let stat = fs::read_to_string("/proc/self/stat").ok();
         let stat = stat.and_then(|text| Stat::parse(&text, booted_at(), units()));
         Self {
@@ -69,7 +69,7 @@ pub(crate) fn open_descriptors() -> Option<u64> {
     if told > 0 { Some(told) } else { count_descriptors() }
 }
 
-/// Looking takes a descriptor itself, which does not count; if there is none for it, all are open.
+/// Listing the folder needs a descriptor, which is not counted. If none is left, all are open.
 fn count_descriptors() -> Option<u64> {
     match fs::read_dir("/proc/self/fd") {
         Ok(open) => Some((open.count() as u64).saturating_sub(1)),
@@ -78,7 +78,7 @@ fn count_descriptors() -> Option<u64> {
     }
 }
 
-/// Memory that the operating system cannot take back but by ending this process, in bytes.
+/// The anonymous resident memory, which the kernel cannot reclaim, in bytes.
 pub(crate) fn memory_needed() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn this_process_has_memory_threads_and_descriptors() {
-        let process = Process::look();
+        let process = Process::sample();
         let stat = process.stat.unwrap();
         assert!(stat.resident_bytes > 100_000 && stat.virtual_bytes >= stat.resident_bytes, "{stat:?}");
         assert!(stat.threads >= 1, "{stat:?}");
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn this_process_was_started_a_moment_ago_whenever_it_is_asked() {
-        let started_at = || Process::look().stat.unwrap().started_at.unwrap();
+        let started_at = || Process::sample().stat.unwrap().started_at.unwrap();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
         assert!((now - 600.0..=now + 1.0).contains(&started_at()), "{} at {now}", started_at());
         assert_eq!(started_at().to_bits(), started_at().to_bits());

@@ -121,20 +121,33 @@ fn the_command_under_a_lock_runs_as_the_readme_says() {
 }
 
 #[test]
-fn the_table_of_calls_has_those_that_nodes_describe() {
-    let dev = Dev::start();
-    let description = stdout(&dev.run(&format!("curl -sf localhost:{BASE_PORT}/openapi.json")));
-    let description: serde_json::Value = serde_json::from_str(&description).unwrap();
-    let calls = description["paths"].as_object().unwrap().iter().flat_map(|(path, calls)| {
-        let methods = calls.as_object().unwrap().iter().filter(|(_, call)| call["responses"].is_object());
-        methods.map(move |(method, _)| format!("{} {path}", method.to_uppercase()))
-    });
-    let document = text("docs/http-api.md");
-    let rows = document.lines().skip_while(|line| !line.starts_with("| method and path |")).skip(2);
-    let shown = rows.map_while(|row| row.strip_prefix("| `")?.split('`').next().map(str::to_owned));
-    let (calls, shown): (BTreeSet<_>, BTreeSet<_>) = (calls.collect(), shown.collect());
-    assert!(calls.len() > 30, "{calls:?}");
-    assert_eq!(shown, calls, "run scripts/generate-docs");
+fn the_page_of_the_http_api_is_current_and_its_examples_run() {
+    let (dev, page) = (Dev::start(), text("docs/http-api.md"));
+    let generator = root().join("scripts/lib-api-docs.py");
+    let generate = format!("curl -sf localhost:{BASE_PORT}/openapi.json | python3 '{}'", generator.display());
+    assert!(stdout(&dev.run(&generate)) == page, "docs/http-api.md is outdated: run scripts/generate-docs");
+
+    let (mut variables, mut examples) = (String::new(), 0);
+    for (command, shown) in page.lines().zip(page.lines().skip(1)) {
+        let Some(command) = command.strip_prefix("$ ").filter(|_| shown.starts_with('{')) else { continue };
+        let parse = |json: &str| serde_json::from_str::<serde_json::Map<_, _>>(json).unwrap();
+        let (shown, answer) = (parse(shown), parse(&stdout(&dev.run(&format!("{variables}{command}")))));
+        assert_eq!(
+            BTreeSet::from_iter(shown.keys()),
+            BTreeSet::from_iter(answer.keys()),
+            "{command}: {answer:?}"
+        );
+        assert_eq!(
+            (shown.get("code"), shown.get("name")),
+            (answer.get("code"), answer.get("name")),
+            "{command}"
+        );
+        for (variable, field) in [("FENCE", "fence"), ("SESSION", "id")] {
+            variables.extend(answer.get(field).map(|value| format!("{variable}={value}\n")));
+        }
+        examples += 1;
+    }
+    assert!(examples > 10, "{examples}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// What is wrong with a text that should be `HOST:PORT`; nothing if it is one.
+/// Checks the form `HOST:PORT`.
 pub(super) fn check_host_port(text: &str) -> Result<(), String> {
     let error = || format!("must be HOST:PORT with a port from 0 to 65535, got `{text}`");
     let (host, port) = text.rsplit_once(':').ok_or_else(error)?;

@@ -16,13 +16,13 @@ use super::{
     TraceConfig, given,
 };
 
-/// A request whose work takes so long is told of, unless it is told otherwise.
+/// The default threshold for logging slow requests.
 const SLOW_REQUEST_DEFAULT: Duration = Duration::from_secs(1);
 /// Node ids fit into a JSON number.
 const NODE_ID_MAX: u64 = (1 << 53) - 1;
 const HEARTBEAT_MS: std::ops::RangeInclusive<u64> = 10..=10_000;
 const BACKUP_EVERY_MS: std::ops::RangeInclusive<u64> = 1_000..=366 * 24 * 3_600_000;
-/// Longer than load balancers keep idle connections, which is 60 to 600 s: whoever closes one may cut off a request.
+/// Longer than the idle timeouts of load balancers (60 to 600 s). If the node closed first, a request could be lost.
 const IDLE_TIMEOUT_DEFAULT: Duration = Duration::from_secs(660);
 const IDLE_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 10_000..=24 * 3_600_000;
 const BACKUPS_KEPT: std::ops::RangeInclusive<u64> = 1..=10_000;
@@ -66,19 +66,19 @@ pub struct ServeOptions {
     pub log_format: Option<String>,
     /// A level, or a filter as `tracing` has it.
     pub log_level: Option<String>,
-    /// How long the work of a request takes that is told of.
+    /// The threshold for logging slow requests.
     pub slow_request: Option<String>,
     /// Base URL of a collector of traces.
     pub otlp_endpoint: Option<String>,
     /// Which part of the requests is traced, 0 to 1.
     pub trace_sample_ratio: Option<String>,
-    /// `PREFIX,PREFIX,…`: what locks are counted by.
+    /// `PREFIX,PREFIX,…`: the name prefixes by which metrics group locks.
     pub metrics_prefixes: Option<String>,
     /// Duration between two backups that the node takes by itself.
     pub backup_every: Option<String>,
-    /// Where it puts them.
+    /// The folder for scheduled backups.
     pub backup_dir: Option<PathBuf>,
-    /// How many of them it keeps.
+    /// How many scheduled backups are kept.
     pub backup_keep: Option<u64>,
     /// Duration after which an idle connection of a client is closed.
     pub idle_timeout: Option<String>,
@@ -107,7 +107,7 @@ impl ServeOptions {
         toml::from_str(&with_underscores(text)).map_err(|error| error.to_string())
     }
 
-    /// These options, and where they say nothing, `fallback`.
+    /// Fills absent options from `fallback`.
     #[must_use]
     pub fn merge(self, fallback: Self) -> Self {
         Self {
@@ -347,7 +347,7 @@ fn log_format(text: Option<String>) -> Result<LogFormat, ConfigError> {
     }
 }
 
-/// The same text with underscores in its keys. Lines and columns stay what they are, for what is told of errors.
+/// Replaces dashes in keys with underscores. Positions stay the same, for error messages.
 fn with_underscores(text: &str) -> String {
     let keys = text.parse::<toml::Table>().unwrap_or_default(); // What is wrong with it is told by whoever reads it next.
     let lines = text.split_inclusive('\n').map(|line| {

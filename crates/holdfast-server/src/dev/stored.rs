@@ -1,4 +1,4 @@
-//! What a folder knows of the development cluster in it: its nodes have kept each other's ports.
+//! Records the ports of a development cluster in its folder, because its nodes remember each other's addresses.
 
 use std::io::ErrorKind;
 use std::path::Path;

@@ -90,12 +90,12 @@ impl Drop for AcquireCounter {
 
 /// The values of one scrape.
 #[derive(Debug)]
-pub(super) struct LockNumbers {
+pub(super) struct LockScrape {
     pub(super) calls: Arc<LockMetrics>,
     pub(super) groups: Vec<PrefixMetrics>,
 }
 
-impl Collector for LockNumbers {
+impl Collector for LockScrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = Out(encoder);
         let each = || self.groups.iter().map(|group| ([("group", &*group.group)], group));
@@ -147,7 +147,7 @@ mod tests {
 
     fn text_of(metrics: LockMetrics, groups: Vec<PrefixMetrics>) -> String {
         let mut registry = prometheus_client::registry::Registry::default();
-        registry.register_collector(Box::new(LockNumbers { calls: Arc::new(metrics), groups }));
+        registry.register_collector(Box::new(LockScrape { calls: Arc::new(metrics), groups }));
         let mut text = String::new();
         prometheus_client::encoding::prometheus_text::encode(&mut text, &registry).unwrap();
         text

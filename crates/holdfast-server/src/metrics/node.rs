@@ -1,4 +1,4 @@
-//! What the replica says of itself, as metrics.
+//! Metrics of the replica.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use prometheus_client::encoding::DescriptorEncoder;
 use super::out::Out;
 use crate::process::Stalls;
 
-/// One look at a node.
+/// The values of one scrape.
 #[derive(Debug)]
 pub(super) struct NodeMetrics {
     pub(super) status: NodeStatus,
@@ -23,7 +23,7 @@ pub(super) struct NodeMetrics {
 impl Collector for NodeMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = Out(encoder);
-        let help = "Always 1; the label tells the program's version.";
+        let help = "Always 1; the label is the program's version.";
         out.info("holdfast_build", help, [("version", &self.version)])?;
         self.encode_health(&mut out)?;
         self.encode_consensus(&mut out)?;
@@ -40,7 +40,7 @@ impl Collector for NodeMetrics {
 impl NodeMetrics {
     fn encode_health(&self, out: &mut Out<'_>) -> fmt::Result {
         let status = &self.status;
-        let help = "The version that the cluster is at.";
+        let help = "The cluster version in effect.";
         out.gauge("holdfast_cluster_version", help, u64::from(status.cluster_version.0))?;
         let ready = u64::from(status.not_ready.is_none());
         out.gauge("holdfast_ready", "1 if this node can serve.", ready)?;
@@ -48,23 +48,22 @@ impl NodeMetrics {
             .checks
             .iter()
             .map(|check| ([("check", check.kind.as_str())], u64::from(check.failure.is_none())));
-        let help = "1 if this node has what it needs in order to serve, for each thing that it needs.";
+        let help = "1 if the readiness check passes, by check.";
         out.gauges("holdfast_ready_check", help, checks)?;
         let warnings = self.warnings.iter().map(|(about, is_on)| ([("about", *about)], u64::from(*is_on)));
-        let help =
-            "1 if something is wrong with this node although it may serve, for each thing that may be.";
+        let help = "1 if the warning is active, by subject.";
         out.gauges("holdfast_warning", help, warnings)?;
-        let help = "How often this process stood still for two seconds or more.";
+        let help = "Stalls of this process of two seconds or more.";
         out.counter("holdfast_stalls", help, self.stalls.count)?;
-        let help = "How long this process stood still at those times, in seconds.";
+        let help = "Total duration of the stalls of this process, in seconds.";
         out.counter("holdfast_stalled_seconds", help, self.stalls.total.as_secs_f64())?;
         let ahead = status.wall_clock_ahead_ms.map(|ms| ms as f64 / 1e3);
         let help =
             "How far this node's wall clock is ahead of the leader's, in seconds; no lease depends on it.";
         out.gauge_if("holdfast_wall_clock_ahead_seconds", help, ahead)?;
-        let help = "Damaged stores of the past that were set aside and still lie in the data folder.";
+        let help = "Damaged history stores that were set aside in the data folder.";
         out.gauge("holdfast_node_stores_set_aside", help, status.node_stores_set_aside)?;
-        let help = "1 if this node's own store, of the past, takes nothing until the next start.";
+        let help = "1 if this node's history store takes no writes until the next start.";
         out.gauge("holdfast_node_store_stopped", help, u64::from(status.node_store_stopped))
     }
 
@@ -74,8 +73,7 @@ impl NodeMetrics {
         let leader = status.leader_id.unwrap_or(0);
         out.gauge("holdfast_leader_id", "The leader that this node knows; 0 if none.", leader)?;
         let silence = status.leader_silence.map(|silence| silence.as_secs_f64());
-        let help =
-            "How long ago this node last knew of a leader with a majority, itself included, in seconds.";
+        let help = "Time since this node last knew a leader with a quorum, itself included, in seconds.";
         out.gauge_if("holdfast_leader_last_contact_seconds", help, silence)?;
         out.gauge("holdfast_term", "The term of this node.", status.term)?;
         let help = "Leader changes that this node has seen since its start.";
@@ -109,7 +107,7 @@ impl NodeMetrics {
         let help = "Connections that this node has opened to another member.";
         out.counters("holdfast_peer_connects", help, connects)?;
         let failures = each().map(|(labels, counters)| (labels, counters.connects_failed.get()));
-        let help = "Connections that this node tried to open to another member in vain.";
+        let help = "Failed attempts to connect to another member.";
         out.counters("holdfast_peer_connect_failures", help, failures)?;
         let round_trips = each().map(|(labels, counters)| (labels, counters.round_trips.read()));
         let help = "How long another member took to answer heartbeats, log entries (once they are durable there) and votes, in seconds.";
@@ -121,10 +119,11 @@ impl NodeMetrics {
         let stats = &self.status.peer_stats;
         let lanes = || PeerLane::ALL.into_iter().map(|lane| (lane.as_str(), stats.lane(lane)));
         let received = lanes().map(|(lane, stats)| ([("lane", lane)], stats.bytes_in.get()));
-        let help = "Bytes that came from other members: of consensus, of what is passed on to the leader, of snapshots (bulk).";
+        let help =
+            "Bytes received from other members, by lane: consensus, forwarded calls, snapshots (bulk).";
         out.counters("holdfast_peer_received_bytes", help, received)?;
         let sent = lanes().map(|(lane, stats)| ([("lane", lane)], stats.bytes_out.get()));
-        let help = "Bytes that went to other members: of consensus, of what is passed on to the leader, of snapshots (bulk).";
+        let help = "Bytes sent to other members, by lane: consensus, forwarded calls, snapshots (bulk).";
         out.counters("holdfast_peer_sent_bytes", help, sent)?;
         let failures = lanes().flat_map(|(lane, stats)| {
             let outcomes = [("not_sent", &stats.calls_not_sent), ("no_answer", &stats.calls_no_answer)];
@@ -133,7 +132,7 @@ impl NodeMetrics {
         let help = "Calls to other members that failed: never sent, or sent and not answered.";
         out.counters("holdfast_peer_call_failures", help, failures)?;
         let refusals = RefusalReason::ALL.map(|reason| ([("reason", reason.name())], stats.refusals(reason)));
-        let help = "Connections between nodes that this node has turned down, by reason.";
+        let help = "Peer connections that this node refused, by reason.";
         out.counters("holdfast_peer_refusals", help, refusals)
     }
 
@@ -150,7 +149,7 @@ impl NodeMetrics {
         out.gauge("holdfast_log_since_snapshot_bytes", help, status.log_bytes_since_snapshot)?;
         let help = "From handing entries to the log until they are durable on this node, in seconds.";
         out.histogram("holdfast_log_append_duration_seconds", help, &measured.append)?;
-        let help = "How long syncs of the log took, in seconds.";
+        let help = "Duration of the log's fsync calls, in seconds.";
         out.histogram("holdfast_log_sync_duration_seconds", help, &measured.sync)?;
         let help = "How long applying a log entry took, in seconds.";
         out.histogram("holdfast_log_apply_duration_seconds", help, &measured.apply)
@@ -185,7 +184,7 @@ impl NodeMetrics {
         let status = &self.status;
         let help = "Free space on the file system of the data folder, in bytes.";
         out.gauge("holdfast_disk_free_bytes", help, status.free_bytes)?;
-        let help = "With less free space nothing new is taken, in bytes.";
+        let help = "Free space below which new acquires are refused, in bytes.";
         out.gauge("holdfast_disk_free_min_bytes", help, status.free_bytes_min)?;
         let help = "Size of the file system of the data folder, in bytes.";
         out.gauge("holdfast_disk_size_bytes", help, status.total_bytes)
@@ -195,7 +194,7 @@ impl NodeMetrics {
         let status = &self.status;
         out.gauge("holdfast_locks_held", "Locks that are held.", status.locks_held)?;
         out.gauge("holdfast_waiters", "Attempts in the queues of the cluster.", status.waiters)?;
-        out.gauge("holdfast_sessions", "Sessions that live.", status.sessions)?;
+        out.gauge("holdfast_sessions", "Open sessions.", status.sessions)?;
         let help = "Clients that wait at this node.";
         out.gauge("holdfast_local_waiters", help, status.local_waiters)?;
         out.gauge("holdfast_last_fence", "The last fence that was handed out.", status.last_fence)?;
@@ -211,16 +210,15 @@ impl NodeMetrics {
         let help = "Commands that were proposed at this node.";
         out.counter("holdfast_commands_proposed", help, status.commands_proposed)?;
         let forwards = measured.forwards.iter().map(|(outcome, n)| ([("outcome", outcome.as_str())], *n));
-        let help = "Commands that this node has passed on to a leader, by what came of each try.";
+        let help = "Commands that this node forwarded to a leader, by the outcome of each try.";
         out.counters("holdfast_commands_forwarded", help, forwards)?;
         let help = "From a command's arrival at this node to its outcome, through its own log (log) or the leader's (forward), in seconds.";
         let times = [("log", &measured.logged), ("forward", &measured.forwarded)];
         let times = times.map(|(path, times)| ([("path", path)], times.clone()));
         out.histograms("holdfast_command_duration_seconds", help, times)?;
-        let help = "Groups of commands (log entries) that this node has proposed as leader.";
+        let help = "Batches of commands (log entries) that this node has proposed as leader.";
         out.counter("holdfast_groups_proposed", help, status.batches_proposed)?;
-        let help =
-            "Commands in the groups that this node has proposed as leader; groups without any are not in it.";
+        let help = "Commands per batch that this node has proposed as leader, without empty batches.";
         out.histogram("holdfast_group_commands", help, &measured.batch_len)?;
         let help = "Commands that wait to be proposed at this node.";
         out.gauge("holdfast_proposal_queue", help, status.proposal_queue)?;
@@ -239,7 +237,7 @@ mod tests {
     use holdfast_replica::runtime::histogram::LatencyHistogram;
 
     use super::*;
-    use crate::metrics::{HttpMetrics, LockMetrics, Numbers, encode};
+    use crate::metrics::{HttpMetrics, LockMetrics, Scrape, encode};
 
     #[test]
     fn a_nodes_numbers_have_names_as_prometheus_wants_them() {
@@ -261,7 +259,7 @@ mod tests {
             ..NodeStatus::default()
         };
         status.measured.sync = sync.read();
-        let text = encode(Numbers {
+        let text = encode(Scrape {
             tls: &Default::default(),
             status,
             version: "1.2.3",

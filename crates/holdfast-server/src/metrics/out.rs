@@ -10,11 +10,11 @@ use prometheus_client::metrics::exemplar::Exemplar;
 /// Labels of one series: names and values.
 pub(super) type Labels<'a, const N: usize> = [(&'static str, &'a str); N];
 
-/// Where they go. The help of each says its unit.
+/// Writes metrics. Each help text names the unit.
 pub(super) struct Out<'a>(pub(super) DescriptorEncoder<'a>);
 
 impl Out<'_> {
-    /// Always 1, with what is to be told as labels. `_info` is added to the name.
+    /// Writes an info metric. `_info` is added to the name.
     pub(super) fn info<const N: usize>(
         &mut self,
         name: &str,
@@ -28,7 +28,7 @@ impl Out<'_> {
         self.0.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)
     }
 
-    /// A gauge that is not shown where there is nothing to tell.
+    /// Writes a gauge, without a sample if the value is unknown.
     pub(super) fn gauge_if(
         &mut self,
         name: &str,

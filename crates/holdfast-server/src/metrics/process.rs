@@ -8,7 +8,7 @@ use prometheus_client::encoding::DescriptorEncoder;
 use super::out::Out;
 use crate::process::{Process, log_lines_dropped};
 
-/// One look at the process.
+/// The values of one scrape.
 #[derive(Debug)]
 pub(super) struct ProcessMetrics(pub(super) Process);
 

@@ -70,7 +70,7 @@ pub(super) async fn metrics(State(app): AppState) -> ApiResult<Response> {
 fn scrape(app: &App) -> String {
     let status = app.replica.status();
     let active: Vec<_> = warnings(app, &status).into_iter().map(|warning| warning.about).collect();
-    metrics::encode(metrics::Numbers {
+    metrics::encode(metrics::Scrape {
         status,
         warnings: warnings_about().map(|about| (about, active.contains(&about))).collect(),
         stalls: app.health.stalls(),

@@ -125,7 +125,11 @@ fn default_limit() -> usize {
 }
 
 fn consistencies() -> Object {
-    ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["linearizable", "stale"])).build()
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .enum_values(Some(["linearizable", "stale"]))
+        .default(Some("linearizable".into()))
+        .build()
 }
 
 fn formats() -> Object {

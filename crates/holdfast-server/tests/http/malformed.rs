@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::stream::{self, FuturesUnordered, StreamExt};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -257,6 +258,11 @@ async fn an_unknown_path_and_an_unknown_parameter_are_refused() {
         ("/v1/locks?consistency=none", "`consistency`"),
         ("/v1/locks/x?consistency=STALE", "`consistency`"),
         ("/v1/locks/x?limit=1", "`limit`"),
+        ("/v1/locks?limit=%2B5", "`limit`"),
+        ("/v1/locks/x?wait_ms=600001", "`wait_ms`"),
+        ("/v1/sessions?after=07", "`after`"),
+        ("/readyz?verbose=1", "`verbose`"),
+        ("/readyz?format=xml", "`format`"),
         ("/livez?x", "`x`"),
     ];
     for (path, field) in parameters {
@@ -309,5 +315,24 @@ async fn a_connection_is_used_again_after_a_refusal() {
     stream.read_to_end(&mut bytes).await.unwrap();
     let text = String::from_utf8(bytes).unwrap();
     assert!(text.starts_with("HTTP/1.1 400") && text.contains("HTTP/1.1 200"), "{text}");
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn the_incomplete_bodies_of_one_http2_connection_are_bounded() {
+    let service = Service::start().await;
+    let client = reqwest::Client::builder().no_proxy().http2_prior_knowledge().build().unwrap();
+    let url = format!("http://{}/v1/locks/x/acquire", service.addr());
+    let post =
+        |body: reqwest::Body| client.post(&url).header("content-type", "application/json").body(body).send();
+    let large = format!("{{\"mode\":\"shared\"}}{}", " ".repeat(65_000));
+    assert_eq!(post(large.clone().into()).await.unwrap().status(), 200); // Opens the connection.
+    let endless = || stream::iter([std::io::Result::Ok(large.clone())]).chain(stream::pending());
+    let requests: FuturesUnordered<_> =
+        (0..100).map(|_| post(reqwest::Body::wrap_stream(endless()))).collect();
+    let statuses: Vec<_> = requests.map(|response| response.unwrap().status().as_u16()).collect().await;
+    // Those that fit into 4 MiB are kept until their timeout. The others are refused.
+    assert!(statuses.contains(&503) && statuses.contains(&408), "{statuses:?}");
+    assert_eq!(post(large.into()).await.unwrap().status(), 200, "the budget is free again");
     service.stop().await;
 }

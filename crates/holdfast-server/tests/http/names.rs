@@ -141,3 +141,30 @@ async fn pages_of_a_list_fit_together() {
     assert_eq!((&second["locks"][0]["name"], &second["next"]), (&json!("p/3"), &json!(null)));
     service.stop().await;
 }
+
+#[tokio::test]
+async fn every_route_with_a_name_takes_it_from_the_query_and_refuses_a_contradiction() {
+    let service = Service::start().await;
+    assert_eq!(service.post("/v1/locks/-/acquire?name=..", json!({})).await.ok()["name"], "..");
+    assert_eq!(service.get("/v1/locks/..").await.ok()["state"], "held");
+    assert_eq!(service.get("/v1/locks/-").await.ok()["state"], "free");
+    let api = service.get("/openapi.json").await.ok();
+    let paths = api["paths"].as_object().unwrap().iter().filter(|(path, _)| path.contains("{name}"));
+    assert!(paths.clone().count() >= 18);
+    for (path, item) in paths {
+        for method in item.get("x-additional-operations").unwrap_or(item).as_object().unwrap().keys() {
+            let call = async |segment| {
+                let target = format!("{}?name=.", path.replace("{name}", segment));
+                service.call(&method.to_uppercase(), &target, Some(json!([]))).await
+            };
+            let reply = call("-").await;
+            // A write gets as far as its body, which is wrong on purpose.
+            assert!(
+                reply.json()["name"] == "." || reply.detail("invalid_argument").starts_with("`body`"),
+                "{path}"
+            );
+            assert!(call("other").await.detail("invalid_argument").contains("contradicts"), "{path}");
+        }
+    }
+    service.stop().await;
+}

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
@@ -22,6 +22,15 @@ struct Watched {
 
 impl Watched {
     fn start(watchdog: Option<Duration>, is_abstract: bool, more: &[&str]) -> Self {
+        Self::start_with(holdfast(), watchdog, is_abstract, more)
+    }
+
+    fn start_with(
+        mut command: Command,
+        watchdog: Option<Duration>,
+        is_abstract: bool,
+        more: &[&str],
+    ) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (hears, name) = if is_abstract {
             let name = format!("holdfast-test-{}", folder.path().file_name().unwrap().to_str().unwrap());
@@ -32,7 +41,6 @@ impl Watched {
             (UnixDatagram::bind(&path).unwrap(), path.to_str().unwrap().into())
         };
         hears.set_read_timeout(Some(PATIENCE)).unwrap();
-        let mut command = holdfast();
         command.args(["serve", "--node-id", "1", "--listen", "127.0.0.1:0", "--peer-listen", "127.0.0.1:0"]);
         command.arg("--data-dir").arg(folder.path().join("data")).args(more);
         command.env("NOTIFY_SOCKET", name).env_remove("WATCHDOG_PID").env_remove("WATCHDOG_USEC");
@@ -134,5 +142,45 @@ fn a_node_that_does_not_start_is_never_ready() {
     let mut buffer = [0; 4096];
     while let Ok(len) = node.hears.recv(&mut buffer) {
         assert!(!buffer[..len].starts_with(b"READY"));
+    }
+}
+
+/// A library that makes a folder named `hung` behave like a dead network disk. It creates the folder to show that a call hangs.
+const HUNG_DISK: &str = r#"
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <string.h>
+#include <unistd.h>
+int mkdirat(int, const char *, unsigned);
+long CALL(const char *path, unsigned mode) {
+    if (strcmp(basename(path), "hung") == 0) {
+        mkdirat(-1, path, 0700);
+        for (;;) pause();
+    }
+    return ((long (*)(const char *, unsigned))dlsym(RTLD_NEXT, __func__))(path, mode);
+}
+"#;
+
+#[test]
+fn a_hung_backup_folder_blocks_neither_clients_nor_the_watchdog_nor_the_shutdown() {
+    // The first call looks for the last backup, and the second one begins a new backup.
+    for call in ["-DCALL=opendir", "-DCALL=mkdir"] {
+        let place = tempfile::tempdir().unwrap();
+        std::fs::write(place.path().join("disk.c"), HUNG_DISK).unwrap();
+        let compile = ["-shared", "-fPIC", call, "-o", "disk.so", "disk.c", "-ldl"];
+        assert!(Command::new("cc").args(compile).current_dir(&place).status().unwrap().success());
+        let (mut command, folder) = (holdfast(), place.path().join("hung"));
+        command.env("LD_PRELOAD", place.path().join("disk.so"));
+        let backups = ["--backup-every", "1s", "--backup-dir", folder.to_str().unwrap()];
+        let mut node = Watched::start_with(command, Some(Duration::from_millis(300)), false, &backups);
+        let addr = node.url();
+        node.until(|_| folder.exists());
+        for _ in 0..3 {
+            node.until(|told| told == "WATCHDOG=1");
+        }
+        assert!(livez(&addr).starts_with("HTTP/1.1 200 "));
+        node.signal(libc::SIGTERM);
+        node.until(|told| told == "STOPPING=1");
+        assert!(node.process.wait().unwrap().success());
     }
 }
