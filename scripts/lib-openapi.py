@@ -1,11 +1,47 @@
 """What schemathesis is told of the API that no schema says."""
 
+import os
 import re
 from urllib.parse import unquote
 
 import schemathesis
 
 WAIT_MS = 20
+WEAK_KEY = os.environ.get("HOLDFAST_WEAK_KEY")
+# These paths name no lock, or need only a token.
+PATHS_OF_THE_WEAK_CALLER = {
+    "/livez",
+    "/readyz",
+    "/metrics",
+    "/openapi.json",
+    "/debug/digest",
+    "/v1/cluster",
+    "/v1/whoami",
+    "/v1/release",
+    "/v1/locks/{name}/release",
+    "/v1/elections/{name}/resign",
+}
+
+
+@schemathesis.hook("before_call")
+def show_key(context, case, kwargs):
+    if WEAK_KEY:
+        case.headers["Authorization"] = f"Bearer {WEAK_KEY}"
+
+
+@schemathesis.check
+def gets_only_its_rights(context, response, case):
+    """The weak caller is recognised, and reaches no lock of others and no call for admins."""
+    if not WEAK_KEY:
+        return
+    path, status = case.operation.path, response.status_code
+    assert status != 401, "the key was not recognised"
+    if path in PATHS_OF_THE_WEAK_CALLER or path.startswith(("/v1/sessions", "/ui")):
+        assert status != 403, "the caller was refused what it may do"
+    elif path == "/v1/renew":
+        assert status != 200, "the caller renewed a lock of others"
+    else:
+        assert status in (400, 403, 404, 405), "the caller got past the check of its rights"
 
 
 def hurries(values):

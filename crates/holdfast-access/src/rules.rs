@@ -165,10 +165,10 @@ impl<'a> Principal<'a> {
         }
     }
 
-    /// The section whose quotas apply: the caller's own, or else `[anybody]`. Operators have none.
+    /// The section whose quotas apply: the caller's own, or else `[anybody]`. Operators and nodes have none.
     pub fn quota_section(&self) -> Option<&'a Section> {
         match self.kind {
-            Kind::Operator(_) => None,
+            Kind::Operator(_) | Kind::Node(_) => None,
             _ => self.sections().next(),
         }
     }
@@ -228,7 +228,7 @@ fn line_in(section: &Section, need: Need<'_>) -> Option<usize> {
         Need::Admin | Need::Join => return section.admin,
         Need::Metrics => return section.metrics,
         Need::Known => return section.rules.first().map(|rule| rule.line).or(section.admin),
-        Need::Release => section.rules_for(Right::Hold).next(),
+        Need::Release => section.rules.iter().find(|rule| rule.right != Right::Read),
         Need::AnyLock(right) => section.rules_for(right).next(),
         Need::Lock(right, lock) => section.rules_for(right).find(|rule| rule.pattern.matches(lock)),
         Need::Prefix(right, prefix) => section.rules_for(right).find(|rule| rule.pattern.covers(prefix)),

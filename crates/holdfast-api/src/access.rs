@@ -4,6 +4,11 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::body::{Field, FieldKind, Presence, RequestBody};
+use crate::request::InvalidArgument;
+use crate::validate::Validate;
+
+const REVISION_MAX: u64 = (1 << 53) - 1;
+const REVISION: FieldKind = FieldKind::Count { min: 0, max: REVISION_MAX };
 
 /// Who the caller is, and what the node lets it do. A pattern that ends in `*` is a prefix; any other is one lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -60,12 +65,19 @@ impl RequestBody for ApplyAccessRequest {
             presence: Presence::Required,
             kind: FieldKind::Text("TOML, at most 65536 bytes"),
         },
-        Field {
-            name: "replaces",
-            presence: Presence::Required,
-            kind: FieldKind::Count { min: 0, max: (1 << 53) - 1 },
-        },
+        Field { name: "replaces", presence: Presence::Required, kind: REVISION },
     ];
+}
+
+impl Validate for ApplyAccessRequest {
+    type Valid = (String, u64);
+
+    fn validate(self) -> Result<Self::Valid, InvalidArgument> {
+        match self.replaces <= REVISION_MAX {
+            true => Ok((self.text, self.replaces)),
+            false => Err(InvalidArgument::new("replaces", REVISION)),
+        }
+    }
 }
 
 /// A new access text that is committed.

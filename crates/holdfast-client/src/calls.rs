@@ -1,5 +1,6 @@
 //! The calls of the HTTP API, as methods of the client.
 
+mod access;
 pub(crate) mod acquire;
 pub(crate) mod attempt;
 pub(crate) mod elections;

@@ -1,6 +1,7 @@
 //! The options of a node, and the validated configuration that results from them.
 
 mod address;
+mod audit;
 mod duration;
 mod options;
 mod tls;
@@ -16,6 +17,7 @@ use holdfast_replica::leader::Promotion;
 use holdfast_replica::runtime::Timing;
 use holdfast_tls::NodeTls;
 
+pub use self::audit::{AuditConfig, AuditLevel};
 pub use self::options::ServeOptions;
 pub use self::traces::TraceConfig;
 
@@ -89,6 +91,8 @@ pub struct ServeConfig {
     pub log_level: String,
     /// The threshold for logging slow requests. Zero disables it.
     pub slow_request: Duration,
+    /// What is audited, and where to.
+    pub audit: AuditConfig,
     /// Where traces are sent; none: there are none.
     pub traces: Option<TraceConfig>,
     /// The name prefixes by which metrics group locks.

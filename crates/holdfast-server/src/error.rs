@@ -15,6 +15,9 @@ pub enum ServeError {
         /// What the operating system said.
         source: io::Error,
     },
+    /// The audit log cannot be opened.
+    #[error("cannot open the audit log (--audit-file): {0}. Name a file that the node may read and write")]
+    Audit(io::Error),
     /// The replica did not start.
     #[error(transparent)]
     Open(#[from] OpenError),

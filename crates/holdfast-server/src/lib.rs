@@ -3,6 +3,7 @@
 //! [`serve`] runs one node until it is told to stop; [`dev_cluster`] runs several in this process. Whoever calls them
 //! passes in the listeners and the signal: nothing here reads the environment or handles a signal.
 
+mod access;
 mod backups;
 mod config;
 mod connections;
@@ -19,8 +20,8 @@ mod tls;
 mod traces;
 
 pub use config::{
-    BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat, PEER_LISTEN_DEFAULT, ServeConfig,
-    ServeOptions, TraceConfig, first_members,
+    AuditConfig, AuditLevel, BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat,
+    PEER_LISTEN_DEFAULT, ServeConfig, ServeOptions, TraceConfig, first_members,
 };
 pub use dev::{DevCluster, DevOptions, dev_cluster};
 pub use error::ServeError;

@@ -1,5 +1,6 @@
 //! Prometheus metrics. No label ever carries the name of a lock.
 
+mod access;
 mod backups;
 mod http;
 mod locks;
@@ -15,6 +16,7 @@ use holdfast_replica::requests::NodeStatus;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
 
+pub(crate) use self::access::{AccessMetrics, CALLER_SERIES_MAX, Refusals};
 use self::backups::BackupMetrics;
 pub(crate) use self::http::{CloseReason, HttpMetrics, RouteMetrics};
 pub(crate) use self::locks::LockMetrics;
@@ -31,6 +33,7 @@ pub(crate) const CONTENT_TYPE: &str = prometheus_text::CONTENT_TYPE;
 /// The sources of one scrape.
 pub(crate) struct Scrape<'a> {
     pub(crate) status: NodeStatus,
+    pub(crate) access: AccessMetrics,
     pub(crate) version: &'a str,
     /// Of the whole cluster.
     pub(crate) groups: Vec<PrefixMetrics>,
@@ -47,13 +50,14 @@ pub(crate) struct Scrape<'a> {
 
 /// All numbers of a node, in Prometheus's text format.
 pub(crate) fn encode(numbers: Scrape<'_>) -> String {
-    let Scrape { status, version, groups, locks, backups, http, tls, stalls, warnings } = numbers;
+    let Scrape { status, access, version, groups, locks, backups, http, tls, stalls, warnings } = numbers;
     let mut registry = Registry::default();
     registry.register_collector(Box::new(NodeMetrics { status, version: version.into(), stalls, warnings }));
     registry.register_collector(Box::new(LockScrape { calls: locks.clone(), groups }));
     registry.register_collector(Box::new(BackupMetrics(backups.clone())));
     registry.register_collector(Box::new(http.clone()));
     registry.register_collector(Box::new(tls.clone()));
+    registry.register_collector(Box::new(access));
     registry.register_collector(Box::new(ProcessMetrics(Process::sample())));
     let mut text = String::new();
     prometheus_text::encode(&mut text, &registry).expect("writing to a string does not fail");

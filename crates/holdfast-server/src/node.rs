@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub use self::liveness::Liveness;
+use crate::access::AuditLog;
 use crate::config::{BackupPlan, ServeConfig};
 use crate::connections::{AcceptLoopProbe, ConnectionDriver, Connections, DRAIN_TIMEOUT, ProbeResponder};
 use crate::error::ServeError;
@@ -85,6 +86,7 @@ impl Node {
         let transport = Arc::new(Transport::new(config.tls.clone(), &[bound, peer_bound]));
         let mut tasks = JoinSet::new();
         tasks.spawn(transport.clone().watch_certificates());
+        let audit = AuditLog::open(config.node_id, &config.audit).map_err(ServeError::Audit)?;
         let announced = config.announced(peer_bound);
         let traces = config.traces.as_ref().and_then(|traces| {
             // The exporter reads machine-wide `OTEL_*` variables. A bad one must not stop the node.
@@ -123,7 +125,8 @@ impl Node {
         let log = RequestLog::new(config.slow_request);
         let certified = transport.certificates().map(Certificates::dns_names).unwrap_or_default();
         let page_hosts = PageHosts::of_node(&client_url, &[config.page_hosts, certified].concat()).await;
-        let app = Arc::new(App::new(replica.clone(), version, transport.clone(), page_hosts, log, traces));
+        let app =
+            Arc::new(App::new(replica.clone(), version, transport.clone(), page_hosts, log, audit, traces));
         let health_driver = ConnectionDriver::new(routes::health_router(&app), transport);
         tasks.spawn(short_calls::serve_health_port(health_listeners, health_driver));
         let (probe, probes) = AcceptLoopProbe::new();
@@ -212,6 +215,7 @@ impl Node {
                 return Err(ServeError::Failed(reason));
             }
             () = accept_loop.as_mut() => unreachable!("clients are served until the node stops"),
+            () = app.access.run() => unreachable!("the access text is followed until the node stops"),
             () = scheduled => unreachable!("backups are taken until the node stops"),
             () = health::watch(&app.health, replica.node_id(), problems) => unreachable!("the watch has no end"),
         }
@@ -227,6 +231,7 @@ impl Node {
         if tokio::time::timeout(REPLICA_SHUTDOWN_TIMEOUT, replica.shutdown()).await.is_err() {
             tracing::warn!("the replica did not come to an end in time");
         }
+        app.access.audit.flush().await;
         if let Some(traces) = &app.traces {
             traces.shutdown().await;
         }

@@ -1,5 +1,6 @@
 //! The table of all routes. The handlers are in one file per topic.
 
+mod access;
 mod answers;
 mod cluster;
 mod elections;
@@ -29,79 +30,74 @@ use utoipa_axum::routes;
 
 pub(crate) use self::health::problems;
 use self::router::Entry;
-use crate::http::{ApiError, App, JSON, typed};
+use crate::http::{ApiError, App, JSON, Requires, typed};
 
 // Groups of the error codes that a route can answer with.
 const READ: &[ErrorCode] = &[NoLeader];
-const WRITE: &[ErrorCode] = &[
-    NoLeader,
-    NoSpace,
-    UpgradePending,
-    UnknownOutcome,
-    Unauthenticated,
-    Forbidden,
-    QuotaFull,
-    RateLimited,
-    RevisionConflict,
-];
+const WRITE: &[ErrorCode] = &[NoLeader, NoSpace, UpgradePending, UnknownOutcome];
 const LEASE: &[ErrorCode] = &[LeaseExpired, LeaseReleased, LeaseForced, NotHolder];
 const ACQUIRE: &[ErrorCode] = &[Held, WaitTimeout, QueueFull, Deadlock, TokenConflict, LimitConflict];
 const SESSION: &[ErrorCode] = &[SessionExpired, SessionNotFound, SessionNotYours];
 
-/// Each entry registers a handler and its OpenAPI description.
+/// Each entry registers a handler, what it requires of its caller, and its OpenAPI description.
 #[rustfmt::skip]
 fn table() -> Vec<Entry> {
     vec![
-        Entry::new(routes!(locks::acquire), &[WRITE, LEASE, ACQUIRE, SESSION, &[SessionFull, AlreadyDone]]),
-        Entry::new(routes!(locks::renew), &[WRITE, LEASE]),
-        Entry::new(routes!(locks::release), &[WRITE, LEASE, &[SessionExpired]]),
-        Entry::new(routes!(locks::look_up_attempt), &[READ]),
-        Entry::new(routes!(locks::check_fence), &[READ]),
-        Entry::new(routes!(locks::get_lock), &[READ]),
-        Entry::new(routes!(locks::list_locks), &[READ]),
+        Entry::new(Requires::Hold, routes!(locks::acquire), &[WRITE, LEASE, ACQUIRE, SESSION, &[SessionFull, AlreadyDone]]),
+        Entry::new(Requires::Renew, routes!(locks::renew), &[WRITE, LEASE]),
+        Entry::new(Requires::Release, routes!(locks::release), &[WRITE, LEASE, &[SessionExpired]]),
+        Entry::new(Requires::Renew, routes!(locks::look_up_attempt), &[READ]),
+        Entry::new(Requires::Read, routes!(locks::check_fence), &[READ]),
+        Entry::new(Requires::Read, routes!(locks::get_lock), &[READ]),
+        Entry::new(Requires::ReadPrefix, routes!(locks::list_locks), &[READ]),
 
-        Entry::new(routes!(many::acquire_many), &[WRITE, LEASE, ACQUIRE, &[SessionExpired]]),
-        Entry::new(routes!(many::renew_many), &[WRITE, LEASE]),
-        Entry::new(routes!(many::release_many), &[WRITE, LEASE, &[SessionExpired]]),
+        Entry::new(Requires::HoldAny, routes!(many::acquire_many), &[WRITE, LEASE, ACQUIRE, &[SessionExpired]]),
+        Entry::new(Requires::RenewAny, routes!(many::renew_many), &[WRITE, LEASE]),
+        Entry::new(Requires::Release, routes!(many::release_many), &[WRITE, LEASE, &[SessionExpired]]),
 
-        Entry::new(routes!(sessions::open_session), &[WRITE, &[TokenConflict, SessionExpired]]),
-        Entry::new(routes!(sessions::renew_session), &[WRITE, SESSION]),
-        Entry::new(routes!(sessions::end_session), &[WRITE, SESSION]),
-        Entry::new(routes!(sessions::get_session), &[READ, &[SessionNotFound]]),
-        Entry::new(routes!(sessions::list_sessions), &[READ]),
+        Entry::new(Requires::HoldAny, routes!(sessions::open_session), &[WRITE, &[TokenConflict, SessionExpired]]),
+        Entry::new(Requires::RenewAny, routes!(sessions::renew_session), &[WRITE, SESSION]),
+        Entry::new(Requires::Release, routes!(sessions::end_session), &[WRITE, SESSION]),
+        Entry::new(Requires::ReadAny, routes!(sessions::get_session), &[READ, &[SessionNotFound]]),
+        Entry::new(Requires::ReadAny, routes!(sessions::list_sessions), &[READ]),
 
-        Entry::new(routes!(elections::campaign), &[WRITE, LEASE, ACQUIRE, SESSION, &[SessionFull, AlreadyDone]]),
-        Entry::new(routes!(elections::renew_lead), &[WRITE, LEASE]),
-        Entry::new(routes!(elections::proclaim), &[WRITE, LEASE]),
-        Entry::new(routes!(elections::resign), &[WRITE, LEASE, &[SessionExpired]]),
-        Entry::new(routes!(elections::hand_over), &[WRITE, LEASE, &[NoSuchCandidate]]),
-        Entry::new(routes!(elections::get_election), &[READ]),
+        Entry::new(Requires::Hold, routes!(elections::campaign), &[WRITE, LEASE, ACQUIRE, SESSION, &[SessionFull, AlreadyDone]]),
+        Entry::new(Requires::Renew, routes!(elections::renew_lead), &[WRITE, LEASE]),
+        Entry::new(Requires::Hold, routes!(elections::proclaim), &[WRITE, LEASE]),
+        Entry::new(Requires::Release, routes!(elections::resign), &[WRITE, LEASE, &[SessionExpired]]),
+        Entry::new(Requires::Renew, routes!(elections::hand_over), &[WRITE, LEASE, &[NoSuchCandidate]]),
+        Entry::new(Requires::Read, routes!(elections::get_election), &[READ]),
 
-        Entry::new(routes!(events::watch_events), &[READ]),
-        Entry::new(routes!(events::get_history), &[READ]),
+        Entry::new(Requires::ReadPrefix, routes!(events::watch_events), &[READ]),
+        Entry::new(Requires::Read, routes!(events::get_history), &[READ]),
 
-        Entry::new(routes!(operating::explain_lock), &[READ]),
-        Entry::new(routes!(operating::set_limit), &[WRITE, &[NoLimit]]),
-        Entry::new(routes!(operating::force_release), &[WRITE, &[NotHolder]]),
-        Entry::new(routes!(operating::force_leave), &[WRITE, &[NotHolder]]),
+        Entry::new(Requires::Read, routes!(operating::explain_lock), &[READ]),
+        Entry::new(Requires::Operate, routes!(operating::set_limit), &[WRITE, &[NoLimit]]),
+        Entry::new(Requires::Operate, routes!(operating::force_release), &[WRITE, &[NotHolder]]),
+        Entry::new(Requires::Operate, routes!(operating::force_leave), &[WRITE, &[NotHolder]]),
 
-        Entry::new(routes!(terraform::lock_terraform), &[WRITE, LEASE, &[TokenConflict, LimitConflict]])
-            .with_custom_method("LOCK", any(terraform::lock_terraform)),
-        Entry::new(routes!(terraform::unlock_terraform), &[WRITE, LEASE])
-            .with_custom_method("UNLOCK", any(terraform::unlock_terraform)),
+        Entry::new(Requires::Hold, routes!(terraform::lock_terraform), &[WRITE, LEASE, &[TokenConflict, LimitConflict]])
+            .with_custom_method("LOCK", any(terraform::lock_terraform)).with_basic_authentication(),
+        Entry::new(Requires::Release, routes!(terraform::unlock_terraform), &[WRITE, LEASE])
+            .with_custom_method("UNLOCK", any(terraform::unlock_terraform)).with_basic_authentication(),
 
-        Entry::new(routes!(cluster::get_cluster), &[]),
-        Entry::new(routes!(cluster::join_cluster), &[WRITE, &[NotFound, Unsafe, ChangeInProgress]]),
-        Entry::new(routes!(cluster::remove_member), &[WRITE, &[NotFound, Unsafe, ChangeInProgress]]),
-        Entry::new(routes!(cluster::transfer_leadership), &[WRITE, &[NotFound, Unsafe]]),
-        Entry::new(routes!(cluster::back_up), &[READ, &[BackupInProgress]]),
+        Entry::new(Requires::Known, routes!(cluster::get_cluster), &[]),
+        Entry::new(Requires::Join, routes!(cluster::join_cluster), &[WRITE, &[NotFound, Unsafe, ChangeInProgress]]),
+        Entry::new(Requires::Admin, routes!(cluster::remove_member), &[WRITE, &[NotFound, Unsafe, ChangeInProgress]]),
+        Entry::new(Requires::Admin, routes!(cluster::transfer_leadership), &[WRITE, &[NotFound, Unsafe]]),
+        Entry::new(Requires::Admin, routes!(cluster::back_up), &[READ, &[BackupInProgress]]),
 
-        Entry::new(routes!(health::livez), &[]),
+        Entry::new(Requires::ValidKey, routes!(access::whoami), &[]),
+        Entry::new(Requires::Admin, routes!(access::get_access), &[READ]),
+        Entry::new(Requires::Admin, routes!(access::apply_access), &[WRITE, &[RevisionConflict, Unsafe]])
+            .with_body_limit(access::BODY_LEN_MAX),
+
+        Entry::new(Requires::Nothing, routes!(health::livez), &[]),
         // HAProxy's default health check uses OPTIONS.
-        Entry::new(routes!(health::readyz).map(|get| get.options(health::readyz)), &[READ]),
-        Entry::new(routes!(health::metrics), &[]),
-        Entry::new(routes!(health::digest), &[]),
-        Entry::new(routes!(openapi), &[]),
+        Entry::new(Requires::Nothing, routes!(health::readyz).map(|get| get.options(health::readyz)), &[READ, &[Unauthenticated, Forbidden]]),
+        Entry::new(Requires::Metrics, routes!(health::metrics), &[]),
+        Entry::new(Requires::Known, routes!(health::digest), &[]),
+        Entry::new(Requires::Nothing, routes!(openapi), &[]),
     ]
 }
 

@@ -1,5 +1,6 @@
 //! The command line. Every flag has an environment variable `HOLDFAST_<FLAG>`.
 
+mod access;
 mod api;
 mod backup;
 mod bench;
@@ -17,6 +18,9 @@ mod top;
 
 use clap::{Args, Parser, Subcommand};
 
+pub(crate) use self::access::{
+    AccessCommand, ApplyAccessArgs, DiffAccessArgs, KeyArgs, ShowAccessArgs, TriedRight, TryAccessArgs,
+};
 pub(crate) use self::api::{
     AcquireArgs, AddMemberArgs, ClusterCommand, GetArgs, HealthcheckArgs, HoldOptionArgs, LimitArgs,
     ListArgs, ReadArgs, ReleaseArgs, RemoveMemberArgs, RenewArgs, ShareArgs, StatusArgs, TransferArgs,
@@ -130,6 +134,9 @@ pub(crate) enum Command {
     /// Look at the cluster, or change it
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Show or change who may do what, and make API keys
+    #[command(subcommand, after_help = STATUSES_HELP)]
+    Access(AccessCommand),
     /// Make, renew and revoke certificates
     #[command(subcommand)]
     Certs(CertsCommand),

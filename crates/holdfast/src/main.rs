@@ -1,5 +1,6 @@
 //! The one binary: every subcommand.
 
+mod access;
 mod add_member;
 mod api;
 mod args;
@@ -92,6 +93,7 @@ fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::Limit(args) => api::limit(args).map(done),
         Command::List(args) => api::list(args).map(done),
         Command::Session(command) => session::run(command).map(done),
+        Command::Access(command) => access::run(command).map(done),
         Command::Cluster(command) => cluster::run(command).map(done),
         Command::Certs(command) => certs::run(command).map(done),
         Command::Restore(args) => backup::restore(args).map(done),

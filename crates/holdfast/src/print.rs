@@ -71,6 +71,7 @@ pub(crate) fn election(election: &Election) -> String {
 
 fn leader_line(leader: &Leader) -> String {
     let Leader { owner, fence, value, expires_in_ms, .. } = leader;
+    let owner = with_caller(owner, leader.caller.as_deref());
     format!("{owner}, fence {fence}, {} left{}", text(*expires_in_ms), metadata_text(value))
 }
 
@@ -143,9 +144,15 @@ pub(crate) fn lock(lock: &Lock) -> String {
     table(&rows)
 }
 
+/// The label that a client chose, followed by its proven name if it has one.
+pub(crate) fn with_caller(owner: &str, caller: Option<&str>) -> String {
+    caller.map_or_else(|| owner.into(), |caller| format!("{owner} (caller {caller})"))
+}
+
 fn holder_line(holder: &Holder) -> String {
     let Holder { owner, fence, ttl_ms, expires_in_ms, held_ms, mode, permits, session, metadata, .. } =
         holder;
+    let owner = with_caller(owner, holder.caller.as_deref());
     let share = match (mode, permits) {
         (Mode::Shared, _) => ", shared".to_owned(),
         (Mode::Exclusive, Some(1)) => ", 1 permit".to_owned(),
@@ -173,7 +180,11 @@ fn waiter_rows(queue: &[Waiter]) -> impl Iterator<Item = Vec<String>> {
 }
 
 fn waiter_line(waiter: &Waiter) -> String {
-    format!("{}, waiting for {}", waiter.owner, text(waiter.waiting_ms))
+    format!(
+        "{}, waiting for {}",
+        with_caller(&waiter.owner, waiter.caller.as_deref()),
+        text(waiter.waiting_ms)
+    )
 }
 
 pub(crate) fn list(list: &LockList) -> String {
@@ -222,7 +233,7 @@ pub(crate) fn session_info(info: &SessionInfo) -> String {
     let stale = if info.stale { " (stale)" } else { "" };
     let mut rows = vec![
         row(["session", &format!("{}{stale}", info.id)]),
-        row(["owner", &info.owner]),
+        row(["owner", &with_caller(&info.owner, info.caller.as_deref())]),
         row(["left", &format!("{} of {}", text(info.expires_in_ms), text(info.ttl_ms))]),
     ];
     rows.extend(info.holds.iter().map(|name| row(["holds", name])));

@@ -98,6 +98,8 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         log_format: log.log_format,
         log_level: log.log_level,
         slow_request: args.slow_request,
+        audit: args.audit,
+        audit_file: args.audit_file,
         otlp_endpoint: args.otlp_endpoint,
         trace_sample_ratio: args.trace_sample_ratio,
         metrics_prefixes: args.metrics_prefixes,

@@ -18,7 +18,11 @@ use crate::{output, print, runtime};
 /// Prints one line for each event, until it is interrupted.
 pub(crate) fn watch(args: WatchArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    let watch = client.watch(args.prefix, args.since);
+    let watch = if args.exact {
+        client.watch_lock(args.prefix, args.since)
+    } else {
+        client.watch(args.prefix, args.since)
+    };
     runtime::calling()?.block_on(follow(watch, args.output.json))
 }
 
@@ -43,6 +47,7 @@ async fn follow(mut watch: Watch, is_json: bool) -> Result<(), Failure> {
 
 fn event_line(kind: &str, event: &LockEvent) -> String {
     let LockEvent { seq, name, owner, fence, cause, held_ms, by, reason, .. } = event;
+    let owner = print::with_caller(owner, event.caller.as_deref());
     let fence = fence.map(|fence| format!(", fence {fence}")).unwrap_or_default();
     let held = held_ms.map(|ms| format!(", held for {}", duration::text(ms))).unwrap_or_default();
     let cause = cause.as_deref().filter(|cause| *cause != kind);
@@ -148,7 +153,13 @@ fn history_text(page: &PastHolds) -> String {
     rows.extend(page.endings.iter().map(|hold: &PastHold| {
         let ended = format!("{}{}", hold.ended, by_whom(hold.by.as_deref(), hold.reason.as_deref()));
         let (fence, held) = (hold.fence.to_string(), duration::text(hold.held_ms));
-        print::row([&fence, &hold.owner, &held, &ended, hold.at.as_deref().unwrap_or("-")])
+        print::row([
+            &fence,
+            &print::with_caller(&hold.owner, hold.caller.as_deref()),
+            &held,
+            &ended,
+            hold.at.as_deref().unwrap_or("-"),
+        ])
     }));
     let more = page.next.map(|next| format!("\nmore with --before {next}")).unwrap_or_default();
     print::table(&rows) + &more

@@ -1,6 +1,7 @@
 //! What the service promises, shown on real processes.
 #![allow(clippy::unwrap_used, reason = "a helper of a test fails the test")]
 
+mod access;
 mod backups;
 mod damage;
 mod disk_full;

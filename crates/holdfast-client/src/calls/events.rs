@@ -36,7 +36,8 @@ pub enum WatchItem {
 #[derive(Debug)]
 pub struct Watch {
     client: Client,
-    prefix: String,
+    /// The query parameter that selects the locks, and its value.
+    filter: (&'static str, String),
     seq: Option<u64>,
     /// The index of the endpoint, its response, and the bytes that are not parsed yet.
     connection: Option<(usize, Response, Parser)>,
@@ -47,7 +48,12 @@ impl Client {
     ///
     /// The stream has no gaps, except where [`WatchItem::Reset`] reports one. List first, then watch from the list's `seq`.
     pub fn watch(&self, prefix: impl Into<String>, since: Option<u64>) -> Watch {
-        Watch { client: self.clone(), prefix: prefix.into(), seq: since, connection: None }
+        Watch { client: self.clone(), filter: ("prefix", prefix.into()), seq: since, connection: None }
+    }
+
+    /// Like [`Client::watch`] for exactly one lock, so it needs no right for a prefix. Nodes of version 0.1 refuse it.
+    pub fn watch_lock(&self, name: impl Into<String>, since: Option<u64>) -> Watch {
+        Watch { client: self.clone(), filter: ("name", name.into()), seq: since, connection: None }
     }
 }
 
@@ -64,8 +70,9 @@ impl Watch {
         let mut backoff = Backoff::up_to(backoff::PAUSE_MAX);
         loop {
             let Some((at, response, parser)) = &mut self.connection else {
-                let request =
-                    Request::get("/v1/events").query("prefix", Some(&self.prefix)).query("since", self.seq);
+                let request = Request::get("/v1/events")
+                    .query(self.filter.0, Some(&self.filter.1))
+                    .query("since", self.seq);
                 let (at, response) = self.client.open_stream(&request).await?;
                 self.seq = self.seq.or(number_header(&response, "holdfast-seq"));
                 self.connection = Some((at, response, Parser::default()));

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::sessions::session::Session;
 use crate::table::LockTable;
 use crate::time::units::{ClusterTime, Ttl};
-use crate::values::ids::SessionId;
+use crate::values::ids::{SessionId, SessionKey};
 use crate::values::owner::Owner;
 use crate::values::text::LockName;
 
@@ -77,6 +77,12 @@ impl LockTable {
     /// How many sessions live.
     pub fn sessions_len(&self) -> u64 {
         self.sessions.live().len() as u64
+    }
+
+    /// The locks that the open session with this key holds.
+    pub fn session_holds(&self, key: &SessionKey) -> Vec<LockName> {
+        let open = self.sessions.id_of(key, self.now).filter(|id| self.sessions.get(*id).is_some());
+        open.map(|id| self.sessions.contents(id).holds.values().cloned().collect()).unwrap_or_default()
     }
 
     fn session_view(&self, id: SessionId, session: &Session, now: ClusterTime) -> SessionView {

@@ -39,6 +39,8 @@ pub enum WatchUpdate {
 pub struct EventStream<R: Runtime> {
     inner: Arc<Components<R>>,
     prefix: String,
+    /// Whether `prefix` is the whole name.
+    is_exact: bool,
     /// The stream is complete up to this sequence number.
     seq: u64,
     /// The reason for an initial reset.
@@ -57,6 +59,7 @@ impl<R: Runtime> Replica<R> {
         Ok(EventStream {
             inner: self.0.clone(),
             prefix: prefix.to_owned(),
+            is_exact: false,
             seq: if is_ahead { last } else { since.unwrap_or(last) },
             reset: is_ahead.then_some(
                 "there is no event of that number yet: the cluster was restored, or is another one",
@@ -83,6 +86,7 @@ impl<R: Runtime> Replica<R> {
         let mut stream = EventStream {
             inner: self.0.clone(),
             prefix: lock.as_str().to_owned(),
+            is_exact: false,
             seq,
             reset: None,
             has_sent: false,
@@ -118,6 +122,12 @@ impl<R: Runtime> Components<R> {
 }
 
 impl<R: Runtime> EventStream<R> {
+    /// Leaves out the locks whose names are longer than the prefix.
+    #[must_use]
+    pub fn exact(self) -> Self {
+        Self { is_exact: true, ..self }
+    }
+
     /// The stream is complete up to this sequence number.
     pub fn seq(&self) -> u64 {
         self.seq
@@ -155,7 +165,13 @@ impl<R: Runtime> EventStream<R> {
             let reason = "the events since then are not kept any more";
             return Some(WatchUpdate::Reset { seq: self.seq, reason });
         };
-        let wanted = events.filter(|event| event.lock.as_str().starts_with(&self.prefix));
+        let wanted = events.filter(|event| {
+            event
+                .lock
+                .as_str()
+                .strip_prefix(&self.prefix)
+                .is_some_and(|rest| !self.is_exact || rest.is_empty())
+        });
         let batch: Vec<_> = wanted.take(BATCH_LEN_MAX).cloned().collect();
         self.seq = match batch.last() {
             Some(last) if batch.len() == BATCH_LEN_MAX => last.seq,

@@ -9,6 +9,7 @@ use holdfast_replica::runtime::Timing;
 use serde::{Deserialize, Serialize};
 
 use super::address::{check_host_port, parse_base_url, parse_initial_cluster};
+use super::audit::AuditConfig;
 use super::duration::parse_duration;
 use super::tls::{self, list_or_text, upgrade_url};
 use super::{
@@ -68,6 +69,10 @@ pub struct ServeOptions {
     pub log_level: Option<String>,
     /// The threshold for logging slow requests.
     pub slow_request: Option<String>,
+    /// `security` or `all`.
+    pub audit: Option<String>,
+    /// The file for audit lines.
+    pub audit_file: Option<PathBuf>,
     /// Base URL of a collector of traces.
     pub otlp_endpoint: Option<String>,
     /// Which part of the requests is traced, 0 to 1.
@@ -126,6 +131,8 @@ impl ServeOptions {
             log_format: given(self.log_format).or(fallback.log_format),
             log_level: given(self.log_level).or(fallback.log_level),
             slow_request: given(self.slow_request).or(fallback.slow_request),
+            audit: given(self.audit).or(fallback.audit),
+            audit_file: given_path(self.audit_file).or(fallback.audit_file),
             otlp_endpoint: given(self.otlp_endpoint).or(fallback.otlp_endpoint),
             trace_sample_ratio: given(self.trace_sample_ratio).or(fallback.trace_sample_ratio),
             metrics_prefixes: given(self.metrics_prefixes).or(fallback.metrics_prefixes),
@@ -178,6 +185,7 @@ impl ServeOptions {
             log_level: given(self.log_level).unwrap_or_else(|| LOG_LEVEL_DEFAULT.into()),
             slow_request: duration_ms("slow_request", self.slow_request)?
                 .map_or(SLOW_REQUEST_DEFAULT, Duration::from_millis),
+            audit: AuditConfig::resolve(given(self.audit), given_path(self.audit_file))?,
             traces: TraceConfig::resolve(self.otlp_endpoint, self.trace_sample_ratio)?,
             metric_prefixes: metric_prefixes(self.metrics_prefixes)?,
             backups: backups(self.backup_every, self.backup_dir, self.backup_keep)?,

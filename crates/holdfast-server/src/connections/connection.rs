@@ -54,7 +54,6 @@ impl Connection {
     }
 
     /// The certificate that the client has proved in the handshake.
-    #[expect(dead_code, reason = "no request depends on it yet")]
     pub(crate) fn certificate(&self) -> Option<&Arc<Identity>> {
         self.tls.get()?.as_ref()
     }

@@ -15,10 +15,11 @@ use super::error::{ApiError, ApiResult};
 use super::origin::PageHosts;
 use super::request_id::RequestIds;
 use super::request_log::RequestLog;
+use crate::access::{AccessControl, AuditLog};
 use crate::backups::BackupStats;
 use crate::connections::{Connection, LongCalls};
 use crate::health::HealthMonitor;
-use crate::metrics::{CloseReason, HttpMetrics, LockMetrics};
+use crate::metrics::{CloseReason, HttpMetrics, LockMetrics, Refusals};
 use crate::tls::Transport;
 use crate::traces::Traces;
 
@@ -34,6 +35,8 @@ pub(crate) struct App {
     pub(crate) replica: NodeReplica,
     pub(crate) version: &'static str,
     pub(crate) health: HealthMonitor,
+    pub(crate) access: AccessControl,
+    pub(crate) refusals: Arc<Refusals>,
     pub(crate) transport: Arc<Transport>,
     pub(crate) metrics: Arc<HttpMetrics>,
     pub(crate) lock_metrics: Arc<LockMetrics>,
@@ -58,9 +61,12 @@ impl App {
         transport: Arc<Transport>,
         page_hosts: PageHosts,
         log: RequestLog,
+        audit: AuditLog,
         traces: Option<Traces>,
     ) -> Self {
         Self {
+            access: AccessControl::new(replica.clone(), transport.mode(), audit),
+            refusals: Arc::default(),
             lock_metrics: Arc::new(LockMetrics::new(replica.metric_prefixes().clone())),
             peer_stats: replica.status().peer_stats,
             replica,
@@ -102,13 +108,15 @@ impl App {
     }
 
     /// Under `tls = "both"`, lists the sender of a request that `tls = "only"` would refuse.
-    pub(super) fn record_if_plain(&self, connection: &Connection, caller: Option<&str>) {
+    pub(super) fn record_if_plain(&self, call: &Call) {
+        let connection = &call.connection;
         if self.transport.mode() == Some(TlsMode::Both)
             && !connection.is_tls()
             && !connection.is_health_port
             && let Some(peer) = connection.peer
         {
-            self.peer_stats.plain_callers.record(peer.ip(), caller.map(str::to_owned));
+            let caller = self.access.current().rules.identify(call.credentials()).name().map(str::to_owned);
+            self.peer_stats.plain_callers.record(peer.ip(), caller);
         }
     }
 

@@ -9,7 +9,7 @@ use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use bytes::Bytes;
 use futures_util::future::poll_immediate;
-use holdfast_api::{BODY_LEN_MAX, BYTE_ORDER_MARK, ErrorCode, InvalidArgument, Validate};
+use holdfast_api::{BYTE_ORDER_MARK, ErrorCode, InvalidArgument, Validate};
 use holdfast_replica::runtime::TokioRuntime;
 use holdfast_replica::runtime::request_timing::{self, StepKind};
 use http_body_util::{BodyExt, Limited};
@@ -75,7 +75,7 @@ async fn read_json(request: &mut Request) -> ApiResult<Option<Bytes>> {
 
 async fn read(body: &mut Body) -> ApiResult<Bytes> {
     let (call, _step) = (Call::current(), request_timing::step::<TokioRuntime>(StepKind::Body));
-    let mut collected = pin!(collect(body, &call.connection));
+    let mut collected = pin!(collect(body, &call.connection, call.route.body_len_max));
     // Most bodies arrive with their head and need no timer.
     let bytes = match poll_immediate(&mut collected).await {
         Some(result) => result,
@@ -91,13 +91,13 @@ async fn read(body: &mut Body) -> ApiResult<Bytes> {
 
 /// A request over the connection's limit is refused. If it waited, its unread bytes would fill the flow-control window and
 /// block the other bodies.
-async fn collect(body: &mut Body, connection: &Connection) -> ApiResult<Bytes> {
+async fn collect(body: &mut Body, connection: &Connection, len_max: usize) -> ApiResult<Bytes> {
     let mut buffer = connection.body_buffer();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| InvalidArgument::new("body", "could not be read to its end"))?;
         let Ok(chunk) = frame.into_data() else { continue };
-        if buffer.bytes().len() + chunk.len() > BODY_LEN_MAX {
-            return Err(too_large());
+        if buffer.bytes().len() + chunk.len() > len_max {
+            return Err(too_large(len_max));
         }
         if buffer.bytes().is_empty() && body.is_end_stream() {
             return Ok(chunk);
@@ -114,13 +114,13 @@ async fn collect(body: &mut Body, connection: &Connection) -> ApiResult<Bytes> {
 }
 
 /// Refuses a body whose declared length is over the limit, before it is read.
-pub(super) fn check_content_length(headers: &HeaderMap) -> ApiResult<()> {
+pub(super) fn check_content_length(headers: &HeaderMap, len_max: usize) -> ApiResult<()> {
     let len = headers.get(CONTENT_LENGTH).and_then(|len| len.to_str().ok()?.parse::<u64>().ok());
-    if len.is_some_and(|len| len > BODY_LEN_MAX as u64) { Err(too_large()) } else { Ok(()) }
+    if len.is_some_and(|len| len > len_max as u64) { Err(too_large(len_max)) } else { Ok(()) }
 }
 
-fn too_large() -> ApiError {
-    ApiError::new(ErrorCode::TooLarge, format!("The request's body has more than {BODY_LEN_MAX} bytes."))
+fn too_large(len_max: usize) -> ApiError {
+    ApiError::new(ErrorCode::TooLarge, format!("The request's body has more than {len_max} bytes."))
 }
 
 /// Reads and drops a refused body. Some HTTP/2 clients lose the response if their stream is reset while they send.
@@ -219,7 +219,7 @@ mod tests {
     #[test]
     fn a_body_that_announces_too_much_is_refused_unread() {
         let headers = |len: u64| HeaderMap::from_iter([(CONTENT_LENGTH, HeaderValue::from(len))]);
-        assert!(check_content_length(&headers(65_536)).is_ok());
-        assert_eq!(check_content_length(&headers(65_537)).unwrap_err().code(), ErrorCode::TooLarge);
+        assert!(check_content_length(&headers(65_536), 65_536).is_ok());
+        assert_eq!(check_content_length(&headers(65_537), 65_536).unwrap_err().code(), ErrorCode::TooLarge);
     }
 }

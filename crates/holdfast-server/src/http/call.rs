@@ -8,9 +8,12 @@ use std::sync::{Arc, OnceLock};
 use axum::extract::FromRequestParts;
 use axum::http::HeaderValue;
 use axum::http::request::Parts;
+use holdfast_access::Credentials;
 use holdfast_core::LockName;
 use serde_json::Value;
 
+use super::call_access::CallAccess;
+use super::route::Route;
 use crate::connections::Connection;
 
 tokio::task_local! {
@@ -27,6 +30,8 @@ pub(crate) struct CallContext {
     pub(crate) id: HeaderValue,
     pub(crate) connection: Arc<Connection>,
     pub(super) node_id: u64,
+    pub(super) route: Arc<Route>,
+    pub(super) access: CallAccess,
     /// The lock or election, on routes that name one.
     pub(super) name: OnceLock<LockName>,
     /// Whether a trace or the debug log shows the name.
@@ -54,6 +59,27 @@ impl Call {
         {
             self.shows_name.store(false, Ordering::Relaxed);
         }
+    }
+
+    /// What the request shows to prove its caller.
+    pub(crate) fn credentials(&self) -> Credentials<'_> {
+        self.access.credentials(self.connection.certificate().map(Arc::as_ref))
+    }
+
+    /// The kind of its credentials, as answers and audit lines name it.
+    pub(crate) fn proof(&self) -> &'static str {
+        match self.credentials() {
+            Credentials::Certificate(_) => "certificate",
+            Credentials::Key(_) => "key",
+            Credentials::None | Credentials::Invalid => "none",
+        }
+    }
+
+    /// Adds a field to the call's audit line, if it gets one.
+    pub(crate) fn audit_field(&self, name: &str, value: impl Into<Value>) {
+        self.access.note(|notes| {
+            notes.fields.insert(name.into(), value.into());
+        });
     }
 
     /// The name for the trace and the debug log.

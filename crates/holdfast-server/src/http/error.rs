@@ -1,7 +1,7 @@
 //! Maps failures to error codes and to `application/problem+json` responses.
 
 use axum::http::StatusCode;
-use axum::http::header::RETRY_AFTER;
+use axum::http::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::response::{IntoResponse, Response};
 use holdfast_api::{ErrorCode, HeldBy, InvalidArgument, Problem};
 use holdfast_core::{HolderSummary, Rejection};
@@ -79,6 +79,9 @@ impl ApiError {
         let mut response = typed(content_type, body);
         *response.status_mut() = StatusCode::from_u16(self.0.status).expect("every code has a valid status");
         response.extensions_mut().insert(self.code());
+        if self.code() == ErrorCode::Unauthenticated {
+            response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        }
         if let Some(ms) = self.retry_after_ms() {
             response.headers_mut().insert(RETRY_AFTER, retry_after_s(ms).into());
         }

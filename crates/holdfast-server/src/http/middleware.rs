@@ -24,8 +24,10 @@ use tower::{Layer, Service, service_fn};
 use tower_http::catch_panic::CatchPanic;
 
 use super::app::App;
+use super::audit::AuditGuard;
 use super::body::{check_content_length, discard};
 use super::call::{Call, CallContext};
+use super::call_access::CallAccess;
 use super::error::{ApiError, ApiResult};
 use super::origin::Side;
 use super::request_id::X_REQUEST_ID;
@@ -89,6 +91,7 @@ impl Service<Request> for RouteService {
         Box::pin(call.clone().scope(async move {
             let Endpoint { app, route, metrics, .. } = &*endpoint;
             let (in_flight, observed) = (call.connection.begin(), metrics.begin());
+            let audit = AuditGuard::new(app, &call);
             let on_step = |step| Call::current().connection.is_queued.set(step == StepKind::QueueWait);
             let (Ok(response), steps) = request_timing::record(move || begun.elapsed(), on_step, work).await;
             let summary = RequestSummary {
@@ -99,6 +102,7 @@ impl Service<Request> for RouteService {
                 took: begun.elapsed(),
                 steps: &steps,
             };
+            audit.answered(summary.code);
             observed.answered(summary.code, summary.took);
             app.log.answered(&summary);
             if let Some((traces, parent)) = app.traces.as_ref().zip(parent) {
@@ -124,6 +128,8 @@ impl Endpoint {
             id: ids.given(request.headers()).unwrap_or_else(|| ids.make()),
             connection: request.extensions_mut().remove::<Arc<Connection>>().expect("the driver adds it"),
             node_id: self.app.replica.node_id(),
+            route: self.route.clone(),
+            access: CallAccess::take_from(request.headers_mut(), self.route.schemes),
             name: Default::default(),
             shows_name: (self.app.traces.is_some() || tracing::enabled!(tracing::Level::DEBUG)).into(),
             has_unread_body: (!request.body().is_end_stream()).into(),
@@ -136,40 +142,53 @@ impl Endpoint {
         call: Call,
         request: Request,
     ) -> impl Future<Output = Result<Response, Infallible>> {
+        let (app, waiting) = (self.app.clone(), call.clone());
         // Boxed, so that its memory is freed before a deferred response is awaited.
         let handled = Box::pin(async move {
             let (head, body) = request.into_parts();
-            if let Err(error) = self.check(&call, &head) {
+            if let Err(error) = self.check(&call, &head).await {
                 if head.version == Version::HTTP_2 {
                     discard(body).await;
                 }
-                return Ok(error.into_response());
+                return error.into_response();
             }
-            self.handler.clone().call(Request::from_parts(head, body)).await
+            let is_read = head.method.is_safe();
+            let Ok(response) = self.handler.clone().call(Request::from_parts(head, body)).await;
+            // The node may have caught up for this read, and learned of a newer access text.
+            if is_read { if_still_allowed(&self.app, &call, response) } else { response }
         });
         async move {
             let deferred = {
-                let Ok(mut response) = handled.await;
+                let mut response = handled.await;
                 let Some(deferred) = Deferred::take(&mut response) else { return Ok(response) };
                 deferred
             };
-            Ok(deferred.await)
+            // Dropping the wait leaves the queue, and dropping a grant gives it up.
+            Ok(tokio::select! {
+                biased;
+                response = deferred => if_still_allowed(&app, &waiting, response),
+                error = app.revoked(&waiting) => error.into_response(),
+            })
         }
     }
 
     /// Checks what the head of a request shows.
-    fn check(&self, call: &Call, head: &Parts) -> ApiResult<()> {
+    async fn check(&self, call: &Call, head: &Parts) -> ApiResult<()> {
         self.app.require_tls(&call.connection)?;
-        self.app.record_if_plain(&call.connection, None);
+        self.app.record_if_plain(call);
         let side = if call.connection.is_loopback() { Side::Local } else { Side::Remote };
         self.app.page_hosts.check(head, side)?;
         let Some(parameters) = &self.route.parameters else { return Ok(()) };
-        check_content_length(&head.headers)?;
+        check_content_length(&head.headers, self.route.body_len_max)?;
         if let Some(name) = parameters.check(&head.uri)? {
             call.name.get_or_init(|| name);
         }
-        Ok(())
+        self.app.authorize(call, head).await
     }
+}
+
+fn if_still_allowed(app: &App, call: &Call, response: Response) -> Response {
+    app.reauthorize(call).map_or_else(IntoResponse::into_response, |()| response)
 }
 
 /// Updates the connection's state and adds the headers that every response has.

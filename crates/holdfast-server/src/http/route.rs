@@ -3,9 +3,12 @@
 use std::borrow::Cow;
 
 use axum::http::Uri;
-use holdfast_api::{InvalidArgument, parse_lock_name};
+use holdfast_access::Schemes;
+use holdfast_api::{BODY_LEN_MAX, InvalidArgument, parse_lock_name};
 use holdfast_core::LockName;
 use percent_encoding::percent_decode_str;
+
+use super::requires::Requires;
 
 /// Path segments that stand for the name in the query.
 const PLACEHOLDERS: [&str; 2] = ["-", "_"];
@@ -13,12 +16,28 @@ const PLACEHOLDERS: [&str; 2] = ["-", "_"];
 const NAME_SHOWN_MAX: usize = 64;
 
 /// One route, or a fallback.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Route {
     /// Its name in metrics, logs and traces. None for unknown paths.
     pub(crate) label: Option<String>,
     /// None for a fallback, which ignores the query and the body.
     pub(crate) parameters: Option<Parameters>,
+    pub(crate) requires: Requires,
+    pub(crate) schemes: Schemes,
+    pub(crate) body_len_max: usize,
+}
+
+impl Route {
+    /// A fallback only says which paths and methods exist, so it is open to all.
+    pub(crate) fn fallback(label: Option<String>) -> Self {
+        Self {
+            label,
+            parameters: None,
+            requires: Requires::Nothing,
+            schemes: Schemes::Bearer,
+            body_len_max: BODY_LEN_MAX,
+        }
+    }
 }
 
 /// The parameters that the description of a route declares.

@@ -260,6 +260,7 @@ mod tests {
         };
         status.measured.sync = sync.read();
         let text = encode(Scrape {
+            access: Default::default(),
             tls: &Default::default(),
             status,
             version: "1.2.3",

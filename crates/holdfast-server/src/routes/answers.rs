@@ -48,7 +48,7 @@ pub(super) fn lock(view: &LockView, consistency: Consistency) -> Lock {
 fn holder(holder: &HolderView) -> Holder {
     Holder {
         owner: holder.owner.as_str().into(),
-        caller: None,
+        caller: holder.owner.caller().map(Into::into),
         fence: holder.fence.0,
         ttl_ms: holder.ttl.ms(),
         expires_in_ms: holder.expires_in_ms,
@@ -63,7 +63,11 @@ fn holder(holder: &HolderView) -> Holder {
 }
 
 pub(super) fn waiter(waiter: &WaiterView) -> Waiter {
-    Waiter { owner: waiter.owner.as_str().into(), caller: None, waiting_ms: waiter.waiting_ms }
+    Waiter {
+        owner: waiter.owner.as_str().into(),
+        caller: waiter.owner.caller().map(Into::into),
+        waiting_ms: waiter.waiting_ms,
+    }
 }
 
 pub(super) fn attempt_status(lock: &LockName, found: Lookup) -> AttemptStatus {

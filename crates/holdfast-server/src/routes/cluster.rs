@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::params::Force;
-use crate::http::{ApiResult, AppState, Id, Query, Valid, ValidOrDefault, typed};
+use crate::http::{ApiResult, AppState, Call, Id, Query, Valid, ValidOrDefault, typed};
 
 /// How many chunks of a backup are buffered for a slow client.
 const BACKUP_CHUNKS_MAX: usize = 4;
@@ -100,8 +100,10 @@ fn role(role: Role) -> &'static str {
     responses((status = OK, description = "The node is a learner.", body = Joined)))]
 pub(super) async fn join_cluster(
     State(app): AppState,
+    call: Call,
     Valid((node, addr, storage)): Valid<JoinRequest>,
 ) -> ApiResult<Json<Joined>> {
+    call.audit_field("member", node);
     app.replica.join(Joiner { node, addr, storage }).await?;
     let cluster_id = app.replica.cluster_id().map(|id| id.to_string());
     Ok(Json(Joined { id: node, joined: true, cluster_id }))
@@ -113,6 +115,7 @@ pub(super) async fn join_cluster(
     responses((status = OK, description = "The node is removed.", body = MemberRemoved)))]
 pub(super) async fn remove_member(
     State(app): AppState,
+    call: Call,
     Id(id): Id,
     Query(query): Query<Force>,
     ValidOrDefault(force): ValidOrDefault<RemoveMemberRequest>,
@@ -120,6 +123,7 @@ pub(super) async fn remove_member(
     let safety = if force || query.force { Safety::Forced } else { Safety::Checked };
     let node = member_id(&id)?;
     tracing::warn!(node, ?safety, "an operator removes a member");
+    call.audit_field("member", node);
     app.replica.remove(node, safety).await?;
     Ok(Json(MemberRemoved { id: node, removed: true }))
 }
@@ -135,8 +139,10 @@ fn member_id(text: &str) -> Result<u64, InvalidArgument> {
     responses((status = OK, description = "The new leader.", body = Transferred)))]
 pub(super) async fn transfer_leadership(
     State(app): AppState,
+    call: Call,
     ValidOrDefault(to): ValidOrDefault<TransferRequest>,
 ) -> ApiResult<Json<Transferred>> {
+    call.audit_field("member", to);
     Ok(Json(Transferred { leader_id: app.replica.transfer(to).await? }))
 }
 

@@ -25,7 +25,7 @@ pub(super) async fn campaign(
     Name(election): Name,
     request: ApiResult<ValidOrDefault<CampaignRequest>>,
 ) -> ApiResult<Response> {
-    acquire_as::<Leadership>(app, &call, election, request.map(|request| request.0)).await
+    acquire_as::<Leadership>(app, &call, election, attempt_key, request.map(|request| request.0)).await
 }
 
 /// Resets the leader's lease to its TTL.
@@ -87,7 +87,7 @@ pub(super) async fn get_election(
     let view = app.replica.read(consistency, |table, now| table.view(&election, now)).await?;
     let leader = view.holders.iter().find(|holder| holder.share == Share::Exclusive).map(|holder| Leader {
         owner: holder.owner.to_string(),
-        caller: None,
+        caller: holder.owner.caller().map(Into::into),
         fence: holder.fence.0,
         value: answers::metadata(&holder.metadata),
         expires_in_ms: holder.expires_in_ms,

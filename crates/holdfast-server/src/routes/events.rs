@@ -18,7 +18,7 @@ use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::answers;
-use super::params::{BeforeFence, Page, Prefix, Since};
+use super::params::{BeforeFence, OneLock, Page, Prefix, Since};
 use crate::http::{ApiError, ApiResult, AppState, Call, Name, Query, is_from_browser, typed};
 
 const EVENT_STREAM: &str = "text/event-stream";
@@ -31,7 +31,7 @@ const WALL_CLOCK_MAX_MS: u64 = 253_402_300_799_999;
 ///
 /// The data of `reset` is an `EventReset`, and that of the events of locks a `LockEvent`. Ids are the same on all nodes.
 #[utoipa::path(get, path = "/v1/events",
-    params(Prefix, Since, ("Last-Event-ID" = Option<u64>, Header, nullable = false, format = "uint64",
+    params(Prefix, OneLock, Since, ("Last-Event-ID" = Option<u64>, Header, nullable = false, format = "uint64",
         maximum = 18_446_744_073_709_551_615_usize, description = "The last id that was seen. It overrides `since`.")),
     responses((status = OK, description = "An endless stream.", body = String, content_type = "text/event-stream",
         headers(("holdfast-seq" = u64, description = "The stream begins after this event.")))))]
@@ -39,19 +39,24 @@ pub(super) async fn watch_events(
     State(app): AppState,
     call: Call,
     Query(Prefix { prefix }): Query<Prefix>,
+    Query(OneLock { name }): Query<OneLock>,
     Query(Since { since }): Query<Since>,
     headers: HeaderMap,
 ) -> ApiResult<Response> {
     let since = last_event_id(&headers)?.or(since);
+    if name.is_some() && !prefix.is_empty() {
+        return Err(InvalidArgument::new("name", "cannot be used together with prefix").into());
+    }
     app.begin_long_call(&call)?;
-    let events = match app.replica.watch(&prefix, since).await {
+    let events = match app.replica.watch(name.as_ref().unwrap_or(&prefix), since).await {
+        Ok(events) if name.is_some() => events.exact(),
         Ok(events) => events,
         Err(unanswered) => return Ok(unavailable(&headers, unanswered.into())),
     };
     let seq = events.seq();
     // The first message makes proxies pass the response on, and gives the client a position to resume from.
     let messages = stream::iter([position(since.unwrap_or(seq))]).chain(messages(events));
-    let body = Body::from_stream(messages.map(Ok::<_, Infallible>));
+    let body = Body::from_stream(app.while_allowed(call, messages).map(Ok::<_, Infallible>));
     Ok(([("holdfast-seq", seq)], typed(EVENT_STREAM, body)).into_response())
 }
 
@@ -122,7 +127,7 @@ fn lock_event(event: &Event) -> LockEvent {
         seq: event.seq,
         name: event.lock.as_str().into(),
         owner: event.owner.as_str().into(),
-        caller: None,
+        caller: event.owner.caller().map(Into::into),
         fence: event.fence().map(|fence| fence.0),
         cause: event.cause().map(|cause| cause.as_str().into()),
         mode: answers::mode(event.share),
@@ -161,7 +166,7 @@ fn past_hold(hold: holdfast_replica::apply::PastHold) -> PastHold {
         owner: hold.owner.to_string(),
         mode: answers::mode(hold.share),
         permits: answers::permits(hold.share),
-        caller: None,
+        caller: hold.owner.caller().map(Into::into),
         held_ms: hold.held_ms,
         ended: hold.cause.as_str().into(),
         by,

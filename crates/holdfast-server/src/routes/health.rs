@@ -8,13 +8,15 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
+use holdfast_access::Need;
 use holdfast_api::{Digest, ErrorCode, Health, ReadyCheck, ReadyWarning};
-use holdfast_replica::requests::{Check, CheckKind, NodeStatus, Warning};
+use holdfast_core::{LockTable, Usage};
+use holdfast_replica::requests::{Check, CheckKind, Consistency, NodeStatus, Warning};
 use tokio::task::spawn_blocking;
 
 use super::params::{Format, Verbosity};
 use crate::health::{self, Problems};
-use crate::http::{ApiError, ApiResult, App, AppState, Query, typed};
+use crate::http::{ApiError, ApiResult, App, AppState, Call, Query, typed};
 use crate::{metrics, tls};
 
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -32,6 +34,7 @@ pub(super) async fn livez() -> Json<Health> {
     (status = SERVICE_UNAVAILABLE, body = String)))]
 pub(super) async fn readyz(
     State(app): AppState,
+    call: Call,
     Query(Verbosity { verbose, format }): Query<Verbosity>,
     headers: HeaderMap,
 ) -> ApiResult<Response> {
@@ -40,9 +43,12 @@ pub(super) async fn readyz(
         true => Some("This node is shutting down.".to_owned()),
         false => status.not_ready.as_ref().map(|reason| format!("This node is not ready: {reason}.")),
     };
+    let detail = detail
+        .map(|detail| if app.may(&call, Need::Known) { detail } else { "This node is not ready.".into() });
     let error = detail.map(|detail| ApiError::new(ErrorCode::NoLeader, detail));
     let mut report = None;
     if verbose || format == Some(Format::Text) {
+        app.require(&call, Need::Known)?;
         let findings = spawn_blocking(move || Findings::at(&app, status)).await?;
         if format.unwrap_or_else(|| accepted_format(&headers)) == Format::Text {
             return Ok(match error {
@@ -64,14 +70,30 @@ pub(super) async fn readyz(
 #[utoipa::path(get, path = "/metrics",
     responses((status = OK, description = "The metrics.", body = String)))]
 pub(super) async fn metrics(State(app): AppState) -> ApiResult<Response> {
-    Ok(typed(metrics::CONTENT_TYPE, spawn_blocking(move || scrape(&app)).await?))
+    let read = |table: &LockTable, _| {
+        table
+            .usages()
+            .take(metrics::CALLER_SERIES_MAX)
+            .map(|(caller, usage)| (caller.to_owned(), usage))
+            .collect()
+    };
+    let usage = app.replica.read(Consistency::Stale, read).await.unwrap_or_default();
+    Ok(typed(metrics::CONTENT_TYPE, spawn_blocking(move || scrape(&app, usage)).await?))
 }
 
-fn scrape(app: &App) -> String {
+fn scrape(app: &App, usage: Vec<(String, Usage)>) -> String {
+    let revision = app.access.current();
     let status = app.replica.status();
     let active: Vec<_> = warnings(app, &status).into_iter().map(|warning| warning.about).collect();
     metrics::encode(metrics::Scrape {
         status,
+        access: metrics::AccessMetrics {
+            revision: revision.number,
+            is_enforced: revision.rules.enforces_text(),
+            audit_dropped: app.access.audit.dropped(),
+            refusals: app.refusals.clone(),
+            usage,
+        },
         warnings: warnings_about().map(|about| (about, active.contains(&about))).collect(),
         stalls: app.health.stalls(),
         version: app.version,

@@ -12,12 +12,21 @@ use crate::http::{ApiError, ApiResult};
 const DOMAIN: &[u8] = b"holdfast attempt 1\n";
 const DOMAIN_MANY: &[u8] = b"holdfast many 1\n";
 const SESSION_DOMAIN: &[u8] = b"holdfast session 1\n";
+const TERRAFORM_DOMAIN: &[u8] = b"holdfast terraform attempt 1\n";
+
+/// [`attempt_key`] or [`terraform_key`].
+pub(super) type KeyFn = fn(&LockName, &Token) -> AttemptKey;
 
 /// The key of the attempt that this token makes at this lock.
 pub(super) fn attempt_key(lock: &LockName, token: &Token) -> AttemptKey {
     let name = lock.as_str().as_bytes();
     let len = u32::try_from(name.len()).expect("a lock's name has at most 512 bytes");
     AttemptKey(hash(&[DOMAIN, &len.to_be_bytes(), name, token.expose().as_bytes()]))
+}
+
+/// The key of a proven caller's Terraform lock. Every reader can compute that token, so it must not work on other routes.
+pub(super) fn terraform_key(lock: &LockName, token: &Token) -> AttemptKey {
+    AttemptKey(hash(&[TERRAFORM_DOMAIN, &attempt_key(lock, token).0]))
 }
 
 /// The key of an attempt at many locks. It also has an [`attempt_key`] at each of them.

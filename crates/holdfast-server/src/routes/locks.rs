@@ -15,7 +15,7 @@ use holdfast_replica::requests::{Acquired, Attempt, Consistency};
 use serde::Serialize;
 
 use super::answers;
-use super::keys::{attempt_key, session_ref, token_or_new};
+use super::keys::{KeyFn, attempt_key, session_ref, token_or_new};
 use super::params::{AfterLock, LongPoll, Page, Prefix, Read, Since};
 use crate::http::{
     ApiError, ApiResult, App, AppState, Call, Deferred, Name, Query, Valid, ValidOrDefault, grant_response,
@@ -30,7 +30,7 @@ pub(super) async fn acquire(
     Name(lock): Name,
     request: ApiResult<ValidOrDefault<AcquireRequest>>,
 ) -> ApiResult<Response> {
-    acquire_as::<Grant>(app, &call, lock, request.map(|request| request.0)).await
+    acquire_as::<Grant>(app, &call, lock, attempt_key, request.map(|request| request.0)).await
 }
 
 /// Acquires a lock and answers with the grant as `T`. An invalid request is passed in too, because the metrics count it.
@@ -38,25 +38,28 @@ pub(super) async fn acquire_as<T: From<Grant> + Serialize + 'static>(
     app: Arc<App>,
     call: &Call,
     lock: LockName,
+    key_of: KeyFn,
     request: ApiResult<Acquisition>,
 ) -> ApiResult<Response> {
     let counter = app.lock_metrics.begin_acquire(lock.as_str());
-    let (attempt, token) = match request.and_then(|request| admit(&app, call, lock.clone(), request)) {
+    let (attempt, token) = match request.and_then(|request| admit(&app, call, lock.clone(), key_of, request))
+    {
         Ok(admitted) => admitted,
         Err(error) => {
             counter.answered(Some(error.code()));
             return Err(error);
         }
     };
+    let call = call.clone();
     let may_wait = attempt.wait != Wait::NONE;
     let response = app.replica.acquire(attempt).map(move |result| {
-        let (acquired, delivery) = result?;
+        let (acquired, delivery) = result.map_err(|failure| app.rejection_for(&call, failure.into()))?;
         let error = match acquired {
             Acquired::Granted(grant) => {
                 return Ok(grant_response(&T::from(answers::grant(&lock, token, &grant)), delivery));
             }
             Acquired::WaitTimeout => wait_timeout(&app, &lock),
-            Acquired::Ended(rejection) => rejection.into(),
+            Acquired::Ended(rejection) => app.rejection_for(&call, rejection.into()),
         };
         delivery.delivered();
         Err(error)
@@ -66,16 +69,33 @@ pub(super) async fn acquire_as<T: From<Grant> + Serialize + 'static>(
 }
 
 /// Builds the attempt, if the node has room for its wait.
-fn admit(app: &App, call: &Call, lock: LockName, request: Acquisition) -> ApiResult<(Attempt, Token)> {
+fn admit(
+    app: &App,
+    call: &Call,
+    lock: LockName,
+    key_of: KeyFn,
+    request: Acquisition,
+) -> ApiResult<(Attempt, Token)> {
     let Acquisition { wait, token, session, owner, ttl, metadata, share, options } = request;
     let token = token_or_new(token)?;
     let session = session.map(|(id, token)| session_ref(&id, &token)).transpose()?;
     if wait != Wait::NONE {
         app.begin_long_call(call)?;
     }
-    let key = attempt_key(&lock, &token);
+    let key = key_of(&lock, &token);
     Ok((
-        Attempt { key, lock, owner, ttl, session, wait, metadata, share, terms: options, caller: None },
+        Attempt {
+            key,
+            lock,
+            owner,
+            ttl,
+            session,
+            wait,
+            metadata,
+            share,
+            terms: options,
+            caller: call.caller(),
+        },
         token,
     ))
 }

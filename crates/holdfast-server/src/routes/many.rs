@@ -28,6 +28,7 @@ pub(super) async fn acquire_many(
     call: Call,
     Valid((locks, token, owner, ttl, wait)): Valid<AcquireManyRequest>,
 ) -> ApiResult<Response> {
+    app.authorize_locks(&call, locks.iter().map(|(lock, _)| lock.clone()))?;
     let token = token_or_new(token)?;
     let items = locks.into_iter().map(|(lock, share)| Item { place: place(lock, &token), share });
     let attempt = ManyAttempt {
@@ -36,7 +37,7 @@ pub(super) async fn acquire_many(
         owner,
         ttl,
         wait,
-        caller: None,
+        caller: call.caller(),
     };
     if wait != Wait::NONE {
         app.begin_long_call(&call)?;
@@ -45,7 +46,8 @@ pub(super) async fn acquire_many(
         let names: Vec<_> = attempt.items.iter().map(|item| item.place.lock.clone()).collect();
         let counters: Vec<_> =
             names.iter().map(|lock| app.lock_metrics.begin_acquire(lock.as_str())).collect();
-        let result = acquire(&app, token, attempt, &names).await;
+        let result =
+            acquire(&app, token, attempt, &names).await.map_err(|error| app.rejection_for(&call, error));
         let code = result.as_ref().err().map(ApiError::code);
         counters.into_iter().for_each(|counter| counter.answered(code));
         result
@@ -76,14 +78,15 @@ async fn acquire(app: &App, token: Token, attempt: ManyAttempt, names: &[LockNam
     responses((status = OK, description = "The grants.", body = GrantMany)))]
 pub(super) async fn renew_many(
     State(app): AppState,
+    call: Call,
     Valid((token, ttl, names)): Valid<RenewManyRequest>,
 ) -> ApiResult<Json<GrantMany>> {
     let has_names = names.is_some();
-    let mut renewed = renew(&app, &token, named(names, &token)?, ttl).await;
+    let mut renewed = renew(&app, &call, &token, named(names, &token)?, ttl).await;
     if !has_names && renewed.as_ref().is_err_and(|error| error.code() == ErrorCode::NotHolder) {
         let TokenPlaces { holds, ended, .. } = search(&app, &token).await?;
         if let Some(found) = found([holds, ended].concat())? {
-            renewed = renew(&app, &token, Some(found), ttl).await;
+            renewed = renew(&app, &call, &token, Some(found), ttl).await;
         }
     }
     Ok(Json(grant_many(token, &renewed?)))
@@ -91,6 +94,7 @@ pub(super) async fn renew_many(
 
 async fn renew(
     app: &App,
+    call: &Call,
     token: &Token,
     named: Option<LockList<Place>>,
     ttl: Option<Ttl>,
@@ -100,6 +104,7 @@ async fn renew(
         Some(places) => places.iter().cloned().collect(),
         None => app.replica.places_of_many(&key),
     };
+    app.require_hold(call, places.iter().map(|place| &place.lock))?;
     let margins: Vec<_> = places.iter().map(|place| app.replica.lease_margin(place)).collect();
     let grant = app.replica.renew_many(key, named, ttl).await?;
     for (place, margin) in places.iter().zip(margins) {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_access::Schemes;
 use holdfast_api::{ErrorCode, EventReset, LockEvent, Problem};
 use serde_json::{Value, json};
 use utoipa::OpenApi;
 
 use super::router::Entry;
 use super::schema_rules;
-use crate::http::{JSON, PROBLEM_JSON, REQUEST_ID_LEN_MAX, RETRY_AFTER_MAX_S};
+use crate::http::{JSON, PROBLEM_JSON, REQUEST_ID_LEN_MAX, RETRY_AFTER_MAX_S, Requires};
 
 /// The key for operations with custom methods. OpenAPI 3.2 calls it `additionalOperations`.
 const OTHER_METHODS: &str = "x-additional-operations";
@@ -40,6 +41,11 @@ pub(super) fn describe(table: &[Entry]) -> Value {
             false => item[entry.method.to_lowercase()] = operation(entry),
         }
     }
+    api["components"]["securitySchemes"] = json!({
+        "key": {"type": "http", "scheme": "bearer", "description": "An API key from `holdfast access key`."},
+        "keyAsPassword": {"type": "http", "scheme": "basic", "description": "Any user name, and an API key."},
+        "certificate": {"type": "mutualTLS", "description": "A client certificate of the cluster's CA."},
+    });
     schema_rules::complete(&mut api);
     api
 }
@@ -47,6 +53,7 @@ pub(super) fn describe(table: &[Entry]) -> Value {
 fn operation(entry: &Entry) -> Value {
     let mut operation = json!(entry.operation);
     operation["operationId"] = entry.operation.operation_id.as_deref().map(camel_case).into();
+    operation["security"] = security(entry).into();
     if entry.path.contains("{name}") {
         let declared = entry.operation.parameters.iter().flatten().map(|parameter| json!(parameter));
         operation["parameters"] = name_parameters().into_iter().chain(declared).collect();
@@ -71,6 +78,15 @@ fn operation(entry: &Entry) -> Value {
     operation
 }
 
+/// The empty alternative stands for open clusters and the rights of `[anybody]`.
+fn security(entry: &Entry) -> Vec<Value> {
+    let basic = (entry.schemes == Schemes::BearerOrBasic).then(|| json!({"keyAsPassword": []}));
+    match entry.requires {
+        Requires::Nothing => Vec::new(),
+        _ => [json!({}), json!({"key": []}), json!({"certificate": []})].into_iter().chain(basic).collect(),
+    }
+}
+
 fn camel_case(function: &str) -> String {
     let mut words = function.split('_');
     let first = words.next().unwrap_or_default().to_owned();
@@ -93,6 +109,9 @@ fn can_answer(entry: &Entry, code: ErrorCode) -> bool {
     match code {
         InvalidArgument | TlsRequired | ForeignOrigin | MethodNotAllowed | TooLarge | Internal => true,
         RequestTimeout | UnsupportedMediaType => entry.operation.request_body.is_some(),
+        Unauthenticated | Forbidden | NoLeader if entry.requires != Requires::Nothing => true,
+        RateLimited => entry.requires.is_throttled(),
+        QuotaFull => matches!(entry.requires, Requires::Hold | Requires::HoldAny),
         NotFound if entry.path.contains('{') => true,
         _ => entry.errors.contains(&code),
     }

@@ -11,16 +11,18 @@ use holdfast_replica::requests::CallFailure;
 
 use super::answers;
 use super::params::Read;
-use crate::http::{ApiError, ApiResult, AppState, Name, Query, Valid};
+use crate::http::{ApiError, ApiResult, AppState, Call, Name, Query, Valid};
 
 /// Changes the number of permits of a lock that is in use.
 #[utoipa::path(post, path = "/v1/locks/{name}/limit", request_body = SetLimitRequest,
     responses((status = OK, description = "The new limit.", body = LimitSet)))]
 pub(super) async fn set_limit(
     State(app): AppState,
+    call: Call,
     Name(lock): Name,
     Valid(limit): Valid<SetLimitRequest>,
 ) -> ApiResult<Json<LimitSet>> {
+    call.audit_field("limit", limit.get());
     app.replica.set_limit(lock.clone(), limit).await?;
     Ok(Json(LimitSet { name: lock.to_string(), limit: limit.get() }))
 }
@@ -30,9 +32,12 @@ pub(super) async fn set_limit(
     responses((status = OK, description = "The hold has ended.", body = ForceReleased)))]
 pub(super) async fn force_release(
     State(app): AppState,
+    call: Call,
     Name(lock): Name,
     Valid((fence, by)): Valid<ForceReleaseRequest>,
 ) -> ApiResult<Json<ForceReleased>> {
+    call.audit_field("fence", fence.0);
+    let by = call.intervention(by);
     let forced = app.replica.force_release(lock.clone(), fence, by.clone()).await;
     forced.map_err(|failure| {
         let detail = format!(
@@ -57,9 +62,12 @@ pub(super) async fn force_release(
     responses((status = OK, description = "The waits have ended.", body = ForceLeft)))]
 pub(super) async fn force_leave(
     State(app): AppState,
+    call: Call,
     Name(lock): Name,
     Valid((owner, by)): Valid<ForceLeaveRequest>,
 ) -> ApiResult<Json<ForceLeft>> {
+    call.audit_field("owner", owner.as_str());
+    let by = call.intervention(by);
     let left = app.replica.force_leave(lock.clone(), owner.clone(), by.clone()).await;
     let left = left.map_err(|failure| {
         let detail =

@@ -37,6 +37,14 @@ pub(super) struct Prefix {
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
+pub(super) struct OneLock {
+    /// Only this lock, instead of a prefix.
+    #[param(min_length = 1, max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
+    pub(super) name: Option<String>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
 pub(super) struct AfterLock {
     /// Only locks after this name, at most 512 bytes: `next` of the previous page.
     #[serde(default, deserialize_with = "name_or_empty")]

@@ -9,13 +9,14 @@ use axum::http::header::ALLOW;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any};
-use holdfast_api::ErrorCode;
+use holdfast_access::Schemes;
+use holdfast_api::{BODY_LEN_MAX, ErrorCode};
 use tower::ServiceExt;
 use utoipa::openapi::path::{Operation, ParameterIn};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa_axum::router::UtoipaMethodRouter;
 
-use crate::http::{ApiError, App, Parameters, Route, RouteLayer};
+use crate::http::{ApiError, App, Parameters, Requires, Route, RouteLayer};
 
 /// One method of one path.
 pub(super) struct Entry {
@@ -26,11 +27,15 @@ pub(super) struct Entry {
     /// Its error codes, without those that every route has.
     pub(super) errors: Vec<ErrorCode>,
     pub(super) has_custom_method: bool,
+    pub(super) requires: Requires,
+    pub(super) schemes: Schemes,
+    body_len_max: usize,
     handler: MethodRouter<Arc<App>>,
 }
 
 impl Entry {
     pub(super) fn new(
+        requires: Requires,
         (schemas, mut paths, handler): UtoipaMethodRouter<Arc<App>>,
         errors: &[&[ErrorCode]],
     ) -> Self {
@@ -40,12 +45,32 @@ impl Entry {
                 .into_iter()
                 .find_map(|(method, operation)| Some((method, operation?)))
                 .expect("a handler has one of these methods");
-        Self { method, path, operation, schemas, errors: errors.concat(), has_custom_method: false, handler }
+        Self {
+            method,
+            path,
+            operation,
+            schemas,
+            errors: errors.concat(),
+            has_custom_method: false,
+            requires,
+            schemes: Schemes::Bearer,
+            body_len_max: BODY_LEN_MAX,
+            handler,
+        }
     }
 
     /// Replaces the method with one that neither axum nor OpenAPI 3.1 knows.
     pub(super) fn with_custom_method(self, method: &'static str, handler: MethodRouter<Arc<App>>) -> Self {
         Self { method, handler, has_custom_method: true, ..self }
+    }
+
+    /// Also takes the API key as the password of `Basic`. Browsers repeat that scheme by themselves, so it is the exception.
+    pub(super) fn with_basic_authentication(self) -> Self {
+        Self { schemes: Schemes::BearerOrBasic, ..self }
+    }
+
+    pub(super) fn with_body_limit(self, body_len_max: usize) -> Self {
+        Self { body_len_max, ..self }
     }
 
     fn route(&self, label: String) -> Route {
@@ -54,6 +79,9 @@ impl Entry {
         let name = self.path.contains("{name}").then(|| "name".to_owned());
         Route {
             label: Some(label),
+            requires: self.requires,
+            schemes: self.schemes,
+            body_len_max: self.body_len_max,
             parameters: Some(Parameters::new(&self.path, query.chain(name).collect())),
         }
     }
@@ -64,7 +92,7 @@ pub(super) fn build(app: &Arc<App>, table: Vec<Entry>) -> Router {
     for entry in table {
         by_path.entry(entry.path.clone()).or_default().push(entry);
     }
-    let mut router = Router::new().fallback(unknown_path).layer(RouteLayer::new(app, Route::default()));
+    let mut router = Router::new().fallback(unknown_path).layer(RouteLayer::new(app, Route::fallback(None)));
     for (path, entries) in by_path {
         let methods = method_router(app, entries);
         // An empty parameter must reach the route too, whose error then names it.
@@ -86,7 +114,7 @@ fn method_router(app: &Arc<App>, mut entries: Vec<Entry>) -> MethodRouter {
         true => format!("{} {}", entry.method, entry.path),
         false => entry.path.clone(),
     };
-    let fallback_route = Route { label: entries.first().map(label), ..Route::default() };
+    let fallback_route = Route::fallback(entries.first().map(label));
     let fallback: MethodRouter = other_methods(&entries).layer(RouteLayer::new(app, fallback_route));
     let (mut standard, mut custom) = (MethodRouter::new(), BTreeMap::<_, MethodRouter>::new());
     for entry in entries {

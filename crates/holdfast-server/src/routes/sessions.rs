@@ -11,17 +11,21 @@ use holdfast_replica::requests::Consistency;
 
 use super::keys::{session_key, session_ref, token_or_new};
 use super::params::{AfterSession, Page, Read};
-use crate::http::{ApiResult, AppState, Id, Query, Valid, ValidOrDefault};
+use crate::http::{ApiResult, App, AppState, Call, Id, Query, Valid, ValidOrDefault};
 
 /// Opens a session: one lease for many locks.
 #[utoipa::path(post, path = "/v1/sessions", request_body = Option<OpenSessionRequest>,
     responses((status = OK, description = "The session.", body = Session)))]
 pub(super) async fn open_session(
     State(app): AppState,
+    call: Call,
     ValidOrDefault((token, owner, ttl)): ValidOrDefault<OpenSessionRequest>,
 ) -> ApiResult<Json<Session>> {
     let token = token_or_new(token)?;
-    let grant = app.replica.open_session(session_key(&token), owner, ttl, None).await?;
+    // Opening a session again renews it.
+    authorize_renewal(&app, &call, &token).await?;
+    let opened = app.replica.open_session(session_key(&token), owner, ttl, call.caller()).await;
+    let grant = opened.map_err(|failure| app.rejection_for(&call, failure.into()))?;
     Ok(Json(session(token, &grant)))
 }
 
@@ -31,12 +35,26 @@ pub(super) async fn open_session(
     responses((status = OK, description = "The session.", body = SessionRenewed)))]
 pub(super) async fn renew_session(
     State(app): AppState,
+    call: Call,
     Id(id): Id,
     Valid(token): Valid<SessionTokenRequest>,
 ) -> ApiResult<Json<SessionRenewed>> {
+    authorize_renewal(&app, &call, &token).await?;
     let (grant, forced) = app.replica.renew_session(session_ref(&id, &token)?).await?;
     let forced = forced.iter().map(|(lock, fence)| Fenced { name: lock.to_string(), fence: fence.0 });
     Ok(Json(SessionRenewed { session: session(token, &grant), forced: forced.collect() }))
+}
+
+/// A renewal extends all holds of the session, so it needs the right for each.
+async fn authorize_renewal(app: &App, call: &Call, token: &Token) -> ApiResult<()> {
+    if app.replica.access().revision == 0 {
+        return Ok(());
+    }
+    // The node's own state is as recent as the text that it checks by.
+    let consistency =
+        if app.replica.has_recovered() { Consistency::Stale } else { Consistency::Linearizable };
+    let key = session_key(token);
+    app.require_hold(call, &app.replica.read(consistency, |table, _| table.session_holds(&key)).await?)
 }
 
 /// Ends a session with all its holds and waits, atomically.
@@ -58,6 +76,7 @@ pub(super) async fn end_session(
     responses((status = OK, description = "The session.", body = SessionInfo)))]
 pub(super) async fn get_session(
     State(app): AppState,
+    call: Call,
     Id(id): Id,
     Query(Read { consistency }): Query<Read>,
 ) -> ApiResult<Json<SessionInfo>> {
@@ -65,15 +84,17 @@ pub(super) async fn get_session(
     let detail = app.replica.read(consistency, |table, now| table.session(id, now)).await?;
     let detail = detail.ok_or(Rejection::SessionNotFound)?;
     let names = |names: &[LockName]| names.iter().map(LockName::to_string).collect();
+    let (mut holds, mut waits) = (names(&detail.holds), names(&detail.waits));
+    let hidden = app.retain_readable(&call, &mut holds) + app.retain_readable(&call, &mut waits);
     Ok(Json(SessionInfo {
         id: detail.session.id.to_string(),
         owner: detail.session.owner.to_string(),
         ttl_ms: detail.session.ttl.ms(),
         expires_in_ms: detail.session.expires_in_ms,
-        caller: None,
-        hidden: None,
-        holds: names(&detail.holds),
-        waits: names(&detail.waits),
+        caller: detail.session.owner.caller().map(Into::into),
+        hidden: (hidden > 0).then_some(hidden),
+        holds,
+        waits,
         seq: detail.seq,
         stale: consistency == Consistency::Stale,
     }))
@@ -94,7 +115,7 @@ pub(super) async fn list_sessions(
         owner: session.owner.to_string(),
         ttl_ms: session.ttl.ms(),
         expires_in_ms: session.expires_in_ms,
-        caller: None,
+        caller: session.owner.caller().map(Into::into),
         held: session.held,
         waiting: session.waiting,
     });

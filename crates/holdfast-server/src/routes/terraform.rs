@@ -7,14 +7,15 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use holdfast_access::{Need, Right};
 use holdfast_api::{Acquisition, ErrorCode, Grant, InvalidArgument, Released, Token};
 use holdfast_core::{
-    HoldOptions, HolderView, Intervention, LockName, Metadata, Owner, Reason, Share, Ttl, Wait,
+    Fence, HoldOptions, HolderView, Intervention, LockName, Metadata, Owner, Reason, Share, Ttl, Wait,
 };
 use holdfast_replica::requests::Consistency;
 use serde_json::{Map, Value, json};
 
-use super::keys::{attempt_key, hash};
+use super::keys::{KeyFn, attempt_key, hash, terraform_key};
 use super::locks::acquire_as;
 use super::params::TerraformTtl;
 use crate::http::{ApiError, ApiResult, App, AppState, Call, JSON, JsonBytes, Name, Query};
@@ -49,7 +50,7 @@ pub(super) async fn lock_terraform(
         share: Share::Exclusive,
         options: HoldOptions::default(),
     };
-    match acquire_as::<Grant>(app.clone(), &call, lock.clone(), Ok(request)).await {
+    match acquire_as::<Grant>(app.clone(), &call, lock.clone(), key_functions(&call)[0], Ok(request)).await {
         Err(error) if error.code() == ErrorCode::Held => held(&app, lock).await,
         result => result,
     }
@@ -61,31 +62,60 @@ pub(super) async fn lock_terraform(
     responses((status = OK, description = "The hold has ended.", body = Released)))]
 pub(super) async fn unlock_terraform(
     State(app): AppState,
+    call: Call,
     Name(lock): Name,
     JsonBytes(body): JsonBytes,
 ) -> ApiResult<Json<Released>> {
     let fence = if body.is_empty() {
-        force_unlock(&app, &lock).await?;
+        force_unlock(&app, &call, &lock).await?;
         None
     } else {
-        let key = attempt_key(&lock, &token_of(&parse_info(&body)?)?);
-        app.replica.release(lock.clone(), key).await?.map(|fence| fence.0)
+        unlock(&app, &call, &lock, &token_of(&parse_info(&body)?)?).await?.map(|fence| fence.0)
     };
     Ok(Json(Released { name: lock.to_string(), fence, released: true, effective_in_ms: None, done: false }))
+}
+
+/// The key that this caller locks with, then the other one: the access text may change during a run.
+fn key_functions(call: &Call) -> [KeyFn; 2] {
+    if call.caller().is_some() { [terraform_key, attempt_key] } else { [attempt_key, terraform_key] }
+}
+
+/// The `ID` proves nothing. So the caller must be the holder, or have `hold` or `operate`.
+async fn unlock(app: &App, call: &Call, lock: &LockName, token: &Token) -> ApiResult<Option<Fence>> {
+    let [hold, operate] = [Right::Hold, Right::Operate].map(|right| Need::Lock(right, lock.as_str()));
+    if !app.may(call, hold) && !is_holder(app, call, lock).await? {
+        app.require(call, if app.may(call, operate) { operate } else { hold })?;
+    }
+    let [first, second] = key_functions(call).map(|key_of| key_of(lock, token));
+    match app.replica.release(lock.clone(), first).await.map_err(ApiError::from) {
+        Err(error) if error.code() == ErrorCode::NotHolder => {
+            Ok(app.replica.release(lock.clone(), second).await?)
+        }
+        released => released,
+    }
+}
+
+async fn is_holder(app: &App, call: &Call, lock: &LockName) -> ApiResult<bool> {
+    // A certificate that the text does not list may have the name of another caller's section.
+    let Some(caller) = call.caller().filter(|_| app.may(call, Need::Known)) else { return Ok(false) };
+    Ok(holders(app, lock).await?.iter().any(|holder| holder.owner.caller() == Some(caller.name.as_str())))
 }
 
 fn parse_info(body: &[u8]) -> Result<Map<String, Value>, InvalidArgument> {
     serde_json::from_slice(body).map_err(|_| InvalidArgument::new("body", "must be a JSON object"))
 }
 
-async fn force_unlock(app: &App, lock: &LockName) -> ApiResult<()> {
+async fn force_unlock(app: &App, call: &Call, lock: &LockName) -> ApiResult<()> {
+    app.require(call, Need::Lock(Right::Operate, lock.as_str()))?;
     let by = Intervention {
         by: Owner::new("force-unlock").expect("a short label"),
         reason: Reason::new("an UNLOCK without a body, as force-unlock of Terraform and OpenTofu sends it")
             .expect("a short text"),
     };
+    let by = call.intervention(by);
     for holder in holders(app, lock).await? {
         let (fence, owner) = (holder.fence.0, holder.owner.as_str());
+        call.audit_field("fence", fence);
         tracing::warn!(
             lock = lock.as_str(),
             fence,

@@ -69,6 +69,13 @@ pub(crate) struct ServeArgs {
     /// A request whose work takes so long, without its waits, is a line in the log; 0s: none is [default: 1s]
     #[arg(long, env = "HOLDFAST_SLOW_REQUEST", value_name = "DURATION")]
     pub(crate) slow_request: Option<String>,
+    /// What is audited: security (refusals, calls that need operate or admin, new access texts), or all (also grants and
+    /// endings) [default: security, once the node has certificates, an access text or an audit file]
+    #[arg(long, env = "HOLDFAST_AUDIT", value_name = "WHAT")]
+    pub(crate) audit: Option<String>,
+    /// Append the audit lines to this file [default: standard error]
+    #[arg(long, env = "HOLDFAST_AUDIT_FILE", value_name = "FILE")]
+    pub(crate) audit_file: Option<PathBuf>,
     /// Send traces over OTLP (HTTP, protobuf) to this collector, like http://127.0.0.1:4318; also taken from
     /// OTEL_EXPORTER_OTLP_ENDPOINT [default: no traces]
     #[arg(long, env = "HOLDFAST_OTLP_ENDPOINT", value_name = "URL")]

@@ -13,6 +13,9 @@ pub(crate) struct WatchArgs {
     /// Start after this event number, the `seq` of another answer; default: now
     #[arg(long, env = "HOLDFAST_SINCE", value_name = "SEQ")]
     pub(crate) since: Option<u64>,
+    /// Take the prefix as the whole name of one lock, which needs only the right to read that lock
+    #[arg(long, env = "HOLDFAST_EXACT", value_parser = clap::builder::FalseyValueParser::new())]
+    pub(crate) exact: bool,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
     #[command(flatten)]

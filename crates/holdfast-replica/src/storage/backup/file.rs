@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use super::format::{self, BadBackup, Summary};
@@ -45,7 +46,8 @@ impl NewFile {
         let mut part = name.to_owned();
         part.push(format!(".{}{PART}", std::process::id()));
         let part = target.with_file_name(part);
-        let out = File::create(&part)?;
+        // A backup has all names, metadata and key hashes.
+        let out = File::options().write(true).create(true).truncate(true).mode(0o600).open(&part)?;
         Ok(Self { target: target.to_owned(), part, out, unsynced: 0, is_finished: false })
     }
 

@@ -1,0 +1,55 @@
+//! Audits grants and endings for `audit = "all"`. They come from the replicated events, because no call ends an expired
+//! lease.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use holdfast_core::{Event, EventKind};
+use holdfast_replica::requests::{Consistency, Unanswered, WatchUpdate};
+use holdfast_replica::start::NodeReplica;
+use serde_json::json;
+
+use super::audit::{AuditLog, Priority};
+
+/// The pause while the node has no leader.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// Audits all events from the node's recovery on. It never returns.
+pub(super) async fn run(replica: &NodeReplica, audit: &AuditLog) {
+    replica.recovered().await;
+    let mut seen = replica.read(Consistency::Stale, |table, _| table.seq()).await.ok();
+    loop {
+        let Err(_no_leader) = follow(replica, audit, &mut seen).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+async fn follow(
+    replica: &NodeReplica,
+    audit: &AuditLog,
+    seen: &mut Option<u64>,
+) -> Result<Infallible, Unanswered> {
+    let mut stream = replica.watch("", *seen).await?;
+    loop {
+        let before = *seen.insert(stream.seq());
+        match stream.next().await? {
+            WatchUpdate::Events { events, .. } => events.iter().for_each(|event| write(audit, event)),
+            WatchUpdate::Reset { seq, .. } => audit.count_dropped(seq.saturating_sub(before)),
+        }
+    }
+}
+
+fn write(audit: &AuditLog, event: &Event) {
+    if matches!(event.what, EventKind::Acquired { .. } | EventKind::Ended { .. }) {
+        let fields = json!({
+            "seq": event.seq,
+            "lock": event.lock.as_str(),
+            "fence": event.fence().map(|fence| fence.0),
+            "owner": event.owner.as_str(),
+            "caller": event.owner.caller(),
+            "cause": event.cause().map(|cause| cause.as_str()),
+            "by": event.by.as_ref().map(|by| by.by.as_str()),
+        });
+        audit.write(event.kind(), Priority::Low, fields);
+    }
+}

@@ -1,0 +1,9 @@
+//! Callers, rights, quotas and audit, on real nodes.
+
+mod audit;
+mod commands;
+mod quotas;
+mod revocation;
+mod rights;
+mod routes;
+mod secured;

@@ -1,0 +1,94 @@
+//! `holdfast access`, and the first section of docs/security.md.
+
+use std::process::Command;
+
+use holdfast_tests::{Cluster, LoopbackHost, holdfast};
+
+const PAGE: &str = include_str!("../../../../docs/security.md");
+
+fn blocks(text: &str, language: &str) -> String {
+    text.split(&format!("```{language}\n")).skip(1).map(|rest| rest.split("```").next().unwrap()).collect()
+}
+
+/// Runs a script in an empty folder. Returns its standard output and its standard error.
+fn shell(script: &str, variables: &[(&str, &str)]) -> (String, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let path = format!("{}:{}", holdfast().parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let mut command = Command::new("sh");
+    command.args(["-ec", script]).current_dir(&folder).env("PATH", path).env("HOLDFAST_TIMEOUT", "60s");
+    let output = command.envs(variables.iter().copied()).output().unwrap();
+    let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    assert!(output.status.success(), "{stdout}{stderr}");
+    (stdout, stderr)
+}
+
+#[test]
+fn the_five_minutes_of_the_page_print_what_it_shows() {
+    let (section, host) = (PAGE.split("\n## ").nth(1).unwrap(), LoopbackHost::choose());
+    let node = host.reserve(1).remove(0);
+    let script = blocks(section, "sh").replace("10.0.0.1", &node.client.ip().to_string());
+    let variables = [
+        ("HOLDFAST_LISTEN", &*node.client.to_string()),
+        ("HOLDFAST_PEER_LISTEN", &node.peer.to_string()),
+        ("HOLDFAST_ENDPOINTS", &format!("https://{}", node.client)),
+    ];
+    let (stdout, stderr) = shell(&format!("trap 'kill $!; wait' EXIT\n{script}"), &variables);
+    assert!(stdout.ends_with(&blocks(section, "text")), "{stdout}{stderr}");
+    holdfast_access::parse(&blocks(
+        PAGE.split("\n## The access text").nth(1).unwrap().split("\n## ").next().unwrap(),
+        "toml",
+    ))
+    .unwrap();
+}
+
+#[tokio::test]
+async fn without_certificates_only_a_caller_that_stays_admin_can_apply_a_text() {
+    let cluster = Cluster::start(1).await;
+    let script = r#"
+        holdfast access key ops > made
+        printf '\357\273\277[ops]\r\nkeys = ["%s"]\r\nadmin = true\r\n' "$(tail -1 made)" > text
+        holdfast access apply text || echo refused
+        holdfast access diff text --check > /dev/null || echo differs
+        head -1 made > key
+        export HOLDFAST_API_KEY_FILE=key
+        holdfast access apply text | tail -1
+        holdfast access apply text
+        holdfast access show | cmp - text
+        holdfast access diff text --check
+        holdfast access try ops admin
+        holdfast cluster backup file > /dev/null
+        test "$(stat -c %a file)" = 600
+        holdfast access try ops hold a || echo "status $?"
+        echo '[ops]' | holdfast access apply - || echo refused
+        echo 'enforce = false' | holdfast access apply - --replaces 7 || echo outdated
+        HOLDFAST_API_KEY_FILE= holdfast get a || echo "status $?"
+    "#;
+    let (stdout, stderr) = shell(script, &[("HOLDFAST_ENDPOINTS", cluster.client(1).url())]);
+    let expected = [
+        "refused",
+        "differs",
+        "revision 1 replaces revision 0",
+        "revision 1 has this text already",
+        "yes: line 3: admin = true",
+        "no: the text does not give this right to \"ops\"",
+        "status 1",
+        "refused",
+        "outdated",
+        "status 77",
+    ];
+    assert_eq!(stdout.lines().collect::<Vec<_>>(), expected, "{stderr}");
+    assert_eq!(stderr.matches("would lock you out").count(), 2, "{stderr}");
+}
+
+#[test]
+fn a_wrong_file_is_explained_without_a_cluster() {
+    for (content, cause) in
+        [(r"[a]\nhold = 1", "text: line 2: a.hold"), (r"\377\376[\0", "UTF-16"), (r"\n# \351", "line 2")]
+    {
+        let (stdout, stderr) = shell(
+            &format!("printf '{content}' > text; holdfast access try a admin --file text || echo $?"),
+            &[],
+        );
+        assert!(stdout == "64\n" && stderr.contains(cause), "{stderr}");
+    }
+}
