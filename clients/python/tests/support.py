@@ -2,7 +2,9 @@
 
 import os
 import queue
+import random
 import signal
+import socket
 import subprocess
 import threading
 import time
@@ -43,6 +45,13 @@ def has_outlived_its_ttl(locks, name):
 def ending(locks, name):
     """How the lock's last hold has ended, once one has."""
     return eventually(lambda: locks.history(name).endings)[0].ended
+
+
+def free_address():
+    """On a loopback address of its own, where no other test takes the port meanwhile."""
+    host = "127." + ".".join(str(random.SystemRandom().randint(1, 254)) for _ in range(3))
+    with socket.create_server((host, 0)) as probe:
+        return f"{host}:{probe.getsockname()[1]}"
 
 
 class Clock:

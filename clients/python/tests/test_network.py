@@ -1,6 +1,5 @@
 """Nodes that die or freeze, names, and connections."""
 
-import random
 import signal
 import socket
 import threading
@@ -9,7 +8,7 @@ import pytest
 
 import holdfast
 from holdfast._io.connection import Connection
-from support import BINARY, HOUR, PATIENCE, eventually
+from support import BINARY, HOUR, PATIENCE, eventually, free_address
 
 
 @pytest.fixture
@@ -17,13 +16,6 @@ def closed_port():
     with socket.socket() as reserved:
         reserved.bind(("127.0.0.1", 0))
         yield f"http://127.0.0.1:{reserved.getsockname()[1]}"
-
-
-def free_address():
-    """On a loopback address of its own, where no other test takes the port meanwhile."""
-    host = "127." + ".".join(str(random.SystemRandom().randint(1, 254)) for _ in range(3))
-    with socket.create_server((host, 0)) as probe:
-        return f"{host}:{probe.getsockname()[1]}"
 
 
 @pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP])

@@ -91,7 +91,7 @@ class VirtualClient:
         self.emit("released")
 
     def watch(self, command):
-        stream = EventStream(self.core, command["prefix"], None)
+        stream = EventStream(self.core, {"prefix": command["prefix"]}, None)
         while True:
             yield from stream.fill()
             event = stream.events.popleft()

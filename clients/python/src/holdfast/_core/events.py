@@ -20,10 +20,10 @@ _SILENCE_MAX = 20.0
 class EventStream:
     """The consumer takes from `events` itself, so a cancelled `fill` loses nothing."""
 
-    def __init__(self, core: Core, prefix: str, since: int | None) -> None:
+    def __init__(self, core: Core, selection: dict[str, str], since: int | None) -> None:
         self.events: deque[Event] = deque()
         self._core = core
-        self._prefix = prefix
+        self._selection = selection  # `prefix` or `name`
         self._seq = since
         self._exchange: Exchange | None = None
         self._heard_at = -math.inf
@@ -61,7 +61,7 @@ class EventStream:
         self._exchange = None
 
     def _open(self, node: int, timeout: float) -> Operation[None]:
-        path = with_query("/v1/events", prefix=self._prefix, since=self._seq)
+        path = with_query("/v1/events", **self._selection, since=self._seq)
         exchange, until = self._core.send(node, Request(path, pool="streams")), self._core.now + timeout
         try:
             yield Wait(exchange, exchange.progress, until=until)

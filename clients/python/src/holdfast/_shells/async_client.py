@@ -73,7 +73,11 @@ class AsyncClient(Decorators):
 
     def watch(self, prefix: str = "", *, since: int | None = None) -> AsyncWatch:
         """The events of the locks with this prefix, from its connection on or after the event number `since`."""
-        return AsyncWatch(self._runtime, prefix, since)
+        return AsyncWatch(self._runtime, {"prefix": prefix}, since)
+
+    def watch_lock(self, name: str, *, since: int | None = None) -> AsyncWatch:
+        """As `watch`, for exactly one lock. It needs only the right to read that name."""
+        return AsyncWatch(self._runtime, {"name": name}, since)
 
     async def aclose(self) -> None:
         """As `Client.close`. It closes the sync side too."""

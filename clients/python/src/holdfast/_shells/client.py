@@ -111,7 +111,11 @@ class Client(Decorators):
 
     def watch(self, prefix: str = "", *, since: int | None = None) -> Watch:
         """The events of the locks with this prefix, from now on or after the event number `since`."""
-        return Watch(self._runtime, prefix, since)
+        return Watch(self._runtime, {"prefix": prefix}, since)
+
+    def watch_lock(self, name: str, *, since: int | None = None) -> Watch:
+        """As `watch`, for exactly one lock. It needs only the right to read that name."""
+        return Watch(self._runtime, {"name": name}, since)
 
     def close(self) -> None:
         """Ends all holds, calls and connections. The end of the program does this too."""

@@ -11,10 +11,10 @@ from .waiting import run
 
 
 class _Watch:
-    def __init__(self, runtime: Runtime, prefix: str, since: int | None) -> None:
+    def __init__(self, runtime: Runtime, selection: dict[str, str], since: int | None) -> None:
         self._runtime = runtime
         self._engine = runtime.engine()
-        self._stream = EventStream(self._engine.core, prefix, since)
+        self._stream = EventStream(self._engine.core, selection, since)
         weakref.finalize(self, self._engine.post, self._stream.close)
 
     def close(self) -> None:
@@ -25,8 +25,8 @@ class _Watch:
 class Watch(_Watch):
     """Events for one consumer. After `Unreachable` the next call continues where it stopped."""
 
-    def __init__(self, runtime: Runtime, prefix: str, since: int | None) -> None:
-        super().__init__(runtime, prefix, since)
+    def __init__(self, runtime: Runtime, selection: dict[str, str], since: int | None) -> None:
+        super().__init__(runtime, selection, since)
         self._engine.run(self._stream.connect())
 
     def __iter__(self) -> Watch:

@@ -1,0 +1,108 @@
+"""Certificates, API keys and rights, against a secured node."""
+
+import re
+import shutil
+import subprocess
+
+import pytest
+
+import holdfast
+from support import BINARY, HOUR, PATIENCE, eventually, free_address
+
+
+def command(line):
+    return subprocess.check_output([BINARY, *line.split()], stderr=subprocess.STDOUT, text=True)
+
+
+@pytest.fixture
+def node(start, tmp_path, monkeypatch):
+    """The node's address. The current folder has the certificates; `trust` has only ca.crt."""
+    monkeypatch.chdir(tmp_path)
+    address = free_address()
+    for what in ("ca", f"node n1 --host {address.partition(':')[0]}", "client billing", "operator olga"):
+        command(f"certs {what}")
+    (tmp_path / "trust").mkdir()
+    shutil.copy("ca.crt", "trust")
+    listen = ["--listen", address, "--peer-listen", free_address()]
+    start(BINARY, "serve", "--node-id=1", "--data-dir=data", "--certs=n1", "--log-level=error", *listen)
+    with holdfast.Client(address, certs="olga", timeout=PATIENCE) as operator:
+        operator.get("ready")
+    return address
+
+
+@pytest.fixture
+def apply_access(node, tmp_path):
+    with holdfast.Client(node, certs="olga") as operator:
+        eventually(lambda: operator.cluster()["cluster_version"] >= 2)
+
+    def apply(text):
+        (tmp_path / "access.toml").write_text(text)
+        command(f"access apply access.toml --certs olga --endpoints https://{node}")
+
+    return apply
+
+
+@pytest.mark.parametrize("first", ["", "import gevent.monkey; gevent.monkey.patch_all()"], ids=["threads", "gevent"])
+def test_tls_carries_locks_events_and_large_answers_across_a_fork(node, python, first):
+    code = """
+        events = locks.watch()
+        held = [locks.lock(str(number), metadata={"text": "x" * 1000}).acquire() for number in range(70)]
+        child = os.fork()
+        assert len(locks.list_locks().locks) == 70
+        if child:
+            assert os.waitpid(child, 0)[1] == 0
+            assert [next(events).fence for _ in held] == [it.fence for it in held]
+    """
+    assert python(code, first=first, env={"HOLDFAST_ENDPOINTS": node, "HOLDFAST_CERTS": "billing"}).wait() == 0
+
+
+def test_a_tls_mistake_is_explained_without_waiting_for_the_timeout(node, endpoints):
+    command("certs revoke n1")
+    shutil.copy("revoked.crl", "olga")
+    for endpoint, certs, message in [
+        (f"https://{node}", None, "not trusted"),
+        (node, "olga", "revoked"),
+        (f"http://{node}", None, "tls_required"),
+        (endpoints.replace("http:", "https:"), "billing", "does not speak TLS"),
+    ]:
+        with pytest.raises(holdfast.HoldfastError, match=message):
+            holdfast.Client(endpoint, certs=certs, timeout=HOUR).try_lock("db")
+
+
+def test_a_refused_certificate_is_explained_and_replaced_without_a_restart(node):
+    command("certs ca --ca other")
+    command("certs client stranger --ca other")
+    shutil.copy("ca.crt", "stranger")
+    with holdfast.Client(node, certs="stranger", timeout=PATIENCE) as locks:
+        with pytest.raises(holdfast.Unreachable, match="refused this client's certificate"):
+            locks.get("db")
+        shutil.copytree("billing", "stranger", dirs_exist_ok=True)
+        assert locks.get("db").state == "free"
+
+
+@pytest.mark.parametrize("variable", ["HOLDFAST_API_KEY", "HOLDFAST_API_KEY_FILE"])
+def test_a_key_has_the_rights_of_its_caller(node, apply_access, tmp_path, monkeypatch, variable):
+    printed = command("access key reports")
+    key, digest = (re.search(rf"{prefix}\w+", printed)[0] for prefix in ("hfk_", "sha256:"))
+    apply_access(f'[reports]\nkeys = ["{digest}"]\nhold = ["report"]')
+    with pytest.raises(holdfast.AccessDenied, match="unauthenticated"):
+        holdfast.Client(node, certs="trust").try_lock("report")
+    (tmp_path / "key").write_text(f"{key}\n")
+    monkeypatch.setenv(variable, "key" if variable.endswith("FILE") else key)
+    with holdfast.Client(node, certs="trust") as locks, locks.watch_lock("report") as events, locks.lock("report"):
+        assert next(events).caller == locks.get("report").holders[0].caller == "reports"
+        for call in (locks.try_lock, locks.watch):
+            with pytest.raises(holdfast.AccessDenied, match="forbidden"):
+                call("payroll")
+
+
+def test_a_holder_that_loses_its_right_is_told_why_at_its_deadline(node, apply_access, clock):
+    with holdfast.Client(node, certs="billing", clock=clock) as locks:
+        held = locks.lock("db", ttl=HOUR).acquire()
+        apply_access('[billing]\ncertificates = ["billing"]\nread = ["*"]')
+        clock.jump(HOUR / 2)
+        eventually(lambda: "forbidden" in str(held._hold.error("deadline")))
+        held.check()
+        clock.jump(HOUR / 2)
+        with pytest.raises(holdfast.LockLost, match="forbidden"):
+            held.release()
