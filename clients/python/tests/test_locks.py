@@ -130,6 +130,15 @@ def test_the_end_of_a_session_frees_its_locks(locks, name):
         session.lock(name).acquire()
 
 
+def test_a_session_reports_a_hold_that_was_forced(locks, name, clock):
+    with locks.session(ttl=HOUR) as session, session.lock(f"{name}/other"):
+        held = session.lock(name).acquire()
+        locks.force_release(name, held.fence, reason="test")
+        clock.jump(HOUR / 3)
+        assert held.lost.wait(PATIENCE)
+        assert held.loss_reason == "forced"
+
+
 def test_an_observer_follows_a_proclamation_and_a_hand_over(locks, name, threads):
     leaders = locks.observe(name)
     assert next(leaders) is None
