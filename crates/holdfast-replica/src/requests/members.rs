@@ -37,7 +37,7 @@ impl<R: Runtime> Replica<R> {
     /// Adds a learner, or updates a member's address.
     ///
     /// # Errors
-    /// [`ChangeRefusal::Unsafe`] where the id belongs to another folder or was removed, or the leader cannot reach the node.
+    /// [`ChangeFailure::Refused`] where the id belongs to another folder or was removed, or the leader cannot reach the node.
     pub async fn join(&self, joiner: Joiner) -> Result<(), ChangeFailure> {
         let Joiner { node, addr, storage } = joiner;
         self.0.check_open()?;
@@ -52,7 +52,7 @@ impl<R: Runtime> Replica<R> {
     /// Removes a member, reachable or not, and waits until this node sees the change. A leader steps down first.
     ///
     /// # Errors
-    /// [`ChangeRefusal::Unsafe`] if the remaining voters would have no quorum.
+    /// [`ChangeFailure::Refused`] if the remaining voters would have no quorum.
     pub async fn remove(&self, node: NodeId, safety: Safety) -> Result<(), ChangeFailure> {
         self.0.check_open()?;
         let begun = R::Instant::now();
@@ -67,7 +67,7 @@ impl<R: Runtime> Replica<R> {
     /// Transfers leadership to `to`, or to the best follower. Returns the new leader once it serves.
     ///
     /// # Errors
-    /// [`ChangeRefusal::Unsafe`] where the node does not answer or does not take over.
+    /// [`ChangeFailure::Refused`] where the node does not answer or does not take over.
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, ChangeFailure> {
         self.0.check_open()?;
         let begun = R::Instant::now();
