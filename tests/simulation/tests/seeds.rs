@@ -19,6 +19,11 @@ fn seeds_of_the_operator_profile_show_no_violation() {
     no_violation_in(Profile::Operator);
 }
 
+#[test]
+fn seeds_of_the_recovery_profile_show_no_violation() {
+    no_violation_in(Profile::Recovery);
+}
+
 fn no_violation_in(profile: Profile) {
     let (from, count) = (number("HOLDFAST_SEED", 1), number("HOLDFAST_SEEDS", 4));
     for seed in from..from + count {

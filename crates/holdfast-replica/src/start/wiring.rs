@@ -145,6 +145,9 @@ async fn start_raft<R: Runtime>(
     let config = config(node.timing).map_err(OpenError::Refused)?;
     let log_store = LogStore::new(parts.folder.log.clone(), metrics.clone(), node.id, effects.pacing.clone());
     let raft = Raft::<R>::new(node.id, config, network, log_store, machine.clone()).await.map_err(damaged)?;
+    // The Raft core publishes the membership before it answers its first call. Until then the node would see no other
+    // members, and would vote without asking any of them whether its folder is current.
+    raft.with_raft_state(|_| ()).await.map_err(damaged)?;
     let leadership = Arc::new(Leadership::new(node.id, node.timing, raft.clone(), node.wall_clock));
     slot.get_or_init(|| Arc::downgrade(&leadership));
     Ok(Consensus { id: node.id, raft, machine, snapshots, leadership })

@@ -17,7 +17,7 @@ use crate::invariants::Violation;
 use crate::plan::Plan;
 use crate::run::Report;
 use crate::runtime::SimRuntime;
-use crate::sometimes::{self, saw};
+use crate::sometimes;
 
 /// How many acts a run has.
 const ACTS: u64 = 8;
@@ -97,7 +97,6 @@ impl Operator {
 
     /// Restores on all machines. Half of the time the old nodes run until it is their turn.
     fn restore_everywhere(&mut self, backup: Backup) {
-        saw("a cluster was restored");
         self.members = (1..=self.world.nodes).collect();
         if one_in(2) {
             self.stop(&self.members.clone());
@@ -114,7 +113,6 @@ impl Operator {
 
     /// A supervisor repeats the restore that made this cluster, on some machines. The others may be down.
     fn repeat_restore(&mut self, backup: &Backup) {
-        saw("a restore was repeated on some machines");
         let (some, others) = self.split_members();
         if one_in(2) {
             self.stop(&others);
@@ -135,7 +133,6 @@ impl Operator {
 
     /// Some machines reboot, and their units start the folders from before the restore.
     fn boot_folders_left_behind(&mut self) {
-        saw("a folder from before a restore was started");
         let (some, _) = self.split_members();
         some.iter().for_each(|node| self.swap_with_folder_left_behind(*node));
         self.expect_clusters_to_notice_each_other();
@@ -149,7 +146,6 @@ impl Operator {
     }
 
     fn recover_beside_live_voters(&mut self, node: NodeId) {
-        saw("a recovery was tried beside a live voter");
         let others = self.members_but(node);
         let alive = pick(&others);
         self.stop(&others.into_iter().filter(|other| *other != alive && one_in(2)).collect::<Vec<_>>());
@@ -163,7 +159,6 @@ impl Operator {
 
     /// The other voters are down or cut off, and come back later. One of them may be recovered as well.
     fn recover_while_others_are_away(&mut self, node: NodeId, held: BTreeSet<u64>) {
-        saw("a cluster was recovered");
         let others = self.members_but(node);
         match one_in(2) {
             true => self.stop(&others),
@@ -171,7 +166,6 @@ impl Operator {
         }
         self.recover(node, held);
         if one_in(3) {
-            saw("two nodes were recovered");
             let second = pick(&others);
             self.isolate(second);
             self.recover(second, BTreeSet::new());
