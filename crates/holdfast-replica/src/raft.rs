@@ -10,6 +10,7 @@ pub(crate) mod listener;
 pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod pacing;
+pub(crate) mod poison;
 pub(crate) mod read_quorum;
 pub(crate) mod snapshots;
 pub(crate) mod state_machine;
@@ -19,3 +20,4 @@ pub(crate) mod types;
 pub(crate) mod wire;
 
 pub use listener::{OnApplied, StateChange};
+pub use poison::PoisonEntry;

@@ -30,6 +30,7 @@ async fn cluster(count: u64) -> Cluster {
         let folder = tempfile::tempdir().unwrap();
         let options = NodeOptions {
             metric_prefixes: Default::default(),
+            skip_entries: Vec::new(),
             tls: None,
             node_id: id,
             data_dir: folder.path().join("data"),

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use holdfast_replica::apply::MetricPrefixes;
 use holdfast_replica::leader::Promotion;
+use holdfast_replica::raft::PoisonEntry;
 use holdfast_replica::runtime::Timing;
 use holdfast_tls::NodeTls;
 
@@ -101,6 +102,8 @@ pub struct ServeConfig {
     pub backups: Option<BackupPlan>,
     /// After so long without a request a client's connection is closed.
     pub idle_timeout: Duration,
+    /// Log entries whose commands are discarded, because they make the rules panic.
+    pub skip_entries: Vec<PoisonEntry>,
     /// Names of hosts under which the node has pages, beside those that it knows by itself.
     pub page_hosts: Vec<String>,
     /// The node's certificates, already opened. None: it speaks plain only.

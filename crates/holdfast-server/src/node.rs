@@ -105,6 +105,7 @@ impl Node {
         startup_server.spawn(short_calls::serve_health_port(health_listeners.clone(), opening()));
         let replica = open(NodeOptions {
             node_id: config.node_id,
+            skip_entries: config.skip_entries.clone(),
             data_dir: config.data_dir,
             peer_listener: listeners.peer,
             peer_addr: peer_addr.clone(),

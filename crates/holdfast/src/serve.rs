@@ -107,6 +107,7 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         backup_dir: args.backup_dir,
         backup_keep: args.backup_keep,
         idle_timeout: args.idle_timeout,
+        skip_entries: args.skip_entries,
         page_hosts: args.page_hosts,
         certs: args.certs,
         tls: args.tls,

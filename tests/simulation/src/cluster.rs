@@ -198,6 +198,7 @@ impl World {
             let peering = Peering::new(identity.clone(), Arc::new(directory.clone()));
             let parts = ReplicaParts {
                 metric_prefixes: Arc::default(),
+                skip_entries: Vec::new(),
                 folder,
                 transport: Arc::new(SimTransport { node, network: network.clone() }),
                 lost_peers: network.lost_peers(node),

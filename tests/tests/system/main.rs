@@ -25,6 +25,7 @@ mod moved;
 mod observed;
 mod operators;
 mod peer_port;
+mod poison;
 mod program;
 mod prometheus;
 mod queue_order;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use holdfast_api::{
-    OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionTokenRequest, Token,
+    OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionTokenRequest,
+    Token,
 };
 
 use crate::client::Client;
@@ -30,16 +31,17 @@ impl Client {
 
     /// Restarts a session's lease. `session_expired` and `session_not_found` mean that all its locks are lost.
     pub async fn renew_session(&self, session: &SessionRef) -> Result<Answer<Session>, CallError> {
-        self.renew_session_with(session, self.policy()).await
+        let Answer { value, json, sent } = self.renew_session_with(session, self.policy()).await?;
+        Ok(Answer { value: value.session, json, sent })
     }
 
     pub(crate) async fn renew_session_with(
         &self,
         session: &SessionRef,
         policy: RetryPolicy,
-    ) -> Result<Answer<Session>, CallError> {
-        let answer = self.call_with::<Session>(request(session, "/renew"), policy).await?;
-        if answer.id == session.id && answer.token == session.token {
+    ) -> Result<Answer<SessionRenewed>, CallError> {
+        let answer = self.call_with::<SessionRenewed>(request(session, "/renew"), policy).await?;
+        if answer.session.id == session.id && answer.session.token == session.token {
             Ok(answer)
         } else {
             Err(wrong_session())

@@ -38,6 +38,7 @@ impl Guard {
     pub(super) fn new(target: Target, granted: Granted, lease: Arc<Lease>) -> Self {
         let Granted { sent, owner, token, grants, max_left_ms, .. } = granted;
         lease.set_max_hold(sent, max_left_ms);
+        lease.fence.get_or_init(|| grants[0].fence);
         let (renewing, watching) = (Task::default(), Task::spawn(watch_deadline(lease.clone())));
         let mut guard = Self { target, owner, token, grants, lease, renewing, watching };
         guard.start_renewing(sent.after(guard.ttl() / 3));

@@ -1,6 +1,7 @@
 //! The holder's view of a lease: held until a deadline, lost or released.
 
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -34,6 +35,10 @@ pub(crate) struct Lease {
     state: watch::Sender<LeaseState>,
     /// The end of the maximum hold. No renewal extends the deadline beyond it.
     max_deadline: Mutex<Option<Moment>>,
+    /// The fence of a guard's hold.
+    pub(crate) fence: OnceLock<u64>,
+    /// The fences that a session's last renewal reported as ended by force.
+    forced: Mutex<BTreeSet<u64>>,
 }
 
 impl Lease {
@@ -44,12 +49,21 @@ impl Lease {
         session: Option<Arc<Self>>,
     ) -> Arc<Self> {
         let state = watch::Sender::new(LeaseState::Held { deadline });
-        Arc::new(Self { client: client.clone(), ttl, session, state, max_deadline: Mutex::new(None) })
+        Arc::new(Self {
+            client: client.clone(),
+            ttl,
+            session,
+            state,
+            max_deadline: Mutex::new(None),
+            fence: OnceLock::new(),
+            forced: Mutex::default(),
+        })
     }
 
     /// Reads the clock, so the result is right even if the background tasks are late.
     pub(crate) fn state(&self) -> LeaseState {
         match self.session.as_ref().map(|session| session.deadline()) {
+            Some(_) if self.is_forced() => self.lose(LossReason::Forced),
             Some(Some(deadline)) => self.raise_deadline(deadline),
             Some(None) => self.lose(LossReason::Session),
             None => {}
@@ -120,6 +134,16 @@ impl Lease {
         if let Some(left) = max_left_ms.map(Duration::from_millis) {
             *self.max_deadline.lock().expect("no holder panics") = Some(local_deadline(sent, left));
         }
+    }
+
+    /// Records a session's forced holds. Its guards notice when its deadline is extended next.
+    pub(crate) fn set_forced(&self, fences: BTreeSet<u64>) {
+        *self.forced.lock().expect("no holder panics") = fences;
+    }
+
+    fn is_forced(&self) -> bool {
+        let (Some(session), Some(fence)) = (&self.session, self.fence.get()) else { return false };
+        session.forced.lock().expect("no holder panics").contains(fence)
     }
 
     fn raise_deadline(&self, new: Moment) {

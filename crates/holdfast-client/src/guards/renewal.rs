@@ -103,7 +103,8 @@ impl Renewal {
             }
             Self::Session(session) => {
                 let renewed = lease.client.renew_session_with(session, policy).await?;
-                (renewed.sent, renewed.ttl_ms)
+                lease.set_forced(renewed.forced.iter().map(|hold| hold.fence).collect());
+                (renewed.sent, renewed.session.ttl_ms)
             }
         };
         let ttl = Duration::from_millis(ttl_ms).min(lease.ttl);

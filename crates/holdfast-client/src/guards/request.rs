@@ -131,7 +131,7 @@ impl LockRequest {
     }
 
     /// Uses the session's lease, so set no TTL. The guard is lost with the session. If an operator ends only this hold,
-    /// the release reports it.
+    /// the guard is lost at the session's next renewal.
     #[must_use]
     pub fn session(mut self, session: &Session) -> Self {
         self.acquire.session = Some(session.session.clone());

@@ -145,3 +145,27 @@ async fn many_locks_at_once_are_kept_by_no_session() {
     assert_eq!(refusal.code, Some(ErrorCode::InvalidArgument));
     assert!(fake.seen("acquire").is_empty());
 }
+
+#[tokio::test]
+async fn a_renewal_of_the_session_ends_only_the_guard_whose_hold_was_forced() {
+    let ttl = Duration::from_secs(6);
+    let fake = Fake::start(move |seen| {
+        let Reply::Body(status, body) = keep(seen, ttl) else { panic!("every call is answered") };
+        let mut body: serde_json::Value = serde_json::from_str(&body).unwrap();
+        match seen.path.as_str() {
+            "/v1/locks/a/acquire" => body["fence"] = json!(901),
+            "/v1/sessions/17/renew" => {
+                body["forced"] = json!([{"name": "a", "fence": 901}, {"name": "b", "fence": 900}])
+            }
+            _ => {}
+        }
+        Reply::Body(status, body.to_string())
+    })
+    .await;
+    let client = client(&[&fake]);
+    let session = open(&client, ttl).await;
+    let forced = client.lock("a").session(&session).acquire().await.unwrap();
+    let other = client.lock("b").session(&session).acquire().await.unwrap();
+    assert_eq!(tokio::time::timeout(LONG, forced.lost()).await, Ok(Some(LossReason::Forced)));
+    assert!(other.is_held() && session.is_alive());
+}

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use openraft::rt::WatchReceiver;
+
 use crate::apply::effects::Effects;
 use crate::leader::leader_health::HealthTracker;
 use crate::leader::leader_transfer::LeaderTransfer;
@@ -36,8 +38,17 @@ impl<R: Runtime> Housekeeper<R> {
         let mut disk_health = HealthTracker::default();
         let (node, consensus, storage) = (self.node.clone(), self.consensus.clone(), self.storage.clone());
         let mut missing_files = MissingFiles { node, consensus, storage, logged: None };
+        let mut skipped = self.consensus.machine.skip_entries.iter().map(|entry| entry.index).max();
         let mut is_short = false;
         while pause::<R>(&closing, self.housekeeping.every).await {
+            if let Some(index) = skipped
+                && self.purge_skipped(index).await
+            {
+                tracing::warn!(
+                    "the log is purged up to entry {index}: remove --skip-entries from its options"
+                );
+                skipped = None;
+            }
             missing_files.check().await;
             self.transfer.if_unhealthy(&self.storage.log_disk_stats, &mut disk_health).await;
             let (index, bytes) = self.consensus.snapshots.newest();
@@ -99,5 +110,18 @@ impl<R: Runtime> Housekeeper<R> {
             tracing::info!(free, "there is disk space again");
         }
         is_short
+    }
+
+    /// Takes the next step to snapshot and purge the log up to a skipped entry, so that no restart and no new member replays
+    /// it. Returns whether that is done.
+    async fn purge_skipped(&self, index: u64) -> bool {
+        let raft = &self.consensus.raft;
+        // The triggers fail only when openraft has stopped.
+        if self.consensus.snapshots.newest().0 >= index {
+            let _ = raft.trigger().purge_log(index).await;
+        } else if self.effects.progress.get().position.index >= index {
+            let _ = raft.trigger().snapshot().await;
+        }
+        raft.metrics().borrow_watched().purged.is_some_and(|purged| purged.index >= index)
     }
 }

@@ -2,11 +2,12 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
 use std::time::Duration;
 
-use futures_util::{Stream, TryStreamExt};
+use futures_util::{FutureExt, Stream, TryStreamExt};
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{Applied, Batch, ClusterTime, LockTable, VersionRange};
 use openraft::impls::BasicNode;
@@ -17,6 +18,7 @@ use openraft_rt::Instant as _;
 use crate::network::compatibility::{START_ANOTHER, unsupported_version};
 use crate::raft::codec::{self, raised_by};
 use crate::raft::listener::{ApplyListener, OnApplied, Position, StateChange};
+use crate::raft::poison::PoisonEntry;
 use crate::raft::snapshots::{SnapshotBuilder, SnapshotStore, read_table};
 use crate::raft::types::{BatchBytes, LogId, Outcomes, SnapshotMeta, StoredMembership, Types};
 use crate::runtime::env::{NodeId, Runtime};
@@ -56,6 +58,8 @@ pub(crate) struct StateMachine<R: Runtime> {
     ended_at_once: usize,
     /// Receives the reason if the node must stop.
     failure: Watched<Option<String>>,
+    /// The entries that the operator has ordered to be skipped.
+    pub(crate) skip_entries: Vec<PoisonEntry>,
 }
 
 impl<R: Runtime> Clone for StateMachine<R> {
@@ -68,6 +72,7 @@ impl<R: Runtime> Clone for StateMachine<R> {
             speaks: self.speaks,
             ended_at_once: self.ended_at_once,
             failure: self.failure.clone(),
+            skip_entries: self.skip_entries.clone(),
         }
     }
 }
@@ -95,7 +100,16 @@ impl<R: Runtime> StateMachine<R> {
             },
         };
         let state = Arc::new(Mutex::new(state));
-        let machine = Self { state, snapshots, listener, on_applied, speaks, ended_at_once, failure };
+        let machine = Self {
+            state,
+            snapshots,
+            listener,
+            on_applied,
+            speaks,
+            ended_at_once,
+            failure,
+            skip_entries: Vec::new(),
+        };
         machine.notify_replaced(&machine.lock());
         Ok(machine)
     }
@@ -144,6 +158,12 @@ impl<R: Runtime> StateMachine<R> {
         Err(self.stop(why))
     }
 
+    fn stop_at_poison(&self, index: u64, bytes: &[u8]) -> io::Error {
+        let why = PoisonEntry::new(index, bytes).advice(&self.skip_entries);
+        tracing::error!("{why}");
+        self.stop(why)
+    }
+
     fn stop(&self, why: String) -> io::Error {
         self.failure.set(Some(why.clone()));
         io::Error::other(why)
@@ -152,12 +172,15 @@ impl<R: Runtime> StateMachine<R> {
     /// Applies an entry with many expiries to a copy, in steps. Returns `None` for an ordinary entry.
     ///
     /// A leader that blocks for an election timeout would be replaced.
-    async fn apply_in_steps(&self, batch: &Batch) -> Option<(LockTable, Applied)> {
+    async fn apply_in_steps(&self, batch: &Batch) -> Option<std::thread::Result<(LockTable, Applied)>> {
         let mut steps = self.lock().table.apply_in_steps(batch, self.ended_at_once)?;
-        while steps.step() {
-            tokio::task::yield_now().await; // Also polls the sockets.
-        }
-        Some(steps.finish(batch))
+        let run = async move {
+            while steps.step() {
+                tokio::task::yield_now().await; // Also polls the sockets.
+            }
+            steps.finish(batch)
+        };
+        Some(Box::pin(AssertUnwindSafe(run).catch_unwind()).await)
     }
 
     /// Applies one entry and notifies the listener under the same lock.
@@ -166,18 +189,38 @@ impl<R: Runtime> StateMachine<R> {
         log_id: LogId<R>,
         payload: EntryPayload<BatchBytes, NodeId, BasicNode>,
     ) -> io::Result<Outcomes> {
-        let batch = match &payload {
-            EntryPayload::Normal(bytes) => Some(self.decode_batch(log_id.index, &bytes.0)?),
-            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        let index = log_id.index;
+        let (batch, bytes) = match &payload {
+            EntryPayload::Normal(bytes)
+                if self.skip_entries.iter().any(|skip| skip.matches(index, &bytes.0)) =>
+            {
+                tracing::warn!(index, "skipped a log entry, as --skip-entries demands");
+                (None, &[][..])
+            }
+            EntryPayload::Normal(bytes) => (Some(self.decode_batch(index, &bytes.0)?), &bytes.0[..]),
+            EntryPayload::Blank | EntryPayload::Membership(_) => (None, &[][..]),
         };
         let in_steps = match &batch {
-            Some(batch) => self.apply_in_steps(batch).await,
+            Some(batch) => {
+                self.apply_in_steps(batch).await.transpose().map_err(|_| self.stop_at_poison(index, bytes))?
+            }
             None => None,
         };
         let mut state = self.lock();
         let (former, Applied { outcomes, events }) = match (in_steps, &batch) {
             (Some((table, applied)), _) => (Some(std::mem::replace(&mut state.table, table)), applied),
-            (None, Some(batch)) => (None, state.table.apply(batch)),
+            (None, Some(batch)) => match catch_unwind(AssertUnwindSafe(|| state.table.apply(batch))) {
+                Ok(applied) => (None, applied),
+                Err(panic) => {
+                    let error = self.stop_at_poison(index, bytes);
+                    // Poisons the mutex, so that the half-changed table is never read or written to a snapshot.
+                    let _ = catch_unwind(AssertUnwindSafe(move || {
+                        let _state = state;
+                        resume_unwind(panic)
+                    }));
+                    return Err(error);
+                }
+            },
             (None, None) => (None, Applied::default()),
         };
         if let EntryPayload::Membership(membership) = payload {

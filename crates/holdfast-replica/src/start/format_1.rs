@@ -222,6 +222,7 @@ impl Transport for Nobody {
 pub(crate) async fn start(disk: &Arc<MemoryDisk>, speaks: VersionRange) -> Replica<R> {
     let parts = ReplicaParts {
         folder: open(disk, speaks).await.unwrap(),
+        skip_entries: Vec::new(),
         transport: Arc::new(Nobody),
         lost_peers: tokio::sync::broadcast::channel(1).1,
         initial_cluster: BTreeMap::new(),

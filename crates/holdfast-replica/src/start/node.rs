@@ -12,6 +12,7 @@ use openraft_rt_tokio::TokioRuntime;
 use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::leader::own_membership::Promotion;
 use crate::network::{self, AddressBook, Peering, TcpTransport};
+use crate::raft::poison::PoisonEntry;
 use crate::requests::replica::Replica;
 use crate::requests::watch::EventStream;
 use crate::runtime::env::{Disk, DiskLane, NodeId};
@@ -65,6 +66,8 @@ pub struct NodeOptions {
     pub metric_prefixes: MetricPrefixes,
     /// The certificates for peer connections. None: plain TCP.
     pub tls: Option<NodeTls>,
+    /// Log entries whose commands are discarded, because they make the rules panic.
+    pub skip_entries: Vec<PoisonEntry>,
 }
 
 /// How a node with an empty data folder gets its cluster.
@@ -100,6 +103,7 @@ pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
         timing: options.timing,
         housekeeping: Housekeeping::default(),
         on_applied: None,
+        skip_entries: options.skip_entries,
         client_url: options.client_url,
         version: options.version,
         metric_prefixes: Arc::new(options.metric_prefixes),

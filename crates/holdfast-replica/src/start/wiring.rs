@@ -32,6 +32,7 @@ use crate::raft::leadership::Leadership;
 use crate::raft::listener::OnApplied;
 use crate::raft::log_store::LogStore;
 use crate::raft::network::Network;
+use crate::raft::poison::PoisonEntry;
 use crate::raft::snapshots::SnapshotStore;
 use crate::raft::state_machine::{Raft, StateMachine};
 use crate::requests::backup::BACKUPS_AT_ONCE_MAX;
@@ -78,6 +79,8 @@ pub struct ReplicaParts {
     pub metric_prefixes: Arc<MetricPrefixes>,
     /// Unix time in milliseconds. For display only.
     pub wall_clock: fn() -> u64,
+    /// Log entries whose commands are discarded, because they make the rules panic.
+    pub skip_entries: Vec<PoisonEntry>,
 }
 
 impl<R: Runtime> Replica<R> {
@@ -138,7 +141,8 @@ async fn start_raft<R: Runtime>(
         parts.housekeeping.ended_at_once,
         node.failure.clone(),
     );
-    let machine = machine.await.map_err(damaged)?;
+    let mut machine = machine.await.map_err(damaged)?;
+    machine.skip_entries.clone_from(&parts.skip_entries);
     let slot = Arc::new(OnceLock::new());
     let network =
         Network::new(parts.transport.clone(), slot.clone(), metrics.clone(), effects.pacing.clone());

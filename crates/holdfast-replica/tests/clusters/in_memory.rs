@@ -59,6 +59,7 @@ pub(crate) async fn cluster() -> Vec<Node> {
                 log_kept_bytes: 3_000,
                 ..Housekeeping::default()
             },
+            skip_entries: Vec::new(),
             on_applied: None,
             client_url: String::new(),
             version: "test".into(),

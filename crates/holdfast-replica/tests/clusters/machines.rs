@@ -54,6 +54,7 @@ impl Machines {
         };
         NodeOptions {
             metric_prefixes: Default::default(),
+            skip_entries: Vec::new(),
             tls: None,
             node_id: id,
             data_dir: self.data_dir(id),

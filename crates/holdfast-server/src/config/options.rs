@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use holdfast_replica::apply::MetricPrefixes;
 use holdfast_replica::leader::Promotion;
+use holdfast_replica::raft::PoisonEntry;
 use holdfast_replica::runtime::Timing;
 use serde::{Deserialize, Serialize};
 
@@ -87,6 +88,8 @@ pub struct ServeOptions {
     pub backup_keep: Option<u64>,
     /// Duration after which an idle connection of a client is closed.
     pub idle_timeout: Option<String>,
+    /// `INDEX:CHECKSUM,…`: log entries to skip.
+    pub skip_entries: Option<String>,
     /// `HOST,HOST,…`: under which names the node has pages.
     pub page_hosts: Option<String>,
     /// The node's certificate folder.
@@ -140,6 +143,7 @@ impl ServeOptions {
             backup_dir: given_path(self.backup_dir).or(fallback.backup_dir),
             backup_keep: self.backup_keep.or(fallback.backup_keep),
             idle_timeout: given(self.idle_timeout).or(fallback.idle_timeout),
+            skip_entries: given(self.skip_entries).or(fallback.skip_entries),
             page_hosts: given(self.page_hosts).or(fallback.page_hosts),
             certs: given_path(self.certs).or(fallback.certs),
             tls: given(self.tls).or(fallback.tls),
@@ -190,6 +194,7 @@ impl ServeOptions {
             metric_prefixes: metric_prefixes(self.metrics_prefixes)?,
             backups: backups(self.backup_every, self.backup_dir, self.backup_keep)?,
             idle_timeout: idle_timeout(self.idle_timeout)?,
+            skip_entries: skip_entries(self.skip_entries)?,
             page_hosts: page_hosts(self.page_hosts)?,
             tls,
             health_listen: host_port("health_listen", self.health_listen)?,
@@ -299,6 +304,12 @@ fn idle_timeout(text: Option<String>) -> Result<Duration, ConfigError> {
         ));
     }
     Ok(Duration::from_millis(ms))
+}
+
+fn skip_entries(text: Option<String>) -> Result<Vec<PoisonEntry>, ConfigError> {
+    let text = given(text).unwrap_or_default();
+    let entries = text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
+    entries.map(|entry| entry.parse().map_err(|why: String| ConfigError::new("skip_entries", why))).collect()
 }
 
 fn page_hosts(text: Option<String>) -> Result<Vec<String>, ConfigError> {

@@ -110,6 +110,9 @@ pub(crate) struct ServeArgs {
     /// connections that have just been closed.
     #[arg(long, env = "HOLDFAST_IDLE_TIMEOUT", value_name = "DURATION")]
     pub(crate) idle_timeout: Option<String>,
+    /// Log entries to skip because applying them panics, as the stopped node printed them; the same on every node
+    #[arg(long, env = "HOLDFAST_SKIP_ENTRIES", value_name = "INDEX:CHECKSUM,…")]
+    pub(crate) skip_entries: Option<String>,
     /// Names of hosts under which pages in a browser may ask the node: locks.example,…
     ///
     /// Addresses, localhost and the host of --advertise always may. A proxy on the node's machine may need its name here, too.

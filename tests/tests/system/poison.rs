@@ -1,0 +1,160 @@
+//! The drill for a log entry that makes the rules panic on every node.
+
+use std::panic::AssertUnwindSafe;
+
+use futures_util::FutureExt;
+use holdfast_core::{AttemptKey, Item, LockList, LockName, Owner, Place, Share, Ttl, VersionRange, Wait};
+use holdfast_replica::leader::Promotion;
+use holdfast_replica::requests::{self, Consistency, ManyAttempt};
+use holdfast_replica::start::{self, NodeOptions, NodeReplica, StartMode};
+use holdfast_tests::{Attempt, Cluster, Node, PATIENCE, Setup, eventually};
+use tokio::runtime::Runtime;
+
+const LONG_MS: u64 = 600_000;
+
+/// Runs node 3 inside the test, which can propose what the HTTP API never would.
+async fn replica_3(cluster: &Cluster) -> NodeReplica {
+    let node = cluster.node(3);
+    let options = NodeOptions {
+        node_id: 3,
+        data_dir: node.data_dir().to_owned(),
+        peer_listener: std::net::TcpListener::bind(node.addresses().peer).unwrap(),
+        peer_addr: node.addresses().peer.to_string(),
+        client_url: node.client().url().to_owned(),
+        initial_cluster: cluster
+            .nodes()
+            .iter()
+            .map(|node| (node.id(), node.addresses().peer.to_string()))
+            .collect(),
+        mode: StartMode::Form,
+        promotion: Promotion::WhenCaughtUp,
+        announced: None,
+        timing: Default::default(),
+        version: "test".into(),
+        speaks: VersionRange::HERE,
+        metric_prefixes: Default::default(),
+        tls: None,
+        skip_entries: Vec::new(),
+    };
+    start::open(options).await.unwrap()
+}
+
+/// The rules rely on keys being different at different locks. This renews a hold whose key also waits for `kept`.
+async fn propose_poison(replica: NodeReplica) {
+    let (key, lock, ttl) =
+        (AttemptKey([1; 16]), LockName::new("poison").unwrap(), Ttl::from_ms(LONG_MS).unwrap());
+    let (owner, share) = (Owner::default(), Share::Exclusive);
+    let hold = requests::Attempt {
+        lock: lock.clone(),
+        key,
+        owner: owner.clone(),
+        ttl,
+        wait: Wait::NONE,
+        metadata: Default::default(),
+        session: None,
+        share,
+        terms: Default::default(),
+        caller: None,
+    };
+    eventually(PATIENCE, "node 3 serves", async || replica.acquire(hold.clone()).await.ok())
+        .await
+        .1
+        .delivered();
+    let items =
+        LockList::new(vec![Item { place: Place { lock: LockName::new("kept").unwrap(), key }, share }])
+            .unwrap();
+    let wait = ManyAttempt {
+        key: AttemptKey([2; 16]),
+        items,
+        owner,
+        ttl,
+        wait: Wait::from_ms(LONG_MS).unwrap(),
+        caller: None,
+    };
+    let renew = async {
+        let waiters = async || replica.read(Consistency::Linearizable, |table, _| table.counts().1).await;
+        eventually(PATIENCE, "the attempt waits", async || (waiters().await == Ok(1)).then_some(())).await;
+        replica.renew(lock, key, None).await
+    };
+    let _ = tokio::join!(replica.acquire_many(wait), renew);
+}
+
+/// The longest value for `--skip-entries` that a node has printed.
+fn advice(cluster: &Cluster) -> Option<String> {
+    let logs: String = cluster.nodes().iter().map(Node::log).collect();
+    let lists = logs.split("start every node with --skip-entries ").skip(1);
+    lists.filter_map(|rest| Some(rest.split_once(' ')?.0)).max_by_key(|list| list.len()).map(str::to_owned)
+}
+
+/// Starts nodes 1 and 2 with these arguments. Dropping them kills them.
+fn start_with(cluster: &Cluster, args: &[&str]) -> [Node; 2] {
+    [1, 2].map(|id| {
+        let node = cluster.node(id);
+        let node = node.again(node.data_dir().to_owned(), args.iter().map(ToString::to_string).collect());
+        node.start();
+        node
+    })
+}
+
+#[test]
+fn an_entry_that_panics_on_every_node_is_skipped_and_no_hold_is_lost() {
+    let (cluster, kept) = (Setup::nodes(3).make(), Attempt::at("kept").ttl_ms(LONG_MS));
+    // Node 3 ends with this runtime.
+    let fence = Runtime::new().unwrap().block_on(async {
+        cluster.nodes()[..2].iter().for_each(Node::start);
+        let replica = replica_3(&cluster).await;
+        cluster.ready().await;
+        let fence = cluster.roamer(0).acquire(&kept).await.ok().fence();
+        tokio::select! {
+            _ = eventually(PATIENCE, "a node names the entry", async || advice(&cluster)) => {}
+            () = async {
+                // The table of node 3 panics too, perhaps first.
+                let _ = AssertUnwindSafe(propose_poison(replica)).catch_unwind().await;
+                std::future::pending().await
+            } => {}
+        }
+        fence
+    });
+    cluster.kill_all();
+    Runtime::new().unwrap().block_on(drill(&cluster, &kept, fence));
+}
+
+async fn drill(cluster: &Cluster, kept: &Attempt, fence: u64) {
+    let nodes = start_with(cluster, &[]);
+    eventually(PATIENCE, "a restart does not help", async || nodes.iter().find(|node| !node.is_running()))
+        .await;
+    drop(nodes);
+
+    let is_kept =
+        async || cluster.client(1).renew(kept).await.is_ok_and(|answer| answer.body["fence"] == fence);
+    // Node 3 may have proposed the command more than once.
+    let (nodes, list) = loop {
+        let list = advice(cluster).unwrap();
+        let nodes = start_with(cluster, &["--skip-entries", &list]);
+        let is_complete = || advice(cluster).unwrap() == list;
+        eventually(PATIENCE, "the nodes serve or stop again", async || {
+            (is_kept().await || !is_complete()).then_some(())
+        })
+        .await;
+        if is_complete() {
+            break (nodes, list);
+        }
+    };
+    let index = list.rsplit([',', ':']).nth(1).unwrap();
+    for node in &nodes {
+        node.says(&format!("up to entry {index}: remove --skip-entries from its options")).await;
+    }
+    drop(nodes);
+
+    let _nodes = start_with(cluster, &[]);
+    eventually(PATIENCE, "the hold is there without the option", async || is_kept().await.then_some(()))
+        .await;
+    cluster.equal_digests(&[1, 2]).await;
+    let joiner = cluster.joiner(4, &[1, 2], &[]);
+    joiner.start();
+    joiner.ready(PATIENCE).await;
+    eventually(PATIENCE, "a new member has the hold", async || {
+        joiner.client().lock("kept").await.ok().filter(|lock| lock.body["holders"][0]["fence"] == fence)
+    })
+    .await;
+}
