@@ -229,6 +229,10 @@ pub struct LockList {
 pub struct HeldBy {
     /// Public label.
     pub owner: String,
+    /// The name of the caller, if a certificate or a key proved one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub caller: Option<String>,
     /// The fencing token of the hold.
     pub fence: u64,
     /// What is left of the lease.

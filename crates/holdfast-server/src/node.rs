@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::JoinRequest;
+use holdfast_api::latest::JoinRequest;
 use holdfast_core::VersionRange;
 use holdfast_replica::start::{NodeOptions, NodeReplica, StartMode, open};
 use holdfast_tls::Certificates;
@@ -327,7 +327,7 @@ mod tests {
                 Request::get(path).header("x-request-id", "7").extension(Arc::<Connection>::default());
             let response = router.clone().oneshot(request.body(String::new()).unwrap()).await.unwrap();
             let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
-            let problem: holdfast_api::Problem = serde_json::from_slice(&body).unwrap();
+            let problem: holdfast_api::latest::Problem = serde_json::from_slice(&body).unwrap();
             assert_eq!((problem.status, problem.request_id.as_deref()), (500, Some("7")), "{path}");
         }
     }

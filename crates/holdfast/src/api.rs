@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
-use holdfast_client::api::{ErrorCode, HeldBy, Token};
+use holdfast_api::latest::{ErrorCode, HeldBy, Token};
 use holdfast_client::{
     Acquire, Answer, CallError, Client, ClientBuilder, Consistency, Credentials, Page, Refusal, Wait,
     fresh_token,
 };
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::args::{
@@ -68,17 +69,16 @@ pub(crate) fn own_token(
 fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Failure {
     let mut failure = Failure::of_call(error);
     let CallError::Refused(refusal) = error else { return failure };
-    match &**refusal {
-        Refusal { code: Some(ErrorCode::Held), holder: Some(holder), .. } => {
-            failure.message = held_by(name, holder);
-        }
-        Refusal { code: Some(ErrorCode::WaitTimeout), holder: Some(holder), .. } => {
-            let HeldBy { owner, fence, .. } = holder;
-            failure.message = format!(
-                "the wait for {name:?} ended without a grant: it is held by {owner:?} (fence {fence}). Try again, or give a longer --wait"
-            );
-        }
-        _ => {}
+    if let Some(holder) = refusal.field::<HeldBy>("holder") {
+        let (held_by, left) = (print::held_by(&holder), duration::text(holder.expires_in_ms));
+        failure.message = match refusal.latest_code() {
+            Some(ErrorCode::WaitTimeout) => format!(
+                "the wait for {name:?} ended without a grant: it is {held_by}. Try again, or give a longer --wait"
+            ),
+            _ => format!(
+                "{name:?} is {held_by}, for {left} at most unless renewed. Wait for it with --wait 30s"
+            ),
+        };
     }
     if let Refusal { already_done: Some(done), .. } = &**refusal {
         failure.message =
@@ -91,21 +91,13 @@ fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Fail
         );
     }
     let is_used_up = matches!(
-        refusal.code,
+        refusal.latest_code(),
         Some(ErrorCode::LeaseExpired | ErrorCode::LeaseReleased | ErrorCode::LeaseForced)
     );
     if is_used_up && is_token_inherited {
         failure.message.push_str(". The token came from HOLDFAST_TOKEN; unset it");
     }
     failure
-}
-
-fn held_by(name: &str, holder: &HeldBy) -> String {
-    let HeldBy { owner, fence, expires_in_ms } = holder;
-    let left = duration::text(*expires_in_ms);
-    format!(
-        "{name:?} is held by {owner:?} (fence {fence}), for {left} at most unless renewed. Wait for it with --wait 30s"
-    )
 }
 
 pub(crate) fn renew(args: RenewArgs) -> Result<(), Failure> {
@@ -141,23 +133,23 @@ pub(crate) fn list(args: ListArgs) -> Result<(), Failure> {
 }
 
 /// Makes the call, and prints the answer or returns the failure.
-pub(crate) fn answer<T>(
+pub(crate) fn answer<T, U: DeserializeOwned>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,
-    text: impl Fn(&T) -> String,
+    text: impl Fn(&U) -> String,
 ) -> Result<(), Failure> {
     call(future, how, text)?.map_err(|error| Failure::of_call(&error))
 }
 
 /// Makes the call and prints the answer. The caller explains the inner error.
-pub(crate) fn call<T>(
+pub(crate) fn call<T, U: DeserializeOwned>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,
-    text: impl Fn(&T) -> String,
+    text: impl Fn(&U) -> String,
 ) -> Result<Result<(), CallError>, Failure> {
     match runtime::calling()?.block_on(future) {
         Ok(answer) if how.json => output::bytes_and_newline(&answer.json)?,
-        Ok(answer) => output::line(&text(&answer.value))?,
+        Ok(answer) => output::line(&text(&answer.parse().map_err(|error| Failure::of_call(&error))?))?,
         Err(error) => {
             if let (CallError::Refused(refusal), true) = (&error, how.json) {
                 output::bytes_and_newline(&refusal.json)?;

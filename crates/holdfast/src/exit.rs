@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::Write;
 use std::process::ExitCode;
 
-use holdfast_client::api::ErrorCode;
+use holdfast_api::latest::ErrorCode;
 use holdfast_client::{AlreadyDone, CallError, Refusal};
 
 use crate::duration;
@@ -101,7 +101,7 @@ impl Failure {
     }
 
     pub(crate) fn of_refusal(refusal: &Refusal) -> Self {
-        let advice = match refusal.code {
+        let advice = match refusal.latest_code() {
             Some(ErrorCode::Held) => ". Wait for it with --wait 30s",
             Some(ErrorCode::WaitTimeout) => ". Try again, or give a longer --wait",
             Some(ErrorCode::LeaseExpired) => ". Acquire it again with a new token; a longer --ttl may help",
@@ -143,7 +143,7 @@ pub(crate) fn note(text: &str) {
 }
 
 fn refusal_status(refusal: &Refusal) -> u8 {
-    match refusal.code {
+    match refusal.latest_code() {
         Some(
             ErrorCode::Held
             | ErrorCode::WaitTimeout

@@ -33,7 +33,7 @@ use self::terminal::Terminal;
 use self::watchdog::Watchdog;
 use crate::args::{ElectArgs, LockArgs, RunArgs, ShareArgs};
 use crate::exit::{BUSY, CONFLICT, Failure, LOST, OTHER, SYSTEM, deadlock, note};
-use crate::{api, duration, election, exit, runtime};
+use crate::{api, duration, election, exit, print, runtime};
 
 /// How long the release at the end may take. The lease runs out by itself otherwise.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -131,24 +131,24 @@ fn run_on_this_thread(
 struct WaitReporter {
     is_quiet: bool,
     /// The lock and its holder, after an attempt without a grant.
-    blocked_by: Mutex<Option<String>>,
+    blocked_by: Mutex<Option<(String, String)>>,
 }
 
 impl WaitReporter {
     fn take(&self, notice: WaitNotice) {
         match notice {
             WaitNotice::Waiting { lock, holder } if !self.is_quiet => {
-                note(&format!("waiting for {lock:?}, held by {:?} (fence {})", holder.owner, holder.fence));
+                note(&format!("waiting for {lock:?}, {}", print::held_by(&holder)));
             }
             WaitNotice::Waiting { .. } => {}
             WaitNotice::NotGranted { lock, holder } => {
-                let held = format!("{lock:?} is held by {:?} (fence {})", holder.owner, holder.fence);
+                let held = (lock, print::held_by(&holder));
                 *self.blocked_by.lock().expect("nothing panics while it holds this") = Some(held);
             }
         }
     }
 
-    fn holder(&self) -> Option<String> {
+    fn holder(&self) -> Option<(String, String)> {
         self.blocked_by.lock().expect("nothing panics while it holds this").take()
     }
 }
@@ -225,11 +225,16 @@ fn not_acquired(
                 format!("signal {number} ended the wait for {name:?}; the command was not run"),
             )
         }
-        AcquireError::Busy { .. } => {
+        AcquireError::Busy { delay, .. } => {
+            let (name, error) = match reporter.holder().filter(|_| delay.is_none()) {
+                Some((lock, held)) => (lock, format!("the lock is {held}")),
+                None => (name.clone(), error.to_string()),
+            };
             busy(format!("{name:?}: {error}. The command was not run; leave out --no-wait to wait for it"))
         }
         AcquireError::WaitTimeout => {
-            let holder = reporter.holder().map(|held| format!(": {held}")).unwrap_or_default();
+            let holder =
+                reporter.holder().map(|(lock, held)| format!(": {lock:?} is {held}")).unwrap_or_default();
             busy(format!("{name:?}: {error}{holder}. The command was not run; --wait may be longer"))
         }
         AcquireError::Deadlock { cycle } => {

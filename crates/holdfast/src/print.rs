@@ -1,8 +1,8 @@
 //! Formats answers as text.
 
-use holdfast_client::api::{
-    Cluster, Election, Fenced, Grant, GrantMany, HandedOver, Holder, Leader, Leadership, LimitSet, Lock,
-    LockList, LockState, Member, MemberRemoved, Mode, Released, ReleasedLock, ReleasedMany, Session,
+use holdfast_api::latest::{
+    Cluster, Election, Fenced, Grant, GrantMany, HandedOver, HeldBy, Holder, Leader, Leadership, LimitSet,
+    Lock, LockList, LockState, Member, MemberRemoved, Mode, Released, ReleasedLock, ReleasedMany, Session,
     SessionEnded, SessionInfo, SessionList, Transferred, Waiter,
 };
 use serde_json::{Map, Value};
@@ -73,6 +73,12 @@ fn leader_line(leader: &Leader) -> String {
     let Leader { owner, fence, value, expires_in_ms, .. } = leader;
     let owner = with_caller(owner, leader.caller.as_deref());
     format!("{owner}, fence {fence}, {} left{}", text(*expires_in_ms), metadata_text(value))
+}
+
+/// The holder that blocks an acquire.
+pub(crate) fn held_by(HeldBy { owner, caller, fence, .. }: &HeldBy) -> String {
+    let caller = caller.as_ref().map(|caller| format!("caller {caller}, ")).unwrap_or_default();
+    format!("held by {owner:?} ({caller}fence {fence})")
 }
 
 pub(crate) fn proclaimed(lead: &Leadership) -> String {
@@ -200,7 +206,14 @@ fn list_row(lock: &Lock) -> Vec<String> {
         [] => row([&lock.name, "free", "-", "-", "-", &waiting]),
         [holder, ..] => {
             let (fence, left) = (holder.fence.to_string(), text(holder.expires_in_ms));
-            row([&lock.name, "held", &holder.owner, &fence, &left, &waiting])
+            row([
+                &lock.name,
+                "held",
+                &with_caller(&holder.owner, holder.caller.as_deref()),
+                &fence,
+                &left,
+                &waiting,
+            ])
         }
     }
 }
@@ -245,7 +258,13 @@ pub(crate) fn sessions(list: &SessionList) -> String {
     let mut rows = vec![row(["ID", "OWNER", "LEFT", "HELD", "WAITING"])];
     rows.extend(list.sessions.iter().map(|session| {
         let (left, held) = (text(session.expires_in_ms), session.held.to_string());
-        row([&session.id, &session.owner, &left, &held, &session.waiting.to_string()])
+        row([
+            &session.id,
+            &with_caller(&session.owner, session.caller.as_deref()),
+            &left,
+            &held,
+            &session.waiting.to_string(),
+        ])
     }));
     let more = list.next.as_ref().map(|next| format!("\nmore behind --after {next}")).unwrap_or_default();
     table(&rows) + &more

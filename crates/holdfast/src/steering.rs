@@ -1,6 +1,6 @@
 //! `watch`, `attempt`, `check-fence`, `force-release`, `force-leave`, `history`, `why`.
 
-use holdfast_client::api::{
+use holdfast_api::latest::{
     AttemptState, AttemptStatus, FenceCheck, ForceLeft, ForceReleased, LockEvent, PastHold, PastHolds, Why,
 };
 use holdfast_client::{Watch, WatchItem};
@@ -34,7 +34,11 @@ async fn follow(mut watch: Watch, is_json: bool) -> Result<(), Failure> {
             (WatchItem::Reset(reset), true) => {
                 serde_json::to_string(reset).expect("a reset has text keys only")
             }
-            (WatchItem::Event { kind, event, .. }, false) => event_line(kind, event),
+            (WatchItem::Event { kind, json, .. }, false) => event_line(
+                kind,
+                &serde_json::from_slice(json)
+                    .map_err(|error| Failure::other(format!("unexpected event: {error}")))?,
+            ),
             (WatchItem::Reset(reset), false) => {
                 format!("{}  reset: {}. Read again what you know", reset.seq, reset.reason)
             }

@@ -4,7 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::{ErrorCode, Grant, GrantMany, HeldBy, Leadership, Token};
+use holdfast_api::latest::{HeldBy, Holder, Lock};
+use holdfast_api::{ErrorCode, Grant, GrantMany, Leadership, Token};
 use serde_json::{Map, Value};
 
 use super::error::{AcquireError, LossReason};
@@ -254,13 +255,10 @@ impl LockRequest {
         let Some(Listener(notify)) = self.listener.as_ref().filter(|_| self.waits()) else { return };
         tokio::time::sleep(NOTICE_AFTER).await;
         for (name, _) in target.shares(self.acquire.share) {
-            #[derive(serde::Deserialize)]
-            struct Holders {
-                holders: Vec<HeldBy>,
-            }
             let lock = self.client.get_without_timeout(name).await;
-            let lock = lock.and_then(|lock| serde_json::from_slice::<Holders>(&lock.json).ok());
-            if let Some(holder) = lock.and_then(|lock| lock.holders.into_iter().next()) {
+            let first = lock.and_then(|lock| lock.parse::<Lock>().ok()?.holders.into_iter().next());
+            if let Some(Holder { owner, caller, fence, expires_in_ms, .. }) = first {
+                let holder = HeldBy { owner, caller, fence, expires_in_ms };
                 return notify(WaitNotice::Waiting { lock: name.into(), holder });
             }
         }

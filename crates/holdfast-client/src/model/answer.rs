@@ -3,7 +3,9 @@
 use std::ops::Deref;
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 
+use super::error::CallError;
 use crate::time::clock::Moment;
 
 /// A successful answer.
@@ -15,6 +17,13 @@ pub struct Answer<T> {
     pub json: Bytes,
     /// When the answered request was sent. A lease counts from this moment.
     pub sent: Moment,
+}
+
+impl<T> Answer<T> {
+    /// Parses the body as another type. Those of [`holdfast_api::latest`] have the newer fields, such as `caller`.
+    pub fn parse<U: DeserializeOwned>(&self) -> Result<U, CallError> {
+        serde_json::from_slice(&self.json).map_err(|error| CallError::Protocol(error.to_string()))
+    }
 }
 
 impl<T> Deref for Answer<T> {

@@ -13,7 +13,8 @@ use holdfast_client::{
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, Notify, watch};
 
-const FEATURES: &str = "cancel,dot_names,elections,events,many,nested,options,restart,sessions,status,wait";
+const FEATURES: &str =
+    "access,cancel,dot_names,elections,events,many,nested,options,restart,sessions,status,wait";
 
 #[test]
 fn the_client_passes_the_conformance_kit() {

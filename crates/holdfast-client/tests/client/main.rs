@@ -11,6 +11,7 @@ mod fake;
 mod guards;
 mod losses;
 mod many;
+mod released;
 mod releases;
 mod schedule;
 mod sessions;

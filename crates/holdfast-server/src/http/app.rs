@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::extract::State;
-use holdfast_api::ErrorCode;
+use holdfast_api::latest::ErrorCode;
 use holdfast_replica::network::PeerStats;
 use holdfast_replica::start::NodeReplica;
 use holdfast_tls::TlsMode;

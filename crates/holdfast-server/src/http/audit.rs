@@ -1,7 +1,7 @@
 //! Decides which calls get an audit line, and counts refusals by caller.
 
 use holdfast_access::ANYBODY;
-use holdfast_api::ErrorCode;
+use holdfast_api::latest::ErrorCode;
 use holdfast_core::LockName;
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@ use axum::http::Uri;
 use axum::http::request::Parts;
 use futures_util::{Stream, StreamExt};
 use holdfast_access::{Decision, Need, Principal, Right};
-use holdfast_api::{ErrorCode, parse_lock_name};
+use holdfast_api::latest::{ErrorCode, parse_lock_name};
 use holdfast_core::LockName;
 use holdfast_replica::requests::Consistency;
 

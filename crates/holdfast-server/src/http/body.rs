@@ -9,7 +9,7 @@ use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use bytes::Bytes;
 use futures_util::future::poll_immediate;
-use holdfast_api::{BYTE_ORDER_MARK, ErrorCode, InvalidArgument, Validate};
+use holdfast_api::latest::{BYTE_ORDER_MARK, ErrorCode, InvalidArgument, Validate};
 use holdfast_replica::runtime::TokioRuntime;
 use holdfast_replica::runtime::request_timing::{self, StepKind};
 use http_body_util::{BodyExt, Limited};

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use holdfast_access::{Certificate, Credentials, KeyHash, Role, Schemes};
-use holdfast_api::ErrorCode;
+use holdfast_api::latest::ErrorCode;
 use holdfast_core::LockName;
 use holdfast_tls::Identity;
 use serde_json::{Map, Value};

@@ -1,7 +1,7 @@
 //! Puts the proven caller into commands, and keeps what it may not read out of answers.
 
 use holdfast_access::{ANYBODY, Need, Right};
-use holdfast_api::ErrorCode;
+use holdfast_api::latest::ErrorCode;
 use holdfast_core::{Caller, CallerName, Intervention, Owner, Quota, Reason};
 
 use super::app::App;

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use axum::http::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::response::{IntoResponse, Response};
-use holdfast_api::{ErrorCode, HeldBy, InvalidArgument, Problem};
+use holdfast_api::latest::{ErrorCode, HeldBy, InvalidArgument, Problem};
 use holdfast_core::{HolderSummary, Rejection};
 use holdfast_replica::backup::BackupFailure;
 use holdfast_replica::leader::{ChangeFailure, ChangeRefusal};
@@ -251,7 +251,12 @@ impl From<InvalidArgument> for ApiError {
 }
 
 fn held_by(holder: &HolderSummary) -> HeldBy {
-    HeldBy { owner: holder.owner.as_str().into(), fence: holder.fence.0, expires_in_ms: holder.expires_in_ms }
+    HeldBy {
+        owner: holder.owner.as_str().into(),
+        caller: holder.owner.caller().map(Into::into),
+        fence: holder.fence.0,
+        expires_in_ms: holder.expires_in_ms,
+    }
 }
 
 /// `text` as a sentence, followed by another.

@@ -17,7 +17,7 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::Route as Handler;
 use futures_util::future::BoxFuture;
-use holdfast_api::ErrorCode;
+use holdfast_api::latest::ErrorCode;
 use holdfast_replica::runtime::request_timing::{self, StepKind};
 use http_body_util::BodyExt;
 use tower::{Layer, Service, service_fn};

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use holdfast_api::ErrorCode;
+use holdfast_api::latest::ErrorCode;
 use hyper::header::{HOST, HeaderName, ORIGIN, REFERER};
 use hyper::http::request::Parts;
 use hyper::http::uri::{Authority, Scheme};

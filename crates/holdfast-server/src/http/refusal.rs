@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_access::{Credentials, Need, Pattern, Principal, Right, Section};
-use holdfast_api::ErrorCode;
+use holdfast_api::latest::ErrorCode;
 
 use super::call::Call;
 use super::error::ApiError;

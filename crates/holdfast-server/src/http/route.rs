@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use axum::http::Uri;
 use holdfast_access::Schemes;
-use holdfast_api::{BODY_LEN_MAX, InvalidArgument, parse_lock_name};
+use holdfast_api::latest::{BODY_LEN_MAX, InvalidArgument, parse_lock_name};
 use holdfast_core::LockName;
 use percent_encoding::percent_decode_str;
 

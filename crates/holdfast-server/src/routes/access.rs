@@ -3,7 +3,9 @@
 use axum::Json;
 use axum::extract::State;
 use holdfast_access::{Baseline, Need, Pattern, Policy, Right, Rules, TEXT_LEN_MAX};
-use holdfast_api::{AccessApplied, AccessText, ApplyAccessRequest, ErrorCode, InvalidArgument, WhoAmI};
+use holdfast_api::latest::{
+    AccessApplied, AccessText, ApplyAccessRequest, ErrorCode, InvalidArgument, WhoAmI,
+};
 use holdfast_core::Rejection;
 use holdfast_replica::requests::Consistency;
 

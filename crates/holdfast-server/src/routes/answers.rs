@@ -1,6 +1,6 @@
 //! Converts the views of the lock table into the answers of `holdfast_api`.
 
-use holdfast_api::{
+use holdfast_api::latest::{
     AttemptState, AttemptStatus, Grant, Holder, Lock, LockState, Mode, Released, Token, Waiter,
 };
 use holdfast_core::{HolderView, LockName, LockView, Lookup, Metadata, Share, WaiterView};

@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::stream;
-use holdfast_api::{
+use holdfast_api::latest::{
     Cluster, ClusterHealth, InvalidArgument, JoinRequest, Joined, Member, MemberRemoved, PlainCaller,
     RemoveMemberRequest, TransferRequest, Transferred, Upgrade, VersionRange,
 };

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
-use holdfast_api::{
+use holdfast_api::latest::{
     CampaignRequest, Election, HandOverRequest, HandedOver, Leader, Leadership, ProclaimRequest, Released,
     RenewRequest, ResignRequest,
 };

@@ -10,7 +10,7 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
-use holdfast_api::{EventReset, InvalidArgument, LockEvent, PastHold, PastHolds};
+use holdfast_api::latest::{EventReset, InvalidArgument, LockEvent, PastHold, PastHolds};
 use holdfast_core::{Event, EventKind, Fence};
 use holdfast_replica::requests::WatchUpdate;
 use holdfast_replica::start::NodeEventStream;

@@ -9,7 +9,7 @@ use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
 use holdfast_access::Need;
-use holdfast_api::{Digest, ErrorCode, Health, ReadyCheck, ReadyWarning};
+use holdfast_api::latest::{Digest, ErrorCode, Health, ReadyCheck, ReadyWarning};
 use holdfast_core::{LockTable, Usage};
 use holdfast_replica::requests::{Check, CheckKind, Consistency, NodeStatus, Warning};
 use tokio::task::spawn_blocking;

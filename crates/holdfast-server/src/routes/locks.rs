@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt;
-use holdfast_api::{
+use holdfast_api::latest::{
     AcquireRequest, Acquisition, AttemptRequest, AttemptStatus, CheckRequest, ErrorCode, FenceCheck, Grant,
     Lock, LockList, ReleaseRequest, Released, RenewRequest, Token,
 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
-use holdfast_api::{
+use holdfast_api::latest::{
     AcquireManyRequest, ErrorCode, Fenced, GrantMany, InvalidArgument, ReleaseManyRequest, ReleasedLock,
     ReleasedMany, RenewManyRequest, Token,
 };

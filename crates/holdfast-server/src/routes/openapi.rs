@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::Schemes;
-use holdfast_api::{ErrorCode, EventReset, LockEvent, Problem};
+use holdfast_api::latest::{ErrorCode, EventReset, LockEvent, Problem};
 use serde_json::{Value, json};
 use utoipa::OpenApi;
 

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::{
+use holdfast_api::latest::{
     DoneRun, ErrorCode, ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased, LimitSet, Lock,
     SetLimitRequest, Why,
 };

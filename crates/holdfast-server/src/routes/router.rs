@@ -10,7 +10,7 @@ use axum::http::{Method, StatusCode, Uri};
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any};
 use holdfast_access::Schemes;
-use holdfast_api::{BODY_LEN_MAX, ErrorCode};
+use holdfast_api::latest::{BODY_LEN_MAX, ErrorCode};
 use tower::ServiceExt;
 use utoipa::openapi::path::{Operation, ParameterIn};
 use utoipa::openapi::{RefOr, Schema};

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::{
+use holdfast_api::latest::{
     Fenced, OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed,
     SessionSummary, SessionTokenRequest, Token, parse_session_id,
 };

@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use holdfast_access::{Need, Right};
-use holdfast_api::{Acquisition, ErrorCode, Grant, InvalidArgument, Released, Token};
+use holdfast_api::latest::{Acquisition, ErrorCode, Grant, InvalidArgument, Released, Token};
 use holdfast_core::{
     Fence, HoldOptions, HolderView, Intervention, LockName, Metadata, Owner, Reason, Share, Ttl, Wait,
 };

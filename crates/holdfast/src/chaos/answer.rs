@@ -1,6 +1,6 @@
 //! Turns HTTP answers into outcomes of the history. The history must never say more than the client knows.
 
-use holdfast_api::{ErrorCode, GrantMany, Released, ReleasedMany};
+use holdfast_api::latest::{ErrorCode, GrantMany, Released, ReleasedMany};
 use holdfast_history::{Answer, Code, Holder, Mode, Outcome, Refusal};
 use serde::Deserialize;
 use serde_json::Value;

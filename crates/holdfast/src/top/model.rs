@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use holdfast_client::api::{Cluster, LockEvent, LockList};
+use holdfast_api::latest::{Cluster, LockEvent, LockList};
 
 use super::metrics::{Metrics, Syncs};
 use super::ranking::{Order, Ranked, Ranking};
@@ -88,7 +88,7 @@ impl Model {
             seq: event.seq,
             kind: kind.into(),
             name: event.name.clone(),
-            owner: event.owner.clone(),
+            owner: crate::print::with_caller(&event.owner, event.caller.as_deref()),
             fence: event.fence,
         });
         self.events.truncate(EVENTS_MAX);

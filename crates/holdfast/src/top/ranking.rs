@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use holdfast_client::api::{LockEvent, LockList};
+use holdfast_api::latest::{LockEvent, LockList};
 
 /// Locks that are kept for each order.
 const KEPT_MAX: usize = 100;
@@ -138,10 +138,10 @@ pub(super) enum Order {
     Name,
 }
 
-fn ranked(lock: &holdfast_client::api::Lock, now_ms: i64) -> Ranked {
+fn ranked(lock: &holdfast_api::latest::Lock, now_ms: i64) -> Ranked {
     let ago = |ms: u64| now_ms.saturating_sub(signed(ms));
-    let holder = |holder: &holdfast_client::api::Holder| HeldSince {
-        owner: holder.owner.clone(),
+    let holder = |holder: &holdfast_api::latest::Holder| HeldSince {
+        owner: crate::print::with_caller(&holder.owner, holder.caller.as_deref()),
         fence: holder.fence,
         since_ms: ago(holder.held_ms),
         ends_ms: now_ms.saturating_add(signed(holder.expires_in_ms)),
@@ -165,7 +165,7 @@ pub(super) fn ms(at: Duration) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_client::api::{Holder, Lock, LockState, Mode, Waiter};
+    use holdfast_api::latest::{Holder, Lock, LockState, Mode, Waiter};
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use holdfast_client::api::{Cluster, LockEvent};
+use holdfast_api::latest::{Cluster, LockEvent, LockList};
 use holdfast_client::{Client, Consistency, Page, WatchItem};
 use tokio::sync::mpsc;
 
@@ -35,7 +35,7 @@ impl Sampler {
     /// Takes one sample.
     pub(super) async fn take(&mut self) -> Sample {
         let cluster = self.client.cluster().await;
-        let cluster = cluster.map(|answer| answer.value).map_err(|error| error.to_string());
+        let cluster = cluster.and_then(|answer| answer.parse::<Cluster>()).map_err(|error| error.to_string());
         let (mut nodes, mut page) = (BTreeMap::new(), None);
         if let Ok(cluster) = &cluster {
             nodes = metrics(&self.client, cluster).await;
@@ -44,10 +44,10 @@ impl Sampler {
         Sample { at: self.begun.elapsed(), cluster, nodes, page }
     }
 
-    async fn page(&mut self) -> Option<(Option<String>, holdfast_client::api::LockList)> {
+    async fn page(&mut self) -> Option<(Option<String>, LockList)> {
         let page = Page { prefix: None, after: self.after.clone(), limit: Some(PAGE_LEN) };
         // A stale read causes no traffic between the nodes.
-        let list = self.client.list(&page, Consistency::Stale).await.ok()?.value;
+        let list: LockList = self.client.list(&page, Consistency::Stale).await.ok()?.parse().ok()?;
         let after = std::mem::replace(&mut self.after, list.next.clone());
         Some((after, list))
     }
@@ -66,8 +66,9 @@ pub(super) async fn follow(client: Client, sender: mpsc::Sender<(String, LockEve
     let mut watch = client.watch("", None);
     while !sender.is_closed() {
         match watch.next().await {
-            Ok(WatchItem::Event { kind, event, .. }) => {
-                if sender.send((kind, *event)).await.is_err() {
+            Ok(WatchItem::Event { kind, json, .. }) => {
+                let Ok(event) = serde_json::from_slice(&json) else { continue };
+                if sender.send((kind, event)).await.is_err() {
                     return;
                 }
             }

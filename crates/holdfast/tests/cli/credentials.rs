@@ -3,7 +3,7 @@
 use std::process::Output;
 
 use crate::fake::{Fake, Pki, Reply, agree, problem};
-use crate::processes::{Notes, agreeing, holdfast, run, stderr};
+use crate::processes::{Notes, agreeing, holdfast, run, stderr, until};
 
 /// One command for each way in which the program connects.
 const COMMANDS: [&str; 9] = [
@@ -111,4 +111,26 @@ async fn plain_http_ignores_proxy_variables_and_needs_no_ca_files() {
     command.envs(["SSL_CERT_FILE", "SSL_CERT_DIR"].map(|name| (name, notes.path("missing"))));
     assert!(run(command).await.status.success());
     assert!(proxy.all().is_empty());
+}
+
+#[tokio::test]
+async fn the_proven_caller_is_printed_beside_the_owner() {
+    let (notes, mut dev) = (Notes::new(), holdfast(""));
+    dev.args(["dev", "--secure", "--nodes", "1", "--base-port", "0", "--data-dir"]).arg(notes.path("data"));
+    let _dev = dev.stdout(std::fs::File::create(notes.path("out")).unwrap()).spawn().unwrap();
+    let printed = until("a ready node", || notes.read("out").filter(|text| text.contains("ready\n"))).await;
+    let variables = printed.split_whitespace().filter_map(|word| word.split_once('='));
+    let output_of = async |line: &str| {
+        let mut command = holdfast("");
+        command
+            .args(line.split(' '))
+            .envs(variables.clone().map(|(name, value)| (name, value.trim_matches('\''))));
+        format!("{:?}", run(command).await)
+    };
+    output_of("acquire db --ttl 1h --owner me").await;
+    output_of("session open --ttl 1h").await;
+    for line in ["get db", "list", "session list", "acquire db", "lock db --no-wait -- true", "top --once"] {
+        let output = output_of(line).await;
+        assert!(output.contains(" (caller "), "{line}: {output}");
+    }
 }

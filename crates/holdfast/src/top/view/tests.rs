@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_client::api::{Cluster, LockEvent, LockList};
+use holdfast_api::latest::{Cluster, LockEvent, LockList};
 use serde_json::json;
 
 use super::*;

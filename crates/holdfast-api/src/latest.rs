@@ -1,0 +1,36 @@
+//! All types with all their current fields and codes, as the server uses them.
+//!
+//! Answers and codes in this module can grow with each release. Match on them with `..` and `_`.
+
+pub use crate::access::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
+pub use crate::answer::{
+    Cluster, ClusterHealth, Digest, Fenced, Grant, GrantMany, Health, HeldBy, Holder, LimitSet, Lock,
+    LockList, LockState, Member, Mode, PlainCaller, ReadyCheck, ReadyWarning, Released, ReleasedLock,
+    ReleasedMany, Upgrade, VersionRange, Waiter,
+};
+pub use crate::body::{BYTE_ORDER_MARK, Field, FieldKind, Presence, RequestBody, read_body};
+pub use crate::code::ErrorCode;
+pub use crate::election::{
+    CampaignRequest, Election, HandOverRequest, HandedOver, Leader, Leadership, ProclaimRequest,
+    ResignRequest,
+};
+pub use crate::limits::{BODY_LEN_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX};
+pub use crate::many::{AcquireManyRequest, LockItem, ReleaseManyRequest, RenewManyRequest, parse_lock_name};
+pub use crate::membership::{
+    JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, TransferRequest, Transferred,
+};
+pub use crate::problem::Problem;
+pub use crate::request::{
+    AcquireRequest, InvalidArgument, Once, ReleaseRequest, RenewRequest, SetLimitRequest,
+};
+pub use crate::session::{
+    OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary,
+    SessionTokenRequest, parse_session_id,
+};
+pub use crate::steering::{
+    AttemptRequest, AttemptState, AttemptStatus, CheckRequest, FenceCheck, ForceLeaveRequest, ForceLeft,
+    ForceReleaseRequest, ForceReleased,
+};
+pub use crate::token::{Token, TokenError};
+pub use crate::validate::{Acquisition, Validate};
+pub use crate::watching::{DoneRun, EventReset, LockEvent, PastHold, PastHolds, Why};
