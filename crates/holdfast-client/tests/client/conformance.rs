@@ -13,14 +13,11 @@ use holdfast_client::{
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, Notify, watch};
 
-const FEATURES: &str =
-    "access,cancel,dot_names,elections,events,many,nested,options,restart,sessions,status,wait";
-
 #[test]
 fn the_client_passes_the_conformance_kit() {
     let mut runner =
         std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/conformance/run.py"));
-    runner.args(["--features", FEATURES, "--"]).arg(std::env::current_exe().unwrap());
+    runner.arg("--").arg(std::env::current_exe().unwrap());
     runner.args(["--exact", "conformance::driver", "--ignored", "--nocapture", "--quiet"]);
     assert!(runner.env("PYTHONDONTWRITEBYTECODE", "1").status().unwrap().success());
 }
