@@ -1,7 +1,9 @@
 # Three nodes on one machine. How to run and change it: docs/deploy-compose.md
-# There is no `version:` on purpose: Compose 1.27 and later take the file by its content.
+# There is no `version:` on purpose: Compose 1.29 and later take the file by its content.
 x-node: &node
   image: ${HOLDFAST_IMAGE:-holdfast:latest}
+  depends_on:
+    certs: { condition: service_completed_successfully }
   restart: unless-stopped
   # Enough for a leader to hand over and for requests in flight to be answered.
   stop_grace_period: 30s
@@ -11,9 +13,9 @@ x-node: &node
   mem_limit: 2g
   security_opt: ["no-new-privileges:true"]
   healthcheck:
-    test: [CMD, holdfast, healthcheck, --url, "http://127.0.0.1:7101/readyz"]
+    test: [CMD, holdfast, healthcheck, --url, "https://127.0.0.1:7101/readyz"]
     interval: 2s
-    timeout: 2s
+    timeout: 5s
     retries: 3
     start_period: 30s
   logging:
@@ -25,48 +27,75 @@ x-environment: &environment
   HOLDFAST_PEER_LISTEN: "[::]:7201"
   HOLDFAST_DATA_DIR: /var/lib/holdfast
   HOLDFAST_INITIAL_CLUSTER: 1=n1:7201,2=n2:7201,3=n3:7201
+  HOLDFAST_CERTS: /etc/holdfast/certs
+  # The file says `tls = "only"`, or "both" for a cluster that once ran without certificates. The variable overrides it.
+  HOLDFAST_CONFIG: /etc/holdfast/certs/holdfast.toml
+  HOLDFAST_TLS: ${HOLDFAST_TLS:-}
 
 services:
-  n1:
-    <<: *node
-    # Makes the image that all three run: of three builds at a time, each would get into the way of the others.
+  # Makes and renews the certificates, then exits. Only this service sees the CA's key.
+  certs:
+    image: ${HOLDFAST_IMAGE:-holdfast:latest}
+    # One service builds the image for all: builds of the same image at the same time would conflict.
     build:
       context: .
       args:
         RUNTIME_IMAGE: ${HOLDFAST_RUNTIME_IMAGE:-debian:bookworm-slim}
         BUILDER_IMAGE: ${HOLDFAST_BUILDER_IMAGE:-rust:1.95-slim-bookworm}
         CARGO_PROFILE: ${HOLDFAST_CARGO_PROFILE:-release}
+    entrypoint: [/bin/sh, /scripts/make-certs]
+    user: "0:0"
+    network_mode: none
+    read_only: true
+    cap_drop: [ALL]
+    # To give each folder to the user who reads it.
+    cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]
+    security_opt: ["no-new-privileges:true"]
+    volumes:
+      - ./deploy/compose:/scripts:ro,z
+      - ${HOLDFAST_CERTS_OUT:-./certs}:/out:z
+      - ca:/ca
+      - n1-certs:/nodes/n1
+      - n2-certs:/nodes/n2
+      - n3-certs:/nodes/n3
+      - n1-data:/var/lib/holdfast:ro
+  n1:
+    <<: *node
     hostname: n1
     environment:
       <<: *environment
       HOLDFAST_NODE_ID: "1"
-      HOLDFAST_ADVERTISE: http://n1:7101
+      HOLDFAST_ADVERTISE: https://n1:7101
       HOLDFAST_PEER_ADVERTISE: n1:7201
     ports: ["127.0.0.1:${HOLDFAST_PORT_1:-7101}:7101"]
-    volumes: ["n1-data:/var/lib/holdfast"]
+    volumes: ["n1-data:/var/lib/holdfast", "n1-certs:/etc/holdfast/certs:ro"]
   n2:
     <<: *node
     hostname: n2
     environment:
       <<: *environment
       HOLDFAST_NODE_ID: "2"
-      HOLDFAST_ADVERTISE: http://n2:7101
+      HOLDFAST_ADVERTISE: https://n2:7101
       HOLDFAST_PEER_ADVERTISE: n2:7201
     ports: ["127.0.0.1:${HOLDFAST_PORT_2:-7102}:7101"]
-    volumes: ["n2-data:/var/lib/holdfast"]
+    volumes: ["n2-data:/var/lib/holdfast", "n2-certs:/etc/holdfast/certs:ro"]
   n3:
     <<: *node
     hostname: n3
     environment:
       <<: *environment
       HOLDFAST_NODE_ID: "3"
-      HOLDFAST_ADVERTISE: http://n3:7101
+      HOLDFAST_ADVERTISE: https://n3:7101
       HOLDFAST_PEER_ADVERTISE: n3:7201
     ports: ["127.0.0.1:${HOLDFAST_PORT_3:-7103}:7101"]
-    volumes: ["n3-data:/var/lib/holdfast"]
+    volumes: ["n3-data:/var/lib/holdfast", "n3-certs:/etc/holdfast/certs:ro"]
 
 # They are called after the project, which .env names: holdfast_n1-data and so on, whatever the checkout's folder is called.
 volumes:
   n1-data:
   n2-data:
   n3-data:
+  ca:
+  n1-certs:
+  n2-certs:
+  n3-certs:

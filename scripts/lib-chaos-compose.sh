@@ -62,7 +62,11 @@ address() {
   fi
 }
 
-url() { echo "http://127.0.0.1:${PORTS[$1 - 1]}"; }
+url() { echo "https://127.0.0.1:${PORTS[$1 - 1]}"; }
+
+curl() {
+  command curl --cacert "$HOLDFAST_CERTS/ca.crt" --cert "$HOLDFAST_CERTS/tls.crt" --key "$HOLDFAST_CERTS/tls.key" "$@"
+}
 
 set_up_network() {
   read -r -a PORTS < <(python3 -c '
@@ -70,6 +74,9 @@ import socket
 sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
 print(*(s.getsockname()[1] for s in sockets))')
   export HOLDFAST_PORT_1=${PORTS[0]} HOLDFAST_PORT_2=${PORTS[1]} HOLDFAST_PORT_3=${PORTS[2]}
+  export HOLDFAST_CERTS_OUT=$WORK/certs HOLDFAST_CERTS=$WORK/certs/operator
+  # Nodes and clients use TLS. The strangers of some scenarios speak plain HTTP.
+  export HOLDFAST_TLS=both
 }
 
 add_chain() {

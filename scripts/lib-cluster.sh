@@ -1,12 +1,13 @@
 # shellcheck shell=bash
 # Questions to the three nodes of a compose project, and checks of the answers.
-# Sourced. Expects WORK, a scratch folder, and PROJECT, the name of the compose project.
+# Sourced. Expects WORK, a scratch folder, PROJECT, the name of the compose project, and HOLDFAST_CERTS.
 
 readonly NODES=(n1 n2 n3)
 CHECKS=0
 LAST_FENCE=0
 STATUS=
 BODY=
+CURL=(curl)
 
 say() { printf 'compose-test: %s\n' "$*"; }
 
@@ -48,7 +49,7 @@ print(*(s.getsockname()[1] for s in sockets))')
   export HOLDFAST_PORT_1=${PORTS[0]} HOLDFAST_PORT_2=${PORTS[1]} HOLDFAST_PORT_3=${PORTS[2]}
 }
 
-url() { printf 'http://127.0.0.1:%s' "${PORTS[${1#n} - 1]}"; }
+url() { printf 'https://127.0.0.1:%s' "${PORTS[${1#n} - 1]}"; }
 
 container() {
   docker ps --all --quiet --filter "label=com.docker.compose.project=$PROJECT" \
@@ -71,23 +72,18 @@ request() {
   local method=$1 where=$2 body=${3:-}
   local args=(--silent --max-time 7 --output "$WORK/answer" --write-out '%{http_code}' --request "$method")
   [[ -z $body ]] || args+=(--header 'content-type: application/json' --data "$body")
+  args+=(--cacert "$HOLDFAST_CERTS/ca.crt" --cert "$HOLDFAST_CERTS/tls.crt" --key "$HOLDFAST_CERTS/tls.key")
   : >"$WORK/answer"
-  STATUS=$(curl "${args[@]}" "$where") || true
+  STATUS=$("${CURL[@]}" "${args[@]}" "$where") || true
   BODY=$(<"$WORK/answer")
 }
 
-# As `request`, but from within the container of a NODE that the host no longer reaches. The image has no curl.
+# As `request`, but from within the network of a NODE that the host no longer reaches. The image has no curl.
 request_inside() {
-  local node=$1 method=$2 path=$3 body=${4:-} answer
-  # shellcheck disable=SC2016 # Expanded by the shell in the container.
-  answer=$(docker exec "$(container "$node")" timeout 7 bash -c '
-    exec 3<>/dev/tcp/127.0.0.1/7101
-    printf "%s %s HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n" "$1" "$2" >&3
-    printf "content-type: application/json\r\ncontent-length: %s\r\n\r\n%s" "${#3}" "$3" >&3
-    cat <&3' inside "$method" "$path" "$body") || true
-  STATUS=$(awk 'NR == 1 { print $2 }' <<<"$answer")
-  STATUS=${STATUS:-000}
-  BODY=$(awk 'past { print } /^\r?$/ { past = 1 }' <<<"$answer")
+  local pid
+  pid=$(docker inspect --format '{{.State.Pid}}' "$(container "$1")")
+  local CURL=(as_root nsenter --net="/proc/$pid/ns/net" curl)
+  request "$2" "https://127.0.0.1:7101$3" "${4:-}"
 }
 
 # What a node without a majority may answer: nothing was done, or nobody knows.

@@ -1,11 +1,14 @@
 """Runs the pods of the Kubernetes manifests as containers of Docker, reading them as a kubelet would, and checks them.
 
-Called by scripts/kubernetes-test: lib-kubernetes.py FOLDER IMAGE NAME. All that it makes has NAME in its name, and is removed.
+Called by scripts/kubernetes-test: lib-kubernetes.py FOLDER IMAGE NAME CERTS.
+All that it makes has NAME in its name, and is removed.
 """
 
+import base64
 import json
 import pathlib
 import re
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -91,7 +94,8 @@ class Manifests:
 class Cluster:
     """The pods, as containers."""
 
-    def __init__(self, manifests, image, name, work):
+    def __init__(self, manifests, image, name, work, certs):
+        self.certs = certs
         self.manifests, self.image, self.name, self.work = manifests, image, name, work
         self.set_name = manifests.stateful_set["metadata"]["name"]
         (config,) = manifests.by_kind["ConfigMap"].values()
@@ -124,14 +128,23 @@ class Cluster:
             self.image, "-c", f"mkdir /mnt/lost+found && chmod 700 /mnt/lost+found && chown 0:{group} /mnt && chmod 2775 /mnt",
         )  # fmt: skip
 
+    def project(self, ordinal, name):
+        """Writes the files of a ConfigMap or Secret volume into a folder, and returns that."""
+        (volume,) = (volume for volume in self.manifests.pod_spec["volumes"] if volume["name"] == name)
+        files = self.files
+        if "secret" in volume:
+            data = self.manifests.by_kind["Secret"][volume["secret"]["secretName"]]["data"]
+            files = {file: base64.b64decode(text).decode() for file, text in data.items()}
+        folder = self.work / f"{self.pod(ordinal)}-{name}"
+        folder.mkdir(exist_ok=True)
+        for file, text in files.items():
+            (folder / file).write_text(text)
+        return folder
+
     def start(self, ordinal, is_ready_soon=True):
         """Starts a pod. The client service leads only to pods that are ready: one that joins must not find itself there."""
         spec, container = self.manifests.pod_spec, self.manifests.container
         own, service = container["securityContext"], self.manifests.spec["serviceName"]
-        configuration = self.work / self.pod(ordinal)
-        configuration.mkdir(exist_ok=True)
-        for file, text in self.files.items():
-            (configuration / file).write_text(text)
         args = ["run", "--detach", "--name", self.container(ordinal), "--network", self.name]
         aliases = [f"{self.pod(ordinal)}.{service}", f"{self.pod(ordinal)}.{service}.{NAMESPACE}"]
         for alias in aliases + (["holdfast"] if is_ready_soon else []):
@@ -145,7 +158,7 @@ class Cluster:
             args += ["--env", f"{variable}={value}"]
         claims = {claim["metadata"]["name"] for claim in self.manifests.spec["volumeClaimTemplates"]}
         for mount in container["volumeMounts"]:
-            source = self.container(ordinal) if mount["name"] in claims else configuration
+            source = self.container(ordinal) if mount["name"] in claims else self.project(ordinal, mount["name"])
             args += ["--volume", f"{source}:{mount['mountPath']}{':ro' if mount.get('readOnly') else ''}"]
         docker(*args, self.image, *container["args"])
 
@@ -163,9 +176,14 @@ class Cluster:
         ports = {port["name"]: port["containerPort"] for port in self.manifests.container["ports"]}
         shown = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
         address = docker("inspect", "--format", shown, self.container(ordinal), check=False).stdout.strip()
+        if not address:
+            return False
+        # Like the kubelet, it neither verifies nor shows a certificate.
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
         try:
-            url = f"http://{address}:{ports[get['port']]}{get['path']}"
-            return urllib.request.urlopen(url, timeout=2).status == 200
+            url = f"{get.get('scheme', 'HTTP').lower()}://{address}:{ports[get['port']]}{get['path']}"
+            return urllib.request.urlopen(url, timeout=2, context=tls).status == 200
         except (urllib.error.URLError, OSError):
             return False
 
@@ -173,15 +191,21 @@ class Cluster:
         for ordinal in ordinals:
             wait_until(f"{self.pod(ordinal)} is ready", lambda o=ordinal: self.probe(o, "readinessProbe"))
 
-    def holdfast(self, ordinal, *args):
-        done = docker("exec", self.container(ordinal), "holdfast", *args, "--json")
+    def holdfast(self, ordinal, *args, caller="client"):
+        """Calls a pod by its advertised name, from another container."""
+        done = docker(
+            "run", "--rm", "--network", self.name, "--user", "0:0", "--volume", f"{self.certs}/{caller}:/certs:ro",
+            self.image, *args, "--json", "--certs", "/certs",
+            "--endpoints", self.environment(ordinal)["HOLDFAST_ADVERTISE"],
+        )  # fmt: skip
         return json.loads(done.stdout)
 
     def fence_at(self, ordinal):
         return self.holdfast(ordinal, "get", "db")["holders"][0]["fence"]
 
     def members(self, ordinal):
-        return {member["id"]: member for member in self.holdfast(ordinal, "cluster", "status")["members"]}
+        status = docker("exec", self.container(ordinal), "holdfast", "cluster", "status", "--json").stdout
+        return {member["id"]: member for member in json.loads(status)["members"]}
 
     def remove(self):
         for kind, every, force in [("container", ["--all"], ["--force"]), ("volume", [], ["--force"]), ("network", [], [])]:
@@ -232,8 +256,8 @@ def a_volume_is_lost(cluster, fence):
     """As docs/deploy-kubernetes.md has it."""
     docker("rm", "--force", cluster.container(1))
     docker("volume", "rm", cluster.container(1))
-    cluster.holdfast(0, "cluster", "remove", "2")
-    cluster.files[f"{cluster.pod(1)}.toml"] = 'node_id = 4\njoin = "http://holdfast:7101"\n'
+    cluster.holdfast(0, "cluster", "remove", "2", caller="operator")
+    cluster.files[f"{cluster.pod(1)}.toml"] = 'node_id = 4\njoin = "https://holdfast:7101"\n'
     cluster.make_volume(1)
     cluster.start(1, is_ready_soon=False)
     cluster.wait_until_ready(1)
@@ -246,7 +270,7 @@ def a_volume_is_lost(cluster, fence):
 def it_grows(cluster, fence):
     """As docs/deploy-kubernetes.md has it."""
     ordinal = cluster.manifests.spec["replicas"]
-    cluster.files[f"{cluster.pod(ordinal)}.toml"] = 'node_id = 5\njoin = "http://holdfast:7101"\n'
+    cluster.files[f"{cluster.pod(ordinal)}.toml"] = 'node_id = 5\njoin = "https://holdfast:7101"\n'
     cluster.make_volume(ordinal)
     cluster.start(ordinal, is_ready_soon=False)
     cluster.wait_until_ready(ordinal)
@@ -257,12 +281,12 @@ def it_grows(cluster, fence):
 
 
 def main():
-    folder, image, name = sys.argv[1:]
+    folder, image, name, certs = sys.argv[1:]
     manifests = Manifests(folder)
     manifests.check_references()
     with tempfile.TemporaryDirectory() as work:
         pathlib.Path(work).chmod(0o755)
-        cluster = Cluster(manifests, image, name, pathlib.Path(work))
+        cluster = Cluster(manifests, image, name, pathlib.Path(work), certs)
         try:
             first_start(cluster)
             fence = cluster.holdfast(2, "acquire", "db", "--ttl", "1h", "--owner", "kubernetes-test")["fence"]

@@ -1,4 +1,4 @@
-# Whoever reaches the peer port can take part in the cluster: only its own pods may.
+# Only the cluster's own pods reach the peer port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

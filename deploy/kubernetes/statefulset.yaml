@@ -57,25 +57,28 @@ spec:
             - {name: HOLDFAST_DATA_DIR, value: /var/lib/holdfast/data}
             - {name: HOLDFAST_LISTEN, value: "[::]:7101"}
             - {name: HOLDFAST_PEER_LISTEN, value: "[::]:7201"}
-            - {name: HOLDFAST_ADVERTISE, value: "http://$(POD_NAME).holdfast-nodes.$(POD_NAMESPACE):7101"}
+            - {name: HOLDFAST_ADVERTISE, value: "https://$(POD_NAME).holdfast-nodes.$(POD_NAMESPACE):7101"}
             - {name: HOLDFAST_PEER_ADVERTISE, value: "$(POD_NAME).holdfast-nodes:7201"}
+            - {name: HOLDFAST_CERTS, value: /etc/holdfast-certs}
+            # A cluster that runs without certificates needs `both` first (docs/deploy-kubernetes.md).
+            - {name: HOLDFAST_TLS, value: only}
             - {name: HOLDFAST_LOG_FORMAT, value: json}
           ports:
             - {name: client, containerPort: 7101}
             - {name: peer, containerPort: 7201}
           # A long log is read before anything answers, and on a full disk the node waits for room: one hour.
           startupProbe:
-            httpGet: {path: /livez, port: client}
+            httpGet: {path: /livez, port: client, scheme: HTTPS}
             periodSeconds: 5
             failureThreshold: 720
           # Without a leader the node is alive, and starting it anew would not help: only silence counts.
           livenessProbe:
-            httpGet: {path: /livez, port: client}
+            httpGet: {path: /livez, port: client, scheme: HTTPS}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: client}
+            httpGet: {path: /readyz, port: client, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
@@ -93,7 +96,11 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/holdfast}
             - {name: configuration, mountPath: /etc/holdfast, readOnly: true}
+            - {name: certs, mountPath: /etc/holdfast-certs, readOnly: true}
       volumes:
+        # deploy/kubernetes/make-certs makes this Secret.
+        - name: certs
+          secret: {secretName: holdfast-node, defaultMode: 0440}
         - name: configuration
           configMap: {name: holdfast}
   volumeClaimTemplates:

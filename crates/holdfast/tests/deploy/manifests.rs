@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use crate::tools::{holdfast, repository, succeeds, text};
 
 /// Variables that are the compose file's own.
-const OF_COMPOSE: [&str; 7] = [
+const OF_COMPOSE: [&str; 8] = [
+    "HOLDFAST_CERTS_OUT",
     "HOLDFAST_IMAGE",
     "HOLDFAST_PORT_1",
     "HOLDFAST_PORT_2",
