@@ -104,7 +104,8 @@ impl Connections {
     }
 
     async fn update_limits(&self) {
-        if let Ok(limits) = tokio::task::spawn_blocking(ConnectionLimits::now).await {
+        let tls = self.driver.transport.mode();
+        if let Ok(limits) = tokio::task::spawn_blocking(move || ConnectionLimits::now(tls)).await {
             self.metrics.set_connections_max(limits.connections);
             self.long_calls.set_max(limits.long_calls);
         }

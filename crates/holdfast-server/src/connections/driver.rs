@@ -41,7 +41,7 @@ const LINGER: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct ConnectionDriver {
     router: Router,
-    transport: Arc<Transport>,
+    pub(super) transport: Arc<Transport>,
     http1: http1::Builder,
     http2: http2::Builder<TokioExecutor>,
 }

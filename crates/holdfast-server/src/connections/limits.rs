@@ -1,5 +1,7 @@
 //! Derives the limits for client connections from the descriptor and memory limits of the process.
 
+use holdfast_tls::TlsMode;
+
 use crate::process;
 
 /// Descriptors that clients must leave to the node itself: its log, its snapshots, its peers.
@@ -10,6 +12,8 @@ const CLIENTS_MIN: usize = 16;
 /// connection with a long call with more.
 const MEMORY_OF_CONNECTION: u64 = 8 * 1024;
 const MEMORY_OF_LONG_CALL: u64 = 24 * 1024;
+/// What each connection counts more at a node with certificates.
+const MEMORY_OF_TLS: u64 = 16 * 1024;
 /// One in so many connections is reserved for short calls.
 const SHORT_CALLS_SHARE: usize = 8;
 
@@ -23,12 +27,13 @@ pub(super) struct ConnectionLimits {
 
 impl ConnectionLimits {
     /// Reads the limits of the process, which can change while it runs.
-    pub(super) fn now() -> Self {
-        Self::within(process::descriptors_max(), process::memory_max())
+    pub(super) fn now(tls: Option<TlsMode>) -> Self {
+        Self::within(process::descriptors_max(), process::memory_max(), tls)
     }
 
-    fn within(descriptors_max: Option<u64>, memory_max: Option<u64>) -> Self {
-        let fits = |bytes: u64| memory_max.map_or(usize::MAX, |max| count(max / 2 / bytes));
+    fn within(descriptors_max: Option<u64>, memory_max: Option<u64>, tls: Option<TlsMode>) -> Self {
+        let tls_bytes = tls.map_or(0, |_| MEMORY_OF_TLS);
+        let fits = |bytes: u64| memory_max.map_or(usize::MAX, |max| count(max / 2 / (bytes + tls_bytes)));
         let descriptors = count(descriptors_max.unwrap_or(1024)).saturating_sub(RESERVED);
         let connections = descriptors.min(fits(MEMORY_OF_CONNECTION)).max(CLIENTS_MIN);
         let long_calls = connections - connections / SHORT_CALLS_SHARE;
@@ -47,20 +52,22 @@ mod tests {
     #[test]
     fn clients_leave_descriptors_to_the_node_and_those_who_wait_leave_some_to_the_others() {
         assert_eq!(
-            ConnectionLimits::within(Some(1_024), None),
+            ConnectionLimits::within(Some(1_024), None, None),
             ConnectionLimits { connections: 896, long_calls: 784 }
         );
         assert_eq!(
-            ConnectionLimits::within(Some(24), None),
+            ConnectionLimits::within(Some(24), None, None),
             ConnectionLimits { connections: 16, long_calls: 14 }
         );
-        let unlimited = ConnectionLimits::within(Some(u64::MAX), None);
+        let unlimited = ConnectionLimits::within(Some(u64::MAX), None, None);
         assert!(unlimited.long_calls < unlimited.connections);
     }
 
     #[test]
     fn clients_take_half_of_the_memory_at_most() {
-        let gib = ConnectionLimits::within(Some(1 << 30), Some(1 << 30));
+        let gib = ConnectionLimits::within(Some(1 << 30), Some(1 << 30), None);
         assert_eq!(gib, ConnectionLimits { connections: 65_536, long_calls: 21_845 });
+        let tls = ConnectionLimits::within(Some(1 << 30), Some(1 << 30), Some(TlsMode::Only));
+        assert_eq!(tls, ConnectionLimits { connections: 21_845, long_calls: 13_107 });
     }
 }
