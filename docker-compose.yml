@@ -27,6 +27,8 @@ x-environment: &environment
   HOLDFAST_PEER_LISTEN: "[::]:7201"
   HOLDFAST_DATA_DIR: /var/lib/holdfast
   HOLDFAST_INITIAL_CLUSTER: 1=n1:7201,2=n2:7201,3=n3:7201
+  # A browser reaches the nodes through their published ports.
+  HOLDFAST_PAGE_URLS: https://127.0.0.1:${HOLDFAST_PORT_1:-7101},https://127.0.0.1:${HOLDFAST_PORT_2:-7102},https://127.0.0.1:${HOLDFAST_PORT_3:-7103}
   HOLDFAST_CERTS: /etc/holdfast/certs
   # The file says `tls = "only"`, or "both" for a cluster that once ran without certificates. The variable overrides it.
   HOLDFAST_CONFIG: /etc/holdfast/certs/holdfast.toml

@@ -90,6 +90,15 @@ def filter_body(context, body):
 
 
 @schemathesis.hook
+def filter_query(context, query):
+    """Leaves out parameters that exclude each other."""
+    if not isinstance(query, dict):
+        return True
+    is_ranking = query.get("order") in ("waiting", "held")
+    return not (is_ranking and query.get("after")) and not ("name" in query and query.get("prefix"))
+
+
+@schemathesis.hook
 def before_call(context, case, kwargs):
     """A name in the query needs the placeholder in the path. An invalid name in the path stays, and must be refused."""
     name = (case.path_parameters or {}).get("name")

@@ -217,6 +217,10 @@ pub struct LockList {
     /// Give this as `after` to get the next page; null on the last one.
     #[schema(required)]
     pub next: Option<String>,
+    /// With `order=waiting` or `order=held`: how many locks were ranked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub total: Option<u64>,
     /// The number of the last event that this answer reflects.
     pub seq: u64,
     /// True if a stale answer was asked for.

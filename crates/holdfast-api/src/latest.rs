@@ -19,6 +19,7 @@ pub use crate::many::{AcquireManyRequest, LockItem, ReleaseManyRequest, RenewMan
 pub use crate::membership::{
     JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, TransferRequest, Transferred,
 };
+pub use crate::overview::{Activity, AttemptOptions, ClusterEvent, LockDetails, LostHold, StatusEvent};
 pub use crate::problem::Problem;
 pub use crate::request::{
     AcquireRequest, InvalidArgument, Once, ReleaseRequest, RenewRequest, SetLimitRequest,

@@ -11,6 +11,7 @@ pub mod latest;
 mod limits;
 mod many;
 mod membership;
+mod overview;
 mod problem;
 mod request;
 mod session;

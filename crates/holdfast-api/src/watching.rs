@@ -14,6 +14,10 @@ pub struct LockEvent {
     pub event: String,
     /// The number: the same on every node, one higher with each event of the cluster.
     pub seq: u64,
+    /// With `include=age`: how old the event was when the stream began; 0 for later events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub age_ms: Option<u64>,
     /// The lock.
     pub name: String,
     /// Public label of whom it concerns.

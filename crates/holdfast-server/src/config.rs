@@ -106,6 +106,8 @@ pub struct ServeConfig {
     pub skip_entries: Vec<PoisonEntry>,
     /// Names of hosts under which the node has pages, beside those that it knows by itself.
     pub page_hosts: Vec<String>,
+    /// The URLs by which browsers reach the members. Empty: their advertised URLs.
+    pub page_urls: Vec<String>,
     /// The node's certificates, already opened. None: it speaks plain only.
     pub tls: Option<NodeTls>,
     /// `HOST:PORT` for probes and metrics over plain HTTP.

@@ -27,7 +27,10 @@ pub(crate) const ABOUT: [&str; 6] = ["descriptors", "clients", "strangers", "mem
 
 /// Remembers recent incidents, so that their warnings last for a while.
 #[derive(Debug, Default)]
-pub(crate) struct HealthMonitor(Mutex<Seen>);
+pub(crate) struct HealthMonitor {
+    state: Mutex<Seen>,
+    latest_problems: Mutex<Problems>,
+}
 
 #[derive(Debug, Default)]
 struct Seen {
@@ -64,12 +67,17 @@ fn malformed(http: &HttpMetrics, peers: &PeerStats) -> (u64, u64) {
 }
 
 impl HealthMonitor {
+    /// What the last periodic check has found. It reads no file.
+    pub(crate) fn latest_problems(&self) -> Problems {
+        self.latest_problems.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     pub(crate) fn stalls(&self) -> Stalls {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).stalls
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).stalls
     }
 
     fn record_stall(&self, span: Duration, now: Instant) {
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         seen.stalls.count += 1;
         seen.stalls.total += span;
         seen.last_stall = Some((now, span));
@@ -78,7 +86,7 @@ impl HealthMonitor {
     /// The current warnings. It reads files in `/proc` and `/sys`, so call it on a blocking thread.
     pub(crate) fn warnings(&self, http: &HttpMetrics, peers: &PeerStats, now: Instant) -> Vec<Warning> {
         let (mut seen, malformed) =
-            (self.0.lock().unwrap_or_else(PoisonError::into_inner), malformed(http, peers));
+            (self.state.lock().unwrap_or_else(PoisonError::into_inner), malformed(http, peers));
         seen.malformed.update(malformed.0 + malformed.1, now);
         seen.evictions.update(http.closed(CloseReason::Limit), now);
         seen.log_lines_dropped.update(process::log_lines_dropped(), now);
@@ -148,7 +156,7 @@ pub(crate) async fn watch(
     node_id: u64,
     find: impl Fn() -> Problems + Clone + Send + 'static,
 ) {
-    let (mut known, mut before) = (Problems::new(), Instant::now());
+    let mut before = Instant::now();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let now = Instant::now();
@@ -157,8 +165,8 @@ pub(crate) async fn watch(
             monitor.record_stall(late, now);
         }
         if let Ok(found) = tokio::task::spawn_blocking(find.clone()).await {
-            log_changes(node_id, &known, &found);
-            known = found;
+            log_changes(node_id, &monitor.latest_problems(), &found);
+            *monitor.latest_problems.lock().unwrap_or_else(PoisonError::into_inner) = found;
         }
     }
 }

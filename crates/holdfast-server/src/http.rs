@@ -7,6 +7,7 @@ mod body;
 mod call;
 mod call_access;
 mod caller;
+mod cors;
 mod error;
 mod extract;
 mod middleware;

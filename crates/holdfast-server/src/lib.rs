@@ -14,6 +14,7 @@ mod http;
 mod listen;
 mod metrics;
 mod node;
+mod overview;
 mod process;
 mod routes;
 mod tls;

@@ -126,6 +126,7 @@ impl Node {
         let log = RequestLog::new(config.slow_request);
         let certified = transport.certificates().map(Certificates::dns_names).unwrap_or_default();
         let page_hosts = PageHosts::of_node(&client_url, &[config.page_hosts, certified].concat()).await;
+        let page_hosts = page_hosts.with_page_urls(config.page_urls);
         let app =
             Arc::new(App::new(replica.clone(), version, transport.clone(), page_hosts, log, audit, traces));
         let health_driver = ConnectionDriver::new(routes::health_router(&app), transport);
@@ -217,6 +218,7 @@ impl Node {
             }
             () = accept_loop.as_mut() => unreachable!("clients are served until the node stops"),
             () = app.access.run() => unreachable!("the access text is followed until the node stops"),
+            () = routes::sample_cluster(&app) => unreachable!("the cluster is sampled until the node stops"),
             () = scheduled => unreachable!("backups are taken until the node stops"),
             () = health::watch(&app.health, replica.node_id(), problems) => unreachable!("the watch has no end"),
         }

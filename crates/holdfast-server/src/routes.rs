@@ -3,6 +3,7 @@
 mod access;
 mod answers;
 mod cluster;
+mod cluster_events;
 mod elections;
 mod events;
 mod health;
@@ -11,6 +12,8 @@ mod locks;
 mod many;
 mod openapi;
 mod operating;
+mod overview;
+mod page;
 mod params;
 mod router;
 mod schema_rules;
@@ -28,6 +31,7 @@ use holdfast_api::latest::ErrorCode::{self, *};
 use utoipa_axum::router::UtoipaMethodRouterExt;
 use utoipa_axum::routes;
 
+pub(crate) use self::cluster_events::sample_cluster;
 pub(crate) use self::health::problems;
 use self::router::Entry;
 use crate::http::{ApiError, App, JSON, Requires, typed};
@@ -49,7 +53,10 @@ fn table() -> Vec<Entry> {
         Entry::new(Requires::Renew, routes!(locks::look_up_attempt), &[READ]),
         Entry::new(Requires::Read, routes!(locks::check_fence), &[READ]),
         Entry::new(Requires::Read, routes!(locks::get_lock), &[READ]),
-        Entry::new(Requires::ReadPrefix, routes!(locks::list_locks), &[READ]),
+
+        Entry::new(Requires::ReadPrefix, routes!(overview::list_locks), &[READ]),
+        Entry::new(Requires::ReadPrefix, routes!(overview::get_activity), &[READ]),
+        Entry::new(Requires::Read, routes!(overview::get_lock_details), &[READ]),
 
         Entry::new(Requires::HoldAny, routes!(many::acquire_many), &[WRITE, LEASE, ACQUIRE, &[SessionExpired]]),
         Entry::new(Requires::RenewAny, routes!(many::renew_many), &[WRITE, LEASE]),
@@ -103,7 +110,7 @@ fn table() -> Vec<Entry> {
 
 /// The router of a running node.
 pub(crate) fn router(app: &Arc<App>) -> Router {
-    router::build(app, table())
+    router::with_page(app, router::build(app, table()))
 }
 
 /// The router of the port that `health_listen` names.

@@ -109,6 +109,7 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         idle_timeout: args.idle_timeout,
         skip_entries: args.skip_entries,
         page_hosts: args.page_hosts,
+        page_urls: args.page_urls,
         certs: args.certs,
         tls: args.tls,
         peer_names: args.peer_names,

@@ -6,4 +6,4 @@ mod quotas;
 mod revocation;
 mod rights;
 mod routes;
-mod secured;
+pub(crate) mod secured;

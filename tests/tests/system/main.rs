@@ -48,3 +48,4 @@ mod upgrades;
 mod waiters_gone;
 mod waiting;
 mod watching;
+mod web_page;

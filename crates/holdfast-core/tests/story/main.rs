@@ -18,6 +18,7 @@ mod many_action;
 mod names_and_limits;
 mod once;
 mod options;
+mod overview;
 mod presence;
 mod queue;
 mod reseed;

@@ -92,6 +92,8 @@ pub struct ServeOptions {
     pub skip_entries: Option<String>,
     /// `HOST,HOST,…`: under which names the node has pages.
     pub page_hosts: Option<String>,
+    /// `URL,URL,…`: how browsers reach the members.
+    pub page_urls: Option<String>,
     /// The node's certificate folder.
     pub certs: Option<PathBuf>,
     /// `only` or `both`.
@@ -145,6 +147,7 @@ impl ServeOptions {
             idle_timeout: given(self.idle_timeout).or(fallback.idle_timeout),
             skip_entries: given(self.skip_entries).or(fallback.skip_entries),
             page_hosts: given(self.page_hosts).or(fallback.page_hosts),
+            page_urls: given(self.page_urls).or(fallback.page_urls),
             certs: given_path(self.certs).or(fallback.certs),
             tls: given(self.tls).or(fallback.tls),
             peer_names: given(self.peer_names).or(fallback.peer_names),
@@ -196,6 +199,7 @@ impl ServeOptions {
             idle_timeout: idle_timeout(self.idle_timeout)?,
             skip_entries: skip_entries(self.skip_entries)?,
             page_hosts: page_hosts(self.page_hosts)?,
+            page_urls: page_urls(self.page_urls)?,
             tls,
             health_listen: host_port("health_listen", self.health_listen)?,
         })
@@ -310,6 +314,11 @@ fn skip_entries(text: Option<String>) -> Result<Vec<PoisonEntry>, ConfigError> {
     let text = given(text).unwrap_or_default();
     let entries = text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
     entries.map(|entry| entry.parse().map_err(|why: String| ConfigError::new("skip_entries", why))).collect()
+}
+
+fn page_urls(text: Option<String>) -> Result<Vec<String>, ConfigError> {
+    let urls = text.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|url| !url.is_empty());
+    urls.map(|url| parse_base_url(url).map_err(|what| ConfigError::new("page_urls", what))).collect()
 }
 
 fn page_hosts(text: Option<String>) -> Result<Vec<String>, ConfigError> {
@@ -467,6 +476,7 @@ mod tests {
                 "backup_every",
             ),
             (ServeOptions { backup_keep: Some(0), ..Default::default() }, "backup_keep"),
+            (ServeOptions { page_urls: text("http://a,b:1"), ..Default::default() }, "page_urls"),
             (ServeOptions { idle_timeout: text("9s"), ..Default::default() }, "idle_timeout"),
             (
                 ServeOptions { page_hosts: text("a.example,http://b.example"), ..Default::default() },

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::extract::State;
+use axum::http::request::Parts;
 use holdfast_api::latest::ErrorCode;
 use holdfast_replica::network::PeerStats;
 use holdfast_replica::start::NodeReplica;
@@ -11,6 +12,7 @@ use holdfast_tls::TlsMode;
 use tokio::sync::Semaphore;
 
 use super::call::Call;
+use super::cors::{self, PageOrigin};
 use super::error::{ApiError, ApiResult};
 use super::origin::PageHosts;
 use super::request_id::RequestIds;
@@ -20,6 +22,7 @@ use crate::backups::BackupStats;
 use crate::connections::{Connection, LongCalls};
 use crate::health::HealthMonitor;
 use crate::metrics::{CloseReason, HttpMetrics, LockMetrics, Refusals};
+use crate::overview::Overview;
 use crate::tls::Transport;
 use crate::traces::Traces;
 
@@ -38,6 +41,7 @@ pub(crate) struct App {
     pub(crate) access: AccessControl,
     pub(crate) refusals: Arc<Refusals>,
     pub(crate) transport: Arc<Transport>,
+    pub(crate) overview: Overview,
     pub(crate) metrics: Arc<HttpMetrics>,
     pub(crate) lock_metrics: Arc<LockMetrics>,
     pub(crate) backups: Arc<BackupStats>,
@@ -73,6 +77,7 @@ impl App {
             transport,
             version,
             health: HealthMonitor::default(),
+            overview: Overview::default(),
             metrics: Arc::default(),
             backups: Arc::default(),
             long_calls: Arc::default(),
@@ -84,6 +89,14 @@ impl App {
             token_searches: Arc::new(Semaphore::new(1)),
             disk_readers: Arc::new(Semaphore::new(DISK_READERS_MAX)),
             is_closing: AtomicBool::new(false),
+        }
+    }
+
+    /// The origins under which the browser that sent this request reaches the members.
+    pub(crate) fn page_origins(&self, head: &Parts) -> Vec<PageOrigin> {
+        match &self.page_hosts.page_urls[..] {
+            [] => cors::origins_for(head, self.overview.cluster.borrow().client_urls()),
+            urls => cors::origins_for(head, urls.iter().map(String::as_str)),
         }
     }
 

@@ -28,8 +28,9 @@ use super::audit::AuditGuard;
 use super::body::{check_content_length, discard};
 use super::call::{Call, CallContext};
 use super::call_access::CallAccess;
+use super::cors;
 use super::error::{ApiError, ApiResult};
-use super::origin::Side;
+use super::origin::{Side, is_same_origin};
 use super::request_id::X_REQUEST_ID;
 use super::response::Deferred;
 use super::route::Route;
@@ -131,6 +132,7 @@ impl Endpoint {
             route: self.route.clone(),
             access: CallAccess::take_from(request.headers_mut(), self.route.schemes),
             name: Default::default(),
+            member_origin: Default::default(),
             shows_name: (self.app.traces.is_some() || tracing::enabled!(tracing::Level::DEBUG)).into(),
             has_unread_body: (!request.body().is_end_stream()).into(),
         }))
@@ -172,12 +174,24 @@ impl Endpoint {
         }
     }
 
+    fn check_origin(&self, call: &Call, head: &Parts) -> ApiResult<()> {
+        if let Some(origin) = cors::member_origin(head, || self.app.page_origins(head)) {
+            call.member_origin.get_or_init(|| Box::new(origin));
+            return Ok(());
+        }
+        // Browsers send an `Origin` for a script module. The page must load wherever its reads are served.
+        if self.route.is_page_file && is_same_origin(head) {
+            return Ok(());
+        }
+        let side = if call.connection.is_loopback() { Side::Local } else { Side::Remote };
+        self.app.page_hosts.check(head, side)
+    }
+
     /// Checks what the head of a request shows.
     async fn check(&self, call: &Call, head: &Parts) -> ApiResult<()> {
         self.app.require_tls(&call.connection)?;
         self.app.record_if_plain(call);
-        let side = if call.connection.is_loopback() { Side::Local } else { Side::Remote };
-        self.app.page_hosts.check(head, side)?;
+        self.check_origin(call, head)?;
         let Some(parameters) = &self.route.parameters else { return Ok(()) };
         check_content_length(&head.headers, self.route.body_len_max)?;
         if let Some(name) = parameters.check(&head.uri)? {
@@ -198,6 +212,9 @@ fn finish(call: &Call, version: Version, mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.entry(CACHE_CONTROL).or_insert(const { HeaderValue::from_static("no-store") });
     headers.insert(X_REQUEST_ID, call.id.clone());
+    if let Some(origin) = call.member_origin.get() {
+        cors::allow(HeaderValue::clone(origin), headers);
+    }
     if call.connection.must_close.get() && version != Version::HTTP_2 {
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }

@@ -28,6 +28,8 @@ pub(crate) struct PageHosts {
     of_pages: BTreeSet<String>,
     /// The machine's own names. They are accepted for reads over loopback.
     of_machine: BTreeSet<String>,
+    /// The option `page_urls`.
+    pub(super) page_urls: Vec<String>,
 }
 
 /// Where a request comes in.
@@ -51,7 +53,14 @@ impl PageHosts {
         let of_pages = advertised.iter().chain(listed).map(|host| host.to_ascii_lowercase()).collect();
         let lines = hosts_file.lines().filter_map(|line| line.split('#').next());
         let of_machine = lines.flat_map(local_names).map(str::to_ascii_lowercase).collect();
-        Self { of_pages, of_machine }
+        Self { of_pages, of_machine, page_urls: Vec::new() }
+    }
+
+    /// Adds the URLs by which browsers reach the members. Their hosts have pages.
+    pub(crate) fn with_page_urls(mut self, page_urls: Vec<String>) -> Self {
+        let host = |url: &String| Some(url.parse::<Uri>().ok()?.host()?.to_ascii_lowercase());
+        self.of_pages.extend(page_urls.iter().filter_map(host));
+        Self { page_urls, ..self }
     }
 
     /// Refuses what a browser sends for a page that is not the node's own.
@@ -108,6 +117,12 @@ impl<'a> Host<'a> {
         own.host().eq_ignore_ascii_case(self.name)
             && own.port_u16().unwrap_or(usual) == self.port.unwrap_or(usual)
     }
+}
+
+/// Whether the request's `Origin` is the requested host, whatever its name.
+pub(super) fn is_same_origin(head: &Parts) -> bool {
+    let origin = head.headers.get(ORIGIN).and_then(|origin| origin.to_str().ok());
+    Host::of(head).zip(origin).is_some_and(|(host, origin)| host.is_origin(origin))
 }
 
 /// Whether a browser has sent this, for whatever page.

@@ -25,6 +25,8 @@ pub(crate) struct Route {
     pub(crate) requires: Requires,
     pub(crate) schemes: Schemes,
     pub(crate) body_len_max: usize,
+    /// Whether it serves a file of the web page.
+    pub(crate) is_page_file: bool,
 }
 
 impl Route {
@@ -36,6 +38,7 @@ impl Route {
             requires: Requires::Nothing,
             schemes: Schemes::Bearer,
             body_len_max: BODY_LEN_MAX,
+            is_page_file: false,
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Converts the views of the lock table into the answers of `holdfast_api`.
 
 use holdfast_api::latest::{
-    AttemptState, AttemptStatus, Grant, Holder, Lock, LockState, Mode, Released, Token, Waiter,
+    AttemptState, AttemptStatus, DoneRun, Grant, Holder, Lock, LockState, Mode, Released, Token, Waiter,
 };
-use holdfast_core::{HolderView, LockName, LockView, Lookup, Metadata, Share, WaiterView};
+use holdfast_core::{DoneView, HolderView, LockName, LockView, Lookup, Metadata, Share, WaiterView};
 use holdfast_replica::requests::Consistency;
 use serde_json::Value;
 
@@ -67,6 +67,15 @@ pub(super) fn waiter(waiter: &WaiterView) -> Waiter {
         owner: waiter.owner.as_str().into(),
         caller: waiter.owner.caller().map(Into::into),
         waiting_ms: waiter.waiting_ms,
+    }
+}
+
+pub(super) fn done_run(done: DoneView) -> DoneRun {
+    DoneRun {
+        owner: done.owner.to_string(),
+        fence: done.fence.0,
+        next_in_ms: done.next_in_ms,
+        done_ms_ago: done.done_ms_ago,
     }
 }
 

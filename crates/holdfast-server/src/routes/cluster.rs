@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::params::Force;
-use crate::http::{ApiResult, AppState, Call, Id, Query, Valid, ValidOrDefault, typed};
+use crate::http::{ApiResult, App, AppState, Call, Id, Query, Valid, ValidOrDefault, typed};
 
 /// How many chunks of a backup are buffered for a slow client.
 const BACKUP_CHUNKS_MAX: usize = 4;
@@ -32,6 +32,10 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 #[utoipa::path(get, path = "/v1/cluster",
     responses((status = OK, description = "The cluster.", body = Cluster)))]
 pub(super) async fn get_cluster(State(app): AppState) -> Json<Cluster> {
+    Json(cluster_status(&app).await)
+}
+
+pub(super) async fn cluster_status(app: &App) -> Cluster {
     let status = app.replica.cluster().await;
     let plain_callers = status.members.iter().flat_map(plain_callers).collect();
     let members = status
@@ -52,7 +56,7 @@ pub(super) async fn get_cluster(State(app): AppState) -> Json<Cluster> {
             last_seen_ms: member.last_seen_ms,
         })
         .collect();
-    Json(Cluster {
+    Cluster {
         cluster_id: status.cluster_id,
         node_id: status.node_id,
         leader_id: status.leader_id,
@@ -62,7 +66,7 @@ pub(super) async fn get_cluster(State(app): AppState) -> Json<Cluster> {
         members,
         plain_callers,
         health: ClusterHealth { status: health(status.health.status).into(), reasons: status.health.reasons },
-    })
+    }
 }
 
 fn plain_callers(member: &holdfast_replica::requests::Member) -> impl Iterator<Item = PlainCaller> {

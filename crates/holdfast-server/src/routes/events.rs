@@ -7,19 +7,21 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 use holdfast_api::latest::{EventReset, InvalidArgument, LockEvent, PastHold, PastHolds};
-use holdfast_core::{Event, EventKind, Fence};
-use holdfast_replica::requests::WatchUpdate;
+use holdfast_core::{ClusterTime, Event, EventKind, Fence};
+use holdfast_replica::requests::{Consistency, WatchUpdate};
 use holdfast_replica::start::NodeEventStream;
 use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::answers;
-use super::params::{BeforeFence, OneLock, Page, Prefix, Since};
+use super::params::{BeforeFence, Include, OneLock, Page, Prefix, Since};
+use super::{answers, cluster_events};
 use crate::http::{ApiError, ApiResult, AppState, Call, Name, Query, is_from_browser, typed};
+use crate::overview::Selection;
 
 const EVENT_STREAM: &str = "text/event-stream";
 /// How often a stream checks that this node follows the cluster, and sends its position.
@@ -31,7 +33,7 @@ const WALL_CLOCK_MAX_MS: u64 = 253_402_300_799_999;
 ///
 /// The data of `reset` is an `EventReset`, and that of the events of locks a `LockEvent`. Ids are the same on all nodes.
 #[utoipa::path(get, path = "/v1/events",
-    params(Prefix, OneLock, Since, ("Last-Event-ID" = Option<u64>, Header, nullable = false, format = "uint64",
+    params(Prefix, OneLock, Since, Include, ("Last-Event-ID" = Option<u64>, Header, nullable = false, format = "uint64",
         maximum = 18_446_744_073_709_551_615_usize, description = "The last id that was seen. It overrides `since`.")),
     responses((status = OK, description = "An endless stream.", body = String, content_type = "text/event-stream",
         headers(("holdfast-seq" = u64, description = "The stream begins after this event.")))))]
@@ -41,21 +43,28 @@ pub(super) async fn watch_events(
     Query(Prefix { prefix }): Query<Prefix>,
     Query(OneLock { name }): Query<OneLock>,
     Query(Since { since }): Query<Since>,
-    headers: HeaderMap,
+    Query(Include { include }): Query<Include>,
+    head: Parts,
 ) -> ApiResult<Response> {
-    let since = last_event_id(&headers)?.or(since);
-    if name.is_some() && !prefix.is_empty() {
-        return Err(InvalidArgument::new("name", "cannot be used together with prefix").into());
-    }
+    let since = last_event_id(&head.headers)?.or(since);
+    let selection = Selection::new(prefix, name)?;
     app.begin_long_call(&call)?;
-    let events = match app.replica.watch(name.as_ref().unwrap_or(&prefix), since).await {
-        Ok(events) if name.is_some() => events.exact(),
+    let events = match app.replica.watch(selection.start(), since).await {
+        Ok(events) if matches!(selection, Selection::Name(_)) => events.exact(),
         Ok(events) => events,
-        Err(unanswered) => return Ok(unavailable(&headers, unanswered.into())),
+        Err(unanswered) => return Ok(unavailable(&head.headers, unanswered.into())),
     };
     let seq = events.seq();
+    let begun = match include.age {
+        true => Some(app.replica.read(Consistency::Linearizable, |_, now| now).await?),
+        false => None,
+    };
+    let messages = match include.cluster {
+        true => cluster_events::added_to(messages(events, begun), app.clone(), head).boxed(),
+        false => messages(events, begun).boxed(),
+    };
     // The first message makes proxies pass the response on, and gives the client a position to resume from.
-    let messages = stream::iter([position(since.unwrap_or(seq))]).chain(messages(events));
+    let messages = stream::iter([position(since.unwrap_or(seq))]).chain(messages);
     let body = Body::from_stream(app.while_allowed(call, messages).map(Ok::<_, Infallible>));
     Ok(([("holdfast-seq", seq)], typed(EVENT_STREAM, body)).into_response())
 }
@@ -66,14 +75,14 @@ pub(super) fn unavailable(headers: &HeaderMap, error: ApiError) -> Response {
 }
 
 /// Ends when this node no longer follows the cluster. The client then resumes at another node.
-fn messages(events: NodeEventStream) -> impl Stream<Item = Bytes> {
+fn messages(events: NodeEventStream, begun: Option<ClusterTime>) -> impl Stream<Item = Bytes> {
     let mut heartbeat = tokio::time::interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
     heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    stream::unfold((events, heartbeat), |(mut events, mut heartbeat)| async move {
+    stream::unfold((events, heartbeat), move |(mut events, mut heartbeat)| async move {
         let message = tokio::select! {
             biased;
             _ = heartbeat.tick() => events.check().await.ok().map(|()| position(events.seq()))?,
-            update = events.next() => encode(&update.ok()?),
+            update = events.next() => encode(&update.ok()?, begun),
         };
         Some((message, (events, heartbeat)))
     })
@@ -93,12 +102,13 @@ fn last_event_id(headers: &HeaderMap) -> Result<Option<u64>, InvalidArgument> {
     Ok(Some(seq))
 }
 
-fn encode(update: &WatchUpdate) -> Bytes {
+/// With `begun`, the time at which the stream began, the events have their age.
+fn encode(update: &WatchUpdate, begun: Option<ClusterTime>) -> Bytes {
     let mut text = Vec::new();
     match update {
         WatchUpdate::Events { events, .. } => {
             for event in events {
-                write_event(&mut text, event.kind(), event.seq, &lock_event(event));
+                write_event(&mut text, event.kind(), event.seq, &lock_event(event, begun));
             }
         }
         WatchUpdate::Reset { seq, reason } => {
@@ -115,7 +125,7 @@ fn write_event(text: &mut Vec<u8>, kind: &str, seq: u64, data: &impl Serialize) 
     text.extend_from_slice(b"\n\n");
 }
 
-fn lock_event(event: &Event) -> LockEvent {
+fn lock_event(event: &Event, begun: Option<ClusterTime>) -> LockEvent {
     let (ttl_ms, held_ms, metadata) = match &event.what {
         EventKind::Acquired { ttl, metadata, .. } => (Some(ttl.ms()), None, Some(metadata)),
         EventKind::Ended { held_ms, .. } => (None, Some(*held_ms), None),
@@ -125,6 +135,7 @@ fn lock_event(event: &Event) -> LockEvent {
     LockEvent {
         event: event.kind().into(),
         seq: event.seq,
+        age_ms: begun.map(|begun| begun.since(event.at)),
         name: event.lock.as_str().into(),
         owner: event.owner.as_str().into(),
         caller: event.owner.caller().map(Into::into),
@@ -175,7 +186,7 @@ fn past_hold(hold: holdfast_replica::apply::PastHold) -> PastHold {
     }
 }
 
-fn rfc_3339(unix_ms: u64) -> Option<String> {
+pub(super) fn rfc_3339(unix_ms: u64) -> Option<String> {
     let at = UNIX_EPOCH.checked_add(Duration::from_millis(unix_ms.min(WALL_CLOCK_MAX_MS)))?;
     Some(humantime::format_rfc3339_millis(at).to_string())
 }
@@ -194,6 +205,6 @@ mod tests {
     fn an_event_is_three_lines_and_an_empty_one() {
         let reset = WatchUpdate::Reset { seq: 7, reason: "too old" };
         let text = "event: reset\nid: 7\ndata: {\"event\":\"reset\",\"seq\":7,\"reason\":\"too old\"}\n\n";
-        assert_eq!(encode(&reset), text);
+        assert_eq!(encode(&reset, None), text);
     }
 }

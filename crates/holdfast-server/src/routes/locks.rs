@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt;
 use holdfast_api::latest::{
     AcquireRequest, Acquisition, AttemptRequest, AttemptStatus, CheckRequest, ErrorCode, FenceCheck, Grant,
-    Lock, LockList, ReleaseRequest, Released, RenewRequest, Token,
+    Lock, ReleaseRequest, Released, RenewRequest, Token,
 };
 use holdfast_core::{LockName, LockTable, Place, Ttl, Wait};
 use holdfast_replica::requests::{Acquired, Attempt, Consistency};
@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use super::answers;
 use super::keys::{KeyFn, attempt_key, session_ref, token_or_new};
-use super::params::{AfterLock, LongPoll, Page, Prefix, Read, Since};
+use super::params::{LongPoll, Read, Since};
 use crate::http::{
     ApiError, ApiResult, App, AppState, Call, Deferred, Name, Query, Valid, ValidOrDefault, grant_response,
 };
@@ -206,24 +206,4 @@ pub(super) async fn get_lock(
 async fn read_lock(app: &App, lock: &LockName, consistency: Consistency) -> ApiResult<Response> {
     let view = app.replica.read(consistency, |table, now| table.view(lock, now)).await?;
     Ok(Json(answers::lock(&view, consistency)).into_response())
-}
-
-/// Lists the locks that are held, waited for or delayed.
-#[utoipa::path(get, path = "/v1/locks", params(Prefix, Page, AfterLock, Read),
-    responses((status = OK, description = "One page of locks.", body = LockList)))]
-pub(super) async fn list_locks(
-    State(app): AppState,
-    Query(Read { consistency }): Query<Read>,
-    Query(Page { limit }): Query<Page>,
-    Query(Prefix { prefix }): Query<Prefix>,
-    Query(AfterLock { after }): Query<AfterLock>,
-) -> ApiResult<Json<LockList>> {
-    let after = Some(after.as_str()).filter(|after| !after.is_empty());
-    let page = app.replica.read(consistency, |table, now| table.list(&prefix, after, limit, now)).await?;
-    Ok(Json(LockList {
-        locks: page.locks.iter().map(|view| answers::lock(view, consistency)).collect(),
-        next: page.next.as_ref().map(LockName::to_string),
-        seq: page.seq,
-        stale: consistency == Consistency::Stale,
-    }))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::Schemes;
-use holdfast_api::latest::{ErrorCode, EventReset, LockEvent, Problem};
+use holdfast_api::latest::{ClusterEvent, ErrorCode, EventReset, LockEvent, Problem, StatusEvent};
 use serde_json::{Value, json};
 use utoipa::OpenApi;
 
@@ -23,7 +23,7 @@ const OTHER_METHODS: &str = "x-additional-operations";
                        takes OPTIONS, and HEAD where it takes GET. Browser requests from foreign origins are refused.",
         license(name = "Apache-2.0")
     ),
-    components(schemas(Problem, LockEvent, EventReset))
+    components(schemas(Problem, LockEvent, EventReset, ClusterEvent, StatusEvent))
 )]
 struct Base;
 

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use holdfast_api::latest::{
-    DoneRun, ErrorCode, ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased, LimitSet, Lock,
+    ErrorCode, ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased, LimitSet, Lock,
     SetLimitRequest, Why,
 };
 use holdfast_core::{LockTable, LockView, Rejection, Share};
@@ -108,12 +108,7 @@ pub(super) async fn explain_lock(
             " It is done for this period: by {owner} (fence {fence}), {ago} s ago; the next run may be in {next} s."
         ));
     }
-    let done = done.map(|done| DoneRun {
-        owner: done.owner.to_string(),
-        fence: done.fence.0,
-        next_in_ms: done.next_in_ms,
-        done_ms_ago: done.done_ms_ago,
-    });
+    let done = done.map(answers::done_run);
     let Lock { name, state, holders, limit, permits_out, queue: ahead, queue_length, seq, stale, delay_ms } =
         answers::lock(&view, consistency);
     Ok(Json(Why {

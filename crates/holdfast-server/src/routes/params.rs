@@ -117,6 +117,47 @@ pub(super) struct Verbosity {
     pub(super) format: Option<Format>,
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Order {
+    /// `name` (default), or the 50 longest waits (`waiting`) or holds (`held`), ranked once a second.
+    #[serde(default, deserialize_with = "order")]
+    #[param(schema_with = orders, required = false)]
+    pub(super) order: Option<RankBy>,
+}
+
+/// What locks are ranked by.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RankBy {
+    Waiting,
+    Held,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Include {
+    /// `cluster` adds each `ClusterEvent` and a `StatusEvent` once a second. `age` adds `age_ms` to the events of locks.
+    #[serde(default, deserialize_with = "additions")]
+    #[param(schema_with = addition_lists, required = false)]
+    pub(super) include: Additions,
+}
+
+/// What an event stream sends on request only.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Additions {
+    pub(super) age: bool,
+    pub(super) cluster: bool,
+}
+
+const ORDERS: [(&str, Option<RankBy>); 3] =
+    [("name", None), ("waiting", Some(RankBy::Waiting)), ("held", Some(RankBy::Held))];
+const ADDITIONS: [(&str, Additions); 4] = [
+    ("age", Additions { age: true, cluster: false }),
+    ("cluster", Additions { age: false, cluster: true }),
+    ("age,cluster", Additions { age: true, cluster: true }),
+    ("cluster,age", Additions { age: true, cluster: true }),
+];
+
 /// The format of a verbose readiness report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Format {
@@ -138,6 +179,14 @@ fn consistencies() -> Object {
         .enum_values(Some(["linearizable", "stale"]))
         .default(Some("linearizable".into()))
         .build()
+}
+
+fn orders() -> Object {
+    ObjectBuilder::new().schema_type(Type::String).enum_values(Some(ORDERS.map(|(word, _)| word))).build()
+}
+
+fn addition_lists() -> Object {
+    ObjectBuilder::new().schema_type(Type::String).enum_values(Some(ADDITIONS.map(|(word, _)| word))).build()
 }
 
 fn formats() -> Object {
@@ -167,6 +216,14 @@ fn consistency<'de, D: Deserializer<'de>>(input: D) -> Result<Consistency, D::Er
 
 fn format<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Format>, D::Error> {
     one_of(input, &[("text", Format::Text), ("json", Format::Json)]).map(Some)
+}
+
+fn order<'de, D: Deserializer<'de>>(input: D) -> Result<Option<RankBy>, D::Error> {
+    one_of(input, &ORDERS)
+}
+
+fn additions<'de, D: Deserializer<'de>>(input: D) -> Result<Additions, D::Error> {
+    one_of(input, &ADDITIONS)
 }
 
 fn flag<'de, D: Deserializer<'de>>(input: D) -> Result<bool, D::Error> {

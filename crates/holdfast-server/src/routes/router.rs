@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::Request;
 use axum::http::header::ALLOW;
+use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any};
@@ -16,6 +17,7 @@ use utoipa::openapi::path::{Operation, ParameterIn};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa_axum::router::UtoipaMethodRouter;
 
+use super::page;
 use crate::http::{ApiError, App, Parameters, Requires, Route, RouteLayer};
 
 /// One method of one path.
@@ -82,6 +84,7 @@ impl Entry {
             requires: self.requires,
             schemes: self.schemes,
             body_len_max: self.body_len_max,
+            is_page_file: false,
             parameters: Some(Parameters::new(&self.path, query.chain(name).collect())),
         }
     }
@@ -106,6 +109,22 @@ pub(super) fn build(app: &Arc<App>, table: Vec<Entry>) -> Router {
     router.with_state(())
 }
 
+/// Adds the web page. For programs, `/` stays an unknown path.
+pub(super) fn with_page(app: &Arc<App>, mut router: Router) -> Router {
+    for (path, file) in page::files() {
+        let route = Route { is_page_file: true, ..Route::fallback(Some("/ui".into())) };
+        let methods = file.fallback_service(other_methods(["GET"].into_iter()));
+        router = router.route(path, methods.layer(RouteLayer::new(app, route)).with_state(app.clone()));
+    }
+    let root = any(|head: Parts| async move {
+        match page::redirect(&head) {
+            Some(redirect) => redirect,
+            None => unknown_path(head.uri).await.into_response(),
+        }
+    });
+    router.route("/", root.layer(RouteLayer::new(app, Route::fallback(None))))
+}
+
 /// Routes the methods of one path.
 fn method_router(app: &Arc<App>, mut entries: Vec<Entry>) -> MethodRouter {
     entries.sort_by_key(|entry| entry.method);
@@ -115,7 +134,8 @@ fn method_router(app: &Arc<App>, mut entries: Vec<Entry>) -> MethodRouter {
         false => entry.path.clone(),
     };
     let fallback_route = Route::fallback(entries.first().map(label));
-    let fallback: MethodRouter = other_methods(&entries).layer(RouteLayer::new(app, fallback_route));
+    let fallback: MethodRouter =
+        other_methods(entries.iter().map(|entry| entry.method)).layer(RouteLayer::new(app, fallback_route));
     let (mut standard, mut custom) = (MethodRouter::new(), BTreeMap::<_, MethodRouter>::new());
     for entry in entries {
         let layer = RouteLayer::new(app, entry.route(label(&entry)));
@@ -131,8 +151,8 @@ fn method_router(app: &Arc<App>, mut entries: Vec<Entry>) -> MethodRouter {
 }
 
 /// Answers OPTIONS, and refuses the methods that a path does not have.
-fn other_methods(entries: &[Entry]) -> MethodRouter {
-    let methods = entries.iter().map(|entry| if entry.method == "GET" { "GET, HEAD" } else { entry.method });
+fn other_methods(methods: impl Iterator<Item = &'static str>) -> MethodRouter {
+    let methods = methods.map(|method| if method == "GET" { "GET, HEAD" } else { method });
     let allow = methods.chain(["OPTIONS"]).collect::<Vec<_>>().join(", ");
     any(|method: Method| async move {
         let response = match method {

@@ -12,6 +12,7 @@ mod many;
 mod names;
 mod operations;
 mod origins;
+mod page;
 mod secrets;
 mod sessions;
 mod several_nodes;

@@ -118,6 +118,11 @@ pub(crate) struct ServeArgs {
     /// Addresses, localhost and the host of --advertise always may. A proxy on the node's machine may need its name here, too.
     #[arg(long, env = "HOLDFAST_PAGE_HOSTS", value_name = "HOST,HOST,…")]
     pub(crate) page_hosts: Option<String>,
+    /// The URLs by which browsers reach the members [default: their --advertise URLs]
+    ///
+    /// The web page moves to the next of them when its node dies.
+    #[arg(long, env = "HOLDFAST_PAGE_URLS", value_name = "URL,URL,…")]
+    pub(crate) page_urls: Option<String>,
     /// The node's certificate folder: ca.crt, tls.crt, tls.key, optionally revoked.crl [default: no TLS]
     ///
     /// `holdfast certs node` makes it. The node reads it again every 2 s and on SIGHUP.

@@ -203,7 +203,7 @@ mod tests {
     }
 
     fn page(locks: Vec<Lock>, next: Option<&str>) -> LockList {
-        LockList { locks, next: next.map(Into::into), seq: 1, stale: true }
+        LockList { locks, next: next.map(Into::into), total: None, seq: 1, stale: true }
     }
 
     fn names(ranking: &Ranking) -> Vec<&str> {

@@ -11,22 +11,22 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-pub(super) struct Secured {
-    pub(super) cluster: Cluster,
+pub(crate) struct Secured {
+    pub(crate) cluster: Cluster,
     /// An operator, at node 1.
-    pub(super) olga: Caller,
+    pub(crate) olga: Caller,
     folder: TempDir,
 }
 
 impl Secured {
     /// One node that enforces this text.
-    pub(super) async fn with_text(text: &str) -> Self {
+    pub(crate) async fn with_text(text: &str) -> Self {
         let secured = Self::start(Setup::nodes(1), &[]).await;
         secured.apply(text).await;
         secured
     }
 
-    pub(super) async fn start(mut setup: Setup, args: &[&str]) -> Self {
+    pub(crate) async fn start(mut setup: Setup, args: &[&str]) -> Self {
         let folder = TempDir::new().unwrap();
         let path = |name: &str| folder.path().join(name);
         setup.args.extend(
@@ -51,7 +51,7 @@ impl Secured {
     }
 
     /// The folder of a certificate. A new name gets a client's certificate.
-    pub(super) fn certs(&self, name: &str) -> PathBuf {
+    pub(crate) fn certs(&self, name: &str) -> PathBuf {
         let folder = self.folder.path().join(name);
         if !folder.exists() {
             let ca = Authority::open(&self.certs("ca")).unwrap();
@@ -60,30 +60,30 @@ impl Secured {
         folder
     }
 
-    pub(super) fn certificate(&self, name: &str) -> Caller {
+    pub(crate) fn certificate(&self, name: &str) -> Caller {
         Caller::new(&self.cluster, self.certs(name))
     }
 
     /// The CA's folder has no certificate to show.
-    pub(super) fn anonymous(&self) -> Caller {
+    pub(crate) fn anonymous(&self) -> Caller {
         self.certificate("ca")
     }
 
-    pub(super) fn key(&self, name: &str) -> Caller {
+    pub(crate) fn key(&self, name: &str) -> Caller {
         self.anonymous().authorized(format!("Bearer {}", key(name).expose()))
     }
 
-    pub(super) fn plain(&self) -> Caller {
+    pub(crate) fn plain(&self) -> Caller {
         Caller { url: self.cluster.client(1).url().into(), ..self.anonymous() }
     }
 
-    pub(super) async fn apply(&self, text: &str) -> Value {
+    pub(crate) async fn apply(&self, text: &str) -> Value {
         let replaces = self.olga.get("/v1/access").await.ok()["revision"].clone();
         self.olga.call("PUT", "/v1/access", json!({"text": text, "replaces": replaces})).await.ok()
     }
 
     /// Sends the head of a plain request, and returns when the node has checked it and asks for the body.
-    pub(super) async fn begin(&self, route: &str, body: &str) -> TcpStream {
+    pub(crate) async fn begin(&self, route: &str, body: &str) -> TcpStream {
         let mut stream = TcpStream::connect(self.cluster.node(1).addresses().client).await.unwrap();
         let headers =
             "host: localhost\r\nconnection: close\r\nexpect: 100-continue\r\ncontent-type: application/json";
@@ -95,7 +95,7 @@ impl Secured {
         stream
     }
 
-    pub(super) async fn queue_becomes(&self, lock: &str, len: u64) {
+    pub(crate) async fn queue_becomes(&self, lock: &str, len: u64) {
         eventually(PATIENCE, "the queue has its length", async || {
             (self.olga.get(&format!("/v1/locks/{lock}")).await.ok()["queue_length"] == len).then_some(())
         })
@@ -103,7 +103,7 @@ impl Secured {
     }
 
     /// Waits for an audit line of node 1 with all these fields.
-    pub(super) async fn audited(&self, fields: Value) -> Value {
+    pub(crate) async fn audited(&self, fields: Value) -> Value {
         eventually(PATIENCE, &format!("an audit line has {fields}"), async || {
             let log = self.cluster.node(1).log();
             let mut lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
@@ -113,23 +113,23 @@ impl Secured {
     }
 }
 
-pub(super) fn has(object: &Value, fields: &Value) -> bool {
+pub(crate) fn has(object: &Value, fields: &Value) -> bool {
     fields.as_object().unwrap().iter().all(|(name, value)| object[name] == *value)
 }
 
 /// The same key for the same name.
-pub(super) fn key(name: &str) -> ApiKey {
+pub(crate) fn key(name: &str) -> ApiKey {
     ApiKey::from_random(std::array::from_fn(|index| name.as_bytes()[index % name.len()]))
 }
 
 /// A section for the certificate and the key of this name.
-pub(super) fn section(name: &str, rights: &str) -> String {
+pub(crate) fn section(name: &str, rights: &str) -> String {
     format!("[{name}]\ncertificates = ['{name}']\nkeys = ['{}']\n{rights}\n", key(name).hash())
 }
 
 #[derive(Clone)]
-pub(super) struct Caller {
-    pub(super) url: String,
+pub(crate) struct Caller {
+    pub(crate) url: String,
     http: reqwest::Client,
     authorization: Option<String>,
 }
@@ -146,16 +146,16 @@ impl Caller {
         Self { url: String::new(), http, authorization: None }.at(cluster, 1)
     }
 
-    pub(super) fn at(&self, cluster: &Cluster, node: u64) -> Self {
+    pub(crate) fn at(&self, cluster: &Cluster, node: u64) -> Self {
         Self { url: format!("https://{}", cluster.node(node).addresses().client), ..self.clone() }
     }
 
-    pub(super) fn authorized(self, header: String) -> Self {
+    pub(crate) fn authorized(self, header: String) -> Self {
         Self { authorization: Some(header), ..self }
     }
 
     /// Sends one request, without a body if `body` is null, and returns when the head of the answer is there.
-    pub(super) async fn send(&self, method: &str, path: &str, body: Value) -> reqwest::Result<Response> {
+    pub(crate) async fn send(&self, method: &str, path: &str, body: Value) -> reqwest::Result<Response> {
         let mut request = self.http.request(method.parse().unwrap(), format!("{}{path}", self.url));
         if let Some(header) = &self.authorization {
             request = request.header("authorization", header);
@@ -164,7 +164,7 @@ impl Caller {
     }
 
     /// Repeats the request while the cluster has no leader, as every client must.
-    pub(super) async fn call(&self, method: &str, path: &str, body: Value) -> Reply {
+    pub(crate) async fn call(&self, method: &str, path: &str, body: Value) -> Reply {
         eventually(PATIENCE, path, async || {
             let reply = Reply::read(self.send(method, path, body.clone()).await.unwrap()).await;
             (reply.status < 503).then_some(reply)
@@ -172,21 +172,21 @@ impl Caller {
         .await
     }
 
-    pub(super) async fn get(&self, path: &str) -> Reply {
+    pub(crate) async fn get(&self, path: &str) -> Reply {
         self.call("GET", path, Value::Null).await
     }
 
-    pub(super) async fn post(&self, path: &str, body: Value) -> Reply {
+    pub(crate) async fn post(&self, path: &str, body: Value) -> Reply {
         self.call("POST", path, body).await
     }
 
-    pub(super) async fn acquire(&self, lock: &str) -> Reply {
+    pub(crate) async fn acquire(&self, lock: &str) -> Reply {
         self.post(&format!("/v1/locks/{lock}/acquire"), json!({"token": new_token(), "ttl_ms": 600_000}))
             .await
     }
 
     /// Sends a request that waits.
-    pub(super) fn spawn(
+    pub(crate) fn spawn(
         &self,
         method: &'static str,
         path: &'static str,
@@ -198,10 +198,10 @@ impl Caller {
 }
 
 #[derive(Debug)]
-pub(super) struct Reply {
-    pub(super) status: u16,
-    pub(super) headers: reqwest::header::HeaderMap,
-    pub(super) text: String,
+pub(crate) struct Reply {
+    pub(crate) status: u16,
+    pub(crate) headers: reqwest::header::HeaderMap,
+    pub(crate) text: String,
 }
 
 impl Reply {
@@ -214,13 +214,13 @@ impl Reply {
     }
 
     #[track_caller]
-    pub(super) fn ok(&self) -> Value {
+    pub(crate) fn ok(&self) -> Value {
         self.is(200, json!({}))
     }
 
     /// Asserts the status and these fields, and returns the body.
     #[track_caller]
-    pub(super) fn is(&self, status: u16, fields: Value) -> Value {
+    pub(crate) fn is(&self, status: u16, fields: Value) -> Value {
         let body = serde_json::from_str(&self.text).unwrap_or_default();
         assert!(self.status == status && has(&body, &fields), "expected {status} with {fields}: {self:?}");
         body

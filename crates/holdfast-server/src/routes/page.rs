@@ -1,0 +1,97 @@
+//! Serves the three files of the web page. They are open to everybody and no part of the API's description.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::header::{
+    ACCEPT, CONTENT_SECURITY_POLICY, LOCATION, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
+};
+use axum::http::request::Parts;
+use axum::http::{HeaderName, Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, get};
+
+use super::cluster_events::wait_for_members;
+use crate::http::{App, AppState, typed};
+
+const HTML: &str = include_str!("../../ui/page.html");
+const SCRIPT: &str = include_str!("../../ui/page.js");
+const STYLE: &str = include_str!("../../ui/page.css");
+
+/// The path and the handler of each file.
+pub(super) fn files() -> [(&'static str, MethodRouter<Arc<App>>); 4] {
+    [
+        ("/ui", file("text/html; charset=utf-8", HTML)),
+        ("/ui/", file("text/html; charset=utf-8", HTML)),
+        ("/ui/page.js", file("text/javascript; charset=utf-8", SCRIPT)),
+        ("/ui/page.css", file("text/css; charset=utf-8", STYLE)),
+    ]
+}
+
+/// Sends a browser that opens `/` to the page.
+pub(super) fn redirect(head: &Parts) -> Option<Response> {
+    let mut ranges =
+        head.headers.get_all(ACCEPT).iter().flat_map(|it| it.to_str()).flat_map(|it| it.split(','));
+    let opens_root = head.uri.path() == "/" && matches!(head.method, Method::GET | Method::HEAD);
+    (opens_root && ranges.any(accepts_html)).then(|| (StatusCode::FOUND, [(LOCATION, "/ui")]).into_response())
+}
+
+fn accepts_html(range: &str) -> bool {
+    let mut parts = range.split(';').map(str::trim);
+    parts.next().is_some_and(|media_type| media_type.eq_ignore_ascii_case("text/html"))
+        && !parts.any(|part| part.strip_prefix("q=").is_some_and(|weight| weight.parse() == Ok(0.0_f32)))
+}
+
+fn file(content_type: &'static str, text: &'static str) -> MethodRouter<Arc<App>> {
+    get(move |State(app): AppState, head: Parts| async move {
+        if content_type.starts_with("text/html") {
+            wait_for_members(&app).await;
+        }
+        let policy = content_policy(&app, &head);
+        let headers = [
+            (CONTENT_SECURITY_POLICY, policy.as_str()),
+            (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (X_FRAME_OPTIONS, "DENY"),
+            (REFERRER_POLICY, "no-referrer"),
+            (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
+        ];
+        (headers, typed(content_type, text)).into_response()
+    })
+}
+
+/// The page may connect to its own node and to the other members, and load nothing but its two files.
+fn content_policy(app: &App, head: &Parts) -> String {
+    let origins = app.page_origins(head);
+    let members: String = origins.iter().filter(|it| it.fits_policy()).map(|it| format!(" {it}")).collect();
+    format!(
+        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'{members}; base-uri 'none'; \
+         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_has_no_way_to_turn_text_into_code_or_to_store_a_key() {
+        let sinks =
+            ["innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "eval", "Function(", "srcdoc"];
+        let others =
+            ["style=", "<style", "<script>", "://", "@import", "url(", "Storage", "cookie", "Date.now"];
+        for text in [HTML, SCRIPT, STYLE] {
+            for word in sinks.iter().chain(&others) {
+                assert!(!text.contains(word), "{word}");
+            }
+            let handler = text.split_whitespace().find(|word| word.starts_with("on") && word.contains('='));
+            assert_eq!(handler, None);
+        }
+    }
+
+    #[test]
+    fn the_page_has_words_for_every_way_in_which_a_hold_or_a_wait_ends() {
+        for cause in holdfast_core::Cause::ALL {
+            assert!(SCRIPT.contains(&format!("\n  {}: '", cause.as_str())), "{cause:?}");
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! The web page in a real Chromium. A browser is expensive, so each test checks several things with one.
+
+mod browser;
+mod failover;
+mod hostile;
+mod questions;
+mod rights;
+mod scale;
+
+use std::time::Duration;
+
+use holdfast_tests::{Attempt, Client, PATIENCE, Reply, Setup, eventually};
+use serde_json::Value;
+use tokio::task::JoinHandle;
+
+/// Longer than any test.
+const LONG_MS: u64 = 600_000;
+const END_HOLD: &str = "[data-action=endHold]";
+const END_WAIT: &str = "[data-action=endWait]";
+
+/// The load of a browser beside the nodes must not cause elections.
+fn three_nodes() -> Setup {
+    let args = ["--heartbeat-interval", "250ms", "--election-timeout", "2s"].map(String::from).into();
+    Setup { args, ..Setup::nodes(3) }
+}
+
+fn attempt(lock: &str, owner: &str) -> Attempt {
+    Attempt::at(lock).owner(owner).ttl_ms(LONG_MS)
+}
+
+async fn hold(client: &Client, attempt: &Attempt) -> u64 {
+    client.acquire(attempt).await.unwrap().ok().fence()
+}
+
+async fn post(client: &Client, path: &str, body: Value) -> Value {
+    client.post(path, &body, Duration::from_millis(LONG_MS)).await.unwrap().ok().body
+}
+
+/// Returns once the attempt is in the queue.
+async fn queue(client: &Client, attempt: Attempt) -> JoinHandle<Reply> {
+    let (lock, owner) = (attempt.lock.clone(), attempt.body()["owner"].take());
+    let waiter = client.clone();
+    let waiting = tokio::spawn(async move { waiter.acquire(&attempt.wait_ms(LONG_MS)).await });
+    let is_queued = async || client.lock(&lock).await.ok()?.queue().into_iter().find(|it| owner == *it);
+    eventually(PATIENCE, "the attempt waits", is_queued).await;
+    waiting
+}

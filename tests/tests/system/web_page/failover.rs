@@ -1,0 +1,56 @@
+//! Nodes die while somebody looks.
+
+use holdfast_tests::{Cluster, PATIENCE, eventually};
+
+use super::browser::{Browser, ENTER};
+use super::{END_HOLD, attempt, three_nodes};
+
+/// Waits until each node has learned the client URLs of all members.
+async fn members_know_each_other(cluster: &Cluster) {
+    for node in cluster.nodes() {
+        eventually(PATIENCE, "the content policy names all members", async || {
+            let answer = node.client().get("/ui").await.ok()?;
+            let policy = answer.headers["content-security-policy"].to_str().unwrap();
+            cluster.nodes().iter().all(|member| policy.contains(member.client().url())).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn the_page_goes_on_at_another_node_and_says_when_it_is_not_current() {
+    let cluster = three_nodes().start().await;
+    members_know_each_other(&cluster).await;
+    cluster.roamer(0).acquire(&attempt("before", "a")).await.ok();
+    let page = Browser::open("about:blank").await;
+    let first = cluster.leader().await;
+    page.visit(cluster.client(first).url()).await;
+    page.shows("header", &["3 of 3 answer", "live"]).await;
+
+    cluster.node(first).kill();
+    cluster.roamer(0).acquire(&attempt("after", "b")).await.ok();
+    let others = cluster.others(first);
+    let leader = cluster.leader_among(&others).await;
+    page.shows("header", &["degraded", "leads", "2 of 3 answer", "live"]).await;
+    page.shows("#events", &[&format!("node {leader} leads")]).await;
+    page.shows("#events", &[&format!("node {first} does not answer")]).await;
+    page.shows("#events", &["acquired after", "acquired before"]).await;
+    assert_eq!(page.text("#events").await.matches("acquired").count(), 2);
+    page.shows_lock("after", &["held by b"]).await;
+    page.activate(END_HOLD).await;
+    page.write("through another node").await;
+    page.press(ENTER).await;
+    page.shows("#detail", &["History", "through another node"]).await;
+
+    // A frozen node closes no connection.
+    others.iter().for_each(|id| cluster.node(*id).pause());
+    page.shows("header", &["no node answers", " old"]).await;
+    cluster.node(others[0]).kill();
+    cluster.node(others[1]).resume();
+    page.shows("header", &["down", "no leader", "old"]).await;
+    page.shows_lock("before", &["held by a"]).await;
+
+    cluster.start_all();
+    page.shows("header", &["3 of 3 answer", "live"]).await;
+    page.assert_no_errors().await;
+}

@@ -1,0 +1,176 @@
+//! What an operator asks at night, and what an operator does then.
+
+use holdfast_tests::{Client, Cluster};
+use serde_json::json;
+
+use super::browser::{Browser, ENTER, ESCAPE, TAB};
+use super::{END_HOLD, END_WAIT, LONG_MS, attempt, hold, post, queue};
+
+#[tokio::test]
+async fn the_page_says_what_is_stuck_and_ends_a_hold_by_keyboard() {
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    let holder = attempt("nightly", "worker-1").metadata(json!({"ticket": 9_007_199_254_740_993_u64}));
+    let fence = format!("fence {}", hold(&client, &holder).await);
+    let next = queue(&client, attempt("nightly", "worker-2")).await;
+    let last = queue(&client, attempt("nightly", "worker-5")).await;
+    hold(&client, &attempt("feeds/7", "worker-9").ttl_ms(100)).await;
+    let page = Browser::open(client.url()).await;
+
+    // Is the cluster well? What is stuck? Why does it not go on?
+    page.shows("header", &["ok", "node 1 leads", "1 of 1 answer", "live"]).await;
+    page.shows(
+        "#attention",
+        &["nightly", "by worker-1", "2 wait", "feeds/7", "lost", "worker-9", "free now"],
+    )
+    .await;
+    page.shows(".why", &[&format!("held by worker-1 ({fence}); 2 wait, and worker-2 is next.")]).await;
+    // Who holds it, and since when? Who waits? Does the holder live? What has changed?
+    page.shows(
+        "#detail",
+        &["Holder", "worker-1", "not renewed yet", "held for", "since", "9007199254740993"],
+    )
+    .await;
+    page.shows("#detail", &["Waiting", "1. worker-2", "next", "2. worker-5"]).await;
+    client.renew(&holder).await.unwrap().ok();
+    hold(&client, &attempt("other", "worker-7")).await;
+    page.shows("#detail", &["renewed", "ago: it lives"]).await;
+    page.shows("#events", &["acquired other", "queued nightly · worker-5", "acquired nightly"]).await;
+    page.shows("#activity", &["3 grants", "2 waits"]).await;
+    assert_controls_have_names(&page).await;
+
+    // May I break it?
+    page.activate("#attention a").await;
+    page.shows("#detail:focus", &["End this hold"]).await;
+    for key in [TAB, TAB, ENTER] {
+        page.press(key).await;
+    }
+    page.shows("dialog", &["worker-2 gets it at once", "next renewal", "checks fences", &fence, "Reason"])
+        .await;
+    assert_controls_have_names(&page).await;
+    page.write(" ").await;
+    page.press(ENTER).await;
+    page.shows("#end-error", &["Give a reason"]).await;
+    page.write("it hangs").await;
+    page.press(TAB).await;
+    page.write("olga").await;
+    page.shows(
+        "#command",
+        &[&format!("holdfast force-release nightly --{fence} --reason 'it hangs' --by olga")],
+    )
+    .await;
+    page.press(ENTER).await;
+    // Who did it?
+    page.shows("#detail:focus", &["held by worker-2", "History", "worker-1 forced by olga: “it hangs”"])
+        .await;
+    assert_eq!(client.renew(&holder).await.unwrap().code(), "lease_forced");
+    let second = next.await.unwrap().unwrap().ok().fence();
+
+    page.shows(END_WAIT, &["End this wait"]).await;
+    page.activate(END_WAIT).await;
+    page.shows("dialog", &["Every wait of worker-5", "force-leave nightly --owner worker-5"]).await;
+    page.write("wrong job").await;
+    page.press(ENTER).await;
+    page.shows("#detail", &["You ended the wait", "nobody waits"]).await;
+    assert_eq!(last.await.unwrap().unwrap().code(), "lease_forced");
+
+    assert_an_open_form_spares_a_newer_hold(&page, &client, second).await;
+    page.assert_no_errors().await;
+}
+
+async fn assert_an_open_form_spares_a_newer_hold(page: &Browser, client: &Client, seen: u64) {
+    page.activate(END_HOLD).await;
+    page.write("too late").await;
+    post(client, "/v1/locks/nightly/force-release", json!({"fence": seen, "reason": "first"})).await;
+    let newer = hold(client, &attempt("nightly", "worker-3")).await;
+    page.shows(".why", &["held by worker-3"]).await;
+    page.shows("dialog", &["has already ended", &format!("--fence {seen} ")]).await;
+    assert_eq!(page.count("#end-confirm:disabled").await, 1);
+    page.value("document.getElementById('end-form').requestSubmit()").await;
+    page.shows("#end-error", &[&format!("fence {seen}")]).await;
+    assert_eq!(client.lock("nightly").await.unwrap().held_fence(), Some(newer));
+    page.press(ESCAPE).await;
+    assert_eq!(page.count("dialog[open]").await, 0);
+}
+
+/// Looks at the tree that a screen reader gets.
+async fn assert_controls_have_names(page: &Browser) {
+    let roles = ["button", "link", "textbox", "searchbox", "image", "region", "dialog", "heading"];
+    let tree = page.devtools("Accessibility.getFullAXTree", json!({})).await;
+    let nodes = tree["nodes"].as_array().unwrap().iter();
+    let controls: Vec<_> =
+        nodes.filter(|node| roles.iter().any(|role| node["role"]["value"] == *role)).collect();
+    assert!(controls.len() > 5);
+    for control in controls {
+        assert!(control["name"]["value"].as_str().is_some_and(|name| !name.is_empty()), "{control}");
+    }
+}
+
+#[tokio::test]
+async fn each_kind_of_lock_is_explained_in_its_own_words() {
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    let page = Browser::open(client.url()).await;
+    page.shows("#attention", &["Nobody waits"]).await;
+
+    post(
+        &client,
+        "/v1/elections/dispatch/campaign",
+        json!({"owner": "a", "value": "here", "ttl_ms": LONG_MS}),
+    )
+    .await;
+    queue(&client, attempt("dispatch", "b")).await;
+    page.shows_lock("dispatch", &["a leads this election", "Leader", "value \"here\"", "Candidates"]).await;
+
+    hold(&client, &attempt("imports", "a").permits(1, 5)).await;
+    hold(&client, &attempt("imports", "b").permits(4, 5)).await;
+    queue(&client, attempt("imports", "c").permits(2, 5)).await;
+    queue(&client, attempt("imports", "d").permits(2, 5)).await;
+    page.shows_lock(
+        "imports",
+        &["5 of 5 permits", "needs 2 permits", "c still waits", "c and 1 more get it"],
+    )
+    .await;
+
+    hold(&client, &attempt("report", "a").shared()).await;
+    hold(&client, &attempt("report", "b").shared()).await;
+    queue(&client, attempt("report", "c")).await;
+    page.shows_lock("report", &["shared by 2 readers", "all readers must finish", "c still waits"]).await;
+
+    let many = json!({"owner": "e", "locks": [{"name": "free"}, {"name": "report"}], "wait_ms": LONG_MS});
+    let waiter = client.clone();
+    tokio::spawn(async move { post(&waiter, "/v1/acquire", many).await });
+    page.shows_lock("free", &["many at once", "The lock is free", "also needs report"]).await;
+
+    let run = attempt("daily", "a").once_ms(86_400_000);
+    hold(&client, &run).await;
+    page.shows_lock("daily", &["once per period", "runs once per 1 d"]).await;
+    post(&client, "/v1/locks/daily/release", json!({"token": run.token, "done": true})).await;
+    page.shows("#detail", &["was done by a", "may start in 23 h", "History", "a released"]).await;
+
+    let printer = attempt("printer", "a").delay_ms(300_000);
+    hold(&client, &printer).await;
+    page.shows_lock("printer", &["free after a delay of 5 min"]).await;
+    post(&client, "/v1/locks/printer/renew", json!({"token": printer.token, "ttl_ms": 100})).await;
+    page.shows("#detail", &["asked for a delay", "History", "a expired"]).await;
+
+    hold(&client, &attempt("bounded", "a").max_hold_ms(LONG_MS / 3)).await;
+    page.shows_lock("bounded", &["near its longest hold"]).await;
+
+    let session = post(&client, "/v1/sessions", json!({"owner": "keeper", "ttl_ms": LONG_MS})).await;
+    post(
+        &client,
+        "/v1/locks/part/acquire",
+        json!({"session": session["id"], "session_token": session["token"]}),
+    )
+    .await;
+    page.shows_lock("part", &["in session"]).await;
+    page.activate("#detail a").await;
+    page.shows("#detail", &["Session", "keeper keeps these locks with one renewal", "part"]).await;
+    page.activate("[value=sessions]").await;
+    page.shows("#list", &["of keeper", "holds 1 lock"]).await;
+
+    hold(&client, &attempt("crashed", "a").ttl_ms(30_000)).await;
+    page.shows_lock("crashed", &["silent for", "of 30 s: free in", "by itself"]).await;
+    page.assert_no_errors().await;
+}

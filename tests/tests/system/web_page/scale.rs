@@ -1,0 +1,53 @@
+//! Many locks, and many events.
+
+use std::time::Instant;
+
+use holdfast_tests::Cluster;
+use serde_json::json;
+
+use super::browser::Browser;
+use super::{LONG_MS, attempt, hold, post, queue};
+
+#[tokio::test]
+async fn the_page_stays_small_while_100_000_locks_are_taken_and_finds_the_stuck_one() {
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    let page = Browser::open(client.url()).await;
+    page.shows("header", &["live"]).await;
+    let begun = Instant::now();
+    page.value("performance.clearResourceTimings(), performance.setResourceTimingBufferSize(100000)").await;
+    for batch in 0..2_000 {
+        let locks: Vec<_> = (0..50).map(|n| json!({"name": format!("bulk/{:05}", batch * 50 + n)})).collect();
+        post(&client, "/v1/acquire", json!({"locks": locks, "ttl_ms": LONG_MS})).await;
+    }
+    hold(&client, &attempt("stuck", "a")).await;
+    queue(&client, attempt("stuck", "b")).await;
+    page.shows("#attention", &["stuck", "1 waits"]).await;
+    page.shows("#list-pages", &["50 of 100,001"]).await;
+    page.shows("#activity", &["reach back"]).await;
+    assert_eq!(page.count("#events li").await, 200);
+    assert!(page.count("*").await < 4_000);
+    let reads =
+        page.value("performance.getEntries().filter(it => it.name.includes('order=held')).length").await;
+    assert!(
+        reads.as_u64().unwrap() <= begun.elapsed().as_secs() + 5,
+        "{reads} reads in {:?}",
+        begun.elapsed()
+    );
+
+    page.activate("[data-action=pause]").await;
+    hold(&client, &attempt("unseen", "a")).await;
+    page.shows("#list-pages", &["50 of 100,002"]).await;
+    assert!(!page.text("#events").await.contains("unseen"));
+    page.activate("[data-action=pause]").await;
+    page.shows("#events", &["acquired unseen"]).await;
+
+    page.press("/").await;
+    page.write("bulk/777").await;
+    page.shows("#list-pages", &["50 of 100 "]).await;
+    page.activate("[value=name]").await;
+    page.shows("#list-pages", &["Next page"]).await;
+    page.activate("[data-action=nextPage]").await;
+    page.shows("#list", &["bulk/77750", "bulk/77799"]).await;
+    page.assert_no_errors().await;
+}
