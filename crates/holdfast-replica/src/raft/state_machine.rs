@@ -158,6 +158,11 @@ impl<R: Runtime> StateMachine<R> {
         Err(self.stop(why))
     }
 
+    /// Whether the operator has ordered this entry to be skipped.
+    pub(crate) fn skips(&self, index: u64, bytes: &[u8]) -> bool {
+        self.skip_entries.iter().any(|skip| skip.matches(index, bytes))
+    }
+
     fn stop_at_poison(&self, index: u64, bytes: &[u8]) -> io::Error {
         let why = PoisonEntry::new(index, bytes).advice(&self.skip_entries);
         tracing::error!("{why}");
@@ -191,9 +196,7 @@ impl<R: Runtime> StateMachine<R> {
     ) -> io::Result<Outcomes> {
         let index = log_id.index;
         let (batch, bytes) = match &payload {
-            EntryPayload::Normal(bytes)
-                if self.skip_entries.iter().any(|skip| skip.matches(index, &bytes.0)) =>
-            {
+            EntryPayload::Normal(bytes) if self.skips(index, &bytes.0) => {
                 tracing::warn!(index, "skipped a log entry, as --skip-entries demands");
                 (None, &[][..])
             }

@@ -76,7 +76,9 @@ impl<R: Runtime> ReadAhead<R> {
         let (applied, table) = copy.get_or_insert(local);
         while *applied < index {
             for batch in self.fetch(*applied + 1, index).await? {
-                if let Some(batch) = batch {
+                if let Some(batch) =
+                    batch.filter(|batch| !self.consensus.machine.skips(*applied + 1, &batch.0))
+                {
                     table.apply(&self.consensus.machine.decode_batch(*applied + 1, &batch.0).ok()?);
                 }
                 *applied += 1;
