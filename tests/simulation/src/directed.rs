@@ -256,7 +256,7 @@ fn who_comes_back_for_a_lock_that_is_handed_over_costs_no_entry_of_its_own() {
         holder = next;
     }
     let entries = stage.replica(leader).status().last_log_index - before;
-    assert!(entries <= ROUNDS + 10, "{entries} entries for {ROUNDS} hand-overs"); // Time and vouches take a few.
+    assert!(entries <= ROUNDS + 10, "{entries} entries for {ROUNDS} hand-overs"); // Time and heartbeats take a few.
     assert_eq!(stage.end(), []);
 }
 

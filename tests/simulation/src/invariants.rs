@@ -18,9 +18,9 @@ mod releasing;
 mod replicas_equal;
 #[cfg(test)]
 mod sample;
+mod session_leases;
 mod sessions;
 pub(super) mod shares;
-mod terms;
 mod told;
 
 use std::fmt;

@@ -9,6 +9,8 @@ mod cluster;
 mod directed;
 mod disk;
 mod executor;
+#[cfg(test)]
+mod fast_elections;
 mod faults;
 mod habit;
 mod holding;
@@ -26,8 +28,6 @@ mod sights;
 pub mod sometimes;
 #[cfg(test)]
 mod stage;
-#[cfg(test)]
-mod successions;
 mod usage;
 mod watchers;
 

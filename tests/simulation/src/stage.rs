@@ -20,9 +20,9 @@ pub(super) struct Stage {
 }
 
 /// What a call comes to, once it does.
-pub(super) struct Told<T>(Arc<Mutex<Option<(T, Nanos)>>>);
+pub(super) struct PendingReply<T>(Arc<Mutex<Option<(T, Nanos)>>>);
 
-impl<T: Clone> Told<T> {
+impl<T: Clone> PendingReply<T> {
     /// What was told, if it was.
     pub(super) fn now(&self) -> Option<T> {
         self.0.lock().unwrap().as_ref().map(|(told, _)| told.clone())
@@ -86,7 +86,7 @@ impl Stage {
     }
 
     /// Calls a node and goes on; the call dies with the node.
-    pub(super) fn call<T, F>(&self, node: NodeId, call: impl FnOnce(SimReplica) -> F) -> Told<T>
+    pub(super) fn call<T, F>(&self, node: NodeId, call: impl FnOnce(SimReplica) -> F) -> PendingReply<T>
     where
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
@@ -97,7 +97,7 @@ impl Stage {
             let answer = future.await;
             *tell.lock().unwrap() = Some((answer, executor::now()));
         });
-        Told(told)
+        PendingReply(told)
     }
 
     /// Calls a node and waits for its answer.
@@ -118,7 +118,7 @@ impl Stage {
         attempt: u8,
         ttl_ms: u64,
         wait_ms: u64,
-    ) -> Told<Result<Acquired, CallFailure>> {
+    ) -> PendingReply<Result<Acquired, CallFailure>> {
         let wanted = Attempt {
             lock: name(0),
             key: key(attempt),

@@ -21,7 +21,7 @@ pub(super) const WATCHERS: RangeInclusive<u64> = 1_900..=1_901;
 
 /// What a watcher was told at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Told {
+pub(crate) enum Received {
     Events {
         events: Vec<Event>,
         /// Nothing up to this number is left out.
@@ -40,7 +40,7 @@ pub(crate) struct Connected {
     pub(crate) begun: Nanos,
     /// Behind which event.
     pub(crate) since: u64,
-    pub(crate) told: Vec<Told>,
+    pub(crate) told: Vec<Received>,
 }
 
 /// All that a watcher was told.
@@ -122,7 +122,7 @@ impl Watcher {
     /// Writes down what it was told; true if the connection was cut in the middle of it.
     fn note(&self, watched: WatchUpdate) -> bool {
         let (told, seq, is_cut) = match watched {
-            WatchUpdate::Reset { seq, .. } => (Told::Reset { seq }, seq, false),
+            WatchUpdate::Reset { seq, .. } => (Received::Reset { seq }, seq, false),
             WatchUpdate::Events { mut events, mut seq } => {
                 let is_cut = events.len() > 1 && one_in(4);
                 if is_cut {
@@ -130,7 +130,7 @@ impl Watcher {
                     events.truncate(usize::try_from(kept).expect("no more than there were"));
                     seq = events.last().expect("one at least is kept").seq;
                 }
-                (Told::Events { events, seq }, seq, is_cut)
+                (Received::Events { events, seq }, seq, is_cut)
             }
         };
         executor::tell(|| format!("watcher {} is told up to {seq}", self.id));

@@ -98,7 +98,7 @@ impl Lock {
 }
 
 #[derive(Clone, Debug)]
-struct Ending {
+struct Tombstone {
     code: Code,
     fence: Option<u64>,
     at: u64,
@@ -109,7 +109,7 @@ pub(crate) struct Service {
     bug: Bug,
     fence: u64,
     locks: BTreeMap<String, Lock>,
-    endings: BTreeMap<(String, String), Ending>,
+    endings: BTreeMap<(String, String), Tombstone>,
     /// Calls that waited and are answered now.
     pub(crate) answers: Vec<(u64, Outcome)>,
     before: BTreeMap<String, Lock>,
@@ -149,7 +149,7 @@ impl Service {
     }
 
     fn end(&mut self, name: &str, hold: &Hold, code: Code, now: u64) {
-        let ending = Ending { code, fence: Some(hold.fence), at: now };
+        let ending = Tombstone { code, fence: Some(hold.fence), at: now };
         self.endings.insert((name.into(), hold.attempt.clone()), ending);
         self.serve_next(name, now);
     }
@@ -332,7 +332,7 @@ impl Service {
         if let Some(at) = lock.queue.iter().position(|waiter| waiter.attempt == attempt) {
             let waiter = lock.queue.remove(at).expect("it is there");
             self.answers.push((waiter.call, refused(Code::LeaseReleased)));
-            self.endings.insert(key, Ending { code: Code::LeaseReleased, fence: None, at: now });
+            self.endings.insert(key, Tombstone { code: Code::LeaseReleased, fence: None, at: now });
             self.serve_next(name, now);
             return released(None);
         }

@@ -12,21 +12,21 @@ use crate::model::{Change, Model, apply, open};
 const APPEND: Change = Change::Append { count: 2, payload_len: 50, term: 1 };
 
 /// The result of a change, once it has one.
-type Told = Arc<Mutex<Option<io::Result<()>>>>;
+type Completion = Arc<Mutex<Option<io::Result<()>>>>;
 
-fn begin(model: &Model, log: &Log, change: &Change) -> (Model, Told) {
-    let told = Told::default();
+fn begin(model: &Model, log: &Log, change: &Change) -> (Model, Completion) {
+    let told = Completion::default();
     let tell = told.clone();
     let after = model.change(log, change, Box::new(move |result| *tell.lock().unwrap() = Some(result)));
     (after, told)
 }
 
-fn is_waiting(told: &Told) -> bool {
+fn is_waiting(told: &Completion) -> bool {
     told.lock().unwrap().is_none()
 }
 
 /// Appends until the disk is full: what was acknowledged, what is in the log with the append that waits, and its answer.
-fn fill(log: &Log) -> (Model, Model, Told) {
+fn fill(log: &Log) -> (Model, Model, Completion) {
     let mut acknowledged = Model::default();
     loop {
         let (after, told) = begin(&acknowledged, log, &APPEND);

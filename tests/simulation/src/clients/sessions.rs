@@ -13,19 +13,19 @@ use crate::lines::{Came, Deed, client_label};
 struct Session {
     id: SessionRef,
     ttl_ms: u64,
-    kept: Mutex<Vec<Kept>>,
+    kept: Mutex<Vec<SessionHold>>,
 }
 
 /// What a session was used for.
 #[derive(Clone, Copy)]
-struct Kept {
+struct SessionHold {
     wish: Wish,
     /// As it was told; none once it may have been given back by itself.
     fence: Option<u64>,
 }
 
 impl Session {
-    fn kept(&self) -> Vec<Kept> {
+    fn kept(&self) -> Vec<SessionHold> {
         self.kept.lock().expect("one thread").clone()
     }
 
@@ -37,7 +37,7 @@ impl Session {
     fn note(&self, wish: Wish, fence: Option<u64>) {
         let mut kept = self.kept.lock().expect("one thread");
         kept.retain(|kept| kept.wish.attempt != wish.attempt);
-        kept.push(Kept { wish, fence });
+        kept.push(SessionHold { wish, fence });
     }
 }
 

@@ -6,7 +6,7 @@ use holdfast_core::Event;
 use super::Violation;
 use crate::executor::{MS, Nanos};
 use crate::journal::Journal;
-use crate::watchers::{Connected, Told, Watching};
+use crate::watchers::{Connected, Received, Watching};
 
 const NAME: &str = "watchers are told every event once";
 
@@ -58,7 +58,7 @@ fn check_watcher(journal: &Journal, watching: &Watching) -> Option<Violation> {
             Some(Violation::new(NAME, what))
         };
         for told in &connected.told {
-            let Told::Events { events, seq } = told else {
+            let Received::Events { events, seq } = told else {
                 return wrong(format!("{told:?}, though everything is kept"));
             };
             for event in events {
@@ -107,15 +107,15 @@ mod tests {
         journal(vec![(10, vec![], first), (20, vec![], vec![numbered(4, queued(3))])])
     }
 
-    fn events(journal: &Journal, seqs: &[u64]) -> Told {
+    fn events(journal: &Journal, seqs: &[u64]) -> Received {
         let event = |seq: &u64| {
             let (_, event) = journal.events().find(|(_, event)| event.seq == *seq).unwrap();
             Event { origin: None, ..event.clone() }
         };
-        Told::Events { events: seqs.iter().map(event).collect(), seq: *seqs.last().unwrap() }
+        Received::Events { events: seqs.iter().map(event).collect(), seq: *seqs.last().unwrap() }
     }
 
-    fn watching(prefix: &str, told: Vec<Vec<Told>>) -> Watching {
+    fn watching(prefix: &str, told: Vec<Vec<Received>>) -> Watching {
         let connected = |told| Connected { node: 1, begun: 0, since: 0, told };
         let connections = told.into_iter().map(connected).collect();
         Watching { prefix: prefix.to_owned(), connections, seq: 0 }
@@ -151,9 +151,9 @@ mod tests {
     #[test]
     fn a_number_that_was_not_reached_is_found() {
         let journal = happened();
-        let Told::Events { events: told, .. } = events(&journal, &[1, 2]) else { unreachable!() };
+        let Received::Events { events: told, .. } = events(&journal, &[1, 2]) else { unreachable!() };
         for (seq, found) in [(1, 1), (2, 0), (3, 1)] {
-            let told = vec![vec![Told::Events { events: told.clone(), seq }]];
+            let told = vec![vec![Received::Events { events: told.clone(), seq }]];
             assert_eq!(count(&journal, watching("", told)), found, "{seq}");
         }
     }
@@ -161,9 +161,9 @@ mod tests {
     #[test]
     fn a_reset_and_an_event_that_never_happened_are_found() {
         let journal = happened();
-        assert_eq!(count(&journal, watching("", vec![vec![Told::Reset { seq: 4 }]])), 1);
+        assert_eq!(count(&journal, watching("", vec![vec![Received::Reset { seq: 4 }]])), 1);
         let invented = Event { origin: None, ..numbered(1, queued(9)) };
-        let told = vec![vec![Told::Events { events: vec![invented], seq: 1 }]];
+        let told = vec![vec![Received::Events { events: vec![invented], seq: 1 }]];
         assert_eq!(count(&journal, watching("", told)), 1);
     }
 

@@ -178,9 +178,9 @@ mod tests {
     /// Two who have gone, one after the other, and then one who is there.
     fn rows(served_ms: u64) -> Journal {
         let at = |ms| 2_000 + ms;
-        let vouch = Op::NodeHeartbeat { node: NodeId(1), boot: 2 };
+        let heartbeat = Op::NodeHeartbeat { node: NodeId(1), boot: 2 };
         let mut journal = journal(vec![
-            (at(0), vec![(vouch, Ok(Answer::Done))], vec![]),
+            (at(0), vec![(heartbeat, Ok(Answer::Done))], vec![]),
             (at(100), vec![], vec![acquired(2, 2, true)]),
             (at(700), vec![], vec![ended(2, 2, Cause::Unclaimed), acquired(3, 3, true)]),
             (at(1_300), vec![], vec![ended(3, 3, Cause::Unclaimed)]),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_core::{AttemptKey, NODE_HEARTBEAT_MS, Op, Origin};
 
 use super::asked::{Asked, wanted};
-use super::terms::Terms;
+use super::session_leases::SessionLeases;
 use crate::journal::Entry;
 
 /// Whose word holds.
@@ -14,7 +14,7 @@ pub(super) struct Presence {
     /// By node: which start of it, and until when its word holds.
     words: BTreeMap<u64, (u32, u64)>,
     /// Of a session that is over nobody is there.
-    terms: Terms,
+    terms: SessionLeases,
 }
 
 /// Nodes and attempts of which an entry itself may change whether they are there.
@@ -78,15 +78,15 @@ impl Presence {
             for wanted in wanted(op) {
                 let Origin { node, boot, .. } = wanted.origin;
                 if self.is_other_boot(node.0, boot) {
-                    self.vouch(node.0, boot, 0); // It speaks for the former start no more.
+                    self.heartbeat(node.0, boot, 0); // It speaks for the former start no more.
                 }
-                // One that holds the lock by now vouches for nobody who waits.
+                // One that holds the lock by now makes no waiter present.
                 if waits(&wanted.key) {
-                    self.vouch(node.0, boot, until);
+                    self.heartbeat(node.0, boot, until);
                 }
             }
             match op {
-                Op::NodeHeartbeat { node, boot } => self.vouch(node.0, *boot, until),
+                Op::NodeHeartbeat { node, boot } => self.heartbeat(node.0, *boot, until),
                 // Whoever it was: they have to speak again. Their former starts stay over.
                 Op::Unclaim { .. } => self.words.values_mut().for_each(|(_, until)| *until = 0),
                 _ => {}
@@ -94,7 +94,7 @@ impl Presence {
         }
     }
 
-    fn vouch(&mut self, node: u64, boot: u32, until: u64) {
+    fn heartbeat(&mut self, node: u64, boot: u32, until: u64) {
         let known = self.words.entry(node).or_default();
         if boot >= known.0 {
             *known = (boot, until);
@@ -118,12 +118,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_of_a_former_start_vouches_for_nobody_also_after_a_grant_was_taken_back() {
+    fn a_call_of_a_former_start_makes_nobody_present_also_after_a_grant_was_taken_back() {
         let done = |op| (op, Ok(Answer::Done));
-        let vouch = || done(Op::NodeHeartbeat { node: NodeId(1), boot: 2 });
+        let heartbeat = || done(Op::NodeHeartbeat { node: NodeId(1), boot: 2 });
         let unclaim = done(Op::Unclaim { lock: lock_of(1), fence: Fence(1) });
         let late = done(acquire(1, 1, 1_000, 9_000));
-        let rows = [vouch(), unclaim, late, vouch()];
+        let rows = [heartbeat(), unclaim, late, heartbeat()];
         let entries = journal((0..).zip(rows).map(|(at, op)| (at, vec![op], vec![])).collect()).entries;
         let mut presence = Presence::default();
         let speaks = |presence: &Presence| {

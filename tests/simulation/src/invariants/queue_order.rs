@@ -375,9 +375,9 @@ mod tests {
         let anew = (15, vec![refused, again], vec![left(2, Cause::WaitTimeout), queued(2)]);
         let behind = (20, vec![(acquire(3, 2, 1_000, 9_000), Ok(Answer::Done))], vec![queued(3)]);
         // The second node's word holds, the first one's does not any more.
-        let vouch = Op::NodeHeartbeat { node: holdfast_core::NodeId(2), boot: 1 };
-        let vouch = (1_900, vec![(vouch, Ok(Answer::Done))], vec![]);
-        let rows = [two_wait(9_000)[..2].to_vec(), vec![anew, behind, vouch, granted(2_500, 3)]].concat();
+        let heartbeat = Op::NodeHeartbeat { node: holdfast_core::NodeId(2), boot: 1 };
+        let heartbeat = (1_900, vec![(heartbeat, Ok(Answer::Done))], vec![]);
+        let rows = [two_wait(9_000)[..2].to_vec(), vec![anew, behind, heartbeat, granted(2_500, 3)]].concat();
         assert_eq!(found(rows), [""; 0]);
     }
 

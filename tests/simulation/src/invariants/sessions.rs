@@ -8,7 +8,7 @@ use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, Op, Rejection, 
 use super::Violation;
 use super::asked::Asked;
 use super::expiry_bound::lateness;
-use super::terms::Terms;
+use super::session_leases::SessionLeases;
 use crate::executor::MS;
 use crate::journal::{Entry, Journal};
 
@@ -31,7 +31,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
 #[derive(Default)]
 struct Model<'a> {
     asked: Asked<'a>,
-    terms: Terms,
+    terms: SessionLeases,
     opened: BTreeSet<SessionId>,
     /// What each session holds (true) or waits for.
     kept: BTreeMap<SessionId, BTreeMap<AttemptKey, bool>>,

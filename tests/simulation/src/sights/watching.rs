@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::journal::Journal;
 use crate::sometimes::saw;
-use crate::watchers::{Connected, Told, Watching};
+use crate::watchers::{Connected, Received, Watching};
 
 pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
     // The last events of the entries: whoever goes on behind one of them misses no part of an entry.
@@ -27,7 +27,7 @@ fn note_connected(journal: &Journal, ends: &BTreeSet<u64>, former: &Connected, c
     if connected.since > 0 && !ends.contains(&connected.since) {
         saw("a watcher went on amid an entry");
     }
-    let Some(Told::Events { events, .. }) = connected.told.first() else { return };
+    let Some(Received::Events { events, .. }) = connected.told.first() else { return };
     let first = events.first().map(|event| event.seq);
     let entry = journal.events().find(|(_, event)| Some(event.seq) == first).map(|(entry, _)| entry);
     if entry.is_some_and(|entry| entry.first_at < connected.begun) {

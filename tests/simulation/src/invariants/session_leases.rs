@@ -9,9 +9,9 @@ use crate::journal::Entry;
 
 /// Of all sessions that live behind an entry.
 #[derive(Debug, Default)]
-pub(super) struct Terms(BTreeMap<SessionId, Lease>);
+pub(super) struct SessionLeases(BTreeMap<SessionId, Lease>);
 
-impl Terms {
+impl SessionLeases {
     pub(super) fn of(&self, session: SessionId) -> Option<&Lease> {
         self.0.get(&session)
     }
