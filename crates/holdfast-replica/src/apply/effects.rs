@@ -59,15 +59,20 @@ impl Effects {
         R::timeout(timeout, self.progress.wait_for(|progress| progress.position.index >= index)).await.is_ok()
     }
 
-    fn advance(&self, position: Position, table: &LockTable) {
-        // Before the progress, so that a node which reports an index also has the policy of that index.
+    /// Publishes the table's access policy if it is newer than the one in force.
+    pub(crate) fn publish_access(&self, table: &LockTable) {
         self.access.change(|access| {
-            let is_new = access.revision != table.access().revision;
+            let is_new = access.revision < table.access().revision;
             if is_new {
                 *access = table.access().clone();
             }
             is_new
         });
+    }
+
+    fn advance(&self, position: Position, table: &LockTable) {
+        // Before the progress, so that a node which reports an index also has the policy of that index.
+        self.publish_access(table);
         self.progress.change(|progress| {
             if position.term != progress.position.term {
                 progress.term_before = progress.position.term;

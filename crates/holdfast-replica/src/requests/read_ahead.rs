@@ -34,6 +34,7 @@ type Fetched = Vec<Option<BatchBytes>>;
 /// Keeps a copy of the table ahead of the local log.
 pub(crate) struct ReadAhead<R: Runtime> {
     pub(crate) consensus: Arc<Consensus<R>>,
+    pub(crate) effects: Arc<Effects>,
     pub(crate) storage: Arc<Storage>,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) reads: Reads<R>,
@@ -84,6 +85,8 @@ impl<R: Runtime> ReadAhead<R> {
                 *applied += 1;
             }
         }
+        // Current data must not be served under outdated rights.
+        self.effects.publish_access(table);
         Some(table.clone())
     }
 

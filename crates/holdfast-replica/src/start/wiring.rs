@@ -182,6 +182,7 @@ async fn assemble<R: Runtime>(
     let (reads, rounds) = Rounds::new(raft.clone(), transport.clone(), leadership.clone(), metrics.clone());
     tasks.start("reads", rounds.run());
     let read_ahead = Arc::new(ReadAhead {
+        effects: effects.clone(),
         consensus: consensus.clone(),
         storage: storage.clone(),
         transport: transport.clone(),

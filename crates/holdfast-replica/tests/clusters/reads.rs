@@ -50,6 +50,9 @@ async fn a_follower_whose_disk_is_full_serves_linearizable_reads() {
         let fence = hold(leader, lock).await;
         assert_eq!(holder(follower, lock).await, Some(fence));
     }
+    leader.set_access(0, holdfast_core::AccessText::new("[a]").unwrap()).await.unwrap();
+    holder(follower, "a").await;
+    assert_eq!(follower.access().revision, 1, "its rights are as current as its reads");
     assert!(follower.status().applied_index < leader.status().snapshot_index);
     nodes[1].disk.set_capacity(None);
     advance(12_000).await;
