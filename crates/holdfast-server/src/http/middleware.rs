@@ -175,7 +175,10 @@ impl Endpoint {
     }
 
     fn check_origin(&self, call: &Call, head: &Parts) -> ApiResult<()> {
-        if let Some(origin) = cors::member_origin(head, || self.app.page_origins(head)) {
+        // A plain page can be altered on its way, so it must not act with the browser's client certificate.
+        let is_trusted =
+            |origin: &HeaderValue| !call.connection.is_tls() || origin.as_bytes().starts_with(b"https://");
+        if let Some(origin) = cors::member_origin(head, || self.app.page_origins(head)).filter(is_trusted) {
             call.member_origin.get_or_init(|| Box::new(origin));
             return Ok(());
         }

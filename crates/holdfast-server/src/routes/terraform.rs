@@ -80,12 +80,8 @@ fn key_functions(call: &Call) -> [KeyFn; 2] {
     if call.caller().is_some() { [terraform_key, attempt_key] } else { [attempt_key, terraform_key] }
 }
 
-/// The `ID` proves nothing. So the caller must be the holder, or have `hold` or `operate`.
 async fn unlock(app: &App, call: &Call, lock: &LockName, token: &Token) -> ApiResult<Option<Fence>> {
-    let [hold, operate] = [Right::Hold, Right::Operate].map(|right| Need::Lock(right, lock.as_str()));
-    if !app.may(call, hold) && !is_holder(app, call, lock).await? {
-        app.require(call, if app.may(call, operate) { operate } else { hold })?;
-    }
+    authorize_unlock(app, call, lock).await?;
     let [first, second] = key_functions(call).map(|key_of| key_of(lock, token));
     match app.replica.release(lock.clone(), first).await.map_err(ApiError::from) {
         Err(error) if error.code() == ErrorCode::NotHolder => {
@@ -95,10 +91,17 @@ async fn unlock(app: &App, call: &Call, lock: &LockName, token: &Token) -> ApiRe
     }
 }
 
-async fn is_holder(app: &App, call: &Call, lock: &LockName) -> ApiResult<bool> {
+/// The `ID` is public and proves nothing. The holder may unlock, and another caller needs `operate`.
+async fn authorize_unlock(app: &App, call: &Call, lock: &LockName) -> ApiResult<()> {
+    let [hold, operate] = [Right::Hold, Right::Operate].map(|right| Need::Lock(right, lock.as_str()));
     // A certificate that the text does not list may have the name of another caller's section.
-    let Some(caller) = call.caller().filter(|_| app.may(call, Need::Known)) else { return Ok(false) };
-    Ok(holders(app, lock).await?.iter().any(|holder| holder.owner.caller() == Some(caller.name.as_str())))
+    let caller = call.caller().filter(|_| app.may(call, Need::Known));
+    match holders(app, lock).await?.iter().find_map(|holder| holder.owner.caller()) {
+        Some(holder) if caller.is_some_and(|caller| caller.name.as_str() == holder) => Ok(()),
+        Some(_) if app.may(call, hold) => app.require(call, operate),
+        _ if app.may(call, hold) => Ok(()),
+        _ => app.require(call, if app.may(call, operate) { operate } else { hold }),
+    }
 }
 
 fn parse_info(body: &[u8]) -> Result<Map<String, Value>, InvalidArgument> {

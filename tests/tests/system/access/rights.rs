@@ -79,7 +79,7 @@ async fn deadlocks_and_sessions_leave_out_names_that_the_caller_may_not_read() {
 
 #[tokio::test]
 async fn terraform_sends_its_key_as_a_password_and_a_reader_cannot_use_its_public_id() {
-    let reads = section("reader", "read = ['prod']");
+    let reads = section("reader", "read = ['prod']") + &section("rival", "hold = ['prod']");
     let secured = Secured::with_text(&(section("ci", "hold = ['prod']") + &reads)).await;
     let basic = STANDARD.encode(format!("terraform:{}", key("ci").expose()));
     let (ci, reader) = (secured.anonymous().authorized(format!("Basic {basic}")), secured.key("reader"));
@@ -87,6 +87,7 @@ async fn terraform_sends_its_key_as_a_password_and_a_reader_cannot_use_its_publi
     ci.get("/v1/locks/prod").await.is(401, json!({}));
     let token = json!({"token": ci.call("LOCK", path, info.clone()).await.ok()["token"]});
     reader.call("UNLOCK", path, info.clone()).await.is(403, json!({"right": "hold"}));
+    secured.key("rival").call("UNLOCK", path, info.clone()).await.is(403, json!({"right": "operate"}));
     for release in ["/v1/locks/prod/release", "/v1/elections/prod/resign", "/v1/release"] {
         reader.post(release, token.clone()).await.is(409, json!({"code": "not_holder"}));
     }
