@@ -14,6 +14,8 @@ use super::write::write_files;
 use crate::files::{CA_CRT, CA_KEY, FolderError, PemFile, REVOKED_CRL, TLS_CRT, TLS_KEY};
 use crate::identity::system_time;
 
+/// Earlier certificates of a folder. Copies of them stay valid until they expire, so a revocation includes them.
+const REPLACED_CRT: &str = "replaced.crt";
 const FIND_CA: &str = "Run `holdfast certs ca` first, or name the CA's folder with --ca";
 
 /// A folder with `ca.crt` and `ca.key`.
@@ -112,7 +114,23 @@ impl Authority {
             (TLS_CRT, certificate.as_bytes()),
         ];
         files.extend(revoked.as_ref().map(|list| (REVOKED_CRL, &list.bytes[..])));
+        let replaced = Self::valid_certificates(folder).into_iter().map(|(pem, _)| pem).collect::<String>();
+        files.extend((!replaced.is_empty()).then_some((REPLACED_CRT, replaced.as_bytes())));
         write_files(folder, &files)
+    }
+
+    /// The folder's current and replaced certificates that have not expired, each as PEM with its serial number.
+    fn valid_certificates(folder: &Path) -> Vec<(String, SerialNumber)> {
+        let text = [REPLACED_CRT, TLS_CRT]
+            .map(|name| std::fs::read_to_string(folder.join(name)).unwrap_or_default())
+            .concat();
+        let valid = |block: &str| {
+            let (_, pem) = x509_parser::pem::parse_x509_pem(block.trim().as_bytes()).ok()?;
+            let leaf = pem.parse_x509().ok().filter(|leaf| !leaf.is_ca())?;
+            let is_valid = system_time(leaf.validity().not_after) > SystemTime::now();
+            is_valid.then(|| (format!("{}\n", block.trim()), SerialNumber::from_slice(leaf.raw_serial())))
+        };
+        text.split_inclusive("-----END CERTIFICATE-----").filter_map(valid).collect()
     }
 
     /// Reads the certificate in a folder. It may have expired.
@@ -135,7 +153,7 @@ impl Authority {
         Ok(Issued { subject, expires: system_time(leaf.validity().not_after), is_revoked, serial, issuer })
     }
 
-    /// Adds the certificate in a folder to the CA's `revoked.crl`, and returns its owner.
+    /// Adds the certificate in a folder, and those that it has replaced, to the CA's `revoked.crl`, and returns its owner.
     ///
     /// # Errors
     /// This CA has not issued it, or the list cannot be written.
@@ -145,8 +163,12 @@ impl Authority {
             return Err(other_ca(folder));
         }
         let (mut revoked_certs, now) = (self.revoked()?, SystemTime::now());
-        if !issued.is_revoked {
-            revoked_certs.push(revocation(issued.serial, now));
+        for serial in
+            Self::valid_certificates(folder).into_iter().map(|(_, serial)| serial).chain([issued.serial])
+        {
+            if revoked_certs.iter().all(|entry| entry.serial_number != serial) {
+                revoked_certs.push(revocation(serial, now));
+            }
         }
         let params = CertificateRevocationListParams {
             this_update: now.into(),
@@ -194,4 +216,24 @@ fn cannot_sign(folder: &Path, error: &rcgen::Error) -> FolderError {
         format!("cannot sign: {error}"),
         "Use a CA from `holdfast certs ca`",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revocation_includes_the_certificates_that_renewals_have_replaced() {
+        let root = tempfile::tempdir().unwrap();
+        let ca = Authority::create(root.path(), Validity::days(10)).unwrap();
+        let (folder, leaked) = (root.path().join("olga"), tempfile::tempdir().unwrap());
+        let renew = || ca.issue(&Subject::operator("olga").unwrap(), Validity::days(7), &folder).unwrap();
+        renew();
+        std::fs::copy(folder.join(TLS_CRT), leaked.path().join(TLS_CRT)).unwrap();
+        renew();
+        renew();
+        assert!(!ca.inspect(leaked.path()).unwrap().is_revoked);
+        ca.revoke(&folder).unwrap();
+        assert!(ca.inspect(leaked.path()).unwrap().is_revoked && ca.inspect(&folder).unwrap().is_revoked);
+    }
 }
