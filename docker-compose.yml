@@ -13,7 +13,8 @@ x-node: &node
   mem_limit: 2g
   security_opt: ["no-new-privileges:true"]
   healthcheck:
-    test: [CMD, holdfast, healthcheck, --url, "https://127.0.0.1:7101/readyz"]
+    # Without the certificates: a broken new file must not make a serving node unhealthy.
+    test: [CMD, env, -u, HOLDFAST_CERTS, holdfast, healthcheck, --url, "https://127.0.0.1:7101/readyz"]
     interval: 2s
     timeout: 5s
     retries: 3
@@ -46,6 +47,8 @@ services:
         BUILDER_IMAGE: ${HOLDFAST_BUILDER_IMAGE:-rust:1.95-slim-bookworm}
         CARGO_PROFILE: ${HOLDFAST_CARGO_PROFILE:-release}
     entrypoint: [/bin/sh, /scripts/make-certs]
+    environment:
+      HOLDFAST_TLS: ${HOLDFAST_TLS:-}
     user: "0:0"
     network_mode: none
     read_only: true
