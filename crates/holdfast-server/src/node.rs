@@ -323,7 +323,7 @@ mod tests {
         let router = Router::new()
             .route("/handler", get(bug))
             .route("/wait", get(|| async { Deferred::response(bug()) }))
-            .layer(RouteLayer::new(&node.app, Route::default()));
+            .layer(RouteLayer::new(&node.app, Route::fallback(None)));
         for path in ["/handler", "/wait"] {
             let request =
                 Request::get(path).header("x-request-id", "7").extension(Arc::<Connection>::default());

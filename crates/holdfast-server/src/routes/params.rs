@@ -11,7 +11,6 @@ use utoipa::openapi::{Object, ObjectBuilder, Type};
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Read {
-    /// `linearizable` (default) sees every change that was answered before. `stale` reads this node's state and needs no quorum.
     #[serde(default = "linearizable", deserialize_with = "consistency")]
     #[param(schema_with = consistencies, required = false)]
     pub(super) consistency: Consistency,
@@ -64,18 +63,16 @@ pub(super) struct AfterSession {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct BeforeFence {
-    /// Only holds with a lower fence: `next` of the previous page.
     #[serde(default, deserialize_with = "number")]
-    #[param(schema_with = any_u64, required = false)]
+    #[param(schema_with = before_schema, required = false)]
     pub(super) before: Option<u64>,
 }
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Since {
-    /// Only events after this one: the `seq` of any answer. Default: from now on.
     #[serde(default, deserialize_with = "number")]
-    #[param(schema_with = any_u64, required = false)]
+    #[param(schema_with = since_schema, required = false)]
     pub(super) since: Option<u64>,
 }
 
@@ -111,7 +108,6 @@ pub(super) struct Verbosity {
     /// Lists every check and warning. It needs no value.
     #[serde(default, deserialize_with = "bare_flag")]
     pub(super) verbose: bool,
-    /// `text` or `json`. Default: JSON if the `Accept` header names it. `text` implies `verbose`.
     #[serde(default, deserialize_with = "format")]
     #[param(schema_with = formats, required = false)]
     pub(super) format: Option<Format>,
@@ -120,7 +116,6 @@ pub(super) struct Verbosity {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Order {
-    /// `name` (default), or the 50 longest waits (`waiting`) or holds (`held`), ranked once a second.
     #[serde(default, deserialize_with = "order")]
     #[param(schema_with = orders, required = false)]
     pub(super) order: Option<RankBy>,
@@ -136,7 +131,6 @@ pub(super) enum RankBy {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Include {
-    /// `cluster` adds each `ClusterEvent` and a `StatusEvent` once a second. `age` adds `age_ms` to the events of locks.
     #[serde(default, deserialize_with = "additions")]
     #[param(schema_with = addition_lists, required = false)]
     pub(super) include: Additions,
@@ -174,7 +168,9 @@ fn default_limit() -> usize {
 }
 
 fn consistencies() -> Object {
+    let description = "`linearizable` (default) sees every change that was answered before. `stale` reads this node's state and needs no quorum.";
     ObjectBuilder::new()
+        .description(Some(description))
         .schema_type(Type::String)
         .enum_values(Some(["linearizable", "stale"]))
         .default(Some("linearizable".into()))
@@ -182,20 +178,50 @@ fn consistencies() -> Object {
 }
 
 fn orders() -> Object {
-    ObjectBuilder::new().schema_type(Type::String).enum_values(Some(ORDERS.map(|(word, _)| word))).build()
+    let description =
+        "`name` (default), or the 50 longest waits (`waiting`) or holds (`held`), ranked once a second.";
+    ObjectBuilder::new()
+        .description(Some(description))
+        .schema_type(Type::String)
+        .enum_values(Some(ORDERS.map(|(word, _)| word)))
+        .build()
 }
 
 fn addition_lists() -> Object {
-    ObjectBuilder::new().schema_type(Type::String).enum_values(Some(ADDITIONS.map(|(word, _)| word))).build()
+    let description = "`cluster` adds each `ClusterEvent` and a `StatusEvent` once a second. `age` adds `age_ms` to the events of locks.";
+    ObjectBuilder::new()
+        .description(Some(description))
+        .schema_type(Type::String)
+        .enum_values(Some(ADDITIONS.map(|(word, _)| word)))
+        .build()
 }
 
 fn formats() -> Object {
-    ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["text", "json"])).build()
+    let description =
+        "`text` or `json`. Default: JSON if the `Accept` header names it. `text` implies `verbose`.";
+    ObjectBuilder::new()
+        .description(Some(description))
+        .schema_type(Type::String)
+        .enum_values(Some(["text", "json"]))
+        .build()
+}
+
+fn before_schema() -> Object {
+    any_u64("Only holds with a lower fence: `next` of the previous page.")
+}
+
+fn since_schema() -> Object {
+    any_u64("Only events after this one: the `seq` of any answer. Default: from now on.")
 }
 
 /// The derived schema would be a signed 64-bit integer.
-fn any_u64() -> Object {
-    ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0)).maximum(Some(u64::MAX)).build()
+fn any_u64(description: &str) -> Object {
+    ObjectBuilder::new()
+        .description(Some(description))
+        .schema_type(Type::Integer)
+        .minimum(Some(0))
+        .maximum(Some(u64::MAX))
+        .build()
 }
 
 /// Parses one of a few words. Unlike serde's error, this one does not repeat the input, which may be a secret.
