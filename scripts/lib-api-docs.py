@@ -32,7 +32,7 @@ def json_fields(api, message):
 
 
 def description(schema):
-    texts = (part.get("description", "") for part in [schema, *schema.get("oneOf", [])])
+    texts = (part.get("description", "") for part in [schema, schema.get("schema", {}), *schema.get("oneOf", [])])
     return " ".join(" ".join(texts).split())
 
 
