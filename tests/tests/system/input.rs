@@ -107,7 +107,7 @@ fn bad_targets() -> Vec<Bad> {
         get("/v1/locks?limit=0", &["limit", "1000"]),
         get("/v1/locks?limit=1001", &["limit", "1000"]),
         get("/v1/locks?limit=x", &["limit", "1000"]),
-        get("/v1/locks?order=name", &["order"]),
+        get("/v1/locks?order=size", &["order"]),
         get("/v1/locks/db?consistency=weak", &["consistency"]),
     ];
     for path in ["/v1/lock", "/v2/locks", "/v1/locks/a/b", "/v1/locks/db/steal", "/"] {

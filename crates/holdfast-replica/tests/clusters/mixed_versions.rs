@@ -158,6 +158,13 @@ async fn a_node_that_has_missed_the_rise_is_stopped_with_what_to_do() {
     // Simulates a node that was down during the raise. Safe only because its peers refuse it.
     std::fs::remove_dir_all(&dir).unwrap();
     std::fs::rename(&kept, &dir).unwrap();
+    // The peers forget its later start. Otherwise it would stop as an older copy.
+    stop(std::mem::take(&mut nodes)).await;
+    for id in [1, 2] {
+        std::fs::remove_file(machines.data_dir(id).join("lineage.hf")).unwrap();
+        nodes.push(machines.start(id, NEW).await.unwrap());
+    }
+    rises(&nodes).await;
     let late = machines.start(3, OLD).await.unwrap();
     let why = tokio::time::timeout(Duration::from_secs(30), late.failed()).await.unwrap();
     for part in ["node 3 (speaks version 1)", "the cluster is at version 2", "Start the program"] {

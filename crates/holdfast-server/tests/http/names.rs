@@ -160,7 +160,9 @@ async fn every_route_with_a_name_takes_it_from_the_query_and_refuses_a_contradic
             let reply = call("-").await;
             // A write gets as far as its body, which is wrong on purpose.
             assert!(
-                reply.json()["name"] == "." || reply.detail("invalid_argument").starts_with("`body`"),
+                reply.json()["name"] == "."
+                    || reply.json()["lock"]["name"] == "."
+                    || reply.detail("invalid_argument").starts_with("`body`"),
                 "{path}"
             );
             assert!(call("other").await.detail("invalid_argument").contains("contradicts"), "{path}");
