@@ -113,8 +113,8 @@ impl TrackedFile {
 
     /// Checks that `path` leads to this file.
     fn look_up(&self, path: &Path) -> Result<(), String> {
-        let there = match stat(path) {
-            Ok(there) => id_of(&there),
+        let there = match id_at(path) {
+            Ok(there) => there,
             Err(Errno::NOENT | Errno::NOTDIR) => return Err("there is nothing under that name".to_owned()),
             Err(error) => return Err(format!("it cannot be looked up ({error})")),
         };
@@ -124,6 +124,20 @@ impl TrackedFile {
         }
         Err("something else is there under that name".to_owned())
     }
+}
+
+/// Asks for no timestamps where it can. Once they were read, Linux updates them at the next write, and the next fsync
+/// has to write the inode as well.
+fn id_at(path: &Path) -> Result<(u64, u64), Errno> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
+
+        if let Ok(found) = statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
+            return Ok((makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino));
+        }
+    }
+    stat(path).map(|found| id_of(&found))
 }
 
 fn id_of(stat: &Stat) -> (u64, u64) {
