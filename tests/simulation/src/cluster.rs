@@ -262,6 +262,7 @@ impl World {
 
     /// Gives a stopped node another data folder, and returns the one that it had.
     pub(super) fn replace_folder(&mut self, node: NodeId, folder: Folder) -> Folder {
+        self.network.with(|links| *links.folder_changes.entry(node).or_default() += 1);
         std::mem::replace(&mut self.hardware.get_mut(&node).expect("the machine exists").folder, folder)
     }
 

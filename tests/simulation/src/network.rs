@@ -34,6 +34,8 @@ pub(crate) struct Links {
     pub(crate) distances: BTreeMap<(u64, u64), Duration>,
     /// When forwarded calls were made twice.
     pub(crate) doubled: Vec<Nanos>,
+    /// How often each node was given another data folder.
+    pub(crate) folder_changes: BTreeMap<NodeId, u64>,
     services: BTreeMap<NodeId, Arc<dyn PeerService>>,
     /// What each node that runs says of itself, and whom it talks to.
     peerings: BTreeMap<NodeId, Peering>,
@@ -258,6 +260,8 @@ impl Network {
         kind: CallKind,
         body: Bytes,
     ) -> Option<Bytes> {
+        let folder = || self.with(|links| links.folder_changes.get(&from).copied());
+        let senders_folder = folder();
         if !self.arrive(from, to, at).await && !self.try_again(from, to, lane).await {
             return self.break_off(lane).await;
         }
@@ -273,7 +277,8 @@ impl Network {
             CallKind::Vote => Some(Moment::VoteGiven),
             _ => has_entries(kind, &body).then_some(Moment::EntriesAcknowledged),
         };
-        if !self.is_greeted(from, to, lane) {
+        // A message in flight cannot use the handshake of a later process that has another folder.
+        if folder() != senders_folder || !self.is_greeted(from, to, lane) {
             return None;
         }
         let service = self.service(to)?;
