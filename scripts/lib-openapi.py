@@ -1,8 +1,6 @@
 """What schemathesis is told of the API that no schema says."""
 
 import os
-import re
-from urllib.parse import unquote
 
 import schemathesis
 
@@ -87,24 +85,3 @@ def fits(body):
 @schemathesis.hook
 def filter_body(context, body):
     return fits(body)
-
-
-@schemathesis.hook
-def filter_query(context, query):
-    """Leaves out parameters that exclude each other."""
-    if not isinstance(query, dict):
-        return True
-    is_ranking = query.get("order") in ("waiting", "held")
-    return not (is_ranking and query.get("after")) and not ("name" in query and query.get("prefix"))
-
-
-@schemathesis.hook
-def before_call(context, case, kwargs):
-    """A name in the query needs the placeholder in the path. An invalid name in the path stays, and must be refused."""
-    name = (case.path_parameters or {}).get("name")
-    if isinstance(case.query, dict) and "name" in case.query and name is not None and is_name(unquote(str(name))):
-        case.path_parameters["name"] = "-"
-
-
-def is_name(text):
-    return re.fullmatch(r"[^\x00-\x1f\x7f-\x9f]{1,512}", text) is not None

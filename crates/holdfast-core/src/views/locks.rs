@@ -35,7 +35,7 @@ pub struct HolderView {
     pub session: Option<SessionId>,
     /// The holder's metadata.
     pub metadata: Metadata,
-    /// As in [`Grant`].
+    /// As in [`Grant`](crate::Grant).
     pub max_left_ms: Option<u64>,
     /// It was released, and goes once its minimum hold is over.
     pub is_releasing: bool,

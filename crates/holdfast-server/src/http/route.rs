@@ -10,8 +10,6 @@ use percent_encoding::percent_decode_str;
 
 use super::requires::Requires;
 
-/// Path segments that stand for the name in the query.
-const PLACEHOLDERS: [&str; 2] = ["-", "_"];
 /// How many characters of an unknown parameter's name an error repeats.
 const NAME_SHOWN_MAX: usize = 64;
 
@@ -62,12 +60,8 @@ impl Parameters {
         let Some(segment) = self.name_segment.and_then(|at| uri.path().split('/').nth(at)) else {
             return Ok(None);
         };
-        let in_path = decode("name", segment)?;
-        if in_query.as_ref().is_some_and(|name| *name != in_path && !PLACEHOLDERS.contains(&&*in_path)) {
-            let what = "in the query contradicts the name in the path; write `-` in the path, or leave the parameter out";
-            return Err(InvalidArgument::new("name", what));
-        }
-        parse_lock_name("name", in_query.as_deref().unwrap_or(&in_path)).map(Some)
+        let in_path = parse_lock_name("name", &decode("name", segment)?)?;
+        in_query.map_or(Ok(in_path), |name| parse_lock_name("name", &name)).map(Some)
     }
 
     /// Refuses unknown, repeated and badly encoded parameters. Returns the value of `name`.
@@ -129,17 +123,15 @@ mod tests {
             ("/-", "-"),
             ("/-?name=..", ".."),
             ("/_?limit=1&name=a+b%2Bc/%2541", "a b+c/%41"),
-            ("/a%2Fb?name=a/b", "a/b"),
+            ("/other?name=a/b", "a/b"),
         ] {
             assert_eq!(name(target).unwrap(), expected, "{target}");
         }
     }
 
     #[test]
-    fn a_malformed_or_contradictory_name_is_refused() {
-        for target in
-            ["/%", "/%2", "/%zz", "/%ff", "/", "/-?name=", "/-?name=%C3", "/a?name=b", "/-?name=a&name=a"]
-        {
+    fn a_malformed_name_is_refused() {
+        for target in ["/%", "/%2", "/%zz", "/%ff", "/", "/-?name=", "/-?name=%C3", "/-?name=a&name=a"] {
             assert_eq!(name(target).unwrap_err().field, "name", "{target}");
         }
     }

@@ -1,7 +1,5 @@
 //! Which locks a list or a summary is about.
 
-use holdfast_api::latest::InvalidArgument;
-
 /// A contiguous range of lock names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Selection {
@@ -10,13 +8,9 @@ pub(crate) enum Selection {
 }
 
 impl Selection {
-    /// From the query parameters `prefix` and `name`.
-    pub(crate) fn new(prefix: String, name: Option<String>) -> Result<Self, InvalidArgument> {
-        match name {
-            None => Ok(Self::Prefix(prefix)),
-            Some(name) if prefix.is_empty() => Ok(Self::Name(name)),
-            Some(_) => Err(InvalidArgument::new("name", "cannot be used together with prefix")),
-        }
+    /// From the query parameters. `name` overrides `prefix`, as it does in the check of rights.
+    pub(crate) fn new(prefix: String, name: Option<String>) -> Self {
+        name.map_or(Self::Prefix(prefix), Self::Name)
     }
 
     /// The lowest name of the range.

@@ -47,7 +47,7 @@ pub(super) async fn watch_events(
     head: Parts,
 ) -> ApiResult<Response> {
     let since = last_event_id(&head.headers)?.or(since);
-    let selection = Selection::new(prefix, name)?;
+    let selection = Selection::new(prefix, name);
     app.begin_long_call(&call)?;
     let events = match app.replica.watch(selection.start(), since).await {
         Ok(events) if matches!(selection, Selection::Name(_)) => events.exact(),

@@ -96,8 +96,7 @@ fn camel_case(function: &str) -> String {
 fn name_parameters() -> [Value; 2] {
     let in_path = "The lock's name: 1 to 512 bytes of UTF-8 without control characters, percent-encoded once, a slash as \
                    %2F. It is `-` if the query has the name.";
-    let in_query =
-        "The lock's name, for URL libraries that would change it in a path. The path must then have `-`.";
+    let in_query = "The lock's name, for URL libraries that would change it in a path. It overrides the path: write `-` there.";
     [("path", in_path), ("query", in_query)].map(|(place, text)| {
         let schema = schema_rules::lock_name();
         json!({"name": "name", "in": place, "required": place == "path", "description": text, "schema": schema})

@@ -5,9 +5,7 @@ use std::cmp::Reverse;
 use axum::Json;
 use axum::extract::State;
 use holdfast_access::{Need, Right};
-use holdfast_api::latest::{
-    Activity, AttemptOptions, InvalidArgument, LockDetails, LockList, LockState, LostHold,
-};
+use holdfast_api::latest::{Activity, AttemptOptions, LockDetails, LockList, LockState, LostHold};
 use holdfast_core::{ActivityView, LockName, LockPage, LockTable, LockView, OptionsView};
 use holdfast_replica::requests::Consistency;
 
@@ -29,18 +27,14 @@ pub(super) async fn list_locks(
     Query(Order { order }): Query<Order>,
     Query(AfterLock { after }): Query<AfterLock>,
 ) -> ApiResult<Json<LockList>> {
-    let selection = Selection::new(prefix, name)?;
+    let selection = Selection::new(prefix, name);
     let after = Some(after.as_str()).filter(|after| !after.is_empty());
-    let (page, total) = match (order, after) {
-        (Some(_), Some(_)) => {
-            let what = "can be used only in the order of names; narrow a ranking with prefix";
-            return Err(InvalidArgument::new("after", what).into());
-        }
-        (Some(order), None) => {
+    let (page, total) = match order {
+        Some(order) => {
             let (page, total) = ranked(&app, selection, order, limit, consistency).await?;
             (page, Some(total))
         }
-        (None, _) => {
+        None => {
             let mut page = app
                 .replica
                 .read(consistency, |table, now| table.list(selection.start(), after, limit, now))
@@ -97,7 +91,7 @@ pub(super) async fn get_activity(
     Query(Prefix { prefix }): Query<Prefix>,
     Query(OneLock { name }): Query<OneLock>,
 ) -> ApiResult<Json<Activity>> {
-    let selection = Selection::new(prefix, name)?;
+    let selection = Selection::new(prefix, name);
     let (history, now) = app.replica.read(consistency, |table, now| (table.event_history(), now)).await?;
     let sum_up =
         move |selection: &Selection| ActivityView::of(&history, now, |lock| selection.contains(lock));

@@ -37,7 +37,7 @@ pub(super) struct Prefix {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct OneLock {
-    /// Only this lock, instead of a prefix.
+    /// Only this lock. It overrides `prefix`.
     #[param(min_length = 1, max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub(super) name: Option<String>,
 }
@@ -45,7 +45,7 @@ pub(super) struct OneLock {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct AfterLock {
-    /// Only locks after this name, at most 512 bytes: `next` of the previous page.
+    /// Only locks after this name, at most 512 bytes: `next` of the previous page. A ranking has one page and ignores it.
     #[serde(default, deserialize_with = "name_or_empty")]
     #[param(max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub(super) after: String,

@@ -143,7 +143,7 @@ async fn pages_of_a_list_fit_together() {
 }
 
 #[tokio::test]
-async fn every_route_with_a_name_takes_it_from_the_query_and_refuses_a_contradiction() {
+async fn every_route_with_a_name_takes_it_from_the_query_whatever_the_path_has() {
     let service = Service::start().await;
     assert_eq!(service.post("/v1/locks/-/acquire?name=..", json!({})).await.ok()["name"], "..");
     assert_eq!(service.get("/v1/locks/..").await.ok()["state"], "held");
@@ -165,7 +165,8 @@ async fn every_route_with_a_name_takes_it_from_the_query_and_refuses_a_contradic
                     || reply.detail("invalid_argument").starts_with("`body`"),
                 "{path}"
             );
-            assert!(call("other").await.detail("invalid_argument").contains("contradicts"), "{path}");
+            let other = call("other").await.json();
+            assert!(["name", "detail"].iter().all(|field| other[field] == reply.json()[field]), "{path}");
         }
     }
     service.stop().await;

@@ -56,9 +56,7 @@ async fn a_ranking_has_current_entries_of_the_selected_locks_and_no_pages() {
     service.post("/v1/locks/a/release", json!({"token": tokens[0]})).await.ok();
     assert_eq!(list("order=held&prefix=a").await, json!([["a1", "a2"], 2, null]));
     assert_eq!(list("name=a&limit=1").await, json!([[], null, null]));
-    for (query, field) in
-        [("order=age", "order"), ("order=held&after=a", "after"), ("name=a&prefix=b", "name")]
-    {
+    for (query, field) in [("order=age", "order"), ("name=", "name")] {
         assert!(service.get(&format!("/v1/locks?{query}")).await.detail("invalid_argument").contains(field));
     }
     service.stop().await;

@@ -45,10 +45,13 @@ async fn a_list_or_stream_beyond_the_rights_is_refused_with_what_is_readable() {
         for query in ["", "?prefix=", "?prefix=jobs", "?prefix=one", "?%70refix=j", "?prefix=jobs%252F"] {
             billing.get(&format!("{route}{query}")).await.is(403, json!({"readable": ["jobs/*", "one"]}));
         }
-        for query in ["?prefix=jobs/&prefix=", "?name=one&prefix=o"] {
-            billing.get(&format!("{route}{query}")).await.is(400, json!({"code": "invalid_argument"}));
-        }
+        billing
+            .get(&format!("{route}?prefix=jobs/&prefix="))
+            .await
+            .is(400, json!({"code": "invalid_argument"}));
+        billing.get(&format!("{route}?name=other&prefix=jobs/")).await.is(403, json!({}));
     }
+    billing.get("/v1/locks/one?name=other").await.is(403, json!({}));
 }
 
 #[tokio::test]
