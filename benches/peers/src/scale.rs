@@ -40,7 +40,7 @@ pub(crate) enum Task {
     Expiry,
     /// 50,000 waiting clients of 1,000 locks: their memory, and the CPU time of waiting
     Waiters,
-    /// The same with TLS
+    /// The same with TLS, and a tenth of the clients
     WaitersTls,
     /// 10,000 clients that connect to one node, as after the death of theirs: how fast, and their memory when idle
     Connections,

@@ -40,7 +40,9 @@ pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
     let before = stage.resident()?;
 
     let nodes = stage.running.urls.len();
-    let each = stage.count(WAITERS).div_ceil(nodes);
+    let each = stage
+        .count(if stage.running.client_certs().is_some() { WAITERS / 10 } else { WAITERS })
+        .div_ceil(nodes);
     let crowds = stage.running.urls.iter().map(|url| crowd(stage, url, each, locks));
     let crowds = crowds.collect::<Result<Vec<_>, _>>()?;
     until_queued(&stage.running, each * nodes).await?;
@@ -123,8 +125,8 @@ pub(crate) struct WaitArgs {
 /// Waits with many clients, each on a connection of its own, until the process is stopped. They come one after the other,
 /// and ask as soon as they are connected.
 pub(crate) async fn wait(args: &WaitArgs) -> Result<(), TargetError> {
-    // A TLS handshake takes longer than a plain client waits for the one before.
-    let every = if args.certs.is_some() { 5 * EVERY } else { EVERY };
+    // Two cores manage about 1,000 TLS handshakes a second.
+    let every = if args.certs.is_some() { 10 * EVERY } else { EVERY };
     let credentials = credentials(args.certs.as_deref());
     let target = Holdfast::open_with(std::slice::from_ref(&args.url), Placement::All, &credentials).await?;
     let target = &target;
