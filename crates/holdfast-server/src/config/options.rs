@@ -59,14 +59,13 @@ pub struct ServeOptions {
     pub learner: Option<bool>,
     /// Duration between two heartbeats of a leader.
     pub heartbeat_interval: Option<String>,
-    /// Shortest silence after which a follower calls for an election.
+    /// How long a leader may be silent before a follower starts an election.
     pub election_timeout: Option<String>,
-    /// Longest time until followers who did not agree on a successor try again; each picks one from the shortest silence up.
-    /// Twice that one, if it is left out.
+    /// The longest random delay before a failed election is retried. Default: twice `election_timeout`.
     pub election_timeout_max: Option<String>,
     /// `text` or `json`.
     pub log_format: Option<String>,
-    /// A level, or a filter as `tracing` has it.
+    /// A level, or a `tracing` filter.
     pub log_level: Option<String>,
     /// The threshold for logging slow requests.
     pub slow_request: Option<String>,
@@ -76,7 +75,7 @@ pub struct ServeOptions {
     pub audit_file: Option<PathBuf>,
     /// Base URL of a collector of traces.
     pub otlp_endpoint: Option<String>,
-    /// Which part of the requests is traced, 0 to 1.
+    /// The fraction of requests to trace, 0 to 1.
     pub trace_sample_ratio: Option<String>,
     /// `PREFIX,PREFIX,…`: the name prefixes by which metrics group locks.
     pub metrics_prefixes: Option<String>,
@@ -90,7 +89,7 @@ pub struct ServeOptions {
     pub idle_timeout: Option<String>,
     /// `INDEX:CHECKSUM,…`: log entries to skip.
     pub skip_entries: Option<String>,
-    /// `HOST,HOST,…`: under which names the node has pages.
+    /// `HOST,HOST,…`: the host names by which browsers may call the node.
     pub page_hosts: Option<String>,
     /// `URL,URL,…`: how browsers reach the members.
     pub page_urls: Option<String>,
@@ -377,7 +376,7 @@ fn log_format(text: Option<String>) -> Result<LogFormat, ConfigError> {
 
 /// Replaces dashes in keys with underscores. Positions stay the same, for error messages.
 fn with_underscores(text: &str) -> String {
-    let keys = text.parse::<toml::Table>().unwrap_or_default(); // What is wrong with it is told by whoever reads it next.
+    let keys = text.parse::<toml::Table>().unwrap_or_default(); // The caller reports syntax errors.
     let lines = text.split_inclusive('\n').map(|line| {
         let key = keys.keys().find(|key| key.contains('-') && line.trim_start().starts_with(*key));
         key.map_or_else(|| line.to_owned(), |key| line.replacen(key, &key.replace('-', "_"), 1))

@@ -14,7 +14,7 @@ use crate::http::{ApiError, ApiResult, AppState, Call, Valid};
 /// The limit for the body that carries a text. JSON may write one byte of the text as six.
 pub(super) const BODY_LEN_MAX: usize = 6 * TEXT_LEN_MAX + 1024;
 
-/// Shows who the caller is and what this node lets it do.
+/// Shows the caller's name and rights.
 #[utoipa::path(get, path = "/v1/whoami",
     responses((status = OK, description = "The caller and its rights.", body = WhoAmI)))]
 pub(super) async fn whoami(State(app): AppState, call: Call) -> Json<WhoAmI> {

@@ -66,7 +66,7 @@ pub(super) async fn readyz(
     Ok(Json(Health { status: "ready".into(), checks, warnings }).into_response())
 }
 
-/// Returns the node's metrics in the Prometheus text format.
+/// Returns the node's Prometheus metrics.
 #[utoipa::path(get, path = "/metrics",
     responses((status = OK, description = "The metrics.", body = String)))]
 pub(super) async fn metrics(State(app): AppState) -> ApiResult<Response> {
@@ -105,7 +105,7 @@ fn scrape(app: &App, usage: Vec<(String, Usage)>) -> String {
     })
 }
 
-/// Returns a hash of the replicated state, which is equal on all nodes at the same log index.
+/// Hashes the replicated state. The hash is equal on all nodes at the same log index.
 #[utoipa::path(get, path = "/debug/digest",
     responses((status = OK, description = "The log index and the hash.", body = Digest)))]
 pub(super) async fn digest(State(app): AppState) -> ApiResult<Json<Digest>> {

@@ -82,7 +82,7 @@ async fn ranked(
     Ok((LockPage { locks, next: None, seq }, total))
 }
 
-/// Counts the grants and waits of the last minutes, and lists the holds that expired in the last hour.
+/// Shows recent grants, waits and expired holds.
 #[utoipa::path(get, path = "/v1/activity", params(Prefix, OneLock, Read),
     responses((status = OK, description = "A summary that is at most a second old.", body = Activity)))]
 pub(super) async fn get_activity(

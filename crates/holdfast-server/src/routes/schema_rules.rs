@@ -58,14 +58,14 @@ fn is_not_shared_beside(field: &str) -> Value {
     json!({"anyOf": [left_out(field), {"properties": {"mode": {"enum": ["exclusive", null]}}}]})
 }
 
-/// The description that Terraform and OpenTofu make of themselves.
+/// The schema of the `LockInfo` that Terraform and OpenTofu send.
 fn lock_info() -> Value {
     json!({
         "type": "object",
-        "description": "What Terraform and OpenTofu say of themselves. All of it is shown to whoever finds the lock held.",
+        "description": "Describes a Terraform or OpenTofu run. A blocked client sees all fields.",
         "required": ["ID"],
         "properties": {
-            "ID": {"type": "string", "minLength": 1, "description": "Names the lock in LOCK and UNLOCK."},
+            "ID": {"type": "string", "minLength": 1, "description": "Identifies the attempt in LOCK and UNLOCK."},
             "Who": {"type": "string", "description": "Becomes the owner of the hold."},
         },
     })
