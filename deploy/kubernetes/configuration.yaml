@@ -1,12 +1,12 @@
-# What sets the nodes apart: a configuration file for each pod, by the pod's name. What they share stands in the
-# StatefulSet's environment, which goes before these files.
+# One configuration file for each pod, named after the pod. Shared settings are in the
+# StatefulSet's environment, which overrides these files.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: holdfast
   labels: {app.kubernetes.io/name: holdfast}
 data:
-  # A node's number belongs to its volume for ever. Who replaces a lost volume gives the pod a number that was never
+  # A node id belongs to its volume for ever. To replace a lost volume, give the pod an id that was never
   # used, and `join` in place of `initial_cluster` (docs/deploy-kubernetes.md).
   holdfast-0.toml: |
     node_id = 1

@@ -71,7 +71,7 @@ spec:
             httpGet: {path: /livez, port: client, scheme: HTTPS}
             periodSeconds: 5
             failureThreshold: 720
-          # Without a leader the node is alive, and starting it anew would not help: only silence counts.
+          # A restart does not help a node without a leader, so this probe fails only if the node does not answer.
           livenessProbe:
             httpGet: {path: /livez, port: client, scheme: HTTPS}
             periodSeconds: 10
@@ -87,7 +87,7 @@ spec:
             preStop: {sleep: {seconds: 5}}
           resources:
             requests: {cpu: 500m, memory: 512Mi}
-            # No limit for the CPU: being held back looks like a slow disk to the others, and costs elections.
+            # No CPU limit: throttling delays heartbeats and causes elections.
             limits: {memory: 2Gi}
           securityContext:
             allowPrivilegeEscalation: false

@@ -28,7 +28,7 @@ pub(crate) fn error_of(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// What it has printed as JSON, if it was a success.
+/// Parses the JSON output of a successful run.
 #[track_caller]
 pub(crate) fn told(output: &Output) -> Value {
     assert!(output.status.success(), "{}", error_of(output));
@@ -66,7 +66,7 @@ pub(crate) async fn queue_of(cluster: &Cluster, lock: &str, expected: &[&str]) {
     .await;
 }
 
-/// Takes locks and gives them back until it is told to stop; how often.
+/// Acquires and releases locks until it is stopped. Returns the number of rounds.
 async fn keep_busy(roamer: holdfast_tests::Roamer, stop: watch::Receiver<bool>) -> u64 {
     let mut times = 0;
     while !*stop.borrow() {
@@ -178,7 +178,7 @@ async fn clusters_that_are_made_of_the_same_backup_never_hand_out_the_same_fence
 
     let one = Setup::nodes(1).make();
     restore(&file, &one, &[]);
-    // Its lease would be over by now, if it went on with the restore and not with the new cluster's time.
+    // The lease follows the new cluster's time. Counted from the restore, it would have expired by now.
     let_pass(Duration::from_secs(6)).await;
     one.start_all();
     one.ready().await;
@@ -398,7 +398,7 @@ async fn a_scheduled_backup_that_fails_is_said_and_counted_and_the_node_serves_o
     eventually(PATIENCE, "a backup is taken", async || files_of(&folder, 1).first().cloned()).await;
 }
 
-/// Holds many locks with long names, so that a backup is larger than what sockets keep for a reader that is late.
+/// Holds many locks with long names, so that a backup exceeds the socket buffers.
 async fn fill(cluster: &Cluster) {
     for round in 0..250 {
         let locks: Vec<_> =
@@ -444,7 +444,7 @@ async fn read_slowly(mut stream: TcpStream) -> Vec<u8> {
 async fn a_slow_reader_gets_its_backup_and_a_silent_one_is_cut_and_neither_holds_anybody_up() {
     let cluster = Cluster::start(1).await;
     fill(&cluster).await;
-    // What any backup leaves in the pools of the allocator is there before anything is measured.
+    // A first backup fills the allocator's pools before memory is measured.
     told(&back_up(cluster.client(1).url(), &cluster.folder().join("first")));
     let memory = async || metric(&cluster, 1, "process_resident_memory_bytes").await.unwrap();
     let memory_before = memory().await;
@@ -460,13 +460,13 @@ async fn a_slow_reader_gets_its_backup_and_a_silent_one_is_cut_and_neither_holds
     let whole = slow.await.unwrap();
     assert!(whole.ends_with(b"\r\n0\r\n\r\n"), "{} bytes", whole.len());
     assert!(longest < Duration::from_secs(1), "{longest:?}");
-    // Were they kept in memory as a whole, it would be twice as much.
+    // Buffering both backups completely would take twice as much.
     assert!(memory_most - memory_before < whole.len() as f64, "{memory_before} {memory_most}");
 
     eventually(PATIENCE, "the silent reader is cut", async || (!node_has(&silent)).then_some(())).await;
     let mut rest = Vec::new();
     assert!(silent.read_to_end(&mut rest).await.is_err(), "{} bytes end as if they were all", rest.len());
-    // Nothing is left of either: as many may be taken as before.
+    // Both backups have freed their slots.
     let _others = [ask_for_a_backup(&cluster).await];
     told(&back_up(cluster.client(1).url(), &cluster.folder().join("backup")));
 }

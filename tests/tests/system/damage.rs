@@ -1,4 +1,4 @@
-//! A folder that is not what its node left behind: what a crash explains is mended, anything else refuses to start.
+//! Damaged data folders: a node repairs what a crash can cause, and refuses to start on other damage.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -10,7 +10,7 @@ use holdfast_tests::{Attempt, Cluster, Node, PATIENCE, eventually, let_pass};
 use crate::program::refuses_to_start;
 
 const LONG_MS: u64 = 600_000;
-/// What was acknowledged longer ago is known to the log's witness.
+/// The log's high-water mark covers entries that are older than this.
 const WITNESSED_AFTER: Duration = Duration::from_millis(1_500);
 
 fn log_files(folder: &Path) -> Vec<PathBuf> {

@@ -19,7 +19,7 @@ const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(10);
 pub(crate) struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    /// None, with the reason said, where this may not be done.
+    /// Prints the reason and returns `None` if mounting is not permitted.
     #[expect(clippy::print_stderr, reason = "a test that shows nothing must say so")]
     pub(crate) fn mount(at: &Path) -> Option<Self> {
         fs::create_dir_all(at).unwrap();
@@ -33,7 +33,7 @@ impl SmallDisk {
         }
     }
 
-    /// Fills it up, but for so many bytes.
+    /// Fills the disk until only this many bytes are free.
     pub(crate) fn fill(&self, but: u64) -> PathBuf {
         let path = self.0.join("ballast");
         let mut ballast = File::create(&path).unwrap();
@@ -147,7 +147,7 @@ async fn a_leader_whose_disk_is_full_acknowledges_nothing_more_and_needs_no_repa
     }
 }
 
-/// Takes lock after lock, and returns what it was told.
+/// Acquires one lock after another and returns the grants.
 async fn take_locks(roamer: Roamer, client: usize, stop: watch::Receiver<bool>) -> Vec<(String, u64)> {
     let mut granted = Vec::new();
     while !*stop.borrow() {

@@ -94,7 +94,7 @@ async fn a_vote_is_synced_before_it_is_given() {
         let output = cluster.folder().join(format!("trace-{id}"));
         traces.insert(id, Trace::of(cluster.node(id), output).await);
     }
-    // Asked only now: whoever led before may have been too slow while it was taken under watch.
+    // The leader is looked up only now, because attaching strace may have caused an election.
     let leader = cluster.leader().await;
     cluster.node(leader).kill();
     traces.remove(&leader);
@@ -128,7 +128,7 @@ fn votes_after_their_sync(events: &[Event]) -> usize {
     given
 }
 
-/// The script says itself what it has found, or why the machine cannot do it (then its status is 77).
+/// The script prints its own findings. It exits with 77 if this machine cannot run it.
 #[test]
 fn what_was_acknowledged_is_there_after_power_cuts() {
     const ROUNDS: &str = "4";

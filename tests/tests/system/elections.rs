@@ -23,7 +23,7 @@ impl Candidate {
         Self { owner, token: new_token(), roamer: cluster.roamer(node) }
     }
 
-    /// The call for the lead, waiting for it.
+    /// Sends the campaign request and waits for the lead.
     fn campaigns(&self) -> JoinHandle<Answer> {
         let candidate = self.clone();
         tokio::spawn(async move {
@@ -75,7 +75,7 @@ async fn a_lead_is_handed_around_fifty_times_and_a_third_candidate_never_slips_i
         waits(&cluster, owner).await;
         let handed = leader.hands_over_to(owner).await.ok();
         let lead = next_leads.await.unwrap().ok();
-        // One counter for the whole cluster: nobody has had anything in between.
+        // Fences come from one counter, so no other grant lay in between.
         assert_eq!((handed.fence(), lead.fence()), (first + round as u64 - 1, first + round as u64));
         assert_eq!(leader.hands_over_to(owner).await.ok().body, handed.body);
         leader = next;

@@ -1,22 +1,22 @@
-//! What a query of Prometheus asks for: read as far as needed to tell whether nodes have it.
+//! Extracts metric and label names from PromQL queries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What stands between metrics and is none.
+/// Keywords that look like metric names.
 const WORDS: [&str; 9] = ["and", "or", "unless", "offset", "bool", "inf", "nan", "start", "end"];
-/// What a list of labels stands behind.
+/// Keywords that a list of labels follows.
 const GROUPING: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "group_right"];
 
-/// What a query names.
+/// The metrics and labels of a query.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Named {
     /// Metrics, with the labels that are asked of each.
     pub(crate) metrics: BTreeMap<String, BTreeSet<String>>,
-    /// Labels that series are put together by.
+    /// The grouping labels.
     pub(crate) grouping: BTreeSet<String>,
 }
 
-/// What this query names. It has to be one that Prometheus can read.
+/// Extracts the names from a valid query.
 pub(crate) fn named_in(query: &str) -> Named {
     let mut named = Named::default();
     let mut rest = query;
@@ -73,7 +73,7 @@ fn take_matchers<'a>(mut rest: &'a str, labels: &mut BTreeSet<String>) -> &'a st
     }
 }
 
-/// What follows a text in quotation marks.
+/// Skips a quoted string.
 fn behind_text(text: &str) -> &str {
     let mut is_escaped = false;
     for (at, c) in text.char_indices().skip(1) {

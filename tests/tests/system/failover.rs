@@ -1,4 +1,4 @@
-//! The leader is killed while clients hold and wait: nothing that was answered is lost, and nobody is jumped.
+//! The leader is killed while clients hold and wait: acknowledged grants and the queue order survive.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! One row of fences for the whole life of a cluster.
+//! Fences rise over the whole life of a cluster.
 
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ async fn the_first_answer_after_a_restart_is_never_older_than_what_was_told_befo
             cluster.kill_all();
             cluster.start_all();
             for node in 0..nodes {
-                // A node that has nothing to say yet says 503, and is asked again at once.
+                // A node that is not ready answers 503, and is asked again at once.
                 let id = cluster.ids()[node];
                 let seen = holdfast_tests::Roamer::new(vec![cluster.client(id)], 0).lock(&lock).await.ok();
                 assert_eq!(seen.held_fence(), Some(fence), "node {id} of {nodes}, round {round}");

@@ -161,7 +161,7 @@ async fn bad_input_gets_its_code_on_every_node_and_changes_nothing() {
         answers.dedup();
         assert_eq!(answers.len(), 1, "leader and followers say the same: {answers:?}");
     }
-    // Without a lease nothing goes into the log by itself: not one entry has come of all this.
+    // An idle cluster without leases appends nothing, so any new entry would come from the bad input.
     assert_eq!(cluster.equal_digests(&cluster.ids()).await, before);
     let fence = cluster.client(1).acquire(&Attempt::at("db")).await.unwrap().ok().fence();
     assert_eq!(fence, first + 1);

@@ -59,14 +59,14 @@ async fn requests_in_flight(cluster: &Cluster, leader: u64, lock: &str) -> JoinS
     calls
 }
 
-/// Acquires and renews until the node says that it is over; a connection may be refused only once the node has closed.
+/// Acquires and renews until the node shuts down. It may refuse connections only after it has closed its listener.
 async fn try_until_refused(client: Client, lock: String) -> Answer {
     let attempt = Attempt::at(lock).ttl_ms(600_000);
     let mut last = client.acquire(&attempt).await.expect("the node runs");
     while last.is_ok() {
         match client.renew(&attempt).await {
             Ok(answer) => last = answer,
-            // Between two requests the node may close the connection, and then its door.
+            // Between two requests the node may close the connection, and then its listener.
             Err(NoAnswer::Broken(why)) => {
                 assert!(
                     why.contains("Connect") || why.contains("ChannelClosed") || why.contains("Canceled"),
@@ -120,12 +120,12 @@ async fn a_leader_that_was_frozen_for_longer_than_a_lease_gives_no_stale_success
     }
 }
 
-/// Requests that lie in the sockets of the frozen node until it goes on.
+/// Sends requests that stay in the frozen node's sockets until it resumes.
 fn ask_the_frozen(client: &Client, first: &Attempt) -> JoinSet<Answer> {
     const EACH: usize = 5;
     let mut calls = JoinSet::new();
     for _ in 0..EACH {
-        // It may owe an answer for longer than a client waits for it: then the client asks again.
+        // A request that times out is sent again.
         let alone = || Roamer::new(vec![Client::new(client.url())], 0);
         let (roamer, attempt) = (alone(), first.clone());
         calls.spawn(async move { roamer.renew(&attempt).await });
@@ -160,7 +160,7 @@ async fn a_follower_that_comes_back_never_unseats_a_healthy_leader() {
     check_reign(&cluster, leader, term, &hold, fence).await;
 }
 
-/// Once all are equally far, the leader and its term are what they were.
+/// Checks that leader and term are unchanged once all nodes have caught up.
 async fn check_reign(cluster: &Cluster, leader: u64, term: u64, hold: &Attempt, fence: u64) {
     cluster.ready().await;
     assert_eq!(cluster.client(leader).renew(hold).await.unwrap().ok().fence(), fence);

@@ -21,7 +21,7 @@ fn blocks(language: &str) -> Vec<String> {
     blocks.map(|block| format!("{block}\n")).collect()
 }
 
-/// Debian's packages. Where everything must be there, it is a failure if one is not.
+/// The load balancers that Debian packages. CI fails if one is missing.
 const OF_DEBIAN: [&str; 2] = ["haproxy", "nginx"];
 
 /// Where a program is; none if it is not installed.
@@ -64,7 +64,7 @@ impl Nodes {
     }
 }
 
-/// A program that runs in a folder of its own. It ends with this value.
+/// A load balancer process with its own folder, killed on drop.
 struct Balancer {
     process: Child,
     client: Client,

@@ -55,7 +55,7 @@ async fn every_line_is_an_object_that_says_who_wrote_it_and_for_which_request() 
     ] {
         assert_eq!(line[key], value, "{line}");
     }
-    // What an operator does is told with the same id.
+    // The log line of an operator's action has the same id.
     let fence = cluster.client(1).get("/v1/locks/db").await.unwrap().ok().body["holders"][0]["fence"].clone();
     let force = json!({"fence": fence, "reason": "it hangs", "by": "olga"});
     let path = "/v1/locks/db/force-release";
@@ -94,7 +94,7 @@ async fn slow_work_is_told_of_with_what_it_was_spent_on_and_a_wait_is_no_work() 
     let leader = cluster.leader().await;
     let node = cluster.node(leader);
     cluster.client(leader).acquire(&Attempt::at("held").ttl_ms(600_000)).await.unwrap().ok();
-    // It waits longer than the threshold, by its own wish.
+    // The request asks to wait for longer than the threshold.
     let wait = Duration::from_millis(900);
     let waits = json!({"wait_ms": 900});
     assert_eq!(call(&cluster, leader, "/v1/locks/held/acquire", "waits", &waits, wait).await, 409);

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 
-/// A program that runs `before` in a shell, and becomes the node there; `redirected` stands behind the command.
+/// Writes a shell wrapper that runs `before` and then executes the node, with `redirected` appended.
 fn wrapped(folder: &Path, before: &str, redirected: &str) -> PathBuf {
     let path = folder.join("wrapped");
     let script = format!("#!/bin/sh\n{before}\nexec '{}' \"$@\" {redirected}\n", holdfast().display());
@@ -55,7 +55,7 @@ async fn short_calls_are_answered_however_many_clients_wait() {
     for _ in 0..CLIENTS {
         let url = client.url().to_owned();
         clients.spawn(async move {
-            // Each with a connection of its own, which it keeps. Who is refused asks again, as every client does.
+            // Each client keeps its own connection and retries when it is refused.
             let client = Client::new(url);
             while client
                 .acquire(&Attempt::at("db").wait_ms(600_000))
@@ -119,7 +119,7 @@ fn talkative() -> Setup {
     Setup { log_level: "trace".into(), ..Setup::nodes(1) }
 }
 
-/// A pipe, and the end of it that is to be read.
+/// Creates a pipe and opens its read end.
 fn pipe(folder: &Path) -> (PathBuf, File) {
     let path = folder.join("log");
     assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());

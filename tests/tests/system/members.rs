@@ -21,13 +21,13 @@ async fn transfer(cluster: &Cluster, through: u64, to: u64) -> Answer {
     reply.expect("the node runs")
 }
 
-/// Waits until a node sees the cluster so.
+/// Waits until a node's view of the cluster meets the condition.
 async fn sees(cluster: &Cluster, id: u64, what: &str, is_so: impl Fn(&ClusterView) -> bool) -> ClusterView {
     let what = format!("node {id} sees {what}");
     eventually(PATIENCE, &what, async || cluster.status(id).await.filter(&is_so)).await
 }
 
-/// Waits until a node is a voter in the eyes of another one, and serves.
+/// Waits until a node serves and another node lists it as a voter.
 async fn votes(cluster: &Cluster, through: u64, node: &Node) {
     let id = node.id();
     sees(cluster, through, &format!("that {id} votes"), |view| view.voter_ids().contains(&id)).await;

@@ -37,7 +37,7 @@ fn documented() -> BTreeSet<(String, String)> {
     cells.filter(|(_, kind)| ["counter", "gauge", "histogram"].contains(&kind.as_str())).collect()
 }
 
-/// Everything in the documentation that looks like a metric; what a histogram consists of as the histogram.
+/// The metric names in the documentation. A histogram's series count as the histogram.
 fn names_in(text: &str) -> BTreeSet<String> {
     let words =
         text.split(|c: char| !(c.is_ascii_lowercase() || c == '_')).map(|word| word.trim_end_matches('_'));
@@ -146,7 +146,7 @@ async fn are_healthy(prometheus: &Prometheus) {
     assert!(rules.len() > 20 && rules.iter().all(|rule| rule["health"] == "ok"), "{rules:?}");
 }
 
-/// A follower does not know the time better than its leader tells it, and nothing happens meanwhile that would.
+/// A follower learns cluster time only from the leader's entries, and none is appended in between.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_left_of_a_lease_at_its_renewal_is_measured_by_a_follower_and_by_the_leader() {
     let cluster = Cluster::start(3).await;

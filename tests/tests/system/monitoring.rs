@@ -30,7 +30,7 @@ fn panels(dashboard: &Value) -> &Vec<Value> {
     dashboard["panels"].as_array().unwrap()
 }
 
-/// The queries of all panels, and of the lists that its variables are chosen from, with what is chosen filled in.
+/// The queries of all panels and variables, with the variables substituted.
 fn queries(dashboard: &Value) -> Vec<String> {
     let targets = panels(dashboard).iter().filter_map(|panel| panel["targets"].as_array()).flatten();
     let of_panels = targets.map(|target| target["expr"].as_str().unwrap().to_owned());
@@ -91,7 +91,7 @@ fn the_dashboard_is_one_that_grafana_can_import() {
     assert_eq!(rows, ["Cluster", "Leader", "Disk", "HTTP", "Locks by group", "Process"]);
 }
 
-/// Something of everything that the dashboard shows.
+/// Produces data for every panel of the dashboard.
 async fn use_locks(cluster: &Cluster) {
     for node in cluster.ids() {
         let client = cluster.client(node);
@@ -146,7 +146,7 @@ async fn every_query_of_the_dashboard_and_of_the_alerts_names_what_nodes_have() 
     let prometheus = Prometheus::start(&cluster, &alerts()).await;
     prometheus.tells("count(holdfast_ready == 1)", 3.0).await;
     use_locks(&cluster).await;
-    // Whether a leader has told its clock, which it does soon.
+    // A new leader soon publishes its wall clock.
     prometheus.tells("count(holdfast_wall_clock_ahead_seconds)", 3.0).await;
 
     let rules = prometheus.api("rules").await;

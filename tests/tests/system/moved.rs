@@ -6,7 +6,7 @@ use holdfast_tests::{Attempt, Client, Cluster, PATIENCE};
 
 const LONG_MS: u64 = 600_000;
 
-/// Takes lock after lock until the node is gone; those that it was granted.
+/// Acquires locks until the node exits. Returns the granted ones.
 async fn take_locks(client: Client) -> Vec<Attempt> {
     let mut granted = Vec::new();
     loop {
@@ -42,7 +42,7 @@ async fn a_node_whose_folder_is_moved_stops_and_has_all_that_it_confirmed_once_t
     }
 }
 
-/// Nobody asks anything of it, and so it writes nothing.
+/// The node gets no requests, so it writes nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_node_notices_as_well_that_its_log_was_removed() {
     let cluster = Cluster::start(1).await;

@@ -1,4 +1,4 @@
-//! Looking at a node does not harm it.
+//! A node keeps serving while its status is polled.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Slips of operators: none of them grants a held lock again or costs a cluster its data.
+//! Operator mistakes: none of them grants a held lock again or loses data.
 
 use std::fs;
 use std::path::Path;
@@ -22,7 +22,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// The reasons why a cluster is not well, as a node tells them.
+/// The health problems that a node reports for its cluster.
 async fn reasons(node: &Node) -> String {
     let status = node.client().get("/v1/cluster").await.unwrap().ok();
     assert_eq!(status.body["health"]["status"], "degraded", "{}", status.body);
@@ -98,7 +98,7 @@ async fn a_restore_that_is_repeated_on_most_machines_does_not_outvote_the_one_th
     cluster.roamer(0).acquire(&hold).await.ok();
     cluster.equal_digests(&cluster.ids()).await;
     cluster.kill_all();
-    // Two disks are lost, and what once made the cluster is done again.
+    // Two disks are lost, and the original restore is repeated.
     let again = [cluster.node(2), cluster.node(3)];
     for node in again {
         fs::remove_dir_all(node.data_dir()).unwrap();

@@ -1,4 +1,4 @@
-//! Strangers on the peer port: refused, without harm to anybody.
+//! The peer port refuses foreign connections without disturbing the cluster.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use tokio::net::TcpStream;
 
 use crate::backups::metric;
 
-/// A stranger's connection is closed within this: it has to greet in two seconds.
+/// A foreign connection is closed within this time. The handshake timeout is two seconds.
 const CLOSED_WITHIN: Duration = Duration::from_secs(5);
 
-/// Bytes that are no greeting of this cluster.
+/// Bytes that are not a valid handshake for this cluster.
 fn garbage() -> Vec<Vec<u8>> {
     let mut noise = vec![0; 4096];
     getrandom_fill(&mut noise);

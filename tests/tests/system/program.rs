@@ -1,4 +1,4 @@
-//! The program and its folder: whose it is, and what it does about what it finds there.
+//! Starting a node: ownership of the data folder, bootstrap and file limits.
 
 use std::fs;
 use std::path::Path;

@@ -12,14 +12,14 @@ use tempfile::TempDir;
 const PROMETHEUS: &str = "/usr/bin/prometheus";
 const PROMTOOL: &str = "/usr/bin/promtool";
 
-/// A Prometheus that scrapes a cluster. It ends with this value.
+/// A Prometheus process that scrapes a cluster, killed on drop.
 pub(crate) struct Prometheus {
     process: Child,
     client: Client,
     folder: TempDir,
 }
 
-/// Whether Debian's package is there. Where everything must be there, it is a failure if it is not.
+/// Whether Prometheus is installed. CI fails if it is missing.
 #[expect(clippy::print_stderr, reason = "the test runner shows it")]
 pub(crate) fn is_installed() -> bool {
     let is_there = Path::new(PROMETHEUS).is_file() && Path::new(PROMTOOL).is_file();
@@ -90,7 +90,7 @@ impl Drop for Prometheus {
     }
 }
 
-/// Runs `promtool` with a text on its input; it must be content.
+/// Runs `promtool` on a text and asserts that it succeeds.
 pub(crate) fn promtool(args: &[&str], text: &str) {
     let mut command = Command::new(PROMTOOL);
     command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

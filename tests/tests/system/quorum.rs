@@ -1,4 +1,4 @@
-//! Without a majority: nothing is promised, nothing is taken away, and everybody is told.
+//! Without a majority, nodes neither grant nor expire locks, and they report why.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -81,7 +81,7 @@ fn every_call(client: &Client, held: &Attempt) -> JoinSet<(&'static str, Duratio
     calls
 }
 
-/// Refused, in time: neither a success nor a word about who holds what.
+/// Asserts a timely refusal that reveals no lock state.
 async fn check_refusals(calls: JoinSet<(&'static str, Duration, Reply)>) {
     for (what, wait, reply) in calls.join_all().await {
         let answer = reply.unwrap_or_else(|why| panic!("{what}: {why:?}"));

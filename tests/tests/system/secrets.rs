@@ -1,4 +1,4 @@
-//! Tokens are in nobody's hands but their owner's: no log, listing, error, metric or file has them.
+//! No log, listing, error, metric or file contains a token.
 
 use std::fs;
 use std::time::Duration;
@@ -99,14 +99,14 @@ async fn only_the_token_itself_releases_or_renews() {
             let renewed = cluster.client(id).renew(&guess).await.unwrap();
             assert!(matches!(renewed.code(), "not_holder" | "lease_released"), "{renewed:?}");
             let released = cluster.client(id).release(&guess).await.unwrap();
-            // A former holder's release again is a success that touches nobody.
+            // A former holder's repeated release succeeds and changes nothing.
             assert!(released.is_ok() == (guess.token == former.token), "{released:?}");
             assert_eq!(cluster.client(id).lock("db").await.unwrap().ok().held_fence(), Some(fence));
         }
     }
 }
 
-/// All that is derived of a token and kept: hashes, as they would be written in a log.
+/// The stored hashes of a token, in each form that a log could print.
 fn hashes(lock: &str, token: &str) -> Vec<String> {
     let len = u32::try_from(lock.len()).unwrap().to_be_bytes();
     let attempt = [b"holdfast attempt 1\n", &len[..], lock.as_bytes(), token.as_bytes()].concat();

@@ -1,4 +1,4 @@
-//! Looking attempts up, checking fences, an operator's hand, and the past.
+//! Attempt lookup, fence checks, forced ends and lock history.
 
 use std::time::Duration;
 
@@ -137,7 +137,7 @@ async fn the_past_of_a_lock_is_told_page_by_page_with_who_and_why_and_when() {
     assert_eq!((&last["owner"], &last["ended"]), (&json!("worker-4"), &json!("forced")));
     assert_eq!((&last["by"], &last["reason"]), (&json!("olga"), &json!("it hangs")));
     assert_eq!(all["endings"][1]["ended"], "released");
-    // Of the leader's clock on the wall: it is told a little after the cluster was born.
+    // The times use the leader's wall clock, which it publishes shortly after the cluster starts.
     eventually(PATIENCE, "the time of day is known", async || {
         page(3, "").await["endings"][0]["at"]
             .as_str()
@@ -151,7 +151,7 @@ async fn the_past_of_a_lock_is_told_page_by_page_with_who_and_why_and_when() {
     assert_eq!((told(&rest), &rest["next"]), (newest_first[2..].to_vec(), &Value::Null));
 }
 
-/// The replicated events are bounded; what each node has written down outlives them, and its own restart.
+/// The replicated events are bounded. Each node's history store keeps older ones, also over a restart.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_past_outlives_the_replicated_events_and_a_restart() {
     let cluster = Cluster::start(3).await;
@@ -267,7 +267,7 @@ async fn a_hold_is_broken_from_what_the_listing_shows() {
     let (exit, said, _) = run(&force);
     assert!(exit == 0 && said.starts_with("ended the hold of db"), "{said}");
     assert!(waiting.await.unwrap().to_string() > fence);
-    // The same number again does no harm, and is refused like one that never was.
+    // A repeated fence is refused like an unknown one.
     assert_eq!(run(&force).0, 76);
     let (exit, _, said) = run(&["force-release", "db", "--fence", "77", "--reason", "x"]);
     assert!(exit == 76 && said.contains("not_holder"), "{said}");

@@ -1,4 +1,4 @@
-//! What a node's process asks of the kernel, in order: writes and syncs, as strace saw them.
+//! Records a node's writes and syncs with strace.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,11 +14,11 @@ pub(crate) enum Event {
     Write { to: String, bytes: Vec<u8> },
     /// A sync of `of` began.
     SyncBegun { of: String },
-    /// A sync of `of` has ended well.
+    /// A sync of `of` succeeded.
     SyncDone { of: String },
 }
 
-/// strace at work on one node.
+/// An strace process attached to one node.
 pub(crate) struct Trace {
     strace: Child,
     output: PathBuf,
@@ -46,7 +46,7 @@ impl Trace {
         Self { strace, output }
     }
 
-    /// Lets the node go, and reads what there was to see.
+    /// Detaches from the node and parses the trace.
     pub(crate) fn end(mut self) -> Vec<Event> {
         let pid = i32::try_from(self.strace.id()).unwrap();
         // SAFETY: the call takes two numbers; the child has not been waited for, so that the number is its own.

@@ -143,7 +143,7 @@ async fn of_jobs_that_start_at_once_on_all_machines_one_runs_and_after_a_restart
     let (next_in, done_ago) = (refused.millis("next_in_ms"), refused.millis("done_ms_ago"));
     assert!(next_in + done_ago <= Duration::from_millis(HOUR_MS), "{}", refused.body);
     cluster.equal_digests(&cluster.ids()).await;
-    // A lock that only remembers is not listed, and free for whoever asks for no period.
+    // A lock that only records a finished run is not listed, and is free for a request without a period.
     assert!(cluster.roamer(0).list("").await.is_empty());
     cluster.roamer(0).acquire(&Attempt::at("nightly")).await.ok();
 }

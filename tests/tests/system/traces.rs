@@ -244,7 +244,7 @@ async fn a_client_that_samples_nothing_is_heard_and_so_is_the_ratio() {
         cluster.client(1).lock("db").await.unwrap().ok();
     }
     assert_eq!(acquire(&cluster, 1, &Attempt::at("db"), &trace_id).await, 200);
-    // The client's word counts more than the ratio.
+    // The client's sampling flag overrides the ratio.
     collector.trace(&trace_id).await;
     let unsampled = format!("00-{}-{PARENT}-00", "5".repeat(32));
     let headers = [("traceparent", unsampled.as_str())];

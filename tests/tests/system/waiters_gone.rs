@@ -30,7 +30,7 @@ async fn two_thousand_waiters_that_hang_up_at_once_cost_at_most_two_seconds() {
     let took = hung_up.elapsed();
     assert!(took < SKIPPED_WITHIN, "{took:?}");
     assert!(granted > fence);
-    // A grant that was on its way to somebody who had gone may have taken a number, and nobody else has.
+    // Only a grant to a waiter that was just disconnecting may have used up a fence.
     queue_len_is(&cluster.roamer(0), 0).await;
 }
 

@@ -1,4 +1,4 @@
-//! Those who watch are told everything, in order, from any node, or are told that they were not.
+//! Watchers get every event in order from any node, or a reset if events are missing.
 
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ async fn a_watcher_is_told_everything_once_over_a_killed_leader_and_a_restart_of
     let told = watching.await.unwrap();
     let numbers: Vec<_> = told.iter().map(|event| event.seq).collect();
     assert_eq!(numbers, (1..=told.len() as u64).collect::<Vec<_>>());
-    // Every node tells the same past.
+    // Every node returns the same events.
     for node in cluster.ids() {
         cluster.node(node).ready(PATIENCE).await;
         let mut again = client_of(&cluster, &[node]).watch("", Some(0));
@@ -75,7 +75,7 @@ async fn a_watcher_is_told_everything_once_over_a_killed_leader_and_a_restart_of
     }
 }
 
-/// Whoever asks one node after the other, a slow one among them, always from the last number on, sees the order of commits.
+/// A watcher that resumes at one node after another, including a lagging one, sees the commit order.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watcher_that_hops_from_node_to_node_sees_every_event_once_and_in_order() {
     const ROUNDS: u64 = 60;
@@ -240,7 +240,7 @@ async fn a_long_poll_answers_when_something_happens_to_its_lock() {
         }
     };
     let polling = tokio::spawn(poll(seq.clone(), 60_000));
-    // What happens to others is not waited for.
+    // Events of other locks do not end the wait.
     cluster.client(1).acquire(&Attempt::at("ab")).await.unwrap().ok();
     cluster.client(3).release(&attempt).await.unwrap().ok();
     let answer = polling.await.unwrap().unwrap().ok();

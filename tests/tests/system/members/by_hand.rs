@@ -1,4 +1,4 @@
-//! The same from a shell.
+//! Membership changes from the command line.
 
 use std::process::{Command, Output};
 
@@ -55,7 +55,7 @@ async fn a_change_that_lacks_a_majority_ends_with_what_to_do() {
     }
 }
 
-/// The old voters can agree to it, the new ones cannot: it stays half done until one more of them is back.
+/// Only the old voters have a majority, so the change stays in joint consensus until another new voter returns.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removal_that_was_begun_is_not_said_to_be_undone_and_ends_once_enough_voters_are_back() {
     let cluster = Cluster::start(5).await;

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::load::Load;
 use super::{reign, remove, sees, votes};
 
-/// Renewals may be late by this, whatever happens to the members.
+/// The longest allowed gap between renewals during a membership change.
 const GAP_MAX: Duration = Duration::from_secs(1);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -79,7 +79,7 @@ async fn a_node_that_cannot_be_let_in_is_told_why_and_nobody_else_notices() {
     let wiped = cluster.joiner(2, &[1, 2, 3], &[]);
     is_refused(&wiped, "Node id 2 belongs to another data folder").await;
 
-    // A node that nobody reaches where it says that it is.
+    // A node whose advertised address is unreachable.
     let nowhere = cluster.joiner(7, &[1, 2, 3], &["--peer-advertise", "127.0.0.1:1"]);
     is_refused(&nowhere, "does not reach node 7 at 127.0.0.1:1").await;
 

@@ -88,7 +88,7 @@ async fn what_would_cost_the_majority_is_refused_unless_it_is_forced() {
     assert!(refused.detail().contains(&format!("Silent: node {away}")), "{}", refused.detail());
     assert_eq!(cluster.status(leader).await.unwrap().voter_ids(), [1, 2, 3]);
 
-    // By force it begins, and cannot end before the other one is back. Meanwhile nothing else can be changed.
+    // A forced removal starts, but cannot finish until the other node returns. It blocks further changes.
     let path = format!("/v1/cluster/members/{alive}?force=true");
     let client = cluster.client(leader);
     let forced = tokio::spawn(async move { client.delete(&path, &json!({})).await });
