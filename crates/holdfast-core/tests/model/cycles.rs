@@ -1,17 +1,17 @@
-//! The model's wait graph: everybody asks everybody.
+//! The model's deadlock detection: an exhaustive search of the wait-for graph.
 
 use holdfast_core::{LockName, Owner, SessionId, Share};
 
 use crate::naive::{Attempt, Naive, State};
 
-/// Somebody who wants something at a lock, behind those with smaller numbers.
-struct Wish<'a> {
+/// A request for a lock, queued behind those with smaller numbers.
+struct LockRequest<'a> {
     lock: &'a LockName,
     share: Share,
     number: u64,
 }
 
-/// Whose attempts belong together: a session's, else those of one label.
+/// The unit of deadlock detection: a session, or else an owner label.
 #[derive(Clone, PartialEq)]
 pub(crate) enum Party {
     Session(SessionId),
@@ -30,18 +30,20 @@ impl Party {
 }
 
 impl Naive {
-    /// Whether somebody for whom this wait would have to wait has to wait for what the one who asks holds elsewhere.
+    /// Whether this wait depends, transitively, on another hold of the requester.
     pub(super) fn closes_a_cycle(&self, asks: &Party, wanted: &[(&LockName, Share)]) -> bool {
         if *asks == Party::Nobody {
             return false;
         }
         let mut reached: Vec<usize> = Vec::new();
-        let mut wishes: Vec<_> =
-            wanted.iter().map(|(lock, share)| Wish { lock, share: *share, number: u64::MAX }).collect();
-        while let Some(wish) = wishes.pop() {
-            let ahead = self.ahead(&wish);
-            let holders = self.in_the_way(asks, &wish, &ahead);
-            let is_wanted = wanted.iter().any(|(lock, _)| *lock == wish.lock);
+        let mut wishes: Vec<_> = wanted
+            .iter()
+            .map(|(lock, share)| LockRequest { lock, share: *share, number: u64::MAX })
+            .collect();
+        while let Some(request) = wishes.pop() {
+            let ahead = self.ahead(&request);
+            let holders = self.blockers(asks, &request, &ahead);
+            let is_wanted = wanted.iter().any(|(lock, _)| *lock == request.lock);
             if holders.contains(asks) && !is_wanted {
                 return true;
             }
@@ -55,37 +57,37 @@ impl Naive {
                 if !reached.contains(&at) {
                     reached.push(at);
                     let Attempt { asked, share, number, .. } = &self.attempts[at];
-                    wishes.push(Wish { lock: &asked.lock, share: *share, number: *number });
+                    wishes.push(LockRequest { lock: &asked.lock, share: *share, number: *number });
                 }
             }
         }
         false
     }
 
-    fn ahead(&self, wish: &Wish<'_>) -> Vec<usize> {
-        let waiters = self.waiters(wish.lock);
-        let ahead = waiters.filter(|(_, waiter)| waiter.number < wish.number && self.is_present(waiter));
+    fn ahead(&self, request: &LockRequest<'_>) -> Vec<usize> {
+        let waiters = self.waiters(request.lock);
+        let ahead = waiters.filter(|(_, waiter)| waiter.number < request.number && self.is_present(waiter));
         ahead.map(|(at, _)| at).collect()
     }
 
-    /// The holders that stay, in the way of the wish itself or of somebody in front of it.
-    fn in_the_way(&self, asks: &Party, wish: &Wish<'_>, ahead: &[usize]) -> Vec<Party> {
+    /// The holders that block this request or one ahead of it.
+    fn blockers(&self, asks: &Party, request: &LockRequest<'_>, ahead: &[usize]) -> Vec<Party> {
         let stays = |party: &Party| {
             let is_known = *party != Party::Nobody;
             is_known && (party == asks || self.attempts.iter().any(|a| a.waits() && a.party() == *party))
         };
-        let holders = self.holders(wish.lock);
+        let holders = self.holders(request.lock);
         let staying: Vec<_> =
             holders.iter().map(|(holder, _)| *holder).filter(|holder| stays(&holder.party())).collect();
-        // Who has given it back goes by itself.
+        // A released hold ends by itself when its minimum has passed.
         let staying: Vec<_> = staying.into_iter().filter(|holder| !holder.is_releasing()).collect();
         let kept: u32 = staying.iter().map(|holder| holder.share.permits()).sum();
         let needs = |share: Share, holder: &Attempt| match share {
             Share::Exclusive => true,
             Share::Shared => holder.share != Share::Shared,
-            Share::Permits(_) => kept + share.permits() > self.limit(wish.lock).unwrap(),
+            Share::Permits(_) => kept + share.permits() > self.limit(request.lock).unwrap(),
         };
-        let shares: Vec<_> = ahead.iter().map(|at| self.attempts[*at].share).chain([wish.share]).collect();
+        let shares: Vec<_> = ahead.iter().map(|at| self.attempts[*at].share).chain([request.share]).collect();
         let held = staying.iter().filter(|holder| shares.iter().any(|share| needs(*share, holder)));
         held.map(|holder| holder.party()).collect()
     }

@@ -1,4 +1,4 @@
-//! What must be true after every entry, whatever the model says: told from what the table says of itself.
+//! Invariants that hold after every entry. They use only the table's output, not the model.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use holdfast_core::{
 
 use crate::script::{LOCKS, lock_name};
 
-/// A hold, as events and answers have told of it.
+/// A hold, reconstructed from events and answers.
 struct KnownHold {
     key: AttemptKey,
     deadline: ClusterTime,
@@ -23,7 +23,7 @@ pub(crate) struct Invariants {
     permits_out: BTreeMap<LockName, u64>,
     delayed_until: BTreeMap<LockName, ClusterTime>,
     /// How many hold each lock and how many wait for it, counted by events.
-    crowds: BTreeMap<LockName, (i64, i64)>,
+    occupancy: BTreeMap<LockName, (i64, i64)>,
 }
 
 /// The last fence that was seen; 0 before the first.
@@ -46,7 +46,7 @@ impl Invariants {
             }
             self.follow(event, table.now())?;
             let change = event.what.change();
-            let (holders, waiters) = self.crowds.entry(event.lock.clone()).or_default();
+            let (holders, waiters) = self.occupancy.entry(event.lock.clone()).or_default();
             (*holders, *waiters) = (*holders + change.holders, *waiters + change.waiters);
         }
         self.check_occupancy(table)?;
@@ -55,20 +55,20 @@ impl Invariants {
         self.check_locks(batch, table)
     }
 
-    /// Whoever counts events knows how many hold each lock, and how many wait.
+    /// The counts of holders and waiters derived from events match the table.
     fn check_occupancy(&mut self, table: &LockTable) -> Result<(), String> {
-        self.crowds.retain(|_, crowd| *crowd != (0, 0));
+        self.occupancy.retain(|_, counts| *counts != (0, 0));
         let signed = |n: u64| i64::try_from(n).unwrap();
         let there = table.crowds();
         let there = there.map(|(name, holders, waiters)| (name.clone(), (signed(holders), signed(waiters))));
         let there: BTreeMap<_, _> = there.collect();
-        match there == self.crowds {
+        match there == self.occupancy {
             true => Ok(()),
-            false => Err(format!("events tell of {:?}, and there are {there:?}", self.crowds)),
+            false => Err(format!("events tell of {:?}, and there are {there:?}", self.occupancy)),
         }
     }
 
-    /// Those who hold a lock fit beside each other, and nobody who is present waits for a free one.
+    /// The holders of a lock are compatible, and no present waiter waits for a free lock.
     fn check_locks(&mut self, batch: &Batch, table: &LockTable) -> Result<(), String> {
         let is_free = |name: LockName| {
             let view = table.view(&name, table.now());
@@ -94,11 +94,11 @@ impl Invariants {
             }
             let out = shares.iter().map(|share| u64::from(share.permits())).sum();
             let before = self.permits_out.insert(name.clone(), out).unwrap_or(0);
-            // A limit may be lowered below what is out; then no more come out.
+            // A limit may be lowered below the held permits. No more are granted then.
             if !limit_changes && out > before.max(view.limit.unwrap_or(0).into()) {
                 return Err(format!("{name} has {out} permits out of {:?}", view.limit));
             }
-            // Somebody may wait for others as well.
+            // A waiter may need other locks too.
             if all_are_free && view.queue_length > 0 {
                 return Err(format!("{name} and all others are free and somebody waits for it"));
             }
@@ -106,7 +106,7 @@ impl Invariants {
         Ok(())
     }
 
-    /// One holder at a time, fences that only go up, and no lease that is over too early.
+    /// Checks mutual exclusion, rising fences and that no lease expires early.
     fn follow(&mut self, event: &holdfast_core::Event, now: ClusterTime) -> Result<(), String> {
         match &event.what {
             EventKind::Acquired { fence, expires_in_ms, .. } => {
@@ -117,8 +117,8 @@ impl Invariants {
                 if self.delayed_until.get(&event.lock).is_some_and(|until| *until > now) {
                     return Err(format!("fence {fence} in the delay of {}", event.lock));
                 }
-                let told = KnownHold { key: event.key, deadline: now.after(*expires_in_ms) };
-                self.holds.insert(*fence, (event.lock.clone(), told));
+                let reported = KnownHold { key: event.key, deadline: now.after(*expires_in_ms) };
+                self.holds.insert(*fence, (event.lock.clone(), reported));
                 Ok(())
             }
             EventKind::Ended { cause, .. } if !cause.ends_holds() => {
@@ -126,8 +126,8 @@ impl Invariants {
             }
             EventKind::Left(cause) if !cause.ends_waits() => Err(format!("a wait ended by {cause:?}")),
             EventKind::Ended { fence, cause, .. } => match self.holds.remove(fence) {
-                Some((lock, told)) if lock == event.lock => match cause {
-                    Cause::Expired if told.deadline > now => {
+                Some((lock, reported)) if lock == event.lock => match cause {
+                    Cause::Expired if reported.deadline > now => {
                         Err(format!("{fence} was over before its deadline"))
                     }
                     _ => Ok(()),
@@ -138,7 +138,7 @@ impl Invariants {
         }
     }
 
-    /// Renewals are no events: their answers tell the new deadline.
+    /// Renewals emit no events, so the new deadline comes from their answers.
     fn follow_answers(&mut self, batch: &Batch, applied: &Applied, table: &LockTable) {
         let now = table.now();
         for (op, outcome) in batch.ops.iter().map(Op::without_caller).zip(&applied.outcomes) {
@@ -154,12 +154,12 @@ impl Invariants {
             };
             self.follow_grant(key, outcome, now);
         }
-        // What was given back before its minimum hold is over stays until then, whatever its lease was.
-        for (fence, (lock, told)) in &mut self.holds {
+        // A hold that was released early stays until its minimum, regardless of its lease.
+        for (fence, (lock, reported)) in &mut self.holds {
             let holders = table.view(lock, now).holders;
             if let Some(holder) = holders.iter().find(|holder| holder.fence == *fence && holder.is_releasing)
             {
-                told.deadline = now.after(holder.expires_in_ms);
+                reported.deadline = now.after(holder.expires_in_ms);
             }
         }
         for outcome in &applied.outcomes {
@@ -168,8 +168,8 @@ impl Invariants {
                 // Each has a deadline of its own; the answer has the first one.
                 let holders = table.view(lock, now).holders;
                 let Some(holder) = holders.iter().find(|holder| holder.fence == *fence) else { continue };
-                if let Some((_, told)) = self.holds.get_mut(fence) {
-                    told.deadline = now.after(holder.expires_in_ms);
+                if let Some((_, reported)) = self.holds.get_mut(fence) {
+                    reported.deadline = now.after(holder.expires_in_ms);
                 }
             }
         }
@@ -177,14 +177,16 @@ impl Invariants {
 
     fn follow_grant(&mut self, key: &AttemptKey, outcome: &Outcome, now: ClusterTime) {
         let Ok(Answer::Granted(grant)) = outcome else { return };
-        if let Some((_, told)) = self.holds.get_mut(&grant.fence).filter(|(_, told)| told.key == *key) {
-            told.deadline = now.after(grant.expires_in_ms);
+        if let Some((_, reported)) =
+            self.holds.get_mut(&grant.fence).filter(|(_, reported)| reported.key == *key)
+        {
+            reported.deadline = now.after(grant.expires_in_ms);
         }
     }
 
-    /// No lease lives on after an entry that has reached its deadline, and the leader knows when to speak next.
+    /// No lease survives an entry at or after its deadline, and `next_due` covers the next deadline.
     fn check_deadlines(&self, table: &LockTable) -> Result<(), String> {
-        for (fence, (lock, told)) in &self.holds {
+        for (fence, (lock, reported)) in &self.holds {
             let view = table.view(lock, table.now());
             let holder = view.holders.iter().find(|holder| holder.fence == *fence);
             if let Some(session) = holder.and_then(|holder| holder.session) {
@@ -195,10 +197,10 @@ impl Invariants {
                     _ => return Err(format!("{lock} is held by session {session}, which has it no more")),
                 }
             }
-            if told.deadline <= table.now() {
-                return Err(format!("the lease of {lock} should be over since {:?}", told.deadline));
+            if reported.deadline <= table.now() {
+                return Err(format!("the lease of {lock} should be over since {:?}", reported.deadline));
             }
-            if table.next_due().is_none_or(|due| due > told.deadline) {
+            if table.next_due().is_none_or(|due| due > reported.deadline) {
                 return Err(format!("the leader would sleep through the deadline of {lock}"));
             }
             if !table.is_held_by(lock, *fence) {

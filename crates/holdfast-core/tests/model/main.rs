@@ -1,7 +1,6 @@
 //! The table against a naive model, on random scripts.
 //!
-//! A failure prints the shortest script found that still fails, as a story, and what table and model say of it.
-//! `PROPTEST_CASES=100000` looks for longer.
+//! A failure prints the shrunk script and the results of table and model. `PROPTEST_CASES=100000` runs more cases.
 
 #![allow(clippy::unwrap_used, reason = "what a test cannot go on without has to be there")]
 
@@ -34,13 +33,13 @@ proptest::proptest! {
 
     /// Outcomes, events and views are those of the model, and no invariant is ever broken.
     #[test]
-    fn the_table_does_what_the_naive_model_does(script in script::scripts()) {
+    fn the_table_does_what_the_naive_model_does(script in script::strategies::scripts()) {
         versus::run(&script)?;
     }
 
     /// The same log gives the same digest on every replica, with or without a snapshot in between.
     #[test]
-    fn a_replica_that_restored_a_snapshot_goes_on_as_the_others(script in script::scripts()) {
+    fn a_replica_that_restored_a_snapshot_goes_on_as_the_others(script in script::strategies::scripts()) {
         replay::run(&script)?;
     }
 }

@@ -6,10 +6,7 @@ use holdfast_core::{
 };
 
 use crate::cycles::Party;
-use crate::naive::{Attempt, Naive, State, told};
-
-/// So long an ending is remembered.
-const TOMBSTONE_TTL_MS: u64 = 75_000;
+use crate::naive::{Attempt, Naive, State, TOMBSTONE_TTL_MS, rejection_for};
 
 impl Naive {
     /// The live attempts that this one belongs together with, itself included, in their order.
@@ -58,7 +55,7 @@ impl Naive {
             let (lock, key) = (&item.place.lock, &item.place.key);
             let known = self.find(key).filter(|_| is_final || !self.may_restart(key));
             let refused = match known.map(|at| &self.attempts[at].state) {
-                Some(State::Ended { cause, fence, .. }) => Some(told(*cause, *fence)),
+                Some(State::Ended { cause, fence, .. }) => Some(rejection_for(*cause, *fence)),
                 Some(_) => Some(Rejection::TokenConflict),
                 None if self.is_used(lock) && self.limit(lock) != item.share.limit() => {
                     Some(Rejection::LimitConflict { limit: self.limit(lock) })
@@ -69,10 +66,10 @@ impl Naive {
                 return Err(at(lock, why));
             }
         }
-        self.acquire_many_anew(new)
+        self.acquire_many_new(new)
     }
 
-    fn acquire_many_anew(&mut self, new: &AcquireMany) -> Outcome {
+    fn acquire_many_new(&mut self, new: &AcquireMany) -> Outcome {
         let is_free = |item: &Item| self.is_free_or_unused(&item.place.lock, item.share);
         let busy = new.items.iter().find(|item| !is_free(item)).map(|item| item.place.lock.clone());
         if let Some(lock) = busy.as_ref().filter(|_| new.wait.ms() == 0) {
@@ -108,7 +105,7 @@ impl Naive {
             let at = self.attempts.len() - 1;
             match busy {
                 None => self.grant(at, false, None),
-                Some(_) => self.tell(at, EventKind::Queued),
+                Some(_) => self.emit(at, EventKind::Queued),
             }
         }
         if busy.is_some() {
@@ -142,7 +139,7 @@ impl Naive {
         }
         let lock = self.attempts[known[0]].asked.lock.clone();
         self.node_heartbeat(new.origin.node, new.origin.boot);
-        self.hand_over(&lock);
+        self.grant_next(&lock);
         self.answer_many(new)
     }
 
@@ -155,7 +152,7 @@ impl Naive {
                     let is_same = *share == attempt.share && attempt.asked.owner == new.owner && is_ttl_known;
                     (!is_same).then_some(Rejection::TokenConflict)
                 }
-                Some((_, State::Ended { cause, fence, .. })) => Some(told(*cause, *fence)),
+                Some((_, State::Ended { cause, fence, .. })) => Some(rejection_for(*cause, *fence)),
                 _ => Some(Rejection::TokenConflict),
             };
             if let Some(why) = why {
@@ -173,7 +170,7 @@ impl Naive {
         asked == known.iter().map(|at| self.attempts[*at].asked.key).collect::<Vec<_>>()
     }
 
-    /// What a live attempt is told.
+    /// The answer for a live attempt.
     fn answer_many(&mut self, new: &AcquireMany) -> Outcome {
         let parts = self.live_parts(&new.key);
         let first = *parts.first().ok_or_else(|| self.quota_rejection(&new.items.first().place.key))?;
@@ -216,8 +213,8 @@ impl Naive {
         })
     }
 
-    /// The places that are meant; without any, how the attempt has ended.
-    fn meant(
+    /// The places that a command refers to, or how the attempt ended if there are none.
+    fn target_places(
         &self,
         many: &AttemptKey,
         named: Option<Vec<Place>>,
@@ -245,10 +242,10 @@ impl Naive {
         ttl: Option<Ttl>,
     ) -> Outcome {
         let ended = |cause, fence: Option<Fence>| match fence {
-            Some(_) => told(cause, fence),
+            Some(_) => rejection_for(cause, fence),
             None => Rejection::NotHolder,
         };
-        let places = match self.meant(many, named) {
+        let places = match self.target_places(many, named) {
             Ok(places) => places,
             Err(end) => return Err(end.map_or(Rejection::NotHolder, |(cause, fence)| ended(cause, fence))),
         };
@@ -271,22 +268,22 @@ impl Naive {
     }
 
     pub(super) fn release_many(&mut self, many: &AttemptKey, named: Option<Vec<Place>>) -> Outcome {
-        let places = match self.meant(many, named) {
+        let places = match self.target_places(many, named) {
             Ok(places) => places,
-            Err(Some((cause, fence))) if told(cause, fence) == Rejection::LeaseReleased => {
+            Err(Some((cause, fence))) if rejection_for(cause, fence) == Rejection::LeaseReleased => {
                 self.forbid_restart(many);
                 return Ok(Answer::ReleasedMany { fences: Vec::new() });
             }
             Err(end) => {
-                return Err(end.map_or(Rejection::NotHolder, |(cause, fence)| told(cause, fence)));
+                return Err(end.map_or(Rejection::NotHolder, |(cause, fence)| rejection_for(cause, fence)));
             }
         };
         for place in &places {
             match self.find(&place.key).map(|at| &self.attempts[at].state) {
                 Some(State::Ended { cause, fence, .. })
-                    if told(*cause, *fence) != Rejection::LeaseReleased =>
+                    if rejection_for(*cause, *fence) != Rejection::LeaseReleased =>
                 {
-                    return Err(at(&place.lock, told(*cause, *fence)));
+                    return Err(at(&place.lock, rejection_for(*cause, *fence)));
                 }
                 Some(_) => {}
                 None => return Err(at(&place.lock, Rejection::NotHolder)),

@@ -1,4 +1,4 @@
-//! What the naive model knows of terms: delays and completed runs, each written down beside the attempts until it is over.
+//! Hold options in the model: delays, minimum and maximum holds, and completed runs.
 
 use holdfast_core::{Answer, Cause, Fence, HoldOptions, LockName, Outcome, Owner, Rejection};
 
@@ -20,7 +20,7 @@ pub(crate) struct Done {
 }
 
 impl Done {
-    pub(crate) fn told(&self, now: u64) -> Rejection {
+    pub(crate) fn rejection_for(&self, now: u64) -> Rejection {
         Rejection::AlreadyDone {
             owner: self.owner.clone(),
             fence: Fence(self.fence),
@@ -30,14 +30,13 @@ impl Done {
     }
 }
 
-/// What the model asks of terms.
 pub(crate) trait OptionsExt {
-    /// A deadline, and no later than the maximum hold allows.
-    fn cut(&self, granted_at: u64, deadline: u64) -> u64;
+    /// Caps a deadline at the maximum hold.
+    fn cap(&self, granted_at: u64, deadline: u64) -> u64;
 }
 
 impl OptionsExt for HoldOptions {
-    fn cut(&self, granted_at: u64, deadline: u64) -> u64 {
+    fn cap(&self, granted_at: u64, deadline: u64) -> u64 {
         self.max_hold_ms().map_or(deadline, |max| deadline.min(granted_at + max))
     }
 }
@@ -56,7 +55,7 @@ impl Naive {
         delays.chain(self.done.iter().map(|done| done.until)).min()
     }
 
-    /// Ends the delay or period that is over first, if it is, and nothing else is before it. False if nothing was.
+    /// Ends the earliest delay or period if it is due and no other deadline is earlier. Returns whether it did.
     pub(super) fn end_cooldown_before(&mut self, other: Option<u64>) -> bool {
         let Some(first) = self.next_cooldown_end().filter(|at| *at <= self.now) else { return false };
         if other.is_some_and(|other| other < first) {
@@ -69,7 +68,7 @@ impl Naive {
         match over.first() {
             Some(lock) => {
                 self.delays.retain(|delay| delay.lock != *lock);
-                self.hand_over(lock);
+                self.grant_next(lock);
             }
             None => self.delays.retain(|delay| delay.until > first),
         }
@@ -82,7 +81,7 @@ impl Naive {
         }
     }
 
-    /// Of a hold, which may have been released before.
+    /// Releases a hold, which may have been released before.
     pub(super) fn release_hold(&mut self, at: usize, done: bool) -> Answer {
         let Attempt { asked, options, .. } = self.attempts[at].clone();
         let State::Holds(hold) = self.attempts[at].state.clone() else { panic!("it holds") };
@@ -98,8 +97,8 @@ impl Naive {
             attempt.origins.clear();
             attempt.session = None;
             let State::Holds(hold) = &mut attempt.state else { panic!("it holds") };
-            (hold.deadline, hold.is_releasing, hold.back_to) = (least, true, None);
-            self.hand_over(&asked.lock);
+            (hold.deadline, hold.is_releasing, hold.unclaimed_wait) = (least, true, None);
+            self.grant_next(&asked.lock);
         }
         self.released(&asked.lock, Some(Fence(hold.fence)), least.saturating_sub(self.now))
     }
@@ -125,15 +124,15 @@ impl Naive {
         let (lock, owner, at) = (asked.lock.clone(), asked.owner, self.now);
         self.done.push(Done { lock, owner, fence, at, until });
         let waiting = self.waiters(&asked.lock).filter(|(_, waiter)| waiter.options.period_ms().is_some());
-        let mut told: Vec<_> = waiting.map(|(_, waiter)| (waiter.number, waiter.asked.key)).collect();
-        told.sort_unstable();
-        for (_, key) in told {
-            self.conclude(self.find_live(&key).unwrap(), Cause::AlreadyDone);
+        let mut obsolete: Vec<_> = waiting.map(|(_, waiter)| (waiter.number, waiter.asked.key)).collect();
+        obsolete.sort_unstable();
+        for (_, key) in obsolete {
+            self.finish(self.find_live(&key).unwrap(), Cause::AlreadyDone);
         }
     }
 
-    /// Of an attempt that is back in the queue.
-    pub(super) fn has_nothing_to_do(&self, at: usize) -> bool {
+    /// Whether the run of a requeued attempt was completed in the meantime.
+    pub(super) fn is_run_done(&self, at: usize) -> bool {
         let Attempt { asked, options, .. } = &self.attempts[at];
         options.period_ms().is_some() && self.done_of(&asked.lock).is_some()
     }
@@ -142,7 +141,7 @@ impl Naive {
         self.delay_of(lock).is_none() && (!self.is_used(lock) || self.is_free(lock, share))
     }
 
-    /// Of a place that is named in a renewal of many.
+    /// Rejects the renewal of a hold that was already released.
     pub(super) fn check_not_releasing(&self, key: &holdfast_core::AttemptKey) -> Outcome {
         match self.find(key).is_some_and(|at| self.attempts[at].is_releasing()) {
             true => Err(Rejection::LeaseReleased),
@@ -156,8 +155,8 @@ impl Attempt {
         matches!(&self.state, State::Holds(hold) if hold.is_releasing)
     }
 
-    /// Its session's end alone can end it.
-    pub(super) fn is_up_to_its_session(&self) -> bool {
+    /// Whether only the end of its session can end the hold.
+    pub(super) fn ends_only_with_session(&self) -> bool {
         self.holds() && self.session.is_some() && self.options.max_hold_ms().is_none()
     }
 

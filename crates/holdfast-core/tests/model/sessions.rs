@@ -1,13 +1,11 @@
-//! The rules of sessions in the naive model. Whatever a session keeps has the session's deadline written beside it.
+//! Sessions in the model. Each hold of a session has a copy of the session's deadline.
 
 use holdfast_core::{
     Answer, Cause, Outcome, Owner, QuotaKind, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Ttl,
 };
 
-use crate::naive::{Naive, State};
+use crate::naive::{Naive, State, TOMBSTONE_TTL_MS};
 use crate::options::OptionsExt;
-
-const TOMBSTONE_TTL_MS: u64 = 75_000;
 
 #[derive(Clone)]
 pub(crate) struct Session {
@@ -35,15 +33,15 @@ impl Naive {
         self.sessions.iter().find(|session| session.id == id)
     }
 
-    /// The newest one, whatever became of it.
+    /// The key's newest session, live or ended.
     pub(crate) fn session_of(&self, key: SessionKey) -> Option<SessionId> {
         self.sessions.iter().rev().find(|session| session.key == key).map(|session| session.id)
     }
 
-    pub(crate) fn check_session(&self, shown: &SessionRef) -> Result<(), Rejection> {
-        match self.session(shown.id).filter(|session| session.is_known(self.now)) {
+    pub(crate) fn check_session(&self, session_use: &SessionRef) -> Result<(), Rejection> {
+        match self.session(session_use.id).filter(|session| session.is_known(self.now)) {
             None => Err(Rejection::SessionNotFound),
-            Some(session) if session.key != shown.key => Err(Rejection::SessionNotYours),
+            Some(session) if session.key != session_use.key => Err(Rejection::SessionNotYours),
             Some(session) if !session.lives() => Err(Rejection::SessionExpired),
             Some(_) => Ok(()),
         }
@@ -69,14 +67,14 @@ impl Naive {
         self.renew_session(&SessionRef { id, key })
     }
 
-    pub(crate) fn renew_session(&mut self, shown: &SessionRef) -> Outcome {
-        self.check_session(shown)?;
-        let session = self.sessions.iter_mut().find(|session| session.id == shown.id).unwrap();
+    pub(crate) fn renew_session(&mut self, session_use: &SessionRef) -> Outcome {
+        self.check_session(session_use)?;
+        let session = self.sessions.iter_mut().find(|session| session.id == session_use.id).unwrap();
         session.deadline = self.now + session.ttl.ms();
         let Session { id, owner, ttl, deadline, .. } = session.clone();
         for attempt in self.attempts.iter_mut().filter(|attempt| attempt.session == Some(id)) {
             if let State::Holds(hold) = &mut attempt.state {
-                hold.deadline = attempt.options.cut(hold.granted_at, deadline);
+                hold.deadline = attempt.options.cap(hold.granted_at, deadline);
             }
         }
         let grant = SessionGrant { id, owner, ttl, expires_in_ms: ttl.ms() };
@@ -88,18 +86,18 @@ impl Naive {
         Ok(if forced.is_empty() { Answer::Session(grant) } else { Answer::SessionWithForced(grant, forced) })
     }
 
-    pub(crate) fn end_session(&mut self, shown: &SessionRef) -> Outcome {
-        let checked = self.check_session(shown);
-        let ended = self.session(shown.id).and_then(|session| session.ended);
+    pub(crate) fn end_session(&mut self, session_use: &SessionRef) -> Outcome {
+        let checked = self.check_session(session_use);
+        let ended = self.session(session_use.id).and_then(|session| session.ended);
         if let (Err(Rejection::SessionExpired), Some((Cause::SessionEnded, released, _))) = (&checked, ended)
         {
             return Ok(Answer::SessionEnded { released });
         }
         checked?;
-        Ok(Answer::SessionEnded { released: self.close_session(shown.id, Cause::SessionEnded) })
+        Ok(Answer::SessionEnded { released: self.close_session(session_use.id, Cause::SessionEnded) })
     }
 
-    /// All its waits, then all its holds, in their order; then everybody else.
+    /// Ends its waits, then its holds, and only then grants the locks.
     pub(crate) fn close_session(&mut self, id: SessionId, cause: Cause) -> u64 {
         let live = self.attempts.iter().filter(|a| a.session == Some(id) && a.deadline().is_some());
         let mut its: Vec<_> =
@@ -108,14 +106,14 @@ impl Naive {
         let released = its.iter().filter(|(holds, ..)| *holds).count() as u64;
         for (_, number, ..) in &its {
             let at = self.attempts.iter().position(|attempt| attempt.number == *number).unwrap();
-            self.conclude(at, cause);
+            self.finish(at, cause);
         }
         let at = self.now;
         let session = self.sessions.iter_mut().find(|session| session.id == id).unwrap();
         session.ended = Some((cause, released, at));
         let mut locks: Vec<_> = its.into_iter().map(|(.., lock)| lock).collect();
         locks.sort_unstable();
-        locks.iter().for_each(|lock| self.hand_over(lock));
+        locks.iter().for_each(|lock| self.grant_next(lock));
         released
     }
 

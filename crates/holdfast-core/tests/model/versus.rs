@@ -1,4 +1,4 @@
-//! Table and model, step by step: whatever can be seen of them is the same.
+//! Compares all observable state of the table and the model after each step.
 
 use std::fmt::Debug;
 
@@ -20,8 +20,8 @@ pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
         let applied = table.apply(&batch);
         let (outcomes, events) = naive.apply(&batch);
         let at = format!("step {number}, cluster time {}", naive.now);
-        let told = applied.outcomes.iter().zip(&batch.ops).map(|(outcome, op)| without_cycle(outcome, op));
-        same(&at, "outcomes", &told.collect::<Result<Vec<_>, _>>()?, &outcomes)?;
+        let actual = applied.outcomes.iter().zip(&batch.ops).map(|(outcome, op)| without_cycle(outcome, op));
+        same(&at, "outcomes", &actual.collect::<Result<Vec<_>, _>>()?, &outcomes)?;
         same(&at, "events", &applied.events, &events)?;
         // Owners compare by their labels alone.
         for (event, expected) in applied.events.iter().zip(&events) {
@@ -33,7 +33,7 @@ pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// The model says whether there is a cycle; of several ones the table tells one, which begins with a lock that is wanted.
+/// The model only detects a cycle. The table may report any cycle that starts with a requested lock.
 fn without_cycle(outcome: &Outcome, op: &Op) -> Result<Outcome, TestCaseError> {
     let Err(Rejection::Deadlock { cycle }) = outcome else { return Ok(outcome.clone()) };
     let is_wanted = |name: &LockName| match op.without_caller() {
