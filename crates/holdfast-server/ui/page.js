@@ -285,7 +285,7 @@ function summaryWords(lock, age) {
   const [first] = lock.holders;
   const heldFor = first && span(lock.holders.reduce((most, holder) => Math.max(most, holder.held_ms), 0) + age);
   const verb = isElection(lock) ? 'led' : 'held';
-  const waiting = isElection(lock) ? count(lock.queue_length, 'candidate') : count(lock.queue_length, 'waits', 'wait');
+  const waiting = isElection(lock) ? count(lock.queue_length, 'candidate') : `${number(lock.queue_length)} waiting`;
   return joined([
     lock.delay_ms && `granted to nobody for ${span(lock.delay_ms - age)} after a loss`,
     lock.limit && `${lock.permits_out} of ${lock.limit} permits out`,
@@ -326,7 +326,7 @@ function holdingWords(lock) {
 /** Why the lock does not go on. */
 function whyWords(lock, age) {
   const { done, queue: [next] } = lock;
-  const waiting = next ? t`${count(lock.queue_length, 'waits', 'wait')}, and ${foreign(next.owner)} is next` : 'nobody waits';
+  const waiting = next ? t`${number(lock.queue_length)} waiting, and ${foreign(next.owner)} is next` : 'nobody waits';
   return joined([
     t`${holdingWords(lock)}; ${waiting}.`,
     next?.permits && `It needs ${count(next.permits, 'permit')}.`,

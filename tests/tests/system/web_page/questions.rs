@@ -21,10 +21,10 @@ async fn the_page_says_what_is_stuck_and_ends_a_hold_by_keyboard() {
     page.shows("header", &["ok", "node 1 leads", "1 of 1 answer", "live"]).await;
     page.shows(
         "#attention",
-        &["nightly", "by worker-1", "2 wait", "feeds/7", "lost", "worker-9", "free now"],
+        &["nightly", "by worker-1", "2 waiting", "feeds/7", "lost", "worker-9", "free now"],
     )
     .await;
-    page.shows(".why", &[&format!("held by worker-1 ({fence}); 2 wait, and worker-2 is next.")]).await;
+    page.shows(".why", &[&format!("held by worker-1 ({fence}); 2 waiting, and worker-2 is next.")]).await;
     // Who holds it, and since when? Who waits? Does the holder live? What has changed?
     page.shows(
         "#detail",

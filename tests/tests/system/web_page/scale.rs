@@ -22,7 +22,7 @@ async fn the_page_stays_small_while_100_000_locks_are_taken_and_finds_the_stuck_
     }
     hold(&client, &attempt("stuck", "a")).await;
     queue(&client, attempt("stuck", "b")).await;
-    page.shows("#attention", &["stuck", "1 waits"]).await;
+    page.shows("#attention", &["stuck", "1 waiting"]).await;
     page.shows("#list-pages", &["50 of 100,001"]).await;
     page.shows("#activity", &["reach back"]).await;
     assert_eq!(page.count("#events li").await, 200);
