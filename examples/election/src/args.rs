@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 use stage::{ClusterArgs, CredentialArgs};
 
-use crate::worker::Post;
+use crate::worker::WorkerConfig;
 
 /// Of several workers, one leads; when it is gone, another one does.
 #[derive(Debug, Parser)]
@@ -70,9 +70,9 @@ pub(crate) struct DemoArgs {
 }
 
 impl WorkArgs {
-    /// The worker's post, with everything that was left out filled in.
-    pub(crate) fn into_post(self) -> Post {
-        Post {
+    /// The worker's configuration, with defaults applied.
+    pub(crate) fn into_config(self) -> WorkerConfig {
+        WorkerConfig {
             election: self.election,
             owner: self.owner.unwrap_or_else(|| format!("worker-{}", std::process::id())),
             ttl: self.ttl,

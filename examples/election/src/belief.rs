@@ -21,8 +21,8 @@ pub(crate) fn since_boot_ms(moment: Moment) -> u64 {
     u64::try_from(moment.since(boot).as_millis()).expect("no machine runs for so long")
 }
 
-/// Each grant's belief as a whole, in the order of the fences. What was said last counts: renewals make a belief longer,
-/// and resigning ends it early.
+/// Merges the intervals of each grant, sorted by fence. The last report wins: renewals extend an interval, and
+/// resigning shortens it.
 pub(crate) fn merged(mut beliefs: Vec<Belief>) -> Vec<Belief> {
     beliefs.sort_by_key(|belief| belief.fence);
     let mut merged: Vec<Belief> = Vec::new();
@@ -37,8 +37,8 @@ pub(crate) fn merged(mut beliefs: Vec<Belief>) -> Vec<Belief> {
     merged
 }
 
-/// Whether each belief begins when the one before it is over, or later.
-pub(crate) fn are_apart(merged: &[Belief]) -> bool {
+/// Whether no two intervals overlap.
+pub(crate) fn are_disjoint(merged: &[Belief]) -> bool {
     merged.is_sorted_by(|earlier, later| earlier.until_ms <= later.from_ms)
 }
 
@@ -52,14 +52,14 @@ mod tests {
 
     #[test]
     fn renewals_make_a_belief_longer_and_resigning_ends_it_early() {
-        let said = vec![belief(1, 10, 20), belief(2, 40, 60), belief(1, 10, 30), belief(2, 40, 50)];
-        assert_eq!(merged(said), [belief(1, 10, 30), belief(2, 40, 50)]);
+        let output = vec![belief(1, 10, 20), belief(2, 40, 60), belief(1, 10, 30), belief(2, 40, 50)];
+        assert_eq!(merged(output), [belief(1, 10, 30), belief(2, 40, 50)]);
     }
 
     #[test]
     fn beliefs_are_apart_if_none_begins_before_the_last_one_is_over() {
-        assert!(are_apart(&[belief(1, 10, 30), belief(2, 30, 50), belief(3, 60, 70)]));
-        assert!(!are_apart(&[belief(1, 10, 30), belief(2, 29, 50)]));
+        assert!(are_disjoint(&[belief(1, 10, 30), belief(2, 30, 50), belief(3, 60, 70)]));
+        assert!(!are_disjoint(&[belief(1, 10, 30), belief(2, 29, 50)]));
     }
 
     #[test]

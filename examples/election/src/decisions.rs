@@ -1,7 +1,6 @@
-//! What leaders decide, in an SQLite file that knows who led last.
+//! The leaders' decisions, in an SQLite file that is guarded by the fence.
 //!
-//! A leader is the last one to learn that it leads no more. The store learns it first, with the next leader's fence:
-//! from then on it takes no decision of an older one.
+//! A deposed leader may not know it yet. Once the store has seen the next leader's fence, it rejects all older ones.
 
 use std::path::Path;
 use std::time::Duration;
@@ -27,7 +26,7 @@ const RAISE_FENCE: &str = "
     INSERT INTO newest_fence (id, fence) VALUES (1, ?1)
     ON CONFLICT (id) DO UPDATE SET fence = excluded.fence WHERE newest_fence.fence <= excluded.fence";
 
-/// The decision of a leader that another one has followed. Nothing was changed.
+/// A deposed leader's decision was rejected. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("fence {fence} is older than {newest}: there is a newer leader")]
 pub(crate) struct StaleFence {

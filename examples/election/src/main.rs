@@ -12,7 +12,7 @@ mod worker;
 use std::process::ExitCode;
 
 use clap::Parser;
-use stage::asked_to_stop;
+use stage::shutdown_signal;
 
 use crate::args::{Cli, Command, WorkArgs};
 
@@ -21,8 +21,8 @@ async fn main() -> ExitCode {
     match Cli::parse().command {
         Command::Work(args) => work(args).await,
         Command::Demo(args) => {
-            stage::perform(&args.cluster, async |stage, endpoints| {
-                demo::play(stage, endpoints, args.ttl).await
+            stage::run_demo(&args.cluster, async |harness, endpoints| {
+                demo::run(harness, endpoints, args.ttl).await
             })
             .await
         }
@@ -38,12 +38,12 @@ async fn work(args: WorkArgs) -> ExitCode {
         }
     };
     let stop = async {
-        if let Err(error) = asked_to_stop().await {
+        if let Err(error) = shutdown_signal().await {
             eprintln!("leader: it cannot be asked to stop, only be killed: {error}");
             std::future::pending::<()>().await;
         }
     };
-    match worker::work(&client, &args.into_post(), stop).await {
+    match worker::work(&client, &args.into_config(), stop).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("leader: {error}");

@@ -1,4 +1,4 @@
-//! What a worker says on its standard output, one line each.
+//! The lines that a worker prints.
 
 #![expect(clippy::print_stdout, reason = "the output is the report of the worker")]
 
@@ -14,9 +14,9 @@ use crate::decisions::StaleFence;
 pub(crate) const LEADS: &str = "leads";
 /// … when it has decided something for the first time in its term.
 pub(crate) const DECIDES: &str = "decides";
-/// … when a renewal was confirmed. Beside the story.
+/// … when a renewal was confirmed. The demo hides this line.
 pub(crate) const RENEWED: &str = "(renewed";
-/// … when it tells how long it can believe in its lead. Beside the story: it is for arithmetic.
+/// … when it reports its local deadline. The demo checks this line and hides it.
 pub(crate) const BELIEVES: &str = "(believes";
 
 /// One line.
@@ -32,9 +32,9 @@ pub(crate) enum Report<'a> {
     Renewed { fence: u64 },
     /// The first decision of its term is in the store.
     Decides { fence: u64 },
-    /// It leads no more, and knows it.
+    /// It has detected the loss of its leadership.
     Lost { fence: u64, reason: LossReason },
-    /// It leads no more, and the store knew it first.
+    /// The store rejected its fence before it detected the loss.
     Overtaken(StaleFence),
     /// It was asked to stop, and the next one leads.
     Resigned { fence: u64 },
@@ -43,8 +43,7 @@ pub(crate) enum Report<'a> {
 }
 
 impl Report<'_> {
-    /// Says it.
-    pub(crate) fn say(&self) {
+    pub(crate) fn print(&self) {
         println!("{self}");
     }
 }

@@ -19,9 +19,9 @@ pub(crate) const EXIT_USAGE: u8 = 64;
 /// The cluster cannot be reached or has no leader.
 const EXIT_UNREACHABLE: u8 = 69;
 
-/// What a worker is to do.
+/// A worker's configuration.
 #[derive(Clone, Debug)]
-pub(crate) struct Post {
+pub(crate) struct WorkerConfig {
     pub(crate) election: String,
     pub(crate) owner: String,
     pub(crate) ttl: Duration,
@@ -32,7 +32,7 @@ pub(crate) struct Post {
 /// Why a worker cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WorkError {
-    /// The lead could not be asked for.
+    /// The campaign failed.
     #[error("the lead was not asked for: {0}")]
     NotAsked(AcquireError),
     /// The database does not work.
@@ -61,16 +61,16 @@ enum End {
 /// Leads whenever it can, until `stop`. Needs a runtime of several threads.
 pub(crate) async fn work(
     client: &Client,
-    post: &Post,
+    config: &WorkerConfig,
     stop: impl Future<Output = ()>,
 ) -> Result<(), WorkError> {
     let mut stop = pin!(stop);
-    let mut decisions = block_in_place(|| Decisions::open(&post.db))?;
-    let election = client.election(&post.election).owner(&post.owner).ttl(post.ttl);
+    let mut decisions = block_in_place(|| Decisions::open(&config.db))?;
+    let election = client.election(&config.election).owner(&config.owner).ttl(config.ttl);
     loop {
-        Report::Waits { election: &post.election }.say();
+        Report::Waits { election: &config.election }.print();
         // What everybody may see of the leader: here, who it is.
-        let value = post.owner.as_str().into();
+        let value = config.owner.as_str().into();
         let mut lead = match election.campaign_until(value, stop.as_mut()).await {
             Ok(lead) => lead,
             Err(AcquireError::Stopped) => return Ok(()),
@@ -78,20 +78,20 @@ pub(crate) async fn work(
             Err(AcquireError::Lost(_)) => continue,
             Err(error) => return Err(WorkError::NotAsked(error)),
         };
-        let mut term = Term::begin(client, &lead, post, &mut decisions);
+        let mut term = Term::begin(client, &lead, config, &mut decisions);
         let end = term.lead(stop.as_mut()).await;
         // The belief ends before anybody else can get the lock.
         let belief = term.belief_that_ends(client.clock().now());
         let resigned = lead.resign().await;
         match end? {
-            End::Lost(reason) => Report::Lost { fence: belief.fence, reason }.say(),
-            End::Overtaken(stale) => Report::Overtaken(stale).say(),
+            End::Lost(reason) => Report::Lost { fence: belief.fence, reason }.print(),
+            End::Overtaken(stale) => Report::Overtaken(stale).print(),
             End::AskedToStop => {
                 match resigned {
-                    Ok(()) => Report::Resigned { fence: belief.fence }.say(),
-                    Err(error) => Report::NotResigned(&error).say(),
+                    Ok(()) => Report::Resigned { fence: belief.fence }.print(),
+                    Err(error) => Report::NotResigned(&error).print(),
                 }
-                Report::Believes(belief).say();
+                Report::Believes(belief).print();
                 return Ok(());
             }
         }
@@ -101,7 +101,7 @@ pub(crate) async fn work(
 /// The time in which one grant lets a worker lead.
 struct Term<'a> {
     lead: &'a Leadership,
-    post: &'a Post,
+    config: &'a WorkerConfig,
     decisions: &'a mut Decisions,
     began: Moment,
     has_decided: bool,
@@ -109,25 +109,30 @@ struct Term<'a> {
 }
 
 impl<'a> Term<'a> {
-    fn begin(client: &Client, lead: &'a Leadership, post: &'a Post, decisions: &'a mut Decisions) -> Self {
+    fn begin(
+        client: &Client,
+        lead: &'a Leadership,
+        config: &'a WorkerConfig,
+        decisions: &'a mut Decisions,
+    ) -> Self {
         let began = client.clock().now();
-        Report::Leads { fence: lead.fence(), ttl: lead.ttl() }.say();
-        Self { lead, post, decisions, began, has_decided: false, has_told_belief: false }
+        Report::Leads { fence: lead.fence(), ttl: lead.ttl() }.print();
+        Self { lead, config, decisions, began, has_decided: false, has_told_belief: false }
     }
 
-    /// Leads: decides something at regular times, and tells how long it can believe in its lead.
+    /// Makes decisions at regular intervals, and reports each new local deadline.
     async fn lead(&mut self, mut stop: Pin<&mut impl Future<Output = ()>>) -> Result<End, WorkError> {
         if let Err(stale) = block_in_place(|| self.decisions.begin_term(self.lead.fence()))? {
             return Ok(End::Overtaken(stale));
         }
-        let mut standing = self.lead.watch();
-        standing.mark_changed();
-        let mut times = tokio::time::interval(self.post.decide_every);
+        let mut lease_state = self.lead.watch();
+        lease_state.mark_changed();
+        let mut times = tokio::time::interval(self.config.decide_every);
         times.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let end = tokio::select! {
                 () = &mut stop => Some(End::AskedToStop),
-                _ = standing.changed() => self.tell_belief(),
+                _ = lease_state.changed() => self.report_belief(),
                 _ = times.tick() => self.decide()?,
             };
             if let Some(end) = end {
@@ -138,28 +143,28 @@ impl<'a> Term<'a> {
 
     /// Takes one decision. Returns why the term is over, if it is.
     fn decide(&mut self) -> Result<Option<End>, WorkError> {
-        // A look at the lead saves useless work. That no late decision counts is the store's business.
+        // This check only avoids useless work. The store's fence check rejects late decisions.
         if let LeaseState::Lost(reason) = self.lead.state() {
             return Ok(Some(End::Lost(reason)));
         }
         let fence = self.lead.fence();
-        if let Err(stale) = block_in_place(|| self.decisions.decide(fence, &self.post.owner))? {
+        if let Err(stale) = block_in_place(|| self.decisions.decide(fence, &self.config.owner))? {
             return Ok(Some(End::Overtaken(stale)));
         }
         if !self.has_decided {
-            Report::Decides { fence }.say();
+            Report::Decides { fence }.print();
             self.has_decided = true;
         }
         Ok(None)
     }
 
-    /// Tells how long the lead can be believed in. Returns why the term is over, if it is.
-    fn tell_belief(&mut self) -> Option<End> {
+    /// Reports the local deadline. Returns why the term is over, if it is.
+    fn report_belief(&mut self) -> Option<End> {
         match self.lead.state() {
             LeaseState::Held { deadline } => {
-                Report::Believes(self.belief_that_ends(deadline)).say();
+                Report::Believes(self.belief_that_ends(deadline)).print();
                 if self.has_told_belief {
-                    Report::Renewed { fence: self.lead.fence() }.say();
+                    Report::Renewed { fence: self.lead.fence() }.print();
                 }
                 self.has_told_belief = true;
                 None

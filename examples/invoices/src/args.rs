@@ -82,7 +82,7 @@ pub struct DemoArgs {
 }
 
 impl RunArgs {
-    /// What the instance is to do, with everything that was left out filled in.
+    /// The job, with defaults applied.
     pub fn into_job(self) -> Job {
         let month = self.month.unwrap_or_else(Month::current);
         Job {

@@ -1,28 +1,28 @@
-//! The job on a stage: two instances at the same moment, then one that is paused beyond its lease.
+//! The demo: two instances at the same moment, then one that is paused beyond its lease.
 
 mod pair;
 mod paused;
 mod table;
 
-use stage::{Stage, Trouble};
+use stage::{DemoError, Harness};
 
 use self::pair::two_start_at_once;
 use self::paused::one_is_paused_beyond_its_lease;
 
-/// Plays the whole demo.
+/// Runs the demo.
 ///
 /// # Errors
 /// It could not be played to its end.
-pub async fn play(stage: &mut Stage, endpoints: &[String], db: Option<&str>) -> Result<(), Trouble> {
-    let client = stage.credentials.client(endpoints)?;
-    let file = stage.folder().join("invoices.db").to_string_lossy().into_owned();
-    let scene = Scene { client, endpoints: endpoints.join(","), db: db.unwrap_or(&file).to_owned() };
-    two_start_at_once(stage, &scene).await?;
-    one_is_paused_beyond_its_lease(stage, &scene).await
+pub async fn run(harness: &mut Harness, endpoints: &[String], db: Option<&str>) -> Result<(), DemoError> {
+    let client = harness.credentials.client(endpoints)?;
+    let file = harness.folder().join("invoices.db").to_string_lossy().into_owned();
+    let demo = Demo { client, endpoints: endpoints.join(","), db: db.unwrap_or(&file).to_owned() };
+    two_start_at_once(harness, &demo).await?;
+    one_is_paused_beyond_its_lease(harness, &demo).await
 }
 
 /// What both chapters share.
-struct Scene {
+struct Demo {
     client: holdfast_client::Client,
     endpoints: String,
     db: String,

@@ -7,7 +7,7 @@ use tokio::task::block_in_place;
 
 use crate::month::Month;
 use crate::report::Report;
-use crate::store::{self, Customer, Invoice, InvoiceStore, Pass, StaleFence, StoreError, Written};
+use crate::store::{self, Customer, FenceRef, Invoice, InvoiceStore, StaleFence, StoreError, Written};
 
 /// Something failed that has no status of its own.
 const EXIT_FAILED: u8 = 1;
@@ -83,20 +83,20 @@ pub async fn run_once(client: &Client, job: &Job) -> Result<(), JobError> {
     let mut guard = match request.acquire().await {
         Ok(guard) => guard,
         Err(AcquireError::Busy { holder, .. }) => {
-            Report::Skips { lock: &job.lock, holder: holder.as_ref() }.say();
+            Report::Skips { lock: &job.lock, holder: holder.as_ref() }.print();
             return Ok(());
         }
         Err(error) => return Err(JobError::NotTaken(error)),
     };
-    Report::Holds { lock: &job.lock, fence: guard.fence(), ttl: guard.ttl() }.say();
+    Report::Holds { lock: &job.lock, fence: guard.fence(), ttl: guard.ttl() }.print();
     let worked = block_in_place(|| work(client, &guard, job));
     // By its token: this frees the lock only if it is still ours.
     let released = guard.release().await;
     let (new, already) = worked?;
-    Report::Ran { new, already }.say();
+    Report::Ran { new, already }.print();
     if let Err(error) = released {
-        // Nothing is undone by it: the store has taken every write.
-        Report::NotReleased(&error).say();
+        // A failed release is harmless: all writes are committed.
+        Report::NotReleased(&error).print();
     }
     Ok(())
 }
@@ -105,14 +105,14 @@ pub async fn run_once(client: &Client, job: &Job) -> Result<(), JobError> {
 fn work(client: &Client, guard: &Guard, job: &Job) -> Result<(u32, u32), JobError> {
     let mut store = store::open(&job.db)?;
     store.add_customers(job.customers)?;
-    let pass = Pass { lock: job.lock.clone(), fence: guard.fence() };
-    store.begin_run(&pass)?.inspect_err(|stale| tell_refusal(None, *stale))?;
+    let fence_ref = FenceRef { lock: job.lock.clone(), fence: guard.fence() };
+    store.begin_run(&fence_ref)?.inspect_err(|stale| report_refusal(None, *stale))?;
     let (mut new, mut already) = (0, 0);
     for customer in store.customers()? {
         std::thread::sleep(job.work);
         let left = time_left(client, guard)?;
         if job.pause_at_customer.map(i64::from) == Some(customer.id) {
-            Report::Pauses { customer: customer.id, left }.say();
+            Report::Pauses { customer: customer.id, left }.print();
             stage::stop_here();
         }
         match write(&mut *store, job, guard.fence(), &customer)? {
@@ -125,7 +125,7 @@ fn work(client: &Client, guard: &Guard, job: &Job) -> Result<(u32, u32), JobErro
 
 /// How long the lock is still held for certain.
 ///
-/// A courtesy to whoever waits, and no protection: anything can happen between this look and the write.
+/// This check only avoids useless work. The lease may still expire between the check and the write.
 fn time_left(client: &Client, guard: &Guard) -> Result<Duration, JobError> {
     match guard.state() {
         LeaseState::Held { deadline } => Ok(deadline.since(client.clock().now())),
@@ -148,11 +148,11 @@ fn write(
         written_by: job.owner.clone(),
     };
     let ruling = store.write(&job.lock, &invoice)?;
-    let written = ruling.inspect_err(|stale| tell_refusal(Some(customer.id), *stale))?;
-    Report::Wrote(&invoice, written).say();
+    let written = ruling.inspect_err(|stale| report_refusal(Some(customer.id), *stale))?;
+    Report::Wrote(&invoice, written).print();
     Ok(written)
 }
 
-fn tell_refusal(customer: Option<i64>, stale: StaleFence) {
-    Report::Refused { customer, fence: stale.fence, newest: stale.newest }.say();
+fn report_refusal(customer: Option<i64>, stale: StaleFence) {
+    Report::Refused { customer, fence: stale.fence, newest: stale.newest }.print();
 }

@@ -13,8 +13,8 @@ async fn main() -> ExitCode {
     match Cli::parse().command {
         Command::RunOnce(args) => run_once(args).await,
         Command::Demo(args) => {
-            stage::perform(&args.cluster, async |stage, endpoints| {
-                demo::play(stage, endpoints, args.db.as_deref()).await
+            stage::run_demo(&args.cluster, async |harness, endpoints| {
+                demo::run(harness, endpoints, args.db.as_deref()).await
             })
             .await
         }

@@ -1,4 +1,4 @@
-//! What an instance says on its standard output, one line each.
+//! The lines that an instance prints.
 
 #![expect(clippy::print_stdout, reason = "the output is the report of the run")]
 
@@ -28,7 +28,7 @@ pub enum Report<'a> {
     Holds {
         /// The lock.
         lock: &'a str,
-        /// The grant's number.
+        /// The fencing token.
         fence: u64,
         /// The lease without renewal.
         ttl: Duration,
@@ -70,8 +70,8 @@ pub enum Report<'a> {
 }
 
 impl Report<'_> {
-    /// Says it.
-    pub fn say(&self) {
+    /// Prints the line.
+    pub fn print(&self) {
         println!("{self}");
     }
 }

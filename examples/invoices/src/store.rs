@@ -38,12 +38,12 @@ pub struct Invoice {
     pub written_by: String,
 }
 
-/// Under which grant of which lock something is written.
+/// The lock and the fence that guard a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pass {
+pub struct FenceRef {
     /// The lock's name.
     pub lock: String,
-    /// The grant's number.
+    /// The fencing token.
     pub fence: u64,
 }
 
@@ -57,10 +57,10 @@ pub struct StaleFence {
     pub newest: u64,
 }
 
-/// What the store rules on a write.
-pub type Ruling<T> = Result<T, StaleFence>;
+/// The result of a fenced write.
+pub type FencedResult<T> = Result<T, StaleFence>;
 
-/// What a write did that was let in.
+/// The effect of an accepted write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Written {
     /// The invoice is new.
@@ -69,13 +69,13 @@ pub enum Written {
     Already,
 }
 
-/// A database that does not work.
+/// A database error.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// SQLite says so.
+    /// An SQLite error.
     #[error("the database: {0}")]
     Sqlite(#[from] rusqlite::Error),
-    /// PostgreSQL, or the way to it.
+    /// A PostgreSQL or connection error.
     #[error("the database: {0}")]
     Postgres(#[from] ::postgres::Error),
 }
@@ -83,54 +83,33 @@ pub enum StoreError {
 /// The tables of the job: customers, invoices, and the newest fence of each lock.
 pub trait InvoiceStore {
     /// Adds the customers 1 to `count`, where they are missing.
-    ///
-    /// # Errors
-    /// The database does not work; so with all methods.
     fn add_customers(&mut self, count: u32) -> Result<(), StoreError>;
 
     /// A customer leaves: it gets no further invoices.
-    ///
-    /// # Errors
-    /// The database does not work.
     fn remove_customer(&mut self, id: i64) -> Result<(), StoreError>;
 
     /// All customers, by id.
-    ///
-    /// # Errors
-    /// The database does not work.
     fn customers(&mut self) -> Result<Vec<Customer>, StoreError>;
 
     /// Begins a run: from here on, writes with an older fence are refused.
     ///
     /// It comes before the run reads anything. What it reads then can no longer be changed by those before it.
-    ///
-    /// # Errors
-    /// The database does not work.
-    fn begin_run(&mut self, pass: &Pass) -> Result<Ruling<()>, StoreError>;
+    fn begin_run(&mut self, fence_ref: &FenceRef) -> Result<FencedResult<()>, StoreError>;
 
     /// Writes an invoice, if its fence is not older than the newest one seen, and the invoice is not there yet.
     ///
     /// # Errors
     /// The database does not work. Whether the invoice was written can be unknown then: writing it again is safe.
-    fn write(&mut self, lock: &str, invoice: &Invoice) -> Result<Ruling<Written>, StoreError>;
+    fn write(&mut self, lock: &str, invoice: &Invoice) -> Result<FencedResult<Written>, StoreError>;
 
     /// All invoices of a month, by customer.
-    ///
-    /// # Errors
-    /// The database does not work.
     fn invoices(&mut self, month: &str) -> Result<Vec<Invoice>, StoreError>;
 
     /// The newest fence seen for a lock; none if there was none yet.
-    ///
-    /// # Errors
-    /// The database does not work.
     fn newest_fence(&mut self, lock: &str) -> Result<Option<u64>, StoreError>;
 }
 
 /// Opens a `postgres://` URL, or an SQLite file, and makes the tables that are missing.
-///
-/// # Errors
-/// The database does not work.
 pub fn open(db: &str) -> Result<Box<dyn InvoiceStore>, StoreError> {
     if db.starts_with("postgres://") || db.starts_with("postgresql://") {
         Ok(Box::new(PostgresStore::connect(db)?))

@@ -19,8 +19,8 @@ fn invoices(args: &[&str]) -> Output {
 }
 
 fn assert_passed(output: &Output) {
-    let said = String::from_utf8_lossy(&output.stdout);
-    let verdict = said.lines().last().unwrap_or_default();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let verdict = printed.lines().last().unwrap_or_default();
     assert!(verdict.starts_with("VERDICT: PASS, all 14 checks"), "{verdict}");
     assert!(output.status.success(), "{}", output.status);
 }
@@ -43,7 +43,10 @@ fn a_demo_without_its_cluster_fails_and_says_so() {
     let nobody = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || listener.incoming().for_each(drop));
     let output = invoices(&["demo", "--endpoints", &nobody]);
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(said.contains("VERDICT: FAIL") && said.contains("no endpoint gave a usable answer"), "{said}");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        printed.contains("VERDICT: FAIL") && printed.contains("no endpoint gave a usable answer"),
+        "{printed}"
+    );
     assert_eq!(output.status.code(), Some(1));
 }

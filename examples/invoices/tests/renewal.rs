@@ -4,28 +4,28 @@
 
 use std::process::Command;
 
-use stage::{Actor, Cluster, Stage, Trouble};
+use stage::{Cluster, DemoError, Harness, Worker};
 
-fn instance(stage: &mut Stage, cluster: &Cluster, name: &str) -> Actor {
+fn instance(harness: &mut Harness, cluster: &Cluster, name: &str) -> Worker {
     let mut command = Command::new(env!("CARGO_BIN_EXE_invoices"));
     command.args(["run-once", "--endpoints", &cluster.endpoints().join(","), "--month", "2026-11"]);
     command.args(["--owner", name, "--ttl", "1s", "--customers", "6", "--work", "500ms", "--db"]);
-    command.arg(stage.folder().join("invoices.db"));
-    stage.start(name, command).unwrap()
+    command.arg(harness.folder().join("invoices.db"));
+    harness.start(name, command).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_run_that_takes_longer_than_its_lease_keeps_its_lock() -> Result<(), Trouble> {
-    let mut stage = Stage::open()?;
-    let cluster = Cluster::start(&mut stage).await?;
-    let mut long = instance(&mut stage, &cluster, "long");
-    let fence = stage.line(&long, "holds").await?.number("fence")?;
+async fn a_run_that_takes_longer_than_its_lease_keeps_its_lock() -> Result<(), DemoError> {
+    let mut harness = Harness::open()?;
+    let cluster = Cluster::start(&mut harness).await?;
+    let mut long = instance(&mut harness, &cluster, "long");
+    let fence = harness.line(&long, "holds").await?.number("fence")?;
     // Four times half a second: twice the lease has passed.
-    stage.line(&long, "wrote the invoice of customer 4 ").await?;
-    let mut late = instance(&mut stage, &cluster, "late");
-    assert_eq!(stage.line(&late, "skips").await?.number("held by long with fence")?, fence);
-    assert!(stage.end(&mut late).await?.success());
-    stage.line(&long, "ran to the end: 6 invoices written, 0 were in place").await?;
-    assert!(stage.end(&mut long).await?.success());
-    cluster.close(&mut stage).await
+    harness.line(&long, "wrote the invoice of customer 4 ").await?;
+    let mut late = instance(&mut harness, &cluster, "late");
+    assert_eq!(harness.line(&late, "skips").await?.number("held by long with fence")?, fence);
+    assert!(harness.end(&mut late).await?.success());
+    harness.line(&long, "ran to the end: 6 invoices written, 0 were in place").await?;
+    assert!(harness.end(&mut long).await?.success());
+    cluster.close(&mut harness).await
 }

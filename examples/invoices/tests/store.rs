@@ -4,7 +4,7 @@
 
 use std::sync::Barrier;
 
-use invoices::store::{self, Invoice, InvoiceStore, Pass, StaleFence, Written};
+use invoices::store::{self, FenceRef, Invoice, InvoiceStore, StaleFence, Written};
 use private_databases::PrivatePostgres;
 
 const LOCK: &str = "nightly-invoices:2026-11";
@@ -14,8 +14,8 @@ fn invoice(customer: i64, fence: u64) -> Invoice {
     Invoice { customer, month, amount_cents: 1_900, fence, written_by }
 }
 
-fn pass(fence: u64) -> Pass {
-    Pass { lock: LOCK.into(), fence }
+fn fence_ref(fence: u64) -> FenceRef {
+    FenceRef { lock: LOCK.into(), fence }
 }
 
 /// Tests every promise on a new SQLite file each, and all of them on PostgreSQL where that is installed.
@@ -64,15 +64,15 @@ fn an_older_fence_is_refused_and_leaves_no_trace(db: &str) {
     assert_eq!(store.write(LOCK, &invoice(2, 8)).unwrap(), Ok(Written::New));
     let stale = StaleFence { fence: 7, newest: 8 };
     assert_eq!(store.write(LOCK, &invoice(3, 7)).unwrap(), Err(stale));
-    assert_eq!(store.begin_run(&pass(7)).unwrap(), Err(stale));
+    assert_eq!(store.begin_run(&fence_ref(7)).unwrap(), Err(stale));
     assert_eq!(table(&mut *store), [invoice(1, 7), invoice(2, 8)]);
     assert_eq!(store.newest_fence(LOCK).unwrap(), Some(8));
 }
 
 fn a_new_run_shuts_the_door_on_older_ones_before_it_writes_anything(db: &str) {
     let (mut old, mut new) = (store::open(db).unwrap(), store::open(db).unwrap());
-    assert_eq!(old.begin_run(&pass(1)).unwrap(), Ok(()));
-    assert_eq!(new.begin_run(&pass(2)).unwrap(), Ok(()));
+    assert_eq!(old.begin_run(&fence_ref(1)).unwrap(), Ok(()));
+    assert_eq!(new.begin_run(&fence_ref(2)).unwrap(), Ok(()));
     assert_eq!(old.write(LOCK, &invoice(1, 1)).unwrap(), Err(StaleFence { fence: 1, newest: 2 }));
 }
 
@@ -97,9 +97,9 @@ fn fences_compare_as_numbers_up_to_the_last_one(db: &str) {
     let mut store = store::open(db).unwrap();
     let last = (1 << 53) - 1;
     for fence in [9, 10, 1 << 40, last] {
-        assert_eq!(store.begin_run(&pass(fence)).unwrap(), Ok(()));
+        assert_eq!(store.begin_run(&fence_ref(fence)).unwrap(), Ok(()));
     }
-    assert_eq!(store.begin_run(&pass(10)).unwrap(), Err(StaleFence { fence: 10, newest: last }));
+    assert_eq!(store.begin_run(&fence_ref(10)).unwrap(), Err(StaleFence { fence: 10, newest: last }));
 }
 
 /// Two holders write the same customers at once. Whoever is refused at one of them must be refused at all later ones.

@@ -5,10 +5,10 @@ use std::process::Command;
 
 use clap::Args;
 
-use crate::actor::Actor;
 use crate::credentials::CredentialArgs;
-use crate::stage::Stage;
-use crate::trouble::Trouble;
+use crate::error::DemoError;
+use crate::harness::Harness;
+use crate::worker::Worker;
 
 /// Which cluster a demo runs against.
 #[derive(Clone, Debug, Args)]
@@ -29,35 +29,35 @@ pub struct ClusterArgs {
     dev: bool,
 }
 
-/// A cluster that serves: somebody's, or one of the demo's own.
+/// A running cluster: an existing one, or one that the demo started.
 #[derive(Debug)]
 pub struct Cluster {
     endpoints: Vec<String>,
-    own: Option<Actor>,
+    own: Option<Worker>,
 }
 
 impl Cluster {
-    pub(crate) async fn open(stage: &mut Stage, args: &ClusterArgs) -> Result<Self, Trouble> {
+    pub(crate) async fn open(harness: &mut Harness, args: &ClusterArgs) -> Result<Self, DemoError> {
         if args.dev {
-            return Self::start(stage).await;
+            return Self::start(harness).await;
         }
-        stage.credentials = args.credentials.clone();
+        harness.credentials = args.credentials.clone();
         Ok(Self { endpoints: args.endpoints.clone(), own: None })
     }
 
-    /// Starts three nodes on free ports. They keep their data in the stage's folder.
+    /// Starts three nodes on free ports. They keep their data in the harness's folder.
     ///
     /// # Errors
     /// The program is not built, or the cluster is not ready in time.
-    pub async fn start(stage: &mut Stage) -> Result<Self, Trouble> {
+    pub async fn start(harness: &mut Harness) -> Result<Self, DemoError> {
         let mut command = Command::new(program()?);
         command.args(["--log-level", "error", "dev", "--nodes", "3", "--base-port", "0", "--data-dir"]);
-        command.arg(stage.folder().join("cluster"));
-        let actor = stage.start("cluster", command)?;
-        stage.line(&actor, "ready").await?;
-        let lines = stage.said().filter(|said| said.is_by(&actor));
-        let endpoints = lines.flat_map(|said| urls(&said.text)).collect();
-        Ok(Self { endpoints, own: Some(actor) })
+        command.arg(harness.folder().join("cluster"));
+        let worker = harness.start("cluster", command)?;
+        harness.line(&worker, "ready").await?;
+        let lines = harness.output().filter(|output| output.is_by(&worker));
+        let endpoints = lines.flat_map(|output| urls(&output.text)).collect();
+        Ok(Self { endpoints, own: Some(worker) })
     }
 
     /// Base URLs of its nodes.
@@ -69,11 +69,11 @@ impl Cluster {
     ///
     /// # Errors
     /// It has ended before, or does not end in time.
-    pub async fn close(self, stage: &mut Stage) -> Result<(), Trouble> {
-        let Some(mut actor) = self.own else { return Ok(()) };
-        actor.terminate()?;
-        let status = stage.end(&mut actor).await?;
-        stage.story.check(format!("the cluster ended cleanly ({status})"), status.success());
+    pub async fn close(self, harness: &mut Harness) -> Result<(), DemoError> {
+        let Some(mut worker) = self.own else { return Ok(()) };
+        worker.terminate()?;
+        let status = harness.end(&mut worker).await?;
+        harness.transcript.check(format!("the cluster ended cleanly ({status})"), status.success());
         Ok(())
     }
 }
@@ -84,7 +84,7 @@ fn urls(line: &str) -> Vec<String> {
 }
 
 /// The `holdfast` program: cargo puts it beside the examples' programs, and tests in a folder below.
-fn program() -> Result<PathBuf, Trouble> {
+fn program() -> Result<PathBuf, DemoError> {
     let file = format!("holdfast{}", std::env::consts::EXE_SUFFIX);
     let mut folder = std::env::current_exe()?;
     folder.pop();
@@ -92,5 +92,5 @@ fn program() -> Result<PathBuf, Trouble> {
         folder.pop();
     }
     let program = folder.join(file);
-    if program.is_file() { Ok(program) } else { Err(Trouble::NoProgram(program)) }
+    if program.is_file() { Ok(program) } else { Err(DemoError::NoProgram(program)) }
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 use clap::Args;
 use holdfast_client::{Client, Credentials};
 
-use crate::trouble::Trouble;
+use crate::error::DemoError;
 
 /// The same options as the `holdfast` program has.
 #[derive(Clone, Debug, Default, Args)]
@@ -21,11 +21,11 @@ pub struct CredentialArgs {
 
 impl CredentialArgs {
     /// A client with these credentials.
-    pub fn client(&self, endpoints: &[String]) -> Result<Client, Trouble> {
+    pub fn client(&self, endpoints: &[String]) -> Result<Client, DemoError> {
         let credentials = Credentials::from_paths_or_env(self.certs.as_deref(), self.api_key_file.as_deref());
         let builder =
-            Client::builder().endpoints(endpoints).credentials(credentials.map_err(Trouble::other)?);
-        builder.build().map_err(|error| Trouble::Other(format!("--endpoints: {error}")))
+            Client::builder().endpoints(endpoints).credentials(credentials.map_err(DemoError::other)?);
+        builder.build().map_err(|error| DemoError::Other(format!("--endpoints: {error}")))
     }
 
     pub(crate) fn pass_to(&self, command: &mut Command) {

@@ -1,24 +1,24 @@
-//! What the demos of the examples share: workers as processes of their own, and the story that is told of them.
+//! The harness of the demos: worker processes, their output and the checks.
 //!
-//! Nothing of it is needed to use Holdfast. A demo opens a [`Stage`], starts [`Actor`]s on it, waits for what they
-//! say, checks what must be true of it, and ends with a verdict.
+//! Holdfast's users do not need it. A demo opens a [`Harness`], starts [`Worker`]s, waits for their output, checks it
+//! and prints a verdict.
 
-mod actor;
 mod cluster;
 mod credentials;
+mod error;
+mod harness;
 mod pause;
-mod performance;
+mod run;
 mod signals;
-mod stage;
-mod story;
-mod trouble;
+mod transcript;
+mod worker;
 
-pub use actor::Actor;
 pub use cluster::{Cluster, ClusterArgs};
 pub use credentials::CredentialArgs;
+pub use error::DemoError;
+pub use harness::{Harness, OutputLine, TIMEOUT};
 pub use pause::stop_here;
-pub use performance::perform;
-pub use signals::asked_to_stop;
-pub use stage::{PATIENCE, Said, Stage};
-pub use story::Story;
-pub use trouble::Trouble;
+pub use run::run_demo;
+pub use signals::shutdown_signal;
+pub use transcript::Transcript;
+pub use worker::Worker;

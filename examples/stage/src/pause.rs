@@ -1,4 +1,4 @@
-//! The pause that no program sees coming.
+//! A simulated process pause.
 
 /// Stops this whole process, as `kill -STOP` does, until somebody sends it SIGCONT.
 ///

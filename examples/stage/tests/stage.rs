@@ -1,8 +1,8 @@
-//! What demos rely on: nothing that a worker says is missed, and whoever waits in vain is told so.
+//! The harness misses no output line, and reports a wait that cannot succeed.
 
 use std::process::Command;
 
-use stage::{PATIENCE, Stage, Trouble};
+use stage::{DemoError, Harness, TIMEOUT};
 
 fn sh(script: &str) -> Command {
     let mut command = Command::new("sh");
@@ -11,44 +11,44 @@ fn sh(script: &str) -> Command {
 }
 
 #[tokio::test]
-async fn lines_are_found_in_any_order_by_who_said_them() -> Result<(), Trouble> {
-    let mut stage = Stage::open()?;
-    let one = stage.start("one", sh("echo holds fence 7; echo done"))?;
-    let two = stage.start("two", sh("echo done; echo holds fence 8"))?;
-    stage.line(&one, "done").await?;
-    stage.line(&two, "holds").await?;
-    assert_eq!(stage.line(&one, "holds").await?.number("fence")?, 7);
-    assert!(stage.first_of(&[&two], "holds").await?.is_by(&two));
-    assert!(stage.line(&one, "holds").await?.number("number").is_err());
+async fn lines_are_found_in_any_order_by_who_said_them() -> Result<(), DemoError> {
+    let mut harness = Harness::open()?;
+    let one = harness.start("one", sh("echo holds fence 7; echo done"))?;
+    let two = harness.start("two", sh("echo done; echo holds fence 8"))?;
+    harness.line(&one, "done").await?;
+    harness.line(&two, "holds").await?;
+    assert_eq!(harness.line(&one, "holds").await?.number("fence")?, 7);
+    assert!(harness.first_of(&[&two], "holds").await?.is_by(&two));
+    assert!(harness.line(&one, "holds").await?.number("number").is_err());
     Ok(())
 }
 
 #[tokio::test]
-async fn a_worker_that_ends_without_its_line_is_not_waited_for() -> Result<(), Trouble> {
-    let mut stage = Stage::open()?;
-    let mut worker = stage.start("worker", sh("echo something else; echo no >&2; exit 3"))?;
-    let missed = stage.line(&worker, "holds").await;
-    assert!(matches!(missed, Err(Trouble::Silent { .. })), "{missed:?}");
-    assert_eq!(stage.end(&mut worker).await?.code(), Some(3));
-    let said: Vec<&str> = stage.said().map(|said| said.text.as_str()).collect();
-    assert!(said.contains(&"something else") && said.contains(&"no"), "{said:?}");
+async fn a_worker_that_ends_without_its_line_is_not_waited_for() -> Result<(), DemoError> {
+    let mut harness = Harness::open()?;
+    let mut worker = harness.start("worker", sh("echo something else; echo no >&2; exit 3"))?;
+    let missed = harness.line(&worker, "holds").await;
+    assert!(matches!(missed, Err(DemoError::MissingLine { .. })), "{missed:?}");
+    assert_eq!(harness.end(&mut worker).await?.code(), Some(3));
+    let output: Vec<&str> = harness.output().map(|output| output.text.as_str()).collect();
+    assert!(output.contains(&"something else") && output.contains(&"no"), "{output:?}");
     Ok(())
 }
 
 #[tokio::test]
-async fn a_stopped_worker_is_seen_to_be_stopped_and_goes_on_where_it_was() -> Result<(), Trouble> {
-    let mut stage = Stage::open()?;
-    let mut worker = stage.start("worker", sh("kill -STOP $$; echo back"))?;
-    worker.stopped(PATIENCE).await?;
+async fn a_stopped_worker_is_seen_to_be_stopped_and_goes_on_where_it_was() -> Result<(), DemoError> {
+    let mut harness = Harness::open()?;
+    let mut worker = harness.start("worker", sh("kill -STOP $$; echo back"))?;
+    worker.stopped(TIMEOUT).await?;
     worker.resume()?;
-    stage.line(&worker, "back").await?;
-    assert!(stage.end(&mut worker).await?.success());
+    harness.line(&worker, "back").await?;
+    assert!(harness.end(&mut worker).await?.success());
     Ok(())
 }
 
 #[tokio::test]
 async fn a_program_that_does_not_exist_is_named() {
-    let mut stage = Stage::open().expect("a temporary folder");
-    let missing = stage.start("worker", Command::new("no-such-program")).expect_err("there is none");
+    let mut harness = Harness::open().expect("a temporary folder");
+    let missing = harness.start("worker", Command::new("no-such-program")).expect_err("there is none");
     assert!(missing.to_string().contains("no-such-program"), "{missing}");
 }

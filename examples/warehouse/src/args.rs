@@ -8,7 +8,7 @@ use stage::{ClusterArgs, CredentialArgs};
 
 use crate::retry::Retry;
 use crate::stock::{Change, Event};
-use crate::sync::Order;
+use crate::sync::SyncJob;
 
 /// The stock of a warehouse: workers are told to sync it, one at a time does.
 #[derive(Debug, Parser)]
@@ -77,9 +77,9 @@ pub(crate) struct SyncArgs {
 }
 
 impl SyncArgs {
-    /// What the worker is to do, with everything that was left out filled in.
-    pub(crate) fn into_order(self) -> Order {
-        Order {
+    /// The job, with defaults applied.
+    pub(crate) fn into_job(self) -> SyncJob {
+        SyncJob {
             event: Event { id: self.event, changes: self.change },
             db: self.db,
             lock: self.lock,

@@ -19,7 +19,7 @@ use crate::args::{Cli, Command, SyncArgs};
 async fn main() -> ExitCode {
     match Cli::parse().command {
         Command::Sync(args) => run_sync(args).await,
-        Command::Demo(cluster) => stage::perform(&cluster, demo::play).await,
+        Command::Demo(cluster) => stage::run_demo(&cluster, demo::run).await,
     }
 }
 
@@ -31,7 +31,7 @@ async fn run_sync(args: SyncArgs) -> ExitCode {
             return ExitCode::from(sync::EXIT_USAGE);
         }
     };
-    match sync::sync(&client, &args.into_order()).await {
+    match sync::sync(&client, &args.into_job()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("warehouse: {error}");

@@ -1,4 +1,4 @@
-//! What a worker says on its standard output, one line each.
+//! The lines that a worker prints.
 
 #![expect(clippy::print_stdout, reason = "the output is the report of the sync")]
 
@@ -37,8 +37,7 @@ pub(crate) enum Report<'a> {
 }
 
 impl Report<'_> {
-    /// Says it.
-    pub(crate) fn say(&self) {
+    pub(crate) fn print(&self) {
         println!("{self}");
     }
 }

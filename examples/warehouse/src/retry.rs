@@ -14,10 +14,9 @@ pub(crate) struct Retry {
 impl Retry {
     /// The pause before the next retry, given what is left of the holder's lease.
     ///
-    /// What is left is the service's advice (`Retry-After` tells HTTP clients the same, in whole seconds): the holder
-    /// may be done much earlier, but if it has crashed, then nobody gets the lock before that. Of that, or of the
-    /// longest pause, at least half and at most all, as `chance` from 0 to 1 has it: workers that were refused
-    /// together must not come back together.
+    /// The holder may finish earlier, but after a crash the lock stays taken for the rest of the lease. `Retry-After`
+    /// gives HTTP clients the same value in whole seconds. The pause is between half and all of that time, or of the
+    /// longest pause if that is shorter. `chance`, from 0 to 1, adds jitter so that workers do not retry together.
     pub(crate) fn pause(&self, left: Duration, chance: f64) -> Duration {
         left.min(self.longest).mul_f64(0.5 + chance.clamp(0.0, 1.0) / 2.0)
     }

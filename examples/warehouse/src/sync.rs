@@ -21,7 +21,7 @@ const EXIT_BUSY: u8 = 75;
 
 /// What one worker is to do.
 #[derive(Clone, Debug)]
-pub(crate) struct Order {
+pub(crate) struct SyncJob {
     pub(crate) event: Event,
     pub(crate) db: PathBuf,
     pub(crate) lock: String,
@@ -61,19 +61,20 @@ impl SyncError {
 }
 
 /// Brings an event into the stock, under the lock. Needs a runtime of several threads.
-pub(crate) async fn sync(client: &Client, order: &Order) -> Result<(), SyncError> {
-    let mut guard = take_with_retries(client, order).await?;
-    Report::Holds { lock: &order.lock, fence: guard.fence(), ttl: guard.ttl() }.say();
-    let applied = block_in_place(|| apply(order));
+pub(crate) async fn sync(client: &Client, job: &SyncJob) -> Result<(), SyncError> {
+    let mut guard = take_with_retries(client, job).await?;
+    Report::Holds { lock: &job.lock, fence: guard.fence(), ttl: guard.ttl() }.print();
+    let applied = block_in_place(|| apply(job));
     let released = guard.release().await;
-    let event = &order.event.id;
+    let event = &job.event.id;
     match applied? {
-        Applied::Now => Report::Applied { event }.say(),
-        Applied::Before => Report::Unchanged { event }.say(),
+        Applied::Now => Report::Applied { event }.print(),
+        Applied::Before => Report::Unchanged { event }.print(),
     }
     if let Err(error) = released {
-        // Had the lock been lost, another worker may have done the same work. The stock does not mind.
-        Report::NotReleased(&error).say();
+        // If the lock was lost, another worker may have done the same work. That is safe, because events are
+        // idempotent.
+        Report::NotReleased(&error).print();
     }
     Ok(())
 }
@@ -82,9 +83,9 @@ pub(crate) async fn sync(client: &Client, order: &Order) -> Result<(), SyncError
 ///
 /// A place in the queue would be quicker (`.wait(…)`). Retries are for jobs that are better not all lined up: between
 /// two of them the worker can do something else.
-async fn take_with_retries(client: &Client, order: &Order) -> Result<Guard, SyncError> {
-    let request = client.lock(&order.lock).owner(&order.owner).ttl(order.ttl);
-    let most = order.retry.most;
+async fn take_with_retries(client: &Client, job: &SyncJob) -> Result<Guard, SyncError> {
+    let request = client.lock(&job.lock).owner(&job.owner).ttl(job.ttl);
+    let most = job.retry.most;
     for retry in 1.. {
         let holder = match request.acquire().await {
             Ok(guard) => return Ok(guard),
@@ -94,20 +95,20 @@ async fn take_with_retries(client: &Client, order: &Order) -> Result<Guard, Sync
         if retry > most {
             break;
         }
-        let left = holder.as_ref().map_or(order.ttl, |holder| Duration::from_millis(holder.expires_in_ms));
-        let pause = order.retry.pause(left, rand::random());
-        Report::Busy { holder: holder.as_ref(), retry, most, pause }.say();
+        let left = holder.as_ref().map_or(job.ttl, |holder| Duration::from_millis(holder.expires_in_ms));
+        let pause = job.retry.pause(left, rand::random());
+        Report::Busy { holder: holder.as_ref(), retry, most, pause }.print();
         tokio::time::sleep(pause).await;
     }
     Err(SyncError::GaveUp(most))
 }
 
-fn apply(order: &Order) -> Result<Applied, SyncError> {
-    let mut stock = Stock::open(&order.db)?;
-    std::thread::sleep(order.work);
-    if order.pauses_in_work {
-        Report::Pauses.say();
+fn apply(job: &SyncJob) -> Result<Applied, SyncError> {
+    let mut stock = Stock::open(&job.db)?;
+    std::thread::sleep(job.work);
+    if job.pauses_in_work {
+        Report::Pauses.print();
         stage::stop_here();
     }
-    Ok(stock.apply(&order.event, &order.owner)?)
+    Ok(stock.apply(&job.event, &job.owner)?)
 }

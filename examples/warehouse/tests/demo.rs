@@ -19,8 +19,8 @@ fn warehouse(args: &[&str]) -> Output {
 #[test]
 fn the_demo_passes() {
     let output = warehouse(&["demo", "--dev"]);
-    let said = String::from_utf8_lossy(&output.stdout);
-    let verdict = said.lines().last().unwrap_or_default();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let verdict = printed.lines().last().unwrap_or_default();
     assert!(verdict.starts_with("VERDICT: PASS, all 11 checks"), "{verdict}");
     assert!(output.status.success(), "{}", output.status);
 }

@@ -4,67 +4,67 @@ use std::time::{Duration, Instant};
 
 use holdfast_client::Consistency;
 use holdfast_client::api::LockState;
-use stage::{Actor, PATIENCE, Stage, Trouble};
+use stage::{DemoError, Harness, TIMEOUT, Worker};
 use tokio::task::block_in_place;
 
-use super::Scene;
+use super::Demo;
 use crate::store::{self, Invoice, InvoiceStore, StoreError};
 
 /// How often the cluster is asked whether a lock is free.
-const ASK_EVERY: Duration = Duration::from_millis(20);
+const POLL_EVERY: Duration = Duration::from_millis(20);
 
-impl Scene {
+impl Demo {
     /// Starts an instance of the job as a process of its own.
     pub(super) fn instance(
         &self,
-        stage: &mut Stage,
+        harness: &mut Harness,
         name: &str,
         month: &str,
         more: &[&str],
-    ) -> Result<Actor, Trouble> {
+    ) -> Result<Worker, DemoError> {
         let mut command = std::process::Command::new(std::env::current_exe()?);
         command.args(["run-once", "--endpoints", &self.endpoints, "--db", &self.db]);
         command.args(["--month", month, "--lock", &lock_of(month), "--owner", name]).args(more);
-        stage.start(name, command)
+        harness.start(name, command)
     }
 
     /// Asks the store something, over a connection of the demo's own.
     pub(super) fn store<T>(
         &self,
         ask: impl FnOnce(&mut dyn InvoiceStore) -> Result<T, StoreError>,
-    ) -> Result<T, Trouble> {
-        block_in_place(|| ask(&mut *store::open(&self.db)?)).map_err(Trouble::other)
+    ) -> Result<T, DemoError> {
+        block_in_place(|| ask(&mut *store::open(&self.db)?)).map_err(DemoError::other)
     }
 
-    pub(super) fn invoices(&self, month: &str) -> Result<Vec<Invoice>, Trouble> {
+    pub(super) fn invoices(&self, month: &str) -> Result<Vec<Invoice>, DemoError> {
         self.store(|store| store.invoices(month))
     }
 
-    pub(super) async fn is_free(&self, month: &str) -> Result<bool, Trouble> {
+    pub(super) async fn is_free(&self, month: &str) -> Result<bool, DemoError> {
         let lock = self.client.get(&lock_of(month), Consistency::Linearizable).await;
-        Ok(lock.map_err(Trouble::other)?.state == LockState::Free)
+        Ok(lock.map_err(DemoError::other)?.state == LockState::Free)
     }
 
     /// Returns when the cluster says that nobody holds the lock.
-    pub(super) async fn until_free(&self, month: &str) -> Result<(), Trouble> {
-        let deadline = Instant::now() + PATIENCE;
+    pub(super) async fn until_free(&self, month: &str) -> Result<(), DemoError> {
+        let deadline = Instant::now() + TIMEOUT;
         while !self.is_free(month).await? {
             if Instant::now() >= deadline {
                 let (name, what) = ("the lease".into(), "end".into());
-                return Err(Trouble::Late { name, what, patience: PATIENCE });
+                return Err(DemoError::Timeout { name, what, timeout: TIMEOUT });
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
         Ok(())
     }
 
-    /// An old demo's invoices, or somebody's lock, would make the story a lie.
-    pub(super) async fn must_be_untouched(&self, month: &str) -> Result<(), Trouble> {
+    /// Fails if invoices or a lock from an earlier run would falsify the demo.
+    pub(super) async fn must_be_untouched(&self, month: &str) -> Result<(), DemoError> {
         if !self.is_free(month).await? {
-            return Err(Trouble::Other(format!("somebody holds {} already", lock_of(month))));
+            return Err(DemoError::Other(format!("somebody holds {} already", lock_of(month))));
         }
         if !self.invoices(month)?.is_empty() {
-            return Err(Trouble::Other(format!("{} has invoices of {month} already", self.db)));
+            return Err(DemoError::Other(format!("{} has invoices of {month} already", self.db)));
         }
         Ok(())
     }
@@ -75,11 +75,11 @@ pub(super) fn lock_of(month: &str) -> String {
 }
 
 /// Shows the table as it is.
-pub(super) fn tell(stage: &Stage, invoices: &[Invoice]) {
-    stage.story.tell("the table of invoices:");
+pub(super) fn print(harness: &Harness, invoices: &[Invoice]) {
+    harness.transcript.print("the table of invoices:");
     for Invoice { customer, month, amount_cents, fence, written_by } in invoices {
         let (euros, cents) = (amount_cents / 100, amount_cents % 100);
-        stage.story.tell(format!(
+        harness.transcript.print(format!(
             "  {month}  customer {customer}  {euros:>3}.{cents:02}  fence {fence}  {written_by}"
         ));
     }

@@ -2,11 +2,11 @@
 
 use ::postgres::{Client, GenericClient, NoTls, Row, Transaction};
 
-use super::{Customer, Invoice, InvoiceStore, Pass, Ruling, StaleFence, StoreError, Written, sql};
+use super::{Customer, FenceRef, FencedResult, Invoice, InvoiceStore, StaleFence, StoreError, Written, sql};
 use super::{from_column, to_column};
 
-/// The key of the advisory lock around the making of the tables: any number that is always the same.
-const MAKING_TABLES: i64 = 0x686f_6c64;
+/// The arbitrary, fixed key of the advisory lock that serializes table creation.
+const SCHEMA_LOCK_KEY: i64 = 0x686f_6c64;
 
 /// Invoices in a PostgreSQL database, over a connection without TLS.
 pub struct PostgresStore {
@@ -24,7 +24,7 @@ impl PostgresStore {
         let mut store = Self { client: Client::connect(url, NoTls)? };
         store.transaction(|transaction| {
             // `IF NOT EXISTS` alone is no protection: of two that make the same table at once, one fails.
-            transaction.execute("SELECT pg_advisory_xact_lock($1)", &[&MAKING_TABLES])?;
+            transaction.execute("SELECT pg_advisory_xact_lock($1)", &[&SCHEMA_LOCK_KEY])?;
             Ok(transaction.batch_execute(sql::TABLES)?)
         })?;
         Ok(store)
@@ -61,11 +61,11 @@ impl InvoiceStore for PostgresStore {
         Ok(rows.iter().map(|row| Customer { id: row.get(0), fee_cents: row.get(1) }).collect())
     }
 
-    fn begin_run(&mut self, pass: &Pass) -> Result<Ruling<()>, StoreError> {
-        self.transaction(|transaction| raise_fence(transaction, &pass.lock, pass.fence))
+    fn begin_run(&mut self, fence_ref: &FenceRef) -> Result<FencedResult<()>, StoreError> {
+        self.transaction(|transaction| raise_fence(transaction, &fence_ref.lock, fence_ref.fence))
     }
 
-    fn write(&mut self, lock: &str, invoice: &Invoice) -> Result<Ruling<Written>, StoreError> {
+    fn write(&mut self, lock: &str, invoice: &Invoice) -> Result<FencedResult<Written>, StoreError> {
         self.transaction(|transaction| {
             if let Err(stale) = raise_fence(transaction, lock, invoice.fence)? {
                 return Ok(Err(stale));
@@ -98,7 +98,11 @@ fn invoice(row: &Row) -> Invoice {
     }
 }
 
-fn raise_fence(transaction: &mut Transaction<'_>, lock: &str, fence: u64) -> Result<Ruling<()>, StoreError> {
+fn raise_fence(
+    transaction: &mut Transaction<'_>,
+    lock: &str,
+    fence: u64,
+) -> Result<FencedResult<()>, StoreError> {
     if transaction.execute(sql::RAISE_FENCE, &[&lock, &to_column(fence)])? == 1 {
         return Ok(Ok(()));
     }

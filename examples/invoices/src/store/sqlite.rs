@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rusqlite::{Connection, Transaction, TransactionBehavior, params};
 
-use super::{Customer, Invoice, InvoiceStore, Pass, Ruling, StaleFence, StoreError, Written, sql};
+use super::{Customer, FenceRef, FencedResult, Invoice, InvoiceStore, StaleFence, StoreError, Written, sql};
 use super::{from_column, to_column};
 
 /// How long a transaction waits for another process's: SQLite lets one write at a time.
@@ -30,7 +30,7 @@ impl SqliteStore {
         Ok(store)
     }
 
-    /// Immediate: it takes the right to write before it reads, so that nothing that it has read can change.
+    /// An immediate transaction takes the write lock first, so what it reads cannot change.
     fn transaction<T>(
         &mut self,
         work: impl FnOnce(&Transaction<'_>) -> Result<T, StoreError>,
@@ -63,11 +63,11 @@ impl InvoiceStore for SqliteStore {
         Ok(rows.collect::<Result<_, _>>()?)
     }
 
-    fn begin_run(&mut self, pass: &Pass) -> Result<Ruling<()>, StoreError> {
-        self.transaction(|transaction| raise_fence(transaction, &pass.lock, pass.fence))
+    fn begin_run(&mut self, fence_ref: &FenceRef) -> Result<FencedResult<()>, StoreError> {
+        self.transaction(|transaction| raise_fence(transaction, &fence_ref.lock, fence_ref.fence))
     }
 
-    fn write(&mut self, lock: &str, invoice: &Invoice) -> Result<Ruling<Written>, StoreError> {
+    fn write(&mut self, lock: &str, invoice: &Invoice) -> Result<FencedResult<Written>, StoreError> {
         self.transaction(|transaction| {
             if let Err(stale) = raise_fence(transaction, lock, invoice.fence)? {
                 return Ok(Err(stale));
@@ -98,7 +98,11 @@ impl InvoiceStore for SqliteStore {
     }
 }
 
-fn raise_fence(transaction: &Transaction<'_>, lock: &str, fence: u64) -> Result<Ruling<()>, StoreError> {
+fn raise_fence(
+    transaction: &Transaction<'_>,
+    lock: &str,
+    fence: u64,
+) -> Result<FencedResult<()>, StoreError> {
     if transaction.execute(sql::RAISE_FENCE, params![lock, to_column(fence)])? == 1 {
         return Ok(Ok(()));
     }

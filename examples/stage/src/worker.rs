@@ -1,4 +1,4 @@
-//! A worker process on the stage.
+//! A worker process of a demo.
 
 use std::io;
 use std::process::{Command, ExitStatus, Stdio};
@@ -6,111 +6,111 @@ use std::time::{Duration, Instant};
 
 use tokio::process::{Child, ChildStderr, ChildStdout};
 
-use crate::trouble::Trouble;
+use crate::error::DemoError;
 
-/// How often a process is looked at while it is waited for to stop: the system tells only who asks.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// The polling interval while waiting for a process to stop.
+const POLL_EVERY: Duration = Duration::from_millis(5);
 
 /// A worker process. It is killed when this is dropped, also while it is stopped.
 #[derive(Debug)]
-pub struct Actor {
+pub struct Worker {
     pub(crate) id: usize,
     name: String,
     child: Child,
 }
 
-/// All that can be heard of a worker.
-pub(crate) struct Voice {
+/// A worker's output pipes.
+pub(crate) struct Pipes {
     pub(crate) stdout: ChildStdout,
     pub(crate) stderr: ChildStderr,
 }
 
-impl Actor {
-    pub(crate) fn start(id: usize, name: &str, command: Command) -> Result<(Self, Voice), Trouble> {
+impl Worker {
+    pub(crate) fn start(id: usize, name: &str, command: Command) -> Result<(Self, Pipes), DemoError> {
         let program = command.get_program().to_owned();
         let mut command = tokio::process::Command::from(command);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        let mut child = command.spawn().map_err(|source| Trouble::NotStarted { program, source })?;
+        let mut child = command.spawn().map_err(|source| DemoError::NotStarted { program, source })?;
         let stdout = child.stdout.take().expect("it was asked for");
         let stderr = child.stderr.take().expect("it was asked for");
-        Ok((Self { id, name: name.into(), child }, Voice { stdout, stderr }))
+        Ok((Self { id, name: name.into(), child }, Pipes { stdout, stderr }))
     }
 
-    /// What the story calls it.
+    /// Its name in the transcript.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Ends it on the spot (SIGKILL): nothing is released, nothing is said.
+    /// Sends SIGKILL, so the worker releases nothing.
     ///
     /// # Errors
     /// It has ended before.
-    pub fn kill(&self) -> Result<(), Trouble> {
+    pub fn kill(&self) -> Result<(), DemoError> {
         self.signal(libc::SIGKILL)
     }
 
-    /// Asks it to end (SIGTERM).
+    /// Sends SIGTERM.
     ///
     /// # Errors
     /// It has ended before.
-    pub fn terminate(&self) -> Result<(), Trouble> {
+    pub fn terminate(&self) -> Result<(), DemoError> {
         self.signal(libc::SIGTERM)
     }
 
-    /// Lets it go on where it was stopped (SIGCONT).
+    /// Sends SIGCONT.
     ///
     /// # Errors
     /// It has ended before.
-    pub fn resume(&self) -> Result<(), Trouble> {
+    pub fn resume(&self) -> Result<(), DemoError> {
         self.signal(libc::SIGCONT)
     }
 
-    fn signal(&self, signal: libc::c_int) -> Result<(), Trouble> {
+    fn signal(&self, signal: libc::c_int) -> Result<(), DemoError> {
         // SAFETY: plain numbers. The id is that of our own child, which has not been waited for.
         let status = unsafe { libc::kill(self.pid()?, signal) };
-        if status == 0 { Ok(()) } else { Err(Trouble::Io(io::Error::last_os_error())) }
+        if status == 0 { Ok(()) } else { Err(DemoError::Io(io::Error::last_os_error())) }
     }
 
     /// Its process id; an error once it has ended and the number may be somebody else's.
-    fn pid(&self) -> Result<libc::pid_t, Trouble> {
-        let pid = self.child.id().ok_or_else(|| Trouble::Ended { name: self.name.clone(), what: "run" })?;
+    fn pid(&self) -> Result<libc::pid_t, DemoError> {
+        let pid = self.child.id().ok_or_else(|| DemoError::Ended { name: self.name.clone(), what: "run" })?;
         Ok(libc::pid_t::try_from(pid).expect("a process id came from this type"))
     }
 
     /// Returns once the system says that the process is stopped: not one of its threads runs.
     ///
     /// # Errors
-    /// It does not stop within `patience`, or has ended.
-    pub async fn stopped(&self, patience: Duration) -> Result<(), Trouble> {
-        let deadline = Instant::now() + patience;
+    /// It does not stop within `timeout`, or has ended.
+    pub async fn stopped(&self, timeout: Duration) -> Result<(), DemoError> {
+        let deadline = Instant::now() + timeout;
         while !is_stopped(self.pid()?)? {
             if Instant::now() >= deadline {
-                return Err(Trouble::Late { name: self.name.clone(), what: "stop".into(), patience });
+                return Err(DemoError::Timeout { name: self.name.clone(), what: "stop".into(), timeout });
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
         Ok(())
     }
 
     /// How it ended.
-    pub(crate) async fn ended(&mut self, patience: Duration) -> Result<ExitStatus, Trouble> {
-        match tokio::time::timeout(patience, self.child.wait()).await {
+    pub(crate) async fn ended(&mut self, timeout: Duration) -> Result<ExitStatus, DemoError> {
+        match tokio::time::timeout(timeout, self.child.wait()).await {
             Ok(status) => Ok(status?),
-            Err(_) => Err(Trouble::Late { name: self.name.clone(), what: "end".into(), patience }),
+            Err(_) => Err(DemoError::Timeout { name: self.name.clone(), what: "end".into(), timeout }),
         }
     }
 }
 
-fn is_stopped(pid: libc::pid_t) -> Result<bool, Trouble> {
+fn is_stopped(pid: libc::pid_t) -> Result<bool, DemoError> {
     let id = libc::id_t::try_from(pid).expect("process ids are positive");
-    // Neither takes the news away from whoever waits for the end of the process, nor waits itself.
+    // Does not block, and does not consume the child's status.
     let options = libc::WSTOPPED | libc::WNOHANG | libc::WNOWAIT;
     // SAFETY: all zeroes is a valid value of this plain C struct.
     let mut info: libc::siginfo_t = unsafe { std::mem::zeroed() };
     // SAFETY: the pointer is to a struct of our own, which the call fills.
     let status = unsafe { libc::waitid(libc::P_PID, id, &raw mut info, options) };
     if status != 0 {
-        return Err(Trouble::Io(io::Error::last_os_error()));
+        return Err(DemoError::Io(io::Error::last_os_error()));
     }
     // SAFETY: `waitid` has filled the fields of a child's change, or left them zero.
     Ok(unsafe { info.si_pid() } == pid)

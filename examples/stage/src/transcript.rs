@@ -1,4 +1,4 @@
-//! What a demo prints: a story line by line, its checks, and the verdict.
+//! What a demo prints: its progress, its checks and the verdict.
 
 #![expect(clippy::print_stdout, reason = "the story is what a demo is for")]
 
@@ -6,15 +6,15 @@ use std::fmt::Display;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// The story of one demo. A check that fails is told at once, and turns the verdict.
+/// The output of one demo. A failed check is printed at once and fails the verdict.
 #[derive(Debug)]
-pub struct Story {
+pub struct Transcript {
     began: Instant,
     checks: u32,
     failed: u32,
 }
 
-impl Story {
+impl Transcript {
     pub(crate) fn begin() -> Self {
         Self { began: Instant::now(), checks: 0, failed: 0 }
     }
@@ -24,12 +24,12 @@ impl Story {
         println!("\n{title}");
     }
 
-    /// Tells something that nobody on the stage says.
-    pub fn tell(&self, text: impl Display) {
+    /// Prints a message of the demo itself.
+    pub fn print(&self, text: impl Display) {
         self.line("", text);
     }
 
-    /// Tells what somebody said.
+    /// Prints a worker's line.
     pub(crate) fn line(&self, name: &str, text: impl Display) {
         let at = self.began.elapsed().as_secs_f64();
         println!("{at:>7.2} s  {name:<10}  {text}");
@@ -58,8 +58,8 @@ impl Story {
         }
     }
 
-    /// Prints the verdict on a demo that could not be told to its end.
-    pub(crate) fn broken_off(&self, why: impl Display) -> ExitCode {
+    /// Prints the verdict of an aborted demo.
+    pub(crate) fn abort(&self, why: impl Display) -> ExitCode {
         println!("\nVERDICT: FAIL, after {} checks: {why}", self.checks);
         ExitCode::FAILURE
     }

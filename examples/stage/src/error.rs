@@ -5,9 +5,9 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Something other than a failed check: the demo has no end to tell.
+/// An error that aborts a demo. A failed check is not one.
 #[derive(Debug, thiserror::Error)]
-pub enum Trouble {
+pub enum DemoError {
     /// A program could not be started.
     #[error("{} could not be started: {source}", .program.display())]
     NotStarted {
@@ -19,15 +19,15 @@ pub enum Trouble {
     /// The program that serves the cluster is not where cargo puts it.
     #[error("there is no {}: build the whole workspace first (cargo build --workspace)", .0.display())]
     NoProgram(PathBuf),
-    /// What had to happen did not happen in time.
-    #[error("{name} did not {what} within {} s", .patience.as_secs_f64())]
-    Late {
+    /// An expected event timed out.
+    #[error("{name} did not {what} within {} s", .timeout.as_secs_f64())]
+    Timeout {
         /// Who.
         name: String,
         /// What, as a verb.
         what: String,
         /// How long it was waited for.
-        patience: Duration,
+        timeout: Duration,
     },
     /// A worker ended before it did what it had to do.
     #[error("{name} had ended before it could {what}")]
@@ -37,24 +37,24 @@ pub enum Trouble {
         /// What, as a verb.
         what: &'static str,
     },
-    /// Workers ended without a word that had to come.
+    /// The workers exited without an expected line.
     #[error("{names} ended without saying \"{words}\"")]
-    Silent {
+    MissingLine {
         /// Who.
         names: String,
         /// How the line had to begin.
         words: String,
     },
-    /// The system refused something.
+    /// An IO error.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// Something that is the example's own.
+    /// An error specific to the example.
     #[error("{0}")]
     Other(String),
 }
 
-impl Trouble {
-    /// Trouble of the example's own.
+impl DemoError {
+    /// Wraps an error specific to the example.
     pub fn other(error: impl std::fmt::Display) -> Self {
         Self::Other(error.to_string())
     }
