@@ -1,4 +1,4 @@
-//! The access text, and what a caller is told about itself.
+//! The access text, and a caller's own rights.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

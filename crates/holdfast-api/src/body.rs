@@ -26,7 +26,7 @@ pub trait RequestBody: DeserializeOwned {
 /// One field of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Field {
-    /// As it stands in JSON.
+    /// The JSON key.
     pub name: &'static str,
     /// Whether it may be left out.
     pub presence: Presence,
@@ -74,7 +74,7 @@ pub enum FieldKind {
     Objects(&'static str, &'static [Field]),
     /// A JSON object, with a description and its fields.
     Nested(&'static str, &'static [Field]),
-    /// Yes or no.
+    /// A boolean.
     Flag,
 }
 
@@ -148,7 +148,7 @@ fn no_json(error: &serde_json::Error) -> InvalidArgument {
 
 fn explain(bytes: &[u8], fields: &[Field]) -> InvalidArgument {
     match serde_json::from_slice::<Pairs>(bytes) {
-        Ok(Pairs(pairs)) => find_culprit(&pairs, fields).unwrap_or_else(|| {
+        Ok(Pairs(pairs)) => find_invalid_field(&pairs, fields).unwrap_or_else(|| {
             let is_nested = |field: &&Field| match field.kind {
                 FieldKind::Objects(..) => true,
                 FieldKind::Nested(..) => pairs.iter().any(|(name, _)| name == field.name),
@@ -163,7 +163,7 @@ fn explain(bytes: &[u8], fields: &[Field]) -> InvalidArgument {
     }
 }
 
-fn find_culprit(pairs: &[(String, Value)], fields: &[Field]) -> Option<InvalidArgument> {
+fn find_invalid_field(pairs: &[(String, Value)], fields: &[Field]) -> Option<InvalidArgument> {
     for (at, (name, value)) in pairs.iter().enumerate() {
         let Some(field) = fields.iter().find(|field| field.name == name) else {
             return Some(unknown(name, fields));
@@ -180,7 +180,7 @@ fn find_culprit(pairs: &[(String, Value)], fields: &[Field]) -> Option<InvalidAr
         }
         if let FieldKind::Objects(_, fields) = field.kind {
             let objects = value.as_array().into_iter().flatten().enumerate();
-            let culprits = objects.map(|(at, object)| find_inside(field.name, at, object, fields));
+            let culprits = objects.map(|(at, object)| find_in_list(field.name, at, object, fields));
             if let Some(culprit) = culprits.flatten().next() {
                 return Some(culprit);
             }
@@ -199,8 +199,8 @@ fn find_culprit(pairs: &[(String, Value)], fields: &[Field]) -> Option<InvalidAr
     missing.map(|field| InvalidArgument::new(field.name, format_args!("is missing; it {}", field.kind)))
 }
 
-/// What is wrong with an object of a list: `locks[3].name` is the name of a field.
-fn find_inside(list: &str, at: usize, object: &Value, fields: &[Field]) -> Option<InvalidArgument> {
+/// Finds the invalid field of an object in a list, and names it by its path: `locks[3].name`.
+fn find_in_list(list: &str, at: usize, object: &Value, fields: &[Field]) -> Option<InvalidArgument> {
     let here = format!("{list}[{at}]");
     match object.is_object() {
         true => find_nested(&here, object, fields),
@@ -208,11 +208,11 @@ fn find_inside(list: &str, at: usize, object: &Value, fields: &[Field]) -> Optio
     }
 }
 
-/// What is wrong with an object in a field: `once.period_ms` is the name of a field, too.
+/// Finds the invalid field of a nested object, and names it by its path: `once.period_ms`.
 fn find_nested(outer: &str, object: &Value, fields: &[Field]) -> Option<InvalidArgument> {
     let pairs: Vec<_> =
         object.as_object()?.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
-    let inside = find_culprit(&pairs, fields)?;
+    let inside = find_invalid_field(&pairs, fields)?;
     Some(InvalidArgument::new(format!("{outer}.{}", inside.field), inside.what))
 }
 

@@ -54,7 +54,7 @@ pub enum ErrorCode {
     SessionFull,
     /// The run was completed in this period.
     AlreadyDone,
-    /// No leader with a majority is known; nothing was done.
+    /// No leader with a quorum is known; nothing was done.
     NoLeader,
     /// The cluster is short of disk space; nothing was done.
     NoSpace,
@@ -127,7 +127,7 @@ impl ErrorCode {
         Self::TlsRequired,
     ];
 
-    /// As it stands in JSON.
+    /// The code's JSON string.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::InvalidArgument => "invalid_argument",
@@ -297,7 +297,7 @@ impl ErrorCode {
         }
     }
 
-    /// Whether the same request may well succeed a little later.
+    /// Whether a retry of the same request may succeed.
     pub fn is_worth_repeating(self) -> bool {
         matches!(
             self,

@@ -1,4 +1,4 @@
-//! What elections take and answer. An election is the lock of that name, and its value is the hold's metadata.
+//! Requests and answers of elections. An election is the lock of that name, and its value is the hold's metadata.
 
 use holdfast_core::{Metadata, Owner};
 use serde::{Deserialize, Serialize};
@@ -233,7 +233,7 @@ pub struct Leadership {
     pub max_left_ms: Option<u64>,
 }
 
-/// The same, of the lock of that name.
+/// An election is the lock of the same name.
 impl From<Leadership> for Grant {
     fn from(leadership: Leadership) -> Self {
         let Leadership { name, owner, token, fence, ttl_ms, expires_in_ms, value: metadata, max_left_ms } =

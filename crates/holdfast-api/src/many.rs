@@ -1,4 +1,4 @@
-//! What clients ask for of many locks at once.
+//! Requests for several locks at once.
 
 use holdfast_core::{LockName, MANY_MAX, Owner, Share, Ttl, Wait};
 use serde::{Deserialize, Serialize};
@@ -94,7 +94,7 @@ impl RequestBody for AcquireManyRequest {
 }
 
 impl AcquireManyRequest {
-    /// The locks and how much of each, checked; that they are different is not.
+    /// The validated locks and shares. Duplicates are not detected here.
     pub fn locks(&self) -> Result<Vec<(LockName, Share)>, InvalidArgument> {
         check_len("locks", self.locks.len())?;
         let item = |(at, item): (usize, &LockItem)| {
@@ -164,7 +164,7 @@ impl RenewManyRequest {
         parse_token("token", &self.token)
     }
 
-    /// The names, checked; that they are different is not.
+    /// The validated names. Duplicates are not detected here.
     pub fn names(&self) -> Result<Option<Vec<LockName>>, InvalidArgument> {
         self.names.as_deref().map(parse_names).transpose()
     }
@@ -201,7 +201,7 @@ impl ReleaseManyRequest {
         parse_token("token", &self.token)
     }
 
-    /// The names, checked; that they are different is not.
+    /// The validated names. Duplicates are not detected here.
     pub fn names(&self) -> Result<Option<Vec<LockName>>, InvalidArgument> {
         self.names.as_deref().map(parse_names).transpose()
     }

@@ -68,7 +68,7 @@ pub struct AttemptOptions {
     pub session: Option<String>,
     /// The delay after its loss; 0 for none.
     pub delay_ms: u64,
-    /// Its least hold; 0 for none.
+    /// Its minimum hold; 0 for none.
     pub min_hold_ms: u64,
     /// Its period, if it runs once per period.
     pub period_ms: Option<u64>,

@@ -1,4 +1,4 @@
-//! What clients ask for. Durations are whole milliseconds. Unknown fields are refused.
+//! Request bodies. Durations are whole milliseconds. Unknown fields are refused.
 
 use std::borrow::Cow;
 

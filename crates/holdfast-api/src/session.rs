@@ -1,4 +1,4 @@
-//! Sessions on the wire: what clients ask for, and what they are told.
+//! Requests and answers of sessions.
 
 use holdfast_core::{Owner, SessionId, Ttl};
 use serde::{Deserialize, Serialize};
@@ -78,7 +78,7 @@ impl SessionTokenRequest {
 
 /// Parses the id of a session.
 pub fn parse_session_id(text: &str) -> Option<SessionId> {
-    // As the service writes it, and in no other way: no sign, no leading zero.
+    // Only the canonical form is accepted: no sign, no leading zero.
     text.parse().ok().map(SessionId).filter(|id| id.to_string() == text)
 }
 

@@ -4,13 +4,13 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Why a text is no token.
+/// Why a token is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// Too short or too long.
     #[error("must be 16 to 128 characters long, has {0}")]
     Length(usize),
-    /// A character outside the alphabet. Which one is not said: the text is a secret.
+    /// A character outside the alphabet. The error omits it, because the token is a secret.
     #[error("must consist of letters, digits, '-' and '_' (A-Z, a-z, 0-9)")]
     Alphabet,
 }

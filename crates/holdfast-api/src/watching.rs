@@ -107,7 +107,7 @@ pub struct PastHold {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub reason: Option<String>,
-    /// When it ended by the leader's clock on the wall, as RFC 3339 in UTC: for people only.
+    /// When it ended, by the leader's wall clock (RFC 3339, UTC). For display only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub at: Option<String>,

@@ -125,8 +125,8 @@ fn busy_try(bencher: Bencher, waiters: u64) {
     bencher.bench_local(|| table.apply(&op));
 }
 
-/// A table with one lock that `waiters` wait for, all of them at nodes that have fallen silent.
-fn deserted(waiters: u64) -> LockTable {
+/// A table with one lock whose waiters are all at absent nodes.
+fn with_absent_waiters(waiters: u64) -> LockTable {
     let hot = LockName::new("hot").expect("it is short");
     let mut table = LockTable::default();
     for n in 0..=waiters {
@@ -135,11 +135,11 @@ fn deserted(waiters: u64) -> LockTable {
     table
 }
 
-/// A lock changes hands past many who are absent. One item is one hand-over.
+/// A grant skips many absent waiters. One item is one hand-over.
 #[divan::bench(args = [1_000, 10_000])]
 fn hand_over_past_the_absent(bencher: Bencher, absent: u64) {
     let hot = LockName::new("hot").expect("it is short");
-    let mut table = deserted(absent);
+    let mut table = with_absent_waiters(absent);
     table.apply(&batch(2_000, vec![release(hot.clone(), 0)]));
     let mut next = absent + 1;
     bencher
@@ -150,13 +150,13 @@ fn hand_over_past_the_absent(bencher: Bencher, absent: u64) {
         .bench_local_refs(|batch| table.apply(batch));
 }
 
-/// The waits of many who are absent are over in one entry, while the lock is free.
+/// Many absent waiters time out in one entry, while the lock is free.
 #[divan::bench(args = [1_000, 10_000, 100_000], sample_count = 5, sample_size = 1)]
 fn waits_over_at_once(bencher: Bencher, absent: u64) {
     let hot = LockName::new("hot").expect("it is short");
     bencher
         .with_inputs(|| {
-            let mut table = deserted(absent);
+            let mut table = with_absent_waiters(absent);
             table.apply(&batch(2_000, vec![release(hot.clone(), 0)]));
             table
         })
@@ -210,7 +210,7 @@ fn digest(bencher: Bencher) {
 
 /// Decoding a batch of 128 acquires.
 #[divan::bench]
-fn group_decode(bencher: Bencher) {
+fn batch_decode(bencher: Bencher) {
     let mut encoder = BatchEncoder::new(ClusterTime(1));
     for n in 0..GROUP_LEN {
         encoder.push(&EncodedOp::new(&attempt(name(n), n, 0)));
@@ -230,7 +230,7 @@ fn leases_over_at_once(bencher: Bencher) {
     });
 }
 
-/// The first entry after a pause in which 100,000 endings have become too old.
+/// The first entry after a pause in which 100,000 tombstones have expired.
 #[divan::bench(sample_count = 10, sample_size = 1)]
 fn first_entry_after_a_pause(bencher: Bencher) {
     bencher

@@ -1,6 +1,6 @@
 //! Measures what a lock costs in memory: run it with `--release`.
 //!
-//! Prints the bytes of heap per held lock, per waiter and per remembered ending, counted by the allocator, and what a million
+//! Prints the bytes of heap per held lock, per waiter and per tombstone, counted by the allocator, and what a million
 //! held locks keep resident: in the table that granted them, and in one that was read from its snapshot.
 
 #![allow(clippy::print_stdout, reason = "a report for whoever runs it")]
@@ -18,7 +18,7 @@ use holdfast_core::{
 const LOCKS: usize = 100_000;
 const MANY_LOCKS: usize = 1_000_000;
 
-/// The system's allocator, with a count of the bytes that are out.
+/// The system allocator, with a count of live bytes.
 struct Counting;
 
 static LIVE: AtomicUsize = AtomicUsize::new(0);
@@ -108,7 +108,7 @@ fn report(name_len: usize, owner_len: usize) {
     );
 }
 
-/// Bytes of this process that are not swapped out, by what the kernel says.
+/// The resident set size, in bytes.
 fn resident() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").expect("Linux tells it");
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("it is among the rest");

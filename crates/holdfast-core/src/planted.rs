@@ -129,7 +129,7 @@ mod switch {
     }
 }
 
-/// What the wall clock of the running node shows: nobody who serves asks for it.
+/// A stub: only a planted bug reads the wall clock.
 #[cfg(not(feature = "planted-bugs"))]
 #[inline]
 pub const fn wall_clock_ms() -> u64 {

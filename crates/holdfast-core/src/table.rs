@@ -107,7 +107,7 @@ impl LockTable {
         self.timers.len() > 0 || self.cooldown.next_due().is_some()
     }
 
-    /// Whether nothing is running but periods of completed runs, which are long.
+    /// Whether the only running timers are periods of completed runs, which are long.
     pub fn is_in_no_hurry(&self) -> bool {
         self.timers.len() == 0 && self.cooldown.has_no_delay()
     }
@@ -117,7 +117,7 @@ impl LockTable {
         &self.arrivals
     }
 
-    /// The identity that the cluster was given when it was born.
+    /// The cluster id, assigned at bootstrap.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.cluster
     }

@@ -1,4 +1,4 @@
-//! Bytes from a peer or a file can be anything: decoding them ends with an answer, and takes no absurd amount of memory.
+//! Decoding arbitrary bytes from a peer or a file terminates and uses bounded memory.
 
 #![allow(clippy::unwrap_used, reason = "what a test cannot go on without has to be there")]
 #![allow(
@@ -18,7 +18,7 @@ use holdfast_core::{
 };
 use proptest::prelude::*;
 
-/// The system's allocator, with the bytes that this thread has out and the most it ever had.
+/// The system allocator, with this thread's live and peak bytes.
 struct Counting;
 
 thread_local! {
@@ -37,7 +37,7 @@ unsafe impl GlobalAlloc for Counting {
     }
 
     unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
-        // What another thread took makes this one's count too small, never too large.
+        // Freeing another thread's allocation makes the count too small, never too large.
         LIVE.set(LIVE.get().saturating_sub(layout.size()));
         // SAFETY: the caller's promise is passed on.
         unsafe { System.dealloc(at, layout) }
@@ -47,12 +47,12 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// Most memory per byte of input, and what may be taken in advance on the word of a length.
+/// The memory budget: per byte of input, and for preallocation from a length prefix.
 const PER_BYTE: usize = 200;
 const IN_ADVANCE: usize = 3 << 20;
 
-/// Runs it and checks what it took beyond what was out before.
-fn within_reason<T>(input_len: usize, decode: impl FnOnce() -> T) -> T {
+/// Runs the decoder and checks its peak allocation.
+fn with_bounded_memory<T>(input_len: usize, decode: impl FnOnce() -> T) -> T {
     let before = LIVE.get();
     PEAK.set(before);
     let decoded = decode();
@@ -174,7 +174,7 @@ fn read_snapshot(bytes: &[u8], piece_len: usize) -> Result<LockTable, SnapshotEr
     reader.finish()
 }
 
-/// Something that begins well: bytes are overwritten, put in, taken out, or lost at the end.
+/// Mutates a valid encoding: bytes are overwritten, inserted, removed or truncated.
 fn damaged(whole: Vec<u8>) -> impl Strategy<Value = Vec<u8>> {
     let damage = (any::<prop::sample::Index>(), any::<u8>(), 0..4_u8);
     prop::collection::vec(damage, 1..4).prop_map(move |damages| {
@@ -197,16 +197,16 @@ proptest! {
 
     #[test]
     fn any_bytes_are_a_batch_or_none(mut bytes in prop::collection::vec(any::<u8>(), 0..400)) {
-        drop(within_reason(bytes.len(), || Batch::decode(&bytes)));
+        drop(with_bounded_memory(bytes.len(), || Batch::decode(&bytes)));
         if let Some(format) = bytes.first_mut() {
             *format = Batch::FORMAT;
         }
-        drop(within_reason(bytes.len(), || Batch::decode(&bytes)));
+        drop(with_bounded_memory(bytes.len(), || Batch::decode(&bytes)));
     }
 
     #[test]
     fn a_damaged_batch_is_refused_or_means_something_that_can_be_written_again(bytes in damaged(batch_bytes())) {
-        if let Ok(batch) = within_reason(bytes.len(), || Batch::decode(&bytes)) {
+        if let Ok(batch) = with_bounded_memory(bytes.len(), || Batch::decode(&bytes)) {
             let mut encoder = BatchEncoder::new(batch.now);
             batch.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
             prop_assert_eq!(Batch::decode(&encoder.finish()), Ok(batch));
@@ -215,7 +215,7 @@ proptest! {
 
     #[test]
     fn any_bytes_are_an_operation_or_none(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        drop(within_reason(bytes.len(), || encoded(&bytes).decode()));
+        drop(with_bounded_memory(bytes.len(), || encoded(&bytes).decode()));
     }
 
     /// What was checked as an operation stays that one operation in the log.
@@ -240,12 +240,12 @@ proptest! {
         bytes in prop::collection::vec(any::<u8>(), 0..400),
         piece_len in 1..100_usize,
     ) {
-        drop(within_reason(bytes.len(), || read_snapshot(&bytes, piece_len)));
+        drop(with_bounded_memory(bytes.len(), || read_snapshot(&bytes, piece_len)));
     }
 
     #[test]
     fn a_damaged_snapshot_is_refused_or_means_something(bytes in damaged(snapshot_bytes()), piece_len in 1..100_usize) {
-        if let Ok(mut table) = within_reason(bytes.len(), || read_snapshot(&bytes, piece_len)) {
+        if let Ok(mut table) = with_bounded_memory(bytes.len(), || read_snapshot(&bytes, piece_len)) {
             for now in [10, 1_000, 100_000, u64::MAX] {
                 table.apply(&Batch { now: ClusterTime(now), ops: one_of_each() });
             }
@@ -253,7 +253,7 @@ proptest! {
         }
     }
 
-    /// A record that begins well and lies about the lengths inside it.
+    /// A record with valid framing and arbitrary inner lengths.
     #[test]
     fn any_record_behind_a_header_is_read_or_refused(body in prop::collection::vec(any::<u8>(), 1..300)) {
         let whole = snapshot_bytes();
@@ -261,7 +261,7 @@ proptest! {
         let mut bytes = whole[..header_len].to_vec();
         bytes.extend((body.len() as u32).to_le_bytes());
         bytes.extend(&body);
-        drop(within_reason(bytes.len(), || read_snapshot(&bytes, bytes.len())));
+        drop(with_bounded_memory(bytes.len(), || read_snapshot(&bytes, bytes.len())));
     }
 }
 
@@ -306,7 +306,7 @@ fn text_that_is_no_utf8_is_refused() {
     assert_eq!(encoded(&bytes).decode(), Err(DecodeError::Malformed));
 }
 
-/// A length of four gigabytes is not believed.
+/// A length prefix of four gigabytes is rejected.
 #[test]
 fn a_record_of_an_impossible_length_is_refused_at_once() {
     let mut reader = SnapshotReader::default();

@@ -1,4 +1,4 @@
-//! What was written once has to be readable for ever: a log, and a snapshot of the table that it leads to.
+//! Released formats stay readable: a log, and a snapshot of the resulting table.
 //!
 //! `fixtures/format-1.log` is a sequence of batches, each behind its length (u32, little endian).
 //! `fixtures/format-1.snapshot` is the stream of a snapshot. `fixtures/format-1.txt` tells what both mean.
@@ -337,7 +337,7 @@ fn a_snapshot_of_the_first_format_means_what_it_always_meant() {
     assert_eq!(table.digest(), DIGEST);
 }
 
-/// What comes after the snapshot, too: everything that is not seen in a listing shows up in time.
+/// State that no listing shows affects later entries, so these are compared too.
 #[test]
 fn the_future_of_the_snapshot_is_the_future_of_the_log() {
     let (mut replayed, mut restored) = (table_of(&read(LOG)), restored());
@@ -351,7 +351,7 @@ fn the_future_of_the_snapshot_is_the_future_of_the_log() {
     assert!(!restored.is_busy());
 }
 
-/// As long as this program writes the first format: a change of what it writes needs a new number.
+/// Any change of the written bytes needs a new format number.
 #[test]
 fn the_first_format_is_written_as_it_always_was() {
     assert_eq!(written(&history()), LOG);

@@ -21,7 +21,7 @@ pub(crate) struct Attempt<'a> {
     unknown: Vec<(&'a Operation, Option<u64>)>,
     /// Calls that may have released it.
     releases: Vec<&'a Operation>,
-    /// Fences of its own that an operator may have ended, and when that was asked for.
+    /// Its fences that an operator may have ended, each with the invocation time of that call.
     forced: Vec<(u64, u64)>,
     /// The shortest TTL that any of its calls asked for.
     pub(crate) ttl_min_ms: u64,
@@ -121,7 +121,7 @@ impl<'a> Attempt<'a> {
         calls.take_while(move |call| call.invoked < before)
     }
 
-    /// The shortest TTL that calls may set whose outcome is not known, and which were sent by then.
+    /// The shortest TTL among the calls with an unknown outcome that were sent by then.
     fn ttl_of_earlier_unknown(&self, by: u64) -> Option<u64> {
         let later = self.unknown.partition_point(|(call, _)| call.invoked <= by);
         self.unknown[..later].last().and_then(|(_, ttl_ms)| *ttl_ms)
@@ -147,7 +147,7 @@ fn sets_ttl_ms(call: &Operation, ttl_min_ms: u64) -> Option<u64> {
     }
 }
 
-/// The fence that the attempt itself was told of.
+/// The fence in the attempt's own answer.
 fn own_fence(call: &Operation) -> Option<u64> {
     match call.outcome {
         Outcome::Ok(Answer::Released { fence }) => fence,

@@ -1,7 +1,7 @@
 //! The checks, one file for each promise.
 //!
-//! None of them assumes anything of a call whose outcome is unknown: it may have taken effect at any moment since it was
-//! invoked, or never. Moments that are equal say nothing about what came first.
+//! A call with an unknown outcome may have taken effect at any time after its invocation, or never. Equal timestamps
+//! imply no order.
 
 mod fence_order;
 mod hold_options;
@@ -20,7 +20,7 @@ pub(crate) mod story;
 use crate::history::History;
 use crate::holds::{View, attempts_of_several};
 use crate::lease::Clock;
-use crate::verdict::{Check, Counts, NotMade, Verdict};
+use crate::verdict::{Check, Counts, SkippedCheck, Verdict};
 
 /// Checks a history.
 pub fn check(history: &History) -> Verdict {
@@ -48,25 +48,25 @@ pub fn check(history: &History) -> Verdict {
 }
 
 /// The checks for which the history lacks information.
-fn not_made(history: &History) -> Vec<NotMade> {
+fn not_made(history: &History) -> Vec<SkippedCheck> {
     let mut not_made = Vec::new();
     if !history.has_one_clock() {
         not_made.extend(without_one_clock(history));
     } else if history.conditions.is_empty() {
         let why = "the history marks no healthy times";
-        not_made.push(NotMade { check: Check::NoLateExpiry, why: why.into() });
+        not_made.push(SkippedCheck { check: Check::NoLateExpiry, why: why.into() });
         let why = "the history marks no healthy times: only waiters of one node are compared";
-        not_made.push(NotMade { check: Check::QueueOrder, why: why.into() });
+        not_made.push(SkippedCheck { check: Check::QueueOrder, why: why.into() });
     }
     if !queue_order::can_be_seen(history) {
         let why = "no read shows two waiters whose owners stand for one attempt each";
         not_made.retain(|other| other.check != Check::QueueOrder);
-        not_made.push(NotMade { check: Check::QueueOrder, why: why.into() });
+        not_made.push(SkippedCheck { check: Check::QueueOrder, why: why.into() });
     }
     not_made
 }
 
-fn without_one_clock(history: &History) -> Vec<NotMade> {
+fn without_one_clock(history: &History) -> Vec<SkippedCheck> {
     let shared = attempts_of_several(history).len();
     let mut why =
         "the clocks of the processes cannot be compared: only what each process saw for itself is".to_owned();
@@ -74,10 +74,13 @@ fn without_one_clock(history: &History) -> Vec<NotMade> {
         why += &format!(", and {shared} attempts that several processes had a hand in are not");
     }
     let by_time = |check: &Check| !matches!(check, Check::NoLateExpiry | Check::OneEffect);
-    let mut not_made: Vec<_> =
-        Check::ALL.into_iter().filter(by_time).map(|check| NotMade { check, why: why.clone() }).collect();
+    let mut not_made: Vec<_> = Check::ALL
+        .into_iter()
+        .filter(by_time)
+        .map(|check| SkippedCheck { check, why: why.clone() })
+        .collect();
     let why = "the clocks of the processes cannot be compared, so that there are no healthy times";
-    not_made.push(NotMade { check: Check::NoLateExpiry, why: why.into() });
+    not_made.push(SkippedCheck { check: Check::NoLateExpiry, why: why.into() });
     not_made
 }
 
@@ -101,7 +104,7 @@ mod tests {
         story.assert_found(Check::NothingLost, "fence 1");
     }
 
-    /// An operator was first, by whatever clock, and then the holder itself.
+    /// An operator ends the hold first, then the holder releases it.
     #[test]
     fn where_clocks_cannot_be_compared_a_hold_that_several_have_forced_may_have_ended_at_any_time() {
         let mut story = Story::default().without_one_clock();

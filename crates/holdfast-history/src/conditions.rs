@@ -1,4 +1,4 @@
-//! In which times the cluster is known to have been healthy.
+//! The periods in which the cluster is known to have been healthy.
 
 use crate::history::{Condition, History};
 

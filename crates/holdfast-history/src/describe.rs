@@ -1,4 +1,4 @@
-//! Operations in words.
+//! Formats operations as text.
 
 use std::fmt::Write;
 

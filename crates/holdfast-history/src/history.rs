@@ -66,7 +66,7 @@ pub enum Condition {
     Healthy,
 }
 
-/// Everything that clients did and were told.
+/// All calls of the clients, with their outcomes.
 #[derive(Clone, Debug)]
 pub struct History {
     /// The header of the first file.
@@ -91,14 +91,14 @@ pub struct HistoryError {
 
 /// Pairs invocations with completions.
 #[derive(Debug, Default)]
-pub(crate) struct Assembly {
+pub(crate) struct HistoryBuilder {
     open: HashMap<u64, usize>,
     operations: Vec<Operation>,
     conditions: Vec<(u64, Condition)>,
     notes: Vec<Mark>,
 }
 
-impl Assembly {
+impl HistoryBuilder {
     /// Adds an entry, or says what is wrong with it.
     pub(crate) fn add(&mut self, entry: Entry) -> Result<(), String> {
         match entry {
@@ -177,16 +177,16 @@ impl History {
     /// # Errors
     /// Where an entry contradicts the ones before; lines count from 2, as the header is the first.
     pub fn new(header: Header, entries: impl IntoIterator<Item = Entry>) -> Result<Self, HistoryError> {
-        let mut assembly = Assembly::default();
+        let mut assembly = HistoryBuilder::default();
         for (line, entry) in (2..).zip(entries) {
             assembly.add(entry).map_err(|why| HistoryError { line, why })?;
         }
         Ok(assembly.finish(header))
     }
 
-    /// The histories of one run as one. Ids may be used by several of them.
+    /// Merges the histories of one run. Their operation ids may overlap.
     ///
-    /// None if there are none.
+    /// Returns none for an empty input.
     pub fn merge(histories: impl IntoIterator<Item = Self>) -> Option<Self> {
         let mut histories = histories.into_iter();
         let mut whole = histories.next()?;
@@ -200,7 +200,7 @@ impl History {
             whole.notes.extend(next.notes);
         }
         let Self { header, operations, conditions, notes } = whole;
-        let whole = Assembly { open: HashMap::new(), operations, conditions, notes };
+        let whole = HistoryBuilder { open: HashMap::new(), operations, conditions, notes };
         Some(whole.finish(header))
     }
 

@@ -133,7 +133,7 @@ impl<'a> Lock<'a> {
         changed.chain([named]).max().map(u64::from)
     }
 
-    /// Whether two who held the lock at once may rightly have named different limits.
+    /// Whether two concurrent holders may legitimately have requested different limits.
     pub(crate) fn limits_agree(&self, earlier: &Hold<'_>, later: &Hold<'_>) -> bool {
         let (Some(one), Some(other)) = (earlier.limit, later.limit) else { return true };
         let since = earlier.asked.min(later.asked);
@@ -158,7 +158,7 @@ impl<'a> Lock<'a> {
     }
 }
 
-/// The fences of the holds that were there during an operation, as it was told.
+/// The fences of the holds that an operation's answer shows.
 pub(crate) fn fences_seen(operation: &Operation) -> impl Iterator<Item = u64> {
     let (one, holders): (Option<u64>, &[Holder]) = match &operation.outcome {
         Outcome::Ok(Answer::Granted { fence, .. }) => (Some(*fence), &[]),

@@ -38,7 +38,7 @@ impl Clock {
         u64::try_from(longer).unwrap_or(u64::MAX).saturating_add(RESOLUTION_NS)
     }
 
-    /// For at least this long an ended attempt is remembered.
+    /// The minimum lifetime of a tombstone.
     pub(crate) fn memory(self) -> u64 {
         self.at_least(TOMBSTONE_TTL_MS)
     }

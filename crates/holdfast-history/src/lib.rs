@@ -1,8 +1,8 @@
-//! Histories of what clients of a lock service did and were told, and the checks of what must hold of them.
+//! Client histories of a lock service, and a checker of its guarantees.
 //!
-//! A history is lines of JSON ([`mod@format`], docs/history-format.md). The checks know the service's promises and nothing of
-//! its implementation; they read no clock and do no IO. They never call a history wrong that could have come about
-//! rightly, and they say which of them could not be made.
+//! A history is JSON lines ([`mod@format`], docs/history-format.md). The checks depend only on the service's
+//! guarantees, read no clock and do no IO. They are sound: a correct history never fails. The verdict lists the checks
+//! that were skipped.
 
 mod attempt;
 mod checks;
@@ -29,5 +29,5 @@ pub use read::read;
 pub use request::{HoldOptions, Request};
 pub use share::Mode;
 pub use timeline::Timeline;
-pub use verdict::{Check, Counts, NotMade, Verdict, Violation};
+pub use verdict::{Check, Counts, SkippedCheck, Verdict, Violation};
 pub use write::Writer;

@@ -112,7 +112,7 @@ impl From<Code> for Refusal {
     }
 }
 
-/// Why a request was refused: the codes of the HTTP API that promise that nothing was done, or what was.
+/// The error codes of the HTTP API whose effect is definite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Code {
@@ -153,7 +153,7 @@ pub enum Code {
 }
 
 impl Code {
-    /// As it stands in JSON.
+    /// The code's JSON string.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Held => "held",
@@ -176,7 +176,7 @@ impl Code {
         }
     }
 
-    /// Whether it tells that the attempt did not hold the lock at some moment of the call.
+    /// Whether the code proves that the attempt did not hold the lock at some moment of the call.
     pub fn denies_hold(self) -> bool {
         match self {
             Self::Held

@@ -12,7 +12,7 @@ const WIDTH: u64 = 1_000;
 const ROW: u64 = 22;
 /// The limit of other operations on the same lock that are drawn with a violation.
 const CONTEXT_MAX: usize = 40;
-/// So many violations are drawn.
+/// The most violations that are drawn.
 const VIOLATIONS_MAX: usize = 50;
 
 const HEAD: &str = r#"<!doctype html>

@@ -3,15 +3,15 @@
 use std::io::BufRead;
 
 use crate::format::{Entry, Header};
-use crate::history::{Assembly, History, HistoryError};
+use crate::history::{History, HistoryBuilder, HistoryError};
 
-/// Reads a history to its end. Empty lines are skipped; what is not known is refused, never skipped.
+/// Reads a whole history. Empty lines are skipped. Unknown content is an error.
 ///
 /// # Errors
 /// Names the line, and the field where it is known.
 pub fn read(input: impl BufRead) -> Result<History, HistoryError> {
     let mut header = None;
-    let mut assembly = Assembly::default();
+    let mut assembly = HistoryBuilder::default();
     for (line, text) in (1..).zip(input.lines()) {
         let fail = |why: String| HistoryError { line, why };
         let text = text.map_err(|error| fail(error.to_string()))?;
@@ -21,7 +21,7 @@ pub fn read(input: impl BufRead) -> Result<History, HistoryError> {
         if header.is_none() {
             header = Some(read_header(&text).map_err(fail)?);
         } else {
-            let entry: Entry = serde_json::from_str(&text).map_err(|error| fail(said(&error)))?;
+            let entry: Entry = serde_json::from_str(&text).map_err(|error| fail(parser_message(&error)))?;
             assembly.add(entry).map_err(fail)?;
         }
     }
@@ -35,15 +35,15 @@ fn read_header(text: &str) -> Result<Header, String> {
     struct Version {
         holdfast_history: u32,
     }
-    let version: Version =
-        serde_json::from_str(text).map_err(|error| format!("this is no history: {}", said(&error)))?;
+    let version: Version = serde_json::from_str(text)
+        .map_err(|error| format!("this is no history: {}", parser_message(&error)))?;
     let known = Header { version: version.holdfast_history, ..Header::of_many_clocks() };
     known.check()?;
-    serde_json::from_str(text).map_err(|error| said(&error))
+    serde_json::from_str(text).map_err(|error| parser_message(&error))
 }
 
 /// The parser's message without its line number, which is always 1.
-fn said(error: &serde_json::Error) -> String {
+fn parser_message(error: &serde_json::Error) -> String {
     error.to_string().replace(" at line 1 column ", " at column ")
 }
 

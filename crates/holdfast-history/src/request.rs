@@ -1,4 +1,4 @@
-//! What clients ask.
+//! The requests in a history.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub enum Request {
         lock: Arc<str>,
         /// The attempt.
         attempt: Arc<str>,
-        /// The public label. Where each attempt has its own, the queues that reads show tell more.
+        /// The public label. Unique labels let the checks identify the attempts in a queue.
         owner: Arc<str>,
         /// The lease's TTL.
         ttl_ms: u64,
@@ -31,7 +31,7 @@ pub enum Request {
         /// How many of them to take; one if a limit is named and this is not.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         permits: Option<u32>,
-        /// The delay, the least hold and the longest hold.
+        /// The delay, the minimum hold and the maximum hold.
         #[serde(default, skip_serializing_if = "HoldOptions::is_empty")]
         options: HoldOptions,
     },
@@ -45,14 +45,14 @@ pub enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         ttl_ms: Option<u64>,
     },
-    /// Give the lock back, or leave its queue.
+    /// Release the lock, or leave its queue.
     Release {
         /// The lock.
         lock: Arc<str>,
         /// The attempt.
         attempt: Arc<str>,
     },
-    /// Look at the lock, linearizably.
+    /// A linearizable read of the lock.
     Read {
         /// The lock.
         lock: Arc<str>,

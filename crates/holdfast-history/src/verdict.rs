@@ -26,7 +26,7 @@ pub enum Check {
     NoRevival,
     /// Whoever was told that the wait is over has left the queue.
     NoStaleWaiter,
-    /// Delays, least holds and longest holds last as long as asked.
+    /// Delays, minimum holds and maximum holds last as long as requested.
     HoldOptions,
     /// First come, first served.
     QueueOrder,
@@ -111,7 +111,7 @@ impl Violation {
 
 /// A check that was skipped, fully or in part.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct NotMade {
+pub struct SkippedCheck {
     /// The check.
     pub check: Check,
     /// What is missing in the history.
@@ -145,7 +145,7 @@ pub struct Verdict {
     /// What is wrong, by check.
     pub violations: Vec<Violation>,
     /// What could not be checked.
-    pub not_made: Vec<NotMade>,
+    pub not_made: Vec<SkippedCheck>,
 }
 
 impl Verdict {

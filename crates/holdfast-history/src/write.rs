@@ -12,9 +12,6 @@ pub struct Writer<W: Write> {
 
 impl<W: Write> Writer<W> {
     /// Begins a history.
-    ///
-    /// # Errors
-    /// Those of `out`.
     pub fn begin(out: W, header: &Header) -> io::Result<Self> {
         let mut writer = Self { out };
         writer.line(header)?;
@@ -22,17 +19,11 @@ impl<W: Write> Writer<W> {
     }
 
     /// Adds a line.
-    ///
-    /// # Errors
-    /// Those of `out`.
     pub fn write(&mut self, entry: &Entry) -> io::Result<()> {
         self.line(entry)
     }
 
     /// Flushes, and returns the writer.
-    ///
-    /// # Errors
-    /// Those of `out`.
     pub fn finish(mut self) -> io::Result<W> {
         self.out.flush()?;
         Ok(self.out)

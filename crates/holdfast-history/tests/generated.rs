@@ -1,4 +1,4 @@
-//! Histories of a naive service: those of a right one are clean, and what is wrong with a wrong one is found.
+//! Histories of a simulated service: a correct service passes, and each planted bug is found.
 
 mod naive;
 

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use self::certs::DevCerts;
-use self::stored::Shape;
+use self::stored::PortLayout;
 use crate::config::ServeOptions;
 use crate::connections::stop_requested;
 use crate::error::ServeError;
@@ -113,7 +113,7 @@ fn prepare(options: &DevOptions) -> Result<Prepared, ServeError> {
     };
     let folder = options.data_dir.as_deref().or(temporary.as_ref().map(TempDir::path));
     let folder = folder.expect("either a folder was given or a temporary one was made");
-    let shape = Shape { nodes: options.nodes, base_port: options.base_port };
+    let shape = PortLayout { nodes: options.nodes, base_port: options.base_port };
     shape.check(folder)?;
     let listeners = listeners(options.nodes, options.base_port)?;
     shape.save(folder)?;

@@ -119,7 +119,7 @@ impl HealthMonitor {
             }),
             seen.log_lines_dropped.is_recent(now).then(|| {
                 format!(
-                    "lines of the log are lost ({} since the start): whoever reads standard error is too slow or has gone, or \
+                    "lines of the log are lost ({} since the start): the reader of standard error is too slow or has exited, or \
                      the disk of the log is full",
                     process::log_lines_dropped()
                 )
@@ -195,7 +195,7 @@ mod tests {
         now: Instant,
     ) -> Vec<&'static str> {
         let warnings = monitor.warnings(http, peers, now).into_iter();
-        // How the machine of this test is does not matter.
+        // Ignores the warnings that depend on the test machine.
         warnings
             .map(|warning| warning.about)
             .filter(|about| !["descriptors", "memory"].contains(about))

@@ -20,7 +20,7 @@ const BACKLOG: i32 = 4096;
 pub struct Listeners {
     /// For clients.
     pub client: TcpListener,
-    /// For clients as well: the same port at further addresses that the same name stands for.
+    /// More client sockets: the same port at the other addresses that the host name resolves to.
     pub client_too: Vec<TcpListener>,
     /// For peers.
     pub peer: TcpListener,
@@ -97,7 +97,7 @@ fn bind_also(address: SocketAddr) -> Option<TcpListener> {
         // This machine has no such address.
         Err(error) if [ErrorKind::AddrNotAvailable, ErrorKind::Unsupported].contains(&error.kind()) => None,
         Err(error) => {
-            tracing::warn!(%address, %error, "clients are not served at this address, but at the others of its name");
+            tracing::warn!(%address, %error, "cannot bind this address; serving clients on the host's other addresses");
             None
         }
     }
@@ -142,7 +142,7 @@ pub(crate) struct ClientListeners {
 }
 
 impl ClientListeners {
-    /// Within a runtime only.
+    /// Must be called inside a runtime.
     pub(crate) fn new(listeners: impl IntoIterator<Item = TcpListener>) -> io::Result<Self> {
         let into_tokio = |listener: TcpListener| {
             listener.set_nonblocking(true)?;

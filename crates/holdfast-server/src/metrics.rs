@@ -27,7 +27,7 @@ pub(crate) use self::tls::TlsMetrics;
 use crate::backups::BackupStats;
 use crate::process::{Process, Stalls};
 
-/// Of the text that [`encode`] makes.
+/// The content type of the output of [`encode`].
 pub(crate) const CONTENT_TYPE: &str = prometheus_text::CONTENT_TYPE;
 
 /// The sources of one scrape.
@@ -42,13 +42,13 @@ pub(crate) struct Scrape<'a> {
     pub(crate) backups: &'a Arc<BackupStats>,
     pub(crate) http: &'a Arc<HttpMetrics>,
     pub(crate) tls: &'a Arc<TlsMetrics>,
-    /// How often and how long the process stood still.
+    /// The number and total duration of process stalls.
     pub(crate) stalls: Stalls,
     /// Each possible warning, and whether it is active.
     pub(crate) warnings: Vec<(&'static str, bool)>,
 }
 
-/// All numbers of a node, in Prometheus's text format.
+/// Encodes all metrics of a node in the Prometheus text format.
 pub(crate) fn encode(numbers: Scrape<'_>) -> String {
     let Scrape { status, access, version, groups, locks, backups, http, tls, stalls, warnings } = numbers;
     let mut registry = Registry::default();

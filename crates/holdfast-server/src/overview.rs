@@ -1,4 +1,4 @@
-//! What a node computes once for all operators who look at it.
+//! Cached results that all viewers of the web page share.
 
 mod cache;
 mod cluster_log;

@@ -1,4 +1,4 @@
-//! What the operating system says of this process: processors, memory, threads, descriptors.
+//! Resource usage of this process: CPU, memory, threads, file descriptors.
 
 use std::fs;
 use std::io;
@@ -36,7 +36,7 @@ pub(crate) struct Process {
     pub(crate) memory_max: Option<u64>,
 }
 
-/// What stands in `/proc/self/stat`.
+/// The fields of `/proc/self/stat`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Stat {
     /// In user and in system mode.
@@ -64,9 +64,9 @@ impl Process {
 
 /// How many descriptors are open.
 pub(crate) fn open_descriptors() -> Option<u64> {
-    // The size of the folder, since Linux 6.2: to count the entries of tens of thousands of clients takes milliseconds.
-    let told = fs::metadata("/proc/self/fd").map_or(0, |folder| folder.len());
-    if told > 0 { Some(told) } else { count_descriptors() }
+    // Since Linux 6.2 the folder's size is the count. Listing tens of thousands of entries takes milliseconds.
+    let reported = fs::metadata("/proc/self/fd").map_or(0, |folder| folder.len());
+    if reported > 0 { Some(reported) } else { count_descriptors() }
 }
 
 /// Listing the folder needs a descriptor, which is not counted. If none is left, all are open.
@@ -85,10 +85,10 @@ pub(crate) fn memory_needed() -> Option<u64> {
     Some(kib.trim().trim_end_matches(" kB").parse::<u64>().ok()? * 1024)
 }
 
-/// How much memory the control groups of this process allow it, in bytes; none without a limit.
+/// The cgroup memory limit of this process, in bytes; none if unlimited.
 pub(crate) fn memory_max() -> Option<u64> {
     let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
-    let limits = groups.lines().filter_map(memory_group).flat_map(|(root, group, file)| {
+    let limits = groups.lines().filter_map(memory_cgroup).flat_map(|(root, group, file)| {
         let above = Path::new(group)
             .ancestors()
             .map(move |above| Path::new(root).join(above.strip_prefix("/").unwrap_or(above)).join(file));
@@ -97,11 +97,11 @@ pub(crate) fn memory_max() -> Option<u64> {
     limits.min().filter(|limit| *limit < UNLIMITED)
 }
 
-/// Control groups of the first version write their lack of a limit as a number near 2^63.
+/// cgroup v1 reports "unlimited" as a number near 2^63.
 const UNLIMITED: u64 = 1 << 60;
 
-/// Where a line of `/proc/self/cgroup` says that the limit of memory is: the root, the group, the file.
-fn memory_group(line: &str) -> Option<(&'static str, &str, &'static str)> {
+/// Locates the memory limit from a line of `/proc/self/cgroup`: mount point, group and file name.
+fn memory_cgroup(line: &str) -> Option<(&'static str, &str, &'static str)> {
     let mut parts = line.splitn(3, ':').skip(1);
     let (controllers, group) = (parts.next()?, parts.next()?);
     match controllers {
@@ -140,7 +140,7 @@ pub fn raise_descriptor_limit() -> io::Result<u64> {
     if result == 0 { Ok(raised.rlim_cur) } else { Err(io::Error::last_os_error()) }
 }
 
-/// What numbers of `/proc` are counted in.
+/// The units of the numbers in `/proc`.
 #[derive(Clone, Copy, Debug)]
 struct Units {
     ticks_per_second: f64,
@@ -213,9 +213,12 @@ mod tests {
     #[test]
     fn the_limit_of_memory_is_looked_for_in_both_kinds_of_control_groups() {
         let first = Some(("/sys/fs/cgroup/memory", "/a:b", "memory.limit_in_bytes"));
-        assert_eq!(memory_group("7:cpu,memory:/a:b"), first);
-        assert_eq!(memory_group("0::/system.slice"), Some(("/sys/fs/cgroup", "/system.slice", "memory.max")));
-        assert_eq!(memory_group("3:pids:/a"), None);
+        assert_eq!(memory_cgroup("7:cpu,memory:/a:b"), first);
+        assert_eq!(
+            memory_cgroup("0::/system.slice"),
+            Some(("/sys/fs/cgroup", "/system.slice", "memory.max"))
+        );
+        assert_eq!(memory_cgroup("3:pids:/a"), None);
         assert!(memory_needed().unwrap() > 10_000);
     }
 

@@ -80,7 +80,7 @@ impl Traces {
         Ok(Self(Arc::new(Inner { provider, tracer, propagator: TraceContextPropagator::new() })))
     }
 
-    /// Sends what is left, if the collector takes it in time.
+    /// Flushes the remaining spans, with a timeout.
     pub(crate) async fn shutdown(&self) {
         let provider = self.0.provider.clone();
         let shut = move || provider.shutdown_with_timeout(SHUTDOWN_TIMEOUT);
@@ -137,7 +137,7 @@ impl Traces {
     }
 }
 
-/// The span of the request itself, named as OpenTelemetry's conventions for HTTP have it.
+/// The request's root span, named by OpenTelemetry's HTTP conventions.
 fn root(request: &RequestSummary<'_>, request_id: &str, begun: SystemTime) -> SpanBuilder {
     let name = match request.route {
         Some(route) => format!("{} {route}", request.method),
@@ -162,12 +162,12 @@ fn whole(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-/// Where `traceparent` is looked for.
+/// Extracts `traceparent` from the request headers.
 struct Headers<'a>(&'a HeaderMap);
 
 impl Extractor for Headers<'_> {
     fn get(&self, key: &str) -> Option<&str> {
-        // What vendors add to the context is not passed on.
+        // `tracestate` is not propagated.
         self.0.get(key).filter(|_| key == "traceparent")?.to_str().ok()
     }
 

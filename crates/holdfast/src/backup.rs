@@ -99,7 +99,7 @@ fn summary_text(args: &BackupArgs, Summary { heading, bytes }: &Summary) -> Stri
     ])
 }
 
-/// Makes the data folder of a first member of a new cluster.
+/// Makes the data folder of an initial member of a new cluster.
 pub(crate) fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let members = first_members(args.node_id, args.initial_cluster.as_deref())
         .map_err(|error| Failure::usage(error.to_string()))?;

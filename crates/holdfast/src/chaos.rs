@@ -25,7 +25,7 @@ use crate::stop::StopSignals;
 use crate::{api, output, runtime};
 
 /// A call that is still open at the end is given up after this, and its outcome is unknown.
-const LAST_CALLS: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs the clients to the end of their time.
 pub(crate) fn run(args: &ChaosArgs) -> Result<(), Failure> {
@@ -73,6 +73,6 @@ async fn run_clients(
     }
     let ended = async { while clients.join_next().await.is_some() {} };
     // Clients that are still running after that are aborted.
-    let _ = tokio::time::timeout(LAST_CALLS, ended).await;
+    let _ = tokio::time::timeout(DRAIN_TIMEOUT, ended).await;
     Ok(())
 }

@@ -106,7 +106,7 @@ fn remove(args: RemoveMemberArgs) -> Result<(), Failure> {
     let call = with_progress(call, format!("node {id} is being removed; waiting until that is done"));
     api::call(call, &args.output, print::member_removed)?.map_err(|error| match &error {
         CallError::Unanswered(unanswered) if unanswered.may_have_happened => unfinished(id, unanswered),
-        _ => needs_majority(Failure::of_call(&error)),
+        _ => with_quorum_advice(Failure::of_call(&error)),
     })
 }
 
@@ -123,11 +123,11 @@ fn unfinished(id: u64, unanswered: &Unanswered) -> Failure {
 fn transfer(args: TransferArgs) -> Result<(), Failure> {
     let client = api::client(&args.client)?;
     let call = with_progress(client.transfer(args.to), "waiting until another node leads".into());
-    api::answer(call, &args.output, print::transferred).map_err(needs_majority)
+    api::answer(call, &args.output, print::transferred).map_err(with_quorum_advice)
 }
 
 /// Adds advice for a lost quorum to a failure without an answer.
-fn needs_majority(failure: Failure) -> Failure {
+fn with_quorum_advice(failure: Failure) -> Failure {
     if failure.status != UNREACHABLE {
         return failure;
     }

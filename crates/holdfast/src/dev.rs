@@ -10,9 +10,9 @@ use crate::exit::Failure;
 use crate::stop::StopSignals;
 use crate::{logging, output, runtime, serve};
 
-/// Elections are no news where every start has one.
+/// Hides election messages, because every start has an election.
 const LOG_LEVEL: &str = "warn,openraft=error";
-/// After so long somebody who waits for `ready` wants to know why it does not come.
+/// A start that takes longer reports what blocks it.
 const READY_SOON: Duration = Duration::from_secs(10);
 
 /// Runs a development cluster until it is told to stop.
@@ -46,7 +46,7 @@ fn serve_all(args: DevArgs) -> Result<(), Failure> {
         }
         output::line("ready")?;
         if std::io::stderr().is_terminal() {
-            say(&what_next(&cluster.urls()[0]));
+            say(&usage_hint(&cluster.urls()[0]));
         }
         tokio::select! {
             error = cluster.failed() => Err(explain(error)),
@@ -67,8 +67,8 @@ async fn ready(cluster: &DevCluster) -> Result<(), ServeError> {
     ready.await
 }
 
-/// What a person may do with the cluster.
-fn what_next(url: &str) -> String {
+/// The hint that is printed once the cluster is ready.
+fn usage_hint(url: &str) -> String {
     match url {
         "http://127.0.0.1:7101" => "Ctrl-C ends it; try: holdfast acquire db".into(),
         _ if url.starts_with("https") => {
@@ -86,7 +86,7 @@ fn shell_word(text: &str) -> String {
     }
 }
 
-/// Messages go to stderr. That nobody reads them is no reason to stop.
+/// Prints to stderr and ignores a failed write.
 fn say(what: &str) {
     let _ = writeln!(std::io::stderr(), "{what}");
 }

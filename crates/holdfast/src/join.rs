@@ -12,8 +12,8 @@ const ROUND: Duration = Duration::from_secs(10);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Asks the members until one of them has let the node in. A node with data is a member already, and only makes sure that
-/// it is of this cluster.
+/// Retries the join request until a member accepts it. A node with data is already a member, and only verifies the
+/// cluster id.
 pub(crate) async fn join(candidate: Candidate) -> Result<(), String> {
     let client = client(&candidate, if candidate.cluster.is_some() { CHECK_TIMEOUT } else { ROUND })?;
     if let Some(own) = &candidate.cluster {

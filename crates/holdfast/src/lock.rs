@@ -115,7 +115,7 @@ fn run_on_this_thread(
         let mut signals = Signals::new()?;
         let client = api::client(&args.client)?;
         let mut stopped_by = None;
-        let stop = async { stopped_by = Some(signals.next_ending().await) };
+        let stop = async { stopped_by = Some(signals.next_fatal().await) };
         let reporter = Arc::new(WaitReporter { is_quiet: args.quiet, blocked_by: Mutex::default() });
         let guard = match acquire(&client, target, args, wait, reporter.clone(), stop).await {
             Ok(guard) => guard,
@@ -353,7 +353,7 @@ async fn release(guard: &mut Guard, is_late: bool, is_done: bool) -> Option<Loss
     }
 }
 
-/// As a shell has it: the exit status, or 128 and the signal.
+/// The shell's convention: the exit code, or 128 plus the signal number.
 fn shell_status(status: ExitStatus) -> u8 {
     let number = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
     u8::try_from(number).unwrap_or(u8::MAX)

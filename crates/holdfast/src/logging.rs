@@ -37,7 +37,7 @@ impl Identity {
     }
 
     /// From now on lines carry the id of the cluster.
-    pub(crate) fn tell_cluster(&self, id: String) {
+    pub(crate) fn set_cluster_id(&self, id: String) {
         let _ = self.cluster_id.set(id); // It never changes.
     }
 }
@@ -57,19 +57,19 @@ impl NodeLog {
     }
 }
 
-/// Starts logging as the arguments say, for a command that does one thing. It waits for whoever reads standard error.
+/// Starts blocking logging, for a short-lived command.
 pub(crate) fn start(log: &LogArgs, default_level: &str) -> Result<(), Failure> {
     let (level, format) = given(log, default_level)?;
     start_with(&level, format, None, BoxMakeWriter::new(std::io::stderr))
 }
 
-/// Starts logging as the arguments say, for a process that serves.
+/// Starts non-blocking logging from the arguments, for a server process.
 pub(crate) fn start_for_nodes(log: &LogArgs, default_level: &str) -> Result<NodeLog, Failure> {
     let (level, format) = given(log, default_level)?;
     start_for_node(&level, format, None)
 }
 
-/// Starts logging at a level, or with a filter as `tracing` has it, for a process that serves.
+/// Starts non-blocking logging with a level or a `tracing` filter.
 pub(crate) fn start_for_node(
     level: &str,
     format: LogFormat,

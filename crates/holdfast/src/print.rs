@@ -21,7 +21,7 @@ pub(crate) fn grant(grant: &Grant) -> String {
     ])
 }
 
-/// The rest of the longest hold, or an empty text.
+/// The rest of the maximum hold, or an empty text.
 fn max_left(grant: &Grant) -> String {
     grant.max_left_ms.map(text).unwrap_or_default()
 }

@@ -11,13 +11,13 @@ use crate::service_manager::ServiceManager;
 use crate::stop::{self, StopSignals};
 use crate::{join, logging, runtime};
 
-/// Where OpenTelemetry is told to send what it has.
+/// The standard variable for OpenTelemetry's collector.
 const OTEL_ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 
 /// Runs a node until it is told to stop.
 pub(crate) fn run(args: ServeArgs, log: LogArgs) -> Result<(), Failure> {
     let mut options = options(args, log)?;
-    let ignored = take_general_endpoint(&mut options, std::env::var(OTEL_ENDPOINT).ok());
+    let ignored = use_otel_endpoint(&mut options, std::env::var(OTEL_ENDPOINT).ok());
     let config = options.resolve().map_err(|error| Failure::usage(error.to_string()))?;
     let identity = Arc::new(Identity::of(config.node_id));
     let log = logging::start_for_node(&config.log_level, config.log_format, Some(identity.clone()))?;
@@ -34,17 +34,17 @@ fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
         stop::handle_others(config.tls.as_ref().map(|tls| tls.certificates()))?;
         let manager = ServiceManager::of_this_process();
         let listeners = Listeners::bind(&config).map_err(|error| Failure::other(error.to_string()))?;
-        manager.say(&format!("opening {}", config.data_dir.display())).await;
+        manager.send_status(&format!("opening {}", config.data_dir.display())).await;
         let stopping = async {
             stop.first().await;
-            manager.is_stopping().await;
+            manager.report_stopping().await;
         };
         let manager = &manager;
-        let accompany = |node: Liveness| async move {
-            manager.accompany(|| node.status_line(), async || node.answers().await).await
+        let report_status = |node: Liveness| async move {
+            manager.report_status(|| node.status_line(), async || node.answers().await).await
         };
-        let born = |id| identity.tell_cluster(id);
-        holdfast_server::serve(config, listeners, stopping, join::join, accompany, born)
+        let born = |id| identity.set_cluster_id(id);
+        holdfast_server::serve(config, listeners, stopping, join::join, report_status, born)
             .await
             .map_err(|error| Failure::other(error.to_string()))
     })
@@ -53,7 +53,7 @@ fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
 /// Allows the process as many open files as its hard limit does. With a lower limit a node serves fewer clients.
 pub(crate) fn raise_descriptor_limit() {
     if let Err(error) = holdfast_server::raise_descriptor_limit() {
-        tracing::warn!(%error, "the soft limit of open files stays what it is");
+        tracing::warn!(%error, "cannot raise the soft limit of open files");
     }
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn raise_descriptor_limit() {
 ///
 /// # Errors
 /// Why that collector cannot be used. The node starts all the same: the variable was not set for it.
-fn take_general_endpoint(options: &mut ServeOptions, endpoint: Option<String>) -> Result<(), String> {
+fn use_otel_endpoint(options: &mut ServeOptions, endpoint: Option<String>) -> Result<(), String> {
     let is_given = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
     if is_given(&options.otlp_endpoint) || !is_given(&endpoint) {
         return Ok(());
@@ -127,7 +127,7 @@ mod tests {
     fn the_collector_of_all_programs_is_used_if_it_can_be_and_no_other_is_given() {
         let taken = |own: Option<&str>, general: &str| {
             let mut options = ServeOptions { otlp_endpoint: own.map(Into::into), ..ServeOptions::default() };
-            let result = take_general_endpoint(&mut options, Some(general.into()));
+            let result = use_otel_endpoint(&mut options, Some(general.into()));
             (options.otlp_endpoint, result.is_ok())
         };
         assert_eq!(taken(None, "http://c:4318/otlp/"), (Some("http://c:4318/otlp".into()), true));

@@ -33,56 +33,54 @@ impl ServiceManager {
         let socket = name.and_then(|name| {
             let connected = connect(&name);
             connected
-                .inspect_err(
-                    |error| tracing::warn!(%error, ?name, "the service manager hears nothing of this node"),
-                )
+                .inspect_err(|error| tracing::warn!(%error, ?name, "cannot connect to the service manager"))
                 .ok()
         });
         Self { socket, watchdog }
     }
 
     /// Sends a status line.
-    pub(crate) async fn say(&self, standing: &str) {
-        self.notify(&format!("STATUS={standing}")).await;
+    pub(crate) async fn send_status(&self, status: &str) {
+        self.notify(&format!("STATUS={status}")).await;
     }
 
     /// Reports that the node is stopping.
-    pub(crate) async fn is_stopping(&self) {
+    pub(crate) async fn report_stopping(&self) {
         self.notify("STOPPING=1").await;
     }
 
     /// Reports readiness, then each change of the status, and a watchdog ping after each successful liveness check.
-    pub(crate) async fn accompany(
+    pub(crate) async fn report_status(
         &self,
-        standing: impl Fn() -> String,
-        shows_life: impl AsyncFn(),
+        status: impl Fn() -> String,
+        is_alive: impl AsyncFn(),
     ) -> Infallible {
         if self.socket.is_none() {
             return std::future::pending().await;
         }
-        let mut said = standing();
+        let mut said = status();
         self.notify(&format!("READY=1\nSTATUS={said}")).await;
         let saying = async {
             loop {
                 tokio::time::sleep(STATUS_EVERY).await;
-                let now = standing();
+                let now = status();
                 if now != said {
-                    self.say(&now).await;
+                    self.send_status(&now).await;
                     said = now;
                 }
             }
         };
         tokio::select! {
             never = saying => never,
-            never = self.ping_watchdog(shows_life) => never,
+            never = self.ping_watchdog(is_alive) => never,
         }
     }
 
     /// Sends three pings per watchdog timeout.
-    async fn ping_watchdog(&self, shows_life: impl AsyncFn()) -> Infallible {
+    async fn ping_watchdog(&self, is_alive: impl AsyncFn()) -> Infallible {
         let Some(span) = self.watchdog else { return std::future::pending().await };
         loop {
-            shows_life().await;
+            is_alive().await;
             self.notify("WATCHDOG=1").await;
             tokio::time::sleep(span / 3).await;
         }
@@ -92,7 +90,7 @@ impl ServiceManager {
     async fn notify(&self, state: &str) {
         let Some(socket) = &self.socket else { return };
         if let Err(error) = socket.send(state.as_bytes()).await {
-            tracing::warn!(%error, state, "the service manager was not told");
+            tracing::warn!(%error, state, "cannot notify the service manager");
         }
     }
 }
@@ -117,77 +115,77 @@ mod tests {
 
     const WATCHDOG: Duration = Duration::from_secs(30);
 
-    /// A manager, and where it hears.
+    /// A manager and its receiving socket.
     fn manager(watchdog: Option<Duration>) -> (ServiceManager, UnixDatagram) {
-        let (socket, hears) = UnixDatagram::pair().unwrap();
-        (ServiceManager { socket: Some(socket), watchdog }, hears)
+        let (socket, receiver) = UnixDatagram::pair().unwrap();
+        (ServiceManager { socket: Some(socket), watchdog }, receiver)
     }
 
-    /// All that was told by now.
-    fn told(hears: &UnixDatagram) -> Vec<String> {
+    /// All messages received so far.
+    fn received(receiver: &UnixDatagram) -> Vec<String> {
         let mut buffer = [0; 1024];
-        let mut told = Vec::new();
-        while let Ok(len) = hears.try_recv(&mut buffer) {
-            told.push(String::from_utf8(buffer[..len].to_vec()).unwrap());
+        let mut received = Vec::new();
+        while let Ok(len) = receiver.try_recv(&mut buffer) {
+            received.push(String::from_utf8(buffer[..len].to_vec()).unwrap());
         }
-        told
+        received
     }
 
-    async fn accompanied(
+    async fn run_reporting(
         manager: &ServiceManager,
         span: Duration,
-        standing: impl Fn() -> String,
-        shows_life: impl AsyncFn(),
+        status: impl Fn() -> String,
+        is_alive: impl AsyncFn(),
     ) {
-        let accompanied = manager.accompany(standing, shows_life);
-        assert!(tokio::time::timeout(span, accompanied).await.is_err());
+        let run_reporting = manager.report_status(status, is_alive);
+        assert!(tokio::time::timeout(span, run_reporting).await.is_err());
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_node_that_shows_life_is_told_of_three_times_within_the_watchdogs_span() {
-        let (manager, hears) = manager(Some(WATCHDOG));
-        accompanied(&manager, WATCHDOG * 2 - Duration::from_millis(1), || "serving".into(), async || {})
+        let (manager, receiver) = manager(Some(WATCHDOG));
+        run_reporting(&manager, WATCHDOG * 2 - Duration::from_millis(1), || "serving".into(), async || {})
             .await;
-        let told = told(&hears);
-        assert_eq!(told[0], "READY=1\nSTATUS=serving");
-        assert_eq!(told[1..], ["WATCHDOG=1"; 6]);
+        let received = received(&receiver);
+        assert_eq!(received[0], "READY=1\nSTATUS=serving");
+        assert_eq!(received[1..], ["WATCHDOG=1"; 6]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_node_that_shows_no_life_is_not_told_of_until_it_does() {
-        let (manager, hears) = manager(Some(WATCHDOG));
+        let (manager, receiver) = manager(Some(WATCHDOG));
         let is_stuck = Cell::new(true);
-        let shows_life = async || {
+        let is_alive = async || {
             while is_stuck.get() {
                 tokio::time::sleep(Duration::from_secs(1)).await; // Time is what is tested here.
             }
         };
         let check = async {
             tokio::time::sleep(WATCHDOG * 4).await; // As above.
-            assert_eq!(told(&hears), ["READY=1\nSTATUS=serving"]);
+            assert_eq!(received(&receiver), ["READY=1\nSTATUS=serving"]);
             is_stuck.set(false);
             tokio::time::sleep(Duration::from_secs(2)).await; // As above.
-            assert_eq!(told(&hears), ["WATCHDOG=1"]);
+            assert_eq!(received(&receiver), ["WATCHDOG=1"]);
         };
-        tokio::join!(accompanied(&manager, WATCHDOG * 5, || "serving".into(), shows_life), check);
+        tokio::join!(run_reporting(&manager, WATCHDOG * 5, || "serving".into(), is_alive), check);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_standing_is_told_when_it_changes_also_of_a_node_that_shows_no_life() {
-        let (manager, hears) = manager(Some(WATCHDOG));
+        let (manager, receiver) = manager(Some(WATCHDOG));
         let standings = RefCell::new(["c", "b", "b", "b", "a", "a"].to_vec());
-        let standing = || {
+        let status = || {
             let mut standings = standings.borrow_mut();
             if standings.len() > 1 { standings.pop().unwrap().into() } else { standings[0].into() }
         };
-        accompanied(&manager, WATCHDOG, standing, async || std::future::pending().await).await;
-        assert_eq!(told(&hears), ["READY=1\nSTATUS=a", "STATUS=b", "STATUS=c"]);
+        run_reporting(&manager, WATCHDOG, status, async || std::future::pending().await).await;
+        assert_eq!(received(&receiver), ["READY=1\nSTATUS=a", "STATUS=b", "STATUS=c"]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn without_a_watchdog_life_is_not_asked_for() {
-        let (manager, hears) = manager(None);
-        accompanied(&manager, WATCHDOG, || "serving".into(), async || panic!("nobody wants to know")).await;
-        assert_eq!(told(&hears).len(), 1);
+        let (manager, receiver) = manager(None);
+        run_reporting(&manager, WATCHDOG, || "serving".into(), async || panic!("nobody wants to know")).await;
+        assert_eq!(received(&receiver).len(), 1);
     }
 }

@@ -13,7 +13,7 @@ async fn leads(fake: &Fake, ttl: Duration) -> Leadership {
     client(&[fake]).election("db").owner("tester").ttl(ttl).campaign(json!("http://me/")).await.unwrap()
 }
 
-/// Whatever the script says to one kind of call; everything else is agreed to.
+/// A fake that gives `reply` to one action and accepts all others.
 async fn answering(action: &'static str, reply: Reply) -> Fake {
     let ttl_ms = u64::try_from(LONG.as_millis()).unwrap();
     Fake::start(move |seen| if seen.action == action { reply.clone() } else { agree(seen, ttl_ms) }).await
@@ -73,7 +73,7 @@ async fn a_proclamation_that_finds_the_lead_over_loses_it() {
     assert_eq!(lead.lost().await, Some(LossReason::Expired));
 }
 
-/// A renewal would be told of the hand-over before the leader is, and take it for a loss.
+/// A concurrent renewal could see the hand-over first and report a loss.
 #[tokio::test]
 async fn renewals_rest_while_a_hand_over_is_under_way() {
     let ttl = Duration::from_millis(1_500);

@@ -1,4 +1,4 @@
-//! A loss is told once, in time, and for good.
+//! A loss is reported once and on time, and is final.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

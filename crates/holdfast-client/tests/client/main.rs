@@ -9,13 +9,13 @@ mod conformance;
 mod elections;
 mod fake;
 mod guards;
+mod hold_options;
 mod losses;
 mod many;
 mod released;
 mod releases;
 mod schedule;
 mod sessions;
-mod terms;
 mod waiting;
 
 use std::time::Duration;

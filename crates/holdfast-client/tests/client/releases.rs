@@ -1,4 +1,4 @@
-//! Giving a lock back, also when that does not work at first.
+//! Releases and their retries.
 
 use std::time::{Duration, Instant};
 

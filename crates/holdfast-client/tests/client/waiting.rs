@@ -141,7 +141,7 @@ async fn a_wait_for_the_lock_that_the_program_runs_under_is_a_deadlock() {
     };
     let error = request(&under(7), LONG).wait_forever().acquire().await.unwrap_err();
     assert_eq!(error, AcquireError::Deadlock { cycle: vec!["db".into()] });
-    // A hold of the past is in nobody's way.
+    // An outer hold that has ended blocks nothing.
     let waiting = request(&under(6), LONG).wait_forever();
     let waiting = tokio::time::timeout(Duration::from_secs(1), waiting.acquire()).await;
     assert!(waiting.is_err(), "it waits: {waiting:?}");

@@ -61,14 +61,14 @@ pub enum Op {
         /// The node's boot count.
         boot: u32,
     },
-    /// This node uses this data folder, for ever.
+    /// Bind a node id permanently to a data folder.
     Register {
         /// The node.
         node: NodeId,
         /// Its folder.
         storage: StorageId,
     },
-    /// The cluster has this identity, unless it has one already.
+    /// Set the cluster id, unless it is set.
     Found {
         /// The identity.
         cluster: ClusterId,
@@ -158,16 +158,16 @@ pub enum Op {
     },
     /// Like [`Op::AcquireShare`] or [`Op::AcquireInSession`], with options.
     AcquireWithOptions(Box<AcquireWithOptions>),
-    /// Like [`Op::Release`], and the holder has done what it took the lock for.
+    /// Like [`Op::Release`], and mark the run as completed.
     ReleaseDone {
         /// The lock.
         lock: LockName,
         /// The attempt.
         key: AttemptKey,
     },
-    /// From here on the cluster is at this version, if it was at an older one: every member speaks it.
+    /// Raise the cluster version. Every member must support the new one.
     RaiseVersion {
-        /// Which one.
+        /// The new version.
         to: ClusterVersion,
     },
     /// The wall clock of a reseeded cluster's first leader, which bounds how long the old cluster may have run. It
@@ -236,10 +236,10 @@ pub struct Acquire {
 
 /// One attempt to acquire many locks, all or none.
 ///
-/// To abandon it, or to take back its grant, its first lock is named.
+/// Abandon and unclaim identify it by its first lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AcquireMany {
-    /// Which attempt; repeating it is safe. Another key than those it has at its locks.
+    /// The idempotency key of the whole attempt. It differs from the attempt's key at each lock.
     pub key: AttemptKey,
     /// The locks.
     pub items: LockList<Item>,

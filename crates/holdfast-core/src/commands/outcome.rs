@@ -91,8 +91,7 @@ pub enum Answer {
 }
 
 impl Answer {
-    /// Whether an operator's command had been carried out before, by a try whose answer was lost or by another
-    /// operator.
+    /// Whether an operator's command was a duplicate: a retry, or the same command from another operator.
     pub fn is_of_repetition(&self) -> bool {
         *self == Self::Left { count: 0 }
     }
@@ -101,9 +100,9 @@ impl Answer {
 /// The holds of an attempt at several locks, as reported to their holder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManyGrant {
-    /// The locks with the numbers of their grants, in the order in which they were named.
+    /// The locks with their fences, in the order of the request.
     pub fences: Vec<(LockName, Fence)>,
-    /// The shortest in force.
+    /// The shortest TTL.
     pub ttl: Ttl,
     /// What is left of the lease that is over first, in milliseconds.
     pub expires_in_ms: u64,
@@ -159,10 +158,10 @@ pub enum Rejection {
     /// The lock is in use with another limit, or without one.
     #[error("the lock is in use {}", in_use(.limit))]
     LimitConflict {
-        /// In force; none if the lock is in use and counts no permits.
+        /// The current limit; none if the lock is in use without permits.
         limit: Option<u32>,
     },
-    /// There is no limit to change: nobody who counts permits holds the lock or waits for it.
+    /// The lock is not in use as a semaphore, so it has no limit to change.
     #[error("nobody holds the lock or waits for it with a limit")]
     NoLimit,
     /// This attempt handed its lock over.
@@ -221,7 +220,7 @@ pub enum Rejection {
         fence: Fence,
         /// When the period is over, in milliseconds.
         next_in_ms: u64,
-        /// When its holder said that it was done, in milliseconds.
+        /// The time since the run was completed, in milliseconds.
         done_ms_ago: u64,
     },
     /// The command would exceed a quota of its caller.

@@ -11,11 +11,11 @@ pub enum Cause {
     Expired,
     /// An operator ended it.
     Forced,
-    /// The client hung up before it was told of its grant, or while it waited.
+    /// The client disconnected while it waited, or before it received its grant.
     Abandoned,
     /// The wait was over.
     WaitTimeout,
-    /// The client's node did not answer for a grant from the queue.
+    /// The client's node did not claim a grant from the queue.
     Unclaimed,
     /// The lock's limit was changed to less than the attempt waited for.
     LimitChanged,

@@ -59,7 +59,7 @@ impl Event {
         }
     }
 
-    /// How long a new hold had waited; none where there is none, or it did not wait.
+    /// The queue time of a new hold; none for other events and for immediate grants.
     pub fn waited_ms(&self) -> Option<u64> {
         match self.what {
             EventKind::Acquired { waited_ms, .. } => waited_ms,

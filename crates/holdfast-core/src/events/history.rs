@@ -13,7 +13,7 @@ pub const EVENTS_KEPT: usize = 32_768;
 /// The last [`EVENTS_KEPT`] events. A clone costs nothing: it shares its memory.
 #[derive(Clone, Debug, Default)]
 pub struct EventHistory {
-    /// Without a gap in their numbers.
+    /// Their sequence numbers are consecutive.
     pub(crate) kept: Vector<Event>,
     /// The number of the last event there was, kept or not.
     seq: u64,
@@ -65,7 +65,7 @@ impl EventHistory {
         (from..self.kept.len()).map(|at| &self.kept[at])
     }
 
-    /// The events after this number, if all of them are still kept. None are after a number that is still to come.
+    /// The events after `seq`, or none if some were dropped. A future `seq` gives an empty iterator.
     pub fn after(&self, seq: u64) -> Option<impl DoubleEndedIterator<Item = &Event>> {
         let missing = usize::try_from(self.seq.saturating_sub(seq)).ok()?;
         let from = self.kept.len().checked_sub(missing)?;

@@ -27,7 +27,7 @@ impl EncodedOp {
     /// Decodes the command. The leader validates forwarded commands this way.
     pub fn decode(&self) -> Result<Op, DecodeError> {
         match postcard::take_from_bytes(&self.0) {
-            // Bytes behind it would be taken for the next operation of the batch.
+            // Trailing bytes would be decoded as the next command of the batch.
             Ok((op, [])) => Ok(op),
             _ => Err(DecodeError::of(&self.0)),
         }
@@ -43,7 +43,7 @@ pub enum DecodeError {
     /// A command that only a later version of the program knows.
     #[error("the log entry has a command of kind {0}, this program knows those up to {LAST_KIND}")]
     Kind(u32),
-    /// Not what this program writes.
+    /// The bytes are not a valid encoding.
     #[error("the log entry is malformed")]
     Malformed,
 }
@@ -164,7 +164,7 @@ mod tests {
         assert_ne!(is_known, Err(DecodeError::Kind(LAST_KIND)));
     }
 
-    /// The bytes of the first format, for ever: a log written by it must stay readable.
+    /// Logs in the first format must stay readable.
     #[test]
     fn the_first_format_has_not_changed() {
         let mut encoder = BatchEncoder::new(ClusterTime(0x0102));

@@ -67,7 +67,7 @@ struct Header {
     ticket: u64,
     seq: u64,
     nodes: Nodes,
-    /// How many records of each kind follow, so that a stream that lacks its end is found out.
+    /// The number of records of each kind, to detect a truncated stream.
     locks: u64,
     tombstones: u64,
     many: u64,
@@ -75,6 +75,21 @@ struct Header {
     ended_sessions: u64,
     events: u64,
     wall_clock: WallClock,
+}
+
+/// The content of the records that follow the header.
+#[derive(Clone, Debug, Default)]
+struct Body {
+    locks: OrdMap<LockName, Arc<Lock>>,
+    tombstones: OrdMap<AttemptKey, Tombstone>,
+    many: OrdMap<AttemptKey, Arc<Many>>,
+    sessions: OrdMap<SessionId, Session>,
+    ended_sessions: OrdMap<SessionId, EndedSession>,
+    events: Vector<Event>,
+    forced: OrdMap<SessionId, Vec<ForcedHold>>,
+    hold_limits: OrdMap<CallerName, u64>,
+    access: Option<AccessPolicy>,
+    reopens_since: Option<u64>,
 }
 
 /// Why a snapshot cannot be read.
@@ -88,7 +103,7 @@ pub enum SnapshotError {
         /// The versions of this program.
         speaks: VersionRange,
     },
-    /// Not what this program writes.
+    /// The bytes are not a valid encoding.
     #[error("the snapshot is malformed")]
     Malformed,
     /// The stream ended early.
@@ -119,16 +134,7 @@ enum Position {
 #[derive(Clone, Debug)]
 pub struct SnapshotView {
     header: Header,
-    locks: OrdMap<LockName, Arc<Lock>>,
-    tombstones: OrdMap<AttemptKey, Tombstone>,
-    many: OrdMap<AttemptKey, Arc<Many>>,
-    sessions: OrdMap<SessionId, Session>,
-    ended_sessions: OrdMap<SessionId, EndedSession>,
-    events: Vector<Event>,
-    forced: OrdMap<SessionId, Vec<ForcedHold>>,
-    hold_limits: OrdMap<CallerName, u64>,
-    access: Option<AccessPolicy>,
-    reopens_since: Option<u64>,
+    body: Body,
     position: Position,
 }
 
@@ -155,39 +161,40 @@ impl SnapshotView {
 
     /// Writes records of one kind until the piece is full or there are no more, and returns where it goes on.
     fn write_at_position(&self, piece: &mut Vec<u8>) -> Position {
+        let body = &self.body;
         match &self.position {
             Position::Header => {
                 write_record(piece, &Record::Header(self.header.clone()));
                 Position::LocksAfter(None)
             }
-            Position::LocksAfter(last) => write_after(piece, &self.locks, last, Record::Lock)
+            Position::LocksAfter(last) => write_after(piece, &body.locks, last, Record::Lock)
                 .map_or(Position::TombstonesAfter(None), |last| Position::LocksAfter(Some(last))),
-            Position::TombstonesAfter(last) => write_after(piece, &self.tombstones, last, Record::Tombstone)
+            Position::TombstonesAfter(last) => write_after(piece, &body.tombstones, last, Record::Tombstone)
                 .map_or(Position::ManyAfter(None), |last| Position::TombstonesAfter(Some(last))),
-            Position::ManyAfter(last) => write_after(piece, &self.many, last, Record::Many)
+            Position::ManyAfter(last) => write_after(piece, &body.many, last, Record::Many)
                 .map_or(Position::SessionsAfter(None), |last| Position::ManyAfter(Some(last))),
-            Position::SessionsAfter(last) => write_after(piece, &self.sessions, last, Record::Session)
+            Position::SessionsAfter(last) => write_after(piece, &body.sessions, last, Record::Session)
                 .map_or(Position::EndedSessionsAfter(None), |last| Position::SessionsAfter(Some(last))),
             Position::EndedSessionsAfter(last) => {
-                write_after(piece, &self.ended_sessions, last, Record::EndedSession)
+                write_after(piece, &body.ended_sessions, last, Record::EndedSession)
                     .map_or(Position::EventsFrom(0), |last| Position::EndedSessionsAfter(Some(last)))
             }
-            Position::EventsFrom(at) => match self.events.get(*at) {
+            Position::EventsFrom(at) => match body.events.get(*at) {
                 Some(event) => {
                     write_record(piece, &Record::Event(event.clone()));
                     Position::EventsFrom(at + 1)
                 }
                 None => Position::ForcedAfter(None),
             },
-            Position::ForcedAfter(last) => write_after(piece, &self.forced, last, Record::Forced)
+            Position::ForcedAfter(last) => write_after(piece, &body.forced, last, Record::Forced)
                 .map_or(Position::HoldLimitsAfter(None), |last| Position::ForcedAfter(Some(last))),
-            Position::HoldLimitsAfter(last) => write_after(piece, &self.hold_limits, last, Record::HoldLimit)
+            Position::HoldLimitsAfter(last) => write_after(piece, &body.hold_limits, last, Record::HoldLimit)
                 .map_or(Position::Trailer, |last| Position::HoldLimitsAfter(Some(last))),
             Position::Trailer => {
-                if let Some(unix_ms) = self.reopens_since {
+                if let Some(unix_ms) = body.reopens_since {
                     write_record(piece, &Record::ReopensSince(unix_ms));
                 }
-                if let Some(access) = &self.access {
+                if let Some(access) = &body.access {
                     write_record(piece, &Record::Access(access.clone()));
                 }
                 Position::End
@@ -229,16 +236,7 @@ pub struct SnapshotReader {
     speaks: VersionRange,
     buffer: Vec<u8>,
     header: Option<Header>,
-    locks: OrdMap<LockName, Arc<Lock>>,
-    tombstones: OrdMap<AttemptKey, Tombstone>,
-    many: OrdMap<AttemptKey, Arc<Many>>,
-    sessions: OrdMap<SessionId, Session>,
-    ended_sessions: OrdMap<SessionId, EndedSession>,
-    events: Vector<Event>,
-    forced: OrdMap<SessionId, Vec<ForcedHold>>,
-    hold_limits: OrdMap<CallerName, u64>,
-    access: Option<AccessPolicy>,
-    reopens_since: Option<u64>,
+    body: Body,
 }
 
 impl SnapshotReader {
@@ -277,19 +275,20 @@ impl SnapshotReader {
             self.header = Some(read_header(record, self.speaks)?);
             return Ok(());
         }
+        let body = &mut self.body;
         match decode(record)? {
             Record::Header(_) => return Err(SnapshotError::Malformed),
             Record::Lock(_, lock) if !lock.is_in_order() => return Err(SnapshotError::Malformed),
-            Record::Lock(name, lock) => drop(self.locks.insert(name, lock)),
-            Record::Tombstone(key, tombstone) => drop(self.tombstones.insert(key, tombstone)),
-            Record::Many(key, many) => drop(self.many.insert(key, many)),
-            Record::Session(id, session) => drop(self.sessions.insert(id, session)),
-            Record::EndedSession(id, ended) => drop(self.ended_sessions.insert(id, ended)),
-            Record::Event(event) => self.events.push_back(event),
-            Record::ReopensSince(unix_ms) => self.reopens_since = Some(unix_ms),
-            Record::Forced(id, holds) => drop(self.forced.insert(id, holds)),
-            Record::HoldLimit(caller, limit) => drop(self.hold_limits.insert(caller, limit)),
-            Record::Access(access) => self.access = Some(access),
+            Record::Lock(name, lock) => drop(body.locks.insert(name, lock)),
+            Record::Tombstone(key, tombstone) => drop(body.tombstones.insert(key, tombstone)),
+            Record::Many(key, many) => drop(body.many.insert(key, many)),
+            Record::Session(id, session) => drop(body.sessions.insert(id, session)),
+            Record::EndedSession(id, ended) => drop(body.ended_sessions.insert(id, ended)),
+            Record::Event(event) => body.events.push_back(event),
+            Record::ReopensSince(unix_ms) => body.reopens_since = Some(unix_ms),
+            Record::Forced(id, holds) => drop(body.forced.insert(id, holds)),
+            Record::HoldLimit(caller, limit) => drop(body.hold_limits.insert(caller, limit)),
+            Record::Access(access) => body.access = Some(access),
         }
         Ok(())
     }
@@ -297,29 +296,30 @@ impl SnapshotReader {
     /// The table, once every piece was taken.
     pub fn finish(self) -> Result<LockTable, SnapshotError> {
         let header = self.header.ok_or(SnapshotError::Incomplete)?;
+        let body = self.body;
         let complete = self.buffer.is_empty()
-            && self.locks.len() as u64 == header.locks
-            && self.tombstones.len() as u64 == header.tombstones
-            && self.many.len() as u64 == header.many
-            && self.sessions.len() as u64 == header.sessions
-            && self.ended_sessions.len() as u64 == header.ended_sessions
-            && self.events.len() as u64 == header.events
-            && (self.access.is_some() || header.version < ClusterVersion::SECOND);
+            && body.locks.len() as u64 == header.locks
+            && body.tombstones.len() as u64 == header.tombstones
+            && body.many.len() as u64 == header.many
+            && body.sessions.len() as u64 == header.sessions
+            && body.ended_sessions.len() as u64 == header.ended_sessions
+            && body.events.len() as u64 == header.events
+            && (body.access.is_some() || header.version < ClusterVersion::SECOND);
         if !complete {
             return Err(SnapshotError::Incomplete);
         }
-        let (tombstones, many) = (Tombstones::restore(self.tombstones), ManyIndex::restore(self.many));
-        let mut sessions = Sessions::restore(self.sessions, self.ended_sessions);
-        let are_known = self.locks.iter().all(|(name, lock)| sessions.restore_contents(name, lock));
-        if !are_known || !many.is_of(&self.locks) {
+        let (tombstones, many) = (Tombstones::restore(body.tombstones), ManyIndex::restore(body.many));
+        let mut sessions = Sessions::restore(body.sessions, body.ended_sessions);
+        let are_known = body.locks.iter().all(|(name, lock)| sessions.restore_contents(name, lock));
+        if !are_known || !many.is_consistent_with(&body.locks) {
             return Err(SnapshotError::Malformed);
         }
-        let history = EventHistory::restore(self.events, header.seq).ok_or(SnapshotError::Malformed)?;
-        sessions.forced = self.forced;
-        let mut table = LockTable::restore(header, self.locks, tombstones, many, sessions);
-        table.callers.hold_limits = self.hold_limits;
-        let access = self.access.unwrap_or_default();
-        Ok(LockTable { history, access, reopens_since: self.reopens_since, ..table })
+        let history = EventHistory::restore(body.events, header.seq).ok_or(SnapshotError::Malformed)?;
+        sessions.forced = body.forced;
+        let mut table = LockTable::restore(header, body.locks, tombstones, many, sessions);
+        table.callers.hold_limits = body.hold_limits;
+        let access = body.access.unwrap_or_default();
+        Ok(LockTable { history, access, reopens_since: body.reopens_since, ..table })
     }
 }
 
@@ -368,8 +368,7 @@ impl LockTable {
             events: self.history.kept().len() as u64,
             wall_clock: self.wall_clock.clone(),
         };
-        SnapshotView {
-            header,
+        let body = Body {
             locks: self.locks.clone(),
             tombstones: self.tombstones.map().clone(),
             many: self.many.records().clone(),
@@ -380,8 +379,8 @@ impl LockTable {
             forced: self.sessions.forced.clone(),
             hold_limits: self.callers.hold_limits.clone(),
             access: (self.version >= ClusterVersion::SECOND).then(|| self.access.clone()),
-            position: Position::Header,
-        }
+        };
+        SnapshotView { header, body, position: Position::Header }
     }
 
     /// A hash of the whole replicated state: equal on every replica that has applied the same log.

@@ -23,7 +23,7 @@ pub(crate) struct Cooldown {
 pub(crate) struct Done {
     pub(crate) owner: Owner,
     pub(crate) fence: Fence,
-    /// When its holder said so.
+    /// When the run was completed.
     pub(crate) at: ClusterTime,
     /// The end of the period, which began with the grant.
     pub(crate) until: ClusterTime,

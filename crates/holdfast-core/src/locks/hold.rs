@@ -268,7 +268,7 @@ mod tests {
     use super::*;
     use crate::locks::lock::Lock;
 
-    /// With its counter and the allocator's own eight bytes the record of a lock that one attempt holds takes 128.
+    /// With its reference count and the allocator's 8 bytes, a lock with one holder takes 128 bytes.
     #[test]
     fn nearly_every_lock_takes_112_bytes_beside_its_texts() {
         assert_eq!((size_of::<Hold>(), size_of::<Lock>()), (104, 112));

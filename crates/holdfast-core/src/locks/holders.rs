@@ -30,8 +30,8 @@ impl Holders {
     }
 
     /// Removes the first hold that matches.
-    pub(crate) fn remove(&mut self, is_it: impl Fn(&Hold) -> bool) -> Option<Hold> {
-        let at = self.iter().position(is_it)?;
+    pub(crate) fn remove(&mut self, is_match: impl Fn(&Hold) -> bool) -> Option<Hold> {
+        let at = self.iter().position(is_match)?;
         match std::mem::take(self) {
             Self::Nobody => None,
             Self::One(hold) => Some(hold),

@@ -107,7 +107,7 @@ impl Lock {
 
     /// Whether this share fits beside the current holders.
     pub(crate) fn has_room_for(&self, share: Share) -> bool {
-        self.is_let_in_wrongly(share) || !self.is_delayed() && self.fits(share)
+        self.is_wrongly_admitted(share) || !self.is_delayed() && self.fits(share)
     }
 
     fn fits(&self, share: Share) -> bool {

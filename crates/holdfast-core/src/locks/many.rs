@@ -36,7 +36,7 @@ impl ManyIndex {
     }
 
     /// Validates a snapshot: each attempt waits for all its locks or holds all of them, and no two share a place.
-    pub(crate) fn is_of(&self, locks: &OrdMap<LockName, Arc<Lock>>) -> bool {
+    pub(crate) fn is_consistent_with(&self, locks: &OrdMap<LockName, Arc<Lock>>) -> bool {
         let is_hold =
             |place: &Place| locks.get(&place.lock).is_some_and(|lock| lock.hold(&place.key).is_some());
         let is_wait = |place: &Place| {

@@ -17,7 +17,7 @@ use crate::values::owner::Owner;
 pub const TOMBSTONE_TTL_MS: u64 = 75_000;
 /// About how many tombstones one entry prunes, which bounds the first entry after a long pause. It is twice what a
 /// batch can add, so memory does not grow under load.
-const PRUNED_AT_ONCE: usize = 1_024;
+const PRUNED_PER_ENTRY: usize = 1_024;
 
 /// The record of an ended attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,17 +128,17 @@ impl<K: Copy + Ord, V: Clone + Timestamped> TombstoneMap<K, V> {
     ///
     /// All tombstones of one millisecond go together, because a replica restored from a snapshot orders them
     /// differently.
-    pub(crate) fn prune(&mut self, now: ClusterTime, mut tell: impl FnMut(K, V)) {
+    pub(crate) fn prune(&mut self, now: ClusterTime, mut on_pruned: impl FnMut(K, V)) {
         let (mut forgotten, mut last) = (0, None);
         while let Some((at, key)) = self.order.front().copied() {
-            let enough = forgotten >= PRUNED_AT_ONCE && last != Some(at);
+            let enough = forgotten >= PRUNED_PER_ENTRY && last != Some(at);
             if enough || at.after(TOMBSTONE_TTL_MS) > now {
                 return;
             }
             self.order.pop_front();
             // The key may have a newer tombstone by now.
             if self.by_key.get(&key).is_some_and(|ended| ended.at() == at) {
-                self.by_key.remove(&key).into_iter().for_each(|ended| tell(key, ended));
+                self.by_key.remove(&key).into_iter().for_each(|ended| on_pruned(key, ended));
                 forgotten += 1;
                 last = Some(at);
             }

@@ -218,7 +218,8 @@ impl LockTable {
         self.grant_next(name);
         Err(match self.locks.get(name).filter(|lock| !lock.holders.is_empty() || lock.is_delayed()) {
             Some(_) => self.held(name),
-            // Free, and still not granted: this is a late call from a former start of its node, or fences have run out.
+            // The lock is free but was not granted: the call is from an earlier boot of its node, or the fences are
+            // exhausted.
             None => Rejection::NotHolder,
         })
     }

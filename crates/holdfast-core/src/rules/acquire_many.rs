@@ -159,7 +159,7 @@ impl LockTable {
                 (waiter.share, waiter.requested, &waiter.owner) == (*share, requested, &attempt.owner)
             })
         };
-        // In the same order, too: the first of them is the one that calls wait for.
+        // The order must match too, because calls wait on the first lock.
         if places_of(&attempt.items) != many.places || !attempt.items.iter().all(is_same) {
             return Err(Rejection::TokenConflict);
         }

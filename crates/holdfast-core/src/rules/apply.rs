@@ -93,7 +93,7 @@ impl LockTable {
             Op::ForceRelease { lock, fence, by } => self.force_release(lock, *fence, by),
             Op::ForceLeave { lock, owner, by } => self.force_leave(lock, owner, by),
             Op::TellWallClock { unix_ms } => {
-                self.wall_clock.note(self.now, *unix_ms);
+                self.wall_clock.record(self.now, *unix_ms);
                 Ok(Answer::Done)
             }
             Op::AcquireWithOptions(attempt) => self.acquire_with_options(attempt),
@@ -118,7 +118,7 @@ impl LockTable {
         }
     }
 
-    /// Ends what is due, in order of (deadline, ticket). Returns whether there may be more than that many.
+    /// Processes up to `at_most` deadlines, in order of (deadline, ticket). Returns whether more may be due.
     pub(crate) fn end_due(&mut self, at_most: usize) -> bool {
         for _ in 0..at_most {
             let Some(due) = self.pop_due() else { return false };

@@ -3,8 +3,8 @@
 //! An attempt waits for the holders of its locks and for the waiters ahead of it, which may need other locks too. A
 //! party is assumed to keep its holds while any of its attempts waits. Absent waiters do not count.
 //!
-//! What a party holds is not indexed, since that would cost every held lock memory: the search goes from waits to the
-//! holders that are in their way, and on from those who wait themselves.
+//! A party's holds are not indexed, because that would cost memory for every held lock. The search follows each wait to
+//! the holders that block it, and then follows their waits.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -48,7 +48,7 @@ struct Search<'a> {
 struct Wait<'a> {
     name: &'a LockName,
     lock: &'a Lock,
-    /// A new one is behind everybody.
+    /// A new wait has the highest ticket.
     ticket: Ticket,
     share: Share,
 }
@@ -99,7 +99,7 @@ impl Search<'_> {
     /// Queues all attempts that block this wait. Returns true if the requester is one of them.
     fn follow(&mut self, from: Option<usize>, wait: &Wait<'_>) -> bool {
         let table = self.table;
-        for party in self.holders_in_the_way(wait) {
+        for party in self.blocking_holders(wait) {
             if party == self.me {
                 let is_seen = !planted(Bug::CycleSeenInOneOrder) || *wait.name < *self.wanted[0].0;
                 if is_seen && self.wanted.iter().all(|(name, _)| *name != wait.name) {
@@ -109,7 +109,7 @@ impl Search<'_> {
                 for (ticket, name) in table.waits.places(&party) {
                     let waiter = table.locks.get(name).and_then(|lock| lock.waiter(ticket));
                     if let Some(waiter) = waiter {
-                        self.note(from, wait, name, waiter.key);
+                        self.push_blocker(from, wait, name, waiter.key);
                     }
                 }
             }
@@ -118,13 +118,13 @@ impl Search<'_> {
             if planted(Bug::CyclesThroughManyUnseen) {
                 break;
             }
-            self.note(from, wait, wait.name, key);
+            self.push_blocker(from, wait, wait.name, key);
         }
         false
     }
 
     /// Queues a blocking attempt, given one of its places.
-    fn note(&mut self, from: Option<usize>, wait: &Wait<'_>, name: &LockName, key: AttemptKey) {
+    fn push_blocker(&mut self, from: Option<usize>, wait: &Wait<'_>, name: &LockName, key: AttemptKey) {
         self.visits += 1;
         let is_present = self.table.waiter(name, &key).is_some_and(|waiter| self.table.is_present(waiter));
         if self.visits > VISITS_MAX || !is_present {
@@ -142,7 +142,7 @@ impl Search<'_> {
 
     /// The parties whose shares block this wait or one ahead of it. Only waiting parties count: the others may
     /// release at any time.
-    fn holders_in_the_way(&mut self, wait: &Wait<'_>) -> Vec<Party> {
+    fn blocking_holders(&mut self, wait: &Wait<'_>) -> Vec<Party> {
         let mut keepers = Vec::new();
         for hold in wait.lock.holders.iter().take(VISITS_MAX.saturating_sub(self.visits)) {
             self.visits += 1;
@@ -156,7 +156,7 @@ impl Search<'_> {
         }
         let kept: u64 = keepers.iter().map(|(_, share)| u64::from(share.permits())).sum();
         let limit = u64::from(wait.lock.extras.limit.unwrap_or(0));
-        let wanted = self.most_wanted(wait);
+        let wanted = self.largest_share(wait);
         let is_in_the_way = |share: Share| match wanted {
             Share::Exclusive => true,
             Share::Shared => share != Share::Shared,
@@ -166,7 +166,7 @@ impl Search<'_> {
     }
 
     /// The largest share that is wanted by this wait or one in front of it: all of them want the same kind.
-    fn most_wanted(&mut self, wait: &Wait<'_>) -> Share {
+    fn largest_share(&mut self, wait: &Wait<'_>) -> Share {
         let mut most = wait.share;
         for waiter in wait.lock.waiters().take_while(|waiter| waiter.ticket < wait.ticket) {
             self.visits += 1;

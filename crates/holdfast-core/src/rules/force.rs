@@ -18,8 +18,8 @@ impl LockTable {
     /// so that a retry learns what its first try did.
     pub(crate) fn force_release(&mut self, name: &LockName, fence: Fence, by: &Intervention) -> Outcome {
         let first = self.events.len();
-        let is_it = |hold: &&Hold| hold.fence == fence || planted(Bug::ForceIgnoresFence);
-        let hold = self.locks.get(name).and_then(|lock| lock.holders.iter().find(is_it));
+        let is_match = |hold: &&Hold| hold.fence == fence || planted(Bug::ForceIgnoresFence);
+        let hold = self.locks.get(name).and_then(|lock| lock.holders.iter().find(is_match));
         match hold.map(|hold| hold.key) {
             Some(key) => drop(self.give_up(name, &key, Cause::Forced)),
             None if self.was_forced(name, |what| is_forced_end(what, fence), None) => {
@@ -58,7 +58,7 @@ impl LockTable {
     fn was_forced(
         &self,
         name: &LockName,
-        is_it: impl Fn(&EventKind) -> bool,
+        is_match: impl Fn(&EventKind) -> bool,
         of: Option<(&Owner, &Intervention)>,
     ) -> bool {
         let is_recent = |event: &&Event| event.at.after(TOMBSTONE_TTL_MS) > self.now;
@@ -67,7 +67,7 @@ impl LockTable {
         };
         let kept = self.history.kept().iter().rev().take_while(is_recent);
         let mut events = self.events.iter().chain(kept).filter(|event| event.lock == *name);
-        events.any(|event| is_it(&event.what) && is_of(event))
+        events.any(|event| is_match(&event.what) && is_of(event))
     }
 
     /// Attaches the operator to the forced ends from event `first` on.

@@ -5,8 +5,8 @@ use crate::rules::apply::Applied;
 use crate::table::LockTable;
 use crate::time::units::ClusterTime;
 
-/// Cloning a table costs less per this many deadlines than one expiry.
-const COPIED_FOR_ONE_ENDED: usize = 64;
+/// One expiry costs more than cloning this many deadlines.
+const CLONES_PER_EXPIRY: usize = 64;
 
 /// A copy of the table to which an entry is being applied. Readers see the original until it is finished.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ impl LockTable {
     /// Starts to apply an entry to a copy. Returns none if too few deadlines are due to pay for the copy: use
     /// [`LockTable::apply`] then. `step_len` is at least one.
     pub fn apply_in_steps(&self, batch: &Batch, step_len: usize) -> Option<AppliedInSteps> {
-        let many = step_len.max(self.timers.len() / COPIED_FOR_ONE_ENDED);
+        let many = step_len.max(self.timers.len() / CLONES_PER_EXPIRY);
         if !self.timers.are_due(batch.now.max(self.now), many) {
             return None;
         }

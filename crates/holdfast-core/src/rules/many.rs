@@ -28,7 +28,7 @@ impl LockTable {
         }))
     }
 
-    /// Whether a waiter that is first in one queue is first, with room, in all the others that it has to be.
+    /// Whether a waiter for several locks is first, with room, in all its other queues.
     pub(crate) fn is_in_turn_elsewhere(&self, key: &AttemptKey) -> bool {
         let is_next_at = |place: &Place| {
             self.locks.get(&place.lock).is_some_and(|lock| {

@@ -33,7 +33,7 @@ impl LockTable {
     }
 
     /// All holds of a session but the first get a lease of their own.
-    pub(crate) fn let_all_but_one_go_on(&mut self, id: SessionId, ttl: Ttl) {
+    pub(crate) fn detach_all_but_first_hold(&mut self, id: SessionId, ttl: Ttl) {
         for (ticket, name) in self.sessions.contents(id).holds.clone().into_iter().skip(1) {
             let span = LeaseSpan::begin(self.now, ttl);
             let lock = self.lock_mut(&name);
@@ -126,7 +126,7 @@ impl EventHistory {
 
 impl Waiter {
     /// Whether a granted waiter also stays in the queue. Only exclusive ones do, so that granting terminates.
-    pub(crate) fn goes_on_waiting(&self, now: ClusterTime) -> bool {
+    pub(crate) fn stays_queued(&self, now: ClusterTime) -> bool {
         self.waiting.until > now && self.share == Share::Exclusive
     }
 }
@@ -151,8 +151,8 @@ impl Lock {
         lock
     }
 
-    /// Whether an attempt is let in although it does not fit.
-    pub(crate) fn is_let_in_wrongly(&self, share: Share) -> bool {
+    /// Whether an attempt is admitted although its share does not fit.
+    pub(crate) fn is_wrongly_admitted(&self, share: Share) -> bool {
         let all_are = |wanted: Share| self.holders.iter().all(|hold| hold.share == wanted);
         match share {
             Share::Exclusive => {
@@ -179,9 +179,9 @@ impl Hold {
         }
     }
 
-    /// Whether an attempt is taken for the one that holds, having the same owner. The simulation's keys begin with two
-    /// bytes that say whose they are.
-    pub(crate) fn is_taken_for(&self, key: &AttemptKey) -> bool {
+    /// Whether an attempt is mistaken for the holder with the same owner. In the simulation, a key's first two bytes
+    /// identify the owner.
+    pub(crate) fn is_mistaken_for(&self, key: &AttemptKey) -> bool {
         planted(Bug::ReleaseMatchedByOwner) && self.key.0[..2] == key.0[..2]
     }
 }

@@ -51,7 +51,7 @@ impl LockTable {
                 continue;
             }
             let waiter = self.take_waiter(name, next);
-            if planted(Bug::WaiterGrantedTwice) && waiter.goes_on_waiting(self.now) {
+            if planted(Bug::WaiterGrantedTwice) && waiter.stays_queued(self.now) {
                 self.enqueue(name, waiter.clone());
             }
             if !self.grant_from_queue(name, waiter) {

@@ -84,7 +84,7 @@ impl LockTable {
             return None;
         }
         let fence =
-            if let Some(hold) = record.holders.remove(|hold| hold.key == *key || hold.is_taken_for(key)) {
+            if let Some(hold) = record.holders.remove(|hold| hold.key == *key || hold.is_mistaken_for(key)) {
                 let fence = hold.fence;
                 self.end_hold(lock, hold, cause);
                 self.grant_next(lock);
@@ -103,8 +103,8 @@ impl LockTable {
     /// The grant stays if a call delivered it after the leader proposed this command.
     pub(crate) fn unclaim(&mut self, lock: &LockName, fence: Fence) -> Outcome {
         let record = self.locks.get(lock);
-        let is_it = |hold: &Hold| hold.fence == fence && hold.extras.unclaimed.is_some();
-        let hold = record.and_then(|record| record.holders.iter().find(|hold| is_it(hold)));
+        let is_match = |hold: &Hold| hold.fence == fence && hold.extras.unclaimed.is_some();
+        let hold = record.and_then(|record| record.holders.iter().find(|hold| is_match(hold)));
         let key = hold.ok_or(Rejection::NotHolder)?.key;
         match self.many.of(&key).cloned() {
             Some(many) => self.unclaim_many(&many),

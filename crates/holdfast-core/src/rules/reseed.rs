@@ -1,12 +1,11 @@
-//! A new cluster from the state of another one: after a restore from a backup, or the loss of a majority.
+//! A new cluster from the state of another one: after a restore from a backup, or the loss of the quorum.
 //!
 //! The old cluster may have run on. So fences, tickets (also the ids of sessions) and event numbers continue far
 //! above anything it can have reached. The first jump happens here, identically on every member. The second covers
 //! the time until the new cluster starts: its first leader reports that in [`Op::Reopen`], before any grant.
 //!
-//! The fences of all clusters are on one scale: a cluster begins with at least [`FENCES_PER_MS`] for each millisecond since
-//! 1970, which is more than any cluster grants. So whichever cluster begins later has the higher fences, whatever state
-//! it was made of. Only a clock that is plainly wrong is left out of it.
+//! A cluster's first fence is at least [`FENCES_PER_MS`] times its start time in Unix milliseconds. No cluster grants
+//! that fast, so a later cluster has higher fences, whatever state it was seeded with. An implausible clock is ignored.
 
 use triomphe::Arc;
 
@@ -22,7 +21,7 @@ use crate::values::ids::{ClusterId, Fence, NodeId, StorageId};
 use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
 
-/// How far tickets and the numbers of events jump at least, and fences where the clock is wrong.
+/// The minimum jump of tickets and event numbers, and of fences if the clock is implausible.
 pub const JUMP: u64 = 1 << 32;
 /// More grants than a cluster can make in a millisecond.
 pub const FENCES_PER_MS: u64 = 256;
@@ -40,15 +39,15 @@ pub enum Holds {
     Ended(Intervention),
 }
 
-/// What a new cluster begins with, beside the state of the old one.
+/// The parameters of a reseed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reseed {
     /// Its identity.
     pub cluster: ClusterId,
     /// The wall clock time of the old state, in milliseconds since 1970.
     pub since_unix_ms: u64,
-    /// The last fence that is known to have been handed out by a majority. Holds with a higher one get a new one, as the
-    /// old cluster may have given the same to somebody else. None: all of them are known.
+    /// The last fence known to be committed; none if all are. Holds with a higher fence get a new one, because the old
+    /// cluster may have granted the same fence to another holder.
     pub last_known_fence: Option<Fence>,
     /// What becomes of holds.
     pub holds: Holds,
@@ -74,7 +73,7 @@ impl LockTable {
         let mut table = Self {
             cluster: Some(cluster),
             fence: first_fence(unix_ms).filter(|_| !planted(Bug::FencesBeginAtOne)).unwrap_or(0),
-            // It has not begun, and there is nothing to jump over when it does.
+            // The cluster has not started, and has no predecessor whose running time it must skip.
             reopens_since: Some(u64::MAX),
             ..Self::default()
         };

@@ -72,7 +72,7 @@ impl LockTable {
             if planted(Bug::SessionEndLetsItselfIn) { self.end_holds_first(id, cause) } else { 0 };
         if planted(Bug::SessionEndFreesHalf) {
             let ttl = self.sessions.get(id).expect("only a session that lives is closed").span.ttl;
-            self.let_all_but_one_go_on(id, ttl);
+            self.detach_all_but_first_hold(id, ttl);
         }
         let (session, contents) = self.sessions.take(id).expect("only a session that lives is closed");
         self.timers.clear_session(session.span.deadline, id);
@@ -85,8 +85,8 @@ impl LockTable {
             changed.insert(lock);
         }
         for (ticket, lock) in contents.holds {
-            let is_it = |hold: &Hold| hold.ticket == ticket && hold.lease.session() == Some(id);
-            let hold = self.lock_mut(&lock).and_then(|lock| lock.holders.remove(is_it));
+            let is_match = |hold: &Hold| hold.ticket == ticket && hold.lease.session() == Some(id);
+            let hold = self.lock_mut(&lock).and_then(|lock| lock.holders.remove(is_match));
             self.end_hold(&lock, hold.expect("the session holds it"), cause);
             changed.insert(lock);
         }

@@ -143,9 +143,9 @@ impl LockTable {
         } else if is_unused && !is_cooling_down {
             self.locks.remove(name);
         }
-        set_in(&mut self.cooling_down, name, is_cooling_down);
-        set_in(&mut self.stalled, name, is_free && !is_unused);
-        set_in(&mut self.open, name, is_open);
+        set_membership(&mut self.cooling_down, name, is_cooling_down);
+        set_membership(&mut self.stalled, name, is_free && !is_unused);
+        set_membership(&mut self.open, name, is_open);
     }
 
     /// Sets the timer of a hold.
@@ -164,8 +164,7 @@ impl LockTable {
     }
 }
 
-/// Puts a name into a set, or takes it out.
-fn set_in(names: &mut BTreeSet<LockName>, name: &LockName, is_in: bool) {
+fn set_membership(names: &mut BTreeSet<LockName>, name: &LockName, is_in: bool) {
     if !is_in {
         names.remove(name);
     } else if !names.contains(name) {

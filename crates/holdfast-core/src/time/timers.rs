@@ -1,7 +1,7 @@
 //! The ordered index of all deadlines.
 //!
-//! Every held lock has a deadline here, and most deadlines are the latest of all when they are set. A B-tree leaves its
-//! nodes half empty then; here the pages behind the last one are full.
+//! Every held lock has a deadline here, and most are inserted at the end. That pattern leaves a B-tree's nodes half
+//! empty, but fills these pages.
 
 use std::collections::BTreeMap;
 
@@ -13,24 +13,24 @@ use crate::values::text::LockName;
 const PAGE_LEN: usize = 32;
 
 /// The sort key of a deadline.
-type Moment = (ClusterTime, Ticket);
+type TimerKey = (ClusterTime, Ticket);
 
 /// Before all deadlines.
-const BEGIN: Moment = (ClusterTime(0), Ticket(0));
+const FIRST_KEY: TimerKey = (ClusterTime(0), Ticket(0));
 
 /// Deadlines of leases, waits and sessions, in order of (deadline, ticket). Derived: not part of a snapshot.
 #[derive(Clone, Debug)]
 pub(crate) struct Timers {
-    /// Each page is keyed by a lower bound of its deadlines. The page at [`BEGIN`] always exists, and only it may be
+    /// Each page is keyed by a lower bound of its deadlines. The page at [`FIRST_KEY`] always exists, and only it may be
     /// empty.
-    pages: BTreeMap<Moment, Vec<Timer>>,
+    pages: BTreeMap<TimerKey, Vec<Timer>>,
     len: usize,
 }
 
 #[derive(Clone, Debug)]
 struct Timer {
-    at: Moment,
-    /// A session, whose id comes out of the same counter as the tickets, has none.
+    at: TimerKey,
+    /// None for a session. Session ids and tickets share one counter.
     lock: Option<LockName>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) enum Due {
 
 impl Default for Timers {
     fn default() -> Self {
-        Self { pages: BTreeMap::from([(BEGIN, Vec::new())]), len: 0 }
+        Self { pages: BTreeMap::from([(FIRST_KEY, Vec::new())]), len: 0 }
     }
 }
 
@@ -80,7 +80,7 @@ impl Timers {
 
     /// Whether at least `count` deadlines are due. `count` is at least one.
     pub(crate) fn are_due(&self, now: ClusterTime, count: usize) -> bool {
-        // Asked before every entry: it ends at the first that is not due.
+        // This runs before every entry, so it stops at the first deadline that is not due.
         let mut due = self.pages.values().flatten().take_while(|timer| timer.at.0 <= now);
         due.nth(count - 1).is_some()
     }
@@ -89,12 +89,12 @@ impl Timers {
         self.len
     }
 
-    fn first(&self) -> Option<Moment> {
+    fn first(&self) -> Option<TimerKey> {
         self.pages.values().find_map(|page| page.first()).map(|timer| timer.at)
     }
 
-    /// The page that a moment belongs to, and where it begins. The last one is asked for most, and found without a search.
-    fn page_mut(&mut self, at: Moment) -> (Moment, &mut Vec<Timer>) {
+    /// The page for a key, with its lower bound. The last page is the common case and needs no search.
+    fn page_mut(&mut self, at: TimerKey) -> (TimerKey, &mut Vec<Timer>) {
         let is_in_last = self.pages.last_key_value().is_some_and(|(begin, _)| *begin <= at);
         let page = match is_in_last {
             true => self.pages.iter_mut().next_back(),
@@ -125,19 +125,19 @@ impl Timers {
         self.len += 1;
     }
 
-    fn remove(&mut self, at: Moment) -> Option<Timer> {
+    fn remove(&mut self, at: TimerKey) -> Option<Timer> {
         let (begin, page) = self.page_mut(at);
         let place = page.binary_search_by_key(&at, |timer| timer.at).ok()?;
         let timer = page.remove(place);
-        if page.len() <= PAGE_LEN / 4 && begin != BEGIN {
-            self.join(begin);
+        if page.len() <= PAGE_LEN / 4 && begin != FIRST_KEY {
+            self.merge_page(begin);
         }
         self.len -= 1;
         Some(timer)
     }
 
     /// Merges a nearly empty page into its predecessor, if that has room.
-    fn join(&mut self, begin: Moment) {
+    fn merge_page(&mut self, begin: TimerKey) {
         let mut pages = self.pages.range_mut(..=begin).map(|(_, page)| page);
         let (Some(page), Some(before)) = (pages.next_back(), pages.next_back()) else { return };
         if page.is_empty() || page.len() + before.len() <= PAGE_LEN / 2 {
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Few moments, so that they meet; many steps, so that pages are cut and joined.
+        /// Few distinct keys cause collisions. Many steps cause page splits and merges.
         #[test]
         fn deadlines_come_in_the_order_of_a_plain_map(
             steps in prop::collection::vec((0..4_u8, 0..300_u64, 0..3_u64), 0..2_000),

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Milliseconds since the cluster was born, as its leaders counted them. It stands still without a leader.
+/// Milliseconds since bootstrap, counted by the leaders. It does not advance without a leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClusterTime(pub u64);

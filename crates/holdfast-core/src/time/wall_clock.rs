@@ -7,7 +7,7 @@ use crate::time::units::ClusterTime;
 /// The drift that causes a new sample, in milliseconds.
 const DRIFT_MS: u64 = 1_000;
 /// Most samples that are kept.
-const NOTES_MAX: usize = 64;
+const SAMPLES_MAX: usize = 64;
 
 /// Samples of the leaders' wall clocks, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,12 +15,12 @@ pub(crate) struct WallClock(Vec<(ClusterTime, u64)>);
 
 impl WallClock {
     /// Records a leader's wall clock, in milliseconds since 1970.
-    pub(crate) fn note(&mut self, now: ClusterTime, unix_ms: u64) {
+    pub(crate) fn record(&mut self, now: ClusterTime, unix_ms: u64) {
         let expected = self.at(now);
         if expected.is_some_and(|expected| expected.abs_diff(unix_ms) <= DRIFT_MS) {
             return;
         }
-        if self.0.len() == NOTES_MAX {
+        if self.0.len() == SAMPLES_MAX {
             self.0.remove(0);
         }
         self.0.push((now, unix_ms));
@@ -41,9 +41,9 @@ mod tests {
     fn a_moment_is_told_by_the_last_note_before_it() {
         let mut clock = WallClock::default();
         assert_eq!(clock.at(ClusterTime(5)), None);
-        clock.note(ClusterTime(1_000), 50_000);
-        clock.note(ClusterTime(2_000), 51_900); // As expected, nearly.
-        clock.note(ClusterTime(3_000), 90_000);
+        clock.record(ClusterTime(1_000), 50_000);
+        clock.record(ClusterTime(2_000), 51_900); // As expected, nearly.
+        clock.record(ClusterTime(3_000), 90_000);
         let times = [0, 2_500, 3_000, 4_000].map(|at| clock.at(ClusterTime(at)));
         assert_eq!(times, [Some(49_000), Some(51_500), Some(90_000), Some(91_000)]);
     }
@@ -51,8 +51,8 @@ mod tests {
     #[test]
     fn only_the_last_notes_are_kept() {
         let mut clock = WallClock::default();
-        (0..100).for_each(|n| clock.note(ClusterTime(n), n * 10_000));
-        assert_eq!(clock.0.len(), NOTES_MAX);
+        (0..100).for_each(|n| clock.record(ClusterTime(n), n * 10_000));
+        assert_eq!(clock.0.len(), SAMPLES_MAX);
         assert_eq!(clock.at(ClusterTime(99)), Some(990_000));
     }
 }

@@ -66,7 +66,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Where a client of an attempt is connected: which call at which start of which node.
+/// Identifies a call by its node, the node's boot count and a sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Origin {
     /// The node.
@@ -77,7 +77,7 @@ pub struct Origin {
     pub call: u32,
 }
 
-/// The random identity of a cluster, made when it is born.
+/// A cluster's random id, generated at bootstrap.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClusterId(pub u128);

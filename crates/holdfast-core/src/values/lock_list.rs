@@ -1,4 +1,4 @@
-//! Lists of different locks that one token stands for.
+//! Lists of distinct locks.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ pub enum LockListError {
     /// None at all, or more than [`MANY_MAX`].
     #[error("must name between 1 and {MANY_MAX} locks, got {0}")]
     Len(usize),
-    /// The same lock twice; where it stands for the second time, from 0.
+    /// A duplicate lock, with the index of its second occurrence.
     #[error("names a lock twice")]
     Twice(usize),
 }

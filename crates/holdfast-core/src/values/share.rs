@@ -1,4 +1,4 @@
-//! How much of a lock an attempt takes, and who fits beside whom.
+//! Lock modes: exclusive, shared, or permits of a semaphore.
 
 use serde::{Deserialize, Serialize};
 

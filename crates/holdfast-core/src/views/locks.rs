@@ -103,7 +103,7 @@ pub struct DoneView {
 impl LockTable {
     /// One lock; a name that was never used is free.
     ///
-    /// `now` is the leader's present cluster time; where it is behind the table's, the table's counts.
+    /// `now` is the leader's cluster time. The table's time is used if it is later.
     pub fn view(&self, name: &LockName, now: ClusterTime) -> LockView {
         let now = now.max(self.now);
         match self.locks.get(name) {

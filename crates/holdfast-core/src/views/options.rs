@@ -16,7 +16,7 @@ pub struct OptionsView {
     pub share: Share,
     /// The session that keeps it.
     pub session: Option<SessionId>,
-    /// Delay, least and longest hold, period.
+    /// Delay, minimum and maximum hold, period.
     pub options: HoldOptions,
     /// The other locks that it takes in the same call.
     pub together_with: Vec<LockName>,

@@ -53,9 +53,9 @@ pub struct SessionPage {
 }
 
 impl LockTable {
-    /// A session that lives, and what it keeps.
+    /// A live session with its holds and waits.
     ///
-    /// `now` is the leader's present cluster time; where it is behind the table's, the table's counts.
+    /// `now` is the leader's cluster time. The table's time is used if it is later.
     pub fn session(&self, id: SessionId, now: ClusterTime) -> Option<SessionDetail> {
         let session = self.session_view(id, self.sessions.get(id)?, now);
         let contents = self.sessions.contents(id);

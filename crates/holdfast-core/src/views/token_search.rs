@@ -32,7 +32,7 @@ pub struct TokenPlaces {
     pub holds: Vec<Place>,
     /// Where it waits.
     pub waits: Vec<Place>,
-    /// If it neither holds nor waits: where it did last, so that a late or repeated call learns how that ended.
+    /// Its last places if it neither holds nor waits, so that a late or repeated call learns how they ended.
     pub ended: Vec<Place>,
 }
 

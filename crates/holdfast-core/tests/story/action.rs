@@ -1,4 +1,4 @@
-//! What people do: a command, told in few words.
+//! Builders of commands.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use holdfast_core::{
     NodeId, Op, Origin, Owner, Permits, Reason, SessionId, SessionKey, SessionRef, Share, Ttl, Wait,
 };
 
-/// Somebody who uses locks, through one node unless it is said otherwise.
+/// A client, with its default node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Person {
-    /// Owner label, and token unless it is said otherwise.
+    /// The owner label and the default token.
     pub(crate) name: &'static str,
     /// The node that the person's client is connected to.
     pub(crate) node: u64,
@@ -40,7 +40,7 @@ pub(crate) struct Action {
     node: u64,
     share: Share,
     session: Option<SessionRef>,
-    /// Delay, least and maximum hold, period.
+    /// Delay, minimum and maximum hold, period.
     options: (u64, u64, Option<u64>, Option<u64>),
     what: What,
 }
@@ -63,7 +63,7 @@ pub(crate) fn abandon(who: Person, lock: &str) -> Action {
     Action::new(who, lock, What::Abandon { call: None })
 }
 
-/// The holder says something else.
+/// The holder replaces its metadata.
 pub(crate) fn proclaim(who: Person, lock: &str, json: &str) -> Action {
     Action::new(who, lock, What::Proclaim { json: json.into() })
 }
@@ -139,13 +139,12 @@ impl Action {
         self
     }
 
-    /// Of a release: what the lock was taken for is done.
+    /// Makes a release complete the run.
     pub(crate) fn done(mut self) -> Self {
         self.what = What::Release { done: true };
         self
     }
 
-    /// Not all of the lock.
     pub(crate) fn share(mut self, share: Share) -> Self {
         self.share = share;
         self
@@ -159,7 +158,7 @@ impl Action {
         self.share(Share::Permits(Permits::new(limit, taken).unwrap()))
     }
 
-    /// Kept by a session, whose token is the person's name unless it is said otherwise.
+    /// Uses a session. Its token defaults to the person's name.
     pub(crate) fn session(mut self, id: SessionId) -> Self {
         self.session = Some(SessionRef { id, key: session_key(&self.owner) });
         self

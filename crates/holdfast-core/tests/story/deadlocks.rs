@@ -99,7 +99,7 @@ fn permits_that_others_will_give_back_make_no_cycle() {
     story.grants(0, acquire(CAROL, "pool").permits(1, 2));
     story.queues(0, acquire(BOB, "a").wait_ms(WAIT_MS));
     story.queues(0, acquire(ALICE, "pool").permits(1, 2).wait_ms(WAIT_MS));
-    // Nobody is left who could give one back.
+    // No holder is left that could release a permit.
     assert_eq!(is_deadlock(&mut story, 1, CAROL, "a"), ["a", "pool"]);
 }
 

@@ -1,4 +1,4 @@
-//! Leaders that say who they are, and choose their successor.
+//! Proclamations and hand-overs.
 
 use holdfast_core::{Answer, Cause, EventKind, Rejection, Standing};
 
@@ -158,7 +158,7 @@ fn a_lead_that_the_candidates_node_does_not_claim_goes_to_the_first_who_waits() 
     );
 }
 
-/// The grant that nobody has claimed yet is no excuse: whoever says so has been told.
+/// A hand-over proves that the client knows of its grant, even an unclaimed one.
 #[test]
 fn a_leader_that_has_just_been_granted_may_hand_over_at_once() {
     let mut story = alice_leads();

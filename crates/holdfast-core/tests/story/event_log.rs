@@ -1,4 +1,4 @@
-//! What came of it: events, asked by the people they concern.
+//! The recorded events, with queries by owner.
 
 use holdfast_core::{Cause, Event, EventKind, Fence};
 
@@ -8,7 +8,7 @@ use crate::action::Person;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EventLog(pub(crate) Vec<(u64, Event)>);
 
-/// A grant, as an event tells of it.
+/// The fields of an `Acquired` event.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GrantEvent {
     pub(crate) at_ms: u64,
@@ -57,7 +57,7 @@ impl EventLog {
             .collect()
     }
 
-    pub(crate) fn is_nothing(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 

@@ -1,4 +1,4 @@
-//! What watchers are told.
+//! The events that watchers receive.
 
 use holdfast_core::{Cause, EventKind, Fence, Metadata, Ttl};
 
@@ -6,7 +6,7 @@ use crate::action::{ALICE, BOB, CAROL, abandon, acquire, release, renew, unclaim
 use crate::story::Story;
 
 /// Everything that happened to one person's attempts.
-fn told(story: &Story, owner: &str) -> Vec<EventKind> {
+fn events_of(story: &Story, owner: &str) -> Vec<EventKind> {
     let events = story.so_far().0.iter();
     events.filter(|(_, event)| event.owner.as_str() == owner).map(|(_, event)| event.what.clone()).collect()
 }
@@ -36,9 +36,9 @@ fn every_end_of_a_hold_is_told_with_its_cause_its_fence_and_how_long_it_was() {
     story.grants(60, acquire(CAROL, "abandoned"));
     story.abandons(70, abandon(CAROL, "abandoned"));
     story.tick(60_000);
-    assert_eq!(told(&story, "alice"), [acquired(1, None), ended(1, Cause::Released, 40)]);
-    assert_eq!(told(&story, "bob"), [acquired(2, None), ended(2, Cause::Expired, 30_000)]);
-    assert_eq!(told(&story, "carol"), [acquired(3, None), ended(3, Cause::Abandoned, 10)]);
+    assert_eq!(events_of(&story, "alice"), [acquired(1, None), ended(1, Cause::Released, 40)]);
+    assert_eq!(events_of(&story, "bob"), [acquired(2, None), ended(2, Cause::Expired, 30_000)]);
+    assert_eq!(events_of(&story, "carol"), [acquired(3, None), ended(3, Cause::Abandoned, 10)]);
 }
 
 #[test]
@@ -49,8 +49,8 @@ fn a_wait_is_told_from_its_beginning_to_its_grant_or_its_end() {
     story.queues(0, acquire(CAROL, "db").wait_ms(500));
     story.tick(500);
     story.releases(600, release(ALICE, "db"));
-    assert_eq!(told(&story, "bob"), [EventKind::Queued, acquired(2, Some(600))]);
-    assert_eq!(told(&story, "carol"), [EventKind::Queued, EventKind::Left(Cause::WaitTimeout)]);
+    assert_eq!(events_of(&story, "bob"), [EventKind::Queued, acquired(2, Some(600))]);
+    assert_eq!(events_of(&story, "carol"), [EventKind::Queued, EventKind::Left(Cause::WaitTimeout)]);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn an_unclaimed_grant_is_told_and_the_attempt_does_not_queue_again() {
     story.releases(100, release(ALICE, "db"));
     story.leader_does(300, unclaim("db", Fence(2))).unwrap();
     assert_eq!(
-        told(&story, "bob"),
+        events_of(&story, "bob"),
         [EventKind::Queued, acquired(2, Some(100)), ended(2, Cause::Unclaimed, 200)]
     );
 }
@@ -90,7 +90,7 @@ fn renewals_repeats_and_refusals_are_no_events() {
     assert_eq!(story.table.seq(), seq);
 }
 
-/// So that a node can tell whether one of its calls, and no other one, has to answer for a grant.
+/// A node uses the origin to decide whether exactly one of its calls delivers the grant.
 #[test]
 fn a_grant_names_the_attempt_and_its_call_if_there_is_only_one() {
     for calls in [1, 2] {

@@ -1,4 +1,4 @@
-//! The numbers of grants.
+//! Fencing tokens.
 
 use holdfast_core::{Fence, LockName, LockTable, Op, Rejection, SnapshotReader};
 
@@ -26,7 +26,7 @@ fn fences_go_up_by_one_over_all_locks_whatever_ends_the_holds() {
         match round % 4 {
             0 => story.abandons(at_ms, abandon(ALICE, lock).token(&format!("round {round}"))),
             // It expires, is forgotten, and the lock has no record any more.
-            1 => assert!(!story.tick(at_ms + 150_000).is_nothing()),
+            1 => assert!(!story.tick(at_ms + 150_000).is_empty()),
             2 => story.table = restored(&story.table),
             _ => assert!(
                 story.releases(at_ms, release(ALICE, lock).token(&format!("round {round}"))).is_some()
@@ -84,7 +84,7 @@ fn the_same_owner_with_another_token_finds_the_lock_busy() {
     assert_eq!(story.lock("db").holders[0].fence, Fence(2));
 }
 
-/// A holder that was paused for longer than its lease can be told from the one who holds the lock now.
+/// The fence distinguishes a holder that was paused beyond its lease from the current one.
 #[test]
 fn only_the_last_grant_is_current() {
     let mut story = Story::default();

@@ -1,4 +1,4 @@
-//! What an operator does to those who hold a lock or wait for it.
+//! Forced ends of holds and waits.
 
 use holdfast_core::{
     Answer, Cause, EventKind, Fence, Intervention, LockName, Lookup, Op, Outcome, Owner, Reason, Rejection,
@@ -73,7 +73,7 @@ fn a_waiter_that_was_made_to_leave_is_told_so_and_the_others_keep_their_order() 
     assert_eq!(story.refuses(40, acquire(BOB, "db").wait_ms(9_000)), Rejection::LeaseForced);
 }
 
-/// A session keeps what it holds until somebody takes one of its locks away: the session itself goes on.
+/// The session survives the forced end of one of its holds.
 #[test]
 fn a_hold_of_a_session_can_be_forced_by_itself() {
     let mut story = Story::default();
@@ -87,7 +87,7 @@ fn a_hold_of_a_session_can_be_forced_by_itself() {
     assert_eq!(story.table.look_up(&LockName::new("a").unwrap(), &key, now), ended);
 }
 
-/// The holder has not agreed to its end: it may be at work still.
+/// The holder did not release the lock, so it may still be working.
 #[test]
 fn a_forced_end_brings_the_delay_that_its_holder_had_asked_for() {
     let mut story = Story::default();

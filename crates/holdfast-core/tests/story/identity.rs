@@ -1,4 +1,4 @@
-//! What the cluster knows of itself and of its nodes' folders.
+//! The cluster id and the registration of data folders.
 
 use holdfast_core::{Answer, ClusterId, NodeId, Op, Rejection, StorageId};
 

@@ -12,7 +12,7 @@ fn a_lease_lasts_its_whole_ttl_and_not_a_millisecond_longer() {
         let grant = story.grants(7, acquire(ALICE, "db").ttl_ms(ttl_ms));
         assert_eq!((grant.ttl.ms(), grant.expires_in_ms), (ttl_ms, ttl_ms));
         story.queues(7, acquire(BOB, "db").wait_ms(600_000));
-        assert!(story.tick(7 + ttl_ms - 1).is_nothing());
+        assert!(story.tick(7 + ttl_ms - 1).is_empty());
         let then = story.tick(7 + ttl_ms);
         assert_eq!(then.hold_ends_of(ALICE), [(7 + ttl_ms, grant.fence, Cause::Expired)]);
         assert_eq!(then.grant_to(BOB).at_ms, 7 + ttl_ms);
@@ -38,7 +38,7 @@ fn fifty_renewals_leave_no_more_time_than_one() {
     for n in 1..=50 {
         assert_eq!(story.renews(n * 100, renew(ALICE, "db")).expires_in_ms, 10_000);
     }
-    assert!(story.tick(14_999).is_nothing());
+    assert!(story.tick(14_999).is_empty());
     assert_eq!(story.tick(15_000).grant_to(BOB).at_ms, 15_000);
 }
 
@@ -88,7 +88,6 @@ fn a_late_release_leaves_the_next_holder_alone() {
     assert!(matches!(story.refuses(6_000, acquire(CAROL, "db")), Rejection::Held { .. }));
 }
 
-/// Somebody with a short lease in mind does not shorten the lease of the one who holds the lock.
 #[test]
 fn a_contenders_own_ttl_says_nothing_about_the_holders_lease() {
     let mut story = Story::default();
@@ -101,7 +100,7 @@ fn a_contenders_own_ttl_says_nothing_about_the_holders_lease() {
     assert_eq!(story.renews(29_999, renew(ALICE, "db")).fence.0, 1);
 }
 
-/// A newcomer need not watch a dead holder's lock for a lease of its own.
+/// A new client does not have to wait another TTL after a dead holder's lease.
 #[test]
 fn a_dead_holders_lock_goes_to_whoever_asks_first_after_its_ttl() {
     let mut story = Story::default();
@@ -110,7 +109,6 @@ fn a_dead_holders_lock_goes_to_whoever_asks_first_after_its_ttl() {
     story.grants(10_000, acquire(CAROL, "db"));
 }
 
-/// A try that fails leaves nothing behind that could keep the lock taken.
 #[test]
 fn failing_tries_do_not_keep_a_dead_holders_lock_alive() {
     let mut story = Story::default();
@@ -148,7 +146,7 @@ fn an_entry_stamped_in_the_past_moves_nothing() {
     assert_eq!(story.table.now(), ClusterTime(50_000));
     let grant = story.grants(4, acquire(BOB, "web").ttl_ms(1_000));
     assert_eq!(grant.expires_in_ms, 1_000);
-    assert!(story.leap(50_999).is_nothing());
+    assert!(story.leap(50_999).is_empty());
     assert_eq!(story.leap(51_000).hold_ends_of(ALICE).len(), 1);
 }
 
@@ -180,7 +178,7 @@ fn a_late_grant_still_lasts_its_whole_ttl() {
     story.grants(0, acquire(ALICE, "db").ttl_ms(500));
     story.queues(0, acquire(BOB, "db").ttl_ms(700).wait_ms(60_000));
     assert_eq!(story.leap(1_900).grant_to(BOB).at_ms, 1_900);
-    assert!(story.leap(2_599).is_nothing());
+    assert!(story.leap(2_599).is_empty());
     assert_eq!(story.leap(2_600).hold_ends_of(BOB).len(), 1);
 }
 

@@ -1,4 +1,4 @@
-//! The rules of the locks, told as stories: what people do at which time, and what has to come of it.
+//! Scenario tests of the rules: commands at given times, and their expected results.
 
 #![allow(clippy::unwrap_used, reason = "what a story cannot go on without has to be there")]
 

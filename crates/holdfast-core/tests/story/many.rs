@@ -29,7 +29,7 @@ fn refused(story: &mut Story, at_ms: u64, action: ManyAction) -> Rejection {
     story.does_many(at_ms, &action).expect_err("it is refused")
 }
 
-/// The lock that the refusal is about, and what is said of it.
+/// The lock of a rejection, and the inner rejection.
 fn parts(rejection: Rejection) -> (String, Rejection) {
     match rejection {
         Rejection::Of { lock, why } => (lock.to_string(), *why),
@@ -86,7 +86,7 @@ fn whoever_waits_for_many_gets_all_when_the_last_is_free_and_nothing_before() {
     }
 }
 
-/// Whoever came later does not pass, also where there is room for him.
+/// A later attempt does not overtake, even if its share fits.
 #[test]
 fn a_free_lock_is_kept_for_whoever_waits_for_it_and_for_another() {
     let mut story = Story::default();
@@ -113,7 +113,7 @@ fn two_who_name_the_same_locks_in_opposite_orders_come_one_after_the_other() {
     assert_eq!((story.holder("a").as_deref(), story.holder("b").as_deref()), (Some("bob"), Some("bob")));
 }
 
-/// A grant of many makes room in other queues than the one that was left.
+/// A grant of several locks advances all their queues.
 #[test]
 fn readers_behind_one_who_gets_many_come_in_with_him() {
     let mut story = Story::default();
@@ -310,7 +310,7 @@ fn a_grant_of_which_one_lock_was_renewed_is_not_taken_back() {
     assert_eq!(story.holder("a").as_deref(), Some("bob"));
 }
 
-/// An operator's hand says nothing of whether the client knows of its grant.
+/// A forced end does not prove that the client knows of its grant.
 #[test]
 fn a_grant_of_which_one_lock_was_forced_is_taken_back_and_the_attempt_is_over() {
     for (forced, other) in [("a", "b"), ("b", "a")] {

@@ -1,4 +1,4 @@
-//! What people do to many locks at once.
+//! Builders of commands for several locks.
 
 use holdfast_core::{
     AcquireMany, AttemptKey, Item, LockList, LockName, Op, Origin, Owner, Permits, Place, Share, Ttl, Wait,
@@ -59,7 +59,7 @@ impl ManyAction {
         self
     }
 
-    /// All of them beside others.
+    /// Takes all locks in shared mode.
     pub(crate) fn shared(mut self) -> Self {
         let What::Acquire { shares, .. } = &mut self.what else { panic!("only an acquire has shares") };
         shares.fill(Share::Shared);

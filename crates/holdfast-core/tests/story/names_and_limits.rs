@@ -1,4 +1,4 @@
-//! Names of locks, listings of them, and what has a limit.
+//! Lock names, listings and limits.
 
 use holdfast_core::{LockName, LockTable, Metadata, NameError, Owner, Ttl, Wait};
 

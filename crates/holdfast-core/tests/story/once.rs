@@ -42,7 +42,7 @@ fn any_other_ending_completes_nothing() {
     story.releases(10, release(ALICE, "nightly"));
     story.grants(20, run(BOB).ttl_ms(1_000));
     story.tick(1_020);
-    // Nor does it say anything of an attempt that asked for no period.
+    // `done` has no effect on an attempt without a period.
     let plain = story.grants(2_000, acquire(CAROL, "nightly")).fence;
     assert_eq!(story.releases(2_010, release(CAROL, "nightly").done()), Some(plain));
     story.grants(3_000, run(DAVE));
@@ -61,7 +61,7 @@ fn whoever_waits_to_make_the_run_is_told_at_once_that_it_is_done() {
         (story.so_far().wait_ends_of(BOB), story.so_far().wait_ends_of(DAVE)),
         (left.into(), left.into())
     );
-    // Who asks for no period is not affected.
+    // An attempt without a period is not affected.
     assert_eq!(story.holder("nightly").as_deref(), Some("carol"));
     let told = story.refuses(5_000, run(BOB).wait_ms(600_000));
     assert_eq!(done_by(&mut story, 5_000, told).0, "alice");
@@ -99,7 +99,7 @@ fn with_a_least_hold_it_is_done_from_the_release_on() {
     assert_eq!(story.tick(60_000).grant_to(CAROL).at_ms, 60_000);
 }
 
-/// The first word counts: a copy of the call may come later, and say less.
+/// The first release decides. A duplicate may arrive later without `done`.
 #[test]
 fn a_second_release_changes_nothing_of_what_the_first_one_said() {
     let mut story = Story::default();
@@ -109,7 +109,7 @@ fn a_second_release_changes_nothing_of_what_the_first_one_said() {
     assert!(matches!(again, Ok(Answer::ReleasedWithOptions { is_done: false, .. })), "{again:?}");
 }
 
-/// A grant from the queue that nobody claims goes back to its place; there its run may have been made meanwhile.
+/// An unclaimed grant returns to the queue, and its run may have been completed in the meantime.
 #[test]
 fn a_grant_that_is_taken_back_after_the_run_was_made_waits_for_nothing() {
     let mut story = Story::default();
@@ -133,7 +133,7 @@ fn a_lock_that_only_remembers_a_run_is_free_and_forgotten_once_its_period_is_ove
     story.does(10, &release(ALICE, "nightly").done()).unwrap();
     assert_eq!((story.names(), story.table.counts()), (vec![], (0, 0)));
     assert_eq!((story.lock("nightly").limit, story.lock("nightly").seq), (None, story.table.seq()));
-    // Its limit is anybody's to name again.
+    // The next attempt may set a new limit.
     story.grants(20, acquire(BOB, "nightly").permits(2, 2));
     story.releases(30, release(BOB, "nightly"));
     assert!(story.table.is_busy() && story.table.is_in_no_hurry());

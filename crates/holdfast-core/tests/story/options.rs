@@ -1,4 +1,4 @@
-//! What attempts agree on beside the TTL: a delay after a loss, a least and a maximum hold.
+//! Hold options: the delay after a loss, and the minimum and maximum hold.
 
 use holdfast_core::{Answer, Cause, Fence, Rejection, Standing};
 
@@ -29,7 +29,7 @@ fn whoever_does_not_wait_is_told_of_the_delay() {
     story.tick(1_000);
     let told = Rejection::Delayed { holder: None, queue_length: 0, delay_ms: 2_500 };
     assert_eq!(story.refuses(1_500, acquire(BOB, "db")), told);
-    // Whoever lost it is no better off.
+    // The delay also blocks the previous holder.
     assert_eq!(story.refuses(1_500, acquire(ALICE, "db").token("another")), told);
     assert_eq!(story.names(), ["db"]);
     story.tick(4_000);
@@ -60,7 +60,7 @@ fn what_its_holder_gives_back_is_free_at_once() {
     assert_eq!(story.holder("db").as_deref(), Some("carol"));
 }
 
-/// The delay is the one that the lost holder had asked for; nobody else's counts.
+/// Only the lost holder's delay applies.
 #[test]
 fn without_a_delay_the_next_one_follows_a_lost_holder_at_once() {
     let mut story = Story::default();
@@ -153,7 +153,7 @@ fn a_hold_that_was_given_back_early_can_do_nothing_more() {
     assert_eq!(story.holder("db").as_deref(), Some("alice"));
 }
 
-/// Whoever waits elsewhere for what goes by itself is in no cycle.
+/// A released hold ends by itself, so waiting for it is no deadlock.
 #[test]
 fn a_hold_that_was_given_back_early_closes_no_cycle() {
     let mut story = Story::default();

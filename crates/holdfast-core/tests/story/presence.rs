@@ -1,4 +1,4 @@
-//! Who waits and is there, and who has gone.
+//! Present and absent waiters.
 
 use std::collections::BTreeMap;
 
@@ -99,7 +99,7 @@ fn a_late_word_of_a_nodes_former_start_counts_for_nothing() {
     story.tick(500);
     assert_eq!(story.leader_does(600, node_heartbeat(2, 1)), Ok(Answer::Done));
     assert_eq!(story.queue("db"), ["carol"]);
-    // It does not take the word of the present start back either.
+    // It does not cancel the heartbeat of the current boot either.
     story.queues(700, acquire(DAVE, "db").wait_ms(9_000).through(2));
     story.leader_does(800, node_heartbeat(2, 1)).unwrap();
     assert_eq!(story.queue("db"), ["carol", "dave"]);
@@ -114,7 +114,7 @@ fn a_free_lock_whose_waiters_are_all_absent_goes_to_a_newcomer_at_once() {
     story.releases(3_000, release(ALICE, "db"));
     assert_eq!((story.holder("db"), story.lock("db").queue_length), (None, 0));
     story.grants(3_001, acquire(DAVE, "db"));
-    // Those who are away have still their places.
+    // Absent waiters keep their places.
     assert_eq!(story.queues(3_002, acquire(CAROL, "db").wait_ms(60_000).through(1)), 2);
 }
 
@@ -140,7 +140,7 @@ fn a_client_that_comes_back_to_a_free_lock_is_granted_at_once() {
     assert_eq!(story.grants(3_200, acquire(CAROL, "db").wait_ms(0).through(1)).fence, Fence(2));
 }
 
-/// One node's word makes all its waiters present, on whatever locks.
+/// One heartbeat makes all waiters of a node present, at all locks.
 #[test]
 fn a_node_that_is_back_serves_all_locks_that_waited_for_it() {
     let mut story = Story::default();
@@ -157,7 +157,7 @@ fn a_node_that_is_back_serves_all_locks_that_waited_for_it() {
     assert!(["a", "b", "c"].iter().all(|name| story.holder(name).as_deref() == Some("bob")));
 }
 
-/// A call from a node is as good as its word: whoever else waits there is present, too.
+/// The node's other waiters become present too.
 #[test]
 fn a_call_that_waits_is_a_heartbeat_of_its_node() {
     let mut story = bob_and_carol_wait();
@@ -210,7 +210,7 @@ fn an_attempt_waits_for_as_long_as_any_of_its_calls_does() {
     }
 }
 
-/// The client was told of its grant by one of its calls; the other one arrives late, and nobody is there to hear its answer.
+/// One call delivered the grant. The other arrives late, after its client has disconnected.
 #[test]
 fn a_late_double_of_a_call_never_takes_the_hold_away() {
     let mut story = Story::default();
@@ -262,7 +262,7 @@ fn only_a_call_of_the_attempt_gives_it_up() {
     assert_eq!(story.holder("db").as_deref(), Some("bob"));
 }
 
-/// Bob was granted the lock while he waited at node 2, and his node does not answer for it.
+/// Bob was granted the lock while he waited at node 2, which does not claim the grant.
 fn bob_does_not_claim() -> (Story, Fence) {
     let mut story = bob_and_carol_wait();
     story.releases(1_000, release(ALICE, "db"));
@@ -319,7 +319,7 @@ fn an_unclaimed_grant_of_a_wait_that_is_over_leaves_nothing_behind() {
     assert_eq!((story.holder("db"), story.table.is_busy()), (None, false));
 }
 
-/// The leader makes up its mind, and meanwhile the client comes back and is told of its grant: then it holds the lock.
+/// A retry delivers the grant after the leader has proposed the unclaim, so the hold stays.
 #[test]
 fn a_grant_that_a_repeated_call_was_told_of_is_not_taken_back() {
     let (mut story, fence) = bob_does_not_claim();
@@ -374,7 +374,7 @@ fn a_grant_that_a_nodes_former_start_did_not_claim_says_nothing_of_its_present_o
     assert_eq!(story.queue("db"), ["dave"]);
 }
 
-/// The calls that it has left are at a node that is dead.
+/// Its remaining calls are at a dead node.
 #[test]
 fn one_who_is_there_no_more_when_one_of_its_calls_is_given_up_keeps_nobody_out() {
     let mut story = Story::default();

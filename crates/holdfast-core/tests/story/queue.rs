@@ -1,4 +1,4 @@
-//! Waiting: who is next, and who is not.
+//! The order of the queue.
 
 use holdfast_core::{Answer, Cause, Fence, Outcome, QUEUE_LEN_MAX, Rejection};
 
@@ -135,7 +135,6 @@ fn a_try_that_does_not_wait_is_told_who_is_in_the_way_and_takes_no_place() {
     assert_eq!(story.queue("db"), ["bob"]);
 }
 
-/// A wait is not shortened by all the hand-overs that it sees go by.
 #[test]
 fn a_wait_lasts_as_long_as_was_asked_for_however_often_the_lock_changes_hands() {
     let mut story = Story::default();

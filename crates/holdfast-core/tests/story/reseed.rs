@@ -10,13 +10,13 @@ use holdfast_core::{
 use crate::action::{ALICE, Action, BOB, CAROL, acquire, open_session, release, renew, renew_session};
 use crate::story::Story;
 
-/// A new cluster of its own, whose first leader has not spoken yet.
-struct Anew {
+/// A reseeded cluster before its first log entry.
+struct Reseeded {
     table: LockTable,
     calls: u32,
 }
 
-impl Anew {
+impl Reseeded {
     fn of(story: &Story, holds: Holds, last_known_fence: Option<Fence>) -> Self {
         let mut table = story.table.clone();
         let reseed = Reseed { cluster: ClusterId(2), since_unix_ms: 1_000, last_known_fence, holds };
@@ -24,7 +24,7 @@ impl Anew {
         Self { table, calls: 0 }
     }
 
-    /// So long after the last entry.
+    /// Applies an action `after_ms` after the last entry.
     fn does(&mut self, after_ms: u64, action: &Action) -> Outcome {
         self.calls += 1;
         let op = action.op(Origin { node: action.node(), boot: 9, call: self.calls }, &BTreeMap::new());
@@ -49,23 +49,23 @@ fn fences_jump_once_at_the_restore_and_once_more_for_the_time_that_has_passed() 
     let mut story = Story::default();
     let before = story.grants(0, acquire(ALICE, "db")).fence.0;
     let first_after = |unix_ms: u64| {
-        let mut anew = Anew::of(&story, Holds::Kept, None);
-        assert_eq!(anew.table.reopens_since(), Some(1_000));
+        let mut reseeded = Reseeded::of(&story, Holds::Kept, None);
+        assert_eq!(reseeded.table.reopens_since(), Some(1_000));
         // Its place in the batch does not matter.
         let origin = Origin { node: NodeId(1), boot: 1, call: 1 };
         let outcomes =
-            anew.apply(0, vec![acquire(BOB, "new").op(origin, &BTreeMap::new()), Op::Reopen { unix_ms }]);
+            reseeded.apply(0, vec![acquire(BOB, "new").op(origin, &BTreeMap::new()), Op::Reopen { unix_ms }]);
         let Ok(Answer::Granted(grant)) = &outcomes[0] else { panic!("not granted: {outcomes:?}") };
-        assert_eq!(anew.table.reopens_since(), None);
+        assert_eq!(reseeded.table.reopens_since(), None);
         // Later ones change nothing.
-        anew.apply(0, vec![Op::Reopen { unix_ms: unix_ms.saturating_add(10_000) }]);
-        assert_eq!(anew.table.last_fence(), grant.fence.0);
+        reseeded.apply(0, vec![Op::Reopen { unix_ms: unix_ms.saturating_add(10_000) }]);
+        assert_eq!(reseeded.table.last_fence(), grant.fence.0);
         grant.fence.0
     };
     let (early, late) = (first_after(2_000), first_after(3_000));
     assert!(early > before + JUMP, "{before} {early}");
     assert!(late - early >= 1_000 * 200, "{early} {late}");
-    // A clock that shows nonsense costs neither safety nor all fences.
+    // An implausible clock neither breaks safety nor exhausts the fences.
     assert!(first_after(0) > before + JUMP);
     assert!(first_after(u64::MAX) < Fence::MAX.0 / 8);
 }
@@ -73,7 +73,7 @@ fn fences_jump_once_at_the_restore_and_once_more_for_the_time_that_has_passed() 
 /// 2026-12-24.
 const TODAY_MS: u64 = 1_798_070_400_000;
 
-/// A cluster that is made of this state at this time, and begins a second later: its first fence.
+/// The first fence of a cluster that is reseeded from this state and starts a second later.
 fn first_fence_of_a_successor(table: &LockTable, unix_ms: u64) -> (LockTable, u64) {
     let mut table = table.clone();
     let holds = Holds::Kept;
@@ -87,16 +87,16 @@ fn first_fence_of_a_successor(table: &LockTable, unix_ms: u64) -> (LockTable, u6
 #[test]
 fn whichever_cluster_begins_later_has_the_higher_fences_whatever_it_was_made_of() {
     let born = LockTable::bootstrap(ClusterId(1), [(NodeId(1), StorageId(1))], TODAY_MS);
-    // One state, out of which one node makes a cluster twice, and then another node makes one.
+    // The same state is reseeded twice by one node, then by another.
     let (once, first) = first_fence_of_a_successor(&born, TODAY_MS + 10_000);
     let (_, second) = first_fence_of_a_successor(&once, TODAY_MS + 20_000);
     let (_, third) = first_fence_of_a_successor(&born, TODAY_MS + 30_000);
-    // And one that is born anew, with nothing.
-    let anew = LockTable::bootstrap(ClusterId(3), [(NodeId(1), StorageId(2))], TODAY_MS + 40_000);
-    let fences = [born.last_fence(), first, second, third, anew.last_fence()];
+    // A cluster that is bootstrapped without any state.
+    let fresh = LockTable::bootstrap(ClusterId(3), [(NodeId(1), StorageId(2))], TODAY_MS + 40_000);
+    let fences = [born.last_fence(), first, second, third, fresh.last_fence()];
     assert!(fences.is_sorted_by(|a, b| a < b), "{fences:?}");
-    assert!(anew.last_fence() >= FENCES_PER_MS * (TODAY_MS + 40_000));
-    assert!(anew.last_fence() < Fence::MAX.0 / 8);
+    assert!(fresh.last_fence() >= FENCES_PER_MS * (TODAY_MS + 40_000));
+    assert!(fresh.last_fence() < Fence::MAX.0 / 8);
 }
 
 #[test]
@@ -134,14 +134,14 @@ fn holders_and_sessions_have_their_tokens_and_their_whole_ttl_from_when_time_run
     let session = story.keeps(0, open_session(BOB, 5_000)).id;
     story.grants(0, acquire(BOB, "in session").session(session));
     story.tick(4_900);
-    let mut anew = Anew::of(&story, Holds::Kept, None);
-    anew.apply(0, vec![Op::Reopen { unix_ms: 2_000 }]);
-    anew.apply(4_900, Vec::new());
-    assert_eq!(anew.fence_of(0, &renew(ALICE, "db")), fence.0);
-    anew.apply(0, vec![renew_session(BOB, session)]).remove(0).unwrap();
-    anew.apply(5_000, Vec::new());
-    assert!(matches!(anew.does(0, &renew(ALICE, "db")), Err(Rejection::LeaseExpired)));
-    assert!(anew.table.session(session, anew.table.now()).is_none());
+    let mut reseeded = Reseeded::of(&story, Holds::Kept, None);
+    reseeded.apply(0, vec![Op::Reopen { unix_ms: 2_000 }]);
+    reseeded.apply(4_900, Vec::new());
+    assert_eq!(reseeded.fence_of(0, &renew(ALICE, "db")), fence.0);
+    reseeded.apply(0, vec![renew_session(BOB, session)]).remove(0).unwrap();
+    reseeded.apply(5_000, Vec::new());
+    assert!(matches!(reseeded.does(0, &renew(ALICE, "db")), Err(Rejection::LeaseExpired)));
+    assert!(reseeded.table.session(session, reseeded.table.now()).is_none());
 }
 
 #[test]
@@ -150,18 +150,18 @@ fn a_place_in_the_queue_is_kept_and_nobody_waits_for_who_is_not_back() {
     story.grants(0, acquire(ALICE, "db").ttl_ms(60_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
     story.queues(0, acquire(CAROL, "db").wait_ms(60_000));
-    let mut anew = Anew::of(&story, Holds::Kept, None);
-    // Their nodes have the same ids in the new cluster, and the calls may have the same numbers: they are others.
+    let mut reseeded = Reseeded::of(&story, Holds::Kept, None);
+    // Node ids and call numbers may repeat in the new cluster, but they identify other calls.
     let heartbeats = (1..=3).map(|node| Op::NodeHeartbeat { node: NodeId(node), boot: 1 }).collect();
-    anew.apply(0, heartbeats);
-    anew.does(0, &release(ALICE, "db")).unwrap();
+    reseeded.apply(0, heartbeats);
+    reseeded.does(0, &release(ALICE, "db")).unwrap();
     let name = LockName::new("db").unwrap();
-    assert!(anew.table.view(&name, anew.table.now()).holders.is_empty());
+    assert!(reseeded.table.view(&name, reseeded.table.now()).holders.is_empty());
     let heartbeats = (1..=3).map(|node| Op::NodeHeartbeat { node: NodeId(node), boot: 9 }).collect();
-    anew.apply(0, heartbeats);
-    let carols = anew.fence_of(0, &acquire(CAROL, "db").wait_ms(60_000));
+    reseeded.apply(0, heartbeats);
+    let carols = reseeded.fence_of(0, &acquire(CAROL, "db").wait_ms(60_000));
     assert!(carols > JUMP);
-    assert_eq!(anew.does(0, &acquire(BOB, "db").wait_ms(60_000)), Ok(Answer::Queued { place: 1 }));
+    assert_eq!(reseeded.does(0, &acquire(BOB, "db").wait_ms(60_000)), Ok(Answer::Queued { place: 1 }));
 }
 
 #[test]
@@ -170,13 +170,13 @@ fn holds_are_ended_by_force_where_that_is_asked_for() {
     story.grants(0, acquire(ALICE, "db").delay_ms(2_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
     let by = Intervention { by: Owner::new("op").unwrap(), reason: Reason::new("a new start").unwrap() };
-    let mut anew = Anew::of(&story, Holds::Ended(by), None);
-    assert_eq!(anew.does(0, &renew(ALICE, "db")), Err(Rejection::LeaseForced));
-    let history = anew.table.event_history();
-    let last = history.after(anew.table.seq() - 1).unwrap().last().unwrap();
+    let mut reseeded = Reseeded::of(&story, Holds::Ended(by), None);
+    assert_eq!(reseeded.does(0, &renew(ALICE, "db")), Err(Rejection::LeaseForced));
+    let history = reseeded.table.event_history();
+    let last = history.after(reseeded.table.seq() - 1).unwrap().last().unwrap();
     assert_eq!(last.by.as_ref().map(|by| by.reason.as_str()), Some("a new start"));
-    // Whoever asks for a delay after a lost holder gets it here, too.
-    assert!(matches!(anew.does(0, &acquire(CAROL, "db")), Err(Rejection::Delayed { .. })));
+    // A hold that the reseed ends starts its delay too.
+    assert!(matches!(reseeded.does(0, &acquire(CAROL, "db")), Err(Rejection::Delayed { .. })));
 }
 
 #[test]
@@ -184,11 +184,11 @@ fn a_hold_whose_fence_may_have_been_given_to_somebody_else_gets_a_new_one() {
     let mut story = Story::default();
     let known = story.grants(0, acquire(ALICE, "known")).fence;
     let unknown = story.grants(0, acquire(BOB, "unknown")).fence;
-    let mut anew = Anew::of(&story, Holds::Kept, Some(known));
-    assert_eq!(anew.fence_of(0, &renew(ALICE, "known")), known.0);
-    let now = anew.fence_of(0, &renew(BOB, "unknown"));
+    let mut reseeded = Reseeded::of(&story, Holds::Kept, Some(known));
+    assert_eq!(reseeded.fence_of(0, &renew(ALICE, "known")), known.0);
+    let now = reseeded.fence_of(0, &renew(BOB, "unknown"));
     assert!(now > unknown.0 + JUMP);
-    assert!(anew.fence_of(0, &acquire(CAROL, "new")) > now);
+    assert!(reseeded.fence_of(0, &acquire(CAROL, "new")) > now);
 }
 
 #[test]
@@ -196,16 +196,16 @@ fn whoever_watches_is_told_that_something_is_missing_and_no_number_means_two_thi
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     let (seq, kept) = (story.table.seq(), story.table.event_history());
-    let mut anew = Anew::of(&story, Holds::Kept, None);
-    anew.apply(0, vec![Op::Reopen { unix_ms: 2_000 }]);
-    anew.fence_of(0, &acquire(BOB, "new"));
-    let history = anew.table.event_history();
+    let mut reseeded = Reseeded::of(&story, Holds::Kept, None);
+    reseeded.apply(0, vec![Op::Reopen { unix_ms: 2_000 }]);
+    reseeded.fence_of(0, &acquire(BOB, "new"));
+    let history = reseeded.table.event_history();
     for since in [0, seq, seq + 1, seq + 1_000_000] {
         assert!(history.after(since).is_none(), "{since}");
     }
-    let events: Vec<_> = history.after(anew.table.seq() - 1).unwrap().collect();
+    let events: Vec<_> = history.after(reseeded.table.seq() - 1).unwrap().collect();
     assert_eq!(events.len(), 1);
-    // What is known of the past stays known.
+    // The event history survives.
     let name = LockName::new("db").unwrap();
     assert_eq!(history.highest_fence(&name), kept.highest_fence(&name));
 }

@@ -77,7 +77,7 @@ fn nobody_waits_for_what_his_own_ended_session_has_freed() {
     assert_eq!(story.table.last_fence(), 2);
 }
 
-/// The leader was silent: a lease and two sessions are over when it speaks again.
+/// After a gap in the log, a lease and two sessions expire in one entry.
 #[test]
 fn a_waiter_whose_session_is_over_is_not_granted_what_was_free_before() {
     let mut story = Story::default();
@@ -238,7 +238,7 @@ fn a_session_that_is_over_takes_along_a_grant_that_nobody_has_claimed_yet() {
         let fence = story.lock("busy").holders[0].fence;
         end(&mut story, id);
         assert_eq!(story.holder("busy").as_deref(), Some("carol"));
-        // The leader had made up its mind to take it back.
+        // The leader had already proposed the unclaim.
         assert_eq!(story.leader_does(1_001, unclaim("busy", fence)), Err(Rejection::NotHolder));
     }
 }

@@ -1,4 +1,4 @@
-//! Sessions beside the other ways of holding: leads, and many locks at once.
+//! Sessions combined with elections and with several locks.
 
 use holdfast_core::{Answer, Cause, LockName, Rejection, SessionId};
 
@@ -68,7 +68,7 @@ fn a_session_that_ends_takes_along_a_lead_that_was_handed_to_it_and_that_nobody_
     let fence = story.so_far().grant_to(BOB).fence;
     assert_eq!(story.leader_does(200, end_session(BOB, id)), Ok(Answer::SessionEnded { released: 1 }));
     assert_eq!(story.holder("job").as_deref(), Some("carol"));
-    // The leader had made up its mind to take it back.
+    // The leader had already proposed the unclaim.
     assert_eq!(story.leader_does(201, unclaim("job", fence)), Err(Rejection::NotHolder));
     assert_eq!(story.releases(202, hand_over(ALICE, "job", "bob")), alice);
 }
@@ -84,7 +84,7 @@ fn a_lead_that_was_handed_to_a_session_and_that_nobody_claims_goes_back_to_its_p
     assert_eq!(story.tick(1_000).wait_ends_of(BOB), [(1_000, Cause::SessionExpired)]);
 }
 
-/// The leader was silent: the session is over in the same entry in which the lead is handed over.
+/// After a gap in the log, the session expires in the entry of the hand-over.
 #[test]
 fn nobody_hands_over_to_a_candidate_whose_session_is_over() {
     let (mut story, _) = bob_campaigns_in_a_session();

@@ -52,7 +52,7 @@ fn readers_behind_a_writer_that_gives_up_come_in_at_once() {
     }
 }
 
-/// Nobody says anything at that moment: the leader has to speak by itself.
+/// No command arrives at that moment, so the leader has to propose a tick.
 #[test]
 fn readers_behind_a_writer_whose_node_is_dead_come_in_within_two_seconds() {
     let mut story = Story::default();

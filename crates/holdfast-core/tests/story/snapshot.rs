@@ -34,7 +34,7 @@ fn read_as<'a>(
     reader.finish()
 }
 
-/// A story with something of everything in its table.
+/// A table with every kind of state.
 fn rich() -> Story {
     let mut story = Story::default();
     story.leader_does(0, Op::Found { cluster: ClusterId(0xfeed) }).unwrap();
@@ -190,7 +190,7 @@ fn endings_that_are_forgotten_take_no_room() {
     assert!(pieces(&story.table).concat().len() < full - 3_000 * 16);
 }
 
-/// The table goes on while a snapshot of it is being written: what is written is the moment when it was taken.
+/// The table changes while its snapshot is encoded.
 #[test]
 fn a_snapshot_is_one_moment_however_long_it_takes_to_write() {
     let mut story = Story::default();

@@ -1,4 +1,4 @@
-//! A table and its leader: people do things at some time, and time passes as a leader lets it pass.
+//! The test harness: a table and a simulated leader that advances time.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +17,14 @@ const HEARTBEAT_EVERY_MS: u64 = 500;
 
 /// Nodes 1 to 3, their leader's clock, and the table.
 ///
-/// The leader speaks at every deadline, as it has to, and living nodes send heartbeats for their waiters. Every command goes
+/// The leader proposes a tick at every deadline, and live nodes send heartbeats for their waiters. Every command goes
 /// through its encoding, and the numbers of events and grants are checked throughout.
 pub(crate) struct Story {
     pub(crate) table: LockTable,
     /// The caller of the following commands.
     pub(crate) caller: Option<Caller>,
     now_ms: u64,
-    /// Which start of each living node.
+    /// The boot count of each live node.
     living: BTreeMap<NodeId, u32>,
     starts: BTreeMap<NodeId, u32>,
     calls: u32,
@@ -53,14 +53,14 @@ impl Story {
         Self { table: LockTable::default().at_version(ClusterVersion::SECOND), ..Self::default() }
     }
 
-    /// Somebody does something, and the rules say what comes of it.
+    /// Applies a client's command and returns its outcome.
     pub(crate) fn does(&mut self, at_ms: u64, action: &Action) -> Outcome {
         self.pass_until(at_ms);
         let op = self.op(action);
         self.entry(at_ms, vec![op]).remove(0)
     }
 
-    /// Somebody does something to many locks.
+    /// Applies a command for several locks.
     pub(crate) fn does_many(&mut self, at_ms: u64, action: &ManyAction) -> Outcome {
         self.pass_until(at_ms);
         self.calls += 1;
@@ -72,14 +72,14 @@ impl Story {
         self.entry(at_ms, vec![action.op(origin)]).remove(0)
     }
 
-    /// Several people do something in the same entry.
+    /// Applies several commands in one entry.
     pub(crate) fn do_together(&mut self, at_ms: u64, actions: &[Action]) -> Vec<Outcome> {
         self.pass_until(at_ms);
         let ops = actions.iter().map(|action| self.op(action)).collect();
         self.entry(at_ms, ops)
     }
 
-    /// The leader does something of its own accord.
+    /// Applies a command that the leader proposes itself.
     pub(crate) fn leader_does(&mut self, at_ms: u64, op: Op) -> Outcome {
         self.pass_until(at_ms);
         self.entry(at_ms, vec![op]).remove(0)
@@ -148,19 +148,19 @@ impl Story {
         }
     }
 
-    /// A client hangs up. There is nobody to be told of the outcome.
+    /// A client disconnects.
     pub(crate) fn abandons(&mut self, at_ms: u64, action: Action) {
         assert_eq!(self.does(at_ms, &action), Ok(Answer::Done));
     }
 
-    /// Time passes: what happens until then?
+    /// Advances time and returns the events on the way.
     pub(crate) fn tick(&mut self, at_ms: u64) -> EventLog {
         let before = self.event_log.0.len();
         self.pass_until(at_ms);
         EventLog(self.event_log.0[before..].to_vec())
     }
 
-    /// The leader was silent until then, and so were the nodes: one entry brings it all.
+    /// Advances time with a single entry, without ticks or heartbeats on the way.
     pub(crate) fn leap(&mut self, at_ms: u64) -> EventLog {
         let before = self.event_log.0.len();
         self.entry(at_ms, Vec::new());
@@ -172,7 +172,7 @@ impl Story {
         &self.event_log
     }
 
-    /// A node dies: it sends heartbeats for nobody any more.
+    /// Stops a node's heartbeats.
     pub(crate) fn kill(&mut self, node: u64) {
         self.living.remove(&NodeId(node)).expect("a living node");
     }
@@ -184,7 +184,7 @@ impl Story {
         self.living.insert(NodeId(node), *start);
     }
 
-    /// A node that was cut off, not stopped, is back.
+    /// Ends a node's partition, without a restart.
     pub(crate) fn reconnect(&mut self, node: u64) {
         self.living.insert(NodeId(node), self.starts[&NodeId(node)]);
     }
@@ -237,7 +237,7 @@ impl Story {
         op
     }
 
-    /// Time passes, with every entry that a leader makes meanwhile.
+    /// Advances time with all ticks and heartbeats on the way.
     fn pass_until(&mut self, at_ms: u64) {
         while self.now_ms < at_ms {
             let due = self.table.next_due().map_or(at_ms, |due| due.0);

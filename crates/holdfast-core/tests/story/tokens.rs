@@ -11,7 +11,7 @@ fn a_repeated_acquire_gets_the_same_grant_and_the_whole_ttl_again() {
     let first = story.grants(0, acquire(ALICE, "db").ttl_ms(10_000).metadata(r#"{"job":7}"#));
     let again = story.grants(4_000, acquire(ALICE, "db").ttl_ms(10_000).metadata(r#"{"job":7}"#).through(2));
     assert_eq!(again, first);
-    assert!(story.tick(13_999).is_nothing());
+    assert!(story.tick(13_999).is_empty());
     assert_eq!(story.tick(14_000).hold_ends_of(ALICE).len(), 1);
 }
 
@@ -41,7 +41,7 @@ fn a_repeated_acquire_finds_the_same_place_and_later_the_grant() {
 fn an_acquire_after_the_hold_has_ended_is_told_how_it_ended() {
     type End = fn(&mut Story);
     let ends: [(End, Rejection); 3] = [
-        (|story| assert!(!story.tick(1_000).is_nothing()), Rejection::LeaseExpired),
+        (|story| assert!(!story.tick(1_000).is_empty()), Rejection::LeaseExpired),
         (|story| assert!(story.releases(900, release(ALICE, "db")).is_some()), Rejection::LeaseReleased),
         (|story| story.abandons(900, abandon(ALICE, "db")), Rejection::LeaseReleased),
     ];
@@ -71,7 +71,7 @@ fn an_ending_is_remembered_for_more_than_a_minute_and_then_forgotten() {
     story.grants(last + 1, acquire(ALICE, "db"));
 }
 
-/// Endings that are due to be forgotten in large numbers are forgotten at once for those who ask.
+/// Expired tombstones are invisible at once, although they are pruned in batches.
 #[test]
 fn ten_thousand_old_endings_are_forgotten_in_the_same_moment() {
     let mut story = Story::default();
@@ -87,7 +87,7 @@ fn ten_thousand_old_endings_are_forgotten_in_the_same_moment() {
     story.grants(TOMBSTONE_TTL_MS + 99, attempt(9_999));
 }
 
-/// An attempt that was told that its wait is over is done: the same token again is a new attempt, at the end.
+/// After a wait has ended, the same token starts a new attempt at the back of the queue.
 #[test]
 fn a_wait_that_is_over_or_given_up_by_its_client_is_not_remembered() {
     let mut story = Story::default();
@@ -181,7 +181,7 @@ fn releasing_again_is_a_success_that_touches_nobody() {
     assert_eq!(story.so_far().hold_ends_of(ALICE).len(), 1);
 }
 
-/// Whatever somebody knows of a hold, be it its owner or its fence: only its token ends it.
+/// Only the token ends a hold. Knowing its owner or its fence is not enough.
 #[test]
 fn nobody_else_can_release_renew_or_give_up_a_hold() {
     let mut story = Story::default();

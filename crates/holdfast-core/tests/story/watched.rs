@@ -1,4 +1,4 @@
-//! What is kept of what happened, for those who come late.
+//! The event history, from which watchers resume.
 
 use holdfast_core::{Batch, EVENTS_KEPT, Event, Fence, LockName, Op, SnapshotReader};
 
@@ -30,7 +30,7 @@ fn whoever_comes_late_gets_all_that_he_has_missed() {
     let history = story.table.event_history();
     assert_eq!(numbers(history.after(seen).unwrap()), [2, 3, 4]);
     assert_eq!(numbers(history.after(4).unwrap()), [0; 0]);
-    // Whatever is still to come, nobody has missed.
+    // A future sequence number is no gap.
     assert_eq!(numbers(history.after(99).unwrap()), [0; 0]);
 }
 

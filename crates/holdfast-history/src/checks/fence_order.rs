@@ -1,4 +1,4 @@
-//! Fences go up with time, over all locks: a grant that is asked for after another was told has the higher fence.
+//! Fences are monotonic across all locks: an acquire invoked after another one completed gets a higher fence.
 
 use crate::history::Operation;
 use crate::holds::{Hold, View, fences_known};

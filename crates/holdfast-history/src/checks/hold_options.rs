@@ -1,4 +1,4 @@
-//! A delay, a least hold and a longest hold last as long as the acquire asked.
+//! Delays, minimum holds and maximum holds last as long as the acquire requested.
 //!
 //! Only holds whose client was told of the grant count: the service may take any other grant back at once.
 
@@ -43,7 +43,7 @@ pub(super) fn check(lock: &Lock<'_>, history: &History, clock: Clock) -> Vec<Vio
     violations
 }
 
-/// Finds a lease that reaches beyond the longest hold. `no_late_expiry` checks that each lease then ends.
+/// Finds a lease that reaches beyond the maximum hold. `no_late_expiry` checks that each lease then ends.
 fn lease_beyond(
     max_ms: u64,
     hold: &Hold<'_>,

@@ -194,13 +194,13 @@ mod against_trying_everything {
     use crate::holds::{Fact, Lock, Observed, Others};
     use crate::lease::Clock;
 
-    /// Whether any assignment of moments to the moves explains all facts.
+    /// Whether any timing of the transitions explains all facts.
     fn is_possible(lock: &Lock<'_>, moments: &[u64], moves: &mut Vec<u64>) -> bool {
         let next = moves.len();
         if next == 2 * lock.holds.len() {
             return lock.facts.iter().all(|fact| is_met(fact, moves));
         }
-        // The last moves may never be made.
+        // The last transitions may never happen.
         if lock.facts.iter().all(|fact| is_met(fact, moves)) {
             return true;
         }
@@ -215,7 +215,7 @@ mod against_trying_everything {
         })
     }
 
-    /// Whether the lock was at the station of the fact at some moment of its call.
+    /// Whether the lock was in the fact's state at some moment of its call.
     fn is_met(fact: &Fact<'_>, moves: &[u64]) -> bool {
         let first = moves.iter().filter(|moment| **moment < fact.by.invoked).count();
         let last = moves.iter().filter(|moment| **moment <= fact.by.completed).count();

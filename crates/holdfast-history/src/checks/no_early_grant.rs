@@ -19,7 +19,7 @@ pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
     violations
 }
 
-/// For each hold, when the first of it and all later ones was known.
+/// For each hold, the earliest time at which it or any later hold was observed.
 fn known_first(lock: &Lock<'_>) -> Vec<u64> {
     let mut known_first: Vec<_> = lock.holds.iter().map(Hold::known_at).collect();
     for at in (1..known_first.len()).rev() {

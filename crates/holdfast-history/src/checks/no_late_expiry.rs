@@ -1,7 +1,7 @@
 //! A lease ends at most 1 s after its TTL while a leader serves. A change of leaders delays it by the time without a
 //! leader and 1 s more.
 //!
-//! Only healthy times count, and only holds of which every call that can have lengthened them is known.
+//! The check counts only healthy periods, and only holds whose acquires and renewals all have known outcomes.
 
 use crate::conditions::HealthyTimes;
 use crate::history::{History, Operation};

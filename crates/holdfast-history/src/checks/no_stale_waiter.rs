@@ -24,7 +24,7 @@ pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
     violations.into_values().collect()
 }
 
-/// Owners that stand for one attempt each.
+/// The owners that identify exactly one attempt.
 fn of_one_attempt<'a, 'b>(lock: &'b Lock<'a>) -> HashMap<&'a str, &'b Attempt<'a>> {
     let mut attempts: HashMap<&str, Vec<&Attempt<'a>>> = HashMap::new();
     for attempt in lock.attempts.values() {
@@ -49,8 +49,7 @@ fn end_of_wait<'a>(attempt: &Attempt<'a>, read: &Operation) -> Option<&'a Operat
     if let Some(end) = attempt.acquires().filter(told).find(is_remembered) {
         return Some(end);
     }
-    let is_refused =
-        |call: &Operation| matches!(&call.outcome, Outcome::Refused(refusal) if says_all(refusal.code));
+    let is_refused = |call: &Operation| matches!(&call.outcome, Outcome::Refused(refusal) if proves_dequeued(refusal.code));
     let is_over =
         attempt.acquires().all(|call| call.invoked > read.completed || told(&call) && is_refused(call));
     attempt.acquires().filter(told).filter(|_| is_over).max_by_key(|call| call.completed)
@@ -61,7 +60,7 @@ fn ends_for_good(code: Code) -> bool {
 }
 
 /// Whether the attempt has no place after a refusal with this code, if no other call gives it one.
-fn says_all(code: Code) -> bool {
+fn proves_dequeued(code: Code) -> bool {
     !matches!(code, Code::TokenConflict | Code::InvalidArgument)
 }
 

@@ -1,5 +1,4 @@
-//! An acknowledged hold is there for its whole lease, with all that it asked for: from the moment that it is known, every
-//! answer agrees.
+//! An acknowledged hold lasts for its whole lease, with its full share. Every answer in that time must show it.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +22,7 @@ fn is_sure_throughout(hold: &Hold<'_>, by: &Operation) -> bool {
     hold.known_at() < by.invoked && by.completed < hold.sure_until.0
 }
 
-/// Reads that do not show a hold which surely lasts throughout them: each with the one that lasts longest.
+/// Finds reads that omit a hold which certainly lasted throughout them. Reports the longest such hold for each.
 fn missing(lock: &Lock<'_>) -> Vec<Violation> {
     let mut by_known: Vec<_> = lock.holds.iter().enumerate().collect();
     by_known.sort_by_key(|(_, hold)| hold.known_at());
@@ -31,7 +30,7 @@ fn missing(lock: &Lock<'_>) -> Vec<Violation> {
     // Sorted by the earliest possible end.
     let mut known: BTreeSet<(u64, usize)> = BTreeSet::new();
     let mut violations = Vec::new();
-    // Reads stand in the order of their invocation.
+    // Reads are sorted by invocation.
     for read in &lock.reads {
         while let Some((place, hold)) = by_known.next_if(|(_, hold)| hold.known_at() < read.by.invoked) {
             known.insert((hold.sure_until.0, place));

@@ -1,7 +1,6 @@
-//! A repeated call has one effect: one attempt has one fence, one fence one attempt, and releasing again is the success
-//! that it was.
+//! Calls are idempotent: attempts and fences map one to one, and a repeated release succeeds again.
 //!
-//! The service remembers how an attempt ended for 60 s at least. What comes later than that proves nothing.
+//! A tombstone lasts at least 60 s. Later answers are not checked.
 
 use std::collections::HashMap;
 
@@ -24,7 +23,7 @@ pub(super) fn check(history: &History) -> Vec<Violation> {
             if first.request.lock() != operation.request.lock() {
                 let what = format!("fence {fence} was granted for two locks");
                 violations.push(Violation::new(Check::OneEffect, what, &[first, operation]));
-            } else if is_told_as_its_own(operation) {
+            } else if is_own_grant(operation) {
                 let first = *attempts.entry(fence).or_insert(operation);
                 if first.request.attempt() != operation.request.attempt() {
                     let what = format!("fence {fence} was granted to two attempts");
@@ -36,7 +35,7 @@ pub(super) fn check(history: &History) -> Vec<Violation> {
     violations
 }
 
-fn is_told_as_its_own(operation: &Operation) -> bool {
+fn is_own_grant(operation: &Operation) -> bool {
     matches!(operation.outcome, Outcome::Ok(Answer::Granted { .. } | Answer::Released { .. }))
 }
 
@@ -53,7 +52,7 @@ pub(super) fn check_times(lock: &Lock<'_>, clock: Clock) -> Vec<Violation> {
                 format!("one attempt was granted twice, with fences {} and {}", hold.fence, later.fence);
             violations.push(Violation::new(Check::OneEffect, what, &[hold.sure_until.1, later.known_by]));
         }
-        for call in releases_that_forget(attempt).filter(|call| call.completed < remembered) {
+        for call in inconsistent_releases(attempt).filter(|call| call.completed < remembered) {
             if call.invoked > hold.known_at() {
                 let what = format!("a release says that nothing was held, after fence {}", hold.fence);
                 violations.push(Violation::new(Check::OneEffect, what, &[hold.known_by, call]));
@@ -64,7 +63,7 @@ pub(super) fn check_times(lock: &Lock<'_>, clock: Clock) -> Vec<Violation> {
     violations
 }
 
-fn releases_that_forget<'a>(attempt: &Attempt<'a>) -> impl Iterator<Item = &'a Operation> {
+fn inconsistent_releases<'a>(attempt: &Attempt<'a>) -> impl Iterator<Item = &'a Operation> {
     let forgets = |call: &&Operation| call.outcome == Outcome::Ok(Answer::Released { fence: None });
     attempt.releases().iter().copied().filter(forgets)
 }

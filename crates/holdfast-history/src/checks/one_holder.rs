@@ -265,7 +265,7 @@ mod tests {
         story.assert_found(OneHolder, "9 permits of 8");
     }
 
-    /// The service repeats a call whose answer it has lost itself; the second time there may be nothing to change.
+    /// The service retries internally after a lost reply, and the retry may find no limit to change.
     #[test]
     fn a_limit_whose_change_was_refused_for_want_of_users_may_have_been_changed_before() {
         let story = |code| {

@@ -1,5 +1,5 @@
-//! First come, first served: of two waiters that a read showed in the queue, the one ahead is granted first, and before
-//! anybody who asks later than the read. So neither a writer among readers starves nor a request for many permits.
+//! Queues are FIFO. A waiter that a read shows is granted before the waiters behind it, and before any acquire invoked
+//! after the read. So writers and large permit requests do not starve.
 //!
 //! The service may skip a waiter whose node is partitioned or slow to claim a grant. So two waiters are compared only
 //! if they share a node, or if the cluster was healthy and every grant was claimed. On a lock with several holders,
@@ -35,8 +35,8 @@ pub(super) fn check(lock: &Lock<'_>, history: &History, clock: Clock) -> Vec<Vio
         let queue = queue_seen(read).iter().filter_map(|owner| waiters.by_owner.get(&**owner));
         let queue: Vec<_> = queue.collect();
         for ahead in &queue {
-            let came_later = newcomers.let_in_before(ahead, read).find(|(_, grant)| {
-                were_all_reached(grant, read, &times) && were_all_taken(grant, read, history)
+            let came_later = newcomers.overtakers(ahead, read).find(|(_, grant)| {
+                were_all_reached(grant, read, &times) && were_all_claimed(grant, read, history)
             });
             if let Some((call, grant)) = came_later {
                 let key = (ahead.call.id, grant.id);
@@ -70,17 +70,17 @@ struct Waiter<'a> {
     /// It asked once.
     is_one_call: bool,
     /// It kept its place until it had this fence, or until this moment.
-    kept_until: Option<Kept>,
+    queued_until: Option<QueuedUntil>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Kept {
+enum QueuedUntil {
     Granted(u64),
     Moment(u64),
 }
 
-impl Kept {
-    /// Whether it still waited when this fence was granted, which was told at a moment.
+impl QueuedUntil {
+    /// Whether it was still waiting at the grant of this fence, which was observed at the given time.
     fn is_longer_than(self, fence: u64, told: u64) -> bool {
         match self {
             Self::Granted(own) => fence < own,
@@ -90,7 +90,7 @@ impl Kept {
 }
 
 struct Waiters<'a> {
-    /// Owners that stand for one attempt.
+    /// The owners that identify exactly one attempt.
     by_owner: HashMap<&'a str, Waiter<'a>>,
 }
 
@@ -132,19 +132,19 @@ fn waiter<'a>(attempt: &Attempt<'a>, clock: Clock) -> Option<Waiter<'a>> {
     let is_one_node = attempt.acquires().all(|other| other.node == call.node);
     let is_one_call = attempt.acquires().count() == 1;
     let has_left = attempt.releases().iter().any(|release| release.invoked <= call.completed);
-    let kept_until = if is_one_call && !has_left { kept_until(call, clock) } else { None };
+    let queued_until = if is_one_call && !has_left { queued_until(call, clock) } else { None };
     let fence =
         Some(&attempt.fences).filter(|fences| fences.len() == 1).and_then(|fences| fences.first().copied());
-    Some(Waiter { call, node: is_one_node.then_some(&*call.node), grant, fence, is_one_call, kept_until })
+    Some(Waiter { call, node: is_one_node.then_some(&*call.node), grant, fence, is_one_call, queued_until })
 }
 
-fn kept_until(call: &Operation, clock: Clock) -> Option<Kept> {
+fn queued_until(call: &Operation, clock: Clock) -> Option<QueuedUntil> {
     match (&call.outcome, &call.request) {
-        (Outcome::Ok(Answer::Granted { fence, .. }), _) => Some(Kept::Granted(*fence)),
+        (Outcome::Ok(Answer::Granted { fence, .. }), _) => Some(QueuedUntil::Granted(*fence)),
         (Outcome::Refused(refusal), Request::Acquire { wait_ms, .. })
             if refusal.code == Code::WaitTimeout =>
         {
-            Some(Kept::Moment(call.invoked + clock.at_least(*wait_ms)))
+            Some(QueuedUntil::Moment(call.invoked + clock.at_least(*wait_ms)))
         }
         _ => None,
     }
@@ -153,7 +153,7 @@ fn kept_until(call: &Operation, clock: Clock) -> Option<Kept> {
 /// All granted attempts, sorted by their first acquire.
 struct Newcomers<'a, 'b> {
     by_asking: Vec<(&'b Hold<'a>, &'a Operation)>,
-    /// For each, the lowest fence, and the earliest answer, of it and all who asked later.
+    /// The lowest fence and the earliest answer of each suffix of the list.
     best_since: Vec<(u64, u64)>,
     calls: HashMap<u64, &'a Operation>,
 }
@@ -181,16 +181,16 @@ impl<'a, 'b> Newcomers<'a, 'b> {
     }
 
     /// The acquire and the grant of each attempt that started after the read and overtook this waiter.
-    fn let_in_before(
+    fn overtakers(
         &self,
         ahead: &Waiter<'_>,
         read: &Operation,
     ) -> impl Iterator<Item = (&'a Operation, &'a Operation)> {
         let later = self.by_asking.partition_point(|(hold, _)| hold.asked <= read.completed);
-        let is_any = |kept: &Kept| {
+        let is_any = |kept: &QueuedUntil| {
             self.best_since.get(later).is_some_and(|(fence, told)| kept.is_longer_than(*fence, *told))
         };
-        let kept = ahead.kept_until.filter(is_any);
+        let kept = ahead.queued_until.filter(is_any);
         let later = self.by_asking[later..].iter().filter(move |(hold, grant)| {
             kept.is_some_and(|kept| kept.is_longer_than(hold.fence, grant.completed))
         });
@@ -208,7 +208,7 @@ fn passed_over<'a, 'b>(
 ) -> Vec<(&'b Waiter<'a>, &'b Waiter<'a>, &'a Operation)> {
     let mut pairs = Vec::new();
     for (at, ahead) in queue.iter().enumerate() {
-        let Some(kept) = ahead.kept_until else { continue };
+        let Some(kept) = ahead.queued_until else { continue };
         let went_first = |behind: &&'b Waiter<'a>| {
             let (fence, grant) = (behind.fence?, behind.grant?);
             kept.is_longer_than(fence, grant.completed).then_some((*ahead, *behind, grant))
@@ -217,7 +217,7 @@ fn passed_over<'a, 'b>(
             let are_together = are_together(ahead, behind) && behind.is_one_call;
             are_together && lock.is_plain
                 || (are_together || were_all_reached(grant, read, times))
-                    && were_all_taken(grant, read, history)
+                    && were_all_claimed(grant, read, history)
         };
         pairs.extend(queue[at + 1..].iter().filter_map(went_first).find(is_rightly_ahead));
     }
@@ -235,19 +235,19 @@ fn were_all_reached(grant: &Operation, read: &Operation, times: &HealthyTimes) -
 
 /// Whether every grant from shortly before the read up to this one reached its client. An unclaimed grant may explain
 /// why a waiter was skipped.
-fn were_all_taken(grant: &Operation, read: &Operation, history: &History) -> bool {
+fn were_all_claimed(grant: &Operation, read: &Operation, history: &History) -> bool {
     let (Some((until, _)), Some(settled)) = (grant.granted(), read.invoked.checked_sub(SETTLED_NS)) else {
         return false;
     };
     let before = history.operations.iter().filter(|operation| operation.completed < settled);
     let after = before.flat_map(fences_known).max().unwrap_or(0);
-    let told = history.operations.iter().filter_map(fence_told);
+    let told = history.operations.iter().filter_map(own_granted_fence);
     let told: HashSet<u64> = told.filter(|fence| after < *fence && *fence < until).collect();
     told.len() as u64 == until.saturating_sub(after + 1)
 }
 
-/// The fence that its own attempt was told of.
-fn fence_told(operation: &Operation) -> Option<u64> {
+/// The fence in the attempt's own answer.
+fn own_granted_fence(operation: &Operation) -> Option<u64> {
     match operation.outcome {
         Outcome::Ok(Answer::Granted { fence, .. }) => Some(fence),
         Outcome::Ok(Answer::Released { fence }) => fence,

@@ -1,4 +1,4 @@
-//! Hand-made histories for the tests. Times are in milliseconds.
+//! A builder of histories for tests. Times are in milliseconds.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::verdict::{Check, Verdict};
 /// What a reader holds.
 pub(crate) const SHARED: Share = Share::Shared;
 
-/// A history that is being told, at the lock `db` and node `n1` unless it says otherwise.
+/// A history under construction. Calls default to the lock `db` and the node `n1`.
 pub(crate) struct Story {
     header: Header,
     entries: Vec<Entry>,
@@ -27,7 +27,7 @@ impl Default for Story {
     }
 }
 
-/// What the next call differs in.
+/// Overrides the defaults for the next call.
 pub(crate) struct CallBuilder<'s> {
     story: &'s mut Story,
     lock: Arc<str>,
@@ -214,7 +214,7 @@ impl<'s> CallBuilder<'s> {
 }
 
 impl PendingCall<'_> {
-    /// As the acquire asked for it, or as long as a renewal finds in force.
+    /// Completes the call with a grant.
     pub(crate) fn granted(self, grant: impl IntoGrant) {
         let asked = self.story.entries.iter().find_map(|entry| match entry {
             Entry::Invoke(Invoke { request: Request::Acquire { attempt, ttl_ms, .. }, .. }) => {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use holdfast_history::format::{Complete, Entry, Invoke, Mark};
 use holdfast_history::{Answer, Mode, Outcome, Request};
 
-use crate::naive::chance::Chance;
+use crate::naive::rng::Rng;
 use crate::naive::service::{Bug, MS, Service};
 
 const PATIENCE: u64 = 300 * MS;
@@ -32,9 +32,9 @@ enum Event {
     Due,
 }
 
-/// An attempt of a client that goes on.
+/// A client's current attempt.
 #[derive(Clone, Debug)]
-struct Going {
+struct CurrentAttempt {
     lock: Arc<str>,
     name: Arc<str>,
     ttl_ms: u64,
@@ -55,19 +55,19 @@ enum Use {
 }
 
 const USES: [Use; 3] = [Use::Alone, Use::ReadersAndWriters, Use::Permits];
-/// Until somebody changes it.
+/// The initial limit of a semaphore.
 const FIRST_LIMIT: u32 = 4;
 
 struct Client {
     name: Arc<str>,
-    going: Option<Going>,
+    current: Option<CurrentAttempt>,
     waits_for: Option<u64>,
     attempts: u64,
 }
 
 struct Run {
     plan: Plan,
-    chance: Chance,
+    rng: Rng,
     service: Service,
     clients: Vec<Client>,
     now: u64,
@@ -79,21 +79,21 @@ struct Run {
     entries: Vec<Entry>,
     /// Of each lock, as the clients know it.
     limits: BTreeMap<Arc<str>, u32>,
-    /// Of each lock the last that a client was told of as its own.
+    /// The last fence granted to a client, by lock.
     fences: BTreeMap<Arc<str>, u64>,
 }
 
-/// What the clients of a run write down. The same plan, the same history.
+/// Runs the plan and returns its history. The result is deterministic.
 pub(crate) fn run(plan: Plan) -> Vec<Entry> {
     let client = |number: usize| Client {
         name: format!("c{number}").into(),
-        going: None,
+        current: None,
         waits_for: None,
         attempts: 0,
     };
     let mut run = Run {
         plan,
-        chance: Chance::of(plan.seed),
+        rng: Rng::of(plan.seed),
         service: Service::new(plan.bug),
         clients: (0..plan.clients).map(client).collect(),
         now: 0,
@@ -107,7 +107,7 @@ pub(crate) fn run(plan: Plan) -> Vec<Entry> {
         fences: BTreeMap::new(),
     };
     for number in 0..plan.clients {
-        let at = 1 + run.chance.below(50 * MS);
+        let at = 1 + run.rng.below(50 * MS);
         run.schedule(at, Event::Step(number));
     }
     while let Some(Reverse((at, _, event))) = run.events.pop() {
@@ -142,7 +142,7 @@ impl Run {
         let request = self.next_request(client);
         self.asked += 1;
         let call = self.asked;
-        let node = self.chance.pick(&["n1", "n2", "n3"]).into();
+        let node = self.rng.pick(&["n1", "n2", "n3"]).into();
         let invoke =
             Invoke { id: call, process: self.clients[client].name.clone(), at_ns: self.now, node, request };
         let patience = PATIENCE + wait_of(&invoke.request);
@@ -150,11 +150,11 @@ impl Run {
         self.entries.push(Entry::Invoke(invoke));
         self.clients[client].waits_for = Some(call);
         self.schedule(patience, Event::GiveUp(call, client));
-        let way = 50_000 + self.chance.below(5 * MS);
-        match self.chance.below(60) {
+        let way = 50_000 + self.rng.below(5 * MS);
+        match self.rng.below(60) {
             0 => {}
             1 => {
-                let late = self.chance.below(8_000 * MS);
+                let late = self.rng.below(8_000 * MS);
                 self.schedule(way + late, Event::Arrive(call));
             }
             _ => self.schedule(way, Event::Arrive(call)),
@@ -168,14 +168,14 @@ impl Run {
         }
     }
 
-    /// Sends what the service has said, and wakes it when something is due.
+    /// Sends the service's answers, and schedules its next deadline.
     fn send_answers(&mut self) {
         for (call, outcome) in std::mem::take(&mut self.service.answers) {
             let Some((client, _)) = self.requests.get(&call) else { continue };
             let client = *client;
             self.outcomes.insert(call, outcome);
-            if !self.chance.one_in(50) {
-                let way = 50_000 + self.chance.below(5 * MS);
+            if !self.rng.one_in(50) {
+                let way = 50_000 + self.rng.below(5 * MS);
                 self.schedule(way, Event::Answer(call, client));
             }
         }
@@ -196,8 +196,8 @@ impl Run {
 
     fn give_up(&mut self, call: u64, client: usize) {
         if self.clients[client].waits_for == Some(call) {
-            if !self.chance.one_in(4) {
-                let way = 50_000 + self.chance.below(5 * MS);
+            if !self.rng.one_in(4) {
+                let way = 50_000 + self.rng.below(5 * MS);
                 self.schedule(way, Event::HangUp(call));
             }
             self.complete(call, client, Outcome::Unknown { why: "no answer".into() });
@@ -216,69 +216,68 @@ impl Run {
         self.learn(client, &request, &outcome);
         self.entries.push(Entry::Complete(Complete { id: call, at_ns: self.now, outcome }));
         // Now and then a client is away for longer than its lease.
-        let pause = if self.chance.one_in(15) { 3_500 } else { 120 };
-        let pause = self.chance.below(pause * MS);
+        let pause = if self.rng.one_in(15) { 3_500 } else { 120 };
+        let pause = self.rng.below(pause * MS);
         self.schedule(pause, Event::Step(client));
     }
 
     fn learn(&mut self, client: usize, request: &Request, outcome: &Outcome) {
-        let is_repeated = self.chance.one_in(5);
-        let is_forgotten = self.chance.one_in(15);
-        let Some(going) = self.clients[client].going.as_mut() else { return };
+        let is_repeated = self.rng.one_in(5);
+        let is_forgotten = self.rng.one_in(15);
+        let Some(current) = self.clients[client].current.as_mut() else { return };
         let keeps = match (request, outcome) {
             (Request::Read { .. } | Request::Limit { .. } | Request::Force { .. }, _) => true,
             (Request::Release { .. }, Outcome::Ok(Answer::Released { .. })) => is_repeated,
             (_, Outcome::Ok(_)) => {
-                going.holds = true;
+                current.holds = true;
                 !is_forgotten
             }
             (_, Outcome::Unknown { .. }) => {
-                going.tries += 1;
-                going.tries < 4
+                current.tries += 1;
+                current.tries < 4
             }
-            (_, Outcome::Refused(_)) => is_repeated && going.holds,
+            (_, Outcome::Refused(_)) => is_repeated && current.holds,
         };
         if !keeps {
-            self.clients[client].going = None;
+            self.clients[client].current = None;
         }
     }
 
     fn next_request(&mut self, client: usize) -> Request {
-        if let Some(going) = self.clients[client].going.clone() {
-            return self.go_on(going);
+        if let Some(current) = self.clients[client].current.clone() {
+            return self.continue_attempt(current);
         }
-        let number = self.chance.below(self.plan.locks);
+        let number = self.rng.below(self.plan.locks);
         let lock: Arc<str> = format!("lock-{number}").into();
         let how = USES[usize::try_from(number % 3).expect("it is below 3")];
-        if how == Use::Permits && self.chance.one_in(25) {
-            return Request::Limit { lock, limit: self.chance.pick(&[2, 3, 4, 6]) };
+        if how == Use::Permits && self.rng.one_in(25) {
+            return Request::Limit { lock, limit: self.rng.pick(&[2, 3, 4, 6]) };
         }
         if let Some(fence) = self.fences.get(&lock).copied()
-            && self.chance.one_in(12)
+            && self.rng.one_in(12)
         {
             return Request::Force { lock, fence };
         }
-        if self.chance.one_in(3) {
+        if self.rng.one_in(3) {
             return Request::Read { lock };
         }
-        let ttl_ms = self.chance.pick(&[300, 1_000, 3_000]);
-        let wait_ms = self.chance.pick(&[0, 0, 500, 4_000]);
+        let ttl_ms = self.rng.pick(&[300, 1_000, 3_000]);
+        let wait_ms = self.rng.pick(&[0, 0, 500, 4_000]);
         let (mode, permits) = match how {
             Use::Alone => (Mode::Exclusive, None),
-            Use::ReadersAndWriters => {
-                (self.chance.pick(&[Mode::Shared, Mode::Shared, Mode::Exclusive]), None)
-            }
+            Use::ReadersAndWriters => (self.rng.pick(&[Mode::Shared, Mode::Shared, Mode::Exclusive]), None),
             Use::Permits => (Mode::Exclusive, Some(self.permits_of(&lock))),
         };
         let it = &mut self.clients[client];
         it.attempts += 1;
         let name: Arc<str> = format!("{}-{}", it.name, it.attempts).into();
-        it.going = Some(Going { lock, name, ttl_ms, wait_ms, mode, permits, holds: false, tries: 0 });
-        self.acquire(self.clients[client].going.clone().expect("it was set a moment ago"))
+        it.current =
+            Some(CurrentAttempt { lock, name, ttl_ms, wait_ms, mode, permits, holds: false, tries: 0 });
+        self.acquire(self.clients[client].current.clone().expect("it was set a moment ago"))
     }
 
-    fn acquire(&self, going: Going) -> Request {
-        let Going { lock, name, ttl_ms, wait_ms, mode, permits, .. } = going;
+    fn acquire(&self, current: CurrentAttempt) -> Request {
+        let CurrentAttempt { lock, name, ttl_ms, wait_ms, mode, permits, .. } = current;
         let (permits, limit) = permits.unzip();
         Request::Acquire {
             lock,
@@ -296,17 +295,17 @@ impl Run {
     /// Now and then a client names a limit of its own.
     fn permits_of(&mut self, lock: &str) -> (u32, u32) {
         let known = self.limits.get(lock).copied().unwrap_or(FIRST_LIMIT);
-        let limit = if self.chance.one_in(12) { self.chance.pick(&[3, 5]) } else { known };
-        (self.chance.pick(&[1, 1, 2, limit]).min(limit), limit)
+        let limit = if self.rng.one_in(12) { self.rng.pick(&[3, 5]) } else { known };
+        (self.rng.pick(&[1, 1, 2, limit]).min(limit), limit)
     }
 
-    fn go_on(&mut self, going: Going) -> Request {
-        let (lock, attempt) = (going.lock.clone(), going.name.clone());
-        match (going.holds, self.chance.below(10)) {
-            (false, 0..7) | (true, 0) => self.acquire(going),
+    fn continue_attempt(&mut self, current: CurrentAttempt) -> Request {
+        let (lock, attempt) = (current.lock.clone(), current.name.clone());
+        match (current.holds, self.rng.below(10)) {
+            (false, 0..7) | (true, 0) => self.acquire(current),
             (false, _) | (true, 7..) => Request::Release { lock, attempt },
             (true, 1..3) => Request::Read { lock },
-            (true, 3) => Request::Renew { lock, attempt, ttl_ms: Some(self.chance.pick(&[300, 2_000])) },
+            (true, 3) => Request::Renew { lock, attempt, ttl_ms: Some(self.rng.pick(&[300, 2_000])) },
             (true, 4..7) => Request::Renew { lock, attempt, ttl_ms: None },
         }
     }

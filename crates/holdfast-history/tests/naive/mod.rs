@@ -1,7 +1,7 @@
-//! A naive lock service with seeded clients: it makes histories that are right, and, with a bug in it, ones that are not.
+//! A naive lock service with seeded clients. It generates correct histories, or faulty ones with a planted bug.
 
-mod chance;
 mod clients;
+mod rng;
 mod service;
 
 pub(crate) use clients::{Plan, run};

@@ -1,4 +1,4 @@
-//! A lock service in memory, as plain as can be, and what could be wrong with it.
+//! A minimal in-memory lock service with optional planted bugs.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,7 +7,7 @@ use holdfast_history::{Answer, Code, Holder, Mode, Outcome, Refusal, Request};
 pub(crate) const MS: u64 = 1_000_000;
 const MEMORY: u64 = 75_000 * MS;
 
-/// Something that is wrong with the service.
+/// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bug {
     None,
@@ -36,7 +36,6 @@ pub(crate) enum Bug {
 enum Share {
     All,
     Shared,
-    /// So many.
     Permits(u32),
 }
 
@@ -104,7 +103,7 @@ struct Tombstone {
     at: u64,
 }
 
-/// The locks, the endings, and answers for calls that waited.
+/// The locks, the tombstones, and answers for calls that waited.
 pub(crate) struct Service {
     bug: Bug,
     fence: u64,
@@ -400,7 +399,7 @@ fn held(lock: &Lock) -> Outcome {
     Outcome::Refused(Refusal { holder: lock.holds.first().map(holder), ..Code::Held.into() })
 }
 
-/// As others are told of it who want the lock, too.
+/// The holder as reported to a blocked attempt.
 fn holder(hold: &Hold) -> Holder {
     let (owner, mode) = (hold.owner.as_str().into(), Mode::Exclusive);
     Holder { owner, fence: hold.fence, expires_in_ms: hold.ttl_ms, mode, permits: None }

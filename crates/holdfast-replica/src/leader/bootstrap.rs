@@ -1,6 +1,6 @@
 //! Starts a new cluster, once all initial members are reachable and none belongs to another cluster.
 //!
-//! An unreachable node may have a newer state or belong to a running cluster, so both phases wait forevery node:
+//! An unreachable node may have a newer state or belong to a running cluster, so both phases wait for every node:
 //!
 //! 1. **Founding.** Nodes with empty folders and the same list wait for each other. The lowest id creates the initial
 //!    state (cluster id, members, storage ids) and sends it to the others as a snapshot.
@@ -63,11 +63,11 @@ pub(crate) struct Introduction {
     /// Its `--initial-cluster`, while it has no cluster.
     first_members: BTreeMap<NodeId, String>,
     /// The storage id that is registered for the caller.
-    your_storage: Option<StorageId>,
+    caller_storage: Option<StorageId>,
     /// Whether the caller is a member of its cluster.
-    are_you_member: bool,
+    is_caller_member: bool,
     /// The highest committed index that the caller has stored.
-    you_had_stored: Option<u64>,
+    caller_stored_index: Option<u64>,
     /// The last boot of each member.
     pub(crate) last_boots: BTreeMap<NodeId, KnownPeer>,
     /// The newest cluster version that its program speaks.
@@ -84,7 +84,7 @@ impl Introduction {
 #[derive(Default)]
 pub(crate) struct BootstrapState {
     /// All members were reached, so the first election may start.
-    is_cleared: AtomicBool,
+    may_start_election: AtomicBool,
     /// Why the cluster cannot begin.
     obstacle: Watched<Option<String>>,
     /// The obstacle persists, so calls fail without waiting for a leader.
@@ -166,9 +166,9 @@ impl<R: Runtime> Bootstrap<R> {
 
     fn stage(&self) -> Stage {
         let progress = self.effects.progress.get();
-        let is_cleared = || self.state.is_cleared.load(Ordering::Relaxed);
+        let may_start_election = || self.state.may_start_election.load(Ordering::Relaxed);
         match progress.cluster {
-            Some(_) if !has_begun(&progress, &self.storage.log) && !is_cleared() => Stage::Beginning,
+            Some(_) if !has_begun(&progress, &self.storage.log) && !may_start_election() => Stage::Beginning,
             None if self.storage.log.last().is_none() && !self.first_members.is_empty() => Stage::Founding,
             _ => Stage::Over,
         }
@@ -182,7 +182,7 @@ impl<R: Runtime> Bootstrap<R> {
     }
 
     /// Asks the reachable peers how much of the log this node had stored.
-    async fn ask_what_was_stored(&self) {
+    async fn fetch_stored_index(&self) {
         let others = self.consensus.others();
         let intro = join_all(others.iter().map(|peer| self.introduction_of(peer))).await;
         let intro: Vec<_> = intro.into_iter().flatten().collect();
@@ -194,7 +194,7 @@ impl<R: Runtime> Bootstrap<R> {
             self.node.fail(why);
             return;
         }
-        let had_stored = intro.iter().filter_map(|intro| intro.you_had_stored).max();
+        let had_stored = intro.iter().filter_map(|intro| intro.caller_stored_index).max();
         let _ = self.state.had_stored.set(had_stored.unwrap_or(0));
     }
 
@@ -208,7 +208,7 @@ impl<R: Runtime> Bootstrap<R> {
     async fn begin_cluster(&self) -> io::Result<()> {
         let (mut pause, mut rounds) = (PAUSE_MIN, 0);
         if self.stage() == Stage::Over {
-            self.ask_what_was_stored().await;
+            self.fetch_stored_index().await;
             self.consensus.raft.runtime_config().elect(true);
             return Ok(());
         }
@@ -216,7 +216,7 @@ impl<R: Runtime> Bootstrap<R> {
             let obstacles = match self.stage() {
                 Stage::Over => break,
                 Stage::Founding => self.found_cluster().await?,
-                Stage::Beginning => self.clear_cluster().await,
+                Stage::Beginning => self.check_members().await,
             };
             rounds = if obstacles.is_empty() { 0 } else { rounds + 1 };
             self.report_obstacles(&obstacles, rounds);
@@ -226,9 +226,9 @@ impl<R: Runtime> Bootstrap<R> {
             }
         }
         self.report_obstacles(&[], 0);
-        self.ask_what_was_stored().await;
+        self.fetch_stored_index().await;
         self.consensus.raft.runtime_config().elect(true);
-        if self.state.is_cleared.load(Ordering::Relaxed) {
+        if self.state.may_start_election.load(Ordering::Relaxed) {
             self.elect_first_leader().await;
         }
         Ok(())
@@ -300,7 +300,7 @@ impl<R: Runtime> Bootstrap<R> {
         let node = peer.node;
         let intro = match self.introduction_of(peer).await {
             Ok(intro) => intro,
-            Err(why) => return silent(peer, &why),
+            Err(why) => return unreachable_peer(peer, &why),
         };
         match intro.cluster {
             None if intro.first_members == self.first_members => Finding::Ready(intro.storage, intro.newest),
@@ -311,12 +311,12 @@ impl<R: Runtime> Bootstrap<R> {
                 "node {node} was started with another --initial-cluster: give all first members the same"
             )),
             Some(_)
-                if intro.are_you_member
-                    && intro.your_storage.is_none_or(|known| known == self.node.storage) =>
+                if intro.is_caller_member
+                    && intro.caller_storage.is_none_or(|known| known == self.node.storage) =>
             {
                 Finding::HasBegun
             }
-            Some(cluster) if intro.are_you_member || intro.your_storage.is_some() => {
+            Some(cluster) if intro.is_caller_member || intro.caller_storage.is_some() => {
                 Finding::Obstacle(format!(
                     "node {node} belongs to cluster {cluster}, in which node {} had another data folder. If that folder is \
                  lost, remove node {} there and start this one with --join and an id that was never used; if most \
@@ -331,7 +331,7 @@ impl<R: Runtime> Bootstrap<R> {
     }
 
     /// Runs one round and returns its obstacles.
-    async fn clear_cluster(&self) -> Vec<String> {
+    async fn check_members(&self) -> Vec<String> {
         let others = self.consensus.others();
         let findings = join_all(others.iter().map(|peer| self.check_member(peer))).await;
         let has_begun = findings.iter().any(|finding| matches!(finding, Finding::HasBegun));
@@ -343,7 +343,7 @@ impl<R: Runtime> Bootstrap<R> {
             })
             .collect();
         if has_begun || obstacles.is_empty() {
-            self.state.is_cleared.store(true, Ordering::Relaxed);
+            self.state.may_start_election.store(true, Ordering::Relaxed);
             return Vec::new();
         }
         obstacles
@@ -354,14 +354,14 @@ impl<R: Runtime> Bootstrap<R> {
         let node = peer.node;
         let intro = match self.introduction_of(peer).await {
             Ok(intro) => intro,
-            Err(why) => return silent(peer, &why),
+            Err(why) => return unreachable_peer(peer, &why),
         };
         let (ours, known) = self
             .consensus
             .machine
             .read(|state| (state.table.cluster(), state.table.storage_of(CoreNodeId(node))));
         match intro.cluster {
-            Some(_) if intro.cluster == ours => match intro.your_storage {
+            Some(_) if intro.cluster == ours => match intro.caller_storage {
                 Some(storage) if storage != self.node.storage => Finding::Obstacle(format!(
                     "node {node} knows another data folder of node {}: this one is a second try of the same restore. \
                      Remove the node from the cluster, then let it join with an empty folder and an id that was never used",
@@ -452,16 +452,16 @@ impl<R: Runtime> Bootstrap<R> {
                 Some(_) => BTreeMap::new(),
                 None => self.first_members.clone(),
             },
-            your_storage: self.consensus.storage_of(to),
-            are_you_member: self.consensus.membership().addr(to).is_some(),
-            you_had_stored: self.boots.stored_by(to),
+            caller_storage: self.consensus.storage_of(to),
+            is_caller_member: self.consensus.membership().addr(to).is_some(),
+            caller_stored_index: self.boots.stored_by(to),
             last_boots: self.boots.last_boots(),
         }
     }
 }
 
 /// An unreachable peer blocks the bootstrap, because it may have a newer state.
-fn silent(peer: &PeerAddress, why: &str) -> Finding {
+fn unreachable_peer(peer: &PeerAddress, why: &str) -> Finding {
     if planted(Bug::FoundedWithoutAll) {
         return Finding::Ready(StorageId(0), ClusterVersion::FIRST);
     }

@@ -8,13 +8,13 @@ use crate::runtime::env::{NodeId, Runtime};
 use crate::storage::disk::DiskStats;
 
 /// A longer fsync counts as slow.
-const SLOW_SYNC_US: u64 = 100_000;
+const SLOW_FSYNC_US: u64 = 100_000;
 /// A successor's fsync must be this much faster, so that leadership does not circle among equal nodes.
 const FASTER_TIMES: u64 = 3;
 /// Consecutive slow checks before a transfer.
 const SLOW_CHECKS: u32 = 4;
 /// The minimum time as leader before a slow disk causes a transfer.
-const LED_MIN: Duration = Duration::from_secs(10);
+const TENURE_MIN: Duration = Duration::from_secs(10);
 /// Checks between transfer attempts while the disk is stuck.
 const STUCK_CHECKS: u32 = 10;
 
@@ -30,9 +30,9 @@ pub(crate) struct HealthTracker {
 enum Verdict {
     Stay,
     /// Transfer to any node that can write.
-    Leave,
+    Transfer,
     /// Transfer only to a node with a much faster disk.
-    LeaveToFaster,
+    TransferToFaster,
 }
 
 impl HealthTracker {
@@ -42,19 +42,19 @@ impl HealthTracker {
         if own.is_stuck {
             let is_due = self.stuck_checks.is_multiple_of(STUCK_CHECKS);
             self.stuck_checks += 1;
-            return if is_due { Verdict::Leave } else { Verdict::Stay };
+            return if is_due { Verdict::Transfer } else { Verdict::Stay };
         }
         self.stuck_checks = 0;
-        if own.sync_us <= SLOW_SYNC_US {
+        if own.sync_us <= SLOW_FSYNC_US {
             self.slow_checks = 0;
         } else if has_synced {
             self.slow_checks += 1;
         }
-        if self.slow_checks < SLOW_CHECKS || led < LED_MIN {
+        if self.slow_checks < SLOW_CHECKS || led < TENURE_MIN {
             return Verdict::Stay;
         }
         self.slow_checks = 0;
-        Verdict::LeaveToFaster
+        Verdict::TransferToFaster
     }
 }
 
@@ -76,16 +76,16 @@ impl<R: Runtime> LeaderTransfer<R> {
         let led = self.consensus.leadership.leading().map_or(Duration::ZERO, |leading| leading.span());
         match watch.check(own, syncs, led) {
             Verdict::Stay => {}
-            Verdict::Leave => {
-                tracing::warn!("this node leads and cannot write: another one is asked to lead");
+            Verdict::Transfer => {
+                tracing::warn!("the leader cannot write to its disk: requesting a leader transfer");
                 self.to_best().await;
             }
-            Verdict::LeaveToFaster => {
+            Verdict::TransferToFaster => {
                 if let Some(faster) = self.faster_than(own).await {
                     let sync_ms = own.sync_us / 1_000;
                     tracing::warn!(
                         sync_ms,
-                        "this leader's disk is slow, another node's is not: it is asked to lead"
+                        "the leader's fsync is slow: requesting a transfer to a node with a faster disk"
                     );
                     self.to(faster).await;
                 }
@@ -123,7 +123,7 @@ mod tests {
     fn a_leader_whose_syncs_stay_slow_looks_for_a_faster_one() {
         let mut watch = HealthTracker::default();
         let verdicts: Vec<_> = (1..=4).map(|syncs| watch.check(disk_health(200), syncs, LONG)).collect();
-        assert_eq!(verdicts, [Verdict::Stay, Verdict::Stay, Verdict::Stay, Verdict::LeaveToFaster]);
+        assert_eq!(verdicts, [Verdict::Stay, Verdict::Stay, Verdict::Stay, Verdict::TransferToFaster]);
     }
 
     #[test]
@@ -144,10 +144,10 @@ mod tests {
         let mut watch = HealthTracker::default();
         let stuck = DiskHealth { is_stuck: true, sync_us: 0 };
         let leaves: Vec<_> =
-            (0..21).filter(|_| watch.check(stuck, 0, Duration::ZERO) == Verdict::Leave).collect();
+            (0..21).filter(|_| watch.check(stuck, 0, Duration::ZERO) == Verdict::Transfer).collect();
         assert_eq!(leaves.len(), 3);
         assert_eq!(watch.check(disk_health(1), 0, Duration::ZERO), Verdict::Stay);
-        assert_eq!(watch.check(stuck, 0, Duration::ZERO), Verdict::Leave);
+        assert_eq!(watch.check(stuck, 0, Duration::ZERO), Verdict::Transfer);
     }
 
     #[test]

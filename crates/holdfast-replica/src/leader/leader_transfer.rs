@@ -12,7 +12,7 @@ use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 
 /// Limits the wait for the last tick, which never commits without a quorum.
-const TIME_TIMEOUT: Duration = Duration::from_millis(200);
+const LAST_TICK_TIMEOUT: Duration = Duration::from_millis(200);
 /// The time that each successor gets to take over.
 const TRY_TIMEOUT: Duration = Duration::from_millis(400);
 /// A follower that reports more slowly is skipped.
@@ -75,7 +75,7 @@ impl<R: Runtime> LeaderTransfer<R> {
     async fn commit_time(&self) {
         let index = self.effects.progress.get().position.index;
         self.proposals.tick();
-        self.effects.wait_until_applied::<R>(index + 1, TIME_TIMEOUT).await;
+        self.effects.wait_until_applied::<R>(index + 1, LAST_TICK_TIMEOUT).await;
     }
 
     /// The other voters, the one with the longest log first.

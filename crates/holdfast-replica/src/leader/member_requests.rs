@@ -96,7 +96,7 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// Waits until this node knows that `leader` leads with a majority.
+    /// Waits until this node knows that `leader` leads with a quorum.
     pub(crate) async fn wait_until_led_by(
         &self,
         leader: NodeId,

@@ -125,8 +125,8 @@ impl<R: Runtime> Members<R> {
                 self.check_joiner(&membership, *node, addr, *storage)?;
                 let mut reply = done;
                 if membership.addr(*node) != Some(addr.as_str()) {
-                    self.check_reach(*node, addr, *storage).await?;
-                    tracing::info!(node, addr, "a node joins, or has moved");
+                    self.check_reachable(*node, addr, *storage).await?;
+                    tracing::info!(node, addr, "adding a node, or updating its address");
                     let nodes = [(*node, BasicNode { addr: addr.clone() })].into();
                     reply = self.change(guard, ChangeMembers::SetNodes(nodes), timeout).await;
                 }
@@ -141,7 +141,7 @@ impl<R: Runtime> Members<R> {
                     return Ok(done);
                 }
                 self.check_promotion(&membership, *node).await?;
-                tracing::info!(node, "a learner has caught up and gets a vote");
+                tracing::info!(node, "promoting a learner that has caught up");
                 Ok(self.change(guard, ChangeMembers::AddVoterIds([*node].into()), timeout).await)
             }
             OperatorRequest::Remove { node, safety } => {
@@ -160,8 +160,8 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// Checks that a majority of `voters` answers now. Heartbeats would miss a node that has just died.
-    async fn check_majority(&self, membership: &MemberList, voters: &BTreeSet<NodeId>) -> Checked {
+    /// Checks that a quorum of `voters` answers now. Heartbeats would miss a node that has just died.
+    async fn check_quorum(&self, membership: &MemberList, voters: &BTreeSet<NodeId>) -> Checked {
         let ask = |node: &NodeId| {
             let peer = PeerAddress { node: *node, addr: membership.addr(*node).unwrap_or_default().into() };
             async move { (peer.node, self.reports.of(&peer).await.is_some()) }
@@ -212,7 +212,7 @@ impl<R: Runtime> Members<R> {
     }
 
     /// Checks that the leader reaches the node, and that storage id and version match.
-    async fn check_reach(&self, node: NodeId, addr: &str, storage: StorageId) -> Checked {
+    async fn check_reachable(&self, node: NodeId, addr: &str, storage: StorageId) -> Checked {
         if node == self.node.id {
             return Ok(());
         }
@@ -257,7 +257,7 @@ impl<R: Runtime> Members<R> {
         }
         let mut voters = membership.voters();
         voters.insert(node);
-        self.check_majority(membership, &voters).await
+        self.check_quorum(membership, &voters).await
     }
 
     async fn check_removal(&self, membership: &MemberList, node: NodeId, safety: Safety) -> Checked {
@@ -273,7 +273,7 @@ impl<R: Runtime> Members<R> {
             return Err(ChangeRefusal::Unsafe(why));
         }
         match safety {
-            Safety::Checked => self.check_majority(membership, &voters).await,
+            Safety::Checked => self.check_quorum(membership, &voters).await,
             Safety::Forced => Ok(()),
         }
     }
@@ -285,7 +285,7 @@ impl<R: Runtime> Members<R> {
         node: NodeId,
         timeout: Duration,
     ) -> Result<OperateReply, ChangeRefusal> {
-        tracing::info!(node, "a member is removed");
+        tracing::info!(node, "removing a member");
         let change = match membership.voters().contains(&node) {
             true => ChangeMembers::RemoveVoters([node].into()),
             false => ChangeMembers::RemoveNodes([node].into()),
@@ -386,7 +386,7 @@ impl<R: Runtime> Members<R> {
         tracing::info!("completing the previous leader's membership change");
         // An empty change moves from the joint configuration to the new one.
         let reply = self.change(guard, ChangeMembers::AddVoterIds(BTreeSet::new()), NOTIFY_TIMEOUT).await;
-        tracing::info!(?reply, "finished");
+        tracing::info!(?reply, "result of the previous leader's membership change");
     }
 }
 

@@ -38,7 +38,7 @@ impl<R: Runtime> MissingFiles<R> {
         }
         let Some(missing) = self.missing_file().await else {
             if let Some(file) = self.logged.take() {
-                tracing::info!(file, "a new snapshot has what was in the file that was removed");
+                tracing::info!(file, "a new snapshot replaces the removed file");
             }
             return;
         };
@@ -51,7 +51,7 @@ impl<R: Runtime> MissingFiles<R> {
             self.logged = Some(file);
         }
         match missing {
-            // The sync finds that the file is gone, and closes the lane.
+            // The fsync detects the missing file and closes the lane.
             Missing::EndOfLog(file) => {
                 if let Err(error) = run(&*self.storage.disk, DiskLane::Log, vec![DiskOp::Sync { file }]).await
                 {

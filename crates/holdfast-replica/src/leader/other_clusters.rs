@@ -18,7 +18,7 @@ use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 use crate::storage::stores::Storage;
 
 /// How often former members and listed non-members are probed.
-const ASK_EVERY: Duration = Duration::from_secs(5);
+const POLL_EVERY: Duration = Duration::from_secs(5);
 /// A node that was not seen for this long counts as stopped.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
 
@@ -117,7 +117,7 @@ impl<R: Runtime> OtherClusters<R> {
     /// Periodically asks the outsiders for their cluster.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
-            R::sleep(ASK_EVERY).await;
+            R::sleep(POLL_EVERY).await;
             let asked = self.outsiders();
             join_all(asked.iter().map(async |peer| {
                 let intro = self.bootstrap.introduction_of(peer).await;

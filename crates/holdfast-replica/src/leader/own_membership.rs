@@ -91,7 +91,7 @@ impl<R: Runtime> Members<R> {
                 OwnRole::Learner(known) | OwnRole::Voter(known) => {
                     let (node, storage) = (self.node.id, self.node.storage);
                     let request = OperatorRequest::Join { node, addr: addr.into(), storage };
-                    let reply = self.ask_anybody(&request).await;
+                    let reply = self.send_via_any_peer(&request).await;
                     wait = if matches!(reply, OperateReply::Done { .. }) { POLL_EVERY } else { LOG_EVERY };
                     if logged.as_ref() != Some(&reply) {
                         tracing::info!(known, now = addr, ?reply, "this node has moved");
@@ -114,9 +114,9 @@ impl<R: Runtime> Members<R> {
                 OwnRole::Learner(_) => {
                     was_learner = true;
                     let reply = match self.is_caught_up() {
-                        true => {
-                            Some(self.ask_anybody(&OperatorRequest::Promote { node: self.node.id }).await)
-                        }
+                        true => Some(
+                            self.send_via_any_peer(&OperatorRequest::Promote { node: self.node.id }).await,
+                        ),
                         false => None,
                     };
                     if logged + LOG_EVERY <= R::Instant::now() {
@@ -154,7 +154,7 @@ impl<R: Runtime> Members<R> {
     }
 
     /// Sends the request to the leader, or through any peer: the leader cannot reach a node that has moved.
-    async fn ask_anybody(&self, request: &OperatorRequest) -> OperateReply {
+    async fn send_via_any_peer(&self, request: &OperatorRequest) -> OperateReply {
         let leader = match self.consensus.leadership.leader() {
             Leader::Me(_) => return self.lead_change(request, ASK_TIMEOUT).await,
             Leader::Other(leader) => Some(leader),

@@ -11,7 +11,7 @@ use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 
 /// How often the leader checks the members' versions.
-const ASK_EVERY: Duration = Duration::from_millis(500);
+const POLL_EVERY: Duration = Duration::from_millis(500);
 
 /// Describes a pending upgrade. A member that did not answer has no version range.
 pub(crate) fn upgrade(
@@ -40,7 +40,7 @@ impl<R: Runtime> Members<R> {
     /// Runs until the cluster is at the newest version that this node supports.
     pub(crate) async fn raise_version(self: Arc<Self>) {
         while self.effects.version.get() < self.node.speaks.newest {
-            R::sleep(ASK_EVERY).await;
+            R::sleep(POLL_EVERY).await;
             self.try_to_raise().await;
         }
     }

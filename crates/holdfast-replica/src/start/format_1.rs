@@ -176,7 +176,7 @@ async fn todays_program_writes_a_folder_as_the_first_days_did() {
 }
 
 /// A folder with the files of the fixture, of which one may be changed.
-async fn folder_of_the_first_day(change: impl Fn(&str, &mut Vec<u8>)) -> Arc<MemoryDisk> {
+async fn fixture_folder(change: impl Fn(&str, &mut Vec<u8>)) -> Arc<MemoryDisk> {
     let disk = Arc::new(MemoryDisk::new());
     for (file, bytes) in FILES {
         let mut bytes = bytes.to_vec();
@@ -203,9 +203,9 @@ async fn open(disk: &Arc<MemoryDisk>, speaks: VersionRange) -> Result<OpenFolder
     opened.map_err(|error| error.to_string())
 }
 
-struct Nobody;
+struct NoPeers;
 
-impl Transport for Nobody {
+impl Transport for NoPeers {
     fn call(
         &self,
         _: &PeerAddress,
@@ -223,7 +223,7 @@ pub(crate) async fn start(disk: &Arc<MemoryDisk>, speaks: VersionRange) -> Repli
     let parts = ReplicaParts {
         folder: open(disk, speaks).await.unwrap(),
         skip_entries: Vec::new(),
-        transport: Arc::new(Nobody),
+        transport: Arc::new(NoPeers),
         lost_peers: tokio::sync::broadcast::channel(1).1,
         initial_cluster: BTreeMap::new(),
         log_disk_stats: Arc::new(DiskStats::default()),
@@ -255,7 +255,7 @@ async fn until<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>) -> T {
 
 #[tokio::test]
 async fn todays_program_serves_the_folder_of_the_first_day() {
-    let disk = folder_of_the_first_day(|_, _| {}).await;
+    let disk = fixture_folder(|_, _| {}).await;
     let replica = start(&disk, VersionRange::HERE).await;
     until("it serves", async || replica.status().not_ready.is_none().then_some(())).await;
     for (lock, fence) in [("before the snapshot", 1), ("behind the snapshot", 2)] {
@@ -269,7 +269,7 @@ async fn todays_program_serves_the_folder_of_the_first_day() {
 /// An older program refuses the folder after the cluster version was raised.
 #[tokio::test]
 async fn a_folder_of_a_cluster_that_has_risen_is_refused_by_a_program_that_does_not_speak_it() {
-    let disk = folder_of_the_first_day(|_, _| {}).await;
+    let disk = fixture_folder(|_, _| {}).await;
     let replica = start(&disk, range(1, 2)).await;
     until("the cluster rises", async || (replica.status().cluster_version.0 == 2).then_some(())).await;
     let noted = async || (Identity::load(&*disk).unwrap()?.version.0 == 2).then_some(());
@@ -322,7 +322,7 @@ async fn files_of_a_later_format_are_told_apart_from_damaged_ones() {
     };
     type Change<'a> = &'a dyn Fn(&str, &mut Vec<u8>);
     for change in [&later_snapshot as Change<'_>, &later_segment, &later_identity] {
-        let refused = open(&folder_of_the_first_day(change).await, range(1, 1)).await.err().unwrap();
+        let refused = open(&fixture_folder(change).await, range(1, 1)).await.err().unwrap();
         assert!(refused.contains("has format 2, this program reads format 1 only"), "{refused}");
         assert!(refused.contains("Start the") && !refused.contains("Remove the node"), "{refused}");
     }
@@ -330,7 +330,7 @@ async fn files_of_a_later_format_are_told_apart_from_damaged_ones() {
 
 #[tokio::test]
 async fn a_command_of_a_later_version_in_the_log_is_never_passed_over() {
-    let disk = folder_of_the_first_day(|_, _| {}).await;
+    let disk = fixture_folder(|_, _| {}).await;
     let (log, _) = Log::open(disk.clone(), STORAGE).await.unwrap();
     let mut batch = BatchEncoder::new(ClusterTime(3_000)).finish();
     batch.extend([99, 1, 2, 3]);
@@ -366,7 +366,7 @@ fn operate(request: OperatorRequest) -> Bytes {
 }
 
 /// One sample of each peer message.
-fn said() -> Vec<(&'static str, Bytes)> {
+fn sample_messages() -> Vec<(&'static str, Bytes)> {
     let (vote, log_id) = (VoteOf::<R>::new_committed(3, 1), |index| Some(codec::new_log_id::<R>(3, index)));
     let appends = AppendEntriesRequest::<Types<R>> {
         vote,
@@ -469,7 +469,7 @@ fn said() -> Vec<(&'static str, Bytes)> {
 #[test]
 fn nodes_talk_as_they_did_on_the_first_day() {
     let mut text = String::new();
-    for (name, bytes) in said() {
+    for (name, bytes) in sample_messages() {
         let hex = bytes.iter().fold(String::new(), |mut hex, byte| {
             let _ = write!(hex, "{byte:02x}");
             hex

@@ -1,4 +1,4 @@
-//! A data folder whose node is a first member of a new cluster, with a state that is there already.
+//! Initializes the data folder of an initial member of a new cluster from an existing state.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,24 +16,24 @@ use crate::storage::lineage::Lineage;
 use crate::storage::log::Log;
 use crate::storage::snapshot_files::{CHUNK_LEN_MAX, SnapshotFiles};
 
-/// What the node begins with.
+/// The node's initial configuration.
 #[derive(Clone, Debug)]
 pub(super) struct Founding {
     pub(super) node_id: NodeId,
     pub(super) storage_id: StorageId,
     pub(super) cluster: ClusterId,
-    /// Of the last entry that the state has. The new cluster's log goes on behind it.
+    /// The term of the state's last entry. The new cluster's log continues after it.
     pub(super) term: u64,
     pub(super) index: u64,
-    /// `HOST:PORT` for peers, of all first members. The same on each of them, as is the state.
+    /// The peer addresses of all initial members. The list must be the same on each of them.
     pub(super) members: BTreeMap<NodeId, String>,
-    /// The clusters that it is made of, the nearest first.
+    /// The clusters that it descends from, the parent first.
     pub(super) ancestors: Vec<u128>,
-    /// Members of the nearest one that are lost, with `HOST:PORT` for peers.
+    /// The lost members of the parent cluster, with their peer addresses.
     pub(super) lost: BTreeMap<NodeId, String>,
 }
 
-/// Fills an empty folder. The identity comes last: before that, no node starts with what there is.
+/// Fills an empty folder. The identity file is written last, so no node starts from an incomplete folder.
 pub(super) async fn found(disk: Arc<dyn Disk>, founding: &Founding, table: &LockTable) -> io::Result<()> {
     let at = (founding.term, founding.index);
     let Beginning { point, meta, vote } = beginning::<TokioRuntime>(founding.node_id, at, &founding.members);

@@ -255,7 +255,7 @@ pub enum OpenError {
     /// The folder cannot be used.
     #[error("{0}")]
     Folder(String),
-    /// The folder is of another version of the program than this one: names both and what to do.
+    /// The folder's version is unsupported. The message names both versions and the remedy.
     #[error("{0}")]
     OtherVersion(String),
     /// The folder is damaged: names the file and what to do.

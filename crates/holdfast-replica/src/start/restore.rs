@@ -1,4 +1,4 @@
-//! From a backup to the data folder of a first member of a new cluster.
+//! Restores a backup into the data folder of an initial member of a new cluster.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,9 +18,9 @@ use crate::storage::disk::{FolderDisk, OpenFolderError};
 
 /// Part of the new cluster's id. Raise it when the same backup gives another state, so that members restored by different
 /// versions refuse each other.
-const RULES: u32 = 2;
-/// What a node needs on the disk beside the state, in bytes.
-const ROOM_BESIDE: u64 = 16 << 20;
+const RESTORE_VERSION: u32 = 2;
+/// The disk space that a node needs in addition to the state, in bytes.
+const SPARE_BYTES: u64 = 16 << 20;
 
 /// What is to be restored, and where.
 #[derive(Clone, Debug)]
@@ -37,10 +37,10 @@ pub struct RestoreOptions {
     pub holds: RestoredHolds,
 }
 
-/// What becomes of those who hold locks in a backup.
+/// What a restore does with the holds in the backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RestoredHolds {
-    /// Their tokens go on being good, and their TTLs begin anew with the new cluster.
+    /// Their tokens stay valid, and their TTLs restart.
     #[default]
     Kept,
     /// They are ended by force.
@@ -63,7 +63,7 @@ impl RestoredHolds {
 /// What a restore has made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restored {
-    /// What the backup says of itself.
+    /// The backup's header.
     pub backup: Heading,
     /// The new cluster: the same for all who restore the same backup with the same members.
     pub cluster: ClusterId,
@@ -73,7 +73,7 @@ pub struct Restored {
     pub locks_held: u64,
     /// Attempts that wait.
     pub waiters: u64,
-    /// Sessions that live.
+    /// Live sessions.
     pub sessions: u64,
 }
 
@@ -91,7 +91,7 @@ pub enum RestoreError {
     /// The list of members does not have the node.
     #[error("the initial cluster does not name this node, {0}. Nothing was written")]
     NotListed(NodeId),
-    /// There is something in the folder.
+    /// The folder is not empty.
     #[error(
         "the data folder {} is not empty: there is {found:?} in it. Give an empty one, or one that is not there. If a \
          restore was interrupted there, delete what it has left first",
@@ -124,7 +124,7 @@ pub enum RestoreError {
     Io {
         /// The folder.
         folder: PathBuf,
-        /// What the system said.
+        /// The IO error.
         source: io::Error,
     },
 }
@@ -145,7 +145,7 @@ pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> 
     let founding = reseed::<TokioRuntime>(&mut table, &backup, node_id, members, holds)?;
     let disk: Arc<dyn Disk> = Arc::new(FolderDisk::open(&data_dir)?);
     let io = |source| RestoreError::Io { folder: data_dir.clone(), source };
-    let (free, needed) = (disk.free_bytes().map_err(io)?, len + len / 4 + ROOM_BESIDE);
+    let (free, needed) = (disk.free_bytes().map_err(io)?, len + len / 4 + SPARE_BYTES);
     if free < needed {
         remove_all(&data_dir);
         return Err(RestoreError::NoRoom { folder: data_dir, free, needed });
@@ -216,7 +216,7 @@ fn check_empty(folder: &Path) -> Result<(), RestoreError> {
     }
 }
 
-/// Returns the backup's heading, its length in bytes, and its table.
+/// Returns the backup's header, its length in bytes, and its table.
 fn read(mut source: impl io::Read) -> Result<(Heading, u64, LockTable), BadBackup> {
     let mut reader = SnapshotReader::default();
     let summary = format::read(&mut source, |chunk| reader.push(chunk).map_err(|error| error.to_string()))?;
@@ -233,7 +233,7 @@ fn read(mut source: impl io::Read) -> Result<(Heading, u64, LockTable), BadBacku
 fn cluster_of(backup: &Heading, members: &BTreeMap<NodeId, String>, holds: RestoredHolds) -> ClusterId {
     let mut hash = Sha256::new();
     hash.update(b"holdfast restore");
-    hash.update(RULES.to_le_bytes());
+    hash.update(RESTORE_VERSION.to_le_bytes());
     hash.update(backup.encode().bytes);
     hash.update([u8::from(holds == RestoredHolds::Dropped)]);
     for (id, addr) in members {
@@ -246,7 +246,7 @@ fn cluster_of(backup: &Heading, members: &BTreeMap<NodeId, String>, holds: Resto
     ClusterId(u128::from_be_bytes(*first))
 }
 
-/// The folder was empty before. What cannot be removed has no identity, and so no node starts with it.
+/// The folder was empty before. Any leftover has no identity file, so no node starts from it.
 fn remove_all(folder: &Path) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let _ = fs::remove_file(entry.path());

@@ -5,18 +5,18 @@ use std::path::Path;
 
 use crate::error::ServeError;
 
-/// Lies beside the folders of the nodes.
+/// Stored next to the nodes' folders.
 const FILE: &str = "dev-cluster";
 
 /// How a folder's cluster was started. It can only be started again in the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Shape {
+pub(super) struct PortLayout {
     pub(super) nodes: u16,
     /// Client port of the first node. 0: any free ports, which it does not get a second time.
     pub(super) base_port: u16,
 }
 
-impl Shape {
+impl PortLayout {
     /// Fails if the folder has a cluster that would look for its nodes at other ports.
     ///
     /// # Errors
@@ -59,7 +59,7 @@ impl Shape {
             Err(error) => return Err(ServeError::Folder(error)),
         };
         let numbers = text.trim_end().split_once(' ');
-        // A file that was cut short says nothing.
+        // A truncated file is ignored.
         Ok(numbers.and_then(|(nodes, port)| {
             Some(Self { nodes: nodes.parse().ok()?, base_port: port.parse().ok()? })
         }))
@@ -70,20 +70,22 @@ impl Shape {
 mod tests {
     use super::*;
 
-    fn refusal(shape: Shape, folder: &Path) -> String {
+    fn refusal(shape: PortLayout, folder: &Path) -> String {
         shape.check(folder).unwrap_err().to_string()
     }
 
     #[test]
     fn a_cluster_starts_again_only_as_it_was_started_first() {
         let folder = tempfile::tempdir().unwrap();
-        let first = Shape { nodes: 3, base_port: 7301 };
+        let first = PortLayout { nodes: 3, base_port: 7301 };
         first.check(folder.path()).unwrap();
         first.save(folder.path()).unwrap();
         first.check(folder.path()).unwrap();
-        for other in
-            [Shape { base_port: 0, ..first }, Shape { base_port: 7401, ..first }, Shape { nodes: 1, ..first }]
-        {
+        for other in [
+            PortLayout { base_port: 0, ..first },
+            PortLayout { base_port: 7401, ..first },
+            PortLayout { nodes: 1, ..first },
+        ] {
             assert!(refusal(other, folder.path()).contains("--nodes 3 --base-port 7301"), "{other:?}");
         }
     }
@@ -91,10 +93,10 @@ mod tests {
     #[test]
     fn a_cluster_on_free_ports_does_not_start_again() {
         let folder = tempfile::tempdir().unwrap();
-        let free = Shape { nodes: 3, base_port: 0 };
+        let free = PortLayout { nodes: 3, base_port: 0 };
         free.check(folder.path()).unwrap();
         free.save(folder.path()).unwrap();
-        for again in [free, Shape { base_port: 7301, ..free }] {
+        for again in [free, PortLayout { base_port: 7301, ..free }] {
             assert!(refusal(again, folder.path()).contains("use another folder"), "{again:?}");
         }
     }
@@ -103,6 +105,6 @@ mod tests {
     fn free_ports_are_refused_for_a_node_of_unknown_ports() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join("node-1")).unwrap();
-        assert!(refusal(Shape { nodes: 3, base_port: 0 }, folder.path()).contains("--base-port"));
+        assert!(refusal(PortLayout { nodes: 3, base_port: 0 }, folder.path()).contains("--base-port"));
     }
 }

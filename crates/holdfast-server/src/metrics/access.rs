@@ -9,7 +9,7 @@ use holdfast_core::Usage;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::Out;
+use super::out::MetricWriter;
 
 /// The most series that one metric has for callers.
 pub(crate) const CALLER_SERIES_MAX: usize = 1_000;
@@ -30,7 +30,7 @@ impl CallerCounter {
         *counts.entry(key).or_default() += 1;
     }
 
-    fn encode(&self, out: &mut Out<'_>, name: &str, help: &str) -> fmt::Result {
+    fn encode(&self, out: &mut MetricWriter<'_>, name: &str, help: &str) -> fmt::Result {
         let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
         out.counters(
             name,
@@ -61,7 +61,7 @@ pub(crate) struct AccessMetrics {
 
 impl Collector for AccessMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut out = Out(encoder);
+        let mut out = MetricWriter(encoder);
         out.gauge(
             "holdfast_access_revision",
             "Revision of the access text at this node; 0 before the first.",

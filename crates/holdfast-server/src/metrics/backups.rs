@@ -6,7 +6,7 @@ use std::sync::Arc;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::Out;
+use super::out::MetricWriter;
 use crate::backups::BackupStats;
 
 #[derive(Debug)]
@@ -14,7 +14,7 @@ pub(super) struct BackupMetrics(pub(super) Arc<BackupStats>);
 
 impl Collector for BackupMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let (mut out, last) = (Out(encoder), self.0.last());
+        let (mut out, last) = (MetricWriter(encoder), self.0.last());
         let help = "Scheduled backups that have failed since the node started.";
         out.counter("holdfast_backup_failures", help, self.0.failures())?;
         let help = "Time of the last scheduled backup, in seconds since 1970; 0 if there was none.";

@@ -12,7 +12,7 @@ use holdfast_replica::runtime::histogram::Distribution;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::Out;
+use super::out::MetricWriter;
 
 /// Upper bounds of the duration buckets, in seconds. The long ones are for attempts that wait.
 const BOUNDS: [f64; 17] = [
@@ -180,7 +180,7 @@ impl Drop for RequestCounter<'_> {
 
 impl Collector for HttpMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut out = Out(encoder);
+        let mut out = MetricWriter(encoder);
         let routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
         let in_flight: u64 = routes.values().map(|route| route.in_flight.load(Relaxed)).sum();
         out.gauge("holdfast_http_requests_in_flight", "Requests in flight.", in_flight)?;

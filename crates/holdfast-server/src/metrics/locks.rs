@@ -11,7 +11,7 @@ use holdfast_replica::runtime::histogram::{Histogram, Scale};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::{Labels, Out};
+use super::out::{Labels, MetricWriter};
 
 /// Bucket bounds for the remaining lease, in thousandths of the TTL.
 const MARGINS: [u64; 10] = [10, 50, 100, 200, 300, 400, 500, 600, 700, 800];
@@ -19,8 +19,9 @@ const MARGINS: [u64; 10] = [10, 50, 100, 200, 300, 400, 500, 600, 700, 800];
 const OUTCOMES: usize = ErrorCode::ALL.len() + 2;
 const GRANTED: usize = 0;
 const HUNG_UP: usize = 1;
-/// The outcomes that are shown also before they have happened.
-const USUAL: [usize; 4] = [GRANTED, HUNG_UP, of_code(ErrorCode::Held), of_code(ErrorCode::WaitTimeout)];
+/// The outcomes that are exported even while their count is zero.
+const ALWAYS_EXPORTED: [usize; 4] =
+    [GRANTED, HUNG_UP, of_code(ErrorCode::Held), of_code(ErrorCode::WaitTimeout)];
 
 const fn of_code(code: ErrorCode) -> usize {
     code as usize + 2
@@ -97,7 +98,7 @@ pub(super) struct LockScrape {
 
 impl Collector for LockScrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut out = Out(encoder);
+        let mut out = MetricWriter(encoder);
         let each = || self.groups.iter().map(|group| ([("group", &*group.group)], group));
         let held = each().map(|(labels, group)| (labels, group.held.clone()));
         out.histograms(
@@ -135,7 +136,8 @@ fn by_outcome<'a>(group: &'a str, calls: &CallMetrics) -> impl Iterator<Item = (
     let errors = ErrorCode::ALL.map(|code| (of_code(code), code.as_str()));
     [(GRANTED, "granted"), (HUNG_UP, "hung_up")].into_iter().chain(errors).filter_map(move |(at, outcome)| {
         let count = calls.acquires[at].load(Ordering::Relaxed);
-        (count > 0 || USUAL.contains(&at)).then_some(([("group", group), ("outcome", outcome)], count))
+        (count > 0 || ALWAYS_EXPORTED.contains(&at))
+            .then_some(([("group", group), ("outcome", outcome)], count))
     })
 }
 

@@ -8,7 +8,7 @@ use holdfast_replica::runtime::env::PeerLane;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::Out;
+use super::out::MetricWriter;
 use crate::process::Stalls;
 
 /// The values of one scrape.
@@ -22,7 +22,7 @@ pub(super) struct NodeMetrics {
 
 impl Collector for NodeMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut out = Out(encoder);
+        let mut out = MetricWriter(encoder);
         let help = "Always 1; the label is the program's version.";
         out.info("holdfast_build", help, [("version", &self.version)])?;
         self.encode_health(&mut out)?;
@@ -38,7 +38,7 @@ impl Collector for NodeMetrics {
 }
 
 impl NodeMetrics {
-    fn encode_health(&self, out: &mut Out<'_>) -> fmt::Result {
+    fn encode_health(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let status = &self.status;
         let help = "The cluster version in effect.";
         out.gauge("holdfast_cluster_version", help, u64::from(status.cluster_version.0))?;
@@ -67,7 +67,7 @@ impl NodeMetrics {
         out.gauge("holdfast_node_store_stopped", help, u64::from(status.node_store_stopped))
     }
 
-    fn encode_consensus(&self, out: &mut Out<'_>) -> fmt::Result {
+    fn encode_consensus(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let status = &self.status;
         out.gauge("holdfast_is_leader", "1 if this node leads.", u64::from(status.is_leader))?;
         let leader = status.leader_id.unwrap_or(0);
@@ -82,7 +82,7 @@ impl NodeMetrics {
         out.gauge("holdfast_learners", "Members without a vote, as this node knows them.", status.learners)
     }
 
-    fn encode_followers(&self, out: &mut Out<'_>) -> fmt::Result {
+    fn encode_followers(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let lags: Vec<_> =
             self.status.follower_lag.iter().map(|(node, lag)| (node.to_string(), *lag)).collect();
         let help = "How many log entries a follower lags behind; only at the leader.";
@@ -96,7 +96,7 @@ impl NodeMetrics {
         out.gauges("holdfast_follower_last_contact_seconds", help, silences)
     }
 
-    fn encode_peers(&self, out: &mut Out<'_>) -> fmt::Result {
+    fn encode_peers(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let peers: Vec<_> =
             self.status.peers.iter().map(|(node, counters)| (node.to_string(), counters)).collect();
         let each = || peers.iter().map(|(node, counters)| ([("node", node.as_str())], counters));
@@ -110,12 +110,13 @@ impl NodeMetrics {
         let help = "Failed attempts to connect to another member.";
         out.counters("holdfast_peer_connect_failures", help, failures)?;
         let round_trips = each().map(|(labels, counters)| (labels, counters.round_trips.read()));
-        let help = "How long another member took to answer heartbeats, log entries (once they are durable there) and votes, in seconds.";
+        let help =
+            "Round-trip time of heartbeats, votes and appends (including the peer's fsync), in seconds.";
         out.histograms("holdfast_peer_round_trip_seconds", help, round_trips)?;
         self.encode_lanes(out)
     }
 
-    fn encode_lanes(&self, out: &mut Out<'_>) -> fmt::Result {
+    fn encode_lanes(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let stats = &self.status.peer_stats;
         let lanes = || PeerLane::ALL.into_iter().map(|lane| (lane.as_str(), stats.lane(lane)));
         let received = lanes().map(|(lane, stats)| ([("lane", lane)], stats.bytes_in.get()));
@@ -136,7 +137,7 @@ impl NodeMetrics {
         out.counters("holdfast_peer_refusals", help, refusals)
     }
 
-    fn encode_log(&self, out: &mut Out<'_>) -> fmt::Result {
+    fn encode_log(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let (status, measured) = (&self.status, &self.status.measured);
         let help = "Index of the last log entry.";
         out.gauge("holdfast_log_last_index", help, status.last_log_index)?;
@@ -145,9 +146,9 @@ impl NodeMetrics {
         let help = "Index of the last log entry that is applied.";
         out.gauge("holdfast_log_applied_index", help, status.applied_index)?;
         out.gauge("holdfast_log_bytes", "Size of the log on disk, in bytes.", status.log_bytes)?;
-        let help = "Size of the log behind the newest snapshot, in bytes.";
+        let help = "Size of the log after the newest snapshot, in bytes.";
         out.gauge("holdfast_log_since_snapshot_bytes", help, status.log_bytes_since_snapshot)?;
-        let help = "From handing entries to the log until they are durable on this node, in seconds.";
+        let help = "Latency of log appends on this node, including fsync, in seconds.";
         out.histogram("holdfast_log_append_duration_seconds", help, &measured.append)?;
         let help = "Duration of the log's fsync calls, in seconds.";
         out.histogram("holdfast_log_sync_duration_seconds", help, &measured.sync)?;
@@ -155,9 +156,9 @@ impl NodeMetrics {
         out.histogram("holdfast_log_apply_duration_seconds", help, &measured.apply)
     }
 
-    fn encode_snapshots(&self, out: &mut Out<'_>) -> fmt::Result {
+    fn encode_snapshots(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let status = &self.status;
-        let help = "Index that the newest snapshot reaches.";
+        let help = "Last log index in the newest snapshot.";
         out.gauge("holdfast_snapshot_index", help, status.snapshot_index)?;
         let help = "Size of the newest snapshot, in bytes.";
         out.gauge("holdfast_snapshot_bytes", help, status.snapshot_bytes)?;
@@ -169,7 +170,7 @@ impl NodeMetrics {
         )?;
         let each =
             || status.measured.snapshots.iter().map(|of_work| ([("work", of_work.work.as_str())], of_work));
-        let help = "How long it took to build snapshots, to install those of a leader, and to send them to followers, in seconds.";
+        let help = "Time to build, install or send a snapshot, in seconds.";
         let times = each().map(|(labels, of_work)| (labels, of_work.times.clone()));
         out.histograms("holdfast_snapshot_duration_seconds", help, times)?;
         let help = "Bytes of the snapshots that were built, installed, and sent.";
@@ -180,7 +181,7 @@ impl NodeMetrics {
         out.counters("holdfast_snapshot_failures", help, failures)
     }
 
-    fn encode_disk(&self, out: &mut Out<'_>) -> fmt::Result {
+    fn encode_disk(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let status = &self.status;
         let help = "Free space on the file system of the data folder, in bytes.";
         out.gauge("holdfast_disk_free_bytes", help, status.free_bytes)?;
@@ -190,7 +191,7 @@ impl NodeMetrics {
         out.gauge("holdfast_disk_size_bytes", help, status.total_bytes)
     }
 
-    fn encode_locks(&self, out: &mut Out<'_>) -> fmt::Result {
+    fn encode_locks(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let status = &self.status;
         out.gauge("holdfast_locks_held", "Locks that are held.", status.locks_held)?;
         out.gauge("holdfast_waiters", "Attempts in the queues of the cluster.", status.waiters)?;
@@ -205,14 +206,15 @@ impl NodeMetrics {
         out.counters("holdfast_endings", help, endings)
     }
 
-    fn encode_proposals(&self, out: &mut Out<'_>) -> fmt::Result {
+    fn encode_proposals(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let (status, measured) = (&self.status, &self.status.measured);
         let help = "Commands that were proposed at this node.";
         out.counter("holdfast_commands_proposed", help, status.commands_proposed)?;
         let forwards = measured.forwards.iter().map(|(outcome, n)| ([("outcome", outcome.as_str())], *n));
         let help = "Commands that this node forwarded to a leader, by the outcome of each try.";
         out.counters("holdfast_commands_forwarded", help, forwards)?;
-        let help = "From a command's arrival at this node to its outcome, through its own log (log) or the leader's (forward), in seconds.";
+        let help =
+            "Latency of commands, proposed here (log) or forwarded to the leader (forward), in seconds.";
         let times = [("log", &measured.logged), ("forward", &measured.forwarded)];
         let times = times.map(|(path, times)| ([("path", path)], times.clone()));
         out.histograms("holdfast_command_duration_seconds", help, times)?;
@@ -222,7 +224,7 @@ impl NodeMetrics {
         out.histogram("holdfast_group_commands", help, &measured.batch_len)?;
         let help = "Commands that wait to be proposed at this node.";
         out.gauge("holdfast_proposal_queue", help, status.proposal_queue)?;
-        let help = "From a read's arrival at this node to the log index that it has to see, in seconds.";
+        let help = "Time that a read waits for its read index, in seconds.";
         out.histogram("holdfast_read_index_duration_seconds", help, &measured.read_index)
     }
 }

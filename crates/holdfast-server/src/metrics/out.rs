@@ -1,4 +1,4 @@
-//! Writing metrics one after the other.
+//! Helpers that encode one metric each.
 
 use std::fmt;
 
@@ -11,9 +11,9 @@ use prometheus_client::metrics::exemplar::Exemplar;
 pub(super) type Labels<'a, const N: usize> = [(&'static str, &'a str); N];
 
 /// Writes metrics. Each help text names the unit.
-pub(super) struct Out<'a>(pub(super) DescriptorEncoder<'a>);
+pub(super) struct MetricWriter<'a>(pub(super) DescriptorEncoder<'a>);
 
-impl Out<'_> {
+impl MetricWriter<'_> {
     /// Writes an info metric. `_info` is added to the name.
     pub(super) fn info<const N: usize>(
         &mut self,

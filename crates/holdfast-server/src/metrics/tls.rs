@@ -9,7 +9,7 @@ use holdfast_tls::Certificates;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::Out;
+use super::out::MetricWriter;
 
 #[derive(Debug, Default)]
 pub(crate) struct TlsMetrics {
@@ -26,7 +26,7 @@ impl TlsMetrics {
 
 impl Collector for TlsMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut out = Out(encoder);
+        let mut out = MetricWriter(encoder);
         let expiries = self.certificates.iter().flat_map(Certificates::expiries).map(|expiry| {
             ([("file", expiry.file)], expiry.at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs())
         });

@@ -57,7 +57,7 @@ fn success(call: Call<'_>, lock: &str, body: &Value, may_be_forced: impl Fn(u64)
             Some(Answer::Released { fence: locks.iter().find(|released| released.name == lock)?.fence })
         }
         Call::Release(_) => {
-            // During a least hold, a release takes effect later.
+            // During a minimum hold, a release takes effect later.
             let Released { fence, effective_in_ms, .. } = Released::deserialize(body).ok()?;
             effective_in_ms.is_none().then_some(Answer::Released { fence })
         }
@@ -108,7 +108,7 @@ fn refusal(call: Call<'_>, lock: &str, body: &Value) -> Option<Refusal> {
             let is_about_all = matches!(code, Code::WaitTimeout | Code::NoLeader);
             return Some(if is_about_all { code } else { NO_EFFECT }.into());
         }
-        // A released hold stays until its least hold is over.
+        // A released hold stays until its minimum hold is over.
         if code == Code::LeaseReleased && attempt.options().min_hold_ms.is_some() {
             return Some(NO_EFFECT.into());
         }

@@ -91,7 +91,7 @@ impl Random {
         }
     }
 
-    /// A least hold is shorter than every TTL, so it never makes a hold outlast its lease.
+    /// A minimum hold is shorter than every TTL, so it never makes a hold outlast its lease.
     pub(super) fn hold_options(&mut self) -> HoldOptions {
         HoldOptions {
             delay_ms: self.pick(&[None, Some(200), Some(600)]),

@@ -11,7 +11,7 @@ use crate::exit::Failure;
 
 /// Forwarded signals whose default action ends a process. Faults such as SIGSEGV are not forwarded, and SIGPIPE is
 /// ignored.
-const ENDING: [c_int; 15] = [
+const FATAL: [c_int; 15] = [
     libc::SIGTERM,
     libc::SIGINT,
     libc::SIGHUP,
@@ -33,17 +33,17 @@ const HARMLESS: [c_int; 5] = [libc::SIGWINCH, libc::SIGCONT, libc::SIGTSTP, libc
 
 /// The platform's further signals that end a process.
 #[cfg(target_os = "linux")]
-fn more_ending() -> impl Iterator<Item = c_int> {
+fn platform_fatal() -> impl Iterator<Item = c_int> {
     [libc::SIGPWR, libc::SIGSTKFLT].into_iter().chain(libc::SIGRTMIN()..=libc::SIGRTMAX())
 }
 
 #[cfg(not(target_os = "linux"))]
-fn more_ending() -> impl Iterator<Item = c_int> {
+fn platform_fatal() -> impl Iterator<Item = c_int> {
     std::iter::empty()
 }
 
-/// Whether a signal asks a program to come to its end.
-pub(crate) fn asks_to_end(number: c_int) -> bool {
+/// Whether a signal requests termination.
+pub(crate) fn is_termination(number: c_int) -> bool {
     [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT].contains(&number)
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Signals {
 impl Signals {
     /// Installs the handlers, inside a runtime. SIGHUP stays ignored under `nohup`.
     pub(crate) fn new() -> Result<Self, Failure> {
-        let wanted = ENDING.into_iter().chain(more_ending()).chain(HARMLESS);
+        let wanted = FATAL.into_iter().chain(platform_fatal()).chain(HARMLESS);
         let wanted = wanted.filter(|number| *number != libc::SIGHUP || !is_ignored(libc::SIGHUP));
         let streams = wanted.map(|number| Ok((number, take(number)?))).collect::<Result<_, Failure>>()?;
         Ok(Self { streams, children: take(libc::SIGCHLD)? })
@@ -68,7 +68,7 @@ impl Signals {
     }
 
     /// The next signal that would end a process. Ctrl-Z stops this one meanwhile, as it does any other.
-    pub(crate) async fn next_ending(&mut self) -> c_int {
+    pub(crate) async fn next_fatal(&mut self) -> c_int {
         loop {
             let number = self.next().await;
             if number == libc::SIGTSTP {

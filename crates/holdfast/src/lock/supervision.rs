@@ -7,7 +7,7 @@ use std::time::Duration;
 use holdfast_client::{Clock, Guard, LeaseState, Moment};
 
 use super::lease::StopTimes;
-use super::signals::{Signals, asks_to_end};
+use super::signals::{Signals, is_termination};
 use super::system::{self, Change, Delivery, Pid, Stopping};
 use super::terminal::Terminal;
 use super::watchdog::Watchdog;
@@ -69,7 +69,7 @@ impl<'a> Supervision<'a> {
 
     /// Returns when no process of the group is left.
     pub(crate) async fn run(mut self, signals: &mut Signals) -> Ended {
-        let mut standing = self.guard.watch();
+        let mut lease_state = self.guard.watch();
         loop {
             self.reap_children();
             if let (Some(status), true) = (self.progress.status, system::is_group_gone(self.group)) {
@@ -88,7 +88,7 @@ impl<'a> Supervision<'a> {
                         self.forward(number);
                     }
                 }
-                Ok(()) = standing.changed() => {}
+                Ok(()) = lease_state.changed() => {}
                 () = self.clock.sleep_until(wake_at.unwrap_or_else(|| self.clock.now())), if wake_at.is_some() => {}
                 () = tokio::time::sleep(POLL_EVERY), if self.progress.status.is_some() => {}
             }
@@ -123,7 +123,7 @@ impl<'a> Supervision<'a> {
         let now = self.clock.now();
         match self.guard.state() {
             LeaseState::Held { deadline } => {
-                let StopTimes { terminate_at, kill_at } = self.last_moments(deadline);
+                let StopTimes { terminate_at, kill_at } = self.stop_times(deadline);
                 if !self.progress.lost && self.progress.unstoppable != Some(deadline) && now >= terminate_at {
                     self.stop_in_time(deadline, kill_at);
                 }
@@ -167,14 +167,14 @@ impl<'a> Supervision<'a> {
         }
     }
 
-    fn last_moments(&self, deadline: Moment) -> StopTimes {
+    fn stop_times(&self, deadline: Moment) -> StopTimes {
         StopTimes::before(deadline, self.guard.ttl(), self.kill_after)
     }
 
     /// Whether this program was stopped for so long that the watchdog has acted.
     fn is_late(&self) -> bool {
         match self.guard.state() {
-            LeaseState::Held { deadline } => self.clock.now() >= self.last_moments(deadline).kill_at,
+            LeaseState::Held { deadline } => self.clock.now() >= self.stop_times(deadline).kill_at,
             LeaseState::Lost(_) => true,
             LeaseState::Released => false,
         }
@@ -211,7 +211,7 @@ impl<'a> Supervision<'a> {
             LeaseState::Held { deadline }
                 if !self.progress.lost && self.progress.unstoppable != Some(deadline) =>
             {
-                Some(self.last_moments(deadline).terminate_at)
+                Some(self.stop_times(deadline).terminate_at)
             }
             _ => None,
         };
@@ -220,7 +220,7 @@ impl<'a> Supervision<'a> {
 
     /// Passes a signal on to the whole group.
     fn forward(&mut self, number: c_int) {
-        let reach = match asks_to_end(number) {
+        let reach = match is_termination(number) {
             true => self.terminate(number, self.clock.now().after(self.kill_after)),
             false if number == libc::SIGCONT && std::mem::take(&mut self.progress.is_suspended) => {
                 self.terminal.map(|terminal| terminal.hand_to(self.group));
@@ -260,7 +260,7 @@ impl<'a> Supervision<'a> {
     /// Resumes the command, unless the lease ran out while this program was stopped.
     fn resume(&self) {
         let deadline = self.guard.deadline();
-        if deadline.is_some_and(|deadline| self.clock.now() < self.last_moments(deadline).terminate_at) {
+        if deadline.is_some_and(|deadline| self.clock.now() < self.stop_times(deadline).terminate_at) {
             system::signal_group(self.group, libc::SIGCONT);
         }
     }

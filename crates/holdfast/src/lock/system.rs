@@ -94,7 +94,7 @@ pub(crate) fn fork_detached(kept: OwnedFd, life: impl FnOnce(OwnedFd)) -> io::Re
     if checked(unsafe { libc::fork() })? != 0 {
         return Ok(());
     }
-    // SAFETY: setsid has no preconditions; the descriptors belong to nobody here: the copies of those who own them never run.
+    // SAFETY: setsid has no preconditions. The owners of the closed descriptors never run in this child.
     unsafe {
         libc::setsid();
         for fd in (0..OPEN_FILES_CLOSED).filter(|fd| *fd != kept.as_raw_fd()) {
@@ -102,7 +102,7 @@ pub(crate) fn fork_detached(kept: OwnedFd, life: impl FnOnce(OwnedFd)) -> io::Re
         }
     }
     life(kept);
-    // SAFETY: it ends the process without running anything that belongs to the one it was copied from.
+    // SAFETY: `_exit` runs no exit handlers or destructors of the parent.
     unsafe { libc::_exit(0) }
 }
 

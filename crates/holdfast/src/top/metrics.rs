@@ -14,13 +14,13 @@ pub(super) struct Metrics {
     pub(super) grants: f64,
     pub(super) endings: BTreeMap<String, f64>,
     pub(super) free_bytes: u64,
-    pub(super) syncs: Syncs,
+    pub(super) syncs: Fsyncs,
     pub(super) groups: BTreeMap<String, Group>,
 }
 
-/// Syncs of the log.
+/// The log's fsync statistics.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Syncs {
+pub(super) struct Fsyncs {
     pub(super) count: f64,
     pub(super) seconds: f64,
     /// Cumulative histogram buckets, with bounds in seconds.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_api::latest::{Cluster, LockEvent, LockList};
 
-use super::metrics::{Metrics, Syncs};
+use super::metrics::{Fsyncs, Metrics};
 use super::ranking::{Order, Ranked, Ranking};
 
 /// Events that are kept.
@@ -37,7 +37,7 @@ pub(super) struct EventRow {
 /// A rate per second, if it is known.
 pub(super) type Rate = Option<f64>;
 
-/// What the cluster does in a second.
+/// The cluster's rates per second.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Totals {
     pub(super) grants: Rate,
@@ -49,9 +49,9 @@ pub(super) struct Totals {
     pub(super) sessions: u64,
 }
 
-/// How long syncs of the log take.
+/// The log's fsync latency.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum SyncTime {
+pub(super) enum FsyncTime {
     /// The 99th percentile, in seconds.
     P99(f64),
     /// The mean in seconds, if the node reports no buckets.
@@ -143,9 +143,9 @@ impl Model {
     }
 
     /// A node's fsync latency since the previous sample.
-    pub(super) fn sync_time(&self, node: u64) -> Option<SyncTime> {
+    pub(super) fn fsync_time(&self, node: u64) -> Option<FsyncTime> {
         let (before, last, _) = self.both(node)?;
-        sync_time(&before.syncs, &last.syncs)
+        fsync_time(&before.syncs, &last.syncs)
     }
 
     /// The node whose metrics represent the cluster: the leader, or any node that answered.
@@ -193,7 +193,7 @@ fn increase(before: f64, now: f64) -> Option<f64> {
     (now >= before).then_some(now - before)
 }
 
-fn sync_time(before: &Syncs, now: &Syncs) -> Option<SyncTime> {
+fn fsync_time(before: &Fsyncs, now: &Fsyncs) -> Option<FsyncTime> {
     let new_in = |(bound, count): &(f64, f64)| {
         let known = before.buckets.iter().find(|(other, _)| other == bound);
         Some((*bound, increase(known.map_or(0.0, |(_, count)| *count), *count)?))
@@ -205,10 +205,10 @@ fn sync_time(before: &Syncs, now: &Syncs) -> Option<SyncTime> {
         // Beyond the last bound nothing more is known.
         let last = grown_buckets.iter().rev().map(|(bound, _)| *bound).find(|bound| bound.is_finite());
         let bound = within.map(|(bound, _)| *bound).filter(|bound| bound.is_finite()).or(last);
-        return bound.map(SyncTime::P99);
+        return bound.map(FsyncTime::P99);
     }
     let (syncs, seconds) = (increase(before.count, now.count)?, increase(before.seconds, now.seconds)?);
-    (syncs > 0.0).then(|| SyncTime::Mean(seconds / syncs))
+    (syncs > 0.0).then(|| FsyncTime::Mean(seconds / syncs))
 }
 
 #[cfg(test)]
@@ -255,14 +255,14 @@ mod tests {
     fn a_histogram_of_syncs_gives_the_time_that_99_of_100_kept() {
         let buckets =
             |counts: [f64; 3]| vec![(0.001, counts[0]), (0.01, counts[1]), (f64::INFINITY, counts[2])];
-        let syncs = |counts| Syncs { buckets: buckets(counts), count: 0.0, seconds: 0.0 };
-        let time = |counts| sync_time(&syncs([50.0, 60.0, 60.0]), &syncs(counts));
-        assert_eq!(time([149.0, 160.0, 160.0]), Some(SyncTime::P99(0.001)));
-        assert_eq!(time([148.0, 160.0, 160.0]), Some(SyncTime::P99(0.01)));
-        assert_eq!(time([50.0, 60.0, 160.0]), Some(SyncTime::P99(0.01)));
+        let syncs = |counts| Fsyncs { buckets: buckets(counts), count: 0.0, seconds: 0.0 };
+        let time = |counts| fsync_time(&syncs([50.0, 60.0, 60.0]), &syncs(counts));
+        assert_eq!(time([149.0, 160.0, 160.0]), Some(FsyncTime::P99(0.001)));
+        assert_eq!(time([148.0, 160.0, 160.0]), Some(FsyncTime::P99(0.01)));
+        assert_eq!(time([50.0, 60.0, 160.0]), Some(FsyncTime::P99(0.01)));
         assert_eq!(time([50.0, 60.0, 60.0]), None);
-        let plain = |count, seconds| Syncs { count, seconds, buckets: Vec::new() };
-        assert_eq!(sync_time(&plain(1.0, 1.0), &plain(5.0, 1.5)), Some(SyncTime::Mean(0.125)));
+        let plain = |count, seconds| Fsyncs { count, seconds, buckets: Vec::new() };
+        assert_eq!(fsync_time(&plain(1.0, 1.0), &plain(5.0, 1.5)), Some(FsyncTime::Mean(0.125)));
     }
 
     #[test]

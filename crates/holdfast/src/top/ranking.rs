@@ -63,7 +63,7 @@ impl Ranking {
         self.is_one_page = after.is_none() && last.is_none();
         self.scanned = if after.is_none() { 0 } else { self.scanned };
         self.scanned += page.locks.len() as u64;
-        self.keep_the_outstanding();
+        self.retain_top();
     }
 
     /// Updates a lock from an event between two scans.
@@ -85,7 +85,7 @@ impl Ranking {
         }
     }
 
-    fn keep_the_outstanding(&mut self) {
+    fn retain_top(&mut self) {
         if self.locks.len() <= 2 * KEPT_MAX {
             return;
         }

@@ -5,7 +5,7 @@ use ratatui_core::layout::Rect;
 use ratatui_core::style::{Color, Modifier, Style};
 use ratatui_core::text::Span;
 
-use super::model::{Model, Rate, SyncTime};
+use super::model::{FsyncTime, Model, Rate};
 use super::ranking::{Order, Ranked, ms};
 use crate::duration;
 
@@ -166,7 +166,7 @@ impl Page<'_> {
                 seen,
                 ready.into(),
                 per_second(model.requests(member.id)),
-                sync(model.sync_time(member.id)),
+                sync(model.fsync_time(member.id)),
                 free,
             ];
             let style = match (member.role.as_str(), &member.version) {
@@ -322,15 +322,15 @@ fn per_second(rate: Rate) -> String {
     }
 }
 
-fn sync(time: Option<SyncTime>) -> String {
+fn sync(time: Option<FsyncTime>) -> String {
     let shown = |seconds: f64| match seconds {
         seconds if seconds < 0.01 => format!("{:.2}ms", seconds * 1e3),
         seconds => format!("{:.0}ms", seconds * 1e3),
     };
     match time {
         None => "-".into(),
-        Some(SyncTime::P99(seconds)) => format!("p99 {}", shown(seconds)),
-        Some(SyncTime::Mean(seconds)) => format!("~{}", shown(seconds)),
+        Some(FsyncTime::P99(seconds)) => format!("p99 {}", shown(seconds)),
+        Some(FsyncTime::Mean(seconds)) => format!("~{}", shown(seconds)),
     }
 }
 

@@ -12,6 +12,7 @@ mod environment;
 #[allow(dead_code, reason = "the library's tests use the rest")]
 mod fake;
 mod groups;
+mod hold_options;
 mod job_control;
 mod losses;
 mod nested;
@@ -23,5 +24,4 @@ mod released;
 mod sessions;
 mod signals;
 mod statuses;
-mod terms;
 mod waiting;

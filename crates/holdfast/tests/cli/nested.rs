@@ -1,4 +1,4 @@
-//! `holdfast` inside the command of `holdfast lock`: whoever would wait for himself is told so.
+//! `holdfast` inside the command of `holdfast lock`: a self-deadlock is reported.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `holdfast lock`: what is said of normal outcomes, and statuses that cannot be taken for the command's.
+//! `holdfast lock`: the messages of normal outcomes, and exit statuses that differ from the command's.
 
 use std::time::Duration;
 

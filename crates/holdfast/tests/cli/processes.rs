@@ -8,7 +8,7 @@ use tokio::process::{Child, Command};
 
 use crate::fake::{Fake, agree};
 
-/// How long anything may take that should take a moment.
+/// The timeout of every wait.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The program, with nothing of this process's environment but the search path.
@@ -81,7 +81,7 @@ impl Notes {
     }
 }
 
-/// Looks again and again until there is something.
+/// Polls until there is a value.
 pub(crate) async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {

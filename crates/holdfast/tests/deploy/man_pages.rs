@@ -1,4 +1,4 @@
-//! Man pages: one for each command, and nothing that the formatters complain of.
+//! Man pages: one for each command, without formatter warnings.
 
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! What unit, compose file, image and manifests name is there in the program.
+//! The program has every option that the unit, the compose file, the image and the manifests use.
 
 use std::collections::BTreeSet;
 

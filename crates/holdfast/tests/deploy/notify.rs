@@ -1,4 +1,4 @@
-//! What a service manager hears from a real node.
+//! The notifications that a real node sends to its service manager.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -13,14 +13,14 @@ use crate::tools::holdfast;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A node, and the socket on which it tells how it is.
-struct Watched {
+/// A node and its notification socket.
+struct NotifyingNode {
     process: Child,
     hears: UnixDatagram,
     _folder: TempDir,
 }
 
-impl Watched {
+impl NotifyingNode {
     fn start(watchdog: Option<Duration>, is_abstract: bool, more: &[&str]) -> Self {
         Self::start_with(holdfast(), watchdog, is_abstract, more)
     }
@@ -51,22 +51,22 @@ impl Watched {
         Self { process, hears, _folder: folder }
     }
 
-    /// The next thing that is told.
+    /// The next notification.
     fn next(&self) -> String {
         let mut buffer = [0; 4096];
         let len = self.hears.recv(&mut buffer).expect("something is told in time");
         String::from_utf8(buffer[..len].to_vec()).unwrap()
     }
 
-    /// Reads on until something that fits is told; gives it.
+    /// Returns the next notification that matches.
     fn until(&self, fits: impl Fn(&str) -> bool) -> String {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            let told = self.next();
-            if fits(&told) {
-                return told;
+            let message = self.next();
+            if fits(&message) {
+                return message;
             }
-            assert!(Instant::now() < deadline, "it was not told; the last was {told}");
+            assert!(Instant::now() < deadline, "it was not told; the last was {message}");
         }
     }
 
@@ -86,7 +86,7 @@ impl Watched {
     }
 }
 
-impl Drop for Watched {
+impl Drop for NotifyingNode {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -104,21 +104,21 @@ fn livez(addr: &str) -> String {
 #[test]
 fn a_node_tells_when_it_serves_how_it_stands_that_it_lives_and_that_it_stops() {
     for is_abstract in [false, true] {
-        let mut node = Watched::start(Some(Duration::from_millis(300)), is_abstract, &[]);
+        let mut node = NotifyingNode::start(Some(Duration::from_millis(300)), is_abstract, &[]);
         assert!(node.next().starts_with("STATUS=opening "));
         let ready = node.next();
         assert!(ready.starts_with("READY=1\nSTATUS="), "{ready}");
         let addr = node.url();
         assert!(livez(&addr).starts_with("HTTP/1.1 200 "));
-        let serves = |told: &str| told.contains("STATUS=serving: leads in term ");
+        let serves = |message: &str| message.contains("STATUS=serving: leads in term ");
         if !serves(&ready) {
             node.until(serves); // A status is told once, with whatever comes first.
         }
         for _ in 0..3 {
-            node.until(|told| told == "WATCHDOG=1");
+            node.until(|message| message == "WATCHDOG=1");
         }
         node.signal(libc::SIGTERM);
-        node.until(|told| told == "STOPPING=1");
+        node.until(|message| message == "STOPPING=1");
         assert!(node.process.wait().unwrap().success());
     }
 }
@@ -126,17 +126,17 @@ fn a_node_tells_when_it_serves_how_it_stands_that_it_lives_and_that_it_stops() {
 #[test]
 fn a_node_without_a_majority_is_ready_for_the_service_manager_and_says_that_it_does_not_serve() {
     let alone = "1=127.0.0.1:1,2=127.0.0.1:2,3=127.0.0.1:3";
-    let node = Watched::start(Some(Duration::from_millis(300)), false, &["--initial-cluster", alone]);
-    let ready = node.until(|told| told.starts_with("READY=1"));
+    let node = NotifyingNode::start(Some(Duration::from_millis(300)), false, &["--initial-cluster", alone]);
+    let ready = node.until(|message| message.starts_with("READY=1"));
     assert!(ready.contains("STATUS=not serving: "), "{ready}");
     for _ in 0..3 {
-        node.until(|told| told == "WATCHDOG=1");
+        node.until(|message| message == "WATCHDOG=1");
     }
 }
 
 #[test]
 fn a_node_that_does_not_start_is_never_ready() {
-    let mut node = Watched::start(None, false, &["--peer-listen", "127.0.0.1:1:1"]);
+    let mut node = NotifyingNode::start(None, false, &["--peer-listen", "127.0.0.1:1:1"]);
     assert!(!node.process.wait().unwrap().success());
     node.hears.set_nonblocking(true).unwrap();
     let mut buffer = [0; 4096];
@@ -172,15 +172,15 @@ fn a_hung_backup_folder_blocks_neither_clients_nor_the_watchdog_nor_the_shutdown
         let (mut command, folder) = (holdfast(), place.path().join("hung"));
         command.env("LD_PRELOAD", place.path().join("disk.so"));
         let backups = ["--backup-every", "1s", "--backup-dir", folder.to_str().unwrap()];
-        let mut node = Watched::start_with(command, Some(Duration::from_millis(300)), false, &backups);
+        let mut node = NotifyingNode::start_with(command, Some(Duration::from_millis(300)), false, &backups);
         let addr = node.url();
         node.until(|_| folder.exists());
         for _ in 0..3 {
-            node.until(|told| told == "WATCHDOG=1");
+            node.until(|message| message == "WATCHDOG=1");
         }
         assert!(livez(&addr).starts_with("HTTP/1.1 200 "));
         node.signal(libc::SIGTERM);
-        node.until(|told| told == "STOPPING=1");
+        node.until(|message| message == "STOPPING=1");
         assert!(node.process.wait().unwrap().success());
     }
 }

@@ -1,4 +1,4 @@
-//! The program under test, programs of the system that judge it, and files of the repository.
+//! The program under test, system tools that validate its files, and paths in the repository.
 
 use std::path::PathBuf;
 use std::process::{Command, Output};
@@ -24,7 +24,7 @@ pub(crate) fn text(path: &str) -> String {
     std::fs::read_to_string(repository(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// Whether the system has a program. Where everything must be there, it is a failure if it has not.
+/// Whether a program is installed. A missing one fails the test where all tools are required.
 #[expect(clippy::print_stderr, reason = "the test runner shows it")]
 pub(crate) fn is_installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -36,7 +36,7 @@ pub(crate) fn is_installed(program: &str) -> bool {
     is_there
 }
 
-/// What a program has said, if it is content; it must be.
+/// Asserts that a command succeeds, and returns its output.
 pub(crate) fn succeeds(command: &mut Command) -> String {
     let output = command.output().unwrap();
     let said = said(&output);

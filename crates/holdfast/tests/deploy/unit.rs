@@ -1,4 +1,4 @@
-//! The systemd unit: systemd takes it, and what it says fits the program.
+//! systemd accepts the unit, and its settings match the program.
 
 use std::process::Command;
 

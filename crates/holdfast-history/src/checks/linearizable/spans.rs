@@ -157,7 +157,7 @@ impl<'a, 'b> Spans<'a, 'b> {
         // The holds that may still exist when a read is invoked.
         let (mut there, mut next) = (Vec::new(), 0);
         let mut violations = Vec::new();
-        // Reads stand in the order of their invocation.
+        // Reads are sorted by invocation.
         for read in &self.lock.reads {
             while self.grants.get(next).is_some_and(|grant| grant.until.0 <= read.by.completed) {
                 there.push(next);
@@ -169,7 +169,7 @@ impl<'a, 'b> Spans<'a, 'b> {
         violations
     }
 
-    /// Looks for a moment at which all of the holders were there and nobody else.
+    /// Looks for a moment at which exactly these holders held the lock.
     fn impossible_read(&self, read: &Read<'a>, there: &[usize]) -> Option<Violation> {
         let (mut from, mut until) = ((read.by.invoked, None), (read.by.completed, None));
         for place in &read.holders {
@@ -286,30 +286,30 @@ mod against_trying_everything {
     use crate::lease::Clock;
 
     /// When holds were granted, and when they ended.
-    type Course = Vec<(u64, u64)>;
+    type Schedule = Vec<(u64, u64)>;
 
-    /// Whether there is a course that explains all answers.
-    fn is_possible(lock: &Lock<'_>, moments: &[u64], course: &mut Course) -> bool {
-        let Some(hold) = lock.holds.get(course.len()) else { return explains(lock, course) };
-        let earliest = course.last().map_or(0, |(grant, _)| *grant).max(hold.asked);
+    /// Whether any schedule explains all answers.
+    fn is_possible(lock: &Lock<'_>, moments: &[u64], schedule: &mut Schedule) -> bool {
+        let Some(hold) = lock.holds.get(schedule.len()) else { return explains(lock, schedule) };
+        let earliest = schedule.last().map_or(0, |(grant, _)| *grant).max(hold.asked);
         let grants = moments.iter().filter(|moment| **moment >= earliest);
         grants.chain([&u64::MAX]).any(|grant| {
             let ends = moments.iter().filter(|moment| **moment >= hold.sure_until.0.max(*grant));
             ends.chain([&u64::MAX]).any(|end| {
-                course.push((*grant, *end));
-                let found = is_possible(lock, moments, course);
-                course.pop();
+                schedule.push((*grant, *end));
+                let found = is_possible(lock, moments, schedule);
+                schedule.pop();
                 found
             })
         })
     }
 
-    fn explains(lock: &Lock<'_>, course: &Course) -> bool {
-        // At the moment of a change both is true.
-        let is_there = |place: usize, at: u64| course[place].0 <= at && at <= course[place].1;
-        let is_away = |place: usize, at: u64| at <= course[place].0 || course[place].1 <= at;
+    fn explains(lock: &Lock<'_>, schedule: &Schedule) -> bool {
+        // At the instant of a transition, both states count.
+        let is_there = |place: usize, at: u64| schedule[place].0 <= at && at <= schedule[place].1;
+        let is_away = |place: usize, at: u64| at <= schedule[place].0 || schedule[place].1 <= at;
         let during = |from: u64, until: u64| {
-            let changes = course.iter().flat_map(|(grant, end)| [*grant, *end]);
+            let changes = schedule.iter().flat_map(|(grant, end)| [*grant, *end]);
             changes.chain([from, until]).filter(move |at| from <= *at && *at <= until)
         };
         let is_met = |fact: &crate::holds::Fact<'_>| {
@@ -317,20 +317,20 @@ mod against_trying_everything {
             match fact.what {
                 Observed::Held(place) => moments.any(|at| is_there(place, at)),
                 Observed::NotHeld(place) => moments.any(|at| is_away(place, at)),
-                Observed::Ended(place) => course[place].1 <= fact.by.completed,
+                Observed::Ended(place) => schedule[place].1 <= fact.by.completed,
                 Observed::Free => true,
             }
         };
         let is_seen = |read: &crate::holds::Read<'_>| {
-            // One that came before another which is there, and is not, has gone.
+            // A hold that is missing although a later one is shown has ended.
             let has_come = |place: usize| read.holders.iter().any(|holder| place < *holder);
             let fits = |place: usize, at: u64| match read.holders.contains(&place) {
                 true => is_there(place, at),
-                false if has_come(place) => course[place].1 <= at,
+                false if has_come(place) => schedule[place].1 <= at,
                 false => is_away(place, at),
             };
             let mut moments = during(read.by.invoked, read.by.completed);
-            moments.any(|at| (0..course.len()).all(|place| fits(place, at)))
+            moments.any(|at| (0..schedule.len()).all(|place| fits(place, at)))
         };
         lock.facts.iter().all(is_met) && lock.reads.iter().all(is_seen)
     }

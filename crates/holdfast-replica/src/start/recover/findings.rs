@@ -26,7 +26,7 @@ pub struct Findings {
     pub last_index: u64,
     /// Index of the last entry that it knows to be committed.
     pub committed_index: u64,
-    /// When that was, by the leader's wall clock, in milliseconds since 1970; none if no leader has told.
+    /// When that was, by the leader's wall clock, in milliseconds since 1970; none if no leader has published it.
     pub as_of_unix_ms: Option<u64>,
     /// The last fence that it knows of.
     pub last_fence: u64,
@@ -34,16 +34,16 @@ pub struct Findings {
     pub locks_held: u64,
     /// Attempts that wait.
     pub waiters: u64,
-    /// Sessions that live.
+    /// Live sessions.
     pub sessions: u64,
     /// Entries that the node's log has lost. The node does not start with such a log.
     pub loss: Option<HighWaterMarkError>,
-    /// The other voters that may live.
+    /// The other voters that may be alive.
     pub answering: Vec<Signs>,
 }
 
 impl Findings {
-    /// Whether the node has all that its cluster has, and starts with it: there is nothing to recover.
+    /// Whether the node has its cluster's complete state and can start, so that no recovery is needed.
     pub fn is_whole(&self) -> bool {
         self.voters == [self.node_id] && self.loss.is_none()
     }
@@ -87,15 +87,15 @@ pub enum RecoverError {
     /// The new cluster would run out of fences.
     #[error(transparent)]
     Fences(#[from] FencesUsedUp),
-    /// The folder cannot be used; above all, a process uses it.
+    /// The folder is unavailable, usually because another process has locked it.
     #[error("{0}. Nothing was changed")]
     Folder(#[from] OpenFolderError),
-    /// The disk failed. The node has its old state, or the new one: the next start tells.
+    /// The disk failed. The next start finds either the old state or the new one.
     #[error("the data folder {} cannot be written: {source}", .folder.display())]
     Io {
         /// The folder.
         folder: PathBuf,
-        /// What the system said.
+        /// The IO error.
         source: io::Error,
     },
 }

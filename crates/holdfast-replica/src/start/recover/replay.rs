@@ -72,7 +72,7 @@ impl Replayed {
         }
         history.committed = history.committed.min(history.last.1);
         if history.members.voters.len() == 1 && history.known_voters == 1 {
-            // Whatever the only voter has is committed, whether it was told so or not.
+            // A sole voter is its own quorum, so its whole log is committed.
             history.committed = history.last.1;
             history.last_known_fence = Fence(history.table.last_fence());
         }

@@ -1,8 +1,8 @@
-//! One state of a node takes the place of another, with one rename.
+//! Replaces a node's state atomically, with one rename as the commit point.
 //!
-//! `recovered/` is the new state while it is being made, and means nothing. Renamed to `recovered.ready/`, it is what counts:
-//! its files get their places, the identity last, and those of the old state go. Renamed to `recovered.done/` it is over.
-//! Every step can be done again, so that whoever opens the folder next finishes what was interrupted.
+//! The new state is staged in `recovered/`. The rename to `recovered.ready/` commits it. Its files then replace the old
+//! ones, the identity file last. The rename to `recovered.done/` completes the switch. Every step is idempotent, so the
+//! next open finishes an interrupted switch.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -22,14 +22,14 @@ pub(super) fn begin(folder: &Path) -> io::Result<PathBuf> {
     Ok(making)
 }
 
-/// The new state is complete and durable: from here on it counts.
+/// Commits the new state, which must be complete and durable.
 pub(super) fn commit(folder: &Path) -> io::Result<()> {
     sync_folder(&folder.join(MAKING))?;
     fs::rename(folder.join(MAKING), folder.join(READY))?;
     sync_folder(folder)
 }
 
-/// Finishes a recovery that counts, and forgets one that does not. The folder must be locked.
+/// Finishes a committed recovery and discards an uncommitted one. The folder must be locked.
 ///
 /// # Errors
 /// If the disk fails. Then it is to be done again.
@@ -37,7 +37,7 @@ pub(crate) fn finish(folder: &Path) -> io::Result<()> {
     remove_folder(&folder.join(DONE))?;
     let ready = folder.join(READY);
     if ready.is_dir() {
-        // The identity goes first and comes last: no node starts with what is in between.
+        // The identity file is removed first and added last, so no node starts from a mixed state.
         let mut old = state_files(folder)?;
         old.sort_by_key(|name| !is_identity(name));
         for name in old {
@@ -56,7 +56,7 @@ pub(crate) fn finish(folder: &Path) -> io::Result<()> {
     remove_folder(&folder.join(MAKING))
 }
 
-/// Names of the files that are a node's state; its own store is not, nor is the lock.
+/// The names of the state files, without the node store and the lock file.
 fn state_files(folder: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -76,7 +76,7 @@ fn is_identity(name: &str) -> bool {
     name.starts_with("identity.")
 }
 
-/// Gives a file a second name, or makes a copy where the file system has no such thing.
+/// Hard-links a file, or copies it if the file system has no hard links.
 fn link(from: &Path, to: &Path) -> io::Result<()> {
     match fs::hard_link(from, to) {
         Ok(()) => Ok(()),
@@ -135,7 +135,7 @@ mod tests {
         assert!(!place.path().join(MAKING).exists());
     }
 
-    /// So many old files are gone, and so many new ones are there, when the power is cut.
+    /// Simulates a power cut after each removed old file and each added new file.
     #[test]
     fn after_the_rename_the_new_state_counts_wherever_it_was_interrupted() {
         let (mut old, mut new) = (OLD.to_vec(), NEW.to_vec());

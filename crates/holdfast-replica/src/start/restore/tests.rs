@@ -1,4 +1,4 @@
-//! What a power cut leaves of a restore.
+//! Power cuts during a restore.
 
 use std::sync::Arc;
 

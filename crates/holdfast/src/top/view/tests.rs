@@ -1,4 +1,4 @@
-//! Frames as they are meant to look, in `golden`.
+//! Compares frames with the files in `golden`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use holdfast_api::latest::{Cluster, LockEvent, LockList};
 use serde_json::json;
 
 use super::*;
-use crate::top::metrics::{Group, Metrics, Syncs};
+use crate::top::metrics::{Fsyncs, Group, Metrics};
 use crate::top::model::Sample;
 
 fn cluster(leader: Option<u64>, health: &str, reasons: &[&str]) -> Cluster {
@@ -43,7 +43,7 @@ fn metrics(round: f64, groups: &[&str]) -> Metrics {
         grants: round * 12.5,
         endings: BTreeMap::from([("released".into(), round * 12.0), ("expired".into(), round * 0.5)]),
         free_bytes: 12_345_678_901,
-        syncs: Syncs { count: round * 100.0, seconds: round * 0.12, buckets: Vec::new() },
+        syncs: Fsyncs { count: round * 100.0, seconds: round * 0.12, buckets: Vec::new() },
         groups: groups.iter().map(group).collect(),
     }
 }

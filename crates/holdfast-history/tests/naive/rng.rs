@@ -1,10 +1,9 @@
-//! Seeded chance.
+//! A seeded random number generator.
 
-/// The same seed, the same numbers.
 #[derive(Clone, Debug)]
-pub(crate) struct Chance(u64);
+pub(crate) struct Rng(u64);
 
-impl Chance {
+impl Rng {
     pub(crate) fn of(seed: u64) -> Self {
         Self(seed)
     }

@@ -1,4 +1,4 @@
-//! What an acquire may ask for beside a TTL, and what the client makes of the answers.
+//! Hold options, and how the client handles their answers.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::fake::{Fake, Reply, Seen, agree};
 use crate::{LONG, SHORT, client, request};
 
-/// Agrees to everything, and says of each grant how much is left of the longest hold since the first one.
+/// Accepts every call, and reports the rest of the maximum hold since the first grant.
 fn bounded(seen: &Seen, since: Instant, max: Duration) -> Reply {
     let left = max.saturating_sub(since.elapsed());
     let Reply::Body(status, body) = agree(seen, 6_000) else { panic!("it agrees") };
@@ -105,7 +105,7 @@ async fn a_session_keeps_a_guard_no_longer_than_its_longest_hold() {
 }
 
 #[tokio::test]
-async fn many_locks_take_no_terms() {
+async fn many_locks_take_no_hold_options() {
     let fake = crate::agreeing(LONG).await;
     let error = client(&[&fake]).lock_many(["a", "b"]).delay(LONG).acquire().await.unwrap_err();
     assert!(matches!(&error, AcquireError::Refused(refusal) if refusal.status == 400), "{error}");

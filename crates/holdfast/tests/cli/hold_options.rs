@@ -1,4 +1,4 @@
-//! Delay, least and longest hold, and once per period on the command line.
+//! Delay, minimum and maximum hold, and once per period on the command line.
 
 use std::time::{Duration, Instant};
 
