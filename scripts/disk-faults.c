@@ -1,6 +1,6 @@
 /* Preloaded into a node: its syncs take longer, or its file system takes no writes. CHAOS_DISK names a file with both, in
- * six bytes: so many milliseconds for each sync, and 1 for read-only ("0200 1"). CHAOS_DISK_FOLDER is the folder that is
- * concerned. gcc -O2 -shared -fPIC -o disk-faults.so disk-faults.c -ldl
+ * six bytes: so many milliseconds for each sync, and 1 for read-only ("0200 1"). CHAOS_DISK_FOLDER is the affected
+ * folder. gcc -O2 -shared -fPIC -o disk-faults.so disk-faults.c -ldl
  *
  * Read-only is as after `mount -o remount,ro`: every new write fails with EROFS and changes nothing. The kernel itself
  * allows that only while no file is open for writing. */
@@ -18,20 +18,20 @@
 #include <time.h>
 #include <unistd.h>
 
-/* Mapped, so that a look costs no call: it is there in every write of the process, also to sockets. */
+/* The file is mapped, because every write of the process reads it, also a write to a socket. */
 static const volatile char *control = "0000 0";
 static dev_t device;
 
-__attribute__((constructor)) static void begin(void)
+__attribute__((constructor)) static void map_control_file(void)
 {
 	const char *path = getenv("CHAOS_DISK"), *folder = getenv("CHAOS_DISK_FOLDER");
 	int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-	struct stat about;
+	struct stat status;
 	void *mapped;
 
-	if (file < 0 || !folder || stat(folder, &about) != 0)
+	if (file < 0 || !folder || stat(folder, &status) != 0)
 		abort();
-	device = about.st_dev;
+	device = status.st_dev;
 	mapped = mmap(NULL, 6, PROT_READ, MAP_SHARED, file, 0);
 	if (mapped == MAP_FAILED)
 		abort();
@@ -45,15 +45,15 @@ static int is_read_only(void)
 }
 
 /* Whether a descriptor is a file of the folder's file system. */
-static int is_concerned(int fd)
+static int is_fd_read_only(int fd)
 {
-	struct stat about;
+	struct stat status;
 
-	return is_read_only() && fd > 2 && fstat(fd, &about) == 0 && S_ISREG(about.st_mode) && about.st_dev == device;
+	return is_read_only() && fd > 2 && fstat(fd, &status) == 0 && S_ISREG(status.st_mode) && status.st_dev == device;
 }
 
 /* Whether a path, or what it would be in, is on the folder's file system. */
-static int is_path_concerned(const char *path)
+static int is_path_read_only(const char *path)
 {
 	const char *folder = getenv("CHAOS_DISK_FOLDER");
 
@@ -66,7 +66,7 @@ static int refuse(void)
 	return -1;
 }
 
-static void take_long(void)
+static void delay_sync(void)
 {
 	long ms = 0;
 	struct timespec pause;
@@ -84,19 +84,19 @@ static void take_long(void)
 
 int fsync(int fd)
 {
-	take_long();
+	delay_sync();
 	return REAL(fsync)(fd);
 }
 
 int fdatasync(int fd)
 {
-	take_long();
+	delay_sync();
 	return REAL(fdatasync)(fd);
 }
 
 int sync_file_range(int fd, off64_t offset, off64_t len, unsigned int flags)
 {
-	take_long();
+	delay_sync();
 	return REAL(sync_file_range)(fd, offset, len, flags);
 }
 
@@ -104,7 +104,7 @@ ssize_t write(int fd, const void *bytes, size_t len)
 {
 	static ssize_t (*real)(int, const void *, size_t);
 
-	if (is_concerned(fd))
+	if (is_fd_read_only(fd))
 		return refuse();
 	if (!real)
 		real = REAL(write);
@@ -115,7 +115,7 @@ ssize_t writev(int fd, const struct iovec *pieces, int count)
 {
 	static ssize_t (*real)(int, const struct iovec *, int);
 
-	if (is_concerned(fd))
+	if (is_fd_read_only(fd))
 		return refuse();
 	if (!real)
 		real = REAL(writev);
@@ -124,22 +124,22 @@ ssize_t writev(int fd, const struct iovec *pieces, int count)
 
 ssize_t pwrite64(int fd, const void *bytes, size_t len, off64_t offset)
 {
-	return is_concerned(fd) ? refuse() : REAL(pwrite64)(fd, bytes, len, offset);
+	return is_fd_read_only(fd) ? refuse() : REAL(pwrite64)(fd, bytes, len, offset);
 }
 
 int ftruncate64(int fd, off64_t len)
 {
-	return is_concerned(fd) ? refuse() : REAL(ftruncate64)(fd, len);
+	return is_fd_read_only(fd) ? refuse() : REAL(ftruncate64)(fd, len);
 }
 
 int rename(const char *from, const char *to)
 {
-	return is_path_concerned(from) ? refuse() : REAL(rename)(from, to);
+	return is_path_read_only(from) ? refuse() : REAL(rename)(from, to);
 }
 
 int unlink(const char *path)
 {
-	return is_path_concerned(path) ? refuse() : REAL(unlink)(path);
+	return is_path_read_only(path) ? refuse() : REAL(unlink)(path);
 }
 
 int open64(const char *path, int flags, ...)
@@ -150,7 +150,7 @@ int open64(const char *path, int flags, ...)
 	va_start(more, flags);
 	mode = va_arg(more, mode_t);
 	va_end(more);
-	if ((flags & (O_WRONLY | O_RDWR | O_CREAT)) && is_path_concerned(path))
+	if ((flags & (O_WRONLY | O_RDWR | O_CREAT)) && is_path_read_only(path))
 		return refuse();
 	return REAL(open64)(path, flags, mode);
 }

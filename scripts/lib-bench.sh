@@ -1,10 +1,12 @@
 # shellcheck shell=bash
-# What measurements have in common: the programs, a folder for the run, and words about the machine.
+# Shared by the benchmark scripts: builds and fetches the programs, makes the run's folder, and describes the machine.
 # Sourced, with the repository as the working folder.
 
-# Of the peers, as facts for `describe`.
+# The peers' versions, as NAME=VERSION.
 VERSIONS=()
-readonly BUILT=${CARGO_TARGET_DIR:-target}/release
+TARGET=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+CACHE=$(realpath -m "${BENCH_CACHE:-$TARGET/bench-cache}")
+readonly TARGET CACHE JARS=$CACHE/libcurator-recipes-java/usr/share/java
 
 say() { printf '%s: %s\n' "$(basename "$0")" "$*" >&2; }
 
@@ -13,15 +15,21 @@ fail() {
   exit 1
 }
 
-# Sets WORK, which goes with the script, and HOLDFAST_BIN.
-prepare() {
+build() {
   say 'building'
   cargo build --quiet --release --locked -p bench-peers -p holdfast
-  HOLDFAST_BIN=$(realpath "${HOLDFAST_BIN:-$BUILT/holdfast}")
-  WORK=$(mktemp -d "$(realpath "$BUILT")/bench.XXXXXX")
+}
+
+generator() { "${BENCH_GENERATOR:-$TARGET/release/bench-peers}" "$@"; }
+
+# Sets HOLDFAST_BIN, and WORK to a folder that is removed at exit.
+prepare() {
+  [[ -n ${HOLDFAST_BIN:-} && -n ${BENCH_GENERATOR:-} ]] || build
+  HOLDFAST_BIN=$(realpath -e "${HOLDFAST_BIN:-$TARGET/release/holdfast}")
+  mkdir -p "$TARGET" "$CACHE"
+  WORK=$(mktemp -d "$TARGET/bench.XXXXXX")
   trap 'rm -rf --one-file-system "$WORK"' EXIT
-  PEER_FILES=$WORK/packages
-  # Each client has a connection of its own, and some peers want three.
+  # Each client has its own connection, a Redlock client three.
   ulimit -n "$(ulimit -Hn)"
 }
 
@@ -32,30 +40,78 @@ debian_13() {
     --option "Dir::Cache=$WORK/apt" "$@" >&2
 }
 
-# Unpacks a PACKAGE of Debian 13 with its dependencies to PEER_FILES, and records its version as NAME.
+# Unpacks a PACKAGE of Debian 13 and its Java and Go libraries to CACHE/PACKAGE, unless it is there.
 fetch_from_debian() {
-  local name=$1 package=$2 archive
+  local package=$1 folder=$CACHE/$1 archive
+  [[ ! -d $folder ]] || return 0
   say "fetching $package"
-  mkdir -p "$PEER_FILES" "$WORK"/apt/{lists,archives}/partial
+  mkdir -p "$folder.new" "$WORK"/apt/{lists,archives}/partial
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${DEBIAN_MIRROR:-http://deb.debian.org/debian} trixie main" \
     >"$WORK/apt/sources.list"
   debian_13 update
   debian_13 --yes --no-install-recommends --download-only install "$package" || fail "apt-get cannot fetch $package"
-  VERSIONS+=("$name=$(dpkg-deb --field "$WORK/apt/archives/${package}_"*.deb Version)")
-  for archive in "$WORK"/apt/archives/*.deb; do dpkg-deb --extract "$archive" "$PEER_FILES"; done
+  for archive in "$WORK"/apt/archives/*.deb; do
+    [[ $archive == */"$package"_* || $archive == *-java_* || $archive == */golang-*-dev_* ]] || continue
+    dpkg-deb --extract "$archive" "$folder.new"
+    dpkg-deb --show "$archive" >>"$folder.new/versions"
+  done
+  rm "$WORK"/apt/archives/*.deb
+  mv "$folder.new" "$folder"
 }
 
-# Installs the newest Redis of conda-forge in WORK, and records its version.
+# Prints the upstream version of a PACKAGE that came with another: debian_version FETCHED PACKAGE
+debian_version() { sed -n "s/^$2\t\([0-9.]*\).*/\1/p" "$CACHE/$1/versions" | tail -n 1; }
+
+# Installs the newest PACKAGE of conda-forge in CACHE/PACKAGE, unless its PROGRAM is there.
+fetch_from_conda() {
+  [[ ! -x $CACHE/$1/bin/$2 ]] || return 0
+  say "fetching $1"
+  command -v micromamba >/dev/null || fail "$1 comes from conda-forge: install micromamba"
+  micromamba create --yes --quiet --prefix "$CACHE/$1" --channel conda-forge "$1" >&2
+}
+
+# Each of the following three adds the generator's options for one peer to PROGRAMS.
+PROGRAMS=()
+
 fetch_redis() {
-  say 'fetching redis-server'
-  command -v micromamba >/dev/null || fail 'Redis comes from conda-forge: install micromamba'
-  micromamba create --yes --quiet --prefix "$WORK/redis" --channel conda-forge redis-server >&2
-  VERSIONS+=("Redis=$("$WORK/redis/bin/redis-server" --version | sed 's/.* v=\([^ ]*\).*/\1/')")
+  local program=$CACHE/redis-server/bin/redis-server
+  fetch_from_conda redis-server redis-server
+  VERSIONS+=("Redis=$("$program" --version | sed 's/.* v=\([^ ]*\).*/\1/')")
+  PROGRAMS+=(--redis "$program")
 }
 
-generator() { "$BUILT/bench-peers" "$@"; }
+fetch_etcd() {
+  local library=golang-etcd-server-dev source=benches/official-clients/etcd_load.go client
+  client=$CACHE/etcd-load-$(cksum <"$source" | cut -d ' ' -f 1)
+  fetch_from_debian etcd-server
+  if [[ ! -x $client ]]; then
+    fetch_from_debian "$library"
+    fetch_from_conda go-nocgo go
+    say "building the load generator on etcd's Go client"
+    CGO_ENABLED=0 GO111MODULE=off GOPATH=$CACHE/$library/usr/share/gocode "$CACHE/go-nocgo/bin/go" build -o "$client" "$source"
+  fi
+  VERSIONS+=("etcd=$(debian_version etcd-server etcd-server)" "clientv3=$(debian_version "$library" "$library")")
+  PROGRAMS+=(--etcd "$CACHE/etcd-server/usr/bin/etcd" --etcd-client "$client")
+}
 
-# Prints what the numbers depend on, and sets ABOUT to options that say the same.
+fetch_zookeeper() {
+  local package=libcurator-recipes-java source=benches/official-clients/CuratorLoad.java classes jars
+  classes=$CACHE/curator-load-$(cksum <"$source" | cut -d ' ' -f 1)
+  command -v javac >/dev/null || fail 'ZooKeeper and Curator need Java 17 or newer: apt-get install default-jdk-headless'
+  fetch_from_debian "$package"
+  # SLF4J wants one back end in the class path. This leaves slf4j-simple.
+  rm -f "$JARS"/slf4j-{nop,log4j12,jcl,jdk14}*.jar
+  jars=$JARS/'*'
+  [[ -f $classes/CuratorLoad.class ]] || javac -proc:none -cp "$jars" -d "$classes" "$source"
+  VERSIONS+=(
+    "ZooKeeper=$(debian_version "$package" libzookeeper-java)"
+    "Curator=$(debian_version "$package" "$package")"
+    "Java=$(java --version | awk 'NR == 1 { print $2 }')"
+  )
+  PROGRAMS+=(--zookeeper "$jars" --curator "$classes:$jars")
+}
+
+# Prints date, commit, machine and versions, and sets ABOUT to the options that record them.
 describe() {
   local changed='' fact facts
   [[ -z $(git status --porcelain --untracked-files=no) ]] || changed=', with changes'

@@ -1,15 +1,17 @@
 //! The command line.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
+use crate::cluster::{Programs, System};
+use crate::delay::DelayArgs;
 use crate::limits::ServerArgs;
-use crate::load::{self, Load};
+use crate::load::Load;
 use crate::scale::{Task, WaitArgs};
-use crate::stand::{Programs, System};
 
-/// Holdfast, its peers and the machine's limits under the same load, in turns
+/// Benchmarks Holdfast, its peers and the machine's limits under the same load
 #[derive(Debug, Parser)]
 pub(crate) struct Cli {
     #[command(subcommand)]
@@ -18,9 +20,9 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Measures systems in turns, and says which goals are reached
+    /// Measures systems in alternating rounds, and checks the goals
     Run(RunArgs),
-    /// Looks at what many locks, waiters and leases do to Holdfast
+    /// Measures how Holdfast scales
     Scale(ScaleArgs),
     /// Prints the tables of a run that was saved, as Markdown
     Tables(SavedArgs),
@@ -37,68 +39,87 @@ pub(crate) enum Command {
     OneNode(ServerArgs),
     /// The second process of the limit `two-nodes` (started by `run`)
     #[command(hide = true)]
-    Second(ServerArgs),
+    Follower(ServerArgs),
+    /// A proxy that delays a link (started by `scale`)
+    #[command(hide = true)]
+    Delay(DelayArgs),
 }
 
-/// Whoever repeats an option means the last one: a script has some of its own.
+/// The last of repeated options counts, so that a user can override those of a script.
 #[derive(Debug, Args)]
 #[command(args_override_self = true)]
 pub(crate) struct RunArgs {
-    /// Systems, separated by commas [default: all]
+    /// Systems, separated by commas [default: all but the topologies of `scale`]
     #[arg(long, value_enum, value_delimiter = ',', value_name = "SYSTEM,…")]
     pub(crate) peers: Vec<System>,
-    /// What the clients do, separated by commas
-    #[arg(long, value_delimiter = ',', value_name = "WORKLOAD:CLIENTS:PLACEMENT,…", default_value = load::ALL)]
+    /// Loads, separated by commas [default: for each system those that the goals need]
+    #[arg(long, value_delimiter = ',', value_name = "WORKLOAD:CLIENTS:PLACEMENT,…")]
     pub(crate) loads: Vec<Load>,
-    /// How often everything is measured
-    #[arg(long, value_name = "N", default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..))]
-    pub(crate) rounds: u32,
-    /// How long each load is measured, in seconds
-    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) seconds: u64,
-    /// How long each load runs before it is measured, in seconds
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    pub(crate) warm_up_seconds: u64,
-    /// How long each system works after its start before its first load, in seconds: programs that compile themselves
-    /// while they run are slow at first
-    #[arg(long, value_name = "N", default_value_t = 5)]
-    pub(crate) heat_seconds: u64,
-    /// How often Holdfast's leader goes, in each way; 0 for never
-    #[arg(long, value_name = "N", default_value_t = 20)]
-    pub(crate) failover_rounds: u32,
-    /// How often that of etcd and ZooKeeper does
+    /// How often each fault hits Holdfast's leader
     #[arg(long, value_name = "N", default_value_t = 7)]
+    pub(crate) failover_rounds: u32,
+    /// The same for etcd, ZooKeeper and Holdfast with TLS
+    #[arg(long, value_name = "N", default_value_t = 3)]
     pub(crate) peer_failover_rounds: u32,
-    /// Where the systems keep their data while they run
-    #[arg(long, value_name = "FOLDER", default_value = ".")]
-    pub(crate) folder: PathBuf,
-    /// Write everything that was measured to this file, as JSON, after every round
-    #[arg(long, value_name = "FILE")]
-    pub(crate) save: Option<PathBuf>,
-    /// What else the file should say, such as the commit; may be given often
-    #[arg(long, value_name = "NAME=TEXT", value_parser = fact)]
-    pub(crate) about: Vec<(String, String)>,
     #[command(flatten)]
-    pub(crate) programs: Programs,
+    pub(crate) schedule: Schedule,
+    #[command(flatten)]
+    pub(crate) setup: Setup,
 }
 
 #[derive(Debug, Args)]
+#[command(args_override_self = true)]
 pub(crate) struct ScaleArgs {
-    /// What to look at
+    /// What to measure
     #[arg(value_enum, required = true)]
     pub(crate) tasks: Vec<Task>,
-    /// Have so many times fewer locks and clients: a look at whether everything works
+    /// Divide the numbers of locks and clients by this, for a smoke test
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) divisor: u32,
-    /// Write what came out to this file, as JSON, after every task
-    #[arg(long, value_name = "FILE")]
-    pub(crate) save: Option<PathBuf>,
-    /// What else the file should say, such as the commit; may be given often
-    #[arg(long, value_name = "NAME=TEXT", value_parser = fact)]
-    pub(crate) about: Vec<(String, String)>,
-    /// Where the nodes keep their data while they run
+    /// How many locks `lock-growth` takes with one call. Locks that are taken together need more memory
+    #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u8).range(1..=64))]
+    pub(crate) locks_per_call: u8,
+    /// `lock-growth` ends a fill after this time, and measures the size that it has reached
+    #[arg(long, value_name = "N", default_value = "420", value_parser = seconds)]
+    pub(crate) fill_seconds: Duration,
+    #[command(flatten)]
+    pub(crate) schedule: Schedule,
+    #[command(flatten)]
+    pub(crate) setup: Setup,
+}
+
+/// How long and how often loads run.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Schedule {
+    /// How often each load is measured
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) rounds: u32,
+    /// How long each load is measured
+    #[arg(long, value_name = "N", default_value = "2", value_parser = positive_seconds)]
+    pub(crate) seconds: Duration,
+    /// How long each load runs before it is measured
+    #[arg(long, value_name = "N", default_value = "0.4", value_parser = seconds)]
+    pub(crate) warm_up_seconds: Duration,
+    /// How long ZooKeeper runs each load once before the first round, for the JVM's compiler
+    #[arg(long, value_name = "N", default_value = "9", value_parser = seconds)]
+    pub(crate) heat_seconds: Duration,
+    /// How many measurements of the run may be repeated because the hypervisor took CPU time
+    #[arg(long, value_name = "N", default_value_t = 10)]
+    pub(crate) repeats: u32,
+}
+
+/// Programs and files of a run.
+#[derive(Debug, Args)]
+pub(crate) struct Setup {
+    /// Where the systems keep their data
     #[arg(long, value_name = "FOLDER", default_value = ".")]
     pub(crate) folder: PathBuf,
+    /// Write the results to this file as JSON, after every measurement
+    #[arg(long, value_name = "FILE")]
+    pub(crate) save: Option<PathBuf>,
+    /// A fact to save with the results, such as the commit; repeatable
+    #[arg(long, value_name = "NAME=TEXT", value_parser = fact)]
+    pub(crate) about: Vec<(String, String)>,
     #[command(flatten)]
     pub(crate) programs: Programs,
 }
@@ -107,6 +128,15 @@ pub(crate) struct ScaleArgs {
 pub(crate) struct SavedArgs {
     /// What `--save` has written
     pub(crate) file: PathBuf,
+}
+
+fn seconds(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().ok().filter(|seconds| (0.0..=86_400.0).contains(seconds));
+    seconds.map(Duration::from_secs_f64).ok_or("must be a number from 0 to 86400")
+}
+
+fn positive_seconds(text: &str) -> Result<Duration, &'static str> {
+    Some(seconds(text)?).filter(|span| !span.is_zero()).ok_or("must be more than 0")
 }
 
 fn fact(text: &str) -> Result<(String, String), String> {

@@ -1,7 +1,5 @@
-//! etcd as a target, over gRPC, in the two ways in which it is used for locks.
-//!
-//! Each client has a lease of its own, as etcd's own sessions have; all that it acquires hangs on it, and renewing
-//! means keeping that lease alive. The lease is granted when the client connects, before anything is measured.
+//! etcd as a target, over gRPC, with transactions or with its lock API. Each client attaches its locks to one lease,
+//! as etcd's sessions do. The lease is granted before the measurement, and a renewal is a keep-alive.
 
 mod duplex;
 mod lock_api;
@@ -19,7 +17,7 @@ pub(crate) use self::lock_api::EtcdLockApi;
 use self::rpc::Rpc;
 use self::session::Session;
 pub(crate) use self::transactions::EtcdTransactions;
-use crate::place::place;
+use crate::placement::select_nodes;
 
 /// The members that clients talk to. Each client has a connection of its own.
 #[derive(Clone, Debug)]
@@ -28,7 +26,7 @@ pub(crate) struct Members(Arc<[String]>);
 impl Members {
     /// Takes the cluster with these client URLs, such as `http://127.0.0.1:2379`.
     pub(crate) async fn open(urls: &[String], placement: Placement) -> Result<Self, TargetError> {
-        place(urls, placement, leads).await.map(Self)
+        select_nodes(urls, placement, leads).await.map(Self)
     }
 
     async fn session(&self, settings: &Settings) -> Result<Session, TargetError> {

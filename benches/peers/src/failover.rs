@@ -1,29 +1,30 @@
-//! How long nobody gets a lock when the leader goes.
+//! Measures the time without grants after a leader fails.
 
 mod probes;
 
 use std::fmt;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_bench::holdfast::{self, Holdfast};
 use holdfast_bench::{Failures, LockClient, Placement, Settings, Target, TargetError};
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use self::probes::Probes;
-use crate::contestant::{ContestError, until_ready};
+use crate::cluster::{Cluster, Signal, System};
 use crate::etcd::{self, EtcdTransactions, Members};
-use crate::say;
-use crate::stand::{Programs, Running, Signal, System};
+use crate::progress;
+use crate::record::Record;
+use crate::variant::{RunError, until_ready};
 use crate::zookeeper::{self, Ensemble, ZookeeperNode};
 
-/// Locks that are held while the leader goes.
+/// So many locks are held during the fault.
 const HOLDERS: usize = 10;
+const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
 const TTL: Duration = Duration::from_secs(120);
 
-/// How the leader goes.
+/// How the leader fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Fault {
@@ -62,39 +63,37 @@ impl fmt::Display for Fault {
 pub(crate) struct Failover {
     pub(crate) system: System,
     pub(crate) fault: Fault,
-    /// The longest time in which nobody got a lock, of each round.
+    /// The longest gap between grants in each round.
     pub(crate) without_grants_ms: Vec<u64>,
     /// Requests to the other nodes that failed.
     pub(crate) failures: Failures,
-    /// Locks that were held before, and not any more.
+    /// Holds that did not survive the fault.
     pub(crate) lost_holds: usize,
 }
 
-/// Lets the leader go again and again, in every way in turns.
-pub(crate) async fn run(
-    system: System,
-    programs: &Programs,
-    folder: &Path,
-    rounds: u32,
-) -> Result<Vec<Failover>, ContestError> {
-    let mut running = Running::start(system, programs, folder)?;
-    until_ready(&running).await?;
+/// Applies each fault to the leader once a round, and records each result at once.
+pub(crate) async fn run(mut cluster: Cluster, rounds: u32, record: &mut Record) -> Result<(), RunError> {
+    let system = cluster.system;
     let mut failovers = Fault::ALL.map(|fault| Failover::new(system, fault));
-    let credentials = running.credentials();
+    let credentials = cluster.credentials();
     let open_holdfast = async |urls: &[String]| Holdfast::open_with(urls, Placement::All, &credentials).await;
     for round in 1..=rounds {
         for failover in &mut failovers {
-            match system {
-                System::Etcd => failover.round(&mut running, open_etcd).await?,
-                System::Zookeeper => failover.round(&mut running, open_zookeeper).await?,
-                _ => failover.round(&mut running, &open_holdfast).await?,
-            }
+            let measured = async {
+                match system {
+                    System::Etcd => failover.round(&mut cluster, open_etcd).await,
+                    System::Zookeeper => failover.round(&mut cluster, open_zookeeper).await,
+                    _ => failover.round(&mut cluster, &open_holdfast).await,
+                }
+            };
+            timeout(ROUND_TIMEOUT, measured).await??;
+            record.set_failover(failover.clone());
             let gap_ms = failover.without_grants_ms.last().copied().unwrap_or_default();
             let (title, fault) = (system.title(), failover.fault);
-            say(&format!("{round}/{rounds}: {title}, leader {fault}: {gap_ms} ms without grants"));
+            progress(&format!("{round}/{rounds}: {title}, leader {fault}: {gap_ms} ms without grants"));
         }
     }
-    Ok(failovers.into())
+    Ok(())
 }
 
 async fn open_etcd(urls: &[String]) -> Result<EtcdTransactions, TargetError> {
@@ -106,18 +105,18 @@ async fn open_zookeeper(urls: &[String]) -> Result<ZookeeperNode, TargetError> {
 }
 
 /// The first node that says that it leads.
-async fn leader(running: &Running) -> Result<usize, TargetError> {
-    for (at, url) in running.urls.iter().enumerate() {
-        let leads = match running.system {
+pub(crate) async fn leader(cluster: &Cluster) -> Result<usize, TargetError> {
+    for (at, url) in cluster.urls.iter().enumerate() {
+        let leads = match cluster.system {
             System::Etcd => etcd::leads(url).await?,
             System::Zookeeper => zookeeper::leads(url).await?,
-            _ => holdfast::leads(url, &running.credentials()).await?,
+            _ => holdfast::leads(url, &cluster.credentials()).await?,
         };
         if leads {
             return Ok(at);
         }
     }
-    Err(TargetError::Refused("nobody leads".into()))
+    Err(TargetError::Refused("there is no leader".into()))
 }
 
 impl Failover {
@@ -128,30 +127,30 @@ impl Failover {
 
     async fn round<T: Target>(
         &mut self,
-        running: &mut Running,
+        cluster: &mut Cluster,
         open: impl AsyncFn(&[String]) -> Result<T, TargetError>,
-    ) -> Result<(), ContestError> {
-        let leader = leader(running).await?;
-        let mut others = running.urls.clone();
+    ) -> Result<(), RunError> {
+        let leader = leader(cluster).await?;
+        let mut others = cluster.urls.clone();
         others.remove(leader);
         let target = Arc::new(open(&others).await?);
         let mut holders = hold(&*target).await?;
 
         let probes = Probes::start(target);
-        probes.calm_since(Instant::now()).await;
+        probes.steady_since(Instant::now()).await;
         let fault_at = Instant::now();
-        running.processes[leader].signal(self.fault.signal());
-        probes.calm_since(fault_at).await;
-        let seen = probes.end();
-        self.without_grants_ms.push(seen.longest_gap_ms(fault_at, Instant::now()));
-        self.failures.add(&seen.failures);
+        cluster.processes[leader].signal(self.fault.signal());
+        probes.steady_since(fault_at).await;
+        let results = probes.end();
+        self.without_grants_ms.push(results.longest_gap_ms(fault_at, Instant::now()));
+        self.failures.add(&results.failures);
 
-        // Thawed or not, it starts anew: as a follower that has missed something.
-        running.processes[leader].start_again()?;
-        until_ready(running).await?;
+        // The old leader rejoins as a follower.
+        cluster.processes[leader].restart()?;
+        until_ready(cluster).await?;
         for holder in &mut holders {
             self.lost_holds += usize::from(holder.read().await.is_err());
-            // What is lost cannot be given back.
+            // Releasing a lost lock fails, which is already counted.
             let _ = holder.release().await;
         }
         Ok(())
@@ -172,7 +171,7 @@ fn settings(number: usize) -> Settings {
     Settings { number, owner: "failover".into(), ttl: TTL }
 }
 
-/// Of a lock that nobody else wants.
+/// A unique lock name.
 fn name(what: &str) -> String {
     format!("{what}.{:016x}", getrandom::u64().expect("the system gives random numbers"))
 }

@@ -1,31 +1,33 @@
-//! What Holdfast is to reach against its peers, against the machine's limits, and against itself.
+//! The performance goals, as ratios to peers, to limits and to other loads.
 
 mod failover;
 
+use std::collections::BTreeMap;
+
 use holdfast_bench::{Measurement, Placement, Workload, median};
 
-use crate::contestant::Contestant::{
-    self, Baseline, EtcdLockApi, EtcdTransactions, Holdfast, HoldfastTls, OneNode, Redlock, ZookeeperNode,
-    ZookeeperRecipe,
-};
 use crate::load::Load;
 use crate::outcome::{Bound, Outcome};
 use crate::record::Record;
+use crate::variant::Variant::{
+    self, Baseline, EtcdGo, EtcdLockApi, EtcdTransactions, Holdfast, HoldfastTls, OneNode, Redlock,
+    ZookeeperCurator, ZookeeperNode, ZookeeperRecipe,
+};
 
-/// A number of one measurement.
+/// A metric of one measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Number {
+enum Metric {
     /// Operations a second.
     Rate,
-    /// Calls a second where an operation is two of them.
+    /// Calls a second: twice the rate of pairs.
     CallsOfPairs,
     P50,
     P99,
-    /// How many times as much the most served client had as the least served one.
+    /// The ratio of the most served client's operations to the least served one's.
     Unfairness,
 }
 
-impl Number {
+impl Metric {
     fn of(self, run: &Measurement) -> Option<f64> {
         match self {
             Self::Rate => Some(run.per_second()),
@@ -36,7 +38,7 @@ impl Number {
         }
     }
 
-    /// The one of two that is harder to beat.
+    /// The higher rate, or the lower latency.
     fn better(self, a: f64, b: f64) -> f64 {
         match self {
             Self::Rate | Self::CallsOfPairs => a.max(b),
@@ -45,18 +47,19 @@ impl Number {
     }
 }
 
-/// What Holdfast's number is divided by: that of the best of these in the same round.
-struct Rival {
+/// The denominator of a ratio: the best of these variants in the same round.
+struct Reference {
     name: &'static str,
-    contestants: &'static [Contestant],
+    variants: &'static [Variant],
     load: Load,
-    number: Number,
+    metric: Metric,
 }
 
 struct Goal {
+    subject: Variant,
     load: Load,
-    number: Number,
-    rival: Option<Rival>,
+    metric: Metric,
+    reference: Option<Reference>,
     bound: Bound,
 }
 
@@ -68,38 +71,44 @@ const fn follower(workload: Workload, clients: usize) -> Load {
     Load::new(workload, clients, Placement::Follower)
 }
 
-const ETCD: (&str, &[Contestant]) = ("etcd's", &[EtcdTransactions, EtcdLockApi]);
-const ZOOKEEPER_NODE: (&str, &[Contestant]) = ("ZooKeeper's bare node's", &[ZookeeperNode]);
-const ZOOKEEPER: (&str, &[Contestant]) = ("ZooKeeper's", &[ZookeeperNode, ZookeeperRecipe]);
-const REDLOCK: (&str, &[Contestant]) = ("Redlock's", &[Redlock]);
-const ONE_NODE: (&str, &[Contestant]) = ("the one-node limit's", &[OneNode]);
-const TLS: (&str, &[Contestant]) = ("its own with TLS", &[HoldfastTls]);
-const BASELINE: (&str, &[Contestant]) = ("the baseline's", &[Baseline]);
+const ETCD: (&str, &[Variant]) = ("etcd", &[EtcdTransactions, EtcdLockApi, EtcdGo]);
+const ZOOKEEPER_NODE: (&str, &[Variant]) = ("ZooKeeper's bare node", &[ZookeeperNode]);
+const ZOOKEEPER: (&str, &[Variant]) = ("ZooKeeper", &[ZookeeperNode, ZookeeperRecipe, ZookeeperCurator]);
+const REDLOCK: (&str, &[Variant]) = ("Redlock", &[Redlock]);
+const ONE_NODE: (&str, &[Variant]) = ("the one-node limit", &[OneNode]);
+const PLAIN: (&str, &[Variant]) = ("plain", &[Holdfast]);
+const BASELINE: (&str, &[Variant]) = ("the baseline", &[Baseline]);
 
-/// The same number under the same load.
+/// The same metric under the same load.
 const fn against(
     load: Load,
-    number: Number,
-    (name, contestants): (&'static str, &'static [Contestant]),
+    metric: Metric,
+    (name, variants): (&'static str, &'static [Variant]),
     bound: Bound,
 ) -> Goal {
-    Goal { load, number, rival: Some(Rival { name, contestants, load, number }), bound }
+    Goal {
+        subject: Holdfast,
+        load,
+        metric,
+        reference: Some(Reference { name, variants, load, metric }),
+        bound,
+    }
 }
 
 /// Holdfast under another load.
 const fn against_itself(
     load: Load,
-    number: Number,
-    (name, other, other_number): (&'static str, Load, Number),
+    metric: Metric,
+    (name, other, other_metric): (&'static str, Load, Metric),
     bound: Bound,
 ) -> Goal {
-    let rival = Rival { name, contestants: &[Holdfast], load: other, number: other_number };
-    Goal { load, number, rival: Some(rival), bound }
+    let reference = Reference { name, variants: &[Holdfast], load: other, metric: other_metric };
+    Goal { subject: Holdfast, load, metric, reference: Some(reference), bound }
 }
 
 fn all() -> Vec<Goal> {
     use Bound::{AtLeast, AtMost};
-    use Number::{CallsOfPairs, P50, P99, Rate, Unfairness};
+    use Metric::{CallsOfPairs, P50, P99, Rate, Unfairness};
     use Workload::{Hot, Pairs, Reads, Renew, Single};
     let (pairs_64, pairs_256, hot) = (leader(Pairs, 64), leader(Pairs, 256), leader(Hot, 64));
     let (single, renew) = (leader(Single, 1), leader(Renew, 64));
@@ -117,10 +126,12 @@ fn all() -> Vec<Goal> {
         against(hot, Rate, ETCD, AtLeast(5.0)),
         against(hot, Rate, ZOOKEEPER, AtLeast(2.5)),
         against(hot, Rate, ONE_NODE, AtLeast(0.65)),
-        Goal { load: hot, number: Unfairness, rival: None, bound: AtMost(1.1) },
+        Goal { subject: Holdfast, load: hot, metric: Unfairness, reference: None, bound: AtMost(1.1) },
         against(renew, Rate, ETCD, AtLeast(1.3)),
         against(renew, Rate, ZOOKEEPER, AtLeast(0.8)),
-        against(pairs_64, Rate, TLS, AtMost(1.17)),
+        Goal { subject: HoldfastTls, ..against(pairs_64, Rate, PLAIN, AtLeast(0.85)) },
+        Goal { subject: HoldfastTls, ..against(hot, Rate, PLAIN, AtLeast(0.85)) },
+        Goal { subject: HoldfastTls, ..against(renew, Rate, PLAIN, AtLeast(0.85)) },
         against(pairs_64, Rate, BASELINE, AtLeast(0.97)),
         against(hot, Rate, BASELINE, AtLeast(0.97)),
         against(renew, Rate, BASELINE, AtLeast(0.97)),
@@ -130,12 +141,12 @@ fn all() -> Vec<Goal> {
             ("acquire and release calls", pairs_64, CallsOfPairs),
             AtLeast(2.0),
         ),
-        against_itself(follower(Single, 1), P50, ("the leader's", leader(Single, 1), P50), AtMost(1.5)),
-        against_itself(follower(Pairs, 64), Rate, ("the leader's", pairs_64, Rate), AtLeast(0.8)),
+        against_itself(follower(Single, 1), P50, ("the leader", leader(Single, 1), P50), AtMost(1.5)),
+        against_itself(follower(Pairs, 64), Rate, ("the leader", pairs_64, Rate), AtLeast(0.8)),
     ]
 }
 
-/// The goals of what was measured.
+/// Evaluates the goals for which the record has measurements.
 pub(crate) fn outcomes(record: &Record) -> Vec<Outcome> {
     let loads = all().into_iter().filter_map(|goal| goal.outcome(record));
     loads.chain(failover::outcomes(&record.failovers)).chain(record.outcomes.iter().cloned()).collect()
@@ -143,41 +154,50 @@ pub(crate) fn outcomes(record: &Record) -> Vec<Outcome> {
 
 impl Goal {
     fn outcome(&self, record: &Record) -> Option<Outcome> {
-        let ours = numbers(record, Holdfast, self.load, self.number)?;
-        let values = match &self.rival {
-            None => ours,
-            Some(rival) => {
-                ours.iter().zip(rival.numbers(record)?).map(|(ours, theirs)| ours / theirs).collect()
+        let ours = values(record, self.subject, self.load, self.metric);
+        let values = match &self.reference {
+            None => ours.into_values().collect(),
+            Some(reference) => {
+                let theirs = reference.values(record);
+                ours.iter().filter_map(|(round, ours)| Some(ours / theirs.get(round)?)).collect()
             }
         };
         let value = median(values)?;
-        let unit = self.rival.as_ref().map_or(String::new(), |rival| format!("x {}", rival.name));
+        let tls = if self.subject == HoldfastTls { ", with TLS" } else { "" };
+        let unit =
+            self.reference.as_ref().map_or(String::new(), |reference| format!("× {}{tls}", reference.name));
         Some(Outcome { what: self.what(), value, unit, bound: self.bound })
     }
 
     fn what(&self) -> String {
-        let number = match self.number {
-            Number::Rate | Number::CallsOfPairs => format!("{} a second", self.load.workload.unit()),
-            Number::P50 => "p50".to_owned(),
-            Number::P99 => "p99".to_owned(),
-            Number::Unfairness => "most over least served client".to_owned(),
+        let metric = match self.metric {
+            Metric::Rate | Metric::CallsOfPairs => format!("{} a second", self.load.workload.unit()),
+            Metric::P50 => "p50".to_owned(),
+            Metric::P99 => "p99".to_owned(),
+            Metric::Unfairness => "most over least served client".to_owned(),
         };
-        format!("{}, {number}", self.load)
+        format!("{}, {metric}", self.load)
     }
 }
 
-impl Rival {
+impl Reference {
     /// The best of each round.
-    fn numbers(&self, record: &Record) -> Option<Vec<f64>> {
-        let all = self.contestants.iter();
-        let all = all.filter_map(|&contestant| numbers(record, contestant, self.load, self.number));
-        all.reduce(|a, b| a.into_iter().zip(b).map(|(a, b)| self.number.better(a, b)).collect())
+    fn values(&self, record: &Record) -> BTreeMap<u32, f64> {
+        let mut best = BTreeMap::new();
+        for (round, value) in
+            self.variants.iter().flat_map(|&variant| values(record, variant, self.load, self.metric))
+        {
+            best.entry(round).and_modify(|best| *best = self.metric.better(*best, value)).or_insert(value);
+        }
+        best
     }
 }
 
-/// Of each round.
-fn numbers(record: &Record, contestant: Contestant, load: Load, number: Number) -> Option<Vec<f64>> {
-    record.line(contestant, load)?.report.runs.iter().map(|run| number.of(run)).collect()
+/// The metric by round.
+fn values(record: &Record, variant: Variant, load: Load, metric: Metric) -> BTreeMap<u32, f64> {
+    let runs =
+        record.line(variant, load).into_iter().flat_map(|line| line.rounds.iter().zip(&line.report.runs));
+    runs.filter_map(|(&round, run)| Some((round, metric.of(run)?))).collect()
 }
 
 #[cfg(test)]
@@ -191,7 +211,7 @@ mod tests {
     use crate::record::Line;
 
     /// A line whose rounds had these rates, and a latency of `p50_us` each.
-    fn line(contestant: Contestant, load: Load, rates: &[u64], p50_us: u64) -> Line {
+    fn line(variant: Variant, load: Load, rates: &[u64], p50_us: u64) -> Line {
         let second = Duration::from_secs(1);
         let run = |&operations: &u64| Measurement {
             operations,
@@ -203,8 +223,8 @@ mod tests {
         };
         let Load { workload, clients, placement } = load;
         let plan = Plan { workload, clients, rate: None, warm_up: second, measured: second };
-        let report = Report { target: contestant.to_string(), plan, runs: rates.iter().map(run).collect() };
-        Line { contestant, placement, report }
+        let report = Report { target: variant.to_string(), plan, runs: rates.iter().map(run).collect() };
+        Line { variant, placement, rounds: (1..).take(rates.len()).collect(), report }
     }
 
     fn shown(lines: Vec<Line>) -> Vec<String> {
@@ -223,23 +243,46 @@ mod tests {
         // 800 / 200, 4,000 / 1,000, 400 / 200.
         assert_eq!(
             shown(lines)[0],
-            "reached  pairs:64, pairs a second: 4.00 x etcd's (at least 4 is the goal)"
+            "reached  pairs:64, pairs a second: 4.00 × etcd (at least 4 is the goal)"
         );
     }
 
     #[test]
-    fn of_latencies_the_lower_one_is_hard_to_beat() {
+    fn the_lowest_latency_of_a_peer_is_the_reference() {
         let load = leader(Workload::Single, 1);
         let lines = vec![
             line(Holdfast, load, &[1], 900),
             line(EtcdTransactions, load, &[1], 1_000),
             line(EtcdLockApi, load, &[1], 2_000),
         ];
-        assert_eq!(shown(lines), ["MISSED   single:1, p50: 0.90 x etcd's (at most 0.4 is the goal)"]);
+        assert_eq!(shown(lines), ["MISSED   single:1, p50: 0.90 × etcd (at most 0.4 is the goal)"]);
     }
 
     #[test]
-    fn fairness_needs_nobody_else() {
+    fn a_failed_round_does_not_shift_the_comparison() {
+        let load = leader(Workload::Renew, 64);
+        let second_only = Line { rounds: vec![2], ..line(ZookeeperNode, load, &[100], 1) };
+        let shown = shown(vec![line(Holdfast, load, &[900, 50], 1), second_only]);
+        assert!(shown[0].contains("0.50 × ZooKeeper"), "{shown:?}");
+    }
+
+    #[test]
+    fn the_default_loads_cover_every_comparison_at_the_leader() {
+        for goal in all().into_iter().filter(|goal| goal.load.placement == Placement::Leader) {
+            let has_load = |variant: &Variant| {
+                variant.default_loads().contains(&goal.load) && variant.supports(goal.load)
+            };
+            assert!(has_load(&goal.subject), "{}", goal.what());
+            assert!(
+                goal.reference.iter().all(|other| other.variants.iter().any(has_load)),
+                "{}",
+                goal.what()
+            );
+        }
+    }
+
+    #[test]
+    fn fairness_needs_no_reference() {
         let lines = vec![line(Holdfast, leader(Workload::Hot, 64), &[1], 1)];
         assert_eq!(
             shown(lines),
@@ -254,6 +297,6 @@ mod tests {
             line(Holdfast, follower(Workload::Reads, 64), &[300], 1),
         ];
         let shown = shown(lines);
-        assert!(shown[0].contains("1.50 x acquire and release calls"), "{shown:?}");
+        assert!(shown[0].contains("1.50 × acquire and release calls"), "{shown:?}");
     }
 }

@@ -1,12 +1,12 @@
-//! What the host of a virtual machine steals of its time while something is measured here.
+//! Reads the machine's CPU steal and available memory.
 
 use std::io;
 
-/// The CPU time of this machine since it started, in ticks of its own.
+/// The machine's CPU time since boot, in clock ticks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CpuTime {
     all: u64,
-    /// When programs here were ready to run, and the host ran something else.
+    /// The time that the hypervisor gave to other guests.
     stolen: u64,
 }
 
@@ -27,6 +27,14 @@ impl CpuTime {
     pub(crate) fn stolen_since(self, before: Self) -> f64 {
         (self.stolen - before.stolen) as f64 / (self.all - before.all).max(1) as f64
     }
+}
+
+/// The memory that programs can still get.
+pub(crate) fn available_bytes() -> io::Result<u64> {
+    let text = std::fs::read_to_string("/proc/meminfo")?;
+    let kib = |line: &str| line.strip_prefix("MemAvailable:")?.split_whitespace().next()?.parse::<u64>().ok();
+    Ok(1_024
+        * text.lines().find_map(kib).ok_or_else(|| io::Error::other("/proc/meminfo lacks MemAvailable"))?)
 }
 
 #[cfg(test)]

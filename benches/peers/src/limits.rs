@@ -1,9 +1,9 @@
-//! What the machine allows: how fast anything could be that keeps a promise, or none, with the same clients.
+//! Minimal programs that show the upper bounds of this machine, under the same clients.
 
 mod disk;
+mod follower;
 mod log;
-mod second;
 mod server;
 
 pub(crate) use self::disk::measure_disk;
-pub(crate) use self::server::{ServerArgs, echo, one_node, second_node};
+pub(crate) use self::server::{ServerArgs, echo, follower, one_node};

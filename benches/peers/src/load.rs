@@ -1,9 +1,10 @@
-//! One line of the comparison: what the clients do, how many there are, and whom they talk to.
+//! A load: the workload, the number of clients, and the nodes that they use.
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
-use holdfast_bench::{Placement, Workload};
+use holdfast_bench::{Placement, Plan, Workload};
 
 /// Written as `WORKLOAD:CLIENTS:PLACEMENT`; the last two may be left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,14 +14,15 @@ pub(crate) struct Load {
     pub(crate) placement: Placement,
 }
 
-/// What the goals and the picture need.
-pub(crate) const ALL: &str = "single,pairs:16,pairs:64,pairs:256,hot:64,renew:64,single:1:follower,pairs:64:follower,\
-                              reads:64:follower";
 const CLIENTS: usize = 64;
 
 impl Load {
     pub(crate) const fn new(workload: Workload, clients: usize, placement: Placement) -> Self {
         Self { workload, clients, placement }
+    }
+
+    pub(crate) fn plan(self, warm_up: Duration, measured: Duration) -> Plan {
+        Plan { workload: self.workload, clients: self.clients, rate: None, warm_up, measured }
     }
 }
 
@@ -67,22 +69,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_out_is_64_clients_of_the_leader() {
+    fn the_default_is_64_clients_of_the_leader() {
         assert_eq!("hot".parse(), Ok(Load::new(Workload::Hot, 64, Placement::Leader)));
         assert_eq!("single".parse(), Ok(Load::new(Workload::Single, 1, Placement::Leader)));
         assert_eq!("reads:8:follower".parse(), Ok(Load::new(Workload::Reads, 8, Placement::Follower)));
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
-        for text in ALL.split(',') {
+    fn a_printed_load_can_be_parsed() {
+        for text in ["single", "pairs:256", "reads:64:follower"] {
             let load: Load = text.parse().unwrap();
             assert_eq!(load.to_string().parse(), Ok(load));
         }
     }
 
     #[test]
-    fn nonsense_is_named() {
+    fn a_malformed_load_is_refused() {
         for text in ["", "pear", "pairs:0", "pairs:2000", "pairs:1:moon", "pairs:1:all:x"] {
             text.parse::<Load>().unwrap_err();
         }

@@ -1,114 +1,130 @@
 //! The tables of `docs/performance.md`, from the file of a run.
 
-use std::fmt::Write;
-
 use holdfast_bench::{Placement, Report, Workload, median};
 
-use crate::contestant::Contestant;
 use crate::failover::Failover;
-use crate::outcome::Outcome;
-use crate::record::Record;
+use crate::goals;
+use crate::load::Load;
+use crate::outcome::{Bound, Outcome};
+use crate::record::{Cell, Line, Record};
 
-/// Everything that was measured, as text that is never typed by hand.
+/// The tables of a run. Empty ones are left out.
 pub(crate) fn render(record: &Record) -> String {
-    let mut text = String::new();
-    section(&mut text, "Operations a second, with the p99 in ms", &grid(record, speed));
-    section(&mut text, "What was measured", &outcomes(&record.outcomes));
-    section(&mut text, "Time without grants when the leader goes", &failovers(&record.failovers));
-    section(&mut text, "Where it was measured", &about(record));
-    text.trim_end().to_owned()
+    let parts = [
+        table("operations a second (p99 in ms)", &rates(record)),
+        table("size", &record.growth),
+        table("goal", &goals::outcomes(record).iter().map(goal).collect::<Vec<_>>()),
+        table("ms without grants: median (worst)", &failovers(&record.failovers)),
+        about(record),
+        record.errors.iter().map(|error| format!("Failed: {error}")).collect::<Vec<_>>().join("\n\n"),
+    ];
+    parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
 }
 
-/// A heading and a table, unless there is nothing in it.
-fn section(text: &mut String, heading: &str, rows: &[Vec<String>]) {
-    let [head, body @ ..] = rows else { return };
-    if body.is_empty() {
-        return;
+/// Rows and columns are in the order of their first cells. Cells in the same place are joined.
+pub(crate) fn table(corner: &str, cells: &[Cell]) -> String {
+    if cells.is_empty() {
+        return String::new();
     }
-    let line = |cells: &[String]| format!("| {} |\n", cells.join(" | "));
-    // Words begin at the left, numbers end at the right.
-    let rule: Vec<String> = (0..head.len()).map(|at| if at == 0 { "---" } else { "---:" }.into()).collect();
-    let rows: String = body.iter().map(|row| line(row)).collect();
-    write!(text, "### {heading}\n\n{}{}{rows}\n", line(head), line(&rule))
-        .expect("a string takes everything");
-}
-
-/// Their goals are printed by the run itself.
-fn outcomes(outcomes: &[Outcome]) -> Vec<Vec<String>> {
-    let rows = outcomes.iter().map(|outcome| vec![outcome.what.clone(), outcome.shown()]);
-    std::iter::once(vec![String::new(), String::new()]).chain(rows).collect()
-}
-
-/// A row for each contestant, a column for each workload and number of clients.
-fn grid(record: &Record, cell: impl Fn(&Report) -> String) -> Vec<Vec<String>> {
-    let mut columns: Vec<(Workload, usize)> = Vec::new();
-    let mut rows: Vec<(Contestant, Placement)> = Vec::new();
-    for line in &record.lines {
-        let (column, row) =
-            ((line.report.plan.workload, line.report.plan.clients), (line.contestant, line.placement));
-        if !columns.contains(&column) {
-            columns.push(column);
-        }
-        if !rows.contains(&row) {
-            rows.push(row);
-        }
-    }
-    let mut table = vec![vec![String::new()]];
-    table[0].extend(columns.iter().map(|(workload, clients)| format!("{workload}, {clients}")));
-    for (contestant, placement) in rows {
-        let through = match placement {
-            Placement::Leader => "",
-            Placement::Follower => ", through a follower",
-            Placement::All => ", through all nodes",
+    let columns = distinct(cells.iter().map(|cell| cell.column.as_str()));
+    let alignment = if columns.len() == 1 { " --- |" } else { " ---: |" };
+    let mut lines = vec![
+        format!("| {corner} | {} |", columns.join(" | ")),
+        format!("| --- |{}", alignment.repeat(columns.len())),
+    ];
+    for row in distinct(cells.iter().map(|cell| cell.row.as_str())) {
+        let text = |column: &&str| {
+            let here = cells.iter().filter(|cell| cell.row == row && cell.column == *column);
+            here.map(|cell| cell.text.as_str()).collect::<Vec<_>>().join("; ")
         };
-        let mut row = vec![format!("{contestant}{through}")];
-        row.extend(columns.iter().map(|&(workload, clients)| {
-            let load = crate::load::Load::new(workload, clients, placement);
-            record.line(contestant, load).map(|line| cell(&line.report)).unwrap_or_default()
-        }));
-        table.push(row);
+        lines.push(format!("| {row} | {} |", columns.iter().map(text).collect::<Vec<_>>().join(" | ")));
     }
-    table
+    lines.join("\n")
 }
 
-/// As many operations a second, and what 99 of 100 of them took at most.
-fn speed(report: &Report) -> String {
-    let per_second = number(report.per_second());
-    let Some(latency) = report.latency() else { return per_second };
-    let ms = latency.p99_us as f64 / 1_000.0;
-    if ms < 10.0 { format!("{per_second} ({ms:.2})") } else { format!("{per_second} ({})", number(ms)) }
+fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut seen = std::collections::BTreeSet::new();
+    names.filter(|name| seen.insert(*name)).collect()
 }
 
-fn failovers(failovers: &[Failover]) -> Vec<Vec<String>> {
-    let head = ["", "rounds", "median", "worst", "failed requests", "lost locks"].map(String::from).into();
-    let rows = failovers.iter().map(|failover| {
-        let all = &failover.without_grants_ms;
-        let millis = |ms: Option<u64>| ms.map(|ms| format!("{} ms", number(ms as f64))).unwrap_or_default();
-        vec![
-            format!("{}, leader {}", failover.system.title(), failover.fault),
-            all.len().to_string(),
-            millis(median(all.clone())),
-            millis(all.iter().copied().max()),
-            failover.failures.count().to_string(),
-            failover.lost_holds.to_string(),
-        ]
+fn rates(record: &Record) -> Vec<Cell> {
+    let mut lines: Vec<&Line> = record.lines.iter().collect();
+    lines.sort_by_key(|line| line.variant);
+    let row = |line: &Line| match line.placement {
+        Placement::Leader => line.variant.to_string(),
+        Placement::Follower => format!("{}, through a follower", line.variant),
+        Placement::All => format!("{}, through all nodes", line.variant),
+    };
+    let rates = lines.iter().map(|line| {
+        let column = Load { placement: Placement::Leader, ..line.load() }.to_string();
+        Cell { row: row(line), column, text: rate_and_p99(&line.report) }
     });
-    std::iter::once(head).chain(rows).collect()
-}
-
-fn about(record: &Record) -> Vec<Vec<String>> {
-    let rows = record.about.iter().map(|(name, value)| vec![name.clone(), value.clone()]);
-    let percent = |part: f64| format!("{:.1} %", part * 100.0);
-    let most = record.stolen.iter().copied().fold(0.0, f64::max);
-    let stolen = median(record.stolen.clone()).map(|median| {
-        let value = format!("{} in the median, {} at most", percent(median), percent(most));
-        vec!["CPU time that the host has stolen from a measurement".into(), value]
+    let pairs = lines.iter().filter(|line| line.load() == Load::new(Workload::Pairs, 64, line.placement));
+    let cpu = pairs.map(|line| {
+        let (generator_us, servers_us) = line.report.cpu_us();
+        let text = format!("{} + {}", number(servers_us), number(generator_us));
+        Cell { row: row(line), column: "CPU µs a pair at 64: servers + clients".into(), text }
     });
-    std::iter::once(vec![String::new(), String::new()]).chain(rows).chain(stolen).collect()
+    rates.chain(cpu).collect()
 }
 
-/// Whole, with commas between thousands.
-fn number(value: f64) -> String {
+pub(crate) fn rate_and_p99(report: &Report) -> String {
+    let p99 = match report.latency().map(|latency| latency.p99_us as f64 / 1_000.0) {
+        Some(ms @ ..1.0) => format!("{ms:.2}"),
+        Some(ms @ ..10.0) => format!("{ms:.1}"),
+        Some(ms) => number(ms),
+        None => "none".into(),
+    };
+    format!("{} ({p99}){}", number(report.per_second()), unless_zero(report.failures().count(), "failed"))
+}
+
+fn unless_zero(count: u64, what: &str) -> String {
+    if count == 0 { String::new() } else { format!(", {} {what}", number(count as f64)) }
+}
+
+fn goal(outcome: &Outcome) -> Cell {
+    let bound = match outcome.bound {
+        Bound::AtLeast(least) => format!("≥ {least}"),
+        Bound::AtMost(most) => format!("≤ {most}"),
+    };
+    let mark = if outcome.is_reached() { "" } else { "**" };
+    let text = format!("{mark}{}{mark} ({bound})", outcome.shown());
+    Cell { row: outcome.what.clone(), column: "measured (goal); bold is missed".into(), text }
+}
+
+fn failovers(failovers: &[Failover]) -> Vec<Cell> {
+    let cell = |failover: &Failover| {
+        let gaps_ms = &failover.without_grants_ms;
+        let text = format!(
+            "{} ({}){}{}",
+            number(median(gaps_ms.clone())? as f64),
+            number(*gaps_ms.iter().max()? as f64),
+            unless_zero(failover.failures.count(), "failed"),
+            unless_zero(failover.lost_holds as u64, "locks lost"),
+        );
+        let row = format!("{}, {} rounds", failover.system.title(), gaps_ms.len());
+        Some(Cell { row, column: format!("leader {}", failover.fault), text })
+    };
+    failovers.iter().filter_map(cell).collect()
+}
+
+fn about(record: &Record) -> String {
+    let mut facts: Vec<String> = record.about.iter().map(|(name, value)| format!("{name} {value}")).collect();
+    if let Some(line) = record.lines.iter().max_by_key(|line| line.rounds.len()) {
+        facts.push(format!(
+            "medians of {} rounds of {} s",
+            line.rounds.len(),
+            line.report.plan.measured.as_secs_f64()
+        ));
+    }
+    if let Some(most) = record.stolen.iter().copied().max_by(f64::total_cmp) {
+        facts.push(format!("CPU steal at most {:.1} %", most * 100.0));
+    }
+    if facts.is_empty() { String::new() } else { format!("Run: {}.", facts.join("; ")) }
+}
+
+/// Rounds, and separates thousands by commas.
+pub(crate) fn number(value: f64) -> String {
     let digits = format!("{value:.0}");
     let mut text = String::new();
     for (at, digit) in digits.chars().enumerate() {
@@ -125,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn thousands_are_told_apart() {
+    fn thousands_are_separated() {
         assert_eq!(
             ["0", "999", "1,000", "1,234,568"],
             [0.2, 999.0, 999.9, 1_234_567.8].map(number).each_ref().map(String::as_str)
@@ -133,13 +149,13 @@ mod tests {
     }
 
     #[test]
-    fn stolen_time_is_told_with_the_machine() {
+    fn the_largest_steal_is_shown() {
         let text = render(&Record { stolen: vec![0.0, 0.25, 0.01], ..Record::default() });
-        assert!(text.ends_with("| 1.0 % in the median, 25.0 % at most |"), "{text}");
+        assert!(text.ends_with("CPU steal at most 25.0 %."), "{text}");
     }
 
     #[test]
-    fn a_run_of_nothing_has_no_tables() {
+    fn an_empty_run_has_no_tables() {
         assert_eq!(render(&Record::default()), "");
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// One goal, and what came of it.
+/// A goal with its measured value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Outcome {
     pub(crate) what: String,
@@ -29,9 +29,13 @@ impl Outcome {
         }
     }
 
-    /// The value with its unit, as exact as its size asks for.
+    /// The rounded value with its unit.
     pub(crate) fn shown(&self) -> String {
-        let digits = if self.value < 100.0 { 2 } else { 0 };
+        let digits = if self.value < 100.0 && (self.value.fract() != 0.0 || self.unit.starts_with('×')) {
+            2
+        } else {
+            0
+        };
         format!("{:.digits$} {}", self.value, self.unit).trim_end().to_owned()
     }
 }

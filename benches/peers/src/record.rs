@@ -1,33 +1,51 @@
-//! What a run has measured, as it is kept in a file.
+//! The results of a run, and their JSON file.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use holdfast_bench::{Placement, Report};
+use holdfast_bench::{Measurement, Placement, Plan, Report};
 use serde::{Deserialize, Serialize};
 
-use crate::contestant::Contestant;
+use crate::args::Setup;
 use crate::failover::Failover;
 use crate::load::Load;
 use crate::outcome::Outcome;
+use crate::progress;
+use crate::variant::Variant;
 
-/// Everything of one run.
+/// All results of one run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// Names and texts: the machine, the commit, versions.
     pub(crate) about: Vec<(String, String)>,
     pub(crate) lines: Vec<Line>,
-    /// What part of the machine's time its host has stolen, from 0 to 1, during each measurement.
+    /// The CPU steal during each measurement, from 0 to 1.
     pub(crate) stolen: Vec<f64>,
     pub(crate) failovers: Vec<Failover>,
-    /// Of goals that are not computed from the rest.
+    /// The goals that `scale` measures directly.
     pub(crate) outcomes: Vec<Outcome>,
+    pub(crate) growth: Vec<Cell>,
+    /// Why measurements are missing.
+    pub(crate) errors: Vec<String>,
+    /// Every change is saved here.
+    #[serde(skip)]
+    pub(crate) path: Option<PathBuf>,
 }
 
-/// One contestant under one load, in all rounds.
+/// One cell of a table.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Cell {
+    pub(crate) row: String,
+    pub(crate) column: String,
+    pub(crate) text: String,
+}
+
+/// One variant under one load, in all rounds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Line {
-    pub(crate) contestant: Contestant,
+    pub(crate) variant: Variant,
     pub(crate) placement: Placement,
+    /// The round of each of the report's runs. A failure leaves a gap.
+    pub(crate) rounds: Vec<u32>,
     #[serde(flatten)]
     pub(crate) report: Report,
 }
@@ -39,18 +57,80 @@ impl Line {
 }
 
 impl Record {
-    pub(crate) fn line(&self, contestant: Contestant, load: Load) -> Option<&Line> {
-        self.lines.iter().find(|line| line.contestant == contestant && line.load() == load)
+    /// Fails if the file cannot be written, before anything is measured.
+    pub(crate) fn create(setup: &Setup) -> Result<Self, String> {
+        let record = Self { about: setup.about.clone(), path: setup.save.clone(), ..Self::default() };
+        record.write()?;
+        Ok(record)
+    }
+
+    pub(crate) fn add_run(
+        &mut self,
+        variant: Variant,
+        placement: Placement,
+        plan: Plan,
+        round: u32,
+        run: Measurement,
+    ) {
+        let load = Load::new(plan.workload, plan.clients, placement);
+        if let Some(line) = self.lines.iter_mut().find(|line| line.variant == variant && line.load() == load)
+        {
+            line.rounds.push(round);
+            line.report.runs.push(run);
+        } else {
+            let report = Report { target: variant.to_string(), plan, runs: vec![run] };
+            self.lines.push(Line { variant, placement, rounds: vec![round], report });
+        }
+        self.save();
+    }
+
+    /// Replaces the earlier rounds of the same system and fault.
+    pub(crate) fn set_failover(&mut self, new: Failover) {
+        match self.failovers.iter_mut().find(|old| (old.system, old.fault) == (new.system, new.fault)) {
+            Some(old) => *old = new,
+            None => self.failovers.push(new),
+        }
+        self.save();
+    }
+
+    pub(crate) fn add_outcomes(&mut self, outcomes: Vec<Outcome>) {
+        self.outcomes.extend(outcomes);
+        self.save();
+    }
+
+    pub(crate) fn add_growth(&mut self, row: &str, column: &str, text: String) {
+        progress(&format!("{row}, {column}: {text}"));
+        self.growth.push(Cell { row: row.into(), column: column.into(), text });
+        self.save();
+    }
+
+    pub(crate) fn add_error(&mut self, error: String) {
+        progress(&format!("FAILED: {error}"));
+        self.errors.push(error);
+        self.save();
+    }
+
+    pub(crate) fn line(&self, variant: Variant, load: Load) -> Option<&Line> {
+        self.lines.iter().find(|line| line.variant == variant && line.load() == load)
     }
 
     pub(crate) fn read(path: &Path) -> std::io::Result<Self> {
         Ok(serde_json::from_slice(&std::fs::read(path)?)?)
     }
 
-    /// Replaces the file as a whole.
-    pub(crate) fn save(&self, path: &Path) -> std::io::Result<()> {
-        let beside = path.with_extension("new");
-        std::fs::write(&beside, serde_json::to_vec(self).expect("it has string keys only"))?;
-        std::fs::rename(beside, path)
+    /// A failure does not end the run, which also prints its results.
+    fn save(&self) {
+        if let Err(error) = self.write() {
+            progress(&error);
+        }
+    }
+
+    /// Replaces the file atomically.
+    fn write(&self) -> Result<(), String> {
+        let Some(path) = &self.path else { return Ok(()) };
+        let temporary = path.with_extension("new");
+        std::fs::write(&temporary, serde_json::to_vec(self).expect("it has string keys only"))
+            .and_then(|()| std::fs::rename(temporary, path))
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 }

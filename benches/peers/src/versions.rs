@@ -1,7 +1,7 @@
 //! Figures are published only against current releases of the other systems.
 
+use crate::cluster::System;
 use crate::record::Record;
-use crate::stand::System;
 
 /// The oldest release that counts as current, and the name under which a run records the version.
 fn oldest(system: System) -> Option<(&'static str, [u32; 2])> {
@@ -15,7 +15,7 @@ fn oldest(system: System) -> Option<(&'static str, [u32; 2])> {
 
 /// Refuses a run in which a measured system is outdated, or of unknown version.
 pub(crate) fn publishable(record: Record) -> Result<Record, String> {
-    let measured = record.lines.iter().map(|line| line.contestant.system());
+    let measured = record.lines.iter().map(|line| line.variant.system());
     let mut systems = measured.chain(record.failovers.iter().map(|failover| failover.system));
     systems.try_for_each(|system| check(system, &record.about))?;
     Ok(record)

@@ -5,6 +5,7 @@
 mod node;
 mod recipe;
 
+use std::process::Command;
 use std::sync::Arc;
 
 use holdfast_bench::{Placement, Settings, TargetError};
@@ -14,7 +15,7 @@ use zookeeper_client::{Client, Error};
 
 pub(crate) use self::node::ZookeeperNode;
 pub(crate) use self::recipe::ZookeeperRecipe;
-use crate::place::place;
+use crate::placement::select_nodes;
 
 /// The servers that clients talk to.
 #[derive(Clone, Debug)]
@@ -23,7 +24,7 @@ pub(crate) struct Ensemble(Arc<[String]>);
 impl Ensemble {
     /// Takes the servers with these addresses, such as `127.0.0.1:2181`.
     pub(crate) async fn open(addresses: &[String], placement: Placement) -> Result<Self, TargetError> {
-        place(addresses, placement, leads).await.map(Self)
+        select_nodes(addresses, placement, leads).await.map(Self)
     }
 
     async fn session(&self, settings: &Settings) -> Result<Client, TargetError> {
@@ -36,7 +37,7 @@ impl Ensemble {
     }
 }
 
-/// Whether the server with this address leads: asks in its language for administrators.
+/// Asks a server with the command `srvr` whether it is the leader.
 pub(crate) async fn leads(address: &str) -> Result<bool, TargetError> {
     let asked = async {
         let mut stream = TcpStream::connect(address).await?;
@@ -48,6 +49,13 @@ pub(crate) async fn leads(address: &str) -> Result<bool, TargetError> {
     let unreachable =
         |error: std::io::Error| TargetError::Unreachable { address: address.into(), why: error.to_string() };
     Ok(asked.await.map_err(unreachable)?.contains("Mode: leader"))
+}
+
+/// A JVM that logs errors only.
+pub(crate) fn java(class_path: &str, main_class: &str) -> Command {
+    let mut command = Command::new("java");
+    command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", class_path, main_class]);
+    command
 }
 
 fn failed(error: Error) -> TargetError {
@@ -65,7 +73,7 @@ async fn renew(session: &Client, path: &str) -> Result<(), TargetError> {
     stat.map(drop).ok_or_else(|| TargetError::Refused("the node is gone".into()))
 }
 
-/// What a server knows after it has caught up with the leader: a read alone may be old.
+/// Syncs with the leader first, because a plain read may be stale.
 async fn read(session: &Client, path: &str) -> Result<(), TargetError> {
     session.sync(path).await.map_err(failed)?;
     session.get_data(path).await.map(drop).map_err(failed)

@@ -40,10 +40,31 @@ fn the_limits_are_measured_kept_and_shown() {
 
     let tables = succeeds(&["tables", text(&file)]);
     assert!(tables.contains("| limit: one node |") && tables.contains("| limit: two nodes |"), "{tables}");
-    assert!(tables.contains("| commit | none |"), "{tables}");
+    assert!(tables.contains("commit none"), "{tables}");
     let picture = succeeds(&["picture", text(&file)]);
     assert!(picture.starts_with("<svg ") && picture.contains("limit: echo"), "{picture}");
 
     let left: Vec<_> = std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert_eq!(left, [file], "something was left behind");
+}
+
+#[test]
+fn a_system_that_fails_does_not_lose_the_results_of_the_others() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("run.json");
+    let output = Command::new(env!("CARGO_BIN_EXE_bench-peers"))
+        .args([
+            "run",
+            "--peers=holdfast,echo",
+            "--holdfast=false",
+            "--loads=single",
+            "--rounds=1",
+            "--seconds=1",
+        ])
+        .args(["--folder", text(folder.path()), "--save", text(&file)])
+        .output()
+        .unwrap();
+    assert!(!output.status.success());
+    let tables = succeeds(&["tables", text(&file)]);
+    assert!(tables.contains("| limit: echo |") && tables.contains("Failed: Holdfast, round 1"), "{tables}");
 }

@@ -90,7 +90,7 @@ pub async fn leads(url: &str, credentials: &Credentials) -> Result<bool, TargetE
 
 /// The body of a successful `GET` of `path` at the node with this URL.
 pub async fn get(url: &str, path: &str, credentials: &Credentials) -> Result<Vec<u8>, TargetError> {
-    Connection::open(&Endpoint::parse(url, credentials)?).await?.get(path).await.map(<[u8]>::to_vec)
+    Connection::open(&Endpoint::parse(url, credentials)?).await?.get(&[path]).await.map(<[u8]>::to_vec)
 }
 
 async fn is_leader(endpoint: &Endpoint) -> Result<bool, TargetError> {
@@ -98,6 +98,6 @@ async fn is_leader(endpoint: &Endpoint) -> Result<bool, TargetError> {
 }
 
 async fn cluster(endpoint: &Endpoint) -> Result<Cluster, TargetError> {
-    serde_json::from_slice(Connection::open(endpoint).await?.get("/v1/cluster").await?)
+    serde_json::from_slice(Connection::open(endpoint).await?.get(&["/v1/cluster"]).await?)
         .map_err(|error| TargetError::Refused(format!("{} is no Holdfast node: {error}", endpoint.url)))
 }

@@ -65,7 +65,7 @@ pub struct MemoryReport {
 impl MemoryReport {
     /// What one lock added to the process that grew most, in bytes.
     pub fn bytes_per_lock(&self) -> u64 {
-        let grown = self.processes.iter().map(|weight| weight.after.saturating_sub(weight.before));
+        let grown = self.processes.iter().map(|memory| memory.after.saturating_sub(memory.before));
         grown.max().unwrap_or(0) / self.locks.max(1) as u64
     }
 }
@@ -90,12 +90,12 @@ pub async fn fill<T: Target>(
     plan: &MemoryPlan,
     watch: impl Fn(usize),
 ) -> Result<MemoryReport, MemoryError> {
-    let before = weigh(&plan.pids)?;
+    let before = resident_of_each(&plan.pids)?;
     let start = tokio::time::Instant::now();
     let locks = acquire_all(target, plan, watch).await?;
     let filled_in_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     tokio::time::sleep(plan.settle).await;
-    let after = weigh(&plan.pids)?;
+    let after = resident_of_each(&plan.pids)?;
     let processes = plan.pids.iter().zip(before.into_iter().zip(after));
     let processes = processes.map(|(&pid, (before, after))| ProcessMemory { pid, before, after }).collect();
     Ok(MemoryReport { target: target.name().into(), locks, filled_in_ms, processes })
@@ -148,7 +148,7 @@ fn name(prefix: &str, lock: usize) -> String {
     format!("{prefix}.{lock:0>width$}", width = NAME_LEN - prefix.len() - 1)
 }
 
-fn weigh(pids: &[u32]) -> Result<Vec<u64>, ProcessError> {
+fn resident_of_each(pids: &[u32]) -> Result<Vec<u64>, ProcessError> {
     pids.iter().map(|&pid| resident(pid)).collect()
 }
 
@@ -157,15 +157,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_owners_have_the_length_that_is_told() {
+    fn names_and_owners_have_the_documented_length() {
         assert_eq!(name(&run_prefix(), 7).len(), NAME_LEN);
         assert_eq!(settings(63).owner.len(), OWNER_LEN);
     }
 
     #[test]
-    fn the_weight_of_a_lock_is_what_the_worst_process_grew_by() {
-        let weight = |before, after| ProcessMemory { pid: 1, before, after };
-        let processes = vec![weight(1_000, 51_000), weight(9_000, 9_000), weight(500, 400)];
+    fn the_memory_of_a_lock_is_what_the_worst_process_grew_by() {
+        let memory = |before, after| ProcessMemory { pid: 1, before, after };
+        let processes = vec![memory(1_000, 51_000), memory(9_000, 9_000), memory(500, 400)];
         let report = MemoryReport { target: "x".into(), locks: 100, filled_in_ms: 1, processes };
         assert_eq!(report.bytes_per_lock(), 500);
     }

@@ -184,7 +184,7 @@ fn line(row: &[String], widths: &[usize]) -> String {
             0 | 1 => write!(text, "{cell:<width$}  "),
             _ => write!(text, "{cell:>width$}  "),
         }
-        .expect("a string takes everything");
+        .expect("writing to a string cannot fail");
     }
     text.truncate(text.trim_end().len());
     text

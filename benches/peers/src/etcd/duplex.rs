@@ -12,10 +12,10 @@ use tonic_prost::ProstCodec;
 
 use super::rpc::refused;
 
-/// Requests that may be on their way at once: one client has one question at a time, and something to cancel.
+/// A client has at most one request and one cancellation in flight.
 const OUTGOING_MAX: usize = 4;
 
-/// Questions go out one by one, answers come in one by one.
+/// A bidirectional gRPC stream.
 #[derive(Debug)]
 pub(crate) struct Duplex<Q, A> {
     outgoing: mpsc::Sender<Q>,
@@ -27,25 +27,25 @@ where
     Q: Message + Send + Sync + 'static,
     A: Message + Default + Send + Sync + 'static,
 {
-    /// Opens the call with its first question: etcd says nothing before it has got one.
+    /// Opens the stream with its first request, because etcd sends no headers before that.
     pub(crate) async fn open(
         mut grpc: Grpc<Channel>,
         path: PathAndQuery,
         first: Q,
     ) -> Result<Self, TargetError> {
-        let (outgoing, mut questions) = mpsc::channel(OUTGOING_MAX);
+        let (outgoing, mut requests) = mpsc::channel(OUTGOING_MAX);
         outgoing.try_send(first).expect("the channel is empty");
-        let questions = stream::poll_fn(move |context| questions.poll_recv(context));
+        let requests = stream::poll_fn(move |context| requests.poll_recv(context));
         let codec = ProstCodec::<Q, A>::default();
-        let answer = grpc.streaming(Request::new(questions), path, codec).await.map_err(refused)?;
+        let answer = grpc.streaming(Request::new(requests), path, codec).await.map_err(refused)?;
         Ok(Self { outgoing, incoming: answer.into_inner() })
     }
 
-    pub(crate) async fn ask(&self, question: Q) -> Result<(), TargetError> {
-        self.outgoing.send(question).await.map_err(|_| ended())
+    pub(crate) async fn send(&self, request: Q) -> Result<(), TargetError> {
+        self.outgoing.send(request).await.map_err(|_| ended())
     }
 
-    pub(crate) async fn answer(&mut self) -> Result<A, TargetError> {
+    pub(crate) async fn receive(&mut self) -> Result<A, TargetError> {
         self.incoming.message().await.map_err(refused)?.ok_or_else(ended)
     }
 }

@@ -27,7 +27,7 @@ impl Target for EtcdLockApi {
 #[derive(Debug)]
 pub(crate) struct LockApiClient {
     session: Session,
-    /// What the last lock is given back by.
+    /// The key that unlocks the last lock.
     key: Vec<u8>,
 }
 

@@ -1,5 +1,5 @@
-//! Waiting with transactions, as the recipe of etcd's own client library has it: each waiter puts a key of its own
-//! under the lock's name, and waits until the key before its own is deleted.
+//! The lock recipe of etcd's client library: each waiter puts a key under the lock's name, and watches its
+//! predecessor's key.
 
 use holdfast_bench::TargetError;
 
@@ -20,8 +20,8 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Takes a place and waits for the turn.
-    pub(crate) async fn turn(
+    /// Joins the queue and waits until it is first.
+    pub(crate) async fn wait_for_lock(
         &mut self,
         session: &Session,
         name: &str,
@@ -42,22 +42,22 @@ impl Queue {
         let create = WatchRequest { create: Some(WatchCreateRequest { key, start_revision }), cancel: None };
         let stream = match &mut self.watch {
             Some(stream) => {
-                stream.ask(create).await?;
+                stream.send(create).await?;
                 stream
             }
             None => self.watch.insert(rpc.watch(create).await?),
         };
         loop {
-            let answer = stream.answer().await?;
+            let answer = stream.receive().await?;
             if answer.events.iter().any(super::proto::Event::is_deletion) {
                 let cancel = Some(WatchCancelRequest { watch_id: answer.watch_id });
-                return stream.ask(WatchRequest { create: None, cancel }).await;
+                return stream.send(WatchRequest { create: None, cancel }).await;
             }
         }
     }
 }
 
-/// Puts a key of this attempt's own. Returns it, and when the first key of the queue was created.
+/// Puts this attempt's key. Returns it with the creation revision of the queue's first key.
 async fn enter(session: &Session, name: &str, owner: &str) -> Result<(Held, Option<i64>), TargetError> {
     let key = format!("{name}/{:x}", session.lease).into_bytes();
     let put = PutRequest { key: key.clone(), value: owner.into(), lease: session.lease };

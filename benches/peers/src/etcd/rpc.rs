@@ -1,4 +1,4 @@
-//! Calls of etcd's API, each by its name.
+//! The calls of etcd's gRPC API.
 
 use holdfast_bench::TargetError;
 use hyper::http::uri::PathAndQuery;
@@ -99,7 +99,7 @@ impl Rpc {
     }
 }
 
-/// gRPC has one kind of error for everything; only some of them came from the service.
+/// Separates transport failures from refusals by the status code.
 pub(crate) fn refused(status: Status) -> TargetError {
     match status.code() {
         Code::Unavailable | Code::Cancelled | Code::DeadlineExceeded => {

@@ -1,4 +1,4 @@
-//! A connection with a lease, on which everything hangs that its client acquires.
+//! A connection with the lease that keeps its client's locks.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::duplex::Duplex;
 use super::proto::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, RangeRequest};
 use super::rpc::Rpc;
 
-/// One client's.
+/// The session of one client.
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) rpc: Rpc,
@@ -26,13 +26,13 @@ impl Session {
 
     /// Keeps the lease alive once.
     pub(crate) async fn renew(&mut self) -> Result<(), TargetError> {
-        let question = LeaseKeepAliveRequest { id: self.lease };
+        let request = LeaseKeepAliveRequest { id: self.lease };
         let answer = match &mut self.keep_alive {
             Some(stream) => {
-                stream.ask(question).await?;
-                stream.answer().await?
+                stream.send(request).await?;
+                stream.receive().await?
             }
-            None => self.keep_alive.insert(self.rpc.keep_alive(question).await?).answer().await?,
+            None => self.keep_alive.insert(self.rpc.keep_alive(request).await?).receive().await?,
         };
         if answer.ttl > 0 { Ok(()) } else { Err(TargetError::Refused("the lease is over".into())) }
     }

@@ -64,7 +64,7 @@ impl LockClient for TransactionClient {
         let held = if wait.is_zero() {
             self.put_if_absent(name).await?
         } else {
-            let turn = self.queue.turn(&self.session, name, &self.owner);
+            let turn = self.queue.wait_for_lock(&self.session, name, &self.owner);
             let late = |_| TargetError::Refused("the wait is over".into());
             tokio::time::timeout(wait, turn).await.map_err(late)??
         };

@@ -1,4 +1,4 @@
-//! New clients that come all the time, each for one lock.
+//! Probes a cluster at a fixed rate. Each probe is a new client that takes one lock.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -9,24 +9,22 @@ use tokio::time::{Instant, interval};
 
 use super::{name, settings};
 
-/// Gaps are known to about this.
+/// The time between probes, and so the resolution of gaps.
 const INTERVAL: Duration = Duration::from_millis(10);
-/// All is well when there was no gap for so long.
-const CALM: Duration = Duration::from_secs(2);
-/// What is a gap when it comes to that.
+/// A cluster is steady after this time without a gap.
+const STEADY: Duration = Duration::from_secs(1);
+/// The shortest pause between grants that counts as a gap.
 const GAP: Duration = Duration::from_millis(250);
-/// Nobody waits for longer than this until all is well.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Dropping it ends them.
+/// Dropping it stops the probes.
 pub(super) struct Probes {
-    seen: Arc<Mutex<Seen>>,
-    _comers: JoinSet<()>,
+    results: Arc<Mutex<Results>>,
+    _spawner: JoinSet<()>,
 }
 
-/// What became of them.
+/// The grants and failures of all probes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct Results {
     /// When locks were granted, in order.
     grants: Vec<Instant>,
     pub(super) failures: Failures,
@@ -34,62 +32,59 @@ pub(super) struct Seen {
 
 impl Probes {
     pub(super) fn start<T: Target>(target: Arc<T>) -> Self {
-        let seen = Arc::new(Mutex::new(Seen::default()));
-        let mut comers = JoinSet::new();
-        comers.spawn(come(target, seen.clone()));
-        Self { seen, _comers: comers }
+        let results = Arc::new(Mutex::new(Results::default()));
+        let mut spawner = JoinSet::new();
+        spawner.spawn(spawn_probes(target, results.clone()));
+        Self { results, _spawner: spawner }
     }
 
-    fn seen(&self) -> MutexGuard<'_, Seen> {
-        lock(&self.seen)
+    fn results(&self) -> MutexGuard<'_, Results> {
+        lock(&self.results)
     }
 
     /// Waits until locks have been granted without a gap for a while after `moment`.
-    pub(super) async fn calm_since(&self, moment: Instant) {
-        let deadline = Instant::now() + TIMEOUT;
-        while !self.seen().is_calm_since(moment, Instant::now()) && Instant::now() < deadline {
+    pub(super) async fn steady_since(&self, moment: Instant) {
+        while !self.results().is_steady_since(moment, Instant::now()) {
             tokio::time::sleep(INTERVAL).await;
         }
     }
 
-    pub(super) fn end(self) -> Seen {
-        self.seen().clone()
+    pub(super) fn end(self) -> Results {
+        self.results().clone()
     }
 }
 
-/// One after the other, whether or not those before have got what they want.
-async fn come<T: Target>(target: Arc<T>, seen: Arc<Mutex<Seen>>) {
+/// Starts probes in an open loop.
+async fn spawn_probes<T: Target>(target: Arc<T>, results: Arc<Mutex<Results>>) {
     let mut moments = interval(INTERVAL);
     let mut clients = JoinSet::new();
     for number in 0.. {
         moments.tick().await;
-        let (target, seen) = (target.clone(), seen.clone());
+        let (target, results) = (target.clone(), results.clone());
         clients.spawn(async move {
-            match take(&*target, number).await {
-                Ok(at) => lock(&seen).grants.push(at),
-                Err(error) => lock(&seen).failures.count_one(&error),
+            if let Err(error) = probe(&*target, number, &results).await {
+                lock(&results).failures.count_one(&error);
             }
         });
         while clients.try_join_next().is_some() {}
     }
 }
 
-/// Takes a lock and gives it back. Returns when it was granted.
-async fn take<T: Target>(target: &T, number: usize) -> Result<Instant, TargetError> {
+/// Records the grant before the release, which the fault may delay.
+async fn probe<T: Target>(target: &T, number: usize, results: &Mutex<Results>) -> Result<(), TargetError> {
     let mut client = target.connect(settings(number)).await?;
     client.acquire(&name("probe"), Duration::ZERO).await?;
-    let granted_at = Instant::now();
-    client.release().await?;
-    Ok(granted_at)
+    lock(results).grants.push(Instant::now());
+    client.release().await
 }
 
-fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
-    seen.lock().expect("nothing panics while it holds this")
+fn lock(results: &Mutex<Results>) -> MutexGuard<'_, Results> {
+    results.lock().expect("nothing panics while it holds this")
 }
 
-impl Seen {
-    fn is_calm_since(&self, moment: Instant, now: Instant) -> bool {
-        let from = now - CALM;
+impl Results {
+    fn is_steady_since(&self, moment: Instant, now: Instant) -> bool {
+        let from = now - STEADY;
         let recent = self.grants.iter().copied().filter(|&at| at >= from);
         let mut last = from;
         from >= moment
@@ -109,29 +104,29 @@ impl Seen {
 mod tests {
     use super::*;
 
-    fn at(start: Instant, all_ms: &[u64]) -> Seen {
+    fn at(start: Instant, all_ms: &[u64]) -> Results {
         let grants = all_ms.iter().map(|&ms| start + Duration::from_millis(ms)).collect();
-        Seen { grants, failures: Failures::default() }
+        Results { grants, failures: Failures::default() }
     }
 
     #[test]
     fn the_gap_is_the_longest_one_that_the_fault_could_have_made() {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
-        let seen = at(start, &[0, 900, 910, 1_300, 1_310]);
-        assert_eq!(seen.longest_gap_ms(after(905), after(1_320)), 390);
-        assert_eq!(seen.longest_gap_ms(start, after(1_320)), 900);
-        assert_eq!(seen.longest_gap_ms(after(1_315), after(9_310)), 8_000);
+        let results = at(start, &[0, 900, 910, 1_300, 1_310]);
+        assert_eq!(results.longest_gap_ms(after(905), after(1_320)), 390);
+        assert_eq!(results.longest_gap_ms(start, after(1_320)), 900);
+        assert_eq!(results.longest_gap_ms(after(1_315), after(9_310)), 8_000);
     }
 
     #[test]
-    fn it_is_calm_once_grants_have_come_without_a_gap_for_long_enough() {
+    fn it_is_steady_once_grants_have_come_without_a_gap_for_long_enough() {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
-        let grants: Vec<u64> = (10..=30).map(|number| number * 100).collect();
-        let seen = at(start, &grants);
-        assert!(!seen.is_calm_since(start, after(2_500)), "there was nothing in the first second");
-        assert!(seen.is_calm_since(start, after(3_000)));
-        assert!(!seen.is_calm_since(after(1_500), after(3_000)), "that is not long ago");
+        let grants: Vec<u64> = (20..=30).map(|number| number * 100).collect();
+        let results = at(start, &grants);
+        assert!(!results.is_steady_since(start, after(2_500)), "there was nothing in the first two seconds");
+        assert!(results.is_steady_since(start, after(3_000)));
+        assert!(!results.is_steady_since(after(2_500), after(3_000)), "that is not long ago");
     }
 }

@@ -1,37 +1,45 @@
-//! How soon there have to be grants again.
+//! The goals for failover.
 
 use holdfast_bench::median;
 
+use crate::cluster::System;
 use crate::failover::{Failover, Fault};
 use crate::outcome::{Bound, Outcome};
-use crate::stand::System;
 
-/// The goals of what was tried.
+/// Evaluates the goals of the measured faults.
 pub(super) fn outcomes(failovers: &[Failover]) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     for ours in failovers.iter().filter(|failover| failover.system == System::Holdfast) {
-        let Some(typical_ms) = typical_ms(ours) else { continue };
-        let mut add = |what: &str, value: f64, unit: &str, most: f64| {
-            let what = format!("leader {}: {what}", ours.fault);
+        let Some(median_ms) = median_ms(ours) else { continue };
+        let mut add = |value: f64, unit: &str, most: f64| {
+            let what = format!("leader {}", ours.fault);
             outcomes.push(Outcome { what, value, unit: unit.into(), bound: Bound::AtMost(most) });
         };
+        let goal_ms = match ours.fault {
+            Fault::Killed => 42.0,
+            Fault::Frozen => 331.0,
+            Fault::Stopped => 100.0,
+        };
+        add(median_ms, "ms without grants", goal_ms);
         if ours.fault == Fault::Stopped {
-            add("time without grants, median", typical_ms, "ms", 100.0);
-            add("requests that failed", ours.failures.count() as f64, "", 0.0);
+            add(ours.failures.count() as f64, "failed requests", 0.0);
         } else {
-            let is_rival = |other: &&Failover| other.system == System::Etcd && other.fault == ours.fault;
-            if let Some(theirs_ms) = failovers.iter().find(is_rival).and_then(self::typical_ms) {
-                add("time without grants, median", typical_ms / theirs_ms, "x etcd's", 0.4);
+            let is_etcd = |other: &&Failover| other.system == System::Etcd && other.fault == ours.fault;
+            if let Some(etcd_ms) = failovers.iter().find(is_etcd).and_then(self::median_ms) {
+                add(median_ms / etcd_ms, "× etcd", 0.4);
             }
-            let worst_ms = ours.without_grants_ms.iter().copied().max().unwrap_or_default();
-            add("time without grants, worst", worst_ms as f64, "ms", 1_000.0);
+            add(
+                ours.without_grants_ms.iter().copied().max().unwrap_or_default() as f64,
+                "ms at worst",
+                1_000.0,
+            );
         }
-        add("locks that were held and lost", ours.lost_holds as f64, "", 0.0);
+        add(ours.lost_holds as f64, "lost locks", 0.0);
     }
     outcomes
 }
 
-fn typical_ms(failover: &Failover) -> Option<f64> {
+fn median_ms(failover: &Failover) -> Option<f64> {
     median(failover.without_grants_ms.clone()).map(|ms| ms as f64)
 }
 
@@ -53,6 +61,6 @@ mod tests {
         let all = [of(System::Holdfast, &[300, 1_100, 400]), of(System::Etcd, &[1_000])];
         let verdicts: Vec<(f64, bool)> =
             outcomes(&all).iter().map(|outcome| (outcome.value, outcome.is_reached())).collect();
-        assert_eq!(verdicts, [(0.4, true), (1_100.0, false), (0.0, true)]);
+        assert_eq!(verdicts, [(400.0, false), (0.4, true), (1_100.0, false), (0.0, true)]);
     }
 }

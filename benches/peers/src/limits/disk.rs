@@ -10,25 +10,25 @@ use holdfast_bench::{Failures, Latency, Measurement, Plan, Served};
 
 use super::log::append;
 
-/// About what a request leaves in a log.
+/// The approximate size of a request's log record.
 const RECORD_LEN: usize = 200;
 /// An acquire and a release.
 const RECORDS_OF_A_PAIR: u64 = 2;
 
-/// With as many records in each write as the plan has clients: all that could be on their way at once. An operation is a pair
-/// of records, a latency that of one write and its sync.
+/// Each write has one record for each client. An operation is two records. The latency is that of a write with its
+/// sync.
 pub(crate) fn measure_disk(folder: &Path, plan: &Plan) -> io::Result<Measurement> {
     let mut file = File::create(folder.join("disk"))?;
-    let group = vec![0; RECORD_LEN * plan.clients];
+    let batch = vec![0; RECORD_LEN * plan.clients];
     let start = Instant::now();
     while start.elapsed() < plan.warm_up {
-        append(&mut file, &group)?;
+        append(&mut file, &batch)?;
     }
     let mut latencies_us = Vec::new();
     let start = Instant::now();
     while start.elapsed() < plan.measured {
         let before = Instant::now();
-        append(&mut file, &group)?;
+        append(&mut file, &batch)?;
         latencies_us.push(u64::try_from(before.elapsed().as_micros()).unwrap_or(u64::MAX));
     }
     let elapsed = start.elapsed();

@@ -1,4 +1,4 @@
-//! One writer that makes records durable, as many at once as came meanwhile.
+//! A log with group commit.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -6,7 +6,7 @@ use std::sync::mpsc;
 
 use tokio::sync::oneshot;
 
-/// A file that grows.
+/// An append-only file.
 #[derive(Clone, Debug)]
 pub(super) struct Log(mpsc::Sender<Record>);
 
@@ -20,7 +20,7 @@ impl Log {
     /// Its writer is a thread that ends with the last clone.
     pub(super) fn of(file: File) -> Self {
         let (sender, records) = mpsc::channel();
-        std::thread::spawn(move || write(file, &records).expect("the disk takes a log"));
+        std::thread::spawn(move || write(file, &records).expect("the log is writable"));
         Self(sender)
     }
 
@@ -39,11 +39,11 @@ pub(super) fn append(file: &mut File, bytes: &[u8]) -> io::Result<()> {
 
 fn write(mut file: File, records: &mpsc::Receiver<Record>) -> io::Result<()> {
     while let Ok(first) = records.recv() {
-        let group: Vec<Record> = std::iter::once(first).chain(records.try_iter()).collect();
-        let bytes: Vec<u8> = group.iter().flat_map(|record| &record.bytes).copied().collect();
+        let batch: Vec<Record> = std::iter::once(first).chain(records.try_iter()).collect();
+        let bytes: Vec<u8> = batch.iter().flat_map(|record| &record.bytes).copied().collect();
         append(&mut file, &bytes)?;
-        for record in group {
-            // Whoever has gone does not want to know.
+        for record in batch {
+            // The caller may have disconnected.
             let _ = record.durable.send(());
         }
     }

@@ -1,7 +1,7 @@
 //! Two servers that speak enough of Holdfast's API for its load generator, and do nothing else of what Holdfast does.
 //!
 //! `echo` answers at once. `one-node` is a lock service of one process without expiry: each request is a record that is
-//! synced before the answer, many together, and a busy lock has a queue. Where it has a second process, that one syncs
+//! synced before the answer, many together, and a busy lock has a queue. Where it has a follower process, that one syncs
 //! them too.
 
 use std::collections::{HashMap, VecDeque};
@@ -23,17 +23,17 @@ use rustix::fs::{FallocateFlags, fallocate};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
+use super::follower::{self, Follower};
 use super::log::Log;
-use super::second::{self, Second};
 
 /// More than a load writes within its time.
-const ROOM_BYTES: u64 = 1 << 30;
+const PREALLOCATED_BYTES: u64 = 1 << 30;
 
-/// As long as what Holdfast answers.
+/// These answers have the length of Holdfast's.
 const GRANT: &str = r#"{"name":"bench.00000000.0.0","owner":"bench-0","token":"00000000000000000000000000000000","fence":1,"ttl_ms":120000,"expires_in_ms":120000,"metadata":{}}"#;
 const RELEASED: &str = r#"{"name":"bench.00000000.0.0","fence":1,"released":true}"#;
 
-/// Of all of them.
+/// The options of the limits' servers.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ServerArgs {
     /// Where to listen
@@ -42,9 +42,9 @@ pub(crate) struct ServerArgs {
     /// The log, which must not be there yet; `echo` has none
     #[arg(long)]
     file: Option<PathBuf>,
-    /// Where the second process of `one-node` listens, if it has one
+    /// Where the follower process of `one-node` listens, if it has one
     #[arg(long)]
-    second: Option<SocketAddr>,
+    follower: Option<SocketAddr>,
 }
 
 /// Serves until the process is stopped.
@@ -55,31 +55,31 @@ pub(crate) async fn echo(args: ServerArgs) -> std::io::Result<()> {
 /// Serves until the process is stopped.
 pub(crate) async fn one_node(args: ServerArgs) -> std::io::Result<()> {
     let file = create(&args)?;
-    let second = match args.second {
+    let follower = match args.follower {
         Some(address) => {
-            make_room(&file)?;
-            Some(Second::connect(address).await?)
+            preallocate(&file)?;
+            Some(Follower::connect(address).await?)
         }
         None => None,
     };
-    serve(args.listen, Some(Arc::new(Node { log: Log::of(file), second, locks: Mutex::default() }))).await
+    serve(args.listen, Some(Arc::new(Node { log: Log::of(file), follower, locks: Mutex::default() }))).await
 }
 
-/// Keeps what `one-node` sends until that ends.
-pub(crate) fn second_node(args: &ServerArgs) -> std::io::Result<()> {
+/// Runs the follower of `two-nodes`.
+pub(crate) fn follower(args: &ServerArgs) -> std::io::Result<()> {
     let file = create(args)?;
-    make_room(&file)?;
-    second::keep(args.listen, file)
+    preallocate(&file)?;
+    follower::persist(args.listen, file)
 }
 
 fn create(args: &ServerArgs) -> std::io::Result<File> {
-    let path = args.file.as_ref().ok_or_else(|| std::io::Error::other("who keeps records needs --file"))?;
+    let path = args.file.as_ref().ok_or_else(|| std::io::Error::other("this server needs --file"))?;
     File::create_new(path)
 }
 
-/// As Holdfast does: a sync that need not record a new length is quicker. The other limits are plain appends.
-fn make_room(file: &File) -> std::io::Result<()> {
-    Ok(fallocate(file, FallocateFlags::empty(), 0, ROOM_BYTES)?)
+/// Holdfast preallocates too: a sync is faster if the file's length stays the same. The other limits append.
+fn preallocate(file: &File) -> std::io::Result<()> {
+    Ok(fallocate(file, FallocateFlags::empty(), 0, PREALLOCATED_BYTES)?)
 }
 
 async fn serve(listen: SocketAddr, node: Option<Arc<Node>>) -> std::io::Result<()> {
@@ -105,10 +105,10 @@ async fn answer(
     if let Some(node) = node
         && head.method == Method::POST
     {
-        node.keep([path.as_bytes(), &body].concat()).await;
+        node.persist([path.as_bytes(), &body].concat()).await;
         match call {
-            "acquire" => node.turn(lock).await,
-            "release" => node.pass_on(lock),
+            "acquire" => node.wait_for_lock(lock).await,
+            "release" => node.grant_next(lock),
             _ => {}
         }
     }
@@ -122,24 +122,24 @@ async fn answer(
 #[derive(Debug)]
 struct Node {
     log: Log,
-    second: Option<Second>,
+    follower: Option<Follower>,
     /// Who waits for each lock that is held.
     locks: Mutex<HashMap<String, VecDeque<oneshot::Sender<Infallible>>>>,
 }
 
 impl Node {
     /// Returns once the record is on every disk.
-    async fn keep(&self, record: Vec<u8>) {
-        match &self.second {
-            Some(second) => {
-                tokio::join!(second.append(record.clone()), self.log.append(record));
+    async fn persist(&self, record: Vec<u8>) {
+        match &self.follower {
+            Some(follower) => {
+                tokio::join!(follower.append(record.clone()), self.log.append(record));
             }
             None => self.log.append(record).await,
         }
     }
 
     /// Returns when the lock is the caller's.
-    async fn turn(&self, lock: &str) {
+    async fn wait_for_lock(&self, lock: &str) {
         let turn = {
             let mut locks = self.locks.lock().expect("nothing panics while it holds this");
             let Some(queue) = locks.get_mut(lock) else {
@@ -150,11 +150,11 @@ impl Node {
             queue.push_back(waiter);
             turn
         };
-        // The one before drops its end: nothing is ever sent.
+        // The previous holder signals by dropping the sender.
         let _ = turn.await;
     }
 
-    fn pass_on(&self, lock: &str) {
+    fn grant_next(&self, lock: &str) {
         let mut locks = self.locks.lock().expect("nothing panics while it holds this");
         let next = locks.get_mut(lock).and_then(VecDeque::pop_front);
         if next.is_none() {

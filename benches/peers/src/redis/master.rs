@@ -1,4 +1,4 @@
-//! What a lock asks of one server.
+//! The lock commands on one Redis server.
 
 use std::time::Duration;
 
@@ -7,23 +7,23 @@ use redis::aio::MultiplexedConnection;
 use redis::io::tcp::TcpSettings;
 use redis::{AsyncConnectionConfig, Client, IntoConnectionInfo, RedisError, Script};
 
-/// Longer than any sync takes: half a second, the library's default, is not.
+/// A sync can exceed the library's default of 500 ms.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const EXTEND: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('pexpire', KEYS[1], ARGV[2]) else return 0 end";
 const REMOVE: &str =
     "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 
-/// Of a lock with a value.
+/// A command on a lock. The value identifies the holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Question {
-    /// Was it free? Now it is held.
+pub(super) enum Request {
+    /// Takes the lock if it is free.
     SetIfAbsent,
-    /// Was it still held with this value? Now it is for a whole TTL.
+    /// Resets the TTL if the value matches.
     Extend,
-    /// Was it still held with this value? Now it is free.
+    /// Deletes the lock if the value matches.
     Remove,
-    /// Is it held with this value?
+    /// Checks that the value matches.
     IsHeld,
 }
 
@@ -48,26 +48,26 @@ impl Master {
         Ok(Self { connection, extend: Script::new(EXTEND), remove: Script::new(REMOVE) })
     }
 
-    /// Whether the answer is yes.
-    pub(super) async fn ask(
+    /// Returns whether the command's condition held.
+    pub(super) async fn send(
         &mut self,
-        question: Question,
+        request: Request,
         name: &str,
         value: &str,
         ttl: Duration,
     ) -> Result<bool, TargetError> {
         let connection = &mut self.connection;
-        let answer = match question {
-            Question::SetIfAbsent => {
+        let answer = match request {
+            Request::SetIfAbsent => {
                 let mut command = redis::cmd("SET");
                 command.arg(name).arg(value).arg("NX").arg("PX").arg(millis(ttl));
                 command.query_async::<Option<String>>(connection).await.map(|answer| answer.is_some())
             }
-            Question::Extend => {
+            Request::Extend => {
                 self.extend.key(name).arg(value).arg(millis(ttl)).invoke_async(connection).await
             }
-            Question::Remove => self.remove.key(name).arg(value).invoke_async(connection).await,
-            Question::IsHeld => {
+            Request::Remove => self.remove.key(name).arg(value).invoke_async(connection).await,
+            Request::IsHeld => {
                 let found = redis::cmd("GET").arg(name).query_async::<Option<String>>(connection).await;
                 found.map(|found| found.as_deref() == Some(value))
             }
@@ -76,13 +76,11 @@ impl Master {
     }
 }
 
-/// A new value: whoever knows it holds the lock.
+/// A random value that identifies one holder.
 pub(super) fn value() -> String {
-    format!("{:032x}", u128::from(random()) << 64 | u128::from(random()))
-}
-
-fn random() -> u64 {
-    getrandom::u64().expect("the system gives random numbers")
+    let mut random = [0; 16];
+    getrandom::fill(&mut random).expect("the system gives random numbers");
+    format!("{:032x}", u128::from_ne_bytes(random))
 }
 
 fn millis(span: Duration) -> u64 {

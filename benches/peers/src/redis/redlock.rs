@@ -1,4 +1,4 @@
-//! Redlock: a lock is held by whoever has it on most of the masters before its lease is over there.
+//! Redlock: a client holds a lock if a majority of the masters grants it within the TTL.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use futures_util::future::{join_all, try_join_all};
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
 use tokio::time::Instant;
 
-use super::master::{Master, Question, value};
+use super::master::{Master, Request, value};
 
-/// Between two tries, to which chance adds up to half as much: the defaults of node-redlock.
+/// The retry delay of node-redlock. Jitter adds up to half of it.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The masters with these URLs, which do not know of each other.
+/// The URLs of independent masters.
 #[derive(Clone, Debug)]
 pub(crate) struct Redlock(pub(crate) Vec<String>);
 
@@ -33,34 +33,34 @@ impl Target for Redlock {
 pub(crate) struct RedlockClient {
     masters: Vec<Master>,
     ttl: Duration,
-    /// Of the lock that was acquired last.
+    /// The lock that was acquired last.
     name: String,
     value: String,
 }
 
 impl RedlockClient {
-    /// Asks all masters at the same time. Whether most of them agree: one that does not answer is against it.
-    async fn most(&mut self, question: Question) -> bool {
+    /// Sends the request to all masters at once. An error counts as a refusal.
+    async fn majority_agrees(&mut self, request: Request) -> bool {
         let (name, value, ttl) = (&self.name, &self.value, self.ttl);
         let answers =
-            join_all(self.masters.iter_mut().map(|master| master.ask(question, name, value, ttl))).await;
+            join_all(self.masters.iter_mut().map(|master| master.send(request, name, value, ttl))).await;
         answers.iter().filter(|answer| matches!(answer, Ok(true))).count() > self.masters.len() / 2
     }
 
-    /// Where most masters refuse, those that did not are told to forget it.
+    /// Releases the partial grants if there is no majority.
     async fn try_once(&mut self) -> bool {
         let start = Instant::now();
-        let granted = self.most(Question::SetIfAbsent).await;
+        let granted = self.majority_agrees(Request::SetIfAbsent).await;
         // A hundredth for clocks that run at different speed, and 2 ms for short leases.
         let drift = self.ttl / 100 + Duration::from_millis(2);
         let is_held = granted && start.elapsed() + drift < self.ttl;
         if !is_held {
-            self.most(Question::Remove).await;
+            self.majority_agrees(Request::Remove).await;
         }
         is_held
     }
 
-    async fn turn(&mut self) {
+    async fn wait_for_lock(&mut self) {
         while !self.try_once().await {
             let random = getrandom::u32().expect("the system gives random numbers");
             let jitter = RETRY_INTERVAL / 2 * (random % 100) / 100;
@@ -77,19 +77,19 @@ impl LockClient for RedlockClient {
             return agreed(self.try_once().await);
         }
         let late = |_| TargetError::Refused("the wait is over".into());
-        tokio::time::timeout(wait, self.turn()).await.map_err(late)
+        tokio::time::timeout(wait, self.wait_for_lock()).await.map_err(late)
     }
 
     async fn renew(&mut self) -> Result<(), TargetError> {
-        agreed(self.most(Question::Extend).await)
+        agreed(self.majority_agrees(Request::Extend).await)
     }
 
     async fn read(&mut self) -> Result<(), TargetError> {
-        agreed(self.most(Question::IsHeld).await)
+        agreed(self.majority_agrees(Request::IsHeld).await)
     }
 
     async fn release(&mut self) -> Result<(), TargetError> {
-        agreed(self.most(Question::Remove).await)
+        agreed(self.majority_agrees(Request::Remove).await)
     }
 }
 

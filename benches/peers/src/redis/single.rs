@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
 
-use super::master::{Master, Question, value};
+use super::master::{Master, Request, value};
 
-/// Between two tries: what the lock of redis-py, the client that most use, sleeps by default.
+/// The default retry delay of redis-py's lock.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The server with this URL.
@@ -31,18 +31,18 @@ impl Target for Redis {
 pub(crate) struct SingleClient {
     master: Master,
     ttl: Duration,
-    /// Of the lock that was acquired last.
+    /// The lock that was acquired last.
     name: String,
     value: String,
 }
 
 impl SingleClient {
-    async fn ask(&mut self, question: Question) -> Result<bool, TargetError> {
-        self.master.ask(question, &self.name, &self.value, self.ttl).await
+    async fn send(&mut self, request: Request) -> Result<bool, TargetError> {
+        self.master.send(request, &self.name, &self.value, self.ttl).await
     }
 
-    async fn turn(&mut self) -> Result<(), TargetError> {
-        while !self.ask(Question::SetIfAbsent).await? {
+    async fn wait_for_lock(&mut self) -> Result<(), TargetError> {
+        while !self.send(Request::SetIfAbsent).await? {
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
         Ok(())
@@ -54,22 +54,22 @@ impl LockClient for SingleClient {
         name.clone_into(&mut self.name);
         self.value = value();
         if wait.is_zero() {
-            return held(self.ask(Question::SetIfAbsent).await?);
+            return held(self.send(Request::SetIfAbsent).await?);
         }
         let late = |_| TargetError::Refused("the wait is over".into());
-        tokio::time::timeout(wait, self.turn()).await.map_err(late)?
+        tokio::time::timeout(wait, self.wait_for_lock()).await.map_err(late)?
     }
 
     async fn renew(&mut self) -> Result<(), TargetError> {
-        held(self.ask(Question::Extend).await?)
+        held(self.send(Request::Extend).await?)
     }
 
     async fn read(&mut self) -> Result<(), TargetError> {
-        held(self.ask(Question::IsHeld).await?)
+        held(self.send(Request::IsHeld).await?)
     }
 
     async fn release(&mut self) -> Result<(), TargetError> {
-        held(self.ask(Question::Remove).await?)
+        held(self.send(Request::Remove).await?)
     }
 }
 

@@ -7,29 +7,30 @@ use holdfast_bench::holdfast::Holdfast;
 use holdfast_bench::{LockClient, Placement, Settings, Target, TargetError};
 use tokio::time::Instant;
 
-use super::{FILLING_CLIENTS, SETTLE, ScaleError, Stage};
+use super::{FILLING_CLIENTS, Fixture, IDLE_BEFORE_READING};
 use crate::outcome::{Bound, Outcome};
+use crate::variant::RunError;
 
 const CLIENTS: usize = 10_000;
 
-pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
-    let (count, credentials) = (stage.count(CLIENTS), stage.running.credentials());
+pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
+    let (count, credentials) = (fixture.count(CLIENTS), fixture.cluster.credentials());
     let connect = async |number| {
         // Each client has a TLS configuration of its own, so none resumes another's session.
-        let node = Holdfast::open_with(&stage.running.urls[..1], Placement::All, &credentials).await?;
+        let node = Holdfast::open_with(&fixture.cluster.urls[..1], Placement::All, &credentials).await?;
         let settings = Settings { number, owner: "idle".into(), ttl: Duration::from_secs(3_600) };
         let mut client = node.connect(settings).await?;
         client.acquire(&format!("idle.{number}"), Duration::ZERO).await?;
         Ok::<_, TargetError>(client)
     };
-    let (before, begin) = (stage.resident()?, Instant::now());
+    let (before, begin) = (fixture.resident()?, Instant::now());
     let clients: Vec<_> =
         stream::iter(0..count).map(connect).buffer_unordered(FILLING_CLIENTS).try_collect().await?;
     let seconds = begin.elapsed().as_secs_f64();
-    tokio::time::sleep(SETTLE).await;
-    let grown = stage.resident()?.saturating_sub(before);
+    tokio::time::sleep(IDLE_BEFORE_READING).await;
+    let grown = fixture.resident()?.saturating_sub(before);
     drop(clients);
-    let of = format!("{count} clients{}", stage.with_tls());
+    let of = format!("{count} clients{}", fixture.with_tls());
     Ok(vec![
         Outcome {
             what: format!("{of} connect to one node and take a lock each"),

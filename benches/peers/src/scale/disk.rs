@@ -9,21 +9,22 @@ use futures_util::future::try_join_all;
 use holdfast_bench::holdfast::{Holdfast, HoldfastClient};
 use holdfast_bench::{LockClient, Placement, Settings, Target, TargetError};
 
-use super::{FILLING_CLIENTS, ScaleError, Stage};
+use super::{FILLING_CLIENTS, Fixture};
 use crate::outcome::{Bound, Outcome};
-use crate::say;
+use crate::progress;
+use crate::variant::RunError;
 
-/// An acquire and a release are two.
+/// An acquire and a release count as two operations.
 const OPERATIONS: usize = 10_000_000;
 const LOCKS: usize = 1_000;
 const TTL: Duration = Duration::from_secs(60);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const MIB: f64 = 1_048_576.0;
 
-pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
-    let pairs = stage.count(OPERATIONS) / 2;
-    let target = stage.target(Placement::Leader).await?;
+pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
+    let pairs = fixture.count(OPERATIONS) / 2;
+    let target = fixture.target(Placement::Leader).await?;
     let done = AtomicUsize::new(0);
     let work = try_join_all((0..FILLING_CLIENTS).map(|number| work(&target, number, pairs, &done)));
     tokio::pin!(work);
@@ -31,15 +32,15 @@ pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
     loop {
         let is_over = tokio::select! {
             result = &mut work => result.map(|_| true)?,
-            () = tokio::time::sleep(LOOK_INTERVAL) => false,
+            () = tokio::time::sleep(SAMPLE_INTERVAL) => false,
         };
         let so_far = done.load(Ordering::Relaxed);
         let largest = if so_far < pairs / 2 { &mut early } else { &mut late };
-        *largest = (*largest).max(largest_folder(stage));
+        *largest = (*largest).max(largest_folder(fixture));
         if is_over {
             break;
         }
-        say(&format!("{} of {pairs} pairs, {:.0} MiB", so_far.min(pairs), early.max(late) as f64 / MIB));
+        progress(&format!("{} of {pairs} pairs, {:.0} MiB", so_far.min(pairs), early.max(late) as f64 / MIB));
     }
     let what = format!("largest data folder during {} operations on {LOCKS} locks", 2 * pairs);
     Ok(vec![
@@ -52,7 +53,7 @@ pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
         Outcome {
             what: format!("{what}, second half"),
             value: late as f64 / early as f64,
-            unit: "x the first half's".into(),
+            unit: "× the first half's".into(),
             bound: Bound::AtMost(1.1),
         },
     ])
@@ -73,7 +74,7 @@ async fn work(
             break;
         }
         if pair(&mut client, &format!("disk.{lock}")).await.is_err() {
-            // Nobody may know what the lock is at. It is its turn again when all others had theirs, or after that.
+            // The lock's state is unknown. The client goes on with its next lock.
             tokio::time::sleep(PAUSE_AFTER_FAILURE).await;
             client = target.connect(settings()).await?;
         }
@@ -87,12 +88,12 @@ async fn pair(client: &mut HoldfastClient, name: &str) -> Result<(), TargetError
 }
 
 /// In bytes.
-fn largest_folder(stage: &Stage) -> u64 {
-    let nodes = 0..stage.running.urls.len();
-    nodes.map(|node| size(&stage.running.data().join(node.to_string()))).max().unwrap_or(0)
+fn largest_folder(fixture: &Fixture) -> u64 {
+    let nodes = 0..fixture.cluster.urls.len();
+    nodes.map(|node| size(&fixture.cluster.data().join(node.to_string()))).max().unwrap_or(0)
 }
 
-/// What vanishes meanwhile has no size.
+/// Files that are deleted during the scan count as empty.
 fn size(path: &Path) -> u64 {
     let Ok(entries) = std::fs::read_dir(path) else { return 0 };
     let sizes = entries.flatten().map(|entry| match entry.metadata() {

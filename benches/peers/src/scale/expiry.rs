@@ -1,4 +1,4 @@
-//! Whether those who live notice that very many die.
+//! Measures how a mass expiry affects holders that renew.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,50 +10,51 @@ use holdfast_bench::{Latency, LockClient, Placement, Settings, Target, TargetErr
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::{FILLING_CLIENTS, ScaleError, Stage};
+use super::{FILLING_CLIENTS, Fixture};
 use crate::outcome::{Bound, Outcome};
-use crate::say;
+use crate::progress;
+use crate::variant::RunError;
 
-const ENDING: usize = 100_000;
-const LIVING: usize = 10_000;
-/// Of those who live. They renew after a third of it.
+const EXPIRING: usize = 100_000;
+const RENEWING: usize = 10_000;
+/// The TTL of the renewing holders. They renew after a third of it.
 const TTL: Duration = Duration::from_secs(10);
-/// How long it may take until all leases are acquired that are to end together.
+/// The time for acquiring the leases that expire together.
 const PREPARATION: Duration = Duration::from_secs(60);
-/// How long the living are watched from that moment on.
+/// Renewals are measured for this long after the expiry.
 const WATCHED: Duration = Duration::from_secs(10);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
-/// Of connects that are on their way at the same time.
+/// The number of concurrent connects.
 const CONNECTING: usize = 100;
-const PREFIX: &str = "ending.";
+const PREFIX: &str = "expiring.";
 
-pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
-    let (ending, living) = (stage.count(ENDING), stage.count(LIVING));
-    let target = stage.target(Placement::All).await?;
-    say(&format!("{living} clients acquire a lock each"));
-    let clients = live(&target, living).await?;
+pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
+    let (expiring, renewing) = (fixture.count(EXPIRING), fixture.count(RENEWING));
+    let target = fixture.target(Placement::All).await?;
+    progress(&format!("{renewing} clients acquire a lock each"));
+    let clients = connect_holders(&target, renewing).await?;
     let end = Instant::now() + PREPARATION;
     let mut renewals = JoinSet::new();
     for (number, client) in clients.into_iter().enumerate() {
-        renewals.spawn(renew(client, TTL / 3 * number as u32 / living as u32, end));
+        renewals.spawn(renew(client, TTL / 3 * number as u32 / renewing as u32, end));
     }
-    say(&format!("{ending} leases are acquired that end in {} s", PREPARATION.as_secs()));
-    acquire_until(&target, ending, end).await?;
+    progress(&format!("{expiring} leases are acquired that end in {} s", PREPARATION.as_secs()));
+    acquire_until(&target, expiring, end).await?;
     sleep_until(end).await;
-    let all_free = until_free(&stage.running.urls[0]).await?;
+    let all_free = until_free(&fixture.cluster.urls[0]).await?;
 
     let (mut lost, mut latencies_us) = (0, Vec::new());
     while let Some(renewed) = renewals.join_next().await {
         match renewed? {
             Ok(all_us) => latencies_us.extend(all_us),
             Err(error) => {
-                say(&format!("a live holder lost its lock: {error}"));
+                progress(&format!("a live holder lost its lock: {error}"));
                 lost += 1;
             }
         }
     }
     let p99_us = Latency::of(latencies_us).ok_or("nobody renewed")?.p99_us;
-    let when = format!("{ending} leases end in the same second beside {living} live ones");
+    let when = format!("{expiring} leases end in the same second beside {renewing} live ones");
     let outcome = |what: &str, value, unit: &str, most| Outcome {
         what: format!("{when}: {what}"),
         value,
@@ -68,14 +69,14 @@ pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
 }
 
 /// Clients that hold a lock each.
-async fn live(target: &Arc<Holdfast>, count: usize) -> Result<Vec<HoldfastClient>, TargetError> {
+async fn connect_holders(target: &Arc<Holdfast>, count: usize) -> Result<Vec<HoldfastClient>, TargetError> {
     let mut clients = Vec::with_capacity(count);
     while clients.len() < count {
         let next = clients.len()..count.min(clients.len() + CONNECTING);
         let connects = next.map(|number| async move {
-            let settings = Settings { number, owner: format!("living-{number}"), ttl: TTL };
+            let settings = Settings { number, owner: format!("renewing-{number}"), ttl: TTL };
             let mut client = target.connect(settings).await?;
-            client.acquire(&format!("living.{number}"), Duration::ZERO).await?;
+            client.acquire(&format!("renewing.{number}"), Duration::ZERO).await?;
             Ok(client)
         });
         for client in join_all(connects).await {
@@ -85,14 +86,14 @@ async fn live(target: &Arc<Holdfast>, count: usize) -> Result<Vec<HoldfastClient
     Ok(clients)
 }
 
-/// Renews in time, beginning after `first`. Returns how long the renewals took that were due while the living are watched.
+/// Renews periodically, starting after `first`. Returns the latencies of the renewals after the expiry.
 async fn renew(mut client: HoldfastClient, first: Duration, end: Instant) -> Result<Vec<u64>, TargetError> {
     let mut latencies_us = Vec::new();
     let mut due = Instant::now() + first;
     while due < end + WATCHED {
         sleep_until(due).await;
         while let Err(error) = client.renew().await {
-            // Whoever is told that nothing was done, or does not know, asks again until the lease is over.
+            // Transient errors are retried for one TTL.
             let is_over = !matches!(error.kind(), "no_leader" | "unknown_outcome");
             if is_over || due.elapsed() > TTL {
                 return Err(error);
@@ -108,11 +109,11 @@ async fn renew(mut client: HoldfastClient, first: Duration, end: Instant) -> Res
 }
 
 /// Acquires locks whose leases are all over at `end`.
-async fn acquire_until(target: &Arc<Holdfast>, count: usize, end: Instant) -> Result<(), ScaleError> {
+async fn acquire_until(target: &Arc<Holdfast>, count: usize, end: Instant) -> Result<(), RunError> {
     let next = AtomicUsize::new(0);
     let next = &next;
     let clients = (0..FILLING_CLIENTS).map(|number| async move {
-        let mut client = target.connect(Settings { number, owner: "ending".into(), ttl: TTL }).await?;
+        let mut client = target.connect(Settings { number, owner: "expiring".into(), ttl: TTL }).await?;
         loop {
             let lock = next.fetch_add(1, Ordering::Relaxed);
             let left = end.duration_since(Instant::now());
@@ -130,8 +131,8 @@ async fn acquire_until(target: &Arc<Holdfast>, count: usize, end: Instant) -> Re
     Ok(())
 }
 
-/// How long it takes from now on until none of them is held.
-async fn until_free(url: &str) -> Result<Duration, ScaleError> {
+/// Returns the time until all expiring locks are free.
+async fn until_free(url: &str) -> Result<Duration, RunError> {
     let start = Instant::now();
     loop {
         let page = get(url, &format!("/v1/locks?prefix={PREFIX}&limit=1"), &Default::default()).await?;

@@ -1,16 +1,18 @@
-//! What a held lock weighs.
+//! Measures the memory of a held lock.
 
-use super::{ScaleError, Stage};
+use super::Fixture;
+use crate::markdown::number;
 use crate::outcome::{Bound, Outcome};
+use crate::variant::RunError;
 
 const LOCKS: usize = 1_000_000;
 
-pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
-    let report = stage.fill(LOCKS).await?;
+pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
+    let report = fixture.fill(LOCKS).await?;
     Ok(vec![Outcome {
-        what: format!("resident memory of a held lock, {} held", report.locks),
+        what: format!("memory of each of {} locks, one a call", number(report.locks as f64)),
         value: report.bytes_per_lock() as f64,
         unit: "bytes".into(),
-        bound: Bound::AtMost(400.0),
+        bound: Bound::AtMost(344.0),
     }])
 }

@@ -1,4 +1,4 @@
-//! What a node says of itself at `/metrics`.
+//! Reads a node's `/metrics`.
 
 use holdfast_bench::TargetError;
 use holdfast_bench::holdfast::get;

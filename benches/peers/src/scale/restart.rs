@@ -1,29 +1,27 @@
-//! How long a node that comes back serves nobody.
+//! Measures the restart time of a node.
 
 use std::time::Duration;
 
-use holdfast_bench::holdfast::Holdfast;
+use holdfast_bench::holdfast::{Holdfast, get};
 use holdfast_bench::{Placement, median};
 use tokio::time::Instant;
 
-use super::{ScaleError, Stage};
+use super::Fixture;
+use crate::cluster::ready;
 use crate::outcome::{Bound, Outcome};
-use crate::say;
-use crate::stand::{System, ready};
+use crate::progress;
+use crate::variant::RunError;
 
 const LOCKS: usize = 1_000_000;
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(120);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Kills each node in turn, and counts from its start until it grants a lock itself.
-pub(super) async fn run(stage: &mut Stage) -> Result<Vec<Outcome>, ScaleError> {
-    let locks = stage.fill(LOCKS).await?.locks;
+pub(super) async fn run(fixture: &mut Fixture) -> Result<Vec<Outcome>, RunError> {
+    let locks = fixture.fill(LOCKS).await?.locks;
     let mut spans = Vec::new();
-    for node in 0..stage.running.urls.len() {
-        let url = stage.running.urls[node].clone();
-        let start = Instant::now();
-        stage.running.processes[node].start_again()?;
-        ready(System::Holdfast, &Holdfast::open(&[url], Placement::All).await?, 1).await?;
-        say(&format!("node {} was back after {} ms", node + 1, start.elapsed().as_millis()));
-        spans.push(start.elapsed().as_secs_f64());
+    for node in 0..fixture.cluster.urls.len() {
+        spans.push(time(fixture, node).await?);
     }
     let outcome = |what: &str, value| Outcome {
         what: format!("restart of a killed node with {locks} held locks until it serves, {what}"),
@@ -35,4 +33,21 @@ pub(super) async fn run(stage: &mut Stage) -> Result<Vec<Outcome>, ScaleError> {
     let worst = worst.ok_or("there are no nodes")?.as_secs_f64();
     let median = median(spans).ok_or("there are no nodes")?;
     Ok(vec![outcome("median", median), outcome("worst", worst)])
+}
+
+/// Kills and starts a node. Returns the seconds from its start until it grants a lock and answers a read.
+pub(super) async fn time(fixture: &mut Fixture, node: usize) -> Result<f64, RunError> {
+    let target = Holdfast::open(&fixture.cluster.urls[node..=node], Placement::All).await?;
+    fixture.cluster.processes[node].restart()?;
+    let start = Instant::now();
+    ready(&fixture.cluster, &target, 1).await?;
+    // A grant can be forwarded. A read shows that the node has replayed its own log.
+    while let Err(error) = get(&fixture.cluster.urls[node], "/v1/locks/restart", &Default::default()).await {
+        if start.elapsed() > REPLAY_TIMEOUT {
+            return Err(error.into());
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    progress(&format!("node {} was back after {} ms", node + 1, start.elapsed().as_millis()));
+    Ok(start.elapsed().as_secs_f64())
 }

@@ -1,7 +1,5 @@
-//! What clients cost that wait.
-//!
-//! Each has a connection of its own, more than one process may have: they are spread over as many processes as there are
-//! nodes.
+//! Measures memory and CPU time of waiters that have a connection each. They run in one process for each node, to
+//! stay below the limit of descriptors.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -13,82 +11,95 @@ use holdfast_bench::process::Cpu;
 use holdfast_bench::{LockClient, Placement, Settings, Target, TargetError};
 use tokio::time::Instant;
 
-use super::{SETTLE, ScaleError, Stage};
+use super::{Fixture, IDLE_BEFORE_READING};
+use crate::cluster::{Cluster, Process, credentials};
+use crate::markdown::number;
 use crate::outcome::{Bound, Outcome};
-use crate::say;
-use crate::stand::{Process, Running, credentials};
+use crate::progress;
+use crate::variant::RunError;
 
 const LOCKS: usize = 1_000;
 const WAITERS: usize = 50_000;
 /// The longest that a request may ask for.
-const WAIT: Duration = Duration::from_secs(600);
+pub(super) const WAIT: Duration = Duration::from_secs(600);
 const TTL: Duration = Duration::from_secs(3_600);
-/// How long the nodes are watched doing nothing.
-const IDLE: Duration = Duration::from_secs(10);
-/// Between two clients that come to a node.
-const EVERY: Duration = Duration::from_micros(500);
-const PREFIX: &str = "wanted.";
+/// Idle CPU time is measured for this long.
+const IDLE: Duration = Duration::from_secs(5);
+/// The time between two new waiters at one node.
+const ARRIVAL_INTERVAL: Duration = Duration::from_micros(500);
+pub(super) const PREFIX: &str = "wanted.";
 
-pub(super) async fn run(stage: &Stage) -> Result<Vec<Outcome>, ScaleError> {
-    let locks = stage.count(LOCKS);
-    let target = stage.target(Placement::All).await?;
-    let mut holder = target.connect(settings(0)).await?;
-    for lock in 0..locks {
-        holder.acquire(&format!("{PREFIX}{lock}"), Duration::ZERO).await?;
-    }
-    tokio::time::sleep(SETTLE).await;
-    let before = stage.resident()?;
+pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
+    let locks = hold_locks(fixture).await?;
+    let before = fixture.resident()?;
 
-    let nodes = stage.running.urls.len();
-    let each = stage
-        .count(if stage.running.client_certs().is_some() { WAITERS / 10 } else { WAITERS })
+    let nodes = fixture.cluster.urls.len();
+    let each = fixture
+        .count(if fixture.cluster.client_certs().is_some() { WAITERS / 10 } else { WAITERS })
         .div_ceil(nodes);
-    let crowds = stage.running.urls.iter().map(|url| crowd(stage, url, each, locks));
-    let crowds = crowds.collect::<Result<Vec<_>, _>>()?;
-    until_queued(&stage.running, each * nodes).await?;
-    tokio::time::sleep(SETTLE).await;
-    let grown = stage.resident()?.saturating_sub(before);
+    let processes = fixture.cluster.urls.iter().map(|url| start_waiters(fixture, url, each, locks));
+    let processes = processes.collect::<Result<Vec<_>, _>>()?;
+    until_queued(&fixture.cluster, each * nodes).await?;
+    tokio::time::sleep(IDLE_BEFORE_READING).await;
+    let grown = fixture.resident()?.saturating_sub(before);
 
-    let cpu = Cpu::taken(&stage.running.pids())?;
-    tokio::time::sleep(IDLE).await;
-    let idle_us = Cpu::taken(&stage.running.pids())?.since(cpu).system_us;
-    drop(crowds);
-    let of = format!("{} clients that wait for {locks} locks{}", each * nodes, stage.with_tls());
+    let idle_percent = idle_cpu_percent(fixture).await?;
+    drop(processes);
+    let of = format!("{} waiters{}", number((each * nodes) as f64), fixture.with_tls());
     Ok(vec![
         Outcome {
-            what: format!("resident memory of each of {of}, all nodes together"),
+            what: format!("memory of each of {of}, with its connection"),
             value: grown as f64 / (each * nodes) as f64 / 1_024.0,
             unit: "KiB".into(),
-            bound: Bound::AtMost(if stage.running.client_certs().is_some() { 24.0 } else { 8.0 }),
+            bound: Bound::AtMost(if fixture.cluster.client_certs().is_some() { 24.0 } else { 7.2 }),
         },
         Outcome {
-            what: format!("CPU time of all nodes while there is nothing to do for {of}"),
-            value: 100.0 * idle_us as f64 / IDLE.as_micros() as f64,
+            what: format!("idle CPU time of all nodes with {of}"),
+            value: idle_percent,
             unit: "% of a core".into(),
             bound: Bound::AtMost(5.0),
         },
     ])
 }
 
-/// This program itself, with `wait`.
-fn crowd(stage: &Stage, url: &str, count: usize, locks: usize) -> Result<Process, ScaleError> {
+/// Acquires the locks that the waiters will want. Returns their number.
+pub(super) async fn hold_locks(fixture: &Fixture) -> Result<usize, RunError> {
+    let locks = fixture.count(LOCKS);
+    let target = fixture.target(Placement::All).await?;
+    let mut holder = target.connect(settings(0)).await?;
+    for lock in 0..locks {
+        holder.acquire(&format!("{PREFIX}{lock}"), Duration::ZERO).await?;
+    }
+    tokio::time::sleep(IDLE_BEFORE_READING).await;
+    Ok(locks)
+}
+
+/// The CPU time of all nodes without requests, in percent of a core.
+pub(super) async fn idle_cpu_percent(fixture: &Fixture) -> Result<f64, RunError> {
+    let before = Cpu::taken(&fixture.cluster.pids())?;
+    tokio::time::sleep(IDLE).await;
+    Ok(100.0 * Cpu::taken(&fixture.cluster.pids())?.since(before).system_us as f64 / IDLE.as_micros() as f64)
+}
+
+/// Starts this program's subcommand `wait`.
+fn start_waiters(fixture: &Fixture, url: &str, count: usize, locks: usize) -> Result<Process, RunError> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["wait", "--url", url, "--count", &count.to_string(), "--locks", &locks.to_string()]);
-    if let Some(certs) = stage.running.client_certs() {
+    if let Some(certs) = fixture.cluster.client_certs() {
         command.arg("--certs").arg(certs);
     }
     command.stdin(Stdio::null());
     Ok(Process::start(command)?)
 }
 
-/// Waits until the queues are as long as that, all together.
-async fn until_queued(running: &Running, waiters: usize) -> Result<(), ScaleError> {
-    let deadline = Instant::now() + WAIT / 2;
+/// Waits until the queues have so many waiters in total.
+async fn until_queued(cluster: &Cluster, waiters: usize) -> Result<(), RunError> {
+    let deadline = Instant::now() + WAIT / 10;
     loop {
         let page = get(
-            &running.urls[0],
+            &cluster.urls[0],
             &format!("/v1/locks?prefix={PREFIX}&limit={LOCKS}"),
-            &running.credentials(),
+            &cluster.credentials(),
         )
         .await?;
         let page: serde_json::Value = serde_json::from_slice(&page)?;
@@ -100,12 +111,12 @@ async fn until_queued(running: &Running, waiters: usize) -> Result<(), ScaleErro
         if Instant::now() >= deadline {
             return Err(format!("only {queued} of {waiters} clients wait").into());
         }
-        say(&format!("{queued} of {waiters} clients wait"));
+        progress(&format!("{queued} of {waiters} clients wait"));
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
 }
 
-/// Of a process that waits.
+/// The options of a process of waiters.
 #[derive(Debug, clap::Args)]
 pub(crate) struct WaitArgs {
     /// The node
@@ -122,11 +133,10 @@ pub(crate) struct WaitArgs {
     certs: Option<PathBuf>,
 }
 
-/// Waits with many clients, each on a connection of its own, until the process is stopped. They come one after the other,
-/// and ask as soon as they are connected.
+/// Connects the waiters at a fixed rate. They wait until the process is stopped.
 pub(crate) async fn wait(args: &WaitArgs) -> Result<(), TargetError> {
     // Two cores manage about 1,000 TLS handshakes a second.
-    let every = if args.certs.is_some() { 10 * EVERY } else { EVERY };
+    let every = if args.certs.is_some() { 10 * ARRIVAL_INTERVAL } else { ARRIVAL_INTERVAL };
     let credentials = credentials(args.certs.as_deref());
     let target = Holdfast::open_with(std::slice::from_ref(&args.url), Placement::All, &credentials).await?;
     let target = &target;

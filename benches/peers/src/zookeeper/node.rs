@@ -32,13 +32,13 @@ impl Target for ZookeeperNode {
 pub(crate) struct NodeClient {
     session: Client,
     owner: String,
-    /// Of the node that was created last.
+    /// The node that was created last.
     path: String,
 }
 
 impl NodeClient {
     /// Tries again whenever the node has changed.
-    async fn turn(&self) -> Result<(), TargetError> {
+    async fn wait_for_lock(&self) -> Result<(), TargetError> {
         loop {
             if self.create().await? {
                 return Ok(());
@@ -50,7 +50,7 @@ impl NodeClient {
         }
     }
 
-    /// Whether it was not there.
+    /// Returns false if the node exists.
     async fn create(&self) -> Result<bool, TargetError> {
         let options = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
         match self.session.create(&self.path, self.owner.as_bytes(), &options).await {
@@ -69,7 +69,7 @@ impl LockClient for NodeClient {
             return self.create().await?.then_some(()).ok_or_else(held);
         }
         let late = |_| TargetError::Refused("the wait is over".into());
-        tokio::time::timeout(wait, self.turn()).await.map_err(late)?
+        tokio::time::timeout(wait, self.wait_for_lock()).await.map_err(late)?
     }
 
     async fn renew(&mut self) -> Result<(), TargetError> {

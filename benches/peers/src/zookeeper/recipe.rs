@@ -1,5 +1,5 @@
-//! The lock recipe, as the client's library has it: a folder for each lock, in it a numbered node for each attempt, and
-//! each waits for the one before its own.
+//! ZooKeeper's lock recipe: each attempt creates a sequential node under the lock's path, and watches its
+//! predecessor.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ impl Target for ZookeeperRecipe {
 pub(crate) struct RecipeClient {
     session: Client,
     owner: String,
-    /// Of its own node in the lock's folder.
+    /// This client's node under the lock's path.
     path: String,
 }
 

@@ -1,10 +1,12 @@
-//! One client of Holdfast.
+//! One client of Holdfast. Its calls reuse their buffers, because it shares its cores with the nodes.
 
+use std::fmt::{Arguments, Write};
 use std::time::Duration;
 
-use holdfast_api::{AcquireRequest, Grant, Lock, LockState, ReleaseRequest, Released, RenewRequest};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use holdfast_api::LockState;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::json;
 
 use super::connection::Connection;
 use crate::target::{LockClient, Settings, TargetError};
@@ -12,41 +14,67 @@ use crate::target::{LockClient, Settings, TargetError};
 /// A client with a connection of its own.
 pub struct HoldfastClient {
     connection: Connection,
-    settings: Settings,
+    /// The owner as a JSON string.
+    owner: String,
+    ttl: Duration,
     /// The first half of all its tokens.
     secret: u64,
     /// The number of attempts, which is the second half of the current token.
     attempts: u64,
+    token: String,
     /// The lock that was acquired last.
     name: String,
+    body: String,
+}
+
+/// The field that grants and releases have in common. The others are skipped.
+#[derive(Deserialize)]
+struct Fenced {
+    #[serde(rename = "fence")]
+    _fence: IgnoredAny,
+}
+
+#[derive(Deserialize)]
+struct Lock {
+    state: LockState,
 }
 
 impl HoldfastClient {
     pub(crate) fn new(connection: Connection, settings: Settings) -> Self {
         let secret = getrandom::u64().expect("the system gives random numbers");
-        Self { connection, settings, secret, attempts: 0, name: String::new() }
+        let (owner, ttl) = (json!(settings.owner).to_string(), settings.ttl);
+        let (token, name, body) = Default::default();
+        Self { connection, owner, ttl, secret, attempts: 0, token, name, body }
     }
 
     /// Sets the TTL of later acquires.
     pub fn set_ttl(&mut self, ttl: Duration) {
-        self.settings.ttl = ttl;
+        self.ttl = ttl;
     }
 
-    /// The token of the last attempt.
-    fn token(&self) -> String {
-        format!("{:016x}{:016x}", self.secret, self.attempts)
+    /// Acquires up to 64 free locks with one call. They stay held until their TTL ends.
+    pub async fn acquire_many(&mut self, names: &[String]) -> Result<(), TargetError> {
+        let locks: Vec<_> = names.iter().map(|name| json!({ "name": name })).collect();
+        let body =
+            format!(r#"{{"owner":{},"ttl_ms":{},"locks":{}}}"#, self.owner, millis(self.ttl), json!(locks));
+        self.connection.post(&["/v1/acquire"], body.as_bytes()).await.map(drop)
     }
 
-    /// The load generator's names need no encoding.
-    async fn call<T: DeserializeOwned>(
-        &mut self,
-        call: &str,
-        body: &impl Serialize,
-    ) -> Result<T, TargetError> {
-        let path = format!("/v1/locks/{}/{call}", self.name);
-        let body = serde_json::to_vec(body).expect("requests of the API have string keys only");
-        parse(self.connection.post(&path, &body).await?)
+    /// Posts `self.body`. The load generator's names need no encoding.
+    async fn call(&mut self, call: &str) -> Result<(), TargetError> {
+        let path = ["/v1/locks/", &self.name, "/", call];
+        parse::<Fenced>(self.connection.post(&path, self.body.as_bytes()).await?).map(drop)
     }
+
+    async fn call_with_token(&mut self, call: &str) -> Result<(), TargetError> {
+        overwrite(&mut self.body, format_args!(r#"{{"token":"{}"}}"#, self.token));
+        self.call(call).await
+    }
+}
+
+fn overwrite(buffer: &mut String, text: Arguments) {
+    buffer.clear();
+    buffer.write_fmt(text).expect("writing to a string cannot fail");
 }
 
 fn parse<T: DeserializeOwned>(answer: &[u8]) -> Result<T, TargetError> {
@@ -60,23 +88,21 @@ impl LockClient for HoldfastClient {
         if self.name != name {
             name.clone_into(&mut self.name);
         }
-        let request = AcquireRequest {
-            owner: Some(self.settings.owner.clone()),
-            token: Some(self.token()),
-            ttl_ms: Some(millis(self.settings.ttl)),
-            wait_ms: Some(millis(wait)),
-            ..AcquireRequest::default()
-        };
-        self.call::<Grant>("acquire", &request).await.map(drop)
+        overwrite(&mut self.token, format_args!("{:016x}{:016x}", self.secret, self.attempts));
+        let (owner, token, ttl_ms, wait_ms) = (&self.owner, &self.token, millis(self.ttl), millis(wait));
+        overwrite(
+            &mut self.body,
+            format_args!(r#"{{"owner":{owner},"token":"{token}","ttl_ms":{ttl_ms},"wait_ms":{wait_ms}}}"#),
+        );
+        self.call("acquire").await
     }
 
     async fn renew(&mut self) -> Result<(), TargetError> {
-        let request = RenewRequest { token: self.token(), ttl_ms: None };
-        self.call::<Grant>("renew", &request).await.map(drop)
+        self.call_with_token("renew").await
     }
 
     async fn read(&mut self) -> Result<(), TargetError> {
-        let path = format!("/v1/locks/{}", self.name);
+        let path = ["/v1/locks/", &self.name];
         let lock: Lock = parse(self.connection.get(&path).await?)?;
         match lock.state {
             LockState::Held => Ok(()),
@@ -87,8 +113,7 @@ impl LockClient for HoldfastClient {
     }
 
     async fn release(&mut self) -> Result<(), TargetError> {
-        let request = ReleaseRequest { token: self.token(), done: false };
-        self.call::<Released>("release", &request).await.map(drop)
+        self.call_with_token("release").await
     }
 }
 

@@ -41,28 +41,31 @@ impl Connection {
         Ok(Self { stream, endpoint: endpoint.clone(), outgoing: Vec::new(), incoming: Vec::new() })
     }
 
-    /// Sends a GET and reads the answer, which must be a success.
-    pub(crate) async fn get(&mut self, path: &str) -> Result<&[u8], TargetError> {
+    /// Sends a GET for the concatenated `path` and reads the answer, which must be a success.
+    pub(crate) async fn get(&mut self, path: &[&str]) -> Result<&[u8], TargetError> {
         self.exchange("GET", path, &[]).await
     }
 
     /// Sends a POST of JSON and reads the answer, which must be a success.
-    pub(crate) async fn post(&mut self, path: &str, body: &[u8]) -> Result<&[u8], TargetError> {
+    pub(crate) async fn post(&mut self, path: &[&str], body: &[u8]) -> Result<&[u8], TargetError> {
         self.exchange("POST", path, body).await
     }
 
-    async fn exchange(&mut self, method: &str, path: &str, body: &[u8]) -> Result<&[u8], TargetError> {
+    async fn exchange(&mut self, method: &str, path: &[&str], body: &[u8]) -> Result<&[u8], TargetError> {
         self.outgoing.clear();
+        for piece in [method, " "].iter().chain(path) {
+            self.outgoing.extend_from_slice(piece.as_bytes());
+        }
         write!(
             self.outgoing,
-            "{method} {path} HTTP/1.1\r\nhost: {}\r\ncontent-type: application/json\r\ncontent-length: {}\r\n",
+            " HTTP/1.1\r\nhost: {}\r\ncontent-type: application/json\r\ncontent-length: {}\r\n",
             self.endpoint.address,
             body.len()
         )
-        .expect("a vector takes everything");
+        .expect("writing to a vector cannot fail");
         if let Some(key) = &self.endpoint.api_key {
             write!(self.outgoing, "authorization: Bearer {}\r\n", key.expose())
-                .expect("a vector takes everything");
+                .expect("writing to a vector cannot fail");
         }
         self.outgoing.extend_from_slice(b"\r\n");
         self.outgoing.extend_from_slice(body);

@@ -1,11 +1,11 @@
-//! Throughput against latency as a picture: a line for each contestant, a point for each number of clients.
+//! Draws throughput against latency: a line for each variant, a point for each number of clients.
 
 use std::fmt::Write;
 
 use holdfast_bench::{Placement, Workload};
 
-use crate::contestant::Contestant;
 use crate::record::Record;
+use crate::variant::Variant;
 
 const WIDTH: f64 = 860.0;
 const HEIGHT: f64 = 480.0;
@@ -17,7 +17,7 @@ const BOTTOM: f64 = 420.0;
 const LEGEND: f64 = 665.0;
 const LEGEND_STEP: f64 = 26.0;
 
-/// The card is part of the picture: text and lines are legible whatever page it is on.
+/// The chart has its own background, so it is legible on any page.
 const STYLE: &str = "\
 text{font:13px system-ui,sans-serif;fill:#24292f}.small{font-size:12px;fill:#57606a}\
 .card{fill:#ffffff;stroke:#d0d7de}.grid{stroke:#d8dee4}\
@@ -25,9 +25,9 @@ path{fill:none;stroke-width:2.2;stroke-linejoin:round}\
 @media(prefers-color-scheme:dark){text{fill:#e6edf3}.small{fill:#9198a1}.card{fill:#0d1117;stroke:#3d444d}\
 .grid{stroke:#2a313c}}";
 
-/// A contestant's points: pairs a second, and p99 in ms.
+/// A variant's points: pairs a second, and p99 in ms.
 struct Series {
-    contestant: Contestant,
+    variant: Variant,
     points: Vec<(f64, f64)>,
 }
 
@@ -56,7 +56,7 @@ impl Axis {
     }
 }
 
-/// None if no contestant was measured with pairs.
+/// None if no variant has pairs for two numbers of clients.
 pub(crate) fn draw(record: &Record) -> Option<String> {
     let all = series(record);
     if all.is_empty() {
@@ -72,7 +72,7 @@ pub(crate) fn draw(record: &Record) -> Option<String> {
         WIDTH - 1.0,
         HEIGHT - 1.0,
     );
-    let mut add = |text: String| writeln!(svg, "{text}").expect("a string takes everything");
+    let mut add = |text: String| writeln!(svg, "{text}").expect("writing to a string cannot fail");
     add(label(
         LEFT,
         28.0,
@@ -94,7 +94,7 @@ pub(crate) fn draw(record: &Record) -> Option<String> {
     add(label(LEFT + 6.0, TOP + 14.0, "start", "small", "p99 of the acquire"));
     for (at, series) in all.iter().enumerate() {
         let row = TOP + 10.0 + LEGEND_STEP * at as f64;
-        let (color, dashes) = look(series.contestant);
+        let (color, dashes) = line_style(series.variant);
         let path: Vec<String> =
             series.points.iter().map(|point| format!("{:.1} {:.1}", x.at(point.0), y.at(point.1))).collect();
         add(format!("<g stroke=\"{color}\" fill=\"{color}\">"));
@@ -104,7 +104,7 @@ pub(crate) fn draw(record: &Record) -> Option<String> {
             add(format!("<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"3.5\"/>", x.at(point.0), y.at(point.1)));
         }
         add("</g>".into());
-        add(label(LEGEND + 30.0, row + 4.0, "start", "", &series.contestant.to_string()));
+        add(label(LEGEND + 30.0, row + 4.0, "start", "", &series.variant.to_string()));
     }
     let clients = label(LEGEND, BOTTOM, "start", "small", &format!("points: {} clients", clients(record)));
     add(clients);
@@ -112,20 +112,20 @@ pub(crate) fn draw(record: &Record) -> Option<String> {
     Some(svg)
 }
 
-/// Without the bare disk, which serves nobody and would squeeze all others into a corner.
+/// Leaves out the bare disk, whose rate would distort the scale.
 fn series(record: &Record) -> Vec<Series> {
-    let servers = Contestant::ALL.into_iter().filter(|&contestant| contestant != Contestant::Disk);
-    let all = servers.map(|contestant| Series { contestant, points: points(record, contestant) });
-    all.filter(|series| !series.points.is_empty()).collect()
+    let servers = Variant::ALL.into_iter().filter(|&variant| variant != Variant::Disk);
+    let all = servers.map(|variant| Series { variant, points: points(record, variant) });
+    all.filter(|series| series.points.len() > 1).collect()
 }
 
-/// By the number of clients.
-fn points(record: &Record, contestant: Contestant) -> Vec<(f64, f64)> {
+/// Sorted by the number of clients.
+fn points(record: &Record, variant: Variant) -> Vec<(f64, f64)> {
     let mut points: Vec<(usize, (f64, f64))> = Vec::new();
     for line in &record.lines {
         let plan = line.report.plan;
         let is_pairs = matches!(plan.workload, Workload::Single | Workload::Pairs);
-        if line.contestant == contestant
+        if line.variant == variant
             && line.placement == Placement::Leader
             && is_pairs
             && let Some(latency) = line.report.latency()
@@ -147,23 +147,27 @@ fn clients(record: &Record) -> String {
     all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Colours that are told apart by everybody and seen on white and black; the limits are dashed.
-fn look(contestant: Contestant) -> (&'static str, &'static str) {
+/// The colours suit colour-blind readers and both themes. The limits are dashed.
+fn line_style(variant: Variant) -> (&'static str, &'static str) {
     const DASHES: &str = " stroke-dasharray=\"5 5\"";
-    match contestant {
-        Contestant::Holdfast => ("#d55e00", " style=\"stroke-width:4\""),
-        Contestant::HoldfastTls => ("#d55e00", ""),
-        Contestant::Baseline => ("#e6a57e", ""),
-        Contestant::EtcdTransactions => ("#0072b2", ""),
-        Contestant::EtcdLockApi => ("#56b4e9", ""),
-        Contestant::ZookeeperNode => ("#009e73", ""),
-        Contestant::ZookeeperRecipe => ("#7fbf3f", ""),
-        Contestant::Redis => ("#cc79a7", ""),
-        Contestant::Redlock => ("#9467bd", ""),
-        Contestant::OneNode => ("#b58900", DASHES),
-        Contestant::TwoNodes => ("#dc7633", DASHES),
-        Contestant::Echo => ("#808080", DASHES),
-        Contestant::Disk => ("#a0724a", DASHES),
+    match variant {
+        Variant::Holdfast => ("#d55e00", " style=\"stroke-width:4\""),
+        Variant::HoldfastTls => ("#d55e00", ""),
+        Variant::Baseline
+        | Variant::FiveNodes
+        | Variant::Link10ms
+        | Variant::Link50ms
+        | Variant::Fsync10ms => ("#e6a57e", ""),
+        Variant::EtcdTransactions => ("#0072b2", ""),
+        Variant::EtcdLockApi | Variant::EtcdGo => ("#56b4e9", ""),
+        Variant::ZookeeperNode => ("#009e73", ""),
+        Variant::ZookeeperRecipe | Variant::ZookeeperCurator => ("#7fbf3f", ""),
+        Variant::Redis => ("#cc79a7", ""),
+        Variant::Redlock => ("#9467bd", ""),
+        Variant::OneNode => ("#b58900", DASHES),
+        Variant::TwoNodes => ("#dc7633", DASHES),
+        Variant::Echo => ("#808080", DASHES),
+        Variant::Disk => ("#a0724a", DASHES),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-/// Where they are.
+/// The paths of the programs.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Programs {
     /// Holdfast's program
@@ -20,4 +20,13 @@ pub(crate) struct Programs {
     /// Where `java` finds ZooKeeper and what it needs
     #[arg(long, value_name = "CLASSPATH", default_value = "/usr/share/java/*")]
     pub(crate) zookeeper: String,
+    /// The program that is built from benches/official-clients/etcd_load.go
+    #[arg(long, value_name = "FILE")]
+    pub(crate) etcd_client: Option<PathBuf>,
+    /// The class path of benches/official-clients/CuratorLoad.java and its libraries
+    #[arg(long, value_name = "CLASSPATH")]
+    pub(crate) curator: Option<String>,
+    /// The shared library that is built from scripts/disk-faults.c
+    #[arg(long, value_name = "FILE", default_value = "disk-faults.so")]
+    pub(crate) disk_faults: PathBuf,
 }

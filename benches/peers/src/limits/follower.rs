@@ -1,4 +1,4 @@
-//! The second process of `two-nodes`, and the way to it.
+//! The follower process of `two-nodes`, and the leader's connection to it.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -11,61 +11,59 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::log::{Record, append};
 
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Keeps records on the disk of the second process.
+/// Keeps records on the disk of the follower process.
 #[derive(Clone, Debug)]
-pub(super) struct Second(mpsc::UnboundedSender<Record>);
+pub(super) struct Follower(mpsc::UnboundedSender<Record>);
 
-impl Second {
+impl Follower {
     /// Waits for the process if it has only just been started.
     pub(super) async fn connect(address: SocketAddr) -> io::Result<Self> {
         let stream = loop {
             match TcpStream::connect(address).await {
                 Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                    tokio::time::sleep(LOOK_AGAIN).await;
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
                 result => break result?,
             }
         };
         stream.set_nodelay(true)?;
         let (sender, records) = mpsc::unbounded_channel();
-        tokio::spawn(
-            async move { send(stream, records).await.expect("the second process keeps what it gets") },
-        );
+        tokio::spawn(async move { send(stream, records).await.expect("the follower stays connected") });
         Ok(Self(sender))
     }
 
-    /// Returns once the second process has it on the disk.
+    /// Returns once the follower process has it on the disk.
     pub(super) async fn append(&self, bytes: Vec<u8>) {
         let (durable, is_durable) = oneshot::channel();
-        self.0.send(Record { bytes, durable }).expect("the way is there as long as the process");
-        is_durable.await.expect("the second process answers every record");
+        self.0.send(Record { bytes, durable }).expect("the sender task never ends");
+        is_durable.await.expect("the follower process answers every record");
     }
 }
 
-/// As many at once as came meanwhile.
+/// Sends all queued records as one batch.
 async fn send(mut stream: TcpStream, mut records: mpsc::UnboundedReceiver<Record>) -> io::Result<()> {
     while let Some(first) = records.recv().await {
-        let mut group = vec![first];
+        let mut batch = vec![first];
         while let Ok(next) = records.try_recv() {
-            group.push(next);
+            batch.push(next);
         }
-        let len: usize = group.iter().map(|record| record.bytes.len()).sum();
-        let mut bytes = u32::try_from(len).expect("clients send little").to_le_bytes().to_vec();
-        group.iter().for_each(|record| bytes.extend(&record.bytes));
+        let len: usize = batch.iter().map(|record| record.bytes.len()).sum();
+        let mut bytes = u32::try_from(len).expect("a batch is below 4 GiB").to_le_bytes().to_vec();
+        batch.iter().for_each(|record| bytes.extend(&record.bytes));
         stream.write_all(&bytes).await?;
         stream.read_u8().await?;
-        for record in group {
-            // Whoever has gone does not want to know.
+        for record in batch {
+            // The caller may have disconnected.
             let _ = record.durable.send(());
         }
     }
     Ok(())
 }
 
-/// Keeps what the first process sends until that ends.
-pub(super) fn keep(listen: SocketAddr, mut file: File) -> io::Result<()> {
+/// Writes and syncs each batch until the leader disconnects.
+pub(super) fn persist(listen: SocketAddr, mut file: File) -> io::Result<()> {
     let (mut stream, _) = TcpListener::bind(listen)?.accept()?;
     stream.set_nodelay(true)?;
     let (mut len, mut bytes) = ([0; 4], Vec::new());

@@ -1,9 +1,10 @@
-//! The systems under test as processes of this machine: started for their turn, and stopped after it.
+//! Runs a system under test as local processes.
 
 mod launch;
 mod process;
 mod programs;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -16,14 +17,17 @@ use tokio::time::Instant;
 
 pub(crate) use self::process::{Process, Signal};
 pub(crate) use self::programs::Programs;
+use crate::official::OfficialClient;
+use crate::variant::Variant;
 
-/// How long a system may take until it grants locks. A JVM that starts beside others needs its time.
+/// A started system must grant locks within this time.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long a lock may take while nobody else wants anything.
+/// The timeout of one readiness check.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(5);
+const LOG_LINES_SHOWN: usize = 10;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What can be started.
+/// A system under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum System {
@@ -33,6 +37,14 @@ pub(crate) enum System {
     HoldfastTls,
     /// Three nodes of the program that --baseline names
     Baseline,
+    /// Five nodes
+    FiveNodes,
+    /// Three nodes with a round trip of 10 ms between them
+    Link10ms,
+    /// Three nodes with a round trip of 50 ms between them
+    Link50ms,
+    /// Three nodes whose syncs take 10 ms longer
+    Fsync10ms,
     /// Three members
     Etcd,
     /// Three servers
@@ -52,11 +64,28 @@ pub(crate) enum System {
 }
 
 impl System {
+    /// The variations of Holdfast's cluster that `scale` measures.
+    pub(crate) const TOPOLOGIES: [Self; 4] =
+        [Self::FiveNodes, Self::Link10ms, Self::Link50ms, Self::Fsync10ms];
+
+    /// The time that slow links or a slow disk add to each commit.
+    pub(crate) fn added_delay(self) -> Duration {
+        match self {
+            Self::Link10ms | Self::Fsync10ms => Duration::from_millis(10),
+            Self::Link50ms => Duration::from_millis(50),
+            _ => Duration::ZERO,
+        }
+    }
+
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Holdfast => "Holdfast",
             Self::HoldfastTls => "Holdfast with TLS",
             Self::Baseline => "the baseline",
+            Self::FiveNodes => "Holdfast, 5 nodes",
+            Self::Link10ms => "Holdfast, 10 ms round trip",
+            Self::Link50ms => "Holdfast, 50 ms round trip",
+            Self::Fsync10ms => "Holdfast, 10 ms fsync",
             Self::Etcd => "etcd",
             Self::Zookeeper => "ZooKeeper",
             Self::Redis => "Redis",
@@ -69,16 +98,18 @@ impl System {
     }
 }
 
-/// Why a system is not there.
+/// Why a system does not run.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum StandError {
+pub(crate) enum StartError {
     #[error("cannot {0}: {1}")]
     Io(String, std::io::Error),
     #[error("{} does not grant locks after {} s: {last}", system.title(), READY_TIMEOUT.as_secs())]
     NotReady { system: System, last: TargetError },
+    #[error("process {number} has exited; its log ends with: {log}")]
+    Exited { number: usize, log: String },
 }
 
-impl StandError {
+impl StartError {
     /// For `map_err`: `what` was tried.
     fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let what = what.into();
@@ -88,21 +119,35 @@ impl StandError {
 
 /// A system that runs. Dropping it kills its processes and removes its data.
 #[derive(Debug)]
-pub(crate) struct Running {
+pub(crate) struct Cluster {
     pub(crate) system: System,
-    /// In the order of the URLs; none for the bare disk.
+    /// It lives as long as the cluster, so that its JVM stays warm.
+    pub(crate) official_client: Option<OfficialClient>,
+    /// The variants that have had their JVM warm-up.
+    pub(crate) warmed_up: BTreeSet<Variant>,
+    /// The nodes in the order of the URLs, then helpers such as proxies.
     pub(crate) processes: Vec<Process>,
-    /// Where clients find the processes, as the system's clients write it.
+    /// The client addresses, in the notation of the system's library.
     pub(crate) urls: Vec<String>,
     data: TempDir,
 }
 
-impl Running {
+impl Cluster {
     /// Starts a system on free ports of loopback, with empty data folders in `folder`.
-    pub(crate) fn start(system: System, programs: &Programs, folder: &Path) -> Result<Self, StandError> {
-        let data = TempDir::with_prefix_in("data-", folder).map_err(StandError::io("make a data folder"))?;
+    pub(crate) fn start(system: System, programs: &Programs, folder: &Path) -> Result<Self, StartError> {
+        let data = TempDir::with_prefix_in("data-", folder).map_err(StartError::io("make a data folder"))?;
         let (processes, urls) = launch::all(system, programs, data.path())?;
-        Ok(Self { system, processes, urls, data })
+        Ok(Self { system, official_client: None, warmed_up: BTreeSet::new(), processes, urls, data })
+    }
+
+    pub(crate) fn check_alive(&self) -> Result<(), StartError> {
+        let Some(number) = self.processes.iter().position(Process::has_exited) else { return Ok(()) };
+        let log = std::fs::read_to_string(self.data().join(format!("{number}.log"))).unwrap_or_default();
+        let lines: Vec<&str> = log.lines().collect();
+        Err(StartError::Exited {
+            number,
+            log: lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].join("\n"),
+        })
     }
 
     pub(crate) fn data(&self) -> &Path {
@@ -136,12 +181,13 @@ pub(crate) fn credentials(certs: Option<&Path>) -> Credentials {
 }
 
 /// Waits until `target` grants a lock to a client of each of its nodes.
-pub(crate) async fn ready<T: Target>(system: System, target: &T, nodes: usize) -> Result<(), StandError> {
+pub(crate) async fn ready<T: Target>(cluster: &Cluster, target: &T, nodes: usize) -> Result<(), StartError> {
     let deadline = Instant::now() + READY_TIMEOUT;
     for number in 0..nodes {
         while let Err(last) = grants(target, number).await {
+            cluster.check_alive()?;
             if Instant::now() >= deadline {
-                return Err(StandError::NotReady { system, last });
+                return Err(StartError::NotReady { system: cluster.system, last });
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
@@ -153,7 +199,7 @@ async fn grants<T: Target>(target: &T, number: usize) -> Result<(), TargetError>
     let settings = Settings { number, owner: "ready".into(), ttl: Duration::from_secs(10) };
     let granted = async {
         let mut client = target.connect(settings).await?;
-        // A new name each time: what became of the last attempt is nobody's business.
+        // Each try uses a new name, because the outcome of the previous one may be unknown.
         client.acquire(&format!("ready.{:08x}", random()), Duration::ZERO).await?;
         client.release().await
     };

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use holdfast_bench::{Placement, TargetError};
 
-/// All nodes, or the first that leads, or the first that does not.
-pub(crate) async fn place(
+/// Selects all nodes, the leader or the first follower.
+pub(crate) async fn select_nodes(
     urls: &[String],
     placement: Placement,
     leads: impl AsyncFn(&str) -> Result<bool, TargetError>,

@@ -1,0 +1,200 @@
+//! The command line of each system. Settings are the defaults unless a comment says otherwise.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use super::{Process, Programs, StartError, System};
+use crate::zookeeper::java;
+
+const NODES: usize = 3;
+/// The name of the clients' certificate, and of its folder.
+pub(super) const CLIENT: &str = "bench";
+
+/// The processes and their client addresses.
+pub(super) type Launched = (Vec<Process>, Vec<String>);
+
+pub(super) fn all(system: System, programs: &Programs, data: &Path) -> Result<Launched, StartError> {
+    match system {
+        System::Holdfast
+        | System::HoldfastTls
+        | System::FiveNodes
+        | System::Link10ms
+        | System::Link50ms
+        | System::Fsync10ms
+        | System::Baseline => holdfast(system, programs, data),
+        System::Etcd => etcd(programs, data),
+        System::Zookeeper => zookeeper(programs, data),
+        System::Redis => redis(programs, data, 1, &["--appendonly", "yes", "--appendfsync", "always"]),
+        System::Redlock => redis(programs, data, NODES, &["--save", "", "--appendonly", "no"]),
+        System::OneNode => limit("one-node", data, 1),
+        System::TwoNodes => limit("one-node", data, 2),
+        System::Echo => limit("echo", data, 1),
+        System::Disk => Ok((Vec::new(), Vec::new())),
+    }
+}
+
+/// Returns the nodes' certificate folder.
+fn issue_certificates(program: &Path, data: &Path) -> Result<PathBuf, StartError> {
+    for args in [&["ca"][..], &["node", "node", "--host", "127.0.0.1"], &["client", CLIENT]] {
+        let output = Command::new(program).arg("certs").args(args).current_dir(data).output();
+        let issued = output.and_then(|output| match output.status.success() {
+            true => Ok(()),
+            false => Err(std::io::Error::other(String::from_utf8_lossy(&output.stderr))),
+        });
+        issued.map_err(StartError::io("issue certificates"))?;
+    }
+    Ok(data.join("node"))
+}
+
+fn holdfast(system: System, programs: &Programs, data: &Path) -> Result<Launched, StartError> {
+    let program =
+        programs.baseline.as_ref().filter(|_| system == System::Baseline).unwrap_or(&programs.holdfast);
+    let certs = (system == System::HoldfastTls).then(|| issue_certificates(program, data)).transpose()?;
+    let has_proxies = matches!(system, System::Link10ms | System::Link50ms);
+    let [clients, peers, proxies] = free_ports(if system == System::FiveNodes { 5 } else { NODES })?;
+    let advertised = if has_proxies { &proxies } else { &peers };
+    let members: Vec<String> =
+        (1..).zip(advertised).map(|(id, port)| format!("{id}=127.0.0.1:{port}")).collect();
+    let mut processes = Vec::new();
+    for (node, (client, peer)) in clients.iter().zip(&peers).enumerate() {
+        let mut command = Command::new(program);
+        command.arg("serve").args(["--node-id", &(node + 1).to_string()]);
+        command.args(["--listen", &format!("127.0.0.1:{client}")]);
+        command.args(["--peer-listen", &format!("127.0.0.1:{peer}")]);
+        command.arg("--data-dir").arg(data.join(node.to_string()));
+        command.args(["--initial-cluster", &members.join(","), "--log-level", "warn"]);
+        if system == System::Fsync10ms {
+            let control = data.join(format!("{node}.disk"));
+            std::fs::write(&control, format!("{:04} 0", system.added_delay().as_millis()))
+                .map_err(StartError::io("set the disk's delay"))?;
+            command
+                .env("LD_PRELOAD", &programs.disk_faults)
+                .env("CHAOS_DISK", control)
+                .env("CHAOS_DISK_FOLDER", data);
+        }
+        if let Some(certs) = &certs {
+            command.arg("--certs").arg(certs);
+        }
+        processes.push(start(command, data, node)?);
+    }
+    if has_proxies {
+        for (proxy, peer) in proxies.iter().zip(&peers) {
+            let mut command = Command::new(this_program()?);
+            command.arg("delay").args([proxy, peer].map(|port| format!("127.0.0.1:{port}")));
+            command.arg(system.added_delay().as_millis().to_string());
+            processes.push(start(command, data, processes.len())?);
+        }
+    }
+    let scheme = if certs.is_some() { "https" } else { "http" };
+    Ok((processes, clients.into_iter().map(|port| format!("{scheme}://127.0.0.1:{port}")).collect()))
+}
+
+fn etcd(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
+    let [clients, peers] = free_ports(NODES)?;
+    let url = |port: u16| format!("http://127.0.0.1:{port}");
+    let members: Vec<String> =
+        peers.iter().enumerate().map(|(node, &port)| format!("m{node}={}", url(port))).collect();
+    let mut processes = Vec::new();
+    for (node, (&client, &peer)) in clients.iter().zip(&peers).enumerate() {
+        let (client, peer) = (url(client), url(peer));
+        let mut command = Command::new(&programs.etcd);
+        command.args(["--name", &format!("m{node}")]).arg("--data-dir").arg(data.join(node.to_string()));
+        command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
+        command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
+        command.args(["--initial-cluster", &members.join(","), "--initial-cluster-state", "new"]);
+        processes.push(start(command, data, node)?);
+    }
+    Ok((processes, clients.into_iter().map(url).collect()))
+}
+
+fn zookeeper(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
+    let [clients, peers, elections] = free_ports(NODES)?;
+    let servers: String = (1..)
+        .zip(peers.iter().zip(&elections))
+        .map(|(id, (peer, election))| format!("server.{id}=127.0.0.1:{peer}:{election}\n"))
+        .collect();
+    let mut processes = Vec::new();
+    for (node, client) in clients.iter().enumerate() {
+        let folder = data.join(node.to_string());
+        let config = data.join(format!("{node}.cfg"));
+        // The times are those of the sample configuration. The limit of 60 connections per address is off, because
+        // all clients are local. The admin server is off, because its port is fixed.
+        let text = format!(
+            "tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir={}\nclientPort={client}\n\
+             clientPortAddress=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false\n{servers}",
+            folder.display()
+        );
+        std::fs::create_dir(&folder).map_err(StartError::io("make a folder for ZooKeeper"))?;
+        std::fs::write(folder.join("myid"), (node + 1).to_string())
+            .and_then(|()| std::fs::write(&config, text))
+            .map_err(StartError::io("write ZooKeeper's configuration"))?;
+        let mut command = java(&programs.zookeeper, "org.apache.zookeeper.server.quorum.QuorumPeerMain");
+        command.arg(config);
+        processes.push(start(command, data, node)?);
+    }
+    Ok((processes, clients.into_iter().map(|port| format!("127.0.0.1:{port}")).collect()))
+}
+
+fn redis(programs: &Programs, data: &Path, count: usize, options: &[&str]) -> Result<Launched, StartError> {
+    let [ports] = free_ports(count)?;
+    let mut processes = Vec::new();
+    for (node, port) in ports.iter().enumerate() {
+        let folder = data.join(node.to_string());
+        std::fs::create_dir(&folder).map_err(StartError::io("make a folder for Redis"))?;
+        let mut command = Command::new(&programs.redis);
+        command.args(["--bind", "127.0.0.1", "--port", &port.to_string()]);
+        command.arg("--dir").arg(folder).args(options);
+        processes.push(start(command, data, node)?);
+    }
+    Ok((processes, ports.iter().map(|port| format!("redis://127.0.0.1:{port}")).collect()))
+}
+
+/// Starts a limit, which is a subcommand of this program.
+fn limit(name: &str, data: &Path, nodes: usize) -> Result<Launched, StartError> {
+    let [port, follower] = free_ports(1)?.map(|ports| format!("127.0.0.1:{}", ports[0]));
+    let program = this_program()?;
+    let node = |name: &str, listen: &str| {
+        let mut command = Command::new(&program);
+        command.args([name, "--listen", listen]).arg("--file").arg(data.join(name));
+        command
+    };
+    let mut processes = Vec::new();
+    let mut first = node(name, &port);
+    if nodes == 2 {
+        first.args(["--follower", &follower]);
+        processes.push(start(node("follower", &follower), data, 1)?);
+    }
+    processes.insert(0, start(first, data, 0)?);
+    Ok((processes, vec![format!("http://{port}")]))
+}
+
+/// Sends the process's output to a log file beside its data.
+fn start(mut command: Command, data: &Path, node: usize) -> Result<Process, StartError> {
+    let log = File::create(data.join(format!("{node}.log"))).map_err(StartError::io("make a log file"))?;
+    let copy = log.try_clone().map_err(StartError::io("share a log file"))?;
+    command.stdin(Stdio::null()).stdout(log).stderr(copy);
+    // Nodes must not inherit options from the user's environment.
+    for (name, _) in std::env::vars_os().filter(|(name, _)| is_holdfast_option(name)) {
+        command.env_remove(name);
+    }
+    Process::start(command)
+}
+
+fn is_holdfast_option(variable: &OsStr) -> bool {
+    variable.to_string_lossy().starts_with("HOLDFAST_")
+}
+
+fn this_program() -> Result<PathBuf, StartError> {
+    std::env::current_exe().map_err(StartError::io("find this program"))
+}
+
+/// `N` lists with a free port for each node. All are bound at the same time, so they differ.
+fn free_ports<const N: usize>(nodes: usize) -> Result<[Vec<u16>; N], StartError> {
+    let listeners: Result<Vec<_>, _> = (0..N * nodes).map(|_| TcpListener::bind(("127.0.0.1", 0))).collect();
+    let listeners = listeners.map_err(StartError::io("find a free port"))?;
+    let mut ports = listeners.iter().map(|listener| listener.local_addr().expect("it is bound").port());
+    Ok(std::array::from_fn(|_| ports.by_ref().take(nodes).collect()))
+}
