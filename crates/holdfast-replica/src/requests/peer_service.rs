@@ -148,6 +148,7 @@ impl<R: Runtime> Service<R> {
             *self.incoming.lock().expect("no holder panics") = Some(incoming);
             return Ok(ChunkReply::Next);
         }
+        // The file must be durable even if the log covers it: the reply does not wait for the log's fsync.
         let snapshot = incoming.writer.finish().await?;
         if self.inner.log_goes_beyond(snapshot.point()).await?
             && let Some(vote) = self.inner.storage.log.vote()
@@ -272,17 +273,16 @@ mod tests {
     const LEADER: NodeId = 2;
 
     /// A follower, with the test as its leader in term 2.
-    struct Led {
-        follower: Replica<R>,
+    struct Follower {
+        replica: Replica<R>,
         service: Arc<dyn PeerService>,
     }
 
-    impl Led {
-        async fn new() -> Self {
-            let follower =
-                crate::start::format_1::start(&Arc::new(MemoryDisk::new()), VersionRange::HERE).await;
-            let service = follower.service();
-            Self { follower, service }
+    impl Follower {
+        async fn start(disk: &Arc<MemoryDisk>) -> Self {
+            let replica = crate::start::format_1::start(disk, VersionRange::HERE).await;
+            let service = replica.service();
+            Self { replica, service }
         }
 
         async fn send_snapshot(&self, index: u64) {
@@ -322,20 +322,43 @@ mod tests {
         }
 
         async fn applies(&self, index: u64) -> bool {
-            self.follower.0.effects.wait_until_applied::<R>(index, Duration::from_secs(10)).await
+            self.replica.0.effects.wait_until_applied::<R>(index, Duration::from_secs(10)).await
         }
     }
 
     #[tokio::test]
     async fn a_follower_whose_log_has_overtaken_a_snapshot_applies_all_that_is_committed_without_another_entry()
      {
-        let led = Led::new().await;
-        led.send_snapshot(5).await;
-        assert!(led.applies(5).await);
-        led.append(6..11, 5).await;
-        led.send_snapshot(8).await;
-        led.append(11..11, 10).await; // A heartbeat.
-        assert!(led.applies(10).await, "applied up to {}", led.follower.status().applied_index);
-        led.follower.shutdown().await;
+        let follower = Follower::start(&Arc::default()).await;
+        follower.send_snapshot(5).await;
+        assert!(follower.applies(5).await);
+        follower.append(6..11, 5).await;
+        follower.send_snapshot(8).await;
+        follower.append(11..11, 10).await; // A heartbeat.
+        assert!(follower.applies(10).await, "applied up to {}", follower.replica.status().applied_index);
+        follower.replica.shutdown().await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_acknowledged_snapshot_survives_a_power_cut_that_takes_the_unsynced_log_that_covered_it() {
+        const LAST: u64 = 1_000;
+        // `log_goes_beyond` skips the first snapshot. openraft skips the second as already committed.
+        for index in [LAST - 1, LAST] {
+            let disk = Arc::new(MemoryDisk::new());
+            let follower = Follower::start(&disk).await;
+            follower.send_snapshot(5).await;
+            assert!(follower.applies(5).await);
+            disk.set_capacity(Some(16 << 10)); // Enough for the snapshot, but not for the entries.
+            let append = tokio::time::timeout(Duration::from_millis(100), follower.append(6..LAST + 1, LAST));
+            assert!(append.await.is_err(), "the entries are not durable");
+            assert_eq!(follower.replica.0.storage.log.last().unwrap().index, LAST);
+            tokio::time::timeout(Duration::from_secs(10), follower.send_snapshot(index)).await.unwrap();
+
+            disk.crash(|_| 0);
+            let restarted = Follower::start(&Arc::new(disk.copy())).await;
+            assert!(restarted.applies(index).await);
+            restarted.append(index + 1..index + 2, index).await; // The leader continues after the snapshot.
+            restarted.replica.shutdown().await;
+        }
     }
 }
