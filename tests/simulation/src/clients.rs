@@ -1,6 +1,6 @@
-//! Simulated clients: how they call, what they write down, and what each of them goes about.
+//! Simulated clients: they call the nodes and record each call in the history.
 //!
-//! What they do with locks is in the files below, one for each [`Habit`].
+//! Each [`Workload`] has its own submodule.
 
 mod connection;
 mod elections;
@@ -25,15 +25,15 @@ use holdfast_replica::runtime::env::{AsyncRuntime, NodeId};
 use tokio::sync::oneshot;
 
 use self::connection::Connection;
+use super::coverage::saw;
 use super::executor::{self, Nanos, below, now, one_in, true_sleep};
-use super::habit::Habit;
-use super::holding::Holding;
+use super::history::{Action, CallRecord, CallResult, History, client_label, label, name};
 use super::invariants::Violation;
-use super::lines::{Came, Deed, History, Line, client_label, label, name};
-use super::moments::Moments;
+use super::lock_kind::LockKind;
 use super::network::Network;
 use super::runtime::SimRuntime;
-use super::sometimes::saw;
+use super::triggers::Triggers;
+use super::workload::Workload;
 
 /// A replica of the simulation.
 pub(crate) type SimReplica = Replica<SimRuntime>;
@@ -41,41 +41,41 @@ pub(crate) type SimReplica = Replica<SimRuntime>;
 /// The replicas that run at present.
 pub(crate) type Replicas = Arc<Mutex<BTreeMap<NodeId, SimReplica>>>;
 
-/// What nodes have failed at.
+/// Violations that were detected during the run.
 pub(crate) type Failures = Arc<Mutex<Vec<Violation>>>;
 
-/// What an attempt asks for: the same whenever it is repeated.
+/// The parameters of an attempt. Retries use the same ones.
 #[derive(Clone, Copy, Debug)]
-struct Wish {
+struct AttemptSpec {
     lock: u64,
     attempt: AttemptKey,
-    labelled: Labelled,
+    labelled: OwnerLabel,
     ttl_ms: u64,
     wait_ms: u64,
     share: Share,
-    /// What is to keep it, if it is to have no lease of its own.
+    /// The session that keeps the hold, if any.
     session: Option<SessionRef>,
     terms: HoldOptions,
-    /// What it says as a candidate.
+    /// The candidate's value in an election.
     value: Option<u16>,
 }
 
-/// What stands on an attempt.
+/// The owner label of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Labelled {
+enum OwnerLabel {
     /// A label of its own.
     Itself,
-    /// That of its client: all attempts so labelled belong together.
+    /// The client's label, which its other attempts share.
     Client,
 }
 
-impl Wish {
+impl AttemptSpec {
     /// For calls that belong to no attempt.
-    fn of_nobody(lock: u64) -> Self {
+    fn without_attempt(lock: u64) -> Self {
         Self {
             lock,
             attempt: AttemptKey([0; 16]),
-            labelled: Labelled::Itself,
+            labelled: OwnerLabel::Itself,
             ttl_ms: 0,
             wait_ms: 0,
             share: Share::Exclusive,
@@ -91,8 +91,8 @@ impl Wish {
 
     fn owner(&self) -> Owner {
         match self.labelled {
-            Labelled::Itself => Owner::new(&label(&self.attempt)).expect("a short label"),
-            Labelled::Client => {
+            OwnerLabel::Itself => Owner::new(&label(&self.attempt)).expect("a short label"),
+            OwnerLabel::Client => {
                 let client = u16::from_be_bytes([self.attempt.0[0], self.attempt.0[1]]);
                 client_label(client.into())
             }
@@ -111,7 +111,7 @@ impl Wish {
         Wait::from_ms(self.wait_ms).expect("within the limits")
     }
 
-    /// Three of four who agree on a period complete their run.
+    /// Three of four attempts with a period complete their run.
     fn run(&self) -> Run {
         let completes = self.terms.period_ms().is_some() && !self.attempt.0[3].is_multiple_of(4);
         if completes { Run::Done } else { Run::Open }
@@ -143,7 +143,7 @@ fn caller_of(client: u64) -> Option<Caller> {
     Some(Caller { name: CallerName::new(name).expect("a short name"), quota })
 }
 
-/// What a candidate says.
+/// A candidate's value as metadata.
 fn value(number: Option<u16>) -> Metadata {
     number.map_or_else(Metadata::default, |number| Metadata::new(&number.to_string()).expect("a short value"))
 }
@@ -153,19 +153,19 @@ pub(crate) struct Client {
     id: u64,
     nodes: u64,
     network: Network,
-    moments: Moments,
+    triggers: Triggers,
     replicas: Replicas,
     failures: Failures,
     history: History,
     attempts: u16,
-    /// Wishes that are over, for replays.
-    old: Vec<Wish>,
-    /// The limits of locks, as it was told last.
+    /// Finished attempts, for replays.
+    old: Vec<AttemptSpec>,
+    /// The last known limit of each lock.
     limits: BTreeMap<u64, u32>,
 }
 
 /// The longest that a client waits for an answer beyond its wait.
-const CALL_PATIENCE: Duration = Duration::from_secs(6);
+const CALL_TIMEOUT: Duration = Duration::from_secs(6);
 /// Within this time beyond the wait every node answers, whatever happens to the cluster.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
@@ -176,26 +176,25 @@ struct Call {
     wait: Duration,
     /// Its lines of the history.
     lines: Range<usize>,
-    /// A copy of it is still on its way.
+    /// A duplicate of the request is still in flight.
     is_doubled: AtomicBool,
 }
 
 /// Why a call brought no answer.
-enum Mute {
-    /// Nobody took the connection.
+enum NoReply {
+    /// The connection was not established.
     NotConnected,
     Lost,
 }
 
-/// What a call came to.
-type Heard<T> = Result<Result<T, CallFailure>, Mute>;
+type Reply<T> = Result<Result<T, CallFailure>, NoReply>;
 
 impl Client {
     pub(crate) fn new(
         id: u64,
         nodes: u64,
         network: Network,
-        moments: Moments,
+        triggers: Triggers,
         replicas: Replicas,
         failures: Failures,
         history: History,
@@ -204,7 +203,7 @@ impl Client {
             id,
             nodes,
             network,
-            moments,
+            triggers,
             replicas,
             failures,
             history,
@@ -214,15 +213,15 @@ impl Client {
         }
     }
 
-    /// Does what it is used to until this time.
-    pub(crate) async fn run(mut self, habit: Habit, holdings: Vec<Holding>, until: Nanos) {
+    /// Runs the workload until this time.
+    pub(crate) async fn run(mut self, workload: Workload, lock_kinds: Vec<LockKind>, until: Nanos) {
         while now() < until {
-            let habit = if one_in(4) { Habit::Singly } else { habit };
-            match habit {
-                Habit::Singly => self.use_one(&holdings, until).await,
-                Habit::InSessions => self.use_session(&holdings, until).await,
-                Habit::ManyAtOnce => self.use_many(&holdings, until).await,
-                Habit::OneByOne => self.use_nested(&holdings, until).await,
+            let workload = if one_in(4) { Workload::Singly } else { workload };
+            match workload {
+                Workload::Singly => self.use_one(&lock_kinds, until).await,
+                Workload::InSessions => self.use_session(&lock_kinds, until).await,
+                Workload::ManyAtOnce => self.use_many(&lock_kinds, until).await,
+                Workload::OneByOne => self.use_nested(&lock_kinds, until).await,
             }
         }
     }
@@ -231,7 +230,7 @@ impl Client {
         1 + below(self.nodes)
     }
 
-    /// An attempt of its own. The first four bytes say whose and which it is.
+    /// Creates an attempt key. Its first four bytes hold the client id and a counter.
     fn new_attempt(&mut self) -> AttemptKey {
         self.attempts += 1;
         let mut key = [0; 16];
@@ -241,18 +240,20 @@ impl Client {
         AttemptKey(key)
     }
 
-    fn new_wish(&mut self, lock: u64, holding: Holding) -> Wish {
+    fn new_spec(&mut self, lock: u64, lock_kind: LockKind) -> AttemptSpec {
         let is_patient = one_in(12);
         let wait_ms = if is_patient { 15_000 } else { pick(&[0, 800, 4_000]) };
         let ttl_ms = if one_in(if is_patient { 2 } else { 15 }) { 5_000 } else { pick(&[400, 1_000, 2_500]) };
-        let share = holding.wish(self.limits.get(&lock).copied());
+        let share = lock_kind.spec(self.limits.get(&lock).copied());
         let attempt = self.new_attempt();
-        let (labelled, value) = match holding {
-            Holding::Election => (Labelled::Client, Some(self.attempts)),
-            Holding::Alone | Holding::ReadersAndWriters | Holding::Permits { .. } => (Labelled::Itself, None),
+        let (labelled, value) = match lock_kind {
+            LockKind::Election => (OwnerLabel::Client, Some(self.attempts)),
+            LockKind::Alone | LockKind::ReadersAndWriters | LockKind::Permits { .. } => {
+                (OwnerLabel::Itself, None)
+            }
         };
         let (session, terms) = (None, HoldOptions::default());
-        Wish { lock, attempt, labelled, ttl_ms, wait_ms, share, session, terms, value }
+        AttemptSpec { lock, attempt, labelled, ttl_ms, wait_ms, share, session, terms, value }
     }
 
     /// Runs `ask` on the node of a call and brings its answer back.
@@ -261,7 +262,7 @@ impl Client {
         call: &Call,
         patience: Duration,
         ask: impl Fn(SimReplica) -> F + Send + Sync + 'static,
-    ) -> Result<T, Mute>
+    ) -> Result<T, NoReply>
     where
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
@@ -274,7 +275,7 @@ impl Client {
             if !network.cross(me, node).await {
                 std::future::pending::<()>().await;
             }
-            let future = ask(replica().ok_or(Mute::NotConnected)?);
+            let future = ask(replica().ok_or(NoReply::NotConnected)?);
             let (tell, told) = oneshot::channel();
             let (hang_up, hung_up) = oneshot::channel::<()>();
             executor::spawn_on(node, async move {
@@ -290,16 +291,16 @@ impl Client {
             });
             let mut connection =
                 Connection { network: network.clone(), client: me, node, hang_up: Some(hang_up) };
-            let answer = told.await.map_err(|_| Mute::Lost)?;
+            let answer = told.await.map_err(|_| NoReply::Lost)?;
             if let Some(hang_up) = connection.hang_up.take() {
-                let _ = hang_up.send(()); // The answer is on its way: there is nobody to tell.
+                let _ = hang_up.send(()); // The answer is already in flight.
             }
             if !network.cross(node, me).await {
                 std::future::pending::<()>().await;
             }
             if network.doubles() {
                 call.is_doubled.store(true, Ordering::Relaxed);
-                let late = ask(replica().ok_or(Mute::Lost)?);
+                let late = ask(replica().ok_or(NoReply::Lost)?);
                 executor::spawn_on(node, async move {
                     true_sleep(Duration::from_millis(below(1_500))).await;
                     drop(late.await); // Its answer goes nowhere.
@@ -307,60 +308,60 @@ impl Client {
             }
             Ok(answer)
         };
-        SimRuntime::timeout(patience, Box::pin(asked)).await.unwrap_or(Err(Mute::Lost))
+        SimRuntime::timeout(patience, Box::pin(asked)).await.unwrap_or(Err(NoReply::Lost))
     }
 
-    /// Notes that a call begins; until it is complete nobody knows what comes of it.
-    fn begin(&self, wish: Wish, deed: Deed) -> Call {
-        self.begin_all(&[wish], &deed)
+    /// Records the start of a call. Its outcome is unknown until it completes.
+    fn begin(&self, spec: AttemptSpec, action: Action) -> Call {
+        self.begin_all(&[spec], &action)
     }
 
-    /// The same of a call that is about several locks.
-    fn begin_all(&self, wishes: &[Wish], deed: &Deed) -> Call {
+    /// Records the start of a call for several locks.
+    fn begin_all(&self, specs: &[AttemptSpec], action: &Action) -> Call {
         let node = self.any_node();
         let mut history = self.history.lock().expect("one thread");
         let first = history.len();
-        history.extend(wishes.iter().map(|wish| Line {
+        history.extend(specs.iter().map(|spec| CallRecord {
             client: self.id,
             node,
-            lock: wish.lock,
-            attempt: wish.attempt,
-            owner: wish.owner(),
-            session: wish.session,
-            share: wish.share,
-            deed: deed.clone(),
-            ttl_ms: wish.ttl_ms,
-            terms: wish.terms,
+            lock: spec.lock,
+            attempt: spec.attempt,
+            owner: spec.owner(),
+            session: spec.session,
+            share: spec.share,
+            action: action.clone(),
+            ttl_ms: spec.ttl_ms,
+            terms: spec.terms,
             invoked: now(),
             returned: Nanos::MAX,
-            came: Came::Unknown,
+            result: CallResult::Unknown,
         }));
-        let wait = Duration::from_millis(if let Deed::Acquire { wait_ms } = deed { *wait_ms } else { 0 });
+        let wait = Duration::from_millis(if let Action::Acquire { wait_ms } = action { *wait_ms } else { 0 });
         Call { node, wait, lines: first..history.len(), is_doubled: AtomicBool::new(false) }
     }
 
-    /// Notes what came of a call.
-    fn complete(&self, call: &Call, came: &Came) {
-        self.complete_each(call, |_| came.clone());
+    /// Records the outcome of a call.
+    fn complete(&self, call: &Call, result: &CallResult) {
+        self.complete_each(call, |_| result.clone());
     }
 
-    /// The same where it is told of each lock.
-    fn complete_each(&self, call: &Call, came: impl Fn(&Line) -> Came) {
+    /// Records one outcome for each lock.
+    fn complete_each(&self, call: &Call, result: impl Fn(&CallRecord) -> CallResult) {
         let mut history = self.history.lock().expect("one thread");
         let is_doubled = call.is_doubled.load(Ordering::Relaxed);
         for at in call.lines.clone() {
             if is_doubled {
-                // What the copy comes to, nobody will know.
+                // The duplicate's outcome stays unknown.
                 let copy = history[at].clone();
                 history.push(copy);
             }
             let line = &mut history[at];
-            (line.returned, line.came) = (now(), came(line));
-            executor::tell(|| {
-                let Line { client, node, lock, attempt, deed, invoked, returned, came, .. } = line;
+            (line.returned, line.result) = (now(), result(line));
+            executor::trace(|| {
+                let CallRecord { client, node, lock, attempt, action, invoked, returned, result, .. } = line;
                 let took = returned.saturating_sub(*invoked) / 1_000;
                 format!(
-                    "client {client} at node {node}, {took} us: {deed:?} lock-{lock} {attempt:?} => {came:?}"
+                    "client {client} at node {node}, {took} us: {action:?} lock-{lock} {attempt:?} => {result:?}"
                 )
             });
         }
@@ -370,31 +371,37 @@ impl Client {
     pub(crate) async fn probe(
         mut self,
         lock: u64,
-        holding: Holding,
+        lock_kind: LockKind,
         wants_all: bool,
         tell: impl FnOnce(Nanos) + Send,
     ) {
-        let wish = loop {
-            let share = holding.wish_of_probe(self.limits.get(&lock).copied(), wants_all);
+        let spec = loop {
+            let share = lock_kind.spec_of_probe(self.limits.get(&lock).copied(), wants_all);
             let attempt = self.new_attempt();
-            let wish = Wish { attempt, ttl_ms: 1_000, wait_ms: 15_000, share, ..Wish::of_nobody(lock) };
-            let came = self.acquire_once(wish, None).await;
-            if matches!(came, Came::Granted(..)) {
-                break wish;
+            let spec = AttemptSpec {
+                attempt,
+                ttl_ms: 1_000,
+                wait_ms: 15_000,
+                share,
+                ..AttemptSpec::without_attempt(lock)
+            };
+            let result = self.acquire_once(spec, None).await;
+            if matches!(result, CallResult::Granted(..)) {
+                break spec;
             }
-            self.learn(lock, &came);
+            self.learn(lock, &result);
             pause_ms(50).await;
         };
         tell(now());
         pause_ms(50).await;
-        self.release(wish).await;
+        self.release(spec).await;
     }
 }
 
-/// A lock of those that there are, and what it is used for.
-fn any_lock(holdings: &[Holding]) -> (u64, Holding) {
-    let lock = below(holdings.len() as u64);
-    (lock, holdings[usize::try_from(lock).expect("few")])
+/// Picks a random lock, with its kind.
+fn any_lock(lock_kinds: &[LockKind]) -> (u64, LockKind) {
+    let lock = below(lock_kinds.len() as u64);
+    (lock, lock_kinds[usize::try_from(lock).expect("few")])
 }
 
 /// The key of the session that an attempt's token would open.
@@ -418,18 +425,18 @@ async fn pause_ms(ms: u64) {
     SimRuntime::sleep(Duration::from_millis(ms)).await;
 }
 
-fn came_of_acquire<G>(answer: Heard<Acquired<G>>, told: impl FnOnce(G) -> Came) -> Came {
-    came_of(answer, |acquired| match acquired {
+fn result_of_acquire<G>(answer: Reply<Acquired<G>>, told: impl FnOnce(G) -> CallResult) -> CallResult {
+    result_of(answer, |acquired| match acquired {
         Acquired::Granted(grant) => told(grant),
-        Acquired::WaitTimeout => Came::WaitTimeout,
-        Acquired::Ended(rejection) => Came::Refused(rejection),
+        Acquired::WaitTimeout => CallResult::WaitTimeout,
+        Acquired::Ended(rejection) => CallResult::Refused(rejection),
     })
 }
 
-fn came_of<T>(answer: Heard<T>, told: impl FnOnce(T) -> Came) -> Came {
+fn result_of<T>(answer: Reply<T>, told: impl FnOnce(T) -> CallResult) -> CallResult {
     match answer {
-        Err(Mute::Lost) => Came::Unknown,
-        Err(Mute::NotConnected) => Came::NotDone,
+        Err(NoReply::Lost) => CallResult::Unknown,
+        Err(NoReply::NotConnected) => CallResult::NotDone,
         Ok(Ok(answer)) => told(answer),
         Ok(Err(CallFailure::Rejected(rejection))) => {
             if rejection == Rejection::LeaseForced {
@@ -438,14 +445,14 @@ fn came_of<T>(answer: Heard<T>, told: impl FnOnce(T) -> Came) -> Came {
             if matches!(rejection, Rejection::LeaseExpired | Rejection::LeaseReleased) {
                 saw("an old request was refused");
             }
-            Came::Refused(rejection)
+            CallResult::Refused(rejection)
         }
-        Ok(Err(CallFailure::Unanswered(Unanswered::UnknownOutcome(_)))) => Came::Unknown,
+        Ok(Err(CallFailure::Unanswered(Unanswered::UnknownOutcome(_)))) => CallResult::Unknown,
         Ok(Err(CallFailure::Unanswered(why))) => {
             if matches!(why, Unanswered::NoSpace(_)) {
                 saw("a node refused new attempts for want of space");
             }
-            Came::NotDone
+            CallResult::NotDone
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The world of a run: nodes on their disks, the network between them, clients, and what is to happen next.
+//! The state of a run: nodes, disks, network, clients and scheduled faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,21 +14,21 @@ use holdfast_replica::storage::log::LogLimits;
 use holdfast_replica::storage::node_store::MemoryNodeStore;
 
 use super::clients::{Client, Failures, Replicas, SimReplica};
-use super::disk::{Condition, SimDisk};
+use super::coverage::saw;
+use super::disk::{DiskHealth, SimDisk};
 use super::executor::{self, MS, Nanos, Shared, WORLD, below, run_until};
 use super::faults::{Fault, Place};
+use super::history::History;
 use super::invariants::Violation;
 use super::journal::SharedJournal;
-use super::lines::History;
-use super::moments::Moments;
 use super::network::{Network, SimTransport};
 use super::plan::{Plan, Tuning};
 use super::run::FORMING;
 use super::runtime::SimRuntime;
-use super::sometimes::saw;
+use super::triggers::Triggers;
 use super::watchers::WATCHERS;
 
-/// What clocks on the wall show when a run begins, in milliseconds since 1970.
+/// The wall clock at the start of a run, in milliseconds since 1970.
 const FIRST_DAY_MS: u64 = 1_700_000_000_000;
 /// Clients count from here.
 pub(super) const FIRST_CLIENT: u64 = 1_000;
@@ -51,10 +51,10 @@ impl Folder {
     }
 }
 
-/// What outlives a node.
+/// The state that survives a node's process.
 struct Hardware {
     folder: Folder,
-    condition: Condition,
+    condition: DiskHealth,
     /// The list of first members that the operator has given the node; none: all nodes of the run.
     list: Option<BTreeSet<NodeId>>,
     /// A copy of the disk that the operator has made.
@@ -63,7 +63,7 @@ struct Hardware {
 
 impl Hardware {
     fn new() -> Self {
-        Self { folder: Folder::new(), condition: Condition::default(), list: None, copy: None }
+        Self { folder: Folder::new(), condition: DiskHealth::default(), list: None, copy: None }
     }
 }
 
@@ -71,17 +71,17 @@ impl Hardware {
 pub(super) struct World {
     pub(super) nodes: u64,
     pub(super) network: Network,
-    pub(super) moments: Moments,
+    pub(super) triggers: Triggers,
     pub(super) journal: SharedJournal,
     pub(super) history: History,
-    /// What is to happen, by time and number.
-    pub(super) agenda: BTreeMap<(Nanos, u64), Fault>,
-    pub(super) agenda_number: u64,
-    /// Nodes that were told to end.
+    /// Scheduled faults, by time and number.
+    pub(super) schedule: BTreeMap<(Nanos, u64), Fault>,
+    pub(super) schedule_number: u64,
+    /// Nodes that are shutting down.
     pub(super) stopping: Shared<BTreeSet<NodeId>>,
     /// Nodes that led when their power went.
-    fallen: BTreeSet<NodeId>,
-    /// What nodes have failed at, as it was seen there and then.
+    crashed_leaders: BTreeSet<NodeId>,
+    /// Violations that were detected during the run.
     pub(super) failures: Failures,
     tuning: Tuning,
     /// From when on nodes start with a program that speaks a newer version.
@@ -93,20 +93,20 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(plan: &Plan) -> Self {
-        let moments = Moments::default();
+        let triggers = Triggers::default();
         for node in (1..=plan.nodes).chain(FIRST_CLIENT..FIRST_CLIENT + plan.clients) {
             executor::set_rate(node, 975_000 + below(50_001));
         }
         Self {
             nodes: plan.nodes,
-            network: Network::new(moments.clone()),
-            moments,
+            network: Network::new(triggers.clone()),
+            triggers,
             journal: SharedJournal::default(),
             history: History::default(),
-            agenda: BTreeMap::new(),
-            agenda_number: 0,
+            schedule: BTreeMap::new(),
+            schedule_number: 0,
             stopping: Shared::default(),
-            fallen: BTreeSet::new(),
+            crashed_leaders: BTreeSet::new(),
             failures: Arc::default(),
             tuning: plan.tuning,
             upgrade: plan.upgrade_ms.map(|ms| FORMING + ms * MS),
@@ -116,17 +116,17 @@ impl World {
         }
     }
 
-    pub(super) fn condition(&self, node: NodeId) -> &Condition {
+    pub(super) fn condition(&self, node: NodeId) -> &DiskHealth {
         &self.hardware[&node].condition
     }
 
-    /// Runs until this true time, and does meanwhile what is due or aimed.
+    /// Runs until this true time, and injects the scheduled and triggered faults.
     pub(super) fn advance(&mut self, until: Nanos) {
         loop {
-            let next = self.agenda.first_key_value().map(|((at, _), _)| *at).filter(|at| *at <= until);
+            let next = self.schedule.first_key_value().map(|((at, _), _)| *at).filter(|at| *at <= until);
             let is_there = run_until(next.unwrap_or(until));
-            for (fault, there) in self.moments.take_due() {
-                self.strike(fault, there);
+            for (fault, there) in self.triggers.take_due() {
+                self.inject(fault, there);
             }
             if !is_there {
                 continue;
@@ -134,8 +134,8 @@ impl World {
             if next.is_none() {
                 return;
             }
-            if let Some((_, fault)) = self.agenda.pop_first() {
-                self.strike(fault, Place::at(1));
+            if let Some((_, fault)) = self.schedule.pop_first() {
+                self.inject(fault, Place::at(1));
             }
         }
     }
@@ -165,25 +165,27 @@ impl World {
         if !self.running.insert(node) {
             return;
         }
-        executor::tell(|| format!("node {node} starts"));
+        executor::trace(|| format!("node {node} starts"));
         if let Some(down) = self.journal.lock().downs.iter_mut().rfind(|down| down.0 == node) {
             down.2 = executor::now();
         }
         let hardware = &self.hardware[&node];
         let Folder { memory, store } = hardware.folder.clone();
-        let disk = Arc::new(SimDisk::new(node, memory, hardware.condition.clone(), self.moments.clone()));
+        let disk = Arc::new(SimDisk::new(node, memory, hardware.condition.clone(), self.triggers.clone()));
         let (network, replicas, failures) =
             (self.network.clone(), self.replicas.clone(), self.failures.clone());
-        let stopping = self.stopping.clone();
+        let (stopping, condition) = (self.stopping.clone(), hardware.condition.clone());
         let list = hardware.list.clone().unwrap_or_else(|| (1..=self.nodes).collect());
         let initial_cluster = list.into_iter().map(|id| (id, format!("node-{id}"))).collect();
         let on_applied = self.journal.listener(node);
         let (tuning, speaks) = (self.tuning, self.speaks());
         executor::spawn_on(node, async move {
             let fail = |why: String| {
-                executor::tell(|| format!("node {node} FAILED: {why}"));
-                let what = format!("node {node}: {why}");
-                failures.lock().expect("one thread").push(Violation::new("nodes stay up", what));
+                executor::trace(|| format!("node {node} FAILED: {why}"));
+                if !condition.has_failed_sync() {
+                    let what = format!("node {node}: {why}");
+                    failures.lock().expect("one thread").push(Violation::new("nodes stay up", what));
+                }
             };
             let limits = LogLimits { segment_bytes: tuning.segment_bytes, cache_bytes: 4_000 };
             let folder = match OpenFolder::open_with::<SimRuntime>(disk, store, node, speaks, limits).await {
@@ -210,7 +212,7 @@ impl World {
                     every: Duration::from_millis(tuning.housekeeping_ms),
                     snapshot_log_bytes_min: tuning.snapshot_log_bytes,
                     log_kept_bytes: tuning.log_kept_bytes,
-                    // Every other node ends leases one by one, and comes to the same.
+                    // Every other node expires leases one by one, and must reach the same state.
                     ended_at_once: match node % 2 {
                         0 => 1,
                         _ => Housekeeping::default().ended_at_once,
@@ -281,7 +283,7 @@ impl World {
         true
     }
 
-    /// What the program speaks that a node is started with now.
+    /// The cluster versions that a newly started node supports.
     fn speaks(&self) -> VersionRange {
         let is_new = self.upgrade.is_none_or(|at| at <= executor::now());
         let newest = ClusterVersion(if is_new { 2 } else { 1 });
@@ -293,19 +295,21 @@ impl World {
         if !self.running.remove(&node) {
             return false;
         }
-        executor::tell(|| format!("node {node} {}", if power { "loses power" } else { "is killed" }));
+        executor::trace(|| format!("node {node} {}", if power { "loses power" } else { "is killed" }));
         self.stopping.lock().expect("one thread").remove(&node);
         if self.note_leader(node) && power {
-            self.fallen.insert(node);
+            self.crashed_leaders.insert(node);
         }
         self.journal.lock().downs.push((node, executor::now(), Nanos::MAX));
         self.network.deregister(node);
         if !power {
-            self.network.reset_connections(node); // Who has lost power says nothing any more.
+            self.network.reset_connections(node); // A machine without power sends no reset.
         }
         let replica = self.replicas.lock().expect("one thread").remove(&node);
         executor::kill(node);
         drop(replica);
+        self.hardware[&node].folder.memory.reopen();
+        self.condition(node).forget_failed_sync();
         if power {
             self.hardware[&node].folder.memory.crash(|unsynced| {
                 usize::try_from(below(unsynced as u64 + 1)).expect("no more than there was")
@@ -323,7 +327,7 @@ impl World {
         if !self.stopping.lock().expect("one thread").insert(node) {
             return;
         }
-        executor::tell(|| format!("node {node} is told to end"));
+        executor::trace(|| format!("node {node} is told to end"));
         let led = replica.status().is_leader;
         executor::spawn_on(node, async move {
             replica.drain().await;
@@ -334,13 +338,13 @@ impl World {
         });
     }
 
-    /// A leader is about to be struck: notes what it has under way. False if it is none.
+    /// Records a leader's uncommitted entries before a fault. Returns whether the node leads.
     pub(super) fn note_leader(&mut self, node: NodeId) -> bool {
         let Some(status) = self.replica(node).map(|replica| replica.status()) else { return false };
         if status.is_leader && status.last_log_index > status.committed_index {
             self.journal.lock().in_flight.push((status.term, status.last_log_index));
         }
-        if status.is_leader && self.fallen.remove(&node) {
+        if status.is_leader && self.crashed_leaders.remove(&node) {
             saw("a leader restored after a power cut");
         }
         status.is_leader
@@ -354,7 +358,7 @@ impl World {
         self.replicas.lock().expect("one thread").get(&node).cloned()
     }
 
-    /// Who leads, as far as itself knows, in the latest term.
+    /// The node that considers itself leader in the highest term.
     pub(super) fn leader(&self) -> Option<NodeId> {
         let replicas: Vec<SimReplica> = self.replicas.lock().expect("one thread").values().cloned().collect();
         let leaders = replicas.iter().map(|replica| (replica.status(), replica.node_id()));
@@ -363,9 +367,9 @@ impl World {
     }
 
     pub(super) fn client(&self, id: u64) -> Client {
-        let (network, moments) = (self.network.clone(), self.moments.clone());
+        let (network, triggers) = (self.network.clone(), self.triggers.clone());
         let (replicas, failures) = (self.replicas.clone(), self.failures.clone());
-        Client::new(id, self.nodes, network, moments, replicas, failures, self.history.clone())
+        Client::new(id, self.nodes, network, triggers, replicas, failures, self.history.clone())
     }
 
     /// Ends everything.
@@ -383,7 +387,7 @@ impl World {
         executor::end()
     }
 
-    /// Puts the state of every replica into the journal, with the index that it is true at.
+    /// Records each replica's state hash and applied index in the journal.
     pub(super) fn note_digests(&mut self) {
         let replicas: Vec<SimReplica> = self.replicas.lock().expect("one thread").values().cloned().collect();
         for replica in replicas {

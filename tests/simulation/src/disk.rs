@@ -10,14 +10,14 @@ use holdfast_replica::runtime::env::{Disk, DiskDone, DiskLane, DiskOp};
 use holdfast_replica::storage::disk::MemoryDisk;
 
 use super::executor::{self, Shared, below, one_in, true_sleep};
-use super::faults::{DiskTrouble, Moment, Place};
-use super::moments::Moments;
+use super::faults::{DiskFault, Place, TriggerPoint};
+use super::triggers::Triggers;
 
-/// What has to be done, and what to call then.
+/// The steps and the completion callback.
 type Job = (Vec<DiskOp>, DiskDone);
 
-/// How often a write that waits looks whether it may go on.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+/// The polling interval of a blocked write.
+const POLL_EVERY: Duration = Duration::from_millis(5);
 /// What a full disk has left.
 const NEARLY_NOTHING: u64 = 4_096;
 const PLENTY: u64 = 1 << 40;
@@ -28,50 +28,60 @@ struct Lane {
     is_running: bool,
 }
 
-/// How a disk is. Clones are the same.
+/// The active faults of a disk. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Condition(Arc<Mutex<Troubles>>);
+pub(crate) struct DiskHealth(Arc<Mutex<ActiveFaults>>);
 
 #[derive(Clone, Copy, Default)]
-struct Troubles {
+struct ActiveFaults {
     is_slow: bool,
     is_stalled: bool,
     is_full: bool,
     is_bulk_stalled: bool,
+    has_failed_sync: bool,
 }
 
-impl Condition {
-    pub(crate) fn set(&self, how: DiskTrouble, is_so: bool) {
-        let mut troubles = self.0.lock().expect("one thread");
+impl DiskHealth {
+    pub(crate) fn set(&self, how: DiskFault, is_true: bool) {
+        let mut faults = self.0.lock().expect("one thread");
         match how {
-            DiskTrouble::Slow => troubles.is_slow = is_so,
-            DiskTrouble::Stalled => troubles.is_stalled = is_so,
-            DiskTrouble::Full => troubles.is_full = is_so,
-            DiskTrouble::BulkStalled => troubles.is_bulk_stalled = is_so,
+            DiskFault::Slow => faults.is_slow = is_true,
+            DiskFault::Stalled => faults.is_stalled = is_true,
+            DiskFault::Full => faults.is_full = is_true,
+            DiskFault::BulkStalled => faults.is_bulk_stalled = is_true,
         }
     }
 
     pub(crate) fn heal(&self) {
-        *self.0.lock().expect("one thread") = Troubles::default();
+        *self.0.lock().expect("one thread") = ActiveFaults::default();
     }
 
-    fn get(&self) -> Troubles {
+    /// Whether an fsync has failed in the node's current process. The node may then stop.
+    pub(crate) fn has_failed_sync(&self) -> bool {
+        self.get().has_failed_sync
+    }
+
+    pub(crate) fn forget_failed_sync(&self) {
+        self.0.lock().expect("one thread").has_failed_sync = false;
+    }
+
+    fn get(&self) -> ActiveFaults {
         *self.0.lock().expect("one thread")
     }
 
     /// Waits until the step can be done.
     async fn allows(&self, lane: DiskLane, op: &DiskOp) {
         loop {
-            let troubles = self.get();
+            let faults = self.get();
             let needs_room = matches!(op, DiskOp::Append { .. } | DiskOp::Create { .. });
-            let is_stalled = troubles.is_stalled || (troubles.is_bulk_stalled && lane == DiskLane::Bulk);
-            if !(is_stalled || troubles.is_full && needs_room) {
+            let is_stalled = faults.is_stalled || (faults.is_bulk_stalled && lane == DiskLane::Bulk);
+            if !(is_stalled || faults.is_full && needs_room) {
                 return;
             }
-            if troubles.is_full && needs_room {
-                super::sometimes::saw("a write waited for room on a full disk");
+            if faults.is_full && needs_room {
+                super::coverage::saw("a write waited for room on a full disk");
             }
-            true_sleep(LOOK_AGAIN).await;
+            true_sleep(POLL_EVERY).await;
         }
     }
 
@@ -89,18 +99,18 @@ pub(crate) struct SimDisk {
     bulk: Shared<Lane>,
 }
 
-/// What the lanes work with.
+/// The state that both lanes share.
 #[derive(Clone)]
 struct Work {
     node: u64,
     memory: Arc<MemoryDisk>,
-    condition: Condition,
-    moments: Moments,
+    condition: DiskHealth,
+    triggers: Triggers,
 }
 
 impl SimDisk {
-    pub(crate) fn new(node: u64, memory: Arc<MemoryDisk>, condition: Condition, moments: Moments) -> Self {
-        let work = Work { node, memory, condition, moments };
+    pub(crate) fn new(node: u64, memory: Arc<MemoryDisk>, condition: DiskHealth, triggers: Triggers) -> Self {
+        let work = Work { node, memory, condition, triggers };
         Self { work, log: Shared::default(), bulk: Shared::default() }
     }
 }
@@ -143,7 +153,7 @@ impl Disk for SimDisk {
 }
 
 impl Work {
-    /// Does the jobs of a lane, one after the other. It dies with its node: what it had not come to is never done.
+    /// Runs a lane's jobs in order. Pending jobs are lost if the node crashes.
     async fn run_lane(self, lane: DiskLane, queue: Shared<Lane>) {
         loop {
             let job = {
@@ -164,21 +174,19 @@ impl Work {
                 true_sleep(self.condition.sync_time()).await;
                 self.condition.allows(lane, &op).await;
             }
-            let moment = moment_of(lane, &op);
-            match moment {
-                Some(Moment::SnapshotNamed) => super::sometimes::saw("a snapshot built"),
-                Some(Moment::SegmentRemoved) => super::sometimes::saw("the log purged"),
+            let point = trigger_point_of(lane, &op);
+            match point {
+                Some(TriggerPoint::SnapshotNamed) => super::coverage::saw("a snapshot built"),
+                Some(TriggerPoint::SegmentRemoved) => super::coverage::saw("the log purged"),
                 _ => {}
             }
-            let told = Arc::new(Mutex::new(Ok(())));
-            let tell = told.clone();
-            self.memory.submit(
-                lane,
-                vec![op],
-                Box::new(move |result| *tell.lock().expect("one thread") = result),
-            );
-            std::mem::replace(&mut *told.lock().expect("one thread"), Ok(()))?;
-            if moment.is_some_and(|moment| self.moments.reach(moment, Place::at(self.node))) {
+            self.memory.run_step(lane, &op).inspect_err(|error| {
+                if error.to_string() == MemoryDisk::FAILED_SYNC {
+                    super::coverage::saw("an fsync failed");
+                    self.condition.0.lock().expect("one thread").has_failed_sync = true;
+                }
+            })?;
+            if point.is_some_and(|point| self.triggers.reach(point, Place::at(self.node))) {
                 executor::yield_now().await;
             }
         }
@@ -186,13 +194,17 @@ impl Work {
     }
 }
 
-/// What the step was, for those who aim at it.
-fn moment_of(lane: DiskLane, op: &DiskOp) -> Option<Moment> {
+/// The trigger point that this step reaches.
+fn trigger_point_of(lane: DiskLane, op: &DiskOp) -> Option<TriggerPoint> {
     match (lane, op) {
-        (DiskLane::Log, DiskOp::Append { .. }) => Some(Moment::Written),
-        (DiskLane::Log, DiskOp::Sync { .. }) => Some(Moment::Synced),
-        (DiskLane::Bulk, DiskOp::Rename { to, .. }) if to.starts_with("snap-") => Some(Moment::SnapshotNamed),
-        (DiskLane::Bulk, DiskOp::Remove { file }) if file.starts_with("log") => Some(Moment::SegmentRemoved),
+        (DiskLane::Log, DiskOp::Append { .. }) => Some(TriggerPoint::Written),
+        (DiskLane::Log, DiskOp::Sync { .. }) => Some(TriggerPoint::Synced),
+        (DiskLane::Bulk, DiskOp::Rename { to, .. }) if to.starts_with("snap-") => {
+            Some(TriggerPoint::SnapshotNamed)
+        }
+        (DiskLane::Bulk, DiskOp::Remove { file }) if file.starts_with("log") => {
+            Some(TriggerPoint::SegmentRemoved)
+        }
         _ => None,
     }
 }

@@ -1,8 +1,9 @@
 //! The scheduler: one thread, virtual time, the next task drawn from the seed, nodes with clocks of their own.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;
+use std::hash::{BuildHasherDefault, Hasher};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
@@ -22,6 +23,27 @@ pub(crate) const MS: Nanos = 1_000_000;
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
+/// A map for the lookups of every step. Sort its keys before iterating, so that the trace does not depend on their order.
+type IdMap<T> = HashMap<u64, T, BuildHasherDefault<IdHasher>>;
+
+/// Fibonacci hashing of one `u64`.
+#[derive(Default)]
+struct IdHasher(u64);
+
+impl Hasher for IdHasher {
+    fn finish(&self) -> u64 {
+        self.0
+    }
+
+    fn write(&mut self, _: &[u8]) {
+        unreachable!("ids are hashed as u64")
+    }
+
+    fn write_u64(&mut self, id: u64) {
+        self.0 = id.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
+}
+
 /// A clock that runs at a rate of its own since it was last set.
 #[derive(Clone, Copy, Debug)]
 struct Clock {
@@ -34,8 +56,8 @@ impl Clock {
     const EXACT: Self = Self { true_base: 0, local_base: 0, parts_per_million: 1_000_000 };
 
     fn local(&self, now: Nanos) -> Nanos {
-        let span = u128::from(now - self.true_base) * u128::from(self.parts_per_million) / 1_000_000;
-        self.local_base + u64::try_from(span).expect("a run is shorter than centuries")
+        let span = (now - self.true_base).checked_mul(self.parts_per_million);
+        self.local_base + span.expect("a run is shorter than four hours") / 1_000_000
     }
 
     /// The true time at which this clock shows `local`, or the present if it has passed.
@@ -73,12 +95,12 @@ struct Scheduler {
     next_task: u64,
     next_timer: u64,
     running_on: u64,
-    tasks: BTreeMap<u64, TaskSlot>,
+    tasks: IdMap<TaskSlot>,
     ready: Vec<u64>,
     /// By (true time, number): node, local time, whom to wake.
     timers: BTreeMap<(Nanos, u64), (u64, Nanos, Waker)>,
-    nodes: BTreeMap<u64, Node>,
-    chance: SmallRng,
+    nodes: IdMap<Node>,
+    rng: SmallRng,
     /// What happened, for people, a line each.
     lines: String,
     /// A hash of every step.
@@ -88,7 +110,7 @@ struct Scheduler {
     is_interrupted: bool,
 }
 
-/// What a run leaves behind: equal, byte for byte, whenever the same plan runs again.
+/// The trace of a run. The same plan gives the same bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace {
     /// What happened, a line each.
@@ -106,11 +128,11 @@ impl Scheduler {
             next_task: 0,
             next_timer: 0,
             running_on: WORLD,
-            tasks: BTreeMap::new(),
+            tasks: IdMap::default(),
             ready: Vec::new(),
             timers: BTreeMap::new(),
-            nodes: BTreeMap::new(),
-            chance: SmallRng::seed_from_u64(seed),
+            nodes: IdMap::default(),
+            rng: SmallRng::seed_from_u64(seed),
             lines: String::new(),
             hash: 0xcbf2_9ce4_8422_2325,
             polls: 0,
@@ -129,7 +151,7 @@ impl Scheduler {
     /// Draws the next task that may run.
     fn draw(&mut self) -> Option<(u64, Task, Waker)> {
         while !self.ready.is_empty() {
-            let at = self.chance.random_range(0..self.ready.len());
+            let at = self.rng.random_range(0..self.ready.len());
             let id = self.ready.swap_remove(at);
             let Some(slot) = self.tasks.get_mut(&id) else { continue };
             let node = self.nodes.entry(slot.node).or_default();
@@ -218,7 +240,7 @@ pub(crate) fn end() -> Trace {
     result
 }
 
-/// Leaves a run whose program has panicked: what it leaves behind is in no state to be dropped.
+/// Ends a run after a panic. Its state is leaked, because dropping it could panic again.
 pub(crate) fn abandon() -> Trace {
     let left = SCHEDULER.with(|slot| slot.borrow_mut().take());
     let trace =
@@ -244,7 +266,7 @@ pub(crate) fn running_on() -> u64 {
 
 /// A number below `bound`.
 pub(crate) fn below(bound: u64) -> u64 {
-    with(|scheduler| scheduler.chance.random_range(0..bound))
+    with(|scheduler| scheduler.rng.random_range(0..bound))
 }
 
 /// True once in `odds` times.
@@ -252,13 +274,13 @@ pub(crate) fn one_in(odds: u64) -> bool {
     below(odds) == 0
 }
 
-/// A fresh source of chance.
-pub(crate) fn fork_chance() -> SmallRng {
-    with(|scheduler| SmallRng::seed_from_u64(scheduler.chance.random()))
+/// A new generator, seeded from the scheduler's.
+pub(crate) fn fork_rng() -> SmallRng {
+    with(|scheduler| SmallRng::seed_from_u64(scheduler.rng.random()))
 }
 
 /// Makes a line part of the trace, with the time in front of it. Nothing without a run.
-pub(crate) fn tell(line: impl FnOnce() -> String) {
+pub(crate) fn trace(line: impl FnOnce() -> String) {
     let line = line();
     let _ = try_with(|scheduler| {
         let now = scheduler.now;
@@ -287,11 +309,15 @@ pub(crate) async fn yield_now() {
 
 /// Starts a task on a node; nothing if the run is over.
 pub(crate) fn spawn_on(node: u64, task: impl Future<Output = ()> + Send + 'static) {
+    spawn_boxed(node, Box::pin(task));
+}
+
+fn spawn_boxed(node: u64, task: Task) {
     let _ = try_with(|scheduler| {
         scheduler.next_task += 1;
         let id = scheduler.next_task;
         let waker = Waker::from(Arc::new(TaskWaker(id)));
-        let slot = TaskSlot { node, task: Some(Box::pin(task)), is_queued: true, waker };
+        let slot = TaskSlot { node, task: Some(task), is_queued: true, waker };
         scheduler.tasks.insert(id, slot);
         scheduler.ready.push(id);
     });
@@ -300,8 +326,9 @@ pub(crate) fn spawn_on(node: u64, task: impl Future<Output = ()> + Send + 'stati
 /// Ends all tasks of a node between two polls, as `kill -9` does.
 pub(crate) fn kill(node: u64) {
     let dead = with(|scheduler| {
-        let ids: Vec<u64> =
+        let mut ids: Vec<u64> =
             scheduler.tasks.iter().filter(|(_, slot)| slot.node == node).map(|(id, _)| *id).collect();
+        ids.sort_unstable();
         scheduler.ready.retain(|id| !ids.contains(id));
         let state = scheduler.nodes.entry(node).or_default();
         state.held.clear();
@@ -408,8 +435,10 @@ impl Future for Sleep {
             if clock.local(scheduler.now) >= self.local {
                 return Poll::Ready(());
             }
-            if let Some(at) = self.at {
-                scheduler.timers.remove(&(at, self.number));
+            // The timer usually exists already. After a change of the clock's rate it has another key.
+            if let Some(timer) = self.at.and_then(|at| scheduler.timers.get_mut(&(at, self.number))) {
+                timer.2.clone_from(cx.waker());
+                return Poll::Pending;
             }
             let at = clock.true_time(self.local).max(scheduler.now + 1);
             self.at = Some(at);

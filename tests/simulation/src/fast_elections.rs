@@ -3,14 +3,15 @@
 use holdfast_replica::runtime::Timing;
 
 use super::executor::{self, MS, Nanos};
-use super::faults::{Fault, Who};
-use super::stage::{AMPLE, Stage};
+use super::faults::{Fault, Target};
+use super::scenario::{NO_SNAPSHOTS, Scenario};
 
-fn without_leader(stage: &mut Stage, fault: Fault) -> Nanos {
-    let (old, struck_at) = (stage.leader(), executor::now());
-    stage.strike(fault);
-    stage.run_until("another leads", |stage| stage.world.leader().is_some_and(|leader| leader != old));
-    executor::now() - struck_at
+fn without_leader(scenario: &mut Scenario, fault: Fault) -> Nanos {
+    let (old, injected_at) = (scenario.leader(), executor::now());
+    scenario.inject(fault);
+    scenario
+        .run_until("another leads", |scenario| scenario.world.leader().is_some_and(|leader| leader != old));
+    executor::now() - injected_at
 }
 
 fn shortest_timeout() -> Nanos {
@@ -20,38 +21,38 @@ fn shortest_timeout() -> Nanos {
 #[test]
 fn a_killed_leader_is_replaced_long_before_anybody_would_miss_it() {
     for nodes in [3, 5] {
-        let mut stage = Stage::new(nodes, AMPLE);
-        let killed = Fault::Crash { who: Who::Leader, power: false, back_ms: 100_000 };
-        let took = without_leader(&mut stage, killed);
+        let mut scenario = Scenario::new(nodes, NO_SNAPSHOTS);
+        let killed = Fault::Crash { who: Target::Leader, power: false, back_ms: 100_000 };
+        let took = without_leader(&mut scenario, killed);
         assert!(took < shortest_timeout() / 2, "{nodes} nodes were without a leader for {} ms", took / MS);
-        assert_eq!(stage.end(), []);
+        assert_eq!(scenario.end(), []);
     }
 }
 
 #[test]
 fn a_leader_that_falls_silent_is_replaced_soon_after_the_shortest_timeout() {
     let silences = [
-        Fault::Pause { who: Who::Leader, ms: 20_000 },
-        Fault::Crash { who: Who::Leader, power: true, back_ms: 100_000 },
+        Fault::Pause { who: Target::Leader, ms: 20_000 },
+        Fault::Crash { who: Target::Leader, power: true, back_ms: 100_000 },
     ];
     for silence in silences {
-        let mut stage = Stage::new(3, AMPLE);
+        let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
         let what = format!("{silence:?}");
-        let took = without_leader(&mut stage, silence);
+        let took = without_leader(&mut scenario, silence);
         assert!(took < shortest_timeout() + 150 * MS, "{what}: no leader for {} ms", took / MS);
-        assert_eq!(stage.end(), []);
+        assert_eq!(scenario.end(), []);
     }
 }
 
 #[test]
 fn a_follower_that_alone_misses_the_leader_changes_nothing() {
-    let mut stage = Stage::new(3, AMPLE);
-    let (leader, lonely) = (stage.leader(), stage.followers()[0]);
-    let term = stage.replica(leader).status().term;
-    stage.strike(Fault::Isolate { who: Who::Node(lonely), outgoing: false, incoming: true, ms: None });
-    stage.run_ms(3_000);
-    stage.strike(Fault::Mend);
-    stage.run_ms(1_000);
-    assert_eq!((stage.leader(), stage.replica(leader).status().term), (leader, term));
-    assert_eq!(stage.end(), []);
+    let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
+    let (leader, lonely) = (scenario.leader(), scenario.followers()[0]);
+    let term = scenario.replica(leader).status().term;
+    scenario.inject(Fault::Isolate { who: Target::Node(lonely), outgoing: false, incoming: true, ms: None });
+    scenario.run_ms(3_000);
+    scenario.inject(Fault::HealLinks);
+    scenario.run_ms(1_000);
+    assert_eq!((scenario.leader(), scenario.replica(leader).status().term), (leader, term));
+    assert_eq!(scenario.end(), []);
 }

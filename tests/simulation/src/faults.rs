@@ -1,16 +1,16 @@
-//! What goes wrong, and how the world does it.
+//! The faults, and their injection.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use super::cluster::{FIRST_CLIENT, World};
+use super::coverage::saw;
 use super::executor::{self, MS};
-pub(crate) use super::moments::{Moment, Place};
-use super::sometimes::saw;
+pub(crate) use super::triggers::{Place, TriggerPoint};
 
-/// Whom a fault hits; settled when it happens.
+/// The nodes that a fault hits. They are chosen at injection time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Who {
+pub(crate) enum Target {
     Node(u64),
     /// Whoever leads, or node 1.
     Leader,
@@ -18,41 +18,40 @@ pub(crate) enum Who {
     AFollower,
     These(BTreeSet<u64>),
     All,
-    /// The node where the moment came that the fault was aimed at.
+    /// The node at which the trigger fired.
     There,
-    /// Who was at the other end then.
+    /// That node's peer in the triggering message.
     ThePeer,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DiskTrouble {
+pub(crate) enum DiskFault {
     /// Every sync takes twenty times as long.
     Slow,
     /// Nothing is written or synced until it is over.
     Stalled,
-    /// There is no room: what needs some waits.
+    /// Appends and new files wait for space.
     Full,
     /// Snapshots are neither written nor synced; the log is.
     BulkStalled,
 }
 
-/// A fault that waits for its moment.
+/// Injects faults when a node reaches a trigger point.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Aim {
-    pub(crate) moment: Moment,
-    /// So many such moments pass first.
+pub(crate) struct Trigger {
+    pub(crate) point: TriggerPoint,
+    /// The number of occurrences to skip.
     pub(crate) skip: u64,
     pub(crate) then: Vec<Fault>,
 }
 
-/// What goes wrong. Where there is an `ms` the trouble ends by itself after so long, otherwise with a later fault or with
-/// the phase of faults.
+/// A fault. With `ms` it ends after that time. Otherwise it lasts until a later fault or the healing ends it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// All links work again.
-    Mend,
+    HealLinks,
     Isolate {
-        who: Who,
+        who: Target,
         outgoing: bool,
         incoming: bool,
         ms: Option<u64>,
@@ -63,7 +62,7 @@ pub(crate) enum Fault {
     },
     /// Two halves that both reach one node.
     Bridge {
-        over: Who,
+        over: Target,
         ms: Option<u64>,
     },
     /// One side and the rest, which both reach one node.
@@ -77,7 +76,7 @@ pub(crate) enum Fault {
         ms: Option<u64>,
     },
     Flap {
-        who: Who,
+        who: Target,
         times: u64,
         every_ms: u64,
     },
@@ -86,34 +85,34 @@ pub(crate) enum Fault {
         node: u64,
         ms: Option<u64>,
     },
-    Weather {
+    LinkQuality {
         loss_percent: u64,
         double_percent: u64,
         delay_micros_max: u64,
     },
     /// With `power`, disks lose what they had not synced.
     Crash {
-        who: Who,
+        who: Target,
         power: bool,
         back_ms: u64,
     },
     /// As SIGTERM does: hand leadership over, end.
     Stop {
-        who: Who,
+        who: Target,
         back_ms: u64,
     },
     Start {
-        who: Who,
+        who: Target,
     },
     Pause {
-        who: Who,
+        who: Target,
         ms: u64,
     },
     Resume {
-        who: Who,
+        who: Target,
     },
     Rate {
-        who: Who,
+        who: Target,
         parts_per_million: u64,
     },
     ClientRate {
@@ -121,18 +120,25 @@ pub(crate) enum Fault {
         parts_per_million: u64,
     },
     Disk {
-        who: Who,
-        how: DiskTrouble,
+        who: Target,
+        how: DiskFault,
         ms: u64,
     },
-    DiskWell {
-        who: Who,
-        how: DiskTrouble,
+    HealDisk {
+        who: Target,
+        how: DiskFault,
+    },
+    /// The next fsync of the log fails and leaves its pages clean. The process is restarted after `restart_ms`, and
+    /// loses power `power_cut_ms` later.
+    FailedSync {
+        who: Target,
+        restart_ms: u64,
+        power_cut_ms: u64,
     },
     Uncut {
         links: Vec<(u64, u64)>,
     },
-    Aimed(Aim),
+    Triggered(Trigger),
 }
 
 impl fmt::Display for Fault {
@@ -142,11 +148,11 @@ impl fmt::Display for Fault {
 }
 
 impl World {
-    /// Does what a fault says; `there` is where its moment came.
-    pub(super) fn strike(&mut self, fault: Fault, there: Place) {
-        executor::tell(|| format!("FAULT {fault} (there: {})", there.node));
+    /// Injects a fault. `there` is where its trigger fired.
+    pub(super) fn inject(&mut self, fault: Fault, there: Place) {
+        executor::trace(|| format!("FAULT {fault} (there: {})", there.node));
         match fault {
-            Fault::Mend => self.network.with(|links| links.cut.clear()),
+            Fault::HealLinks => self.network.with(|links| links.cut.clear()),
             Fault::Isolate { who, outgoing, incoming, ms } => {
                 let nodes = self.resolve(&who, there);
                 for node in &nodes {
@@ -192,7 +198,7 @@ impl World {
                 let client = FIRST_CLIENT + client;
                 self.cut(vec![(client, node), (node, client)], ms);
             }
-            Fault::Weather { loss_percent, double_percent, delay_micros_max } => {
+            Fault::LinkQuality { loss_percent, double_percent, delay_micros_max } => {
                 self.network.with(|links| {
                     links.loss_percent = loss_percent;
                     links.double_percent = double_percent;
@@ -202,7 +208,7 @@ impl World {
             Fault::Crash { who, power, back_ms } => {
                 for node in self.resolve(&who, there) {
                     if self.crash(node, power) {
-                        self.later(back_ms, Fault::Start { who: Who::Node(node) });
+                        self.later(back_ms, Fault::Start { who: Target::Node(node) });
                     }
                 }
             }
@@ -211,7 +217,7 @@ impl World {
                     self.stop(node);
                     self.later(
                         1_500 + back_ms,
-                        Fault::Crash { who: Who::Node(node), power: false, back_ms: 0 },
+                        Fault::Crash { who: Target::Node(node), power: false, back_ms: 0 },
                     );
                 }
             }
@@ -224,7 +230,7 @@ impl World {
                 for node in self.resolve(&who, there) {
                     self.note_leader(node);
                     executor::pause(node);
-                    self.later(ms, Fault::Resume { who: Who::Node(node) });
+                    self.later(ms, Fault::Resume { who: Target::Node(node) });
                 }
             }
             Fault::Resume { who } => self.resolve(&who, there).into_iter().for_each(executor::resume),
@@ -239,12 +245,20 @@ impl World {
             Fault::Disk { who, how, ms } => {
                 for node in self.resolve(&who, there) {
                     self.condition(node).set(how, true);
-                    self.later(ms, Fault::DiskWell { who: Who::Node(node), how });
+                    self.later(ms, Fault::HealDisk { who: Target::Node(node), how });
                 }
             }
-            Fault::DiskWell { who, how } => {
+            Fault::HealDisk { who, how } => {
                 for node in self.resolve(&who, there) {
                     self.condition(node).set(how, false);
+                }
+            }
+            Fault::FailedSync { who, restart_ms, power_cut_ms } => {
+                for node in self.resolve(&who, there) {
+                    self.folder(node).memory.fail_next_sync();
+                    let crash = |power| Fault::Crash { who: Target::Node(node), power, back_ms: 0 };
+                    self.later(restart_ms, crash(false));
+                    self.later(restart_ms + power_cut_ms, crash(true));
                 }
             }
             Fault::Uncut { links } => self.network.with(|state| {
@@ -252,15 +266,15 @@ impl World {
                     state.cut.remove(&link);
                 }
             }),
-            Fault::Aimed(aim) => self.moments.arm(aim),
+            Fault::Triggered(trigger) => self.triggers.arm(trigger),
         }
     }
 
-    /// Everything works again.
+    /// Ends all faults and starts all nodes.
     pub(super) fn heal(&mut self) {
-        executor::tell(|| "FAULTS END".to_owned());
-        self.agenda.clear();
-        self.moments.disarm_all();
+        executor::trace(|| "FAULTS END".to_owned());
+        self.schedule.clear();
+        self.triggers.disarm_all();
         self.network.with(|links| {
             links.cut.clear();
             links.loss_percent = 0;
@@ -268,29 +282,28 @@ impl World {
             links.delay_micros_max = 1_500;
         });
         for node in 1..=self.nodes {
-            self.condition(node).heal();
             executor::resume(node);
-            // One that was told to end may be about to: it starts again as one that has ended.
-            if self.is_stopping(node) {
+            if self.is_stopping(node) || self.condition(node).has_failed_sync() {
                 self.crash(node, false);
             }
+            self.condition(node).heal();
+            self.folder(node).memory.reopen(); // Cancels a pending fsync failure.
             self.start(node);
         }
     }
 
-    /// Who that is just now.
-    fn resolve(&self, who: &Who, there: Place) -> Vec<u64> {
+    fn resolve(&self, who: &Target, there: Place) -> Vec<u64> {
         match who {
-            Who::Node(node) => vec![*node],
-            Who::Leader => vec![self.leader().unwrap_or(1)],
-            Who::AFollower => {
+            Target::Node(node) => vec![*node],
+            Target::Leader => vec![self.leader().unwrap_or(1)],
+            Target::AFollower => {
                 let leader = self.leader();
                 (1..=self.nodes).find(|node| Some(*node) != leader).into_iter().collect()
             }
-            Who::These(nodes) => nodes.iter().copied().collect(),
-            Who::All => (1..=self.nodes).collect(),
-            Who::There => vec![there.node],
-            Who::ThePeer => vec![there.peer],
+            Target::These(nodes) => nodes.iter().copied().collect(),
+            Target::All => (1..=self.nodes).collect(),
+            Target::There => vec![there.node],
+            Target::ThePeer => vec![there.peer],
         }
     }
 
@@ -306,11 +319,11 @@ impl World {
         }
     }
 
-    fn flap(&mut self, who: &Who, there: Place, times: u64, every_ms: u64) {
+    fn flap(&mut self, who: &Target, there: Place, times: u64, every_ms: u64) {
         for node in self.resolve(who, there) {
             for turn in 0..times {
                 let isolate = Fault::Isolate {
-                    who: Who::Node(node),
+                    who: Target::Node(node),
                     outgoing: true,
                     incoming: true,
                     ms: Some(every_ms / 2 + 1),
@@ -321,7 +334,7 @@ impl World {
     }
 
     fn later(&mut self, ms: u64, fault: Fault) {
-        self.agenda.insert((executor::now() + ms * MS, self.agenda_number), fault);
-        self.agenda_number += 1;
+        self.schedule.insert((executor::now() + ms * MS, self.schedule_number), fault);
+        self.schedule_number += 1;
     }
 }

@@ -1,7 +1,7 @@
-//! What must hold of every run: one file for each, with a bad history of its own that it must find.
+//! The invariants of a run, one file each. Each has tests with histories that violate it.
 
-mod agreed;
-pub(super) mod asked;
+pub(super) mod attempts;
+mod client_history;
 mod deadlocks;
 mod elections;
 pub(super) mod events;
@@ -10,6 +10,7 @@ mod forced;
 mod gone_waiters;
 mod grants;
 mod healing;
+mod hold_options;
 mod many;
 mod outcomes;
 mod presence;
@@ -21,17 +22,16 @@ mod sample;
 mod session_leases;
 mod sessions;
 pub(super) mod shares;
-mod told;
 
 use std::fmt;
 
 use super::executor::Nanos;
+use super::history::CallRecord;
 use super::journal::Journal;
-use super::lines::Line;
 use super::run::Probe;
 use super::watchers::Watching;
 
-/// Something that must not be.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// What should have held.
@@ -52,15 +52,15 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Everything that is wrong with a run, what clients can see first.
+/// Checks all invariants. Violations that clients can see come first.
 pub(crate) fn check(
     journal: &Journal,
-    lines: &[Line],
+    lines: &[CallRecord],
     probes: &[Probe],
     doubled: &[Nanos],
     (watchers, last): (&[Watching], u64),
 ) -> Vec<Violation> {
-    let mut violations = told::check(lines, doubled);
+    let mut violations = client_history::check(lines, doubled);
     violations.extend(events::check(journal, watchers, last));
     violations.extend(outcomes::check(journal, lines, doubled));
     violations.extend(grants::check(journal));
@@ -70,7 +70,7 @@ pub(crate) fn check(
     violations.extend(many::check(journal));
     violations.extend(elections::check(journal));
     violations.extend(deadlocks::check(journal));
-    violations.extend(agreed::check(journal));
+    violations.extend(hold_options::check(journal));
     violations.extend(forced::check(journal, lines));
     violations.extend(gone_waiters::check(journal, probes));
     violations.extend(healing::check(probes));

@@ -1,4 +1,4 @@
-//! What the replicas applied: the history behind the one that clients see.
+//! The journal: what the replicas applied.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -7,8 +7,8 @@ use holdfast_core::{Answer, Batch, Event, EventKind, LockTable, Op, Outcome, Sha
 use holdfast_replica::raft::{OnApplied, StateChange};
 use holdfast_replica::runtime::env::NodeId;
 
+use super::coverage::saw;
 use super::executor::{self, Nanos, now};
-use super::sometimes::saw;
 use super::usage::UsageCheck;
 
 /// One entry of the log, as the first replica that came to it applied it.
@@ -27,7 +27,7 @@ pub(crate) struct Entry {
 
 /// How a replica differed from what was applied before.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Discord {
+pub(crate) enum Divergence {
     /// Another entry, or another outcome of it, at the same index.
     Entry { node: NodeId, index: u64, was: String, is: String },
     /// It left something out, or went back.
@@ -39,23 +39,23 @@ pub(crate) enum Discord {
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) entries: BTreeMap<u64, Entry>,
-    pub(crate) discords: Vec<Discord>,
+    pub(crate) divergences: Vec<Divergence>,
     /// Hashes of the whole state, at some indexes.
     digests: BTreeMap<u64, u64>,
     reached: BTreeMap<NodeId, u64>,
     /// From when until when nodes were down.
     pub(crate) downs: Vec<(NodeId, Nanos, Nanos)>,
-    /// Terms of leaders that were struck while entries up to this index were in their logs and not committed.
+    /// The term and last index of each leader that a fault hit with uncommitted entries.
     pub(crate) in_flight: Vec<(u64, u64)>,
     pub(crate) usage: UsageCheck,
 }
 
 /// A hash of the state is taken at every so many entries: it costs more than the entry.
 const DIGEST_EVERY: u64 = 64;
-/// After so many there is nothing to learn from more.
-const DISCORDS_MAX: usize = 8;
+/// Further divergences are not recorded.
+const DIVERGENCES_MAX: usize = 8;
 
-/// The journal of a run. Clones are the same.
+/// The journal of a run. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct SharedJournal(Arc<Mutex<Journal>>);
 
@@ -64,16 +64,16 @@ impl SharedJournal {
         self.0.lock().expect("one thread")
     }
 
-    /// What a start of `node` tells its changes to.
+    /// The apply callback for one boot of `node`.
     pub(crate) fn listener(&self, node: NodeId) -> OnApplied {
         let journal = self.clone();
         journal.lock().reached.remove(&node);
-        Arc::new(move |index, change, table: &LockTable| journal.lock().hear(node, index, change, table))
+        Arc::new(move |index, change, table: &LockTable| journal.lock().observe(node, index, change, table))
     }
 }
 
 impl Journal {
-    fn hear(&mut self, node: NodeId, index: u64, change: StateChange<'_>, table: &LockTable) {
+    fn observe(&mut self, node: NodeId, index: u64, change: StateChange<'_>, table: &LockTable) {
         if index == 0 && matches!(change, StateChange::Snapshot) {
             return; // It begins with nothing.
         }
@@ -83,7 +83,7 @@ impl Journal {
             StateChange::Snapshot => {
                 match reached {
                     Some(reached) if reached >= index => {
-                        self.note(Discord::Order { node, reached, index });
+                        self.note(Divergence::Order { node, reached, index });
                     }
                     Some(_) => saw("a snapshot installed under load"),
                     None => saw("a node started from a snapshot"),
@@ -92,7 +92,7 @@ impl Journal {
             }
             StateChange::Entry { term, batch: group, outcomes, events } => {
                 if let Some(reached) = reached.filter(|reached| reached + 1 != index) {
-                    self.note(Discord::Order { node, reached, index });
+                    self.note(Divergence::Order { node, reached, index });
                 }
                 self.compare_entry(node, (index, term), group, outcomes, events, table);
                 self.compare_state(node, index, table, index.is_multiple_of(DIGEST_EVERY));
@@ -123,7 +123,7 @@ impl Journal {
             if !is_same {
                 let was = format!("{known:?}");
                 let is = format!("term {term}, {cluster_ms} ms, {ops:?}, {outcomes:?}, {events:?}");
-                self.note(Discord::Entry { node, index, was, is });
+                self.note(Divergence::Entry { node, index, was, is });
             }
             return;
         }
@@ -150,21 +150,21 @@ impl Journal {
         }
         let digest = table.digest();
         if *self.digests.entry(index).or_insert(digest) != digest {
-            self.note(Discord::State { node, index });
+            self.note(Divergence::State { node, index });
         }
     }
 
     /// A hash of the whole state of a replica, taken from outside.
     pub(crate) fn note_digest(&mut self, node: NodeId, index: u64, digest: u64) {
         if *self.digests.entry(index).or_insert(digest) != digest {
-            self.note(Discord::State { node, index });
+            self.note(Divergence::State { node, index });
         }
     }
 
-    pub(crate) fn note(&mut self, discord: Discord) {
-        if self.discords.len() < DISCORDS_MAX {
-            executor::tell(|| format!("DISCORD {discord:?}"));
-            self.discords.push(discord);
+    pub(crate) fn note(&mut self, divergence: Divergence) {
+        if self.divergences.len() < DIVERGENCES_MAX {
+            executor::trace(|| format!("DIVERGENCE {divergence:?}"));
+            self.divergences.push(divergence);
         }
     }
 
@@ -184,7 +184,7 @@ fn without_forced(outcome: &Outcome) -> Outcome {
 fn tell(node: NodeId, entry: &Entry) {
     for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
         if !matches!(op, Op::NodeHeartbeat { .. }) {
-            executor::tell(|| {
+            executor::trace(|| {
                 format!(
                     "log {} (term {}, {} ms, first at node {node}): {} => {}",
                     entry.index,
@@ -197,8 +197,8 @@ fn tell(node: NodeId, entry: &Entry) {
         }
     }
     for event in &entry.events {
-        executor::tell(|| {
-            let (lock, key, what) = (event.lock.as_str(), event.key, show_happening(&event.what));
+        executor::trace(|| {
+            let (lock, key, what) = (event.lock.as_str(), event.key, show_event(&event.what));
             format!("log {}:   {lock} {key:?} {what}", entry.index)
         });
     }
@@ -261,7 +261,7 @@ fn show_outcome(outcome: &Outcome) -> String {
     }
 }
 
-fn show_happening(what: &EventKind) -> String {
+fn show_event(what: &EventKind) -> String {
     match what {
         EventKind::Acquired { fence, from_queue, .. } => {
             format!("acquired fence {fence}{}", if *from_queue { " from the queue" } else { "" })

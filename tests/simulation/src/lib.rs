@@ -5,36 +5,38 @@
 
 mod clients;
 mod cluster;
+pub mod coverage;
 #[cfg(test)]
 mod directed;
 mod disk;
+#[cfg(test)]
+mod distance;
 mod executor;
 #[cfg(test)]
 mod fast_elections;
 mod faults;
-mod habit;
-mod holding;
+mod history;
 mod invariants;
 mod journal;
-mod lines;
-mod moments;
+mod lock_kind;
 mod network;
 mod operator;
 mod plan;
 mod run;
 mod runtime;
-mod shrink;
-mod sights;
-pub mod sometimes;
 #[cfg(test)]
-mod stage;
+mod scenario;
+mod shrink;
+mod situations;
+mod triggers;
 mod usage;
 mod watchers;
+mod workload;
 
 pub use self::executor::Trace;
 pub use self::invariants::Violation;
 pub use self::plan::{Plan, Profile, Reduction, Step};
-pub use self::run::{Extent, Report, simulate};
+pub use self::run::{Report, Totals, simulate};
 pub use self::shrink::{Shrunk, shrink};
 
 /// Plants the bug of this name in the runs of this thread. False if there is none.

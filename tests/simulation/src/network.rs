@@ -14,11 +14,11 @@ use holdfast_replica::runtime::env::{
 };
 use tokio::sync::broadcast;
 
+use super::coverage::saw;
 use super::executor::{self, Nanos, Shared, WORLD, below, now, one_in, true_sleep};
-use super::faults::{Moment, Place};
-use super::moments::Moments;
+use super::faults::{Place, TriggerPoint};
 use super::runtime::SimRuntime;
-use super::sometimes::saw;
+use super::triggers::Triggers;
 
 /// The state of all links.
 #[derive(Default)]
@@ -32,21 +32,40 @@ pub(crate) struct Links {
     pub(crate) delay_micros_max: u64,
     /// How long every message takes at least between two nodes, the lower id first.
     pub(crate) distances: BTreeMap<(u64, u64), Duration>,
+    /// The links with a limited bandwidth, by (from, to).
+    pub(crate) slow: BTreeMap<(u64, u64), SlowLink>,
     /// When forwarded calls were made twice.
     pub(crate) doubled: Vec<Nanos>,
     /// How often each node was given another data folder.
     pub(crate) folder_changes: BTreeMap<NodeId, u64>,
     services: BTreeMap<NodeId, Arc<dyn PeerService>>,
-    /// What each node that runs says of itself, and whom it talks to.
+    /// The handshake state of each running node.
     peerings: BTreeMap<NodeId, Peering>,
-    /// The clusters and starts of both ends at the last greeting, by (from, to, lane).
-    greeted: BTreeMap<(NodeId, NodeId, u8), [Standing; 2]>,
+    /// The cluster and boot of both ends at the last handshake, by (from, to, lane).
+    handshakes: BTreeMap<(NodeId, NodeId, u8), [Standing; 2]>,
     /// When the last message of a link arrives: a later one does not overtake it.
     arrivals: BTreeMap<(u64, u64, u8), Nanos>,
-    /// Where a node hears whose connections have ended.
+    /// Each node's channel for lost peer connections.
     losses: BTreeMap<NodeId, broadcast::Sender<NodeId>>,
     /// By (to, from, lane).
     inboxes: BTreeMap<(NodeId, NodeId, u8), Shared<Inbox>>,
+}
+
+/// Transmits the requests of all lanes one after the other. Replies take no bandwidth.
+#[derive(Default)]
+pub(crate) struct SlowLink {
+    pub(crate) mbit_per_s: u64,
+    pub(crate) sent_bytes: u64,
+    pub(crate) busy_until: Nanos,
+}
+
+impl SlowLink {
+    /// Queues a request, and returns when its last byte is sent.
+    fn transmit(&mut self, bytes: u64) -> Nanos {
+        self.sent_bytes += bytes;
+        self.busy_until = self.busy_until.max(now()) + bytes * 8_000 / self.mbit_per_s;
+        self.busy_until
+    }
 }
 
 /// The cluster of a node, and the number of its start.
@@ -87,14 +106,14 @@ async fn serve(service: Arc<dyn PeerService>, inbox: Shared<Inbox>) {
     }
 }
 
-/// The network. Clones are the same.
+/// The network. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct Network {
     links: Arc<Mutex<Links>>,
-    moments: Moments,
+    triggers: Triggers,
 }
 
-/// TCP sends again after this time at first.
+/// TCP's initial retransmission timeout.
 const RESEND_AFTER: Duration = Duration::from_millis(200);
 
 /// A heartbeat is shorter.
@@ -105,8 +124,8 @@ fn has_entries(kind: CallKind, body: &Bytes) -> bool {
 }
 
 impl Network {
-    pub(crate) fn new(moments: Moments) -> Self {
-        Self { links: Arc::default(), moments }
+    pub(crate) fn new(triggers: Triggers) -> Self {
+        Self { links: Arc::default(), triggers }
     }
 
     pub(crate) fn with<T>(&self, act: impl FnOnce(&mut Links) -> T) -> T {
@@ -130,21 +149,20 @@ impl Network {
         });
     }
 
-    /// Whether two nodes talk to each other, as their greeting says. They greet anew when one of them has started, or has
-    /// become part of a cluster.
-    fn is_greeted(&self, from: NodeId, to: NodeId, lane: PeerLane) -> bool {
+    /// Whether the handshake succeeds. It is repeated when a node restarts or joins a cluster.
+    fn shakes_hands(&self, from: NodeId, to: NodeId, lane: PeerLane) -> bool {
         let ends =
             self.with(|links| Some([links.peerings.get(&from)?.clone(), links.peerings.get(&to)?.clone()]));
         let Some([opener, listener]) = ends else { return false };
         let now = [opener.standing(), listener.standing()];
         let key = (from, to, lane as u8);
-        if self.with(|links| links.greeted.get(&key) == Some(&now)) {
+        if self.with(|links| links.handshakes.get(&key) == Some(&now)) {
             return true;
         }
         if opener.greet(&listener, lane).is_err() {
             return false;
         }
-        self.with(|links| links.greeted.insert(key, now));
+        self.with(|links| links.handshakes.insert(key, now));
         true
     }
 
@@ -157,7 +175,7 @@ impl Network {
         let gone = self.with(|links| {
             let service = links.services.remove(&node);
             links.peerings.remove(&node);
-            links.greeted.retain(|(from, to, _), _| *from != node && *to != node);
+            links.handshakes.retain(|(from, to, _), _| *from != node && *to != node);
             let (gone, kept) =
                 std::mem::take(&mut links.inboxes).into_iter().partition(|((to, _, _), _)| *to == node);
             links.inboxes = kept;
@@ -174,7 +192,7 @@ impl Network {
         told
     }
 
-    /// The kernel of a process that is gone ends its connections: the peers that can be reached hear of it.
+    /// Resets a dead process's connections at all reachable peers.
     pub(crate) fn reset_connections(&self, gone: NodeId) {
         let peers: Vec<_> = self.with(|links| links.services.keys().copied().collect());
         for peer in peers {
@@ -191,7 +209,7 @@ impl Network {
         self.with(|links| links.services.get(&node).cloned())
     }
 
-    /// Brings a message over, unless it gets lost. Others may overtake it.
+    /// Transmits a message that others may overtake. Returns false if it is lost.
     pub(crate) async fn cross(&self, from: u64, to: u64) -> bool {
         if self.loses(from, to) {
             return false;
@@ -201,11 +219,13 @@ impl Network {
     }
 
     /// When a message that is sent over a connection now will arrive: after those sent before. None if it gets lost.
-    fn post(&self, from: u64, to: u64, lane: PeerLane) -> Option<Nanos> {
+    fn post(&self, from: u64, to: u64, lane: PeerLane, len: usize) -> Option<Nanos> {
         if self.loses(from, to) {
             return None;
         }
-        let earliest = now() + u64::try_from(self.latency(from, to).as_nanos()).expect("a short time");
+        let sent = self.with(|links| links.slow.get_mut(&(from, to)).map(|link| link.transmit(len as u64)));
+        let earliest = sent.unwrap_or_else(now)
+            + u64::try_from(self.latency(from, to).as_nanos()).expect("a short time");
         Some(self.with(|links| {
             let last = links.arrivals.entry((from, to, lane as u8)).or_default();
             *last = earliest.max(*last + 1);
@@ -233,9 +253,8 @@ impl Network {
         distance + Duration::from_micros(100 + below(max) + late)
     }
 
-    /// Sends what was lost once more, as TCP does, ever less often. Only chunks of snapshots, of which there is one at a
-    /// time under way: a later message must not overtake it.
-    async fn try_again(&self, from: u64, to: u64, lane: PeerLane) -> bool {
+    /// Retransmits with backoff, as TCP does. Only for snapshot chunks, which no later message can overtake.
+    async fn retransmit(&self, from: u64, to: u64, lane: PeerLane) -> bool {
         let mut pause = RESEND_AFTER;
         while lane == PeerLane::Bulk && pause < unacknowledged_max(lane) {
             true_sleep(pause).await;
@@ -247,8 +266,8 @@ impl Network {
         false
     }
 
-    /// What was lost stays unacknowledged until the connection counts as broken.
-    async fn break_off(&self, lane: PeerLane) -> Option<Bytes> {
+    /// Waits for the TCP user timeout.
+    async fn time_out(&self, lane: PeerLane) -> Option<Bytes> {
         true_sleep(unacknowledged_max(lane)).await;
         None
     }
@@ -262,23 +281,23 @@ impl Network {
     ) -> Option<Bytes> {
         let folder = || self.with(|links| links.folder_changes.get(&from).copied());
         let senders_folder = folder();
-        if !self.arrive(from, to, at).await && !self.try_again(from, to, lane).await {
-            return self.break_off(lane).await;
+        if !self.arrive(from, to, at).await && !self.retransmit(from, to, lane).await {
+            return self.time_out(lane).await;
         }
         let arrived = match kind {
-            CallKind::TransferLeader => Some(Moment::TransferArrived),
-            CallKind::SnapshotChunk => Some(Moment::SnapshotChunkArrived),
+            CallKind::TransferLeader => Some(TriggerPoint::TransferArrived),
+            CallKind::SnapshotChunk => Some(TriggerPoint::SnapshotChunkArrived),
             _ => None,
         };
-        if arrived.is_some_and(|moment| self.moments.reach(moment, Place { node: to, peer: from })) {
+        if arrived.is_some_and(|point| self.triggers.reach(point, Place { node: to, peer: from })) {
             executor::yield_now().await;
         }
         let answered = match kind {
-            CallKind::Vote => Some(Moment::VoteGiven),
-            _ => has_entries(kind, &body).then_some(Moment::EntriesAcknowledged),
+            CallKind::Vote => Some(TriggerPoint::VoteGiven),
+            _ => has_entries(kind, &body).then_some(TriggerPoint::EntriesAcknowledged),
         };
         // A message in flight cannot use the handshake of a later process that has another folder.
-        if folder() != senders_folder || !self.is_greeted(from, to, lane) {
+        if folder() != senders_folder || !self.shakes_hands(from, to, lane) {
             return None;
         }
         let service = self.service(to)?;
@@ -294,17 +313,17 @@ impl Network {
             false => drop(inbox), // Held while its answer is awaited, it would outlive its node.
         }
         let answer = told.await.ok()?; // A node that dies resets its connections.
-        if answered.is_some_and(|moment| self.moments.reach(moment, Place { node: to, peer: from })) {
+        if answered.is_some_and(|point| self.triggers.reach(point, Place { node: to, peer: from })) {
             executor::yield_now().await;
         }
-        if !self.cross(to, from).await && !self.try_again(to, from, lane).await {
-            return self.break_off(lane).await;
+        if !self.cross(to, from).await && !self.retransmit(to, from, lane).await {
+            return self.time_out(lane).await;
         }
         Some(answer)
     }
 }
 
-/// One node's way into the network.
+/// One node's transport.
 pub(crate) struct SimTransport {
     pub(crate) node: NodeId,
     pub(crate) network: Network,
@@ -326,21 +345,21 @@ impl Transport for SimTransport {
             let (network, body) = (network.clone(), body.clone());
             executor::spawn_on(WORLD, async move {
                 true_sleep(Duration::from_micros(below(300_000))).await;
-                let at = network.post(from, to, lane);
+                let at = network.post(from, to, lane, body.len());
                 let _ = network.deliver((from, to), (lane, at), kind, body).await; // Its answer goes nowhere.
             });
         }
         let (tell, told) = tokio::sync::oneshot::channel();
-        let at = network.post(from, to, lane);
+        let at = network.post(from, to, lane, body.len());
         let sent = match kind {
-            CallKind::Claim => Some(Moment::ClaimSent),
-            CallKind::Propose => Some(Moment::ForwardSent),
-            _ => has_entries(kind, &body).then_some(Moment::EntriesSent),
+            CallKind::Claim => Some(TriggerPoint::ClaimSent),
+            CallKind::Propose => Some(TriggerPoint::ForwardSent),
+            _ => has_entries(kind, &body).then_some(TriggerPoint::EntriesSent),
         };
-        if let Some(moment) = sent {
-            network.moments.reach(moment, Place { node: from, peer: to });
+        if let Some(point) = sent {
+            network.triggers.reach(point, Place { node: from, peer: to });
         }
-        // On its way it outlives its sender.
+        // A message in flight outlives its sender.
         executor::spawn_on(WORLD, async move {
             let _ = tell.send(network.deliver((from, to), (lane, at), kind, body).await);
         });

@@ -12,12 +12,12 @@ use holdfast_replica::runtime::env::NodeId;
 
 use self::holders::Holders;
 use super::cluster::World;
+use super::coverage;
 use super::executor::{self, below, one_in};
-use super::faults::{Fault, Place, Who};
+use super::faults::{Fault, Place, Target};
 use super::invariants::Violation;
 use super::plan::Plan;
 use super::run::Report;
-use super::sometimes;
 
 /// Machines that the cluster does not have yet.
 const SPARES: u64 = 2;
@@ -34,10 +34,10 @@ struct Operator {
     clusters: BTreeSet<String>,
 }
 
-/// Runs a plan: of its faults none happens, only what the operator does.
+/// Runs only the operator's actions. The plan's faults are ignored.
 pub(super) fn run(plan: &Plan) -> Report {
     executor::begin(plan.seed);
-    drop(sometimes::take());
+    drop(coverage::take());
     let mut operator = Operator {
         world: World::new(&Plan { upgrade_ms: None, ..plan.clone() }),
         holders: Holders::new(plan.nodes + SPARES),
@@ -99,12 +99,12 @@ impl Operator {
             }
             7 => {
                 let cut = Fault::Isolate {
-                    who: Who::Node(node),
+                    who: Target::Node(node),
                     outgoing: true,
                     incoming: true,
                     ms: Some(below(2_000)),
                 };
-                self.world.strike(cut, Place::at(1));
+                self.world.inject(cut, Place::at(1));
             }
             _ => {
                 for node in 1..=self.nodes() {
@@ -157,7 +157,7 @@ impl Operator {
         }
     }
 
-    /// A majority that is set back at once agrees on what it has: nobody can tell.
+    /// The rollback of a whole majority at once cannot be detected.
     fn set_back(&mut self, node: NodeId) {
         let is_minority = (self.set_back.len() as u64 + 1) * 2 < self.nodes();
         if self.is_spoiled(node) || !is_minority || self.sound() < 2 {
@@ -228,7 +228,7 @@ impl Operator {
         }
     }
 
-    /// Everything works again, as far as the operator has not ruined it. Whether a new lock was granted then.
+    /// Ends all faults that can be ended. Returns whether a new lock was granted.
     fn heal(&mut self) -> bool {
         for node in 1..=self.nodes() {
             self.world.give_list(node, (1..=self.nodes()).collect());

@@ -1,4 +1,4 @@
-//! What a run is: everything that will go wrong in it, drawn from the seed before it begins.
+//! The plan of a run: its size and its faults, drawn from the seed.
 //!
 //! A plan is data, so that a failing run can be tried again with fewer faults, fewer clients and less time.
 
@@ -7,9 +7,9 @@ use std::fmt;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use super::faults::{Aim, DiskTrouble, Fault, Moment, Who};
-use super::habit::Habit;
-use super::holding::Holding;
+use super::faults::{DiskFault, Fault, Target, Trigger, TriggerPoint};
+use super::lock_kind::LockKind;
+use super::workload::Workload;
 
 /// What kinds of faults a run draws from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,12 +79,12 @@ pub struct Plan {
     /// From when on nodes start with a program that speaks a newer version, in milliseconds since the faults began.
     pub(crate) upgrade_ms: Option<u64>,
     /// Of each lock.
-    pub(crate) holdings: Vec<Holding>,
+    pub(crate) lock_kinds: Vec<LockKind>,
     /// Of each client.
-    pub(crate) habits: Vec<Habit>,
+    pub(crate) workloads: Vec<Workload>,
 }
 
-/// Sizes that are megabytes in service and have to come into play within seconds here.
+/// Small thresholds, so that snapshots and purges happen within seconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tuning {
     pub(crate) snapshot_log_bytes: u64,
@@ -93,7 +93,7 @@ pub(crate) struct Tuning {
     pub(crate) housekeeping_ms: u64,
 }
 
-/// What of a plan is left out.
+/// Limits that make a plan smaller.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reduction {
     /// The numbers of the steps that are kept; all if none are named.
@@ -130,8 +130,7 @@ impl Plan {
     /// The plan of a seed.
     pub fn of(seed: u64, profile: Profile) -> Self {
         // Another stream than the scheduler's: what is left out of the plan must not change anything else.
-        let mut draw =
-            Draw { chance: SmallRng::seed_from_u64(seed ^ 0x0070_6c61_6e00), nodes: 3, clients: 0 };
+        let mut draw = Draw { rng: SmallRng::seed_from_u64(seed ^ 0x0070_6c61_6e00), nodes: 3, clients: 0 };
         draw.nodes = if draw.one_in(4) { 5 } else { 3 };
         draw.clients = 3 + draw.below(6);
         let locks = 1 + draw.below(4);
@@ -144,10 +143,10 @@ impl Plan {
             housekeeping_ms: 60 + draw.below(700),
         };
         let mut steps = Vec::new();
-        let gambit_odds = if profile == Profile::Storage { 12 } else { 60 };
+        let two_candidates_odds = if profile == Profile::Storage { 12 } else { 60 };
         let mut at_ms = draw.below(400);
         while at_ms < faults_ms {
-            let faults = if draw.one_in(gambit_odds) {
+            let faults = if draw.one_in(two_candidates_odds) {
                 draw.two_candidates()
             } else {
                 vec![draw.fault(profile, is_long)]
@@ -157,17 +156,32 @@ impl Plan {
             }
             at_ms += if draw.one_in(6) { 1_500 + draw.below(2_500) } else { 30 + draw.below(900) };
         }
-        let holdings = (0..locks).map(|_| Holding::draw(|bound| draw.below(bound))).collect();
-        let habits = (0..draw.clients).map(|_| Habit::draw(|bound| draw.below(bound))).collect();
+        let lock_kinds = (0..locks).map(|_| LockKind::draw(|bound| draw.below(bound))).collect();
+        let workloads = (0..draw.clients).map(|_| Workload::draw(|bound| draw.below(bound))).collect();
         let (nodes, clients) = (draw.nodes, draw.clients);
         let upgrade_ms = draw_upgrade(seed, nodes, faults_ms, &mut steps);
-        Self { seed, profile, nodes, clients, locks, faults_ms, steps, tuning, upgrade_ms, holdings, habits }
+        if profile == Profile::Storage {
+            draw_failed_syncs(seed, nodes, faults_ms, &mut steps);
+        }
+        Self {
+            seed,
+            profile,
+            nodes,
+            clients,
+            locks,
+            faults_ms,
+            steps,
+            tuning,
+            upgrade_ms,
+            lock_kinds,
+            workloads,
+        }
     }
 
     /// What its locks are used for.
-    pub(crate) fn holdings(&self) -> Vec<Holding> {
+    pub(crate) fn lock_kinds(&self) -> Vec<LockKind> {
         let locks = usize::try_from(self.locks).expect("locks are few");
-        self.holdings.iter().copied().take(locks).collect()
+        self.lock_kinds.iter().copied().take(locks).collect()
     }
 
     /// The plan with less in it.
@@ -184,38 +198,49 @@ impl Plan {
     }
 }
 
-/// In some runs all nodes are restarted with a newer program, one after the other, amid whatever else goes on. Another
-/// stream of its own: it changes nothing of the rest.
+/// Adds a rolling upgrade to every third run. Its own random stream keeps the other steps unchanged.
 fn draw_upgrade(seed: u64, nodes: u64, faults_ms: u64, steps: &mut Vec<Step>) -> Option<u64> {
-    let chance = SmallRng::seed_from_u64(seed ^ 0x7570_6772_6164);
-    let mut draw = Draw { chance, nodes, clients: 0 };
+    let rng = SmallRng::seed_from_u64(seed ^ 0x7570_6772_6164);
+    let mut draw = Draw { rng, nodes, clients: 0 };
     if !draw.one_in(3) {
         return None;
     }
     let begin = draw.below(faults_ms / 2);
     let mut at_ms = begin;
     for node in 1..=nodes {
-        let fault = Fault::Stop { who: Who::Node(node), back_ms: draw.below(300) };
+        let fault = Fault::Stop { who: Target::Node(node), back_ms: draw.below(300) };
         steps.push(Step { number: steps.len(), at_ms, fault });
         at_ms += draw.below(2_000);
     }
     Some(begin)
 }
 
+/// Adds up to two failed fsyncs. Their own random stream keeps the other steps unchanged.
+fn draw_failed_syncs(seed: u64, nodes: u64, faults_ms: u64, steps: &mut Vec<Step>) {
+    let rng = SmallRng::seed_from_u64(seed ^ 0x0066_7379_6e63);
+    let mut draw = Draw { rng, nodes, clients: 0 };
+    for _ in 0..draw.below(3) {
+        let (restart_ms, power_cut_ms) = (50 + draw.below(600), draw.below(2_000));
+        let fault = Fault::FailedSync { who: draw.several(), restart_ms, power_cut_ms };
+        let at_ms = draw.below(faults_ms - restart_ms - power_cut_ms);
+        steps.push(Step { number: steps.len(), at_ms, fault });
+    }
+}
+
 /// Draws the parts of a plan.
 struct Draw {
-    chance: SmallRng,
+    rng: SmallRng,
     nodes: u64,
     clients: u64,
 }
 
 impl Draw {
     fn below(&mut self, bound: u64) -> u64 {
-        self.chance.random_range(0..bound)
+        self.rng.random_range(0..bound)
     }
 
     fn index(&mut self, bound: usize) -> usize {
-        self.chance.random_range(0..bound)
+        self.rng.random_range(0..bound)
     }
 
     fn one_in(&mut self, odds: u64) -> bool {
@@ -226,29 +251,29 @@ impl Draw {
         1 + self.below(self.nodes)
     }
 
-    /// Often the leader: most of what is rare happens to it.
-    fn who(&mut self) -> Who {
+    /// Prefers the leader, because most races involve it.
+    fn who(&mut self) -> Target {
         match self.below(5) {
-            0 | 1 => Who::Leader,
-            2 => Who::AFollower,
-            _ => Who::Node(self.node()),
+            0 | 1 => Target::Leader,
+            2 => Target::AFollower,
+            _ => Target::Node(self.node()),
         }
     }
 
     /// One, a few, or all at once.
-    fn several(&mut self) -> Who {
+    fn several(&mut self) -> Target {
         match self.below(8) {
-            0 => Who::All,
+            0 => Target::All,
             1 | 2 => {
                 let nodes = self.nodes;
-                Who::These((1..=nodes).filter(|_| self.one_in(2)).collect())
+                Target::These((1..=nodes).filter(|_| self.one_in(2)).collect())
             }
             _ => self.who(),
         }
     }
 
     fn fault(&mut self, profile: Profile, is_long: bool) -> Fault {
-        // Out of a hundred: links, weather, crashes, pauses, clocks, disks, hand-overs; the rest is aimed.
+        // Percentages of: partitions, link quality, crashes, pauses, clocks, disks, hand-overs. The rest are triggers.
         let weights = match profile {
             Profile::Mixed | Profile::Operator | Profile::Recovery => [22, 10, 14, 8, 5, 9, 6],
             Profile::Storage => [8, 3, 26, 3, 2, 16, 4],
@@ -259,7 +284,7 @@ impl Draw {
             if dice < weight {
                 return match kind {
                     0 => self.links(),
-                    1 => self.weather(),
+                    1 => self.link_quality(),
                     2 => self.crash(),
                     3 => self.pause(is_long),
                     4 => self.clock(),
@@ -269,22 +294,22 @@ impl Draw {
             }
             dice -= weight;
         }
-        self.aimed()
+        self.triggered()
     }
 
-    /// Both neighbours of a node ask it for its vote in the same term, and each time it gives it its power goes.
+    /// Two candidates ask one node for its vote in the same term. It loses power after voting.
     fn two_candidates(&mut self) -> Vec<Fault> {
         let middle = self.node();
         let others = (1..=self.nodes).filter(|node| *node != middle);
         let side = others.clone().take(self.nodes as usize / 2).collect();
         let ms = Some(2_500 + self.below(2_000));
-        let down = Fault::Crash { who: Who::Node(middle), power: true, back_ms: 500 + self.below(500) };
-        // And the one that got it, and knows so, is not heard by the voter for a while.
+        let down = Fault::Crash { who: Target::Node(middle), power: true, back_ms: 500 + self.below(500) };
+        // The winner is cut off for a while, so that the voter does not hear of it.
         let vote = |back_ms| {
-            let down = Fault::Crash { who: Who::There, power: true, back_ms };
-            let who = Who::ThePeer;
+            let down = Fault::Crash { who: Target::There, power: true, back_ms };
+            let who = Target::ThePeer;
             let mute = Fault::Isolate { who, outgoing: true, incoming: false, ms: Some(900) };
-            Fault::Aimed(Aim { moment: Moment::VoteGiven, skip: 0, then: vec![down, mute] })
+            Fault::Triggered(Trigger { point: TriggerPoint::VoteGiven, skip: 0, then: vec![down, mute] })
         };
         let apart = Fault::Parted { side, over: middle, ms };
         vec![apart, down, vote(self.below(30))]
@@ -293,7 +318,7 @@ impl Draw {
     fn links(&mut self) -> Fault {
         let ms = Some(100 + self.below(4_000)).filter(|_| self.one_in(2));
         match self.below(9) {
-            0 | 1 => Fault::Mend,
+            0 | 1 => Fault::HealLinks,
             2 => Fault::Isolate { who: self.who(), outgoing: true, incoming: true, ms },
             3 => Fault::Isolate { who: self.who(), outgoing: true, incoming: false, ms },
             4 => Fault::Isolate { who: self.who(), outgoing: false, incoming: true, ms },
@@ -308,8 +333,8 @@ impl Draw {
         }
     }
 
-    fn weather(&mut self) -> Fault {
-        Fault::Weather {
+    fn link_quality(&mut self) -> Fault {
+        Fault::LinkQuality {
             loss_percent: [0, 2, 15][self.index(3)],
             double_percent: [0, 5, 30][self.index(3)],
             delay_micros_max: [1_500, 10_000, 100_000][self.index(3)],
@@ -345,55 +370,55 @@ impl Draw {
 
     fn disk(&mut self) -> Fault {
         let how = match self.below(5) {
-            0 => DiskTrouble::Slow,
-            4 => DiskTrouble::BulkStalled,
-            1 | 2 => DiskTrouble::Stalled,
-            _ => DiskTrouble::Full,
+            0 => DiskFault::Slow,
+            4 => DiskFault::BulkStalled,
+            1 | 2 => DiskFault::Stalled,
+            _ => DiskFault::Full,
         };
         Fault::Disk { who: self.several(), how, ms: 100 + self.below(3_000) }
     }
 
     fn hand_over(&mut self) -> Fault {
-        let who = if self.one_in(3) { self.who() } else { Who::Leader };
+        let who = if self.one_in(3) { self.who() } else { Target::Leader };
         Fault::Stop { who, back_ms: self.below(2_000) }
     }
 
-    /// Blind faults miss the rare orders: these happen at an event.
-    fn aimed(&mut self) -> Fault {
-        let down = Fault::Crash { who: Who::There, power: true, back_ms: self.below(80) };
-        let all_down = Fault::Crash { who: Who::All, power: true, back_ms: self.below(80) };
+    /// Draws a triggered fault. Faults at random times miss narrow races.
+    fn triggered(&mut self) -> Fault {
+        let down = Fault::Crash { who: Target::There, power: true, back_ms: self.below(80) };
+        let all_down = Fault::Crash { who: Target::All, power: true, back_ms: self.below(80) };
         let cut_off = Fault::Isolate {
-            who: Who::There,
+            who: Target::There,
             outgoing: true,
             incoming: true,
             ms: Some(400 + self.below(2_500)),
         };
         let deaf = Fault::Isolate {
-            who: Who::There,
+            who: Target::There,
             outgoing: false,
             incoming: true,
             ms: Some(400 + self.below(2_500)),
         };
-        let paused = Fault::Pause { who: Who::There, ms: 300 + self.below(2_500) };
+        let paused = Fault::Pause { who: Target::There, ms: 300 + self.below(2_500) };
         let few = self.below(6);
         let many = self.below(40);
-        let (moment, skip, then) = match self.below(16) {
-            0 => (Moment::Written, many, down),
-            1 => (Moment::Synced, many, down),
-            2 => (Moment::SnapshotNamed, self.below(3), down),
-            3 => (Moment::SegmentRemoved, self.below(3), down),
-            4 | 5 => (Moment::VoteGiven, few, down),
-            6 => (Moment::EntriesAcknowledged, many, down),
-            7 => (Moment::ClientTold, many / 2, all_down),
-            8 => (Moment::EntriesSent, many, cut_off),
-            9 => (Moment::EntriesSent, many, deaf),
-            10 => (Moment::TransferArrived, 0, [paused, down, cut_off][self.index(3)].clone()),
-            11 => (Moment::SnapshotChunkArrived, self.below(3), [paused, down][self.index(2)].clone()),
-            12 => (Moment::ClaimSent, few, [paused, cut_off, down][self.index(3)].clone()),
-            13 => (Moment::ForwardSent, many, [cut_off, paused][self.index(2)].clone()),
-            14 => (Moment::ClientTold, many / 2, cut_off),
-            _ => (Moment::EntriesAcknowledged, many, paused),
+        let (point, skip, then) = match self.below(16) {
+            0 => (TriggerPoint::Written, many, down),
+            1 => (TriggerPoint::Synced, many, down),
+            2 => (TriggerPoint::SnapshotNamed, self.below(3), down),
+            3 => (TriggerPoint::SegmentRemoved, self.below(3), down),
+            4 | 5 => (TriggerPoint::VoteGiven, few, down),
+            6 => (TriggerPoint::EntriesAcknowledged, many, down),
+            7 => (TriggerPoint::ClientTold, many / 2, all_down),
+            8 => (TriggerPoint::EntriesSent, many, cut_off),
+            9 => (TriggerPoint::EntriesSent, many, deaf),
+            10 => (TriggerPoint::TransferArrived, 0, [paused, down, cut_off][self.index(3)].clone()),
+            11 => (TriggerPoint::SnapshotChunkArrived, self.below(3), [paused, down][self.index(2)].clone()),
+            12 => (TriggerPoint::ClaimSent, few, [paused, cut_off, down][self.index(3)].clone()),
+            13 => (TriggerPoint::ForwardSent, many, [cut_off, paused][self.index(2)].clone()),
+            14 => (TriggerPoint::ClientTold, many / 2, cut_off),
+            _ => (TriggerPoint::EntriesAcknowledged, many, paused),
         };
-        Fault::Aimed(Aim { moment, skip, then: vec![then] })
+        Fault::Triggered(Trigger { point, skip, then: vec![then] })
     }
 }

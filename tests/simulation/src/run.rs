@@ -1,18 +1,18 @@
-//! A run: nodes, clients, faults for a while, then none, and what must be true of all of it.
+//! A run: the cluster forms, suffers faults and heals. Then the invariants are checked.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use super::cluster::{FIRST_CLIENT, World};
+use super::coverage::{self, Coverage, saw};
 use super::executor::{self, MS, Nanos, Trace};
 use super::faults::Fault;
-use super::holding::Holding;
+use super::history::CallResult;
 use super::invariants::{self, Violation, events};
-use super::lines::Came;
+use super::lock_kind::LockKind;
 use super::operator;
 use super::plan::{Plan, Profile};
-use super::sights;
-use super::sometimes::{self, Sightings, saw};
+use super::situations;
 use super::watchers::{self, SharedWatching, Watching};
 
 /// The cluster forms undisturbed within this time.
@@ -20,27 +20,27 @@ pub(super) const FORMING: Nanos = 1_200 * MS;
 /// After the faults everything has to be well again within this time: a follower that needs a snapshot may have to wait
 /// until TCP gives up a connection (10 s), and then the longest lease (5 s) may still be running.
 pub(crate) const HEALING: Nanos = 16_000 * MS;
-/// How often it is looked whether everything is well.
-const LOOK_AGAIN: Nanos = 250 * MS;
-/// Of those who wait for each lock once the faults are over.
+/// The polling interval during healing.
+const POLL_EVERY: Nanos = 250 * MS;
+/// The number of clients that request each lock after the faults.
 const PROBES_PER_LOCK: u64 = 2;
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// What must not be.
+    /// The violated invariants.
     pub violations: Vec<Violation>,
     /// Everything that happened.
     pub trace: Trace,
-    /// What was come across.
-    pub sightings: Sightings,
-    /// What it amounted to.
-    pub extent: Extent,
+    /// The coverage counters.
+    pub coverage: Coverage,
+    /// The run's totals.
+    pub totals: Totals,
 }
 
-/// What a run, or several, amounted to.
+/// The totals of one or more runs.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Extent {
+pub struct Totals {
     /// Runs.
     pub runs: u64,
     /// Simulated milliseconds.
@@ -61,7 +61,7 @@ pub struct Extent {
     pub polls: u64,
 }
 
-impl std::ops::AddAssign for Extent {
+impl std::ops::AddAssign for Totals {
     fn add_assign(&mut self, other: Self) {
         self.runs += other.runs;
         self.simulated_ms += other.simulated_ms;
@@ -75,7 +75,7 @@ impl std::ops::AddAssign for Extent {
     }
 }
 
-/// Those who wait for a lock when the faults are over.
+/// A request for a lock after the faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Probe {
     pub(crate) lock: u64,
@@ -94,9 +94,9 @@ pub fn simulate(plan: &Plan) -> Report {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
         let violation = Violation::new("nothing panics", text.unwrap_or_default());
-        executor::tell(|| format!("PANIC {violation}"));
+        executor::trace(|| format!("PANIC {violation}"));
         let trace = executor::abandon();
-        Report { violations: vec![violation], trace, sightings: sometimes::take(), ..Report::default() }
+        Report { violations: vec![violation], trace, coverage: coverage::take(), ..Report::default() }
     })
 }
 
@@ -104,20 +104,20 @@ fn run(plan: &Plan) -> Report {
     executor::begin(plan.seed);
     #[cfg(feature = "planted-bugs")]
     holdfast_core::planted::set_wall_clock(wall_clock_ms);
-    drop(sometimes::take());
+    drop(coverage::take());
     let mut world = World::new(plan);
     for node in 1..=plan.nodes {
         world.start(node);
     }
     world.advance(FORMING);
     let faults_end = FORMING + plan.faults_ms * MS;
-    for (id, habit) in (FIRST_CLIENT..FIRST_CLIENT + plan.clients).zip(&plan.habits) {
-        executor::spawn_on(id, world.client(id).run(*habit, plan.holdings(), faults_end));
+    for (id, workload) in (FIRST_CLIENT..FIRST_CLIENT + plan.clients).zip(&plan.workloads) {
+        executor::spawn_on(id, world.client(id).run(*workload, plan.lock_kinds(), faults_end));
     }
     let watchers = watchers::spawn(&world);
     for step in &plan.steps {
-        world.agenda.insert((FORMING + step.at_ms * MS, world.agenda_number), step.fault.clone());
-        world.agenda_number += 1;
+        world.schedule.insert((FORMING + step.at_ms * MS, world.schedule_number), step.fault.clone());
+        world.schedule_number += 1;
     }
     see_plan(plan);
     world.advance(faults_end);
@@ -126,9 +126,9 @@ fn run(plan: &Plan) -> Report {
     let (watchers, last) = catch_up(&mut world, &watchers);
     world.note_digests();
     let mut report = judge(&world, plan, &probes, (&watchers, last));
-    report.sightings = sometimes::take();
+    report.coverage = coverage::take();
     report.trace = world.end(plan.clients + plan.locks * PROBES_PER_LOCK + PROBES_PER_LOCK);
-    report.extent.polls = report.trace.polls;
+    report.totals.polls = report.trace.polls;
     report
 }
 
@@ -147,13 +147,13 @@ fn see_plan(plan: &Plan) {
     }
 }
 
-/// Lets some wait for every lock, and for one that nobody has used, until all have had it or it takes too long.
+/// Requests every lock and a new one. Runs until all are granted or the healing time is over.
 fn probe(world: &mut World, plan: &Plan) -> Vec<Probe> {
     let begin = executor::now();
     let probes: Arc<Mutex<BTreeMap<u64, Probe>>> = Arc::default();
     let mut id = FIRST_CLIENT + plan.clients;
-    let new_one = [Holding::Alone];
-    for (lock, holding) in (0..).zip(plan.holdings().into_iter().chain(new_one)) {
+    let new_one = [LockKind::Alone];
+    for (lock, lock_kind) in (0..).zip(plan.lock_kinds().into_iter().chain(new_one)) {
         for number in 0..PROBES_PER_LOCK {
             let (me, probes) = (id, probes.clone());
             probes.lock().expect("one thread").insert(me, Probe { lock, asked: begin, granted: None });
@@ -162,25 +162,24 @@ fn probe(world: &mut World, plan: &Plan) -> Vec<Probe> {
                     probe.granted = Some(at);
                 }
             };
-            executor::spawn_on(me, world.client(me).probe(lock, holding, number == 0, granted));
+            executor::spawn_on(me, world.client(me).probe(lock, lock_kind, number == 0, granted));
             id += 1;
         }
     }
     while executor::now() < begin + HEALING {
-        world.advance(executor::now() + LOOK_AGAIN);
+        world.advance(executor::now() + POLL_EVERY);
         let is_well = probes.lock().expect("one thread").values().all(|probe| probe.granted.is_some());
         if is_well {
             break;
         }
     }
     // The last ones release, and followers catch up.
-    world.advance(executor::now() + LOOK_AGAIN);
+    world.advance(executor::now() + POLL_EVERY);
     let probes = probes.lock().expect("one thread");
     probes.values().cloned().collect()
 }
 
-/// Lets those who watch be told of all that has happened, until they have been or it takes too long. Gives the number of
-/// the last event that they should have been told of.
+/// Runs until the watchers have caught up or the healing time is over. Also returns the last event that they must have.
 fn catch_up(world: &mut World, watchers: &[SharedWatching]) -> (Vec<Watching>, u64) {
     let begin = executor::now();
     let last = world.journal.lock().events().last().map_or(0, |(_, event)| event.seq);
@@ -191,7 +190,7 @@ fn catch_up(world: &mut World, watchers: &[SharedWatching]) -> (Vec<Watching>, u
         if executor::now() >= begin + HEALING || watchers.iter().all(is_told) {
             return (watchers, last);
         }
-        world.advance(executor::now() + LOOK_AGAIN);
+        world.advance(executor::now() + POLL_EVERY);
     }
 }
 
@@ -201,14 +200,14 @@ fn judge(world: &World, plan: &Plan, probes: &[Probe], (watchers, last): (&[Watc
     report.violations.extend(world.failures.lock().expect("one thread").iter().cloned());
     let doubled = world.network.with(|links| links.doubled.clone());
     report.violations.extend(invariants::check(&journal, &lines, probes, &doubled, (watchers, last)));
-    sights::note(&journal, watchers);
-    report.extent = Extent {
+    situations::note(&journal, watchers);
+    report.totals = Totals {
         runs: 1,
         simulated_ms: executor::now() / MS,
         nodes: plan.nodes,
         calls: lines.len() as u64,
-        unknown: lines.iter().filter(|line| line.came == Came::Unknown).count() as u64,
-        grants: lines.iter().filter(|line| matches!(line.came, Came::Granted(..))).count() as u64,
+        unknown: lines.iter().filter(|line| line.result == CallResult::Unknown).count() as u64,
+        grants: lines.iter().filter(|line| matches!(line.result, CallResult::Granted(..))).count() as u64,
         faults: plan.steps.len() as u64,
         entries: journal.entries.len() as u64,
         polls: 0,

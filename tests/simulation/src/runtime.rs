@@ -1,4 +1,4 @@
-//! The runtime that replicas get: the scheduler's time, tasks and chance.
+//! The replicas' async runtime, on the simulated scheduler.
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -72,7 +72,7 @@ impl Instant for SimInstant {
 /// A future with a deadline.
 pub(crate) struct Timeout<F> {
     future: Pin<Box<F>>,
-    sleep: Pin<Box<Sleep>>,
+    sleep: Sleep,
 }
 
 /// The deadline came first.
@@ -92,7 +92,7 @@ impl<F: Future> Future for Timeout<F> {
         if let Poll::Ready(output) = self.future.as_mut().poll(cx) {
             return Poll::Ready(Ok(output));
         }
-        self.sleep.as_mut().poll(cx).map(|()| Err(Elapsed))
+        Pin::new(&mut self.sleep).poll(cx).map(|()| Err(Elapsed))
     }
 }
 
@@ -151,11 +151,11 @@ impl AsyncRuntime for SimRuntime {
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(span: Duration, future: F) -> Timeout<F> {
-        Timeout { future: Box::pin(future), sleep: Box::pin(Self::sleep(span)) }
+        Timeout { future: Box::pin(future), sleep: Self::sleep(span) }
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(moment: SimInstant, future: F) -> Timeout<F> {
-        Timeout { future: Box::pin(future), sleep: Box::pin(Self::sleep_until(moment)) }
+        Timeout { future: Box::pin(future), sleep: Self::sleep_until(moment) }
     }
 
     fn is_panic(_: &Killed) -> bool {
@@ -163,7 +163,7 @@ impl AsyncRuntime for SimRuntime {
     }
 
     fn thread_rng() -> SmallRng {
-        executor::fork_chance()
+        executor::fork_rng()
     }
 
     fn new(_: usize) -> Self {

@@ -12,14 +12,14 @@ use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use super::clients::{Replicas, SimReplica};
 use super::cluster::World;
 use super::executor::{self, Nanos, below, now, one_in};
-use super::lines::name;
+use super::history::name;
 use super::network::Network;
 use super::runtime::SimRuntime;
 
-/// Beyond the clients and the probes.
+/// Their ids follow those of the clients and the probes.
 pub(super) const WATCHERS: RangeInclusive<u64> = 1_900..=1_901;
 
-/// What a watcher was told at a time.
+/// One update that a watcher received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Received {
     Events {
@@ -38,7 +38,7 @@ pub(crate) struct Connected {
     pub(crate) node: NodeId,
     /// When it was asked for.
     pub(crate) begun: Nanos,
-    /// Behind which event.
+    /// The event after which it resumed.
     pub(crate) since: u64,
     pub(crate) told: Vec<Received>,
 }
@@ -46,7 +46,7 @@ pub(crate) struct Connected {
 /// All that a watcher was told.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Watching {
-    /// Of the names of the locks that it asks for.
+    /// The prefix of the watched lock names.
     pub(crate) prefix: String,
     pub(crate) connections: Vec<Connected>,
     /// The number that it goes on from.
@@ -89,7 +89,7 @@ impl Watcher {
         act(&mut self.watching.lock().expect("one thread"))
     }
 
-    /// Goes on at a node, until it has been told enough or nothing for a while.
+    /// Watches at one node, until it has received enough events or the stream is idle.
     async fn follow(&self, node: NodeId) {
         let (prefix, since) = self.with(|watching| (watching.prefix.clone(), watching.seq));
         let connected = Connected { node, begun: now(), since, told: Vec::new() };
@@ -99,11 +99,11 @@ impl Watcher {
         }
         let replica = self.replicas.lock().expect("one thread").get(&node).cloned();
         let Some(replica) = replica else { return };
-        let (tell, mut hear) = mpsc::unbounded_channel();
+        let (tell, mut observe) = mpsc::unbounded_channel();
         executor::spawn_on(node, serve(replica, prefix, since, self.network.clone(), self.id, tell));
         for _ in 0..=below(12) {
             let patience = Duration::from_millis(500 + below(2_500));
-            let Some(watched) = self.hear(&mut hear, patience).await else { return };
+            let Some(watched) = self.observe(&mut observe, patience).await else { return };
             let is_cut = self.note(watched);
             if is_cut {
                 return;
@@ -111,15 +111,15 @@ impl Watcher {
         }
     }
 
-    async fn hear(
+    async fn observe(
         &self,
-        hear: &mut UnboundedReceiver<WatchUpdate>,
+        observe: &mut UnboundedReceiver<WatchUpdate>,
         patience: Duration,
     ) -> Option<WatchUpdate> {
-        SimRuntime::timeout(patience, Box::pin(hear.recv())).await.ok().flatten()
+        SimRuntime::timeout(patience, Box::pin(observe.recv())).await.ok().flatten()
     }
 
-    /// Writes down what it was told; true if the connection was cut in the middle of it.
+    /// Records an update. Returns whether the connection was cut within it.
     fn note(&self, watched: WatchUpdate) -> bool {
         let (told, seq, is_cut) = match watched {
             WatchUpdate::Reset { seq, .. } => (Received::Reset { seq }, seq, false),
@@ -133,7 +133,7 @@ impl Watcher {
                 (Received::Events { events, seq }, seq, is_cut)
             }
         };
-        executor::tell(|| format!("watcher {} is told up to {seq}", self.id));
+        executor::trace(|| format!("watcher {} is told up to {seq}", self.id));
         self.with(|watching| {
             watching.seq = seq;
             watching.connections.last_mut().expect("it is connected").told.push(told);
@@ -142,7 +142,7 @@ impl Watcher {
     }
 }
 
-/// A node's end of the connection. What gets lost ends it.
+/// The node's end of the connection. A lost message closes it.
 async fn serve(
     replica: SimReplica,
     prefix: String,

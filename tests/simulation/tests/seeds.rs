@@ -15,6 +15,13 @@ fn seeds_of_the_mixed_profile_show_no_violation() {
 }
 
 #[test]
+fn the_storage_profile_makes_fsyncs_fail() {
+    let mut reports = (1..=20).map(|seed| simulate(&Plan::of(seed, Profile::Storage)));
+    let report = reports.find(|report| report.coverage.contains_key("an fsync failed")).unwrap();
+    assert_eq!(report.violations, []);
+}
+
+#[test]
 fn seeds_of_the_operator_profile_show_no_violation() {
     no_violation_in(Profile::Operator);
 }
@@ -28,8 +35,8 @@ fn no_violation_in(profile: Profile) {
     let (from, count) = (number("HOLDFAST_SEED", 1), number("HOLDFAST_SEEDS", 4));
     for seed in from..from + count {
         let report = simulate(&Plan::of(seed, profile));
-        let (extent, violations) = (&report.extent, &report.violations);
-        assert!(violations.is_empty(), "seed {seed}, {extent:?}: {violations:#?}");
+        let (totals, violations) = (&report.totals, &report.violations);
+        assert!(violations.is_empty(), "seed {seed}, {totals:?}: {violations:#?}");
     }
 }
 

@@ -7,8 +7,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use holdfast_simulation::sometimes::{ALL, Sightings};
-use holdfast_simulation::{Extent, Plan, Profile, Reduction, Report, plant, shrink, simulate};
+use holdfast_simulation::coverage::{ALL, Coverage, STORAGE_ONLY};
+use holdfast_simulation::{Plan, Profile, Reduction, Report, Totals, plant, shrink, simulate};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// How long a failing run is made smaller.
 const SHRINKING: Duration = Duration::from_secs(90);
@@ -44,7 +47,7 @@ fn main() -> ExitCode {
         fail(&options, seed, &report);
         return ExitCode::FAILURE;
     }
-    let unseen: Vec<_> = ALL.iter().filter(|what| !tally.sightings.contains_key(*what)).collect();
+    let unseen: Vec<_> = ALL.iter().filter(|what| !tally.coverage.contains_key(*what)).collect();
     if options.must_see && !unseen.is_empty() {
         eprintln!("FAILED: the profile {} never came across: {unseen:?}", options.profile);
         return ExitCode::FAILURE;
@@ -54,8 +57,8 @@ fn main() -> ExitCode {
 
 #[derive(Default)]
 struct Tally {
-    extent: Extent,
-    sightings: Sightings,
+    totals: Totals,
+    coverage: Coverage,
     failed: Option<(u64, Report)>,
 }
 
@@ -86,12 +89,12 @@ fn run_seeds(options: &Options, begun: Instant) -> Tally {
             let report = simulate(&Plan::of(seed, options.profile).reduced(&options.reduction));
             if options.shows_trace {
                 print!("{}", report.trace.lines);
-                println!("trace hash {:016x}, {:?}", report.trace.hash, report.extent);
+                println!("trace hash {:016x}, {:?}", report.trace.hash, report.totals);
             }
             let mut tally = tally.lock().expect("counting does not panic");
-            tally.extent += report.extent;
-            for (what, times) in &report.sightings {
-                *tally.sightings.entry(what).or_default() += times;
+            tally.totals += report.totals;
+            for (what, times) in &report.coverage {
+                *tally.coverage.entry(what).or_default() += times;
             }
             if !report.violations.is_empty() {
                 is_over.store(true, Ordering::Relaxed);
@@ -108,7 +111,7 @@ fn run_seeds(options: &Options, begun: Instant) -> Tally {
 }
 
 fn show_tally(tally: &Tally, took: Duration) {
-    let Extent { runs, simulated_ms, nodes, calls, unknown, grants, faults, entries, polls } = tally.extent;
+    let Totals { runs, simulated_ms, nodes, calls, unknown, grants, faults, entries, polls } = tally.totals;
     let each = |total: u64| total as f64 / (runs.max(1)) as f64;
     println!(
         "{runs} seeds in {:.1} s ({:.0} an hour); each on average: {:.1} simulated s, {:.1} nodes, {:.0} calls ({:.0} of \
@@ -124,8 +127,8 @@ fn show_tally(tally: &Tally, took: Duration) {
         each(entries),
         each(polls),
     );
-    for what in ALL {
-        println!("  {:>8} {what}", tally.sightings.get(what).copied().unwrap_or(0));
+    for what in ALL.into_iter().chain(STORAGE_ONLY) {
+        println!("  {:>8} {what}", tally.coverage.get(what).copied().unwrap_or(0));
     }
 }
 

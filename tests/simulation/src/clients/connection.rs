@@ -8,11 +8,11 @@ use tokio::sync::oneshot;
 use crate::executor::{self, WORLD, true_sleep};
 use crate::network::Network;
 
-/// A connection that is closed says so again and again, for a while.
+/// The FIN of a closed connection is retransmitted this often.
 const FIN_TRIES: u64 = 40;
 const FIN_AGAIN: Duration = Duration::from_millis(200);
 
-/// When it is dropped, word of it travels to the node as a message does: behind a cut the node goes on waiting.
+/// Dropping it sends a FIN over the simulated network. Behind a partition the node keeps waiting.
 pub(super) struct Connection {
     pub(super) network: Network,
     pub(super) client: u64,

@@ -1,15 +1,15 @@
-//! Operators, as clients are now and then: they end holds and waits of others.
+//! Clients that act as operators: they end other clients' holds and waits.
 
 use holdfast_core::{Fence, Intervention, Owner, Reason};
 
-use super::{CALL_PATIENCE, Client, Wish, came_of, pause_ms};
+use super::{AttemptSpec, CALL_TIMEOUT, Client, pause_ms, result_of};
 use crate::executor::{below, one_in};
-use crate::lines::{Came, Deed, client_label, name};
+use crate::history::{Action, CallResult, client_label, name};
 
 impl Client {
-    /// One time in three somebody who was seen at the lock is in the way, at once or a while later. Returns whether that is so.
-    pub(super) async fn intervene(&self, lock: u64, seen: &Came) -> bool {
-        let Came::Seen(holders, queue) = seen else { return false };
+    /// One time in three, ends a hold or wait that a read has shown. Returns whether it tried.
+    pub(super) async fn intervene(&self, lock: u64, seen: &CallResult) -> bool {
+        let CallResult::Seen(holders, queue) = seen else { return false };
         if (holders.is_empty() && queue.is_empty()) || !one_in(3) {
             return false;
         }
@@ -38,32 +38,32 @@ impl Client {
 
     async fn force_release(&self, lock: u64, fence: Fence) {
         for _ in 0..3 {
-            let call = self.begin(Wish::of_nobody(lock), Deed::ForceRelease(fence.0));
+            let call = self.begin(AttemptSpec::without_attempt(lock), Action::ForceRelease(fence.0));
             let by = self.intervention();
             let answer = self
-                .ask(&call, CALL_PATIENCE, move |replica| {
+                .ask(&call, CALL_TIMEOUT, move |replica| {
                     let by = by.clone();
                     async move { replica.force_release(name(lock), fence, by).await }
                 })
                 .await;
-            let came = came_of(answer, |()| Came::Forced);
-            self.complete(&call, &came);
-            if !matches!(came, Came::Unknown | Came::NotDone) && !one_in(8) {
-                return; // One in eight says it again.
+            let result = result_of(answer, |()| CallResult::Forced);
+            self.complete(&call, &result);
+            if !matches!(result, CallResult::Unknown | CallResult::NotDone) && !one_in(8) {
+                return; // One in eight repeats the request.
             }
         }
     }
 
     async fn force_leave(&self, lock: u64, owner: Owner) {
-        let call = self.begin(Wish::of_nobody(lock), Deed::ForceLeave);
+        let call = self.begin(AttemptSpec::without_attempt(lock), Action::ForceLeave);
         let by = self.intervention();
         let answer = self
-            .ask(&call, CALL_PATIENCE, move |replica| {
+            .ask(&call, CALL_TIMEOUT, move |replica| {
                 let (owner, by) = (owner.clone(), by.clone());
                 async move { replica.force_leave(name(lock), owner, by).await }
             })
             .await;
-        let came = came_of(answer, |_| Came::Forced);
-        self.complete(&call, &came);
+        let result = result_of(answer, |_| CallResult::Forced);
+        self.complete(&call, &result);
     }
 }

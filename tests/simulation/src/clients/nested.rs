@@ -1,55 +1,55 @@
-//! Clients that hold one lock and wait for the next: some of them get into a circle.
+//! Clients that hold one lock and wait for the next, so that deadlocks arise.
 
-use super::{Client, Labelled, Wish, pause_ms, pick};
+use super::{AttemptSpec, Client, OwnerLabel, pause_ms, pick};
 use crate::executor::{Nanos, below, now, one_in};
-use crate::holding::Holding;
-use crate::lines::Came;
+use crate::history::CallResult;
+use crate::lock_kind::LockKind;
 
 /// So many locks at most are held at a time.
 const DEPTH_MAX: usize = 3;
 
 impl Client {
-    pub(super) async fn use_nested(&mut self, holdings: &[Holding], until: Nanos) {
-        let mut held: Vec<Wish> = Vec::new();
-        for lock in shuffled(holdings.len()).into_iter().take(DEPTH_MAX) {
+    pub(super) async fn use_nested(&mut self, lock_kinds: &[LockKind], until: Nanos) {
+        let mut held: Vec<AttemptSpec> = Vec::new();
+        for lock in shuffled(lock_kinds.len()).into_iter().take(DEPTH_MAX) {
             if now() >= until {
                 break;
             }
-            let wish = self.new_wish(lock, holdings[usize::try_from(lock).expect("few")]);
-            // It stays as long as it may take to get the next one.
-            let wait_ms = wish.wait_ms.clamp(800, 4_000);
+            let spec = self.new_spec(lock, lock_kinds[usize::try_from(lock).expect("few")]);
+            // The lease must outlast the wait for the next lock.
+            let wait_ms = spec.wait_ms.clamp(800, 4_000);
             let ttl_ms = pick(&[2_500, 5_000]);
-            let wish = Wish { labelled: Labelled::Client, ttl_ms, wait_ms, ..wish };
-            let came = self.acquire_while_keeping(wish, &held).await;
-            self.old.push(wish);
-            if !matches!(came, Came::Granted(..)) {
-                self.learn(lock, &came);
+            let spec = AttemptSpec { labelled: OwnerLabel::Client, ttl_ms, wait_ms, ..spec };
+            let result = self.acquire_while_keeping(spec, &held).await;
+            self.old.push(spec);
+            if !matches!(result, CallResult::Granted(..)) {
+                self.learn(lock, &result);
                 break;
             }
-            held.push(wish);
+            held.push(spec);
             pause_ms(below(150)).await;
         }
         if one_in(12) && now() < until {
-            return pause_ms(below(2_000)).await; // Nobody hears of it for a while.
+            return pause_ms(below(2_000)).await; // The client goes silent.
         }
-        for wish in held.into_iter().rev() {
-            self.release(wish).await;
+        for spec in held.into_iter().rev() {
+            self.release(spec).await;
         }
     }
 
     /// Renews what it has while it waits.
-    async fn acquire_while_keeping(&self, wish: Wish, held: &[Wish]) -> Came {
+    async fn acquire_while_keeping(&self, spec: AttemptSpec, held: &[AttemptSpec]) -> CallResult {
         let keep = async {
             loop {
                 pause_ms(700 + below(600)).await;
-                for wish in held {
-                    self.renew(*wish).await;
+                for spec in held {
+                    self.renew(*spec).await;
                 }
             }
         };
         tokio::select! {
             biased;
-            came = self.acquire(wish) => came,
+            result = self.acquire(spec) => result,
             () = keep => unreachable!("it goes on until the other is over"),
         }
     }

@@ -4,10 +4,10 @@ use std::sync::Mutex;
 
 use holdfast_core::{Rejection, SessionKey, SessionRef, Ttl};
 
-use super::{CALL_PATIENCE, Client, Wish, any_lock, came_of, pause_ms, session_key};
+use super::{AttemptSpec, CALL_TIMEOUT, Client, any_lock, pause_ms, result_of, session_key};
 use crate::executor::{Nanos, below, now, one_in};
-use crate::holding::Holding;
-use crate::lines::{Came, Deed, client_label};
+use crate::history::{Action, CallResult, client_label};
+use crate::lock_kind::LockKind;
 
 /// A session, as its client knows it.
 struct Session {
@@ -16,11 +16,11 @@ struct Session {
     kept: Mutex<Vec<SessionHold>>,
 }
 
-/// What a session was used for.
+/// An attempt within a session.
 #[derive(Clone, Copy)]
 struct SessionHold {
-    wish: Wish,
-    /// As it was told; none once it may have been given back by itself.
+    spec: AttemptSpec,
+    /// `None` once the hold may have been released separately.
     fence: Option<u64>,
 }
 
@@ -30,36 +30,36 @@ impl Session {
     }
 
     /// What it certainly holds as long as it lives.
-    fn held(&self) -> Vec<(Wish, u64)> {
-        self.kept().iter().filter_map(|kept| Some((kept.wish, kept.fence?))).collect()
+    fn held(&self) -> Vec<(AttemptSpec, u64)> {
+        self.kept().iter().filter_map(|kept| Some((kept.spec, kept.fence?))).collect()
     }
 
-    fn note(&self, wish: Wish, fence: Option<u64>) {
+    fn note(&self, spec: AttemptSpec, fence: Option<u64>) {
         let mut kept = self.kept.lock().expect("one thread");
-        kept.retain(|kept| kept.wish.attempt != wish.attempt);
-        kept.push(SessionHold { wish, fence });
+        kept.retain(|kept| kept.spec.attempt != spec.attempt);
+        kept.push(SessionHold { spec, fence });
     }
 }
 
 /// What a client does with its session while it waits.
 #[derive(Clone, Copy)]
-enum Meanwhile {
+enum WhileWaiting {
     Renews,
-    /// It ends under the waiter.
+    /// Ends the session during the wait.
     Ends,
-    /// It may run out under the waiter.
+    /// Lets the session expire during the wait.
     Nothing,
 }
 
 impl Client {
-    pub(super) async fn use_session(&mut self, holdings: &[Holding], until: Nanos) {
+    pub(super) async fn use_session(&mut self, lock_kinds: &[LockKind], until: Nanos) {
         let key = session_key(self.new_attempt());
         let ttl_ms = super::pick(&[400, 1_000, 1_000, 2_500]);
         let Some(session) = self.open_session(key, ttl_ms).await else {
             return pause_ms(10 + below(100)).await;
         };
         for _ in 0..1 + below(4) {
-            if now() >= until || !self.acquire_in(&session, holdings).await {
+            if now() >= until || !self.acquire_in(&session, lock_kinds).await {
                 break;
             }
             if one_in(4) {
@@ -72,19 +72,19 @@ impl Client {
         if !one_in(3) || now() >= until {
             self.end_session(&session).await;
         } else if one_in(2) {
-            pause_ms(ttl_ms + below(1_500)).await; // Nobody hears of it for a while.
+            pause_ms(ttl_ms + below(1_500)).await; // The client goes silent.
         }
     }
 
-    /// Asked again elsewhere with the same token while nobody knows.
+    /// Retries at other nodes with the same token while the outcome is unknown.
     async fn open_session(&self, key: SessionKey, ttl_ms: u64) -> Option<Session> {
         let ttl = Ttl::from_ms(ttl_ms).expect("within the limits");
         let (owner, client) = (client_label(self.id), self.id);
         for _ in 0..3 {
-            let call = self.begin_all(&[], &Deed::RenewSession);
+            let call = self.begin_all(&[], &Action::RenewSession);
             let owner = owner.clone();
             let answer = self
-                .ask(&call, CALL_PATIENCE, move |replica| {
+                .ask(&call, CALL_TIMEOUT, move |replica| {
                     let owner = owner.clone();
                     async move { replica.open_session(key, owner, ttl, super::caller_of(client)).await }
                 })
@@ -99,50 +99,55 @@ impl Client {
     }
 
     /// Takes one more lock, or waits for it. False if the session is over.
-    async fn acquire_in(&mut self, session: &Session, holdings: &[Holding]) -> bool {
+    async fn acquire_in(&mut self, session: &Session, lock_kinds: &[LockKind]) -> bool {
         // Now and then it waits for what the session holds itself.
-        let own = session.held().first().map(|(wish, _)| wish.lock).filter(|_| one_in(4));
-        let (lock, holding) = match own {
-            Some(lock) => (lock, holdings[usize::try_from(lock).expect("few")]),
-            None => any_lock(holdings),
+        let own = session.held().first().map(|(spec, _)| spec.lock).filter(|_| one_in(4));
+        let (lock, lock_kind) = match own {
+            Some(lock) => (lock, lock_kinds[usize::try_from(lock).expect("few")]),
+            None => any_lock(lock_kinds),
         };
-        let wish = self.new_wish(lock, holding);
+        let spec = self.new_spec(lock, lock_kind);
         let wait_ms_min = if own.is_some() { 800 } else { 0 };
-        let (ttl_ms, wait_ms) = (session.ttl_ms, wish.wait_ms.clamp(wait_ms_min, 4_000));
-        let wish = Wish { session: Some(session.id), ttl_ms, wait_ms, ..wish };
-        session.note(wish, None);
+        let (ttl_ms, wait_ms) = (session.ttl_ms, spec.wait_ms.clamp(wait_ms_min, 4_000));
+        let spec = AttemptSpec { session: Some(session.id), ttl_ms, wait_ms, ..spec };
+        session.note(spec, None);
         let meanwhile = match below(6) {
-            0 => Meanwhile::Ends,
-            2 | 3 if own.is_some() => Meanwhile::Ends,
-            1 => Meanwhile::Nothing,
-            _ => Meanwhile::Renews,
+            0 => WhileWaiting::Ends,
+            2 | 3 if own.is_some() => WhileWaiting::Ends,
+            1 => WhileWaiting::Nothing,
+            _ => WhileWaiting::Renews,
         };
-        let came = self.acquire_meanwhile(session, wish, meanwhile).await;
-        self.old.push(wish);
-        match &came {
-            Came::Granted(fence, _) => session.note(wish, Some(*fence)),
-            came => self.learn(lock, came),
+        let result = self.acquire_meanwhile(session, spec, meanwhile).await;
+        self.old.push(spec);
+        match &result {
+            CallResult::Granted(fence, _) => session.note(spec, Some(*fence)),
+            result => self.learn(lock, result),
         }
-        let is_over = matches!(meanwhile, Meanwhile::Ends)
-            || matches!(came, Came::Refused(Rejection::SessionExpired | Rejection::SessionNotFound));
-        if !is_over && matches!(came, Came::Granted(..)) && wish.value.is_some() {
-            self.speak_in_session(session, wish).await;
+        let is_over = matches!(meanwhile, WhileWaiting::Ends)
+            || matches!(result, CallResult::Refused(Rejection::SessionExpired | Rejection::SessionNotFound));
+        if !is_over && matches!(result, CallResult::Granted(..)) && spec.value.is_some() {
+            self.speak_in_session(session, spec).await;
         }
         !is_over
     }
 
-    async fn acquire_meanwhile(&self, session: &Session, wish: Wish, meanwhile: Meanwhile) -> Came {
-        let pause = below(wish.wait_ms.max(100));
+    async fn acquire_meanwhile(
+        &self,
+        session: &Session,
+        spec: AttemptSpec,
+        meanwhile: WhileWaiting,
+    ) -> CallResult {
+        let pause = below(spec.wait_ms.max(100));
         match meanwhile {
-            Meanwhile::Nothing => self.acquire(wish).await,
-            Meanwhile::Ends => {
+            WhileWaiting::Nothing => self.acquire(spec).await,
+            WhileWaiting::Ends => {
                 let ends = async {
                     pause_ms(pause).await;
                     self.end_session(session).await;
                 };
-                tokio::join!(self.acquire(wish), ends).0
+                tokio::join!(self.acquire(spec), ends).0
             }
-            Meanwhile::Renews => {
+            WhileWaiting::Renews => {
                 let renews = async {
                     loop {
                         pause_ms(session.ttl_ms / 3).await;
@@ -151,81 +156,81 @@ impl Client {
                 };
                 tokio::select! {
                     biased;
-                    came = self.acquire(wish) => came,
+                    result = self.acquire(spec) => result,
                     () = renews => unreachable!("it goes on until the other is over"),
                 }
             }
         }
     }
 
-    /// What a leader does that a session keeps.
-    async fn speak_in_session(&self, session: &Session, wish: Wish) {
+    /// Acts as an elected leader within a session.
+    async fn speak_in_session(&self, session: &Session, spec: AttemptSpec) {
         if one_in(3) {
-            self.proclaim(wish, 200).await;
+            self.proclaim(spec, 200).await;
         }
         if one_in(4) {
-            session.note(wish, None);
-            self.hand_over_to_somebody(wish).await;
+            session.note(spec, None);
+            self.hand_over_to_somebody(spec).await;
         }
     }
 
-    /// Gives one of its holds back, or renews it, which it needs not.
+    /// Releases one hold, or renews it although the session keeps it.
     async fn give_one_back_of(&self, session: &Session) {
-        let Some((wish, _)) = session.held().first().copied() else { return };
+        let Some((spec, _)) = session.held().first().copied() else { return };
         if one_in(3) {
-            self.renew(wish).await;
+            self.renew(spec).await;
         } else {
-            session.note(wish, None);
-            self.release(wish).await;
+            session.note(spec, None);
+            self.release(spec).await;
         }
     }
 
     /// False if it is over.
     async fn renew_session(&self, session: &Session) -> bool {
         let held = session.held();
-        let wishes: Vec<_> = held.iter().map(|(wish, _)| *wish).collect();
-        let call = self.begin_all(&wishes, &Deed::RenewSession);
+        let specs: Vec<_> = held.iter().map(|(spec, _)| *spec).collect();
+        let call = self.begin_all(&specs, &Action::RenewSession);
         let id = session.id;
         let answer = self
-            .ask(&call, CALL_PATIENCE, move |replica| async move { replica.renew_session(id).await })
+            .ask(&call, CALL_TIMEOUT, move |replica| async move { replica.renew_session(id).await })
             .await;
         let mut expires_in_ms = None;
-        let came = came_of(answer, |(grant, _)| {
+        let result = result_of(answer, |(grant, _)| {
             expires_in_ms = Some(grant.expires_in_ms);
-            Came::Unknown
+            CallResult::Unknown
         });
         self.complete_each(&call, |line| {
-            let fence = held.iter().find(|(wish, _)| wish.attempt == line.attempt).map(|(_, fence)| *fence);
+            let fence = held.iter().find(|(spec, _)| spec.attempt == line.attempt).map(|(_, fence)| *fence);
             match (fence, expires_in_ms) {
-                (Some(fence), Some(expires_in_ms)) => Came::Granted(fence, expires_in_ms),
-                _ => came.clone(),
+                (Some(fence), Some(expires_in_ms)) => CallResult::Granted(fence, expires_in_ms),
+                _ => result.clone(),
             }
         });
-        !matches!(came, Came::Refused(_))
+        !matches!(result, CallResult::Refused(_))
     }
 
     async fn end_session(&self, session: &Session) {
         for _ in 0..3 {
             let kept = session.kept();
-            let wishes: Vec<_> = kept.iter().map(|kept| kept.wish).collect();
-            let call = self.begin_all(&wishes, &Deed::EndSession);
+            let specs: Vec<_> = kept.iter().map(|kept| kept.spec).collect();
+            let call = self.begin_all(&specs, &Action::EndSession);
             let id = session.id;
             let answer = self
-                .ask(&call, CALL_PATIENCE, move |replica| async move { replica.end_session(id).await })
+                .ask(&call, CALL_TIMEOUT, move |replica| async move { replica.end_session(id).await })
                 .await;
-            let came = came_of(answer, |_| Came::Released(None));
+            let result = result_of(answer, |_| CallResult::Released(None));
             self.complete_each(&call, |line| {
-                let of_line = kept.iter().find(|kept| kept.wish.attempt == line.attempt);
-                match (of_line.and_then(|kept| kept.fence), &came) {
-                    (Some(fence), Came::Released(_)) => Came::Released(Some(fence)),
-                    // Whether it held or waited, nobody knows.
-                    (None, Came::Released(_) | Came::Refused(_)) => Came::Unknown,
-                    (_, came) => came.clone(),
+                let of_line = kept.iter().find(|kept| kept.spec.attempt == line.attempt);
+                match (of_line.and_then(|kept| kept.fence), &result) {
+                    (Some(fence), CallResult::Released(_)) => CallResult::Released(Some(fence)),
+                    // The client does not know whether it held or waited.
+                    (None, CallResult::Released(_) | CallResult::Refused(_)) => CallResult::Unknown,
+                    (_, result) => result.clone(),
                 }
             });
-            let is_over = !matches!(came, Came::Unknown | Came::NotDone);
+            let is_over = !matches!(result, CallResult::Unknown | CallResult::NotDone);
             if is_over && !one_in(10) {
-                return; // One in ten says it again.
+                return; // One in ten repeats the request.
             }
             pause_ms(below(300)).await;
         }

@@ -6,122 +6,129 @@ use std::time::Duration;
 use holdfast_core::{HolderSummary, HolderView, Limit, Rejection};
 use holdfast_replica::requests::{Acquired, Consistency};
 
-use super::{CALL_PATIENCE, Client, Wish, any_lock, came_of, came_of_acquire, pause_ms};
+use super::{AttemptSpec, CALL_TIMEOUT, Client, any_lock, pause_ms, result_of, result_of_acquire};
+use crate::coverage::saw;
 use crate::executor::{Nanos, below, now, one_in};
-use crate::faults::{Moment, Place};
-use crate::holding::Holding;
-use crate::lines::{Came, Deed, name};
-use crate::sometimes::saw;
+use crate::faults::{Place, TriggerPoint};
+use crate::history::{Action, CallResult, name};
+use crate::lock_kind::LockKind;
 
 impl Client {
-    pub(super) async fn use_one(&mut self, holdings: &[Holding], until: Nanos) {
-        let (lock, holding) = any_lock(holdings);
-        if let Some(limit) = holding.new_limit() {
+    pub(super) async fn use_one(&mut self, lock_kinds: &[LockKind], until: Nanos) {
+        let (lock, lock_kind) = any_lock(lock_kinds);
+        if let Some(limit) = lock_kind.new_limit() {
             self.set_limit(lock, limit).await;
         }
-        let wish = Wish { terms: holding.terms(), ..self.new_wish(lock, holding) };
+        let spec = AttemptSpec { terms: lock_kind.terms(), ..self.new_spec(lock, lock_kind) };
         if one_in(4) {
-            let seen = self.read(wish.lock).await;
-            if self.intervene(wish.lock, &seen).await {
+            let seen = self.read(spec.lock).await;
+            if self.intervene(spec.lock, &seen).await {
                 return pause_ms(below(1_000)).await; // An operator does not want the lock.
             }
         }
         if one_in(6) {
             self.replay().await;
         }
-        match (self.acquire(wish).await, holding) {
-            (Came::Granted(..), Holding::Election) => self.lead(wish, until).await,
-            (Came::Granted(..), _) => self.hold(wish, until).await,
-            (came, _) => {
-                self.learn(lock, &came);
+        match (self.acquire(spec).await, lock_kind) {
+            (CallResult::Granted(..), LockKind::Election) => self.lead(spec, until).await,
+            (CallResult::Granted(..), _) => self.hold(spec, until).await,
+            (result, _) => {
+                self.learn(lock, &result);
                 pause_ms(10 + below(100)).await;
             }
         }
-        self.old.push(wish);
+        self.old.push(spec);
     }
 
-    /// One attempt to acquire, asked again elsewhere with the same token while nobody knows.
-    pub(super) async fn acquire(&self, wish: Wish) -> Came {
-        let mut came = Came::NotDone;
+    /// Acquires, and retries at other nodes with the same token while the outcome is unknown.
+    pub(super) async fn acquire(&self, spec: AttemptSpec) -> CallResult {
+        let mut result = CallResult::NotDone;
         for _ in 0..4 {
-            let hangs_up = hangs_up(wish.wait_ms);
-            came = self.acquire_once(wish, hangs_up).await;
-            match came {
+            let hangs_up = hangs_up(spec.wait_ms);
+            result = self.acquire_once(spec, hangs_up).await;
+            match result {
                 // One in five gives up for good.
-                Came::NotDone | Came::Unknown if !one_in(5) && (hangs_up.is_none() || one_in(2)) => {
+                CallResult::NotDone | CallResult::Unknown
+                    if !one_in(5) && (hangs_up.is_none() || one_in(2)) =>
+                {
                     pause_before_asking_again().await;
                 }
                 _ => break,
             }
         }
-        came
+        result
     }
 
-    pub(super) async fn acquire_once(&self, wish: Wish, hangs_up: Option<Duration>) -> Came {
-        let call = self.begin(wish, Deed::Acquire { wait_ms: wish.wait_ms });
-        let wanted = wish.attempt();
-        let patience = hangs_up.unwrap_or(Duration::from_millis(wish.wait_ms) + CALL_PATIENCE);
-        let (moments, node) = (self.moments.clone(), call.node);
+    pub(super) async fn acquire_once(&self, spec: AttemptSpec, hangs_up: Option<Duration>) -> CallResult {
+        let call = self.begin(spec, Action::Acquire { wait_ms: spec.wait_ms });
+        let wanted = spec.attempt();
+        let patience = hangs_up.unwrap_or(Duration::from_millis(spec.wait_ms) + CALL_TIMEOUT);
+        let (triggers, node) = (self.triggers.clone(), call.node);
         let answer = self
             .ask(&call, patience, move |replica| {
-                let (wanted, moments) = (wanted.clone(), moments.clone());
+                let (wanted, triggers) = (wanted.clone(), triggers.clone());
                 async move {
                     let (acquired, delivery) = replica.acquire(wanted).await?;
                     delivery.delivered();
                     if matches!(acquired, Acquired::Granted(_)) {
-                        moments.reach(Moment::ClientTold, Place::at(node)); // The answer is as good as gone.
+                        triggers.reach(TriggerPoint::ClientTold, Place::at(node)); // The answer is about to be sent.
                     }
                     Ok(acquired)
                 }
             })
             .await;
-        let came = came_of_acquire(answer, |grant| Came::Granted(grant.fence.0, grant.expires_in_ms));
-        self.complete(&call, &came);
-        came
+        let result =
+            result_of_acquire(answer, |grant| CallResult::Granted(grant.fence.0, grant.expires_in_ms));
+        self.complete(&call, &result);
+        result
     }
 
-    pub(super) async fn renew(&self, wish: Wish) -> bool {
-        let call = self.begin(wish, Deed::Renew);
+    pub(super) async fn renew(&self, spec: AttemptSpec) -> bool {
+        let call = self.begin(spec, Action::Renew);
         let answer = self
-            .ask(&call, CALL_PATIENCE, move |replica| async move {
-                replica.renew(wish.name(), wish.attempt, None).await
+            .ask(&call, CALL_TIMEOUT, move |replica| async move {
+                replica.renew(spec.name(), spec.attempt, None).await
             })
             .await;
-        let came = came_of(answer, |grant| Came::Granted(grant.fence.0, grant.expires_in_ms));
-        self.complete(&call, &came);
-        matches!(came, Came::Granted(..))
+        let result = result_of(answer, |grant| CallResult::Granted(grant.fence.0, grant.expires_in_ms));
+        self.complete(&call, &result);
+        matches!(result, CallResult::Granted(..))
     }
 
-    pub(super) async fn release(&self, wish: Wish) {
+    pub(super) async fn release(&self, spec: AttemptSpec) {
         for _ in 0..3 {
-            let came = self.release_once(wish).await;
-            let is_over = !matches!(came, Came::Unknown | Came::NotDone);
+            let result = self.release_once(spec).await;
+            let is_over = !matches!(result, CallResult::Unknown | CallResult::NotDone);
             if is_over && !one_in(10) {
-                return; // One in ten says it again.
+                return; // One in ten repeats the request.
             }
             pause_ms(below(300)).await;
         }
     }
 
-    async fn release_once(&self, wish: Wish) -> Came {
-        let call = self.begin(wish, Deed::Release);
+    async fn release_once(&self, spec: AttemptSpec) -> CallResult {
+        let call = self.begin(spec, Action::Release);
         let answer = self
-            .ask(&call, CALL_PATIENCE, move |replica| async move {
-                replica.release_run(wish.name(), wish.attempt, wish.run()).await
+            .ask(&call, CALL_TIMEOUT, move |replica| async move {
+                replica.release_run(spec.name(), spec.attempt, spec.run()).await
             })
             .await;
-        let came = came_of(answer, |released| {
+        let result = result_of(answer, |released| {
             let fence = released.fence.map(|fence| fence.0);
-            if released.effective_in_ms > 0 { Came::Releasing(fence) } else { Came::Released(fence) }
+            if released.effective_in_ms > 0 {
+                CallResult::Releasing(fence)
+            } else {
+                CallResult::Released(fence)
+            }
         });
-        self.complete(&call, &came);
-        came
+        self.complete(&call, &result);
+        result
     }
 
-    pub(super) async fn read(&self, lock: u64) -> Came {
-        let call = self.begin(Wish::of_nobody(lock), Deed::Read);
+    pub(super) async fn read(&self, lock: u64) -> CallResult {
+        let call = self.begin(AttemptSpec::without_attempt(lock), Action::Read);
         let answer = self
-            .ask(&call, CALL_PATIENCE, move |replica| async move {
+            .ask(&call, CALL_TIMEOUT, move |replica| async move {
                 let look = move |table: &holdfast_core::LockTable, now| {
                     let view = table.view(&name(lock), now);
                     let holders = view.holders.into_iter().map(|holder| {
@@ -134,57 +141,57 @@ impl Client {
                 replica.read(Consistency::Linearizable, look).await
             })
             .await;
-        let came = match answer {
-            Ok(Ok((holders, queue))) => Came::Seen(holders, queue),
-            Ok(Err(_)) | Err(_) => Came::Unknown,
+        let result = match answer {
+            Ok(Ok((holders, queue))) => CallResult::Seen(holders, queue),
+            Ok(Err(_)) | Err(_) => CallResult::Unknown,
         };
-        self.complete(&call, &came);
-        came
+        self.complete(&call, &result);
+        result
     }
 
     /// Changes the limit of a lock, as an operator does.
     async fn set_limit(&mut self, lock: u64, limit: u32) {
-        let call = self.begin(Wish::of_nobody(lock), Deed::SetLimit(limit));
+        let call = self.begin(AttemptSpec::without_attempt(lock), Action::SetLimit(limit));
         let wanted = Limit::new(limit.into()).expect("within the limits");
         let answer =
-            self.ask(&call, CALL_PATIENCE, move |replica| async move {
+            self.ask(&call, CALL_TIMEOUT, move |replica| async move {
                 replica.set_limit(name(lock), wanted).await
             })
             .await;
-        let came = came_of(answer, |()| Came::LimitSet);
-        if came == Came::LimitSet {
+        let result = result_of(answer, |()| CallResult::LimitSet);
+        if result == CallResult::LimitSet {
             self.limits.insert(lock, limit);
         }
-        self.complete(&call, &came);
+        self.complete(&call, &result);
     }
 
-    /// Whoever named another limit than the one in force names that one from now on.
-    pub(super) fn learn(&mut self, lock: u64, came: &Came) {
-        if let Came::Refused(Rejection::LimitConflict { limit: Some(limit) }) = came {
+    /// Adopts the current limit after a limit conflict.
+    pub(super) fn learn(&mut self, lock: u64, result: &CallResult) {
+        if let CallResult::Refused(Rejection::LimitConflict { limit: Some(limit) }) = result {
             self.limits.insert(lock, *limit);
         }
     }
 
     /// What a holder does until it releases, vanishes or lets its lease run out. Once it is late it releases. Every other time
     /// it does not believe that it has lost the lock, and renews again.
-    async fn hold(&self, wish: Wish, until: Nanos) {
+    async fn hold(&self, spec: AttemptSpec, until: Nanos) {
         if one_in(25) && now() < until {
-            return pause_ms(1_000 + below(4_000)).await; // Nobody hears of it for a while.
+            return pause_ms(1_000 + below(4_000)).await; // The client goes silent.
         }
         let mut holds = true;
         for _ in 0..below(4) {
             if now() >= until {
                 break;
             }
-            pause_while_holding(wish.ttl_ms).await;
+            pause_while_holding(spec.ttl_ms).await;
             if (holds || one_in(2)) && one_in(2) {
-                holds = self.renew(wish).await;
+                holds = self.renew(spec).await;
             }
         }
         if now() >= until || !one_in(4) {
-            self.release(wish).await;
-            if wish.terms.min_hold_ms() > 0 && one_in(2) {
-                self.renew(wish).await; // Whatever renews it has not heard of its release.
+            self.release(spec).await;
+            if spec.terms.min_hold_ms() > 0 && one_in(2) {
+                self.renew(spec).await; // A renewal task that has missed the release.
             }
         }
     }
@@ -192,11 +199,11 @@ impl Client {
     /// Sends an old request once more, as a middlebox or a forgotten process may do.
     async fn replay(&self) {
         let Some(at) = (!self.old.is_empty()).then(|| below(self.old.len() as u64)) else { return };
-        let wish = self.old[usize::try_from(at).expect("few")];
+        let spec = self.old[usize::try_from(at).expect("few")];
         match below(3) {
-            0 => drop(self.acquire_once(Wish { wait_ms: 0, ..wish }, None).await),
-            1 => drop(self.renew(wish).await),
-            _ => drop(self.release_once(wish).await),
+            0 => drop(self.acquire_once(AttemptSpec { wait_ms: 0, ..spec }, None).await),
+            1 => drop(self.renew(spec).await),
+            _ => drop(self.release_once(spec).await),
         }
     }
 }
@@ -210,7 +217,7 @@ pub(super) fn hangs_up(wait_ms: u64) -> Option<Duration> {
     hangs_up
 }
 
-/// Some come back before word of their hanging up is there.
+/// Some clients retry before the node has noticed the disconnect.
 pub(super) async fn pause_before_asking_again() {
     pause_ms(if one_in(2) { below(10) } else { 10 + below(200) }).await;
 }

@@ -1,6 +1,6 @@
-//! No wait is taken that closes a cycle of waits, and none is refused for a cycle that is not there.
+//! A wait that closes a cycle is refused, and each reported cycle exists.
 //!
-//! Whatever is not certain of this is left out where a wait is taken, and taken for true where one is refused.
+//! Uncertain edges are ignored for accepted waits, and assumed for refused ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use holdfast_core::{
 };
 
 use super::Violation;
-use super::asked::{Asked, wanted};
+use super::attempts::{Asked, wanted};
 use super::presence::{Presence, Unsettled, given_up};
 use super::releasing::Releasing;
 use super::shares::{Shares, Users};
@@ -22,14 +22,14 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
     for entry in journal.entries.values() {
         let unsettled = model.presence.unsettled(entry, &model.asked);
         model.shares.begin(entry);
-        model.releasing.begin(entry); // Within the entry nobody says which came first.
+        model.releasing.begin(entry); // The order within an entry is unknown.
         model.note_owners(entry);
         let is_refused = |outcome: &Outcome| matches!(outcome, Err(Rejection::Deadlock { .. }));
         let mut ever = entry.outcomes.iter().any(is_refused).then(|| Ever::of(&model));
         for event in &entry.events {
             if event.what == EventKind::Queued {
-                model.look_at_wait(entry, event, &unsettled);
-                model.came.insert(event.key, model.came.len());
+                model.check_wait(entry, event, &unsettled);
+                model.result.insert(event.key, model.result.len());
             }
             model.shares.take(event);
             if let Some(ever) = &mut ever {
@@ -38,25 +38,25 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
         }
         drop(model.shares.end(entry)); // Limits are not looked at here.
         if let Some(ever) = ever {
-            model.look_at_refusals(entry, &ever);
+            model.check_refusals(entry, &ever);
         }
         model.learn(entry);
     }
     model.violations
 }
 
-/// Whose attempts belong together.
+/// A vertex of the wait-for graph.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Party {
     Session(SessionId),
     Label(Owner),
 }
 
-/// Somebody who wants something at a lock, behind those who came before.
-struct Wish<'a> {
+/// A request for one lock, with its queue position.
+struct AttemptSpec<'a> {
     lock: &'a LockName,
     share: Share,
-    came: usize,
+    result: usize,
 }
 
 /// An attempt that waits.
@@ -73,10 +73,10 @@ struct Model<'a> {
     presence: Presence,
     releasing: Releasing,
     owners: BTreeMap<AttemptKey, &'a Owner>,
-    /// Where each attempt was last heard of, unless that call was given up.
+    /// The origin of each attempt's last call, unless that call was abandoned.
     origins: BTreeMap<AttemptKey, Origin>,
-    /// The order of coming: it outlives a grant that is taken back.
-    came: BTreeMap<AttemptKey, usize>,
+    /// The arrival order. It survives a revoked grant.
+    result: BTreeMap<AttemptKey, usize>,
     violations: Vec<Violation>,
 }
 
@@ -87,7 +87,7 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// None for whoever gives no label: nothing is known of what belongs together.
+    /// `None` for an attempt without an owner label.
     fn party(&self, key: &AttemptKey) -> Option<Party> {
         if let Some(session) = self.asked.session_of(key) {
             return Some(Party::Session(session));
@@ -110,8 +110,8 @@ impl<'a> Model<'a> {
     }
 
     /// A new wait is about to be taken.
-    fn look_at_wait(&mut self, entry: &'a Entry, event: &'a Event, unsettled: &Unsettled) {
-        if self.asked.spokesman_of(&event.key) != event.key {
+    fn check_wait(&mut self, entry: &'a Entry, event: &'a Event, unsettled: &Unsettled) {
+        if self.asked.representative_of(&event.key) != event.key {
             return; // It was looked at with the first of its places.
         }
         let Some(me) = self.party(&event.key) else { return };
@@ -131,17 +131,19 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// Whether somebody for whom this wait has to wait has to wait for what the one who asks holds elsewhere.
+    /// Whether a blocker of this wait depends on a hold of the requester.
     fn closes_a_cycle(&self, me: &Party, wanted: &[(&LockName, Share)], there: &[Waiter<'_>]) -> bool {
         let mut reached: BTreeSet<AttemptKey> = BTreeSet::new();
-        let new = wanted.iter().map(|(lock, share)| Wish { lock, share: *share, came: usize::MAX });
-        let mut wishes: Vec<_> = new.collect();
-        while let Some(wish) = wishes.pop() {
-            let came = |waiter: &Waiter<'_>| self.came.get(&waiter.key).copied().unwrap_or(usize::MAX);
-            let ahead: Vec<_> =
-                there.iter().filter(|waiter| waiter.lock == wish.lock && came(waiter) < wish.came).collect();
-            let holders = self.in_the_way(me, &wish, &ahead);
-            if holders.contains(me) && wanted.iter().all(|(lock, _)| *lock != wish.lock) {
+        let new = wanted.iter().map(|(lock, share)| AttemptSpec { lock, share: *share, result: usize::MAX });
+        let mut specs: Vec<_> = new.collect();
+        while let Some(spec) = specs.pop() {
+            let result = |waiter: &Waiter<'_>| self.result.get(&waiter.key).copied().unwrap_or(usize::MAX);
+            let ahead: Vec<_> = there
+                .iter()
+                .filter(|waiter| waiter.lock == spec.lock && result(waiter) < spec.result)
+                .collect();
+            let holders = self.in_the_way(me, &spec, &ahead);
+            if holders.contains(me) && wanted.iter().all(|(lock, _)| *lock != spec.lock) {
                 return true;
             }
             let of_holders = there.iter().filter(|waiter| {
@@ -154,7 +156,7 @@ impl<'a> Model<'a> {
                 };
                 for part in there.iter().filter(is_part) {
                     if reached.insert(part.key) {
-                        wishes.push(Wish { lock: part.lock, share: part.share, came: came(part) });
+                        specs.push(AttemptSpec { lock: part.lock, share: part.share, result: result(part) });
                     }
                 }
             }
@@ -162,9 +164,9 @@ impl<'a> Model<'a> {
         false
     }
 
-    /// The holders that stay as long as they wait, in the way of the wish itself or of somebody in front of it.
-    fn in_the_way(&self, me: &Party, wish: &Wish<'_>, ahead: &[&Waiter<'_>]) -> BTreeSet<Party> {
-        let Some(users) = self.shares.of(wish.lock) else { return BTreeSet::new() };
+    /// The holders that block this request or an earlier one.
+    fn in_the_way(&self, me: &Party, spec: &AttemptSpec<'_>, ahead: &[&Waiter<'_>]) -> BTreeSet<Party> {
+        let Some(users) = self.shares.of(spec.lock) else { return BTreeSet::new() };
         let stays = |party: &Party| {
             party == me || self.waiters().any(|waiter| self.party(&waiter.key).as_ref() == Some(party))
         };
@@ -181,13 +183,13 @@ impl<'a> Model<'a> {
             Share::Shared => held != Share::Shared,
             Share::Permits(permits) => kept + u64::from(permits.taken()) > users.permits_max(),
         };
-        let wanted: Vec<_> = ahead.iter().map(|waiter| waiter.share).chain([wish.share]).collect();
+        let wanted: Vec<_> = ahead.iter().map(|waiter| waiter.share).chain([spec.share]).collect();
         let is_needed = |held: Share| wanted.iter().any(|wanted| needs(*wanted, held));
         staying.into_iter().filter(|(_, held)| is_needed(*held)).map(|(party, _)| party).collect()
     }
 
-    /// The cycle that is told goes from lock to lock: whoever is in the way at one of them waits for the next.
-    fn look_at_refusals(&mut self, entry: &Entry, ever: &Ever<'_>) {
+    /// In a reported cycle, a blocker at each lock must wait for the next lock.
+    fn check_refusals(&mut self, entry: &Entry, ever: &Ever<'_>) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let Err(Rejection::Deadlock { cycle }) = outcome else { continue };
             let mut asks = wanted(op);

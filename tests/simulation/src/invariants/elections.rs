@@ -1,5 +1,5 @@
-//! A leader's word: a hand-over goes to the first candidate of the owner that was chosen, in one entry, with a higher fence
-//! and nobody in between; a proclamation changes what is said, and nothing else.
+//! A hand-over goes to the chosen owner's first candidate, in one entry and with a higher fence. A proclamation changes
+//! only the value.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use holdfast_core::{
 };
 
 use super::Violation;
-use super::asked::{Asked, wanted};
+use super::attempts::{Asked, wanted};
 use super::presence::{Presence, Unsettled, given_up};
 use super::shares::Shares;
 use crate::journal::{Entry, Journal};
@@ -19,13 +19,13 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
     let mut model = Model { asked: Asked::of(journal), ..Model::default() };
     for entry in journal.entries.values() {
         let unsettled = model.presence.unsettled(entry, &model.asked);
-        model.look_at_refusals(entry, &unsettled);
+        model.check_refusals(entry, &unsettled);
         model.shares.begin(entry);
         model.note_owners(entry);
         let mut handed_over: Option<&Event> = None;
         for event in &entry.events {
             if let Some(leader) = handed_over.take() {
-                model.look_at_successor(entry, leader, event, &unsettled);
+                model.check_successor(entry, leader, event, &unsettled);
             }
             handed_over = Some(event).filter(|event| is_handed_over(event));
             model.take(entry, event);
@@ -35,7 +35,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
             model.found(entry, format!("{} is handed over to nobody", leader.lock.as_str()));
         }
         drop(model.shares.end(entry)); // Limits are not looked at here.
-        model.look_at_values(entry);
+        model.check_values(entry);
         model.learn(entry);
     }
     model.violations
@@ -47,11 +47,11 @@ struct Model<'a> {
     shares: Shares<'a>,
     presence: Presence,
     owners: BTreeMap<AttemptKey, &'a Owner>,
-    /// Where each attempt was last heard of, unless that call was given up.
+    /// The origin of each attempt's last call, unless that call was abandoned.
     origins: BTreeMap<AttemptKey, Origin>,
-    /// The order of coming: it outlives a grant that is taken back.
-    came: BTreeMap<AttemptKey, usize>,
-    /// What is said by each hold, by its fence.
+    /// The arrival order. It survives a revoked grant.
+    result: BTreeMap<AttemptKey, usize>,
+    /// The value of each hold, by fence.
     values: BTreeMap<u64, Metadata>,
     violations: Vec<Violation>,
 }
@@ -78,8 +78,8 @@ impl<'a> Model<'a> {
         origin.is_some_and(|origin| self.presence.speaks(origin, now_ms, unsettled))
     }
 
-    /// What comes right after the end of a leader that has handed over.
-    fn look_at_successor(&mut self, entry: &Entry, leader: &Event, next: &Event, unsettled: &Unsettled) {
+    /// Checks the grant that follows a hand-over.
+    fn check_successor(&mut self, entry: &Entry, leader: &Event, next: &Event, unsettled: &Unsettled) {
         let lock = leader.lock.as_str();
         let (EventKind::Acquired { fence, .. }, true) = (&next.what, next.lock == leader.lock) else {
             return self.found(entry, format!("{lock} is handed over to nobody"));
@@ -99,7 +99,7 @@ impl<'a> Model<'a> {
             let what = format!("{lock} is handed over to {:?}, who was not chosen", next.key);
             return self.found(entry, what);
         };
-        let before = waiting.iter().filter(|(key, _)| self.came.get(key) < self.came.get(&next.key));
+        let before = waiting.iter().filter(|(key, _)| self.result.get(key) < self.result.get(&next.key));
         let mut before = before.filter(|(key, share)| self.can_lead(key, *share, to));
         if let Some((first, _)) = before.find(|(key, _)| self.is_there(key, entry.cluster_ms, unsettled)) {
             let what = format!("{lock} is handed over to {:?} before {first:?}, who came earlier", next.key);
@@ -107,8 +107,8 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// Nobody is said not to be there who is there before the entry and behind it.
-    fn look_at_refusals(&mut self, entry: &Entry, unsettled: &Unsettled) {
+    /// A hand-over is not refused if its candidate is present before and after the entry.
+    fn check_refusals(&mut self, entry: &Entry, unsettled: &Unsettled) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let (Op::HandOver { lock, key, to }, Err(Rejection::NoSuchCandidate)) = (op, outcome) else {
                 continue;
@@ -150,13 +150,13 @@ impl<'a> Model<'a> {
                 }
                 self.values.insert(fence.0, metadata.clone());
             }
-            EventKind::Queued => drop(self.came.insert(event.key, self.came.len())),
+            EventKind::Queued => drop(self.result.insert(event.key, self.result.len())),
             EventKind::Left(_) | EventKind::Ended { .. } => {}
         }
     }
 
-    /// Whoever is told of a grant is told what it says.
-    fn look_at_values(&mut self, entry: &Entry) {
+    /// Each grant carries the hold's current value.
+    fn check_values(&mut self, entry: &Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let Ok(Answer::Granted(grant)) = outcome else { continue };
             let is_said_here = entry

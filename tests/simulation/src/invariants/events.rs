@@ -1,5 +1,4 @@
-//! Whoever watches is told of every event exactly once and in order, wherever it goes on, and events are numbered without
-//! a gap.
+//! A watcher receives every event exactly once and in order, across nodes. Event numbers have no gaps.
 
 use holdfast_core::Event;
 
@@ -10,7 +9,7 @@ use crate::watchers::{Connected, Received, Watching};
 
 const NAME: &str = "watchers are told every event once";
 
-/// By now they have had the time to be told of everything up to the event `last`.
+/// The watchers have had time to receive the events up to `last`.
 pub(crate) fn check(journal: &Journal, watchers: &[Watching], last: u64) -> Vec<Violation> {
     let mut violations: Vec<_> = check_numbers(journal).into_iter().collect();
     violations.extend(watchers.iter().filter_map(|watching| check_watcher(journal, watching)));
@@ -18,7 +17,7 @@ pub(crate) fn check(journal: &Journal, watchers: &[Watching], last: u64) -> Vec<
     violations
 }
 
-/// One for each watcher that has not been told of everything up to an event although all is well.
+/// Reports each watcher that has not caught up after the faults.
 fn check_caught_up(journal: &Journal, watchers: &[Watching], last: u64) -> Vec<Violation> {
     let behind = watchers.iter().filter(|watching| !is_caught_up(journal, watching, last));
     let violation = |watching: &Watching| {
@@ -45,7 +44,7 @@ fn check_numbers(journal: &Journal) -> Option<Violation> {
     Some(Violation::new("events are numbered without a gap", what))
 }
 
-/// The first thing that it was told wrongly.
+/// The watcher's first wrong update.
 fn check_watcher(journal: &Journal, watching: &Watching) -> Option<Violation> {
     let prefix = &watching.prefix;
     let wanted = journal.events().map(|(_, event)| event).filter(|event| is_wanted(event, prefix));
@@ -81,7 +80,7 @@ fn check_watcher(journal: &Journal, watching: &Watching) -> Option<Violation> {
     None
 }
 
-/// Where a client is connected is nobody else's business.
+/// Watchers do not see a call's origin.
 fn is_same(told: &Event, happened: &Event) -> bool {
     *told == Event { origin: None, ..happened.clone() }
 }

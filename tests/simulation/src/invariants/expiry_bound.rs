@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use holdfast_core::{Answer, AttemptKey, Cause, EventKind, Op};
 
 use super::Violation;
-use super::asked::{Asked, wanted};
+use super::attempts::{Asked, wanted};
 use super::releasing::Releasing;
+use crate::coverage::saw;
 use crate::executor::{MS, Nanos};
 use crate::journal::{Entry, Journal};
-use crate::sometimes::saw;
 
 const NAME: &str = "a lease lasts its time, and no longer than promised";
-/// A leader that serves speaks at least this often while a lease is running, on the slowest clock.
+/// A leader appends an entry at least this often while a lease runs, on the slowest clock.
 const SILENCE_MS_MAX: u64 = 650;
 /// The slowest clock counts this many thousandths.
 const SLOWEST_PER_MILLE: u64 = 975;
@@ -22,17 +22,17 @@ const BEHIND_MS_MAX: u64 = 2_000;
 /// A second, and what a commit takes where disk and network are slow.
 const GRACE: Nanos = 1_200 * MS;
 
-/// A span that runs out unless it is renewed: a lease of a hold's own, or a session.
+/// The lease of a hold or a session.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lease {
     pub(super) ttl_ms: u64,
     /// Cluster time.
     pub(super) deadline_ms: u64,
-    /// From its last beginning to its deadline.
+    /// From its last renewal to its deadline.
     span_ms: u64,
     /// The end of its longest hold.
     latest_ms: u64,
-    /// When its last beginning was applied.
+    /// When its last renewal was applied.
     begun: Nanos,
     begun_index: u64,
 }
@@ -41,7 +41,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
     let mut violations = Vec::new();
     let asked = Asked::of(journal);
     let mut leases: BTreeMap<AttemptKey, Lease> = BTreeMap::new();
-    // Until when a hold stays that is given back before.
+    // The ends of least holds.
     let mut least: BTreeMap<AttemptKey, Lease> = BTreeMap::new();
     let mut releasing = Releasing::default();
     for entry in journal.entries.values() {
@@ -50,12 +50,12 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
         };
         for event in &entry.events {
             match event.what {
-                // A session's own time is looked at where sessions are.
+                // `sessions` checks the expiry of sessions.
                 EventKind::Acquired { ttl, .. } if asked.session_of(&event.key).is_none() => {
-                    let max_ms = asked.terms_of(&event.key).max_hold_ms();
+                    let max_ms = asked.options_of(&event.key).max_hold_ms();
                     let latest_ms = max_ms.map_or(u64::MAX, |ms| entry.cluster_ms + ms);
                     leases.insert(event.key, begin(entry, ttl.ms()).until(latest_ms));
-                    least.insert(event.key, begin(entry, asked.terms_of(&event.key).min_hold_ms()));
+                    least.insert(event.key, begin(entry, asked.options_of(&event.key).min_hold_ms()));
                 }
                 EventKind::Ended { fence, cause, .. } => {
                     let Some(lease) = leases.remove(&event.key) else { continue };
@@ -139,7 +139,7 @@ pub(super) fn lateness(journal: &Journal, end: &Entry, lease: &Lease) -> Option<
     for entry in journal.entries.range(lease.begun_index..=end.index).map(|(_, entry)| entry) {
         let gap = entry.first_at.saturating_sub(last);
         if gap > SILENCE_MS_MAX * MS {
-            excused += gap; // Nobody led, or whoever led could do nothing.
+            excused += gap; // There was no working leader.
         }
         // Some terms may have had leaders of whom nothing was applied.
         excused += GRACE * term.map_or(0, |term| entry.term - term);
@@ -149,8 +149,7 @@ pub(super) fn lateness(journal: &Journal, end: &Entry, lease: &Lease) -> Option<
     (end.first_at > due).then(|| end.first_at - due)
 }
 
-/// How much longer this entry took from its leader's clock to the first replica than the quickest of those right behind it:
-/// for so long its leader was not heard.
+/// How much longer this entry took to commit than the fastest of the following ones.
 fn delay_of_commit(journal: &Journal, entry: &Entry) -> Nanos {
     let took = |entry: &Entry| i128::from(entry.first_at) - i128::from(entry.cluster_ms * MS);
     let behind = journal.entries.range(entry.index + 1..).map(|(_, behind)| behind);
@@ -165,7 +164,7 @@ fn delay_of_commit(journal: &Journal, entry: &Entry) -> Nanos {
 mod tests {
     use holdfast_core::HoldOptions;
 
-    use super::super::sample::{acquire_on_terms, acquired, ended, journal, release_early};
+    use super::super::sample::{acquire_with_options, acquired, ended, journal, release_early};
     use super::*;
 
     #[test]
@@ -198,7 +197,7 @@ mod tests {
     #[test]
     fn a_hold_that_was_given_back_ends_with_its_least_hold_and_not_with_its_lease() {
         let found = |least_ms: u64, over_ms| {
-            let asked = acquire_on_terms(1, HoldOptions::new(0, least_ms, None, None).unwrap());
+            let asked = acquire_with_options(1, HoldOptions::new(0, least_ms, None, None).unwrap());
             let begun = (0, vec![(asked, Ok(Answer::Done))], vec![acquired(1, 1, false)]);
             let early = (100, vec![release_early(1, least_ms - 100)], vec![]);
             let over = (over_ms, vec![], vec![ended(1, 1, Cause::Released)]);

@@ -1,30 +1,29 @@
-//! An operator ends the hold that was named and no other, takes the owner out of the queue who was named and no other, and
-//! what was ended stays so.
+//! A forced end affects only the named hold or the named owner's waits, and is final.
 
 use std::collections::BTreeSet;
 
 use holdfast_core::{Answer, Cause, Event, EventKind, LockName, Op, Outcome};
 
 use super::Violation;
-use super::asked::Asked;
+use super::attempts::Asked;
+use crate::coverage::saw;
+use crate::history::{Action, CallRecord, CallResult, name};
 use crate::journal::{Entry, Journal};
-use crate::lines::{Came, Deed, Line, name};
-use crate::sometimes::saw;
 
 const NAME: &str = "what an operator ends is over, and nothing else";
 
-pub(crate) fn check(journal: &Journal, lines: &[Line]) -> Vec<Violation> {
+pub(crate) fn check(journal: &Journal, lines: &[CallRecord]) -> Vec<Violation> {
     let mut model = Model { asked: Asked::of(journal), ..Model::default() };
     for entry in journal.entries.values() {
-        model.look_at_answers(entry);
+        model.check_answers(entry);
         for event in &entry.events {
             model.take(entry, event);
         }
-        model.look_at_forces(entry);
+        model.check_forces(entry);
     }
-    let is_lost = |line: &&Line| match line.deed {
-        Deed::ForceRelease(fence) => {
-            line.came == Came::Forced && !model.over.contains(&(name(line.lock), fence))
+    let is_lost = |line: &&CallRecord| match line.action {
+        Action::ForceRelease(fence) => {
+            line.result == CallResult::Forced && !model.over.contains(&(name(line.lock), fence))
         }
         _ => false,
     };
@@ -46,8 +45,8 @@ impl Model<'_> {
         self.violations.push(Violation::new(NAME, format!("entry {}: {what}", entry.index)));
     }
 
-    /// Nobody is told that he still has what was ended in an entry before.
-    fn look_at_answers(&mut self, entry: &Entry) {
+    /// No answer confirms a hold that an earlier entry ended by force.
+    fn check_answers(&mut self, entry: &Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let granted: Vec<(&LockName, u64)> = match (op, outcome) {
                 (_, Ok(Answer::GrantedMany(grant))) => {
@@ -126,7 +125,7 @@ impl Model<'_> {
     }
 
     /// A success leaves nothing of what it names.
-    fn look_at_forces(&mut self, entry: &Entry) {
+    fn check_forces(&mut self, entry: &Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             match (op, outcome) {
                 (Op::ForceRelease { lock, fence, .. }, Ok(_))
@@ -153,7 +152,7 @@ impl Model<'_> {
     }
 }
 
-/// One after the other in an entry, they are not told apart.
+/// Several forced ends within one entry cannot be told apart.
 fn forces_of_owners(ops: &[Op], outcomes: &[Outcome]) -> usize {
     let done = ops.iter().zip(outcomes).filter(|(_, outcome)| outcome.is_ok());
     done.filter(|(op, _)| matches!(op, Op::ForceLeave { .. })).count()

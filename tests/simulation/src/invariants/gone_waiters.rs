@@ -1,25 +1,24 @@
 //! Waiters whose client has gone cost those behind them two seconds at most, all of them together.
 //!
-//! Looked at once the faults are over and a leader has settled: before, it may be the leader or the waiter's node itself
-//! that is not there.
+//! The check starts after the faults, once a leader is stable.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::{AttemptKey, Cause, Event, EventKind, NodeId, Op, Origin};
 
 use super::Violation;
-use super::asked::{Asked, wanted};
+use super::attempts::{Asked, wanted};
 use crate::executor::{MS, Nanos};
+use crate::history::name;
 use crate::journal::{Entry, Journal};
-use crate::lines::name;
 use crate::run::Probe;
 
 const NAME: &str = "gone waiters cost two seconds at most";
 /// From the end of the faults until a leader is elected and has caught up.
 const SETTLING: Nanos = 2_000 * MS;
-/// What is promised, and what a commit and two clocks may take.
+/// The promised bound, with an allowance for a commit and clock drift.
 const COST_MAX: Nanos = 2_400 * MS;
-/// A leader that serves speaks at least this often while a lease is running.
+/// A leader appends an entry at least this often while a lease runs.
 const SILENCE_MAX: Nanos = 650 * MS;
 
 pub(crate) fn check(journal: &Journal, probes: &[Probe]) -> Vec<Violation> {
@@ -92,16 +91,15 @@ fn is_about(op: &Op, attempt: &AttemptKey, asked: &Asked<'_>) -> bool {
     }
 }
 
-/// The longest time, once a leader has settled, for which grants to those who had gone kept the lock from somebody who is
-/// there: from the first of them until one who is there is let in, or until only others hold the lock.
+/// The longest time for which grants to absent waiters blocked a present one, under a stable leader.
 fn longest_cost(journal: &Journal, asked: &Asked<'_>, lock: u64, healed: Nanos, until: Nanos) -> Nanos {
     let (lock, boots) = (name(lock), last_boots(journal));
     let is_gone = |origin: Origin| boots.get(&origin.node).is_some_and(|last| origin.boot < *last);
     let within = |since: Nanos, at: Nanos| at.min(until).saturating_sub(since.max(healed + SETTLING));
-    // What an earlier leader granted it may have confirmed as well: only its lease can end that.
+    // An earlier leader may have confirmed its grant, so only the lease can end it.
     let last_term = journal.entries.values().next_back().map(|entry| entry.term);
     let (mut longest, mut cost_since) = (0, None);
-    // Fences, by whether those who have them had gone.
+    // Fences, by whether their holders are absent.
     let (mut gone, mut others) = (BTreeSet::new(), BTreeSet::new());
     // Those who wait for other locks as well: a lock may be kept free for one of them.
     let mut waiting_for_many = BTreeSet::new();
@@ -152,7 +150,7 @@ fn asks_again(journal: &Journal, asked: &Asked<'_>, granted: &Entry, event: &Eve
     since.flat_map(|entry| &entry.ops).any(|op| is_about(op, &event.key, asked))
 }
 
-/// The last start of each node that has spoken.
+/// The last boot of each node that appears in the log.
 fn last_boots(journal: &Journal) -> BTreeMap<NodeId, u32> {
     let mut boots: BTreeMap<NodeId, u32> = BTreeMap::new();
     for op in journal.entries.values().flat_map(|entry| &entry.ops) {
@@ -216,7 +214,7 @@ mod tests {
         let probe = |ms: u64| Probe { lock: 0, asked: 0, granted: Some((2_000 + ms) * MS) };
         assert_eq!(check(&rows(2_100), &[probe(2_100)]), []);
         assert!(check(&rows(2_600), &[probe(2_600)])[0].what.contains("for 2500 ms"));
-        // The first of them has come back: what it cost is its own affair.
+        // The first waiter has returned, so its hold does not count.
         let mut back = rows(2_600);
         let renewal = Op::Renew { lock: name(0), key: super::super::sample::key(2), ttl: None };
         back.entries.get_mut(&2).unwrap().ops.push(renewal);

@@ -1,10 +1,9 @@
-//! Never more grants of a lock at a time than fit beside each other: one alone, several that share it, or as many permits
-//! as its limit says, which all name; fences that only go up; and no ending that nobody asked for.
+//! Concurrent grants of a lock are compatible and within its limit. Fences only rise. No hold ends without a cause.
 
 use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, Fence, LockName, Op};
 
 use super::Violation;
-use super::asked::Asked;
+use super::attempts::Asked;
 use super::releasing::Releasing;
 use super::shares::{Shares, Users};
 use crate::journal::{Entry, Journal};
@@ -22,7 +21,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
             let (lock, key) = (lock.as_str(), conflict.key);
             model.found(entry, format!("{lock} lets {key:?} in, who names the limit {:?}", conflict.named));
         }
-        model.look_at_renewals(entry);
+        model.check_renewals(entry);
         model.releasing.begin(entry);
         model.releasing.end(entry);
     }
@@ -71,7 +70,7 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// Those that a new grant does not fit beside, in words.
+    /// Describes the holders that conflict with a new grant.
     fn others_in_the_way(&self, event: &Event) -> Option<String> {
         let users = self.shares.of(&event.lock)?;
         let share = self.shares.share_of(&event.key);
@@ -93,7 +92,7 @@ impl<'a> Model<'a> {
         }
     }
 
-    fn look_at_renewals(&mut self, entry: &Entry) {
+    fn check_renewals(&mut self, entry: &Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             if let (Op::Renew { key, .. }, Ok(_)) = (op, outcome)
                 && self.releasing.has(key)
@@ -118,7 +117,7 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// Whether a hold is there behind an entry, or was within it: others may have followed.
+    /// Whether the hold exists after the entry or existed within it.
     fn is_held(&self, entry: &Entry, lock: &LockName, fence: Fence) -> bool {
         let has_ended = |event: &Event| {
             let is_it = matches!(event.what, EventKind::Ended { fence: ended, .. } if ended == fence);

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, LockName, Op, Place};
 
 use super::Violation;
-use super::asked::Asked;
+use super::attempts::Asked;
 use crate::journal::{Entry, Journal};
 
 const NAME: &str = "many locks are held all or none";
@@ -26,7 +26,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
     }
     for entry in journal.entries.values() {
         model.take(entry);
-        model.look_at_answers(entry);
+        model.check_answers(entry);
     }
     model.violations
 }
@@ -68,13 +68,13 @@ impl Model<'_> {
                 self.parts.insert(event.key, standing_after(event));
             }
             let after: Vec<_> = keys.iter().map(|key| self.standing(key)).collect();
-            self.look_at_whole(entry, whole, &after);
-            self.look_at_ends(entry, whole, &keys, &before);
+            self.check_whole(entry, whole, &after);
+            self.check_ends(entry, whole, &keys, &before);
         }
     }
 
     /// It waits for all or for none, and is granted all.
-    fn look_at_whole(&mut self, entry: &Entry, whole: AttemptKey, after: &[Standing]) {
+    fn check_whole(&mut self, entry: &Entry, whole: AttemptKey, after: &[Standing]) {
         let waiting = after.iter().filter(|part| **part == Standing::Waits).count();
         let (all, held) =
             (after.len(), after.iter().filter(|part| matches!(part, Standing::Holds(_))).count());
@@ -90,8 +90,8 @@ impl Model<'_> {
         }
     }
 
-    /// What nobody has given back by itself ends with the rest.
-    fn look_at_ends(&mut self, entry: &Entry, whole: AttemptKey, keys: &[AttemptKey], before: &[Standing]) {
+    /// Parts that were not released separately end together.
+    fn check_ends(&mut self, entry: &Entry, whole: AttemptKey, keys: &[AttemptKey], before: &[Standing]) {
         let is_apart = self.renewed_apart.contains(&whole);
         // An operator, too, ends the one hold that was named.
         let ends_all = |what: &EventKind, cause: Cause| match (what, cause) {
@@ -121,8 +121,8 @@ impl Model<'_> {
         }
     }
 
-    /// What is told of a grant is all of it.
-    fn look_at_answers(&mut self, entry: &Entry) {
+    /// A grant lists all locks of the attempt.
+    fn check_answers(&mut self, entry: &Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let Ok(Answer::GrantedMany(grant)) = outcome else { continue };
             let places: Vec<&Place> = match op {

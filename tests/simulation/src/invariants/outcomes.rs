@@ -1,16 +1,16 @@
-//! What clients were told agrees with what was applied: nothing acknowledged is lost, nothing that "was not done" was
-//! done, and a call that is repeated has one effect. What nobody told them is looked up in the journal.
+//! Answers agree with the journal: acknowledged calls were applied, calls reported as not done were not, and a repeated
+//! call has one effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::{AttemptKey, Cause, EventKind, Op, Outcome};
 
 use super::Violation;
-use super::asked::{Asked, wanted};
+use super::attempts::{Asked, wanted};
+use crate::coverage::saw;
 use crate::executor::Nanos;
+use crate::history::{Action, CallRecord, CallResult, name};
 use crate::journal::Journal;
-use crate::lines::{Came, Deed, Line, name};
-use crate::sometimes::saw;
 
 const NAME: &str = "what was told agrees with what was applied";
 
@@ -25,9 +25,9 @@ struct Applied {
     abandoned: usize,
 }
 
-/// `doubled` are the times at which a call between nodes was sent twice: while a call is under way then, its second copy may
-/// do what the first one rightly says was not done.
-pub(crate) fn check(journal: &Journal, lines: &[Line], doubled: &[Nanos]) -> Vec<Violation> {
+/// `doubled` has the times of duplicated calls between nodes. A duplicate may succeed after the original was reported
+/// as not done.
+pub(crate) fn check(journal: &Journal, lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Violation> {
     let applied = applied(journal);
     let nothing = Applied::default();
     let mut violations = Vec::new();
@@ -39,36 +39,37 @@ pub(crate) fn check(journal: &Journal, lines: &[Line], doubled: &[Nanos]) -> Vec
     for ((key, kind), lines) in by_call(lines) {
         let applied = applied.get(&key).unwrap_or(&nothing);
         let is_there = applied.kinds.contains(&kind);
-        let is_doubled = |line: &&Line| doubled.iter().any(|at| (line.invoked..=line.returned).contains(at));
-        if is_there && lines.iter().all(|line| line.came == Came::NotDone && !is_doubled(line)) {
+        let is_doubled =
+            |line: &&CallRecord| doubled.iter().any(|at| (line.invoked..=line.returned).contains(at));
+        if is_there && lines.iter().all(|line| line.result == CallResult::NotDone && !is_doubled(line)) {
             let what = format!("{kind:?} of {key:?} was done, although its client was told that it was not");
             violations.push(Violation::new(NAME, what));
         }
         for line in lines {
-            match line.came {
-                Came::Granted(fence, _) if !applied.fences.contains(&fence) => {
+            match line.result {
+                CallResult::Granted(fence, _) if !applied.fences.contains(&fence) => {
                     let what = format!("fence {fence} was told to {key:?} and is not in the log: {line:?}");
                     violations.push(Violation::new(NAME, what));
                 }
-                Came::Released(_) | Came::Releasing(_) if !is_there => {
+                CallResult::Released(_) | CallResult::Releasing(_) if !is_there => {
                     violations.push(Violation::new(NAME, format!("a release is lost: {line:?}")));
                 }
-                Came::Unknown if is_there => saw("an unknown outcome that had been applied"),
-                Came::Unknown => saw("an unknown outcome that had not been applied"),
+                CallResult::Unknown if is_there => saw("an unknown outcome that had been applied"),
+                CallResult::Unknown => saw("an unknown outcome that had not been applied"),
                 _ => {}
             }
         }
     }
-    let is_lost = |line: &&Line| line.came == Came::LimitSet && !is_limit_set(journal, line);
+    let is_lost = |line: &&CallRecord| line.result == CallResult::LimitSet && !is_limit_set(journal, line);
     let lost = lines.iter().filter(is_lost);
     violations.extend(lost.map(|line| Violation::new(NAME, format!("a limit is lost: {line:?}"))));
     violations
 }
 
-fn is_limit_set(journal: &Journal, line: &Line) -> bool {
+fn is_limit_set(journal: &Journal, line: &CallRecord) -> bool {
     let is_it = |(op, outcome): (&Op, &Outcome)| match op {
         Op::SetLimit { lock, limit } => {
-            outcome.is_ok() && *lock == name(line.lock) && line.deed == Deed::SetLimit(limit.get())
+            outcome.is_ok() && *lock == name(line.lock) && line.action == Action::SetLimit(limit.get())
         }
         _ => false,
     };
@@ -86,18 +87,18 @@ enum Kind {
     EndSession,
 }
 
-fn by_call(lines: &[Line]) -> BTreeMap<(AttemptKey, Kind), Vec<&Line>> {
-    let mut calls: BTreeMap<_, Vec<&Line>> = BTreeMap::new();
+fn by_call(lines: &[CallRecord]) -> BTreeMap<(AttemptKey, Kind), Vec<&CallRecord>> {
+    let mut calls: BTreeMap<_, Vec<&CallRecord>> = BTreeMap::new();
     for line in lines {
-        let kind = match line.deed {
-            Deed::Acquire { .. } => Kind::Acquire,
-            Deed::Renew => Kind::Renew,
-            Deed::Release => Kind::Release,
-            Deed::Proclaim => Kind::Proclaim,
-            Deed::HandOver => Kind::HandOver,
-            Deed::RenewSession => Kind::RenewSession,
-            Deed::EndSession => Kind::EndSession,
-            Deed::Read | Deed::SetLimit(_) | Deed::ForceRelease(_) | Deed::ForceLeave => continue,
+        let kind = match line.action {
+            Action::Acquire { .. } => Kind::Acquire,
+            Action::Renew => Kind::Renew,
+            Action::Release => Kind::Release,
+            Action::Proclaim => Kind::Proclaim,
+            Action::HandOver => Kind::HandOver,
+            Action::RenewSession => Kind::RenewSession,
+            Action::EndSession => Kind::EndSession,
+            Action::Read | Action::SetLimit(_) | Action::ForceRelease(_) | Action::ForceLeave => continue,
         };
         calls.entry((line.attempt, kind)).or_default().push(line);
     }
@@ -178,8 +179,8 @@ mod tests {
     use super::super::sample::{acquire, acquired, ended, journal, key, release};
     use super::*;
 
-    fn line(number: u8, deed: Deed, came: Came) -> Line {
-        Line {
+    fn line(number: u8, action: Action, result: CallResult) -> CallRecord {
+        CallRecord {
             client: 1,
             node: 1,
             lock: 0,
@@ -187,16 +188,16 @@ mod tests {
             owner: Owner::default(),
             session: None,
             share: Share::Exclusive,
-            deed,
+            action,
             ttl_ms: 1_000,
             terms: holdfast_core::HoldOptions::default(),
             invoked: 1,
             returned: 2,
-            came,
+            result,
         }
     }
 
-    const ACQUIRE: Deed = Deed::Acquire { wait_ms: 0 };
+    const ACQUIRE: Action = Action::Acquire { wait_ms: 0 };
 
     fn one_grant() -> Journal {
         journal(vec![(0, vec![(acquire(1, 1, 1_000, 0), Ok(Answer::Done))], vec![acquired(1, 5, false)])])
@@ -204,31 +205,31 @@ mod tests {
 
     #[test]
     fn a_grant_that_is_in_no_log_is_found() {
-        assert_eq!(check(&one_grant(), &[line(1, ACQUIRE, Came::Granted(5, 1_000))], &[]), []);
-        let found = check(&one_grant(), &[line(1, ACQUIRE, Came::Granted(6, 1_000))], &[]);
+        assert_eq!(check(&one_grant(), &[line(1, ACQUIRE, CallResult::Granted(5, 1_000))], &[]), []);
+        let found = check(&one_grant(), &[line(1, ACQUIRE, CallResult::Granted(6, 1_000))], &[]);
         assert!(found[0].what.contains("is not in the log"), "{found:?}");
     }
 
     #[test]
     fn what_was_not_done_and_yet_was_is_found() {
-        let unknown = [line(1, ACQUIRE, Came::NotDone), line(1, ACQUIRE, Came::Unknown)];
+        let unknown = [line(1, ACQUIRE, CallResult::NotDone), line(1, ACQUIRE, CallResult::Unknown)];
         assert_eq!(check(&one_grant(), &unknown, &[]), []);
-        let found = check(&one_grant(), &[line(1, ACQUIRE, Came::NotDone)], &[]);
+        let found = check(&one_grant(), &[line(1, ACQUIRE, CallResult::NotDone)], &[]);
         assert!(found[0].what.contains("was told that it was not"), "{found:?}");
     }
 
     #[test]
     fn a_lost_release_is_found() {
-        let found = check(&one_grant(), &[line(1, Deed::Release, Came::Released(Some(5)))], &[]);
+        let found = check(&one_grant(), &[line(1, Action::Release, CallResult::Released(Some(5)))], &[]);
         assert!(found[0].what.contains("a release is lost"), "{found:?}");
         let mut journal = one_grant();
         journal.entries.get_mut(&1).unwrap().ops.push(release(1));
-        assert_eq!(check(&journal, &[line(1, Deed::Release, Came::Released(Some(5)))], &[]), []);
+        assert_eq!(check(&journal, &[line(1, Action::Release, CallResult::Released(Some(5)))], &[]), []);
     }
 
     #[test]
     fn a_limit_that_was_set_and_is_in_no_log_is_found() {
-        let set = |limit| line(0, Deed::SetLimit(limit), Came::LimitSet);
+        let set = |limit| line(0, Action::SetLimit(limit), CallResult::LimitSet);
         let (lock, limit) = (name(0), Limit::new(3).unwrap());
         let journal = journal(vec![(0, vec![(Op::SetLimit { lock, limit }, Ok(Answer::Done))], vec![])]);
         assert_eq!(check(&journal, &[set(3)], &[]), []);

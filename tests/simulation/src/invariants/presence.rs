@@ -1,23 +1,23 @@
-//! Which nodes' word holds that their waiters are there: read off the journal, as far as it is certain.
+//! Derives from the journal which waiters are certainly present.
 
 use std::collections::BTreeMap;
 
 use holdfast_core::{AttemptKey, NODE_HEARTBEAT_MS, Op, Origin};
 
-use super::asked::{Asked, wanted};
+use super::attempts::{Asked, wanted};
 use super::session_leases::SessionLeases;
 use crate::journal::Entry;
 
-/// Whose word holds.
+/// The nodes with a valid heartbeat.
 #[derive(Debug, Default)]
 pub(super) struct Presence {
-    /// By node: which start of it, and until when its word holds.
+    /// Each node's boot, and when its heartbeat expires.
     words: BTreeMap<u64, (u32, u64)>,
-    /// Of a session that is over nobody is there.
+    /// Waiters of an ended session are absent.
     terms: SessionLeases,
 }
 
-/// Nodes and attempts of which an entry itself may change whether they are there.
+/// Nodes and attempts whose presence may change within the entry.
 #[derive(Debug, Default)]
 pub(super) struct Unsettled {
     nodes: Vec<u64>,
@@ -63,14 +63,14 @@ impl Presence {
         self.words.get(&node).is_some_and(|(known, _)| *known != boot)
     }
 
-    /// Whether this node's word holds that its waiters are there.
+    /// Whether a valid node heartbeat covers this origin.
     pub(super) fn speaks(&self, origin: &Origin, now_ms: u64, unsettled: &Unsettled) -> bool {
         let word = self.words.get(&origin.node.0);
         word.is_some_and(|(boot, until)| *boot == origin.boot && *until > now_ms)
             && !unsettled.nodes.contains(&origin.node.0)
     }
 
-    /// Whose word holds once the entry is applied. `waits`: who waits then.
+    /// Updates the heartbeats from an entry. `waits` says which attempts wait after it.
     pub(super) fn learn(&mut self, entry: &Entry, waits: impl Fn(&AttemptKey) -> bool) {
         self.terms.learn(entry);
         let until = entry.cluster_ms + NODE_HEARTBEAT_MS;
@@ -78,7 +78,7 @@ impl Presence {
             for wanted in wanted(op) {
                 let Origin { node, boot, .. } = wanted.origin;
                 if self.is_other_boot(node.0, boot) {
-                    self.heartbeat(node.0, boot, 0); // It speaks for the former start no more.
+                    self.heartbeat(node.0, boot, 0); // The earlier boot's waiters are absent now.
                 }
                 // One that holds the lock by now makes no waiter present.
                 if waits(&wanted.key) {
@@ -87,7 +87,7 @@ impl Presence {
             }
             match op {
                 Op::NodeHeartbeat { node, boot } => self.heartbeat(node.0, *boot, until),
-                // Whoever it was: they have to speak again. Their former starts stay over.
+                // The node is unknown, so all heartbeats count as expired. Earlier boots stay ended.
                 Op::Unclaim { .. } => self.words.values_mut().for_each(|(_, until)| *until = 0),
                 _ => {}
             }

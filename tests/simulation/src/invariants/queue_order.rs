@@ -1,27 +1,27 @@
-//! The queue is served in commit order among those who are still there, while their wait lasts, and each place once: no
-//! reader is let in past a writer who waits, and no request for few permits past one for many.
+//! Present waiters are served once each, in commit order. No reader overtakes a writer, and no small request a large
+//! one.
 
 use std::collections::BTreeMap;
 
 use holdfast_core::{AttemptKey, Cause, EventKind, LockName, Op, Origin};
 
 use super::Violation;
-use super::agreed::Delays;
-use super::asked::{Asked, Wanted, wanted};
+use super::attempts::{Asked, Requested, wanted};
+use super::hold_options::Delays;
 use super::presence::{Presence, Unsettled, given_up};
 use super::shares::{Shares, Users};
+use crate::coverage::saw;
 use crate::journal::{Entry, Journal};
-use crate::sometimes::saw;
 
 const NAME: &str = "the queue is served in its order";
 /// So many of an attempt's calls are remembered at least.
-const HOMES_COUNTED: usize = 4;
+const ORIGINS_COUNTED: usize = 4;
 
-/// One who waits, as this file understands it.
+/// The model of a waiter.
 #[derive(Clone, Debug)]
 struct Waiter {
     key: AttemptKey,
-    /// Where it has asked from.
+    /// The origins of its calls.
     origins: Vec<Origin>,
     until_ms: u64,
 }
@@ -29,13 +29,13 @@ struct Waiter {
 impl Waiter {
     /// An early one of many calls may be forgotten.
     fn counted_origins(&self) -> &[Origin] {
-        &self.origins[self.origins.len().saturating_sub(HOMES_COUNTED)..]
+        &self.origins[self.origins.len().saturating_sub(ORIGINS_COUNTED)..]
     }
 }
 
 #[derive(Default)]
 struct Queue {
-    /// By order of coming.
+    /// In order of arrival.
     waiting: BTreeMap<u64, Waiter>,
     /// The places of grants from the queue that may still be taken back.
     granted: Vec<(u64, Waiter)>,
@@ -65,9 +65,9 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
             model.shares.take(event);
         }
         drop(model.shares.end(entry)); // Limits are not looked at here.
-        model.look_at_waits(entry, &unsettled);
-        model.look_at_free_locks(entry, &unsettled);
-        model.look_at_room(entry, &unsettled);
+        model.check_waits(entry, &unsettled);
+        model.check_free_locks(entry, &unsettled);
+        model.check_room(entry, &unsettled);
         model.learn(entry);
     }
     model.violations
@@ -90,7 +90,7 @@ impl<'a> Model<'a> {
             EventKind::Changed { .. } => {}
             EventKind::Left(cause) => {
                 if cause == Cause::Abandoned {
-                    self.look_at_abandoned(entry, event);
+                    self.check_abandoned(entry, event);
                 }
                 let queue = self.queues.entry(&event.lock).or_default();
                 queue.waiting.retain(|_, waiter| waiter.key != event.key);
@@ -99,7 +99,7 @@ impl<'a> Model<'a> {
                 self.grant(entry, event, unsettled);
                 self.handed_over = None;
             }
-            EventKind::Acquired { .. } => self.look_at_newcomer(entry, event, unsettled),
+            EventKind::Acquired { .. } => self.check_newcomer(entry, event, unsettled),
             EventKind::Ended { cause, .. } => {
                 if cause == Cause::HandedOver {
                     self.handed_over = Some(&event.lock);
@@ -121,8 +121,7 @@ impl<'a> Model<'a> {
         self.asked.whole_of(&event.key).is_some() && queue.is_some_and(waits)
     }
 
-    /// Whether one who is part of an attempt at many may rightly wait although there is room for him: he may not be next, or
-    /// there may be none, in another of its locks.
+    /// Whether an attempt at many locks may be blocked at another of its locks.
     fn is_held_up_elsewhere(&self, key: &AttemptKey, now_ms: u64) -> bool {
         let Some(whole) = self.asked.whole_of(key) else { return false };
         self.asked.places(&whole).iter().any(|place| {
@@ -134,8 +133,8 @@ impl<'a> Model<'a> {
         })
     }
 
-    /// Whoever is let in without waiting goes before nobody who waits and is there.
-    fn look_at_newcomer(&mut self, entry: &Entry, event: &holdfast_core::Event, unsettled: &Unsettled) {
+    /// An immediate grant overtakes no present waiter.
+    fn check_newcomer(&mut self, entry: &Entry, event: &holdfast_core::Event, unsettled: &Unsettled) {
         let waiting = self.queues.get(&event.lock).into_iter().flat_map(|queue| queue.waiting.values());
         let mut there = waiting.filter(|waiter| self.is_there(waiter, entry.cluster_ms, unsettled));
         if let Some(before) = there.next() {
@@ -147,11 +146,11 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// Nobody loses his place as long as one of his calls waits.
-    fn look_at_abandoned(&mut self, entry: &Entry, event: &holdfast_core::Event) {
+    /// A waiter keeps its place while one of its calls waits.
+    fn check_abandoned(&mut self, entry: &Entry, event: &holdfast_core::Event) {
         let mut waiting = self.queues.get(&event.lock).into_iter().flat_map(|queue| queue.waiting.values());
         let Some(waiter) = waiting.find(|waiter| waiter.key == event.key) else { return };
-        let spokesman = self.asked.spokesman_of(&event.key);
+        let spokesman = self.asked.representative_of(&event.key);
         let is_given_up = |call: &Origin| {
             let is_it = |op: &Op| matches!(op, Op::Abandon { key, origin, .. } if (key, origin) == (&spokesman, call));
             entry.ops.iter().any(is_it)
@@ -190,7 +189,7 @@ impl<'a> Model<'a> {
             let what = format!("entry {}: {lock} is granted to {:?} {what}", entry.index, event.key);
             self.violations.push(Violation::new(NAME, what));
         };
-        // Whom a leader may choose is looked at where elections are.
+        // `elections` checks hand-overs.
         let is_chosen = self.handed_over == Some(&event.lock);
         if let Some(before) = bypassed.filter(|_| !is_chosen) {
             found(format!("before {before:?}, who came earlier and is there"));
@@ -200,8 +199,8 @@ impl<'a> Model<'a> {
         queue.granted.push((place, waiter));
     }
 
-    /// Nobody waits on once its wait is over. (One whose turn came before that may well be let in by the same entry.)
-    fn look_at_waits(&mut self, entry: &Entry, unsettled: &Unsettled) {
+    /// No waiter stays queued after its deadline.
+    fn check_waits(&mut self, entry: &Entry, unsettled: &Unsettled) {
         for (lock, queue) in &mut self.queues {
             let over = |waiter: &Waiter| waiter.until_ms <= entry.cluster_ms && !unsettled.has(&waiter.key);
             for waiter in queue.waiting.values().filter(|waiter| over(waiter)) {
@@ -215,8 +214,8 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// A free lock with a waiter who is there does not exist.
-    fn look_at_free_locks(&mut self, entry: &Entry, unsettled: &Unsettled) {
+    /// A free lock has no present waiter.
+    fn check_free_locks(&mut self, entry: &Entry, unsettled: &Unsettled) {
         let is_held = |lock: &LockName| self.shares.of(lock).is_some_and(|users| !users.holders.is_empty());
         let is_delayed = |lock: &LockName| self.delays.is_running(lock, entry.cluster_ms);
         let free = self.queues.iter().filter(|(lock, _)| !is_held(lock) && !is_delayed(lock));
@@ -235,8 +234,8 @@ impl<'a> Model<'a> {
         self.violations.extend(found);
     }
 
-    /// Whoever is the very first, and there, is let in as soon as there is room; and nobody waits for more than there is.
-    fn look_at_room(&mut self, entry: &Entry, unsettled: &Unsettled) {
+    /// The first present waiter is granted as soon as there is room. No waiter requests more than the limit.
+    fn check_room(&mut self, entry: &Entry, unsettled: &Unsettled) {
         let mut found = Vec::new();
         for (lock, users) in self.shares.locks() {
             let Some(queue) = self.queues.get(lock) else { continue };
@@ -259,11 +258,11 @@ impl<'a> Model<'a> {
         self.violations.extend(found.into_iter().map(say));
     }
 
-    /// Whose word holds, and who has come back where, once the entry is applied.
+    /// Updates heartbeats and origins from an entry.
     fn learn(&mut self, entry: &'a Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             // One that was refused waits nowhere: it may have queued up anew, elsewhere, in the same entry.
-            for Wanted { lock, key, origin, wait_ms, .. } in wanted(op).filter(|_| outcome.is_ok()) {
+            for Requested { lock, key, origin, wait_ms, .. } in wanted(op).filter(|_| outcome.is_ok()) {
                 let Some(queue) = self.queues.get_mut(lock) else { continue };
                 let granted = queue.granted.iter_mut().map(|(_, waiter)| waiter);
                 let mut waiters = queue.waiting.values_mut().chain(granted);
@@ -374,7 +373,7 @@ mod tests {
         let again = (acquire(2, 1, 1_000, 9_000), Ok(Answer::Done));
         let anew = (15, vec![refused, again], vec![left(2, Cause::WaitTimeout), queued(2)]);
         let behind = (20, vec![(acquire(3, 2, 1_000, 9_000), Ok(Answer::Done))], vec![queued(3)]);
-        // The second node's word holds, the first one's does not any more.
+        // Only the second node's heartbeat is still valid.
         let heartbeat = Op::NodeHeartbeat { node: holdfast_core::NodeId(2), boot: 1 };
         let heartbeat = (1_900, vec![(heartbeat, Ok(Answer::Done))], vec![]);
         let rows = [two_wait(9_000)[..2].to_vec(), vec![anew, behind, heartbeat, granted(2_500, 3)]].concat();
@@ -394,7 +393,7 @@ mod tests {
         ]
     }
 
-    /// Once it is applied, it is certain that those are there who asked before.
+    /// After this entry, the earlier waiters are certainly present.
     fn tick() -> Row {
         (15, vec![], vec![])
     }

@@ -1,14 +1,13 @@
-//! Holds that were given back before their least hold was over: until then they stay, and are nobody's. Read off the
-//! journal.
+//! Tracks holds that were released early and stay until their least hold is over.
 
 use std::collections::BTreeSet;
 
 use holdfast_core::{Answer, AttemptKey, Cause, EventKind, Op};
 
+use crate::coverage::saw;
 use crate::journal::Entry;
-use crate::sometimes::saw;
 
-/// Of all that are there behind an entry.
+/// The pending releases after an entry.
 #[derive(Debug, Default)]
 pub(super) struct Releasing(BTreeSet<AttemptKey>);
 
@@ -17,7 +16,7 @@ impl Releasing {
         self.0.contains(key)
     }
 
-    /// What an entry gives back too early for it to end at once, and whether it is said that what it was taken for is done.
+    /// The entry's early releases, each with whether its run is completed.
     pub(super) fn begin(&mut self, entry: &Entry) -> Vec<(AttemptKey, bool)> {
         let mut new = Vec::new();
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
@@ -34,7 +33,7 @@ impl Releasing {
         new
     }
 
-    /// What ends within an entry is over behind it.
+    /// Forgets the holds that the entry ends.
     pub(super) fn end(&mut self, entry: &Entry) {
         for event in &entry.events {
             match event.what {

@@ -1,23 +1,23 @@
 //! Replicas that have applied the same index are equal, byte for byte, and have applied the same entries in order.
 
 use super::Violation;
-use crate::journal::{Discord, Journal};
+use crate::journal::{Divergence, Journal};
 
 const NAME: &str = "replicas at the same index are equal";
 
 pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
-    journal.discords.iter().map(|discord| Violation::new(NAME, show(discord))).collect()
+    journal.divergences.iter().map(|divergence| Violation::new(NAME, show(divergence))).collect()
 }
 
-fn show(discord: &Discord) -> String {
-    match discord {
-        Discord::Entry { node, index, was, is } => {
+fn show(divergence: &Divergence) -> String {
+    match divergence {
+        Divergence::Entry { node, index, was, is } => {
             format!("node {node} applied another entry at {index}: {is}, where there was {was}")
         }
-        Discord::Order { node, reached, index } => {
+        Divergence::Order { node, reached, index } => {
             format!("node {node} went from entry {reached} to {index}")
         }
-        Discord::State { node, index } => format!("node {node} has another state at entry {index}"),
+        Divergence::State { node, index } => format!("node {node} has another state at entry {index}"),
     }
 }
 

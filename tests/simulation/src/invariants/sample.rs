@@ -41,7 +41,7 @@ fn attempt(number: u8, node: u64, ttl_ms: u64, wait_ms: u64) -> Acquire {
     }
 }
 
-/// Some of the lock, at the first node, for a second, with all the patience of the tests.
+/// Acquires a share at node 1 for one second, with a long wait.
 pub(super) fn acquire_share(number: u8, share: Share) -> Op {
     let attempt = attempt(number, 1, 1_000, 9_000);
     match share {
@@ -58,7 +58,7 @@ pub(super) fn release(number: u8) -> Op {
     Op::Release { lock: lock(), key: key(number) }
 }
 
-pub(super) fn acquire_on_terms(number: u8, terms: HoldOptions) -> Op {
+pub(super) fn acquire_with_options(number: u8, terms: HoldOptions) -> Op {
     let acquire = attempt(number, 1, 1_000, 9_000);
     Op::AcquireWithOptions(Box::new(AcquireWithOptions {
         acquire,
@@ -78,7 +78,7 @@ pub(super) fn release_early(number: u8, effective_in_ms: u64) -> Asked {
     (release(number), Ok(early))
 }
 
-/// The same, by one who has done what he took the lock for.
+/// An early release that completes the run.
 pub(super) fn release_done_early(number: u8, effective_in_ms: u64) -> Asked {
     let early = Answer::ReleasedWithOptions { fence: Fence(1), effective_in_ms, is_done: true };
     (Op::ReleaseDone { lock: lock(), key: key(number) }, Ok(early))
@@ -211,8 +211,8 @@ pub(super) fn campaign(number: u8, label: &str) -> Asked {
 
 /// The same at another lock.
 pub(super) fn acquire_at(lock: u8, number: u8, label: &str) -> Asked {
-    let wish = Acquire { lock: lock_of(lock), owner: owner(label), ..attempt(number, 1, 9_000, 9_000) };
-    (Op::Acquire(wish), Ok(Answer::Done))
+    let spec = Acquire { lock: lock_of(lock), owner: owner(label), ..attempt(number, 1, 9_000, 9_000) };
+    (Op::Acquire(spec), Ok(Answer::Done))
 }
 
 /// The same, refused for a cycle of these locks.
@@ -230,7 +230,7 @@ pub(super) fn no_candidate(number: u8, to: &str) -> Asked {
     (hand_over(number, to).0, Err(Rejection::NoSuchCandidate))
 }
 
-/// The first, who leads, says something, and is told to say something.
+/// A proclamation of the first attempt, with the value in its answer.
 pub(super) fn proclaim(number: u8, said: &str, told: &str) -> Asked {
     let metadata = Metadata::new(said).unwrap();
     let grant = Grant {
@@ -248,7 +248,7 @@ pub(super) fn changed(number: u8, fence: u64, said: &str) -> Event {
     event(number, EventKind::Changed { fence: Fence(fence), metadata: Metadata::new(said).unwrap() })
 }
 
-/// When, what was asked with what came of it, and what happened.
+/// The time, the operations with their outcomes, and the events.
 pub(super) type Row = (u64, Vec<Asked>, Vec<Event>);
 
 /// A journal of entries at these times, in milliseconds of true and cluster time alike.

@@ -1,4 +1,4 @@
-//! Until when sessions live: read off the journal.
+//! Derives the deadlines of sessions from the journal.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use holdfast_core::{Answer, Op, SessionId};
 use super::expiry_bound::{Lease, begin};
 use crate::journal::Entry;
 
-/// Of all sessions that live behind an entry.
+/// The leases of the live sessions.
 #[derive(Debug, Default)]
 pub(super) struct SessionLeases(BTreeMap<SessionId, Lease>);
 

@@ -1,12 +1,11 @@
-//! A session ends as a whole: all that it holds and waits for goes in one entry, at its time or when it is ended, and
-//! nothing comes to it any more.
+//! All holds and waits of a session end in the entry that ends it. An ended session gets no new ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, Op, Rejection, SessionId};
 
 use super::Violation;
-use super::asked::Asked;
+use super::attempts::Asked;
 use super::expiry_bound::lateness;
 use super::session_leases::SessionLeases;
 use crate::executor::MS;
@@ -17,13 +16,13 @@ const NAME: &str = "a session ends as a whole";
 pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
     let mut model = Model { asked: Asked::of(journal), ..Model::default() };
     for entry in journal.entries.values() {
-        model.look_at_ends(journal, entry);
+        model.check_ends(journal, entry);
         for event in &entry.events {
             model.take(entry, event);
         }
-        model.look_at_outcomes(entry);
+        model.check_outcomes(entry);
         model.terms.learn(entry);
-        model.look_at_rest(entry);
+        model.check_rest(entry);
     }
     model.violations
 }
@@ -46,7 +45,7 @@ impl Model<'_> {
     }
 
     /// What ends with its session does so when its time is over, and not much later.
-    fn look_at_ends(&mut self, journal: &Journal, entry: &Entry) {
+    fn check_ends(&mut self, journal: &Journal, entry: &Entry) {
         let is_end = |event: &&Event| cause_of(event) == Some(Cause::SessionExpired);
         let ended: BTreeSet<_> = entry
             .events
@@ -101,7 +100,7 @@ impl Model<'_> {
         }
     }
 
-    fn look_at_outcomes(&mut self, entry: &Entry) {
+    fn check_outcomes(&mut self, entry: &Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             if let Ok(Answer::Session(session)) = outcome {
                 self.opened.insert(session.id);
@@ -144,8 +143,8 @@ impl Model<'_> {
         !lives && !opens(entry, session)
     }
 
-    /// Nothing is left of those that are over.
-    fn look_at_rest(&mut self, entry: &Entry) {
+    /// Ended sessions have no holds or waits.
+    fn check_rest(&mut self, entry: &Entry) {
         let over =
             self.kept.iter().filter(|(session, kept)| !kept.is_empty() && self.terms.of(**session).is_none());
         let say = |(session, kept): (&SessionId, &BTreeMap<AttemptKey, bool>)| {

@@ -1,19 +1,19 @@
-//! Who uses each lock and with how much of it, and which limits may be in force: read off the journal, entry by entry.
+//! Derives each lock's holders, waiters and possible limits from the journal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::{AttemptKey, Event, EventKind, LockName, Op, Share};
 
-use super::asked::{Wanted, wanted};
+use super::attempts::{Requested, wanted};
 use crate::journal::Entry;
 
 /// Those who use one lock.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Users {
     pub(crate) holders: Vec<(AttemptKey, u64, Share)>,
-    /// In the order of their coming.
+    /// In order of arrival.
     pub(crate) waiting: Vec<(AttemptKey, Share)>,
-    /// What may be in force; none for a lock whose users count no permits.
+    /// The possible limits. Empty for a lock without permits.
     limits: BTreeSet<Option<u32>>,
 }
 
@@ -29,12 +29,12 @@ pub(crate) struct Conflict {
 pub(crate) struct Shares<'a> {
     locks: BTreeMap<&'a LockName, Users>,
     asked: BTreeMap<AttemptKey, Share>,
-    /// Of the entry that is being read: who used each lock before, and what may be in force since.
+    /// Each lock's users before the current entry, and the possible limits within it.
     before: BTreeMap<&'a LockName, Users>,
 }
 
 impl Users {
-    /// Whether one more can hold so much beside those that hold, whatever limit is in force of those that may be.
+    /// Whether the share fits beside the holders under every possible limit.
     pub(crate) fn has_room_for(&self, share: Share) -> bool {
         self.fits(share, self.permits_min())
     }
@@ -91,8 +91,8 @@ impl<'a> Shares<'a> {
     pub(crate) fn begin(&mut self, entry: &'a Entry) {
         self.before.clear();
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
-            for Wanted { lock, key, share, .. } in wanted(op) {
-                self.note_wish(lock, key, share);
+            for Requested { lock, key, share, .. } in wanted(op) {
+                self.note_spec(lock, key, share);
             }
             if let (Op::SetLimit { lock, limit }, Ok(_)) = (op, outcome) {
                 self.touch(lock).limits.insert(Some(limit.get()));
@@ -103,7 +103,7 @@ impl<'a> Shares<'a> {
         }
     }
 
-    fn note_wish(&mut self, lock: &'a LockName, key: AttemptKey, share: Share) {
+    fn note_spec(&mut self, lock: &'a LockName, key: AttemptKey, share: Share) {
         let share = *self.asked.entry(key).or_insert(share);
         self.touch(lock).limits.insert(share.limit());
     }
@@ -138,7 +138,7 @@ impl<'a> Shares<'a> {
         true
     }
 
-    /// The entry ends: what is in force now, and who came with another limit although somebody used the lock all along.
+    /// Ends an entry: updates the limits, and returns the attempts that were accepted with a conflicting one.
     pub(crate) fn end(&mut self, entry: &'a Entry) -> Vec<(&'a LockName, Conflict)> {
         let mut conflicts = Vec::new();
         for (lock, before) in std::mem::take(&mut self.before) {
@@ -157,9 +157,9 @@ impl<'a> Shares<'a> {
             let allowed: BTreeSet<_> = before.limits.iter().copied().chain(set).collect();
             // Of many grants from the queue only the first says that it is one.
             let waited = |event: &Event| before.waiting.iter().any(|(key, _)| *key == event.key);
-            let came = entry.events.iter().filter(|event| event.lock == *lock && has_come(event));
-            let came = came.filter(|event| !waited(event));
-            for key in came.map(|event| event.key) {
+            let result = entry.events.iter().filter(|event| event.lock == *lock && has_come(event));
+            let result = result.filter(|event| !waited(event));
+            for key in result.map(|event| event.key) {
                 let named = self.asked.get(&key).copied().unwrap_or_default().limit();
                 if !allowed.contains(&named) {
                     conflicts.push((lock, Conflict { key, named }));

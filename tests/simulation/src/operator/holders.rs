@@ -7,10 +7,10 @@ use holdfast_replica::requests::{Acquired, Attempt};
 use holdfast_replica::runtime::env::NodeId;
 
 use crate::cluster::World;
+use crate::coverage;
 use crate::executor::{self, MS, Nanos, Shared, below, one_in};
 use crate::invariants::Violation;
-use crate::run::{Extent, HEALING, Report};
-use crate::sometimes;
+use crate::run::{HEALING, Report, Totals};
 
 /// Longer than any run.
 const TTL_MS: u64 = 3_600_000;
@@ -137,10 +137,10 @@ impl Holders {
             }
         }
         let (simulated_ms, nodes, grants) = (executor::now() / MS, world.nodes, grants.len() as u64);
-        let extent = Extent { runs: 1, simulated_ms, nodes, grants, faults: acts, ..Extent::default() };
+        let totals = Totals { runs: 1, simulated_ms, nodes, grants, faults: acts, ..Totals::default() };
         for spare in world.nodes + 1..=self.machines {
             world.crash(spare, false);
         }
-        Report { violations, extent, sightings: sometimes::take(), trace: world.end(0) }
+        Report { violations, totals, coverage: coverage::take(), trace: world.end(0) }
     }
 }

@@ -11,13 +11,13 @@ use holdfast_replica::storage::node_store::NodeStore as _;
 
 use super::holders::Holders;
 use crate::cluster::{Folder, World, wall_clock};
+use crate::coverage;
 use crate::executor::{self, WORLD, below, one_in};
-use crate::faults::{Fault, Place, Who};
+use crate::faults::{Fault, Place, Target};
 use crate::invariants::Violation;
 use crate::plan::Plan;
 use crate::run::Report;
 use crate::runtime::SimRuntime;
-use crate::sometimes;
 
 /// How many acts a run has.
 const ACTS: u64 = 8;
@@ -50,7 +50,7 @@ struct Operator {
 /// Runs the plan's cluster without the plan's faults.
 pub(crate) fn run(plan: &Plan) -> Report {
     executor::begin(plan.seed);
-    drop(sometimes::take());
+    drop(coverage::take());
     let mut operator = Operator {
         world: World::new(&Plan { upgrade_ms: None, ..plan.clone() }),
         holders: Holders::new(plan.nodes),
@@ -225,7 +225,7 @@ impl Operator {
     }
 
     fn restored_folder(&mut self, node: NodeId, backup: &Backup) -> Folder {
-        executor::tell(|| format!("OPERATOR restores at node {node}"));
+        executor::trace(|| format!("OPERATOR restores at node {node}"));
         let folder = Folder::new();
         let (disk, bytes) = (folder.memory.clone(), backup.bytes.clone());
         let members = (1..=self.world.nodes).map(|id| (id, format!("node-{id}"))).collect();
@@ -235,7 +235,7 @@ impl Operator {
     }
 
     fn recovered_folder(&mut self, node: NodeId) -> Result<Folder, String> {
-        executor::tell(|| format!("OPERATOR recovers at node {node}"));
+        executor::trace(|| format!("OPERATOR recovers at node {node}"));
         self.world.crash(node, false);
         let (old, network) = (self.world.folder(node), self.world.network.clone());
         // The node's own store outlives a recovery.
@@ -257,7 +257,7 @@ impl Operator {
     /// Returns the folder that the node had before.
     fn restart_with(&mut self, node: NodeId, (folder, generation): Stored) -> Stored {
         self.world.crash(node, false);
-        executor::tell(|| format!("OPERATOR gives node {node} a folder of generation {generation}"));
+        executor::trace(|| format!("OPERATOR gives node {node} a folder of generation {generation}"));
         let old = self.world.replace_folder(node, folder);
         self.world.start(node);
         (old, self.holders.generation_of.insert(node, generation).expect("every node has one"))
@@ -282,8 +282,8 @@ impl Operator {
     }
 
     fn isolate(&mut self, node: NodeId) {
-        let cut = Fault::Isolate { who: Who::Node(node), outgoing: true, incoming: true, ms: None };
-        self.world.strike(cut, Place::at(node));
+        let cut = Fault::Isolate { who: Target::Node(node), outgoing: true, incoming: true, ms: None };
+        self.world.inject(cut, Place::at(node));
     }
 
     fn try_locks(&mut self) {

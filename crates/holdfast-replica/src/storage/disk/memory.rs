@@ -56,6 +56,9 @@ enum NameChange {
 }
 
 impl MemoryDisk {
+    /// The text of the error that [`MemoryDisk::fail_next_sync`] causes.
+    pub const FAILED_SYNC: &str = "the device did not take it";
+
     /// An empty folder without a limit.
     pub fn new() -> Self {
         Self::default()
@@ -67,6 +70,16 @@ impl MemoryDisk {
         for lane in [DiskLane::Log, DiskLane::Bulk] {
             self.work(lane);
         }
+    }
+
+    /// Runs one step at once, for a caller that queues the jobs itself.
+    ///
+    /// # Errors
+    /// If the step fails, the lane is closed or the disk is full.
+    pub fn run_step(&self, lane: DiskLane, op: &DiskOp) -> io::Result<()> {
+        let mut inner = self.inner();
+        inner.check_open(name_of(lane))?;
+        inner.step_or_close(name_of(lane), op)
     }
 
     /// Fails every step after the next `steps`, until [`MemoryDisk::crash`].
@@ -201,23 +214,34 @@ impl Inner {
 
     /// Does the steps of a job; leaves those that are not done.
     fn run(&mut self, lane: &'static str, ops: &mut VecDeque<DiskOp>) -> io::Result<()> {
-        if let Some(why) = self.closed.get(lane) {
-            return Err(io::Error::other(format!("this disk lane is closed since a write failed: {why}")));
-        }
+        self.check_open(lane)?;
         while let Some(op) = ops.front() {
-            if let Err(error) = self.step(op) {
-                let is_write = matches!(
-                    op,
-                    DiskOp::Append { .. } | DiskOp::Overwrite { .. } | DiskOp::Sync { .. } | DiskOp::SyncDir
-                );
-                if is_write && error.kind() != io::ErrorKind::StorageFull {
-                    self.closed.insert(lane, error.to_string());
-                }
-                return Err(error);
-            }
+            self.step_or_close(lane, op)?;
             ops.pop_front();
         }
         Ok(())
+    }
+
+    fn check_open(&self, lane: &'static str) -> io::Result<()> {
+        match self.closed.get(lane) {
+            Some(why) => {
+                Err(io::Error::other(format!("this disk lane is closed since a write failed: {why}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// A failed write closes the lane, unless the disk is only full.
+    fn step_or_close(&mut self, lane: &'static str, op: &DiskOp) -> io::Result<()> {
+        self.step(op).inspect_err(|error| {
+            let is_write = matches!(
+                op,
+                DiskOp::Append { .. } | DiskOp::Overwrite { .. } | DiskOp::Sync { .. } | DiskOp::SyncDir
+            );
+            if is_write && error.kind() != io::ErrorKind::StorageFull {
+                self.closed.insert(lane, error.to_string());
+            }
+        })
     }
 
     fn step(&mut self, op: &DiskOp) -> io::Result<()> {
@@ -236,7 +260,7 @@ impl Inner {
             DiskOp::Sync { file } if self.fails_next_sync && file.starts_with("log-") => {
                 self.fails_next_sync = false;
                 self.file(file)?.lose_unsynced();
-                Err(io::Error::other("the device did not take it"))
+                Err(io::Error::other(MemoryDisk::FAILED_SYNC))
             }
             DiskOp::Sync { file } => self.file(file).map(MemoryFile::sync),
             DiskOp::Truncate { file, len } => self.file(file).map(|file| {

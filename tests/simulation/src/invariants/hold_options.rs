@@ -1,16 +1,15 @@
-//! What was agreed on beside the TTL is kept: nobody is granted a lock during a delay, no run is made again within the
-//! period of one that was completed, and no release takes effect before the least hold is over. How long a hold may last at
-//! most is looked at where leases are.
+//! Hold options take effect: no grant during a delay, no second run within a period, and no release before the least
+//! hold. `expiry_bound` checks the longest hold.
 
 use std::collections::BTreeMap;
 
 use holdfast_core::{AttemptKey, Cause, Event, EventKind, LockName, Op, Rejection};
 
 use super::Violation;
-use super::asked::Asked;
+use super::attempts::Asked;
 use super::releasing::Releasing;
+use crate::coverage::saw;
 use crate::journal::{Entry, Journal};
-use crate::sometimes::saw;
 
 const NAME: &str = "delays, periods and least holds are kept";
 
@@ -23,14 +22,14 @@ impl Delays {
         self.0.get(lock).is_some_and(|until_ms| now_ms < *until_ms)
     }
 
-    /// An ending that the holder did not want begins one, if that had asked for it.
+    /// A lost hold starts the delay that it requested.
     pub(super) fn take(&mut self, entry: &Entry, event: &Event, asked: &Asked<'_>) {
         let EventKind::Ended { cause: Cause::Expired | Cause::SessionExpired | Cause::Forced, .. } =
             event.what
         else {
             return;
         };
-        let until_ms = entry.cluster_ms + asked.terms_of(&event.key).delay_ms();
+        let until_ms = entry.cluster_ms + asked.options_of(&event.key).delay_ms();
         let known = self.0.entry(event.lock.clone()).or_default();
         *known = until_ms.max(*known);
     }
@@ -48,7 +47,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
             }
         }
         model.releasing.end(entry);
-        model.look_at_refusals(entry);
+        model.check_refusals(entry);
     }
     model.violations
 }
@@ -77,7 +76,7 @@ impl Model<'_> {
                 if self.delays.is_running(&event.lock, now_ms) {
                     self.found(entry, format!("{lock} is granted to {key:?} during a delay"));
                 }
-                let is_run = self.asked.terms_of(&key).period_ms().is_some();
+                let is_run = self.asked.options_of(&key).period_ms().is_some();
                 if is_run && self.done.get(&event.lock).is_some_and(|until_ms| now_ms < *until_ms) {
                     self.found(entry, format!("{key:?} gets {lock} for a run that was done already"));
                 }
@@ -88,8 +87,8 @@ impl Model<'_> {
                 if completes(entry, event, cause) && !self.releasing.has(&key) {
                     self.note_done(&key);
                 }
-                let least_ms = self.asked.terms_of(&key).min_hold_ms();
-                // It stays known: what was said of it within this entry is looked at behind it.
+                let least_ms = self.asked.options_of(&key).min_hold_ms();
+                // The hold is kept, because the entry's outcomes are checked afterwards.
                 if let Some((_, begun_ms)) = self.begun.get(&key)
                     && cause == Cause::Released
                     && now_ms < begun_ms + least_ms
@@ -111,17 +110,17 @@ impl Model<'_> {
         }
     }
 
-    /// A hold says that its run is completed: there is no other until a period after its beginning.
+    /// A completed run excludes others for one period from its start.
     fn note_done(&mut self, key: &AttemptKey) {
         let begun = self.begun.get(key).cloned();
-        if let Some(((lock, begun_ms), period_ms)) = begun.zip(self.asked.terms_of(key).period_ms()) {
+        if let Some(((lock, begun_ms), period_ms)) = begun.zip(self.asked.options_of(key).period_ms()) {
             let until_ms = self.done.entry(lock).or_default();
             *until_ms = (begun_ms + period_ms).max(*until_ms);
         }
     }
 
-    /// Nobody is told of a delay or a run that is none.
-    fn look_at_refusals(&mut self, entry: &Entry) {
+    /// A refusal for a delay or a completed run must be justified.
+    fn check_refusals(&mut self, entry: &Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let Op::AcquireWithOptions(on) = op else { continue };
             let lock = &on.acquire.lock;
@@ -156,19 +155,19 @@ mod tests {
     use holdfast_core::{Answer, HoldOptions};
 
     use super::super::sample::{
-        Asked, Row, acquire_on_terms, acquired, ended, journal, release, release_done, release_done_early,
-        release_early,
+        Asked, Row, acquire_with_options, acquired, ended, journal, release, release_done,
+        release_done_early, release_early,
     };
     use super::*;
 
-    /// The first holds, on these terms, and the second asks on them.
+    /// The first attempt holds and the second asks, both with these options.
     fn found(delay_ms: u64, period_ms: Option<u64>, rows: Vec<Row>) -> String {
         found_on(HoldOptions::new(delay_ms, 0, None, period_ms).unwrap(), rows)
     }
 
     fn found_on(terms: HoldOptions, rows: Vec<Row>) -> String {
         let asked: Vec<Asked> =
-            [1, 2].map(|number| (acquire_on_terms(number, terms), Ok(Answer::Done))).into();
+            [1, 2].map(|number| (acquire_with_options(number, terms), Ok(Answer::Done))).into();
         let begun = (0, asked, vec![acquired(1, 1, false)]);
         let journal = journal(std::iter::once(begun).chain(rows).collect());
         check(&journal).into_iter().map(|violation| violation.what).collect()
@@ -220,7 +219,7 @@ mod tests {
         assert!(found(Cause::Expired).contains("loses it: Expired"));
     }
 
-    /// Whoever says it first says what has become of the run.
+    /// The first release decides whether the run is completed.
     #[test]
     fn a_run_whose_hold_goes_on_after_it_was_done_counts_as_done() {
         let rows = |early| {
@@ -246,7 +245,7 @@ mod tests {
             next_in_ms: 5,
             done_ms_ago: 5,
         };
-        let refused = (10, vec![(acquire_on_terms(3, terms), Err(done))], vec![]);
+        let refused = (10, vec![(acquire_with_options(3, terms), Err(done))], vec![]);
         assert!(found(0, Some(3_000), vec![refused]).contains("no such run"));
     }
 }

@@ -1,4 +1,4 @@
-//! What clients were told, as the checks of `holdfast check` see it: the history that they write, and its verdict.
+//! Runs the checks of `holdfast check` on the clients' history.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use holdfast_history::{Answer, Code, History, Holder, Mode, Outcome, Refusal, Re
 
 use super::Violation;
 use crate::executor::Nanos;
-use crate::lines::{Came, Deed, Line, is_part, label, name};
+use crate::history::{Action, CallRecord, CallResult, is_part, label, name};
 
 /// The history's clock is the true one; those of the nodes run within 2.5 % of it.
 const CLOCK_ERROR_PPM: u32 = 26_000;
 
-pub(crate) fn check(lines: &[Line], doubled: &[Nanos]) -> Vec<Violation> {
+pub(crate) fn check(lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Violation> {
     let history = match History::new(header(), entries(lines, doubled)) {
         Ok(history) => history,
         Err(error) => return vec![Violation::new("the history is one", error.to_string())],
@@ -29,12 +29,12 @@ fn header() -> Header {
 }
 
 /// The lines of the history, in the order in which things were written down.
-fn entries(lines: &[Line], doubled: &[Nanos]) -> Vec<Entry> {
+fn entries(lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Entry> {
     let mut entries = vec![(0, Entry::Fault(Mark { at_ns: 0, text: "faults".into() }))];
-    let hand_overs = lines.iter().filter(|line| line.deed == Deed::HandOver);
+    let hand_overs = lines.iter().filter(|line| line.action == Action::HandOver);
     let handed_over: BTreeSet<u64> = hand_overs.map(|line| line.lock).collect();
     // The history does not know of waits that are ended by force.
-    let told = lines.iter().filter(|line| line.deed != Deed::ForceLeave);
+    let told = lines.iter().filter(|line| line.action != Action::ForceLeave);
     for (id, line) in (1..).zip(told) {
         let is_doubled = doubled.iter().any(|at| (line.invoked..=line.returned).contains(at));
         entries.push((line.invoked, Entry::Invoke(invoke(id, line, is_doubled))));
@@ -57,30 +57,30 @@ fn entries(lines: &[Line], doubled: &[Nanos]) -> Vec<Entry> {
 }
 
 /// A session that is renewed or ended says nothing of a hold that an operator may have ended before.
-fn is_kept_unseen(line: &Line, lines: &[Line]) -> bool {
-    let ((Deed::RenewSession, Came::Granted(fence, _)) | (Deed::EndSession, Came::Released(Some(fence)))) =
-        (&line.deed, &line.came)
+fn is_kept_unseen(line: &CallRecord, lines: &[CallRecord]) -> bool {
+    let ((Action::RenewSession, CallResult::Granted(fence, _))
+    | (Action::EndSession, CallResult::Released(Some(fence)))) = (&line.action, &line.result)
     else {
         return false;
     };
-    let is_force = |other: &Line| other.deed == Deed::ForceRelease(*fence) && other.invoked <= line.returned;
+    let is_force =
+        |other: &CallRecord| other.action == Action::ForceRelease(*fence) && other.invoked <= line.returned;
     lines.iter().any(is_force)
 }
 
-fn invoke(id: u64, line: &Line, is_doubled: bool) -> Invoke {
+fn invoke(id: u64, line: &CallRecord, is_doubled: bool) -> Invoke {
     let (process, node) = (format!("c{}", line.client).into(), format!("node-{}", line.node).into());
     Invoke { id, process, at_ns: line.invoked, node, request: request(line, is_doubled) }
 }
 
-/// The history knows of holds and of what they do: a session that is renewed renews each of them, one that is ended
-/// releases each of them, and whoever hands over releases, too.
-fn request(line: &Line, is_doubled: bool) -> Request {
+/// The history format knows only holds. Calls on sessions and hand-overs become renewals and releases.
+fn request(line: &CallRecord, is_doubled: bool) -> Request {
     let (lock, attempt): (Arc<str>, Arc<str>) =
         (name(line.lock).as_str().into(), label(&line.attempt).into());
-    match line.deed {
-        Deed::Acquire { wait_ms } => {
+    match line.action {
+        Action::Acquire { wait_ms } => {
             let (owner, ttl_ms) = (line.owner.as_str().into(), line.ttl_ms);
-            let (mode, limit, permits) = wish(line.share);
+            let (mode, limit, permits) = spec(line.share);
             Request::Acquire {
                 lock,
                 attempt,
@@ -93,20 +93,24 @@ fn request(line: &Line, is_doubled: bool) -> Request {
                 options: Default::default(),
             }
         }
-        Deed::Renew | Deed::Proclaim | Deed::RenewSession => Request::Renew { lock, attempt, ttl_ms: None },
-        // Refused, these say no more than a renewal that is refused, unless a copy does it later.
-        Deed::HandOver | Deed::EndSession if matches!(line.came, Came::Refused(_)) && !is_doubled => {
+        Action::Renew | Action::Proclaim | Action::RenewSession => {
             Request::Renew { lock, attempt, ttl_ms: None }
         }
-        Deed::Release | Deed::HandOver | Deed::EndSession => Request::Release { lock, attempt },
-        Deed::ForceRelease(fence) => Request::Force { lock, fence },
-        Deed::Read | Deed::ForceLeave => Request::Read { lock },
-        Deed::SetLimit(limit) => Request::Limit { lock, limit },
+        // Refused, these say no more than a renewal that is refused, unless a copy does it later.
+        Action::HandOver | Action::EndSession
+            if matches!(line.result, CallResult::Refused(_)) && !is_doubled =>
+        {
+            Request::Renew { lock, attempt, ttl_ms: None }
+        }
+        Action::Release | Action::HandOver | Action::EndSession => Request::Release { lock, attempt },
+        Action::ForceRelease(fence) => Request::Force { lock, fence },
+        Action::Read | Action::ForceLeave => Request::Read { lock },
+        Action::SetLimit(limit) => Request::Limit { lock, limit },
     }
 }
 
 /// Mode, limit and permits.
-fn wish(share: Share) -> (Mode, Option<u32>, Option<u32>) {
+fn spec(share: Share) -> (Mode, Option<u32>, Option<u32>) {
     match share {
         Share::Exclusive => (Mode::Exclusive, None, None),
         Share::Shared => (Mode::Shared, None, None),
@@ -114,44 +118,44 @@ fn wish(share: Share) -> (Mode, Option<u32>, Option<u32>) {
     }
 }
 
-fn outcome(line: &Line, is_doubled: bool) -> Outcome {
-    let may_be_done_later = match line.deed {
-        Deed::SetLimit(_) | Deed::ForceRelease(_) => true, // Whatever was said of the first.
-        Deed::HandOver | Deed::EndSession => matches!(line.came, Came::Refused(_)),
+fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
+    let may_be_done_later = match line.action {
+        Action::SetLimit(_) | Action::ForceRelease(_) => true, // The duplicate may succeed, whatever the original's outcome.
+        Action::HandOver | Action::EndSession => matches!(line.result, CallResult::Refused(_)),
         _ => false,
     };
     if is_doubled && may_be_done_later {
         return Outcome::unknown("a copy may be on its way".into());
     }
-    match &line.came {
-        Came::Granted(fence, expires_in_ms) => {
+    match &line.result {
+        CallResult::Granted(fence, expires_in_ms) => {
             // A longest hold cuts leases.
             let is_cut = line.terms.max_hold_ms().is_some();
-            let is_anew = line.session.is_none() && line.deed != Deed::Proclaim && !is_cut;
+            let is_anew = line.session.is_none() && line.action != Action::Proclaim && !is_cut;
             let ttl_ms = if is_anew { line.ttl_ms } else { *expires_in_ms };
             Outcome::Ok(Answer::Granted { fence: *fence, ttl_ms, expires_in_ms: *expires_in_ms })
         }
-        Came::Released(fence) => Outcome::Ok(Answer::Released { fence: *fence }),
-        Came::Seen(holders, queue) => Outcome::Ok(Answer::Seen {
+        CallResult::Released(fence) => Outcome::Ok(Answer::Released { fence: *fence }),
+        CallResult::Seen(holders, queue) => Outcome::Ok(Answer::Seen {
             holders: holders.iter().map(|(summary, share)| holder_seen(summary, *share)).collect(),
             queue: queue.iter().map(|owner| owner.as_str().into()).collect(),
         }),
-        Came::LimitSet | Came::Forced => done(line),
-        // The history knows no such release: it is one that comes later.
-        Came::Releasing(_) => Outcome::unknown("the least hold is not over".into()),
+        CallResult::LimitSet | CallResult::Forced => done(line),
+        // The history format treats an early release as a delayed one.
+        CallResult::Releasing(_) => Outcome::unknown("the least hold is not over".into()),
         // Given back, its hold may still be there.
-        Came::Refused(Rejection::LeaseReleased) if line.terms.min_hold_ms() > 0 => {
+        CallResult::Refused(Rejection::LeaseReleased) if line.terms.min_hold_ms() > 0 => {
             code(Code::InvalidArgument)
         }
-        Came::Refused(Rejection::Of { lock, why }) if *lock == name(line.lock) => refused(why),
+        CallResult::Refused(Rejection::Of { lock, why }) if *lock == name(line.lock) => refused(why),
         // Of all that an attempt at many has, this says nothing certain of a single lock.
-        Came::Refused(_) if is_part(&line.attempt) => code(Code::InvalidArgument),
-        Came::Refused(rejection) => refused(rejection),
-        Came::WaitTimeout => code(Code::WaitTimeout),
-        // The second copy may do what the first rightly says was not done.
-        Came::NotDone if is_doubled => Outcome::unknown("a copy may be on its way".into()),
-        Came::NotDone => code(Code::NoLeader),
-        Came::Unknown => Outcome::unknown(String::new()),
+        CallResult::Refused(_) if is_part(&line.attempt) => code(Code::InvalidArgument),
+        CallResult::Refused(rejection) => refused(rejection),
+        CallResult::WaitTimeout => code(Code::WaitTimeout),
+        // A duplicate may succeed after the original was reported as not done.
+        CallResult::NotDone if is_doubled => Outcome::unknown("a copy may be on its way".into()),
+        CallResult::NotDone => code(Code::NoLeader),
+        CallResult::Unknown => Outcome::unknown(String::new()),
     }
 }
 
@@ -162,14 +166,14 @@ fn holder(summary: &HolderSummary) -> Holder {
 }
 
 fn holder_seen(summary: &HolderSummary, share: Share) -> Holder {
-    let (mode, _, permits) = wish(share);
+    let (mode, _, permits) = spec(share);
     Holder { mode, permits, ..holder(summary) }
 }
 
-fn done(line: &Line) -> Outcome {
-    match line.deed {
-        Deed::SetLimit(limit) => Outcome::Ok(Answer::Limited { limit }),
-        Deed::ForceRelease(fence) => Outcome::Ok(Answer::Forced { fence }),
+fn done(line: &CallRecord) -> Outcome {
+    match line.action {
+        Action::SetLimit(limit) => Outcome::Ok(Answer::Limited { limit }),
+        Action::ForceRelease(fence) => Outcome::Ok(Answer::Forced { fence }),
         _ => Outcome::unknown("only a limit can be set, and a hold be ended".into()),
     }
 }
@@ -216,8 +220,8 @@ mod tests {
     use super::*;
     use crate::executor::MS;
 
-    fn granted(attempt: u8, share: Share, fence: u64, at_ms: u64) -> Line {
-        Line {
+    fn granted(attempt: u8, share: Share, fence: u64, at_ms: u64) -> CallRecord {
+        CallRecord {
             client: u64::from(attempt),
             node: 1,
             lock: 0,
@@ -225,12 +229,12 @@ mod tests {
             owner: Owner::default(),
             session: None,
             share,
-            deed: Deed::Acquire { wait_ms: 0 },
+            action: Action::Acquire { wait_ms: 0 },
             ttl_ms: 1_000,
             terms: holdfast_core::HoldOptions::default(),
             invoked: at_ms * MS,
             returned: (at_ms + 1) * MS,
-            came: Came::Granted(fence, 1_000),
+            result: CallResult::Granted(fence, 1_000),
         }
     }
 
@@ -245,25 +249,25 @@ mod tests {
     #[test]
     fn a_release_that_takes_effect_later_contradicts_nobody() {
         let terms = holdfast_core::HoldOptions::new(0, 600, None, None).unwrap();
-        let held = Line { terms, ..granted(1, Share::Exclusive, 7, 10) };
-        let at = |at_ms: u64, deed, came| Line {
-            deed,
-            came,
+        let held = CallRecord { terms, ..granted(1, Share::Exclusive, 7, 10) };
+        let at = |at_ms: u64, action, result| CallRecord {
+            action,
+            result,
             invoked: at_ms * MS,
             returned: (at_ms + 1) * MS,
             ..held.clone()
         };
         let summary =
             HolderSummary { owner: Owner::default(), fence: holdfast_core::Fence(7), expires_in_ms: 500 };
-        let lines = |came| {
-            let released = at(20, Deed::Release, came);
-            let refused = at(30, Deed::Renew, Came::Refused(Rejection::LeaseReleased));
-            let seen = Came::Seen(vec![(summary.clone(), Share::Exclusive)], vec![]);
-            let read = at(100, Deed::Read, seen);
+        let lines = |result| {
+            let released = at(20, Action::Release, result);
+            let refused = at(30, Action::Renew, CallResult::Refused(Rejection::LeaseReleased));
+            let seen = CallResult::Seen(vec![(summary.clone(), Share::Exclusive)], vec![]);
+            let read = at(100, Action::Read, seen);
             [held.clone(), released, refused, read, granted(2, Share::Exclusive, 8, 620)]
         };
-        assert_eq!(check(&lines(Came::Releasing(Some(7))), &[]), []);
-        assert!(!check(&lines(Came::Released(Some(7))), &[]).is_empty());
+        assert_eq!(check(&lines(CallResult::Releasing(Some(7))), &[]), []);
+        assert!(!check(&lines(CallResult::Released(Some(7))), &[]).is_empty());
     }
 
     #[test]
@@ -279,9 +283,9 @@ mod tests {
         let takes = |attempt: u8, limit, at_ms| {
             granted(attempt, Share::Permits(Permits::new(limit, 3).unwrap()), attempt.into(), at_ms)
         };
-        let refused = Line {
-            deed: Deed::SetLimit(6),
-            came: Came::Refused(Rejection::NoLimit),
+        let refused = CallRecord {
+            action: Action::SetLimit(6),
+            result: CallResult::Refused(Rejection::NoLimit),
             ..granted(3, Share::Exclusive, 0, 5)
         };
         let lines = [refused, takes(1, 3, 10), takes(2, 6, 500)];
@@ -291,14 +295,14 @@ mod tests {
     /// Its candidate had not come yet, and was there when the copy came.
     #[test]
     fn a_hand_over_that_was_refused_may_be_made_by_a_copy_of_the_call() {
-        let at = |at_ms: u64, deed, came| Line {
-            deed,
-            came,
+        let at = |at_ms: u64, action, result| CallRecord {
+            action,
+            result,
             invoked: at_ms * MS,
             returned: (at_ms + 1) * MS,
             ..granted(1, Share::Exclusive, 7, 0)
         };
-        let refused = at(20, Deed::HandOver, Came::Refused(Rejection::NoSuchCandidate));
+        let refused = at(20, Action::HandOver, CallResult::Refused(Rejection::NoSuchCandidate));
         let lines = [granted(1, Share::Exclusive, 7, 10), refused, granted(2, Share::Exclusive, 8, 500)];
         assert_eq!(check(&lines, &[20 * MS]), []);
         assert!(!check(&lines, &[]).is_empty());
@@ -307,18 +311,18 @@ mod tests {
     #[test]
     fn the_end_of_a_session_does_not_contradict_a_force_that_came_before_it() {
         let attempt = AttemptKey(std::array::from_fn(|at| u8::from(at == 1))); // At this lock alone.
-        let held = Line { attempt, ..granted(1, Share::Exclusive, 7, 10) };
-        let at = |at_ms: u64, deed, came| Line {
-            deed,
-            came,
+        let held = CallRecord { attempt, ..granted(1, Share::Exclusive, 7, 10) };
+        let at = |at_ms: u64, action, result| CallRecord {
+            action,
+            result,
             invoked: at_ms * MS,
             returned: (at_ms + 1) * MS,
             attempt,
             ..granted(1, Share::Exclusive, 7, 0)
         };
-        let forced = at(20, Deed::ForceRelease(7), Came::Forced);
-        let ended = at(30, Deed::EndSession, Came::Released(Some(7)));
-        let refused = at(40, Deed::Release, Came::Refused(Rejection::LeaseForced));
+        let forced = at(20, Action::ForceRelease(7), CallResult::Forced);
+        let ended = at(30, Action::EndSession, CallResult::Released(Some(7)));
+        let refused = at(40, Action::Release, CallResult::Refused(Rejection::LeaseForced));
         let lines = [held.clone(), forced, ended.clone(), refused.clone()];
         assert_eq!(check(&lines, &[]), []);
         assert!(!check(&[held, ended, refused], &[]).is_empty());

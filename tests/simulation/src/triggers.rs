@@ -1,13 +1,13 @@
-//! Moments of a run at which a fault may be aimed: in the disk, in the network, at a client.
+//! Triggers inject a fault at an exact point in the disk, the network or a client.
 
 use std::sync::{Arc, Mutex};
 
 use super::executor;
-use super::faults::{Aim, Fault};
+use super::faults::{Fault, Trigger};
 
 /// Something that has just happened at a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Moment {
+pub(crate) enum TriggerPoint {
     /// Votes or entries were written to its log and are not synced yet.
     Written,
     /// They are synced, and nobody was told yet.
@@ -34,11 +34,11 @@ pub(crate) enum Moment {
     ClientTold,
 }
 
-/// Where a moment came.
+/// Where a trigger fired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) node: u64,
-    /// Who is at the other end, if anybody is; else the node itself.
+    /// The peer of the message, or else the node itself.
     pub(crate) peer: u64,
 }
 
@@ -48,19 +48,19 @@ impl Place {
     }
 }
 
-/// What waits for its moment, and what has come to it. Clones are the same.
+/// The armed triggers, and the faults of those that fired. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Moments(Arc<Mutex<Inner>>);
+pub(crate) struct Triggers(Arc<Mutex<Inner>>);
 
 #[derive(Default)]
 struct Inner {
-    armed: Vec<Aim>,
+    armed: Vec<Trigger>,
     due: Vec<(Fault, Place)>,
 }
 
-impl Moments {
-    pub(crate) fn arm(&self, aim: Aim) {
-        self.0.lock().expect("one thread").armed.push(aim);
+impl Triggers {
+    pub(crate) fn arm(&self, trigger: Trigger) {
+        self.0.lock().expect("one thread").armed.push(trigger);
     }
 
     pub(crate) fn disarm_all(&self) {
@@ -69,19 +69,19 @@ impl Moments {
         inner.due.clear();
     }
 
-    /// Says that something has just happened. True if a fault was aimed at it: it happens once the running task yields.
-    pub(crate) fn reach(&self, moment: Moment, place: Place) -> bool {
+    /// Reports a trigger point. Returns whether a trigger fired. Its faults are injected once the task yields.
+    pub(crate) fn reach(&self, point: TriggerPoint, place: Place) -> bool {
         let mut inner = self.0.lock().expect("one thread");
         let mut hits = Vec::new();
-        inner.armed.retain_mut(|aim| {
-            if aim.moment != moment {
+        inner.armed.retain_mut(|trigger| {
+            if trigger.point != point {
                 return true;
             }
-            if aim.skip > 0 {
-                aim.skip -= 1;
+            if trigger.skip > 0 {
+                trigger.skip -= 1;
                 return true;
             }
-            hits.extend(aim.then.iter().map(|fault| (fault.clone(), place)));
+            hits.extend(trigger.then.iter().map(|fault| (fault.clone(), place)));
             false
         });
         let hit = !hits.is_empty();
@@ -92,7 +92,7 @@ impl Moments {
         hit
     }
 
-    /// The faults whose moment has come, with the node where it came.
+    /// Takes the faults of the triggers that fired.
     pub(crate) fn take_due(&self) -> Vec<(Fault, Place)> {
         std::mem::take(&mut self.0.lock().expect("one thread").due)
     }

@@ -1,13 +1,13 @@
-//! What only those who watch show.
+//! Rare situations of watchers.
 
 use std::collections::BTreeSet;
 
+use crate::coverage::saw;
 use crate::journal::Journal;
-use crate::sometimes::saw;
 use crate::watchers::{Connected, Received, Watching};
 
 pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
-    // The last events of the entries: whoever goes on behind one of them misses no part of an entry.
+    // The last event of each entry. A watcher that resumes elsewhere resumes within an entry.
     let ends: BTreeSet<u64> =
         journal.entries.values().filter_map(|entry| Some(entry.events.last()?.seq)).collect();
     for watching in watchers {

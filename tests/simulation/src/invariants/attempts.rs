@@ -1,4 +1,4 @@
-//! What attempts at single locks are asked for, whatever the way of asking: read off the journal.
+//! An index of the attempts in a journal, whatever command made them.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::journal::Journal;
 
 /// One attempt at one lock, as an operation asks for it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wanted<'a> {
+pub(crate) struct Requested<'a> {
     pub(crate) lock: &'a LockName,
     pub(crate) key: AttemptKey,
     pub(crate) share: Share,
@@ -20,7 +20,7 @@ pub(crate) struct Wanted<'a> {
 }
 
 /// The attempts that an operation makes or repeats.
-pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Wanted<'_>> {
+pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Requested<'_>> {
     let (single, many) = match op {
         Op::Acquire(acquire) => (Some((acquire, Share::Exclusive)), None),
         Op::AcquireShare(acquire, share) | Op::AcquireInSession(acquire, share, _) => {
@@ -30,7 +30,7 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Wanted<'_>> {
         Op::AcquireMany(many) => (None, Some(many)),
         _ => (None, None),
     };
-    let single = single.map(|(acquire, share)| Wanted {
+    let single = single.map(|(acquire, share)| Requested {
         lock: &acquire.lock,
         key: acquire.key,
         share,
@@ -39,7 +39,7 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Wanted<'_>> {
         wait_ms: acquire.wait.ms(),
     });
     let of_many = many.into_iter().flat_map(|many| {
-        many.items.iter().map(|item| Wanted {
+        many.items.iter().map(|item| Requested {
             lock: &item.place.lock,
             key: item.place.key,
             share: item.share,
@@ -51,7 +51,7 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Wanted<'_>> {
     single.into_iter().chain(of_many)
 }
 
-/// What belongs together in a whole journal: an attempt's key never changes what it is.
+/// The sessions, options and parts of all attempts. They never change for a key.
 #[derive(Debug, Default)]
 pub(crate) struct Asked<'a> {
     sessions: BTreeMap<AttemptKey, SessionId>,
@@ -89,8 +89,8 @@ impl<'a> Asked<'a> {
         self.sessions.get(key).copied()
     }
 
-    /// What an attempt has agreed on beside its TTL.
-    pub(crate) fn terms_of(&self, key: &AttemptKey) -> HoldOptions {
+    /// The attempt's hold options.
+    pub(crate) fn options_of(&self, key: &AttemptKey) -> HoldOptions {
         self.terms.get(key).copied().unwrap_or_default()
     }
 
@@ -122,8 +122,8 @@ impl<'a> Asked<'a> {
         }
     }
 
-    /// The one of an attempt's places that stands for it where one is needed: its first, or itself.
-    pub(crate) fn spokesman_of(&self, key: &AttemptKey) -> AttemptKey {
+    /// The representative of an attempt at many locks is its first part. Any other attempt represents itself.
+    pub(crate) fn representative_of(&self, key: &AttemptKey) -> AttemptKey {
         self.whole_of(key).and_then(|whole| self.places(&whole).first()).map_or(*key, |place| place.key)
     }
 }

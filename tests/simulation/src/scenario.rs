@@ -1,4 +1,4 @@
-//! A run whose course a test writes: for what random ones seldom come to.
+//! A cluster for scripted scenarios.
 
 use std::sync::{Arc, Mutex};
 
@@ -10,16 +10,16 @@ use super::clients::SimReplica;
 use super::cluster::World;
 use super::executor::{self, MS, Nanos};
 use super::faults::{Fault, Place};
+use super::history::name;
 use super::invariants::{self, Violation};
-use super::lines::name;
 use super::plan::{Plan, Profile, Tuning};
 
 /// A cluster on which a test acts.
-pub(super) struct Stage {
+pub(super) struct Scenario {
     pub(super) world: World,
 }
 
-/// What a call comes to, once it does.
+/// The reply to a call, once it arrives.
 pub(super) struct PendingReply<T>(Arc<Mutex<Option<(T, Nanos)>>>);
 
 impl<T: Clone> PendingReply<T> {
@@ -34,7 +34,7 @@ impl<T: Clone> PendingReply<T> {
     }
 }
 
-impl Stage {
+impl Scenario {
     /// Nodes that are up and have a leader.
     pub(super) fn new(nodes: u64, tuning: Tuning) -> Self {
         let plan = Plan { nodes, clients: 0, tuning, upgrade_ms: None, ..Plan::of(1, Profile::Mixed) };
@@ -44,32 +44,32 @@ impl Stage {
             executor::set_rate(node, 1_000_000);
             world.start(node);
         }
-        let mut stage = Self { world };
-        stage.run_until("the cluster is formed", |stage| {
-            stage.world.leader().is_some()
-                && (1..=nodes).all(|node| stage.replica(node).status().not_ready.is_none())
+        let mut scenario = Self { world };
+        scenario.run_until("the cluster is formed", |scenario| {
+            scenario.world.leader().is_some()
+                && (1..=nodes).all(|node| scenario.replica(node).status().not_ready.is_none())
         });
-        stage
+        scenario
     }
 
     pub(super) fn run_ms(&mut self, ms: u64) {
         self.world.run_ms(ms);
     }
 
-    /// Runs until something is so.
+    /// Runs until the condition holds.
     ///
     /// # Panics
     /// If it is not so within a minute.
-    pub(super) fn run_until(&mut self, what: &str, is_so: impl Fn(&Self) -> bool) {
+    pub(super) fn run_until(&mut self, what: &str, is_true: impl Fn(&Self) -> bool) {
         let deadline = executor::now() + 60_000 * MS;
-        while !is_so(self) {
+        while !is_true(self) {
             assert!(executor::now() < deadline, "{what}, within a minute");
             self.run_ms(5);
         }
     }
 
-    pub(super) fn strike(&mut self, fault: Fault) {
-        self.world.strike(fault, Place::at(1));
+    pub(super) fn inject(&mut self, fault: Fault) {
+        self.world.inject(fault, Place::at(1));
     }
 
     pub(super) fn replica(&self, node: NodeId) -> SimReplica {
@@ -119,18 +119,7 @@ impl Stage {
         ttl_ms: u64,
         wait_ms: u64,
     ) -> PendingReply<Result<Acquired, CallFailure>> {
-        let wanted = Attempt {
-            lock: name(0),
-            key: key(attempt),
-            owner: Owner::default(),
-            ttl: Ttl::from_ms(ttl_ms).unwrap(),
-            wait: Wait::from_ms(wait_ms).unwrap(),
-            metadata: Metadata::default(),
-            session: None,
-            caller: None,
-            share: holdfast_core::Share::Exclusive,
-            terms: holdfast_core::HoldOptions::default(),
-        };
+        let wanted = attempt_of(attempt, ttl_ms, wait_ms);
         self.call(node, |replica| async move {
             let (acquired, delivery) = replica.acquire(wanted).await?;
             delivery.delivered();
@@ -168,7 +157,7 @@ impl Stage {
         }
     }
 
-    /// Ends the run; what is wrong with it.
+    /// Ends the run and returns its violations.
     pub(super) fn end(mut self) -> Vec<Violation> {
         self.world.note_digests();
         let mut violations = invariants::check(&self.world.journal.lock(), &[], &[], &[], (&[], 0));
@@ -178,13 +167,29 @@ impl Stage {
     }
 }
 
+/// An exclusive attempt at lock 0.
+pub(super) fn attempt_of(attempt: u8, ttl_ms: u64, wait_ms: u64) -> Attempt {
+    Attempt {
+        lock: name(0),
+        key: key(attempt),
+        owner: Owner::default(),
+        ttl: Ttl::from_ms(ttl_ms).unwrap(),
+        wait: Wait::from_ms(wait_ms).unwrap(),
+        metadata: Metadata::default(),
+        session: None,
+        caller: None,
+        share: holdfast_core::Share::Exclusive,
+        terms: holdfast_core::HoldOptions::default(),
+    }
+}
+
 /// An attempt's key.
 pub(super) fn key(attempt: u8) -> AttemptKey {
     AttemptKey([attempt; 16])
 }
 
-/// As in service: nothing is shortened within a test.
-pub(super) const AMPLE: Tuning = Tuning {
+/// No snapshot or purge happens within a test.
+pub(super) const NO_SNAPSHOTS: Tuning = Tuning {
     snapshot_log_bytes: 1 << 20,
     log_kept_bytes: 1 << 20,
     segment_bytes: 1 << 20,
@@ -192,5 +197,5 @@ pub(super) const AMPLE: Tuning = Tuning {
 };
 
 /// Snapshots and purges after a few entries.
-pub(super) const TIGHT: Tuning =
+pub(super) const FREQUENT_SNAPSHOTS: Tuning =
     Tuning { snapshot_log_bytes: 1_000, log_kept_bytes: 300, segment_bytes: 1_000, housekeeping_ms: 100 };

@@ -1,8 +1,8 @@
-//! What a client of a run is used to.
+//! The workloads of simulated clients.
 
 /// How a client takes the locks that it wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Habit {
+pub(crate) enum Workload {
     /// One at a time.
     Singly,
     /// Several, kept by one session.
@@ -13,7 +13,7 @@ pub(crate) enum Habit {
     OneByOne,
 }
 
-impl Habit {
+impl Workload {
     pub(crate) fn draw(mut below: impl FnMut(u64) -> u64) -> Self {
         match below(9) {
             0 | 1 => Self::InSessions,

@@ -1,25 +1,25 @@
-//! What a journal shows that a run has come across.
+//! Finds rare situations in a journal, for the coverage counters.
 
-mod belonging;
+mod related_attempts;
 mod watching;
 
 use std::collections::BTreeMap;
 
 use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, LockName, Op, Share};
 
-use super::invariants::asked::{Wanted, wanted};
+use super::coverage::saw;
+use super::invariants::attempts::{Requested, wanted};
 use super::invariants::shares::{Shares, Users};
 use super::journal::{Entry, Journal};
-use super::sometimes::saw;
 use super::watchers::Watching;
 
 /// A renewal within so many milliseconds of its lease's end came at the same instant.
 const INSTANT_MS: u64 = 20;
 
-/// Counts what it shows.
+/// Counts the situations of one run.
 pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
     note_shares(journal);
-    belonging::note(journal);
+    related_attempts::note(journal);
     watching::note(journal, watchers);
     let mut queued_in: BTreeMap<AttemptKey, u64> = BTreeMap::new();
     let mut deadlines: BTreeMap<AttemptKey, u64> = BTreeMap::new();
@@ -41,7 +41,7 @@ pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
         }
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let is_granted = matches!(outcome, Ok(Answer::Granted(_) | Answer::GrantedMany(_)));
-            let is_old = |wanted: Wanted<'_>| !entry.events.iter().any(|event| event.key == wanted.key);
+            let is_old = |wanted: Requested<'_>| !entry.events.iter().any(|event| event.key == wanted.key);
             if is_granted && wanted(op).any(is_old) {
                 saw("a retry answered from memory");
             }
@@ -64,7 +64,7 @@ fn note_renewals(entry: &Entry, deadlines: &BTreeMap<AttemptKey, u64>) {
     }
 }
 
-/// What only locks show that several may hold at once.
+/// Counts the situations of shared locks and semaphores.
 fn note_shares(journal: &Journal) {
     let mut shares = Shares::default();
     for entry in journal.entries.values() {

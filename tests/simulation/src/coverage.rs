@@ -1,9 +1,9 @@
-//! What a run has sometimes seen: a simulation that never gets into the rare situations shows nothing about them.
+//! Coverage counters: they show that the seeds reach the rare situations.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// Everything that the mixed profile has to come across.
+/// The situations that the mixed profile must reach.
 pub const ALL: [&str; 56] = [
     "a grant from the queue after a failover",
     "a retry answered from memory",
@@ -63,20 +63,23 @@ pub const ALL: [&str; 56] = [
     "an early release was said again",
 ];
 
+/// The situations that only the storage profile reaches.
+pub const STORAGE_ONLY: [&str; 1] = ["an fsync failed"];
+
 /// How often each was seen.
-pub type Sightings = BTreeMap<&'static str, u64>;
+pub type Coverage = BTreeMap<&'static str, u64>;
 
 thread_local! {
-    static SEEN: RefCell<Sightings> = const { RefCell::new(Sightings::new()) };
+    static SEEN: RefCell<Coverage> = const { RefCell::new(Coverage::new()) };
 }
 
-/// Counts something.
+/// Counts a situation.
 pub(crate) fn saw(what: &'static str) {
-    debug_assert!(ALL.contains(&what), "{what} is in the list");
+    debug_assert!(ALL.contains(&what) || STORAGE_ONLY.contains(&what), "{what} is in the list");
     SEEN.with(|seen| *seen.borrow_mut().entry(what).or_default() += 1);
 }
 
-/// What was seen on this thread since the last time.
-pub(crate) fn take() -> Sightings {
+/// Returns and resets this thread's counters.
+pub(crate) fn take() -> Coverage {
     SEEN.with(RefCell::take)
 }

@@ -1,4 +1,4 @@
-//! What simulated clients write down: the history of a run, as they saw it.
+//! The history of calls, as the simulated clients saw it.
 
 use std::sync::{Arc, Mutex};
 
@@ -9,7 +9,7 @@ use super::executor::Nanos;
 
 /// What a client did.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Deed {
+pub(crate) enum Action {
     Acquire {
         wait_ms: u64,
     },
@@ -21,7 +21,7 @@ pub(crate) enum Deed {
     ForceRelease(u64),
     /// An operator takes all waits of an owner out of the queue.
     ForceLeave,
-    /// Says something else about the holder.
+    /// Changes an elected leader's value.
     Proclaim,
     /// Makes a candidate the next leader.
     HandOver,
@@ -31,9 +31,9 @@ pub(crate) enum Deed {
     EndSession,
 }
 
-/// What came of it.
+/// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Came {
+pub(crate) enum CallResult {
     /// The attempt holds the lock with this fence, for so many more milliseconds.
     Granted(u64, u64),
     Released(Option<u64>),
@@ -53,30 +53,30 @@ pub(crate) enum Came {
 
 /// One line of the history; times are true ones. A call for many locks has a line for each of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Line {
+pub(crate) struct CallRecord {
     pub(crate) client: u64,
     pub(crate) node: NodeId,
     pub(crate) lock: u64,
     pub(crate) attempt: AttemptKey,
     /// The public label.
     pub(crate) owner: Owner,
-    /// What keeps it, if it is no lease of its own.
+    /// The session that keeps the hold, if any.
     pub(crate) session: Option<SessionRef>,
     /// What an acquire asks for; of no meaning elsewhere.
     pub(crate) share: Share,
-    pub(crate) deed: Deed,
+    pub(crate) action: Action,
     pub(crate) ttl_ms: u64,
-    /// What an acquire asks for beside it.
+    /// The hold options of an acquire.
     pub(crate) terms: HoldOptions,
     pub(crate) invoked: Nanos,
     pub(crate) returned: Nanos,
-    pub(crate) came: Came,
+    pub(crate) result: CallResult,
 }
 
-/// All that happened.
-pub(crate) type History = Arc<Mutex<Vec<Line>>>;
+/// The calls of all clients.
+pub(crate) type History = Arc<Mutex<Vec<CallRecord>>>;
 
-/// The public name of an attempt: whose and which, and which of many.
+/// An attempt's label: client, counter and part.
 pub(crate) fn label(attempt: &AttemptKey) -> String {
     let number = |at: usize| u16::from_be_bytes([attempt.0[at], attempt.0[at + 1]]);
     let whole = format!("c{}-{}", number(0), number(2));

@@ -1,7 +1,6 @@
-//! Ways of holding: what the clients of a run use a lock for, and how much of it each attempt asks for.
+//! The kinds of locks, and the share that each attempt requests.
 //!
-//! A run uses each lock in one way. A further way of holding is a variant of [`Holding`] that [`Holding::draw`] draws; what
-//! its attempts ask for is said here, what its clients do with what they hold in `clients`.
+//! A lock keeps its kind for the whole run.
 
 use holdfast_core::{HoldOptions, Permits, Share};
 
@@ -9,21 +8,21 @@ use super::executor::{below, one_in};
 
 /// What the clients of a run use a lock for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Holding {
-    /// Each wants it alone.
+pub(crate) enum LockKind {
+    /// An exclusive lock.
     Alone,
-    /// Some read beside others, some write alone.
+    /// A read-write lock.
     ReadersAndWriters,
-    /// They count permits: so many at first.
+    /// A semaphore with this initial limit.
     Permits { limit: u32 },
-    /// Each wants to lead, says something, and may choose its successor.
+    /// An election.
     Election,
 }
 
 /// An operator sets limits up to this one.
 const LIMIT_SET_MAX: u64 = 6;
 
-impl Holding {
+impl LockKind {
     /// Most locks are held alone.
     pub(crate) fn draw(mut below: impl FnMut(u64) -> u64) -> Self {
         match below(6) {
@@ -34,23 +33,23 @@ impl Holding {
         }
     }
 
-    /// What one more attempt asks for. `known` is the limit that its client has heard of last.
-    pub(crate) fn wish(self, known: Option<u32>) -> Share {
+    /// The share of a new attempt. `known` is the client's last known limit.
+    pub(crate) fn spec(self, known: Option<u32>) -> Share {
         match self {
             Self::Alone | Self::Election => Share::Exclusive,
             Self::ReadersAndWriters if one_in(3) => Share::Exclusive,
             Self::ReadersAndWriters => Share::Shared,
             Self::Permits { limit } => {
                 let limit = known.unwrap_or(limit);
-                // Now and then one has a limit of its own in mind.
+                // Some attempts name a conflicting limit.
                 let limit = if one_in(15) { limit + 1 } else { limit };
                 permits(limit, [1, 1, 2, limit][usize::try_from(below(4)).expect("few")])
             }
         }
     }
 
-    /// What those ask for who wait when the faults are over: one wants all that can be had, the next one as little.
-    pub(crate) fn wish_of_probe(self, known: Option<u32>, wants_all: bool) -> Share {
+    /// The share of a probe after the faults: the first requests the most, the second the least.
+    pub(crate) fn spec_of_probe(self, known: Option<u32>, wants_all: bool) -> Share {
         match (self, wants_all) {
             (Self::Alone | Self::Election, _) | (Self::ReadersAndWriters, true) => Share::Exclusive,
             (Self::ReadersAndWriters, false) => Share::Shared,
@@ -61,7 +60,7 @@ impl Holding {
         }
     }
 
-    /// What one attempt in four asks for beside its TTL. Elections take no terms.
+    /// One attempt in four has hold options. Elections take none.
     pub(crate) fn terms(self) -> HoldOptions {
         if self == Self::Election || !one_in(4) {
             return HoldOptions::default();

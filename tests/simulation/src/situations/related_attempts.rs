@@ -1,13 +1,13 @@
-//! What only shows where attempts belong together: sessions, many locks at once, cycles of waits, elections.
+//! Rare situations of sessions, attempts at many locks, deadlocks and elections.
 
 use std::collections::BTreeMap;
 
 use holdfast_core::{Cause, Event, EventKind, LockName, Op, Rejection, SessionId};
 
-use crate::invariants::asked::Asked;
+use crate::coverage::saw;
+use crate::invariants::attempts::Asked;
 use crate::invariants::shares::{Shares, Users};
 use crate::journal::{Entry, Journal};
-use crate::sometimes::saw;
 
 pub(super) fn note(journal: &Journal) {
     let asked = Asked::of(journal);
