@@ -1,6 +1,6 @@
 """Prints docs/http-api.md with its generated parts renewed from the OpenAPI document on standard input.
 
-The generated parts are the table of calls and the beginning of each call's section, up to the marker END.
+The generated parts are the table of calls and the first paragraph of each call's section, with its list.
 """
 
 import json
@@ -9,11 +9,11 @@ import sys
 from pathlib import Path
 
 PAGE = Path(__file__).parent.parent / "docs/http-api.md"
-END = "<!-- generated up to here -->"
-SECTION = re.compile(rf"^### ([^\n]+)\n\n`([A-Z]+ /[^`]*)`.*?{END}", re.MULTILINE | re.DOTALL)
+SECTION = re.compile(r"^### ([^\n]+)\n\n`([A-Z]+ /[^`]*)`.*\n(?:- .*\n)*", re.MULTILINE)
 TABLE = re.compile(r"^\| method and path \|.*\n(\|.*\n)*", re.MULTILINE)
 # Nearly every call can answer with these codes, so the sections leave them out.
 COMMON_CODES = {"not_found", "upgrade_pending"}
+LEASE_ERRORS = "`lease_expired`, `lease_released`, `lease_forced`, `not_holder`"
 
 
 def operations(api):
@@ -25,8 +25,14 @@ def operations(api):
 
 def json_fields(api, message):
     """Yields the name, schema and necessity of each field of a request or response."""
-    reference = message.get("content", {}).get("application/json", {}).get("schema", {}).get("$ref", "")
-    schema = api["components"]["schemas"].get(reference.rpartition("/")[2], {})
+    return fields_of(api, message.get("content", {}).get("application/json", {}).get("schema", {}))
+
+
+def fields_of(api, schema):
+    schema = api["components"]["schemas"].get(schema.get("$ref", "").rpartition("/")[2], schema)
+    for part in schema.get("allOf", []):
+        if "$ref" in part or part.get("type") == "object":
+            yield from fields_of(api, part)
     for name, field in schema.get("properties", {}).items():
         yield name, field, name in schema.get("required", [])
 
@@ -49,29 +55,42 @@ def link(text, title):
     return f"[{text}](#{title.lower().replace(' ', '-')})"
 
 
+def answer_of(api, operation):
+    success = operation["responses"].get("200", {})
+    fields = sorted(json_fields(api, success), key=lambda field: not field[2])
+    names = [f"`{name}`" + ("" if is_required else "?") for name, _, is_required in fields]
+    return ", ".join(names or [f"`{kind}`" for kind in success.get("content", {})])
+
+
+def errors_of(operation):
+    texts = " ".join(description(operation["responses"].get(status, {})) for status in ["404", "409"])
+    codes = [f"`{code}`" for code in re.findall(r"`(\w+)`:", texts) if code not in COMMON_CODES]
+    return ", ".join(codes).replace(LEASE_ERRORS, "a lease error")
+
+
 def section(api, title, call, operation, explained_in):
-    """An input that an earlier section explains becomes a link to that section."""
-    rows, repeated = [], {}
+    """An input, or a long list of fields or errors, is spelled out only in the first section that has it."""
+
+    def once(verb, items):
+        first = explained_in.setdefault(items, title)
+        reference = f"the same as {link(first, first)}"
+        return f"{verb} {items if first == title else min(items, reference, key=len)}"
+
+    bullets, known = [], []
     for name, text in inputs(api, call, operation):
         first = explained_in.setdefault((name, text), title)
+        has_first_meaning = explained_in.setdefault((name,), title) == first
         if first == title:
-            rows.append(f"| {name} | {text} |")
+            bullets.append(f"- {name}: {text}")
         else:
-            repeated.setdefault(first, []).append(name)
-    lines = [f"### {title}", "", f"`{call}`", ""]
-    if rows:
-        lines += ["| input | meaning |", "| --- | --- |", *rows, ""]
-    lines += [f"- Input as in {link(first, first)}: {', '.join(names)}" for first, names in repeated.items()]
-    responses = operation["responses"]
-    success = responses.get("200", {})
-    fields = sorted(json_fields(api, success), key=lambda field: not field[2])
-    answer = [f"`{name}`" + ("" if is_required else "?") for name, _, is_required in fields]
-    if answer := answer or [f"`{kind}`" for kind in success.get("content", {})]:
-        lines.append(f"- Answer: {', '.join(answer)}")
-    texts = " ".join(description(responses.get(status, {})) for status in ["404", "409"])
-    if codes := [f"`{code}`" for code in re.findall(r"`(\w+)`:", texts) if code not in COMMON_CODES]:
-        lines.append(f"- Errors: {', '.join(codes)}")
-    return "\n".join([*lines, "", END])
+            known.append(name if has_first_meaning else link(name, first))
+    sentences = [once("returns", answer_of(api, operation))]
+    if errors := errors_of(operation):
+        sentences.append(once("can fail with", errors))
+    if known or bullets:
+        sentences.append(f"takes {', '.join(known)}{' and' if known and bullets else ''}".strip())
+    summary = f"`{call}` {'. It '.join(sentences)}{':' if bullets else '.'}"
+    return "\n".join([f"### {title}", "", summary, *bullets, ""])
 
 
 def render(api, page):
@@ -81,7 +100,7 @@ def render(api, page):
         sys.exit(f"{PAGE}: remove the sections of the calls that no longer exist: {sorted(gone)}")
     for call in sorted(calls.keys() - titles.keys()):
         titles[call] = re.sub("([A-Z])", r" \1", calls[call]["operationId"]).capitalize()
-        page += f"\n### {titles[call]}\n\n`{call}`\n{END}\n"
+        page += f"\n### {titles[call]}\n\n`{call}`\n"
     explained_in = {}
     page = SECTION.sub(lambda old: section(api, old[1], old[2], calls[old[2]], explained_in), page)
     table = "| method and path | does |\n| --- | --- |\n"

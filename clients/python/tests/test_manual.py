@@ -11,3 +11,10 @@ def test_the_examples_run_as_they_are_written(start):
     program = start(sys.executable, "-c", "\n".join(examples))
     assert program.line().startswith("storing 1 with fence")
     assert program.wait() == 0
+
+
+def test_the_example_of_the_readme_runs_as_it_is_written(start):
+    [example] = re.findall(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
+    program = start(sys.executable, "-c", example)
+    assert program.line().startswith("working with fence")
+    assert program.wait() == 0

@@ -123,7 +123,7 @@ mod tests {
     use crate::args::Command;
     use crate::serve;
 
-    /// Of the command line alone, that has `more` behind what is required.
+    /// Parses a command line of `required` followed by `more`.
     fn config(required: &[&str], more: &[&str]) -> Result<ServeConfig, Failure> {
         let line = ["holdfast", "serve"].iter().chain(required).chain(more);
         let cli = Cli::try_parse_from(line).unwrap();
@@ -137,8 +137,14 @@ mod tests {
     fn the_documents_table_of_options_is_the_one_that_is_generated() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
         let document = std::fs::read_to_string(path).unwrap();
+        // The page states the rule for variables and keys once, and omits their columns.
+        let shorten = |row: &str| {
+            let cells: Vec<_> = row.splitn(5, '|').collect();
+            ["", cells[1], cells[4]].join("|")
+        };
+        let rows: String = table().split_inclusive('\n').map(shorten).collect();
         assert!(
-            document.contains(&format!("\n\n{}\n", table())),
+            document.contains(&format!("\n\n{rows}\n")),
             "docs/configuration.md is behind the options: run scripts/generate-docs. They are:\n{}",
             table()
         );

@@ -2,8 +2,10 @@
 #![allow(clippy::unwrap_used, reason = "a test may")]
 
 mod commands;
+mod pages;
+mod rust_client;
+mod terminal;
 
-use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
@@ -65,13 +67,7 @@ impl Dev {
             let (theirs, ours) = (BASE_PORT + at, self.base_port + at);
             lines.replace(&format!("localhost:{theirs}"), &format!("localhost:{ours}"))
         });
-        let program = holdfast();
-        let mut path = program.parent().unwrap().as_os_str().to_owned();
-        path.push(":");
-        path.push(std::env::var_os("PATH").unwrap());
-        Command::new("sh")
-            .args(["-ec", &lines])
-            .env("PATH", path)
+        terminal::shell(&lines)
             .env("HOLDFAST_ENDPOINTS", format!("http://127.0.0.1:{}", self.base_port))
             .output()
             .unwrap()
@@ -121,33 +117,11 @@ fn the_command_under_a_lock_runs_as_the_readme_says() {
 }
 
 #[test]
-fn the_page_of_the_http_api_is_current_and_its_examples_run() {
+fn the_page_of_the_http_api_is_current() {
     let (dev, page) = (Dev::start(), text("docs/http-api.md"));
     let generator = root().join("scripts/lib-api-docs.py");
     let generate = format!("curl -sf localhost:{BASE_PORT}/openapi.json | python3 '{}'", generator.display());
     assert!(stdout(&dev.run(&generate)) == page, "docs/http-api.md is outdated: run scripts/generate-docs");
-
-    let (mut variables, mut examples) = (String::new(), 0);
-    for (command, shown) in page.lines().zip(page.lines().skip(1)) {
-        let Some(command) = command.strip_prefix("$ ").filter(|_| shown.starts_with('{')) else { continue };
-        let parse = |json: &str| serde_json::from_str::<serde_json::Map<_, _>>(json).unwrap();
-        let (shown, answer) = (parse(shown), parse(&stdout(&dev.run(&format!("{variables}{command}")))));
-        assert_eq!(
-            BTreeSet::from_iter(shown.keys()),
-            BTreeSet::from_iter(answer.keys()),
-            "{command}: {answer:?}"
-        );
-        assert_eq!(
-            (shown.get("code"), shown.get("name")),
-            (answer.get("code"), answer.get("name")),
-            "{command}"
-        );
-        for (variable, field) in [("FENCE", "fence"), ("SESSION", "id")] {
-            variables.extend(answer.get(field).map(|value| format!("{variable}={value}\n")));
-        }
-        examples += 1;
-    }
-    assert!(examples > 10, "{examples}");
 }
 
 #[test]
