@@ -144,14 +144,22 @@ impl<G> Acquired<G> {
     }
 }
 
+/// The attempt and its command are boxed, so that they are freed before the wait.
 pub(crate) async fn acquire<R: Runtime>(
     inner: Arc<Components<R>>,
-    attempt: Attempt,
+    attempt: Box<Attempt>,
 ) -> Result<(Acquired, Delivery), CallFailure> {
     inner.check_open()?;
     inner.check_space()?;
     let place = Place { lock: attempt.lock.clone(), key: attempt.key };
-    let (call, notices) = Call::begin(inner, place, attempt.wait);
+    let wait = attempt.wait;
+    let (call, notices) = Call::begin(inner, place, wait);
+    let op = Box::new(command_of(*{ attempt }, &call));
+    let (acquired, delivery) = run_call(call, op, wait, notices).await?;
+    Ok((acquired.map(only_grant), delivery))
+}
+
+fn command_of<R: Runtime>(attempt: Attempt, call: &Call<R>) -> Op {
     let acquire = Acquire {
         lock: attempt.lock,
         key: attempt.key,
@@ -170,9 +178,7 @@ pub(crate) async fn acquire<R: Runtime>(
         (None, Share::Exclusive) => Op::Acquire(acquire),
         (None, share) => Op::AcquireShare(acquire, share),
     };
-    let op = call.inner.as_caller(attempt.caller, op);
-    let (acquired, delivery) = run_call(call, &op, attempt.wait, notices).await?;
-    Ok((acquired.map(only_grant), delivery))
+    call.inner.as_caller(attempt.caller, op)
 }
 
 fn only_grant(answer: Answer) -> Grant {
@@ -193,7 +199,7 @@ pub(crate) async fn acquire_many<R: Runtime>(
     let ManyAttempt { key, items: asked, owner, ttl, wait, caller } = attempt;
     let op = Op::AcquireMany(AcquireMany { key, items: asked, owner, ttl, wait, origin: call.origin });
     let op = call.inner.as_caller(caller, op);
-    let (acquired, delivery) = run_call(call, &op, wait, notices).await?;
+    let (acquired, delivery) = run_call(call, Box::new(op), wait, notices).await?;
     let acquired = match acquired {
         Acquired::Granted(Answer::GrantedMany(grant)) => Acquired::Granted(grant),
         Acquired::Granted(answer) => {
@@ -236,7 +242,7 @@ fn changed_limit(table: &LockTable, items: &LockList<Item>) -> Rejection {
 /// Runs a call until it has a result, its deadline passes, or the node drains.
 async fn run_call<R: Runtime>(
     mut call: Call<R>,
-    op: &Op,
+    op: Box<Op>,
     wait: Wait,
     notices: Option<Notices>,
 ) -> Result<(Acquired<Answer>, Delivery), CallFailure> {
@@ -277,13 +283,14 @@ async fn run_call<R: Runtime>(
 /// Proposes the acquire, and waits if it is queued.
 async fn propose_and_wait<R: Runtime>(
     call: &Call<R>,
-    op: &Op,
+    op: Box<Op>,
     notices: Option<Notices>,
 ) -> Result<Acquired<Answer>, CallFailure> {
     let Reply { outcome, is_repeated, .. } = match notices.is_some() && call.will_queue_up() {
-        true => call.inner.proposals.propose_lingering(op, CALL_TIMEOUT).await,
-        false => call.inner.proposals.propose_for_reply(op, CALL_TIMEOUT).await,
+        true => call.inner.proposals.propose_lingering(&op, CALL_TIMEOUT).await,
+        false => call.inner.proposals.propose_for_reply(&op, CALL_TIMEOUT).await,
     }?;
+    drop(op);
     match (outcome??, notices) {
         (answer @ (Answer::Granted(_) | Answer::GrantedMany(_)), notices) => {
             if notices.is_some() {

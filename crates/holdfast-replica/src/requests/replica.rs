@@ -41,7 +41,7 @@ impl<R: Runtime> Replica<R> {
         &self,
         attempt: Attempt,
     ) -> impl Future<Output = Result<(Acquired, Delivery), CallFailure>> + Send + use<R> {
-        acquire::acquire(self.0.clone(), attempt)
+        acquire::acquire(self.0.clone(), Box::new(attempt))
     }
 
     /// Resets the lease to its TTL.

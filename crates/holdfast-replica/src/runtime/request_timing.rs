@@ -5,6 +5,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use openraft_rt::Instant as _;
 
 use crate::runtime::env::{NodeId, Runtime};
@@ -80,7 +81,7 @@ pub struct Step {
 
 struct Recording {
     clock: Box<dyn Fn() -> Duration + Send>,
-    begins: Box<dyn Fn(StepKind) + Send>,
+    begins: fn(StepKind),
     steps: RefCell<Vec<Step>>,
 }
 
@@ -89,17 +90,14 @@ tokio::task_local! {
 }
 
 /// Runs `work` and returns its steps in order of completion. `begins` is called at the start of each step.
-pub async fn record<T>(
+pub fn record<T>(
     clock: impl Fn() -> Duration + Send + 'static,
-    begins: impl Fn(StepKind) + Send + 'static,
+    begins: fn(StepKind),
     work: impl Future<Output = T>,
-) -> (T, Vec<Step>) {
-    let recording = Recording { clock: Box::new(clock), begins: Box::new(begins), steps: RefCell::default() };
-    let recorded = async {
-        let done = work.await;
-        (done, RECORDING.with(|recording| recording.steps.take()))
-    };
-    RECORDING.scope(recording, recorded).await
+) -> impl Future<Output = (T, Vec<Step>)> {
+    let recording = Recording { clock: Box::new(clock), begins, steps: RefCell::default() };
+    // An async function would store `work` three times.
+    RECORDING.scope(recording, work.map(|done| (done, RECORDING.with(|recording| recording.steps.take()))))
 }
 
 /// Begins a step, which ends when the value is dropped.

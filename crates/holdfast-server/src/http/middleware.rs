@@ -89,12 +89,14 @@ impl Service<Request> for RouteService {
         let parent = endpoint.app.traces.as_ref().map(|traces| Box::new(traces.parent(request.headers())));
         let dispatch = service_fn(|request| endpoint.clone().dispatch(call.clone(), request));
         let work = CatchPanic::custom(dispatch, panic_response).call(request);
+        let on_step = |step| Call::current().connection.is_queued.set(step == StepKind::QueueWait);
+        // Boxed, because the async block would store it twice.
+        let work = Box::pin(request_timing::record(move || begun.elapsed(), on_step, work));
         Box::pin(call.clone().scope(async move {
             let Endpoint { app, route, metrics, .. } = &*endpoint;
             let (in_flight, observed) = (call.connection.begin(), metrics.begin());
             let audit = AuditGuard::new(app, &call);
-            let on_step = |step| Call::current().connection.is_queued.set(step == StepKind::QueueWait);
-            let (Ok(response), steps) = request_timing::record(move || begun.elapsed(), on_step, work).await;
+            let (Ok(response), steps) = work.await;
             let summary = RequestSummary {
                 method: method.as_str(),
                 route: route.label.as_deref(),
