@@ -52,7 +52,7 @@ pub use values::share::{LIMIT_MAX, Limit, Permits, PermitsError, Share};
 pub use values::text::{LockName, Metadata, NameError, Reason};
 pub use values::version::{ClusterVersion, VersionRange};
 pub use views::activity::ActivityView;
-pub use views::attempts::{Lookup, Standing};
+pub use views::attempts::{AttemptState, Lookup};
 pub use views::locks::{DoneView, HolderView, LockPage, LockView, WAITERS_LISTED_MAX, WaiterView};
 pub use views::options::OptionsView;
 pub use views::ranking::{LockScan, RANKED_MAX, Ranking, Rankings};

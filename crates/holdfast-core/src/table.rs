@@ -108,7 +108,7 @@ impl LockTable {
     }
 
     /// Whether the only running timers are periods of completed runs, which are long.
-    pub fn is_in_no_hurry(&self) -> bool {
+    pub fn has_only_period_timers(&self) -> bool {
         self.timers.len() == 0 && self.cooldown.has_no_delay()
     }
 

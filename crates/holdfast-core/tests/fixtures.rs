@@ -10,10 +10,11 @@
 use std::fmt::Write;
 
 use holdfast_core::{
-    AccessText, Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, Batch, BatchEncoder, Caller,
-    CallerName, ClusterId, ClusterTime, ClusterVersion, EncodedOp, Fence, HoldOptions, Intervention, Item,
-    LockList, LockName, LockTable, Metadata, NodeId, Op, Origin, Owner, Place, Quota, Reason, SessionId,
-    SessionKey, SessionRef, Share, SnapshotError, SnapshotReader, Standing, StorageId, Ttl, Usage, Wait,
+    AccessText, Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, AttemptState, Batch,
+    BatchEncoder, Caller, CallerName, ClusterId, ClusterTime, ClusterVersion, EncodedOp, Fence, HoldOptions,
+    Intervention, Item, LockList, LockName, LockTable, Metadata, NodeId, Op, Origin, Owner, Place, Quota,
+    Reason, SessionId, SessionKey, SessionRef, Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage,
+    Wait,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-1.log");
@@ -172,7 +173,7 @@ fn history() -> Vec<Batch> {
         at(
             4_900,
             vec![
-                Op::TellWallClock { unix_ms: 1_800_000_000_000 },
+                Op::RecordWallClock { unix_ms: 1_800_000_000_000 },
                 acquire("forced", 54, "rita", 30_000, 0, "{}"),
                 acquire("forced", 55, "sam", 30_000, 300_000, "{}"),
                 acquire("forced", 56, "tom", 30_000, 300_000, "{}"),
@@ -309,13 +310,13 @@ fn meaning(table: &LockTable) -> String {
     };
     let attempts = history().into_iter().flat_map(|batch| batch.ops).flat_map(attempts);
     for (lock, key, owner) in attempts {
-        let standing = match table.standing(&lock, &key) {
-            Standing::Held(grant) => format!("holds it with fence {}", grant.fence),
-            Standing::Queued => "waits".to_owned(),
-            Standing::Ended(cause) => format!("has ended: {cause:?}"),
-            Standing::Unknown => "is unknown".to_owned(),
+        let attempt_state = match table.attempt_state(&lock, &key) {
+            AttemptState::Held(grant) => format!("holds it with fence {}", grant.fence),
+            AttemptState::Queued => "waits".to_owned(),
+            AttemptState::Ended(cause) => format!("has ended: {cause:?}"),
+            AttemptState::Unknown => "is unknown".to_owned(),
         };
-        writeln!(text, "the attempt of {owner} at {lock} {standing}").unwrap();
+        writeln!(text, "the attempt of {owner} at {lock} {attempt_state}").unwrap();
         if let Some(done) = table.already_done(&lock) {
             writeln!(text, "  {done}").unwrap();
         }

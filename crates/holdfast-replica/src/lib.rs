@@ -19,13 +19,13 @@ pub mod storage;
 
 /// Backup, restore and recovery, re-exported from the layers that implement them.
 pub mod backup {
-    pub use crate::network::{SignOfLife, Signs};
+    pub use crate::network::{ProbeResult, SignOfLife};
     pub use crate::requests::backup::{BACKUPS_AT_ONCE_MAX, Backup, BackupFailure};
     pub use crate::start::recover::{Findings, RecoverError, Recovered, Recovery, Survivor};
     pub use crate::start::restore::{
         RestoreError, RestoreOptions, Restored, RestoredHolds, restore, restore_onto,
     };
     pub use crate::storage::backup::file::{NewFile, check_file};
-    pub use crate::storage::backup::format::{BACKUP_FORMAT, BadBackup, Heading, Summary};
+    pub use crate::storage::backup::format::{BACKUP_FORMAT, BackupHeader, BadBackup, Summary};
     pub use crate::storage::backup::stream::Stream;
 }

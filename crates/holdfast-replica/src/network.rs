@@ -42,7 +42,7 @@ pub use listener::serve;
 pub use peering::Peering;
 pub use plain_callers::{PlainCaller, PlainCallers};
 pub(crate) use probe::{Asked, probe_all, probe_directly};
-pub use probe::{SignOfLife, Signs};
+pub use probe::{ProbeResult, SignOfLife};
 pub use refusal::{PeerDirectory, Refusal, RefusalReason};
 pub use stats::{Counter, LaneStats, PeerCounters, PeerStats};
 pub use transport::TcpTransport;

@@ -149,7 +149,7 @@ async fn a_node_takes_so_many_backups_at_the_same_time_and_no_more() {
     assert!(taken[0].next_piece().is_some());
     assert_eq!(node.backup().await.unwrap_err(), BackupFailure::Busy);
     drop(taken.pop());
-    assert_eq!(node.backup().await.unwrap().heading().last_fence, fence);
+    assert_eq!(node.backup().await.unwrap().header().last_fence, fence);
     node.shutdown().await;
 }
 

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use holdfast_replica::backup::{Backup, BackupFailure, BadBackup, Heading, NewFile, Summary};
+use holdfast_replica::backup::{Backup, BackupFailure, BackupHeader, BadBackup, NewFile, Summary};
 use holdfast_replica::start::NodeReplica;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -82,7 +82,7 @@ pub(crate) async fn run(replica: &NodeReplica, plan: &BackupPlan, stats: &Backup
             Ok((file, summary)) => {
                 let took = begun.elapsed();
                 record_success(stats, &summary, took);
-                let (bytes, index) = (summary.bytes, summary.heading.applied_index);
+                let (bytes, index) = (summary.bytes, summary.header.applied_index);
                 tracing::info!(file = %file.display(), bytes, index, ?took, "took a backup");
                 plan.every.saturating_sub(took)
             }
@@ -96,7 +96,7 @@ pub(crate) async fn run(replica: &NodeReplica, plan: &BackupPlan, stats: &Backup
 }
 
 fn record_success(stats: &BackupStats, summary: &Summary, took: Duration) {
-    let at_unix_s = summary.heading.taken_unix_ms / 1_000;
+    let at_unix_s = summary.header.taken_unix_ms / 1_000;
     let last = LastBackup { at_unix_s, bytes: summary.bytes, took };
     *stats.last.lock().expect("no code panics while it holds this") = last;
 }
@@ -129,10 +129,10 @@ async fn on_own_thread<T: Send + 'static>(
 }
 
 fn write(mut backup: Backup, plan: &BackupPlan) -> Result<(PathBuf, Summary), BackupError> {
-    let own = OwnFiles::of(backup.heading());
+    let own = OwnFiles::of(backup.header());
     fs::create_dir_all(&plan.dir)?;
     own.remove_unfinished(plan);
-    let path = plan.dir.join(own.name(backup.heading()));
+    let path = plan.dir.join(own.name(backup.header()));
     let mut file = NewFile::create(&path)?;
     while let Some(piece) = backup.next_piece() {
         file.write(&piece)?;
@@ -162,15 +162,15 @@ struct OwnFiles {
 }
 
 impl OwnFiles {
-    fn of(heading: &Heading) -> Self {
-        Self { prefix: prefix(&heading.cluster.to_string(), heading.node) }
+    fn of(header: &BackupHeader) -> Self {
+        Self { prefix: prefix(&header.cluster.to_string(), header.node) }
     }
 
-    fn name(&self, heading: &Heading) -> String {
-        let at = UNIX_EPOCH + Duration::from_millis(heading.taken_unix_ms);
+    fn name(&self, header: &BackupHeader) -> String {
+        let at = UNIX_EPOCH + Duration::from_millis(header.taken_unix_ms);
         let at = humantime::format_rfc3339_millis(at).to_string();
         let at: String = at.chars().filter(char::is_ascii_alphanumeric).collect();
-        format!("{}{at}-{}{SUFFIX}", self.prefix, heading.applied_index)
+        format!("{}{at}-{}{SUFFIX}", self.prefix, header.applied_index)
     }
 
     /// Parses the log index from a file name. None if the file is not a backup of this node.
@@ -223,10 +223,19 @@ mod tests {
         OwnFiles { prefix: prefix("00ff", 2) }
     }
 
-    fn heading(taken_unix_ms: u64, applied_index: u64) -> Heading {
+    fn header(taken_unix_ms: u64, applied_index: u64) -> BackupHeader {
         let cluster = holdfast_core::ClusterId(0xff);
         let version = String::new();
-        Heading { id: 1, cluster, applied_index, term: 1, taken_unix_ms, last_fence: 0, node: 2, version }
+        BackupHeader {
+            id: 1,
+            cluster,
+            applied_index,
+            term: 1,
+            taken_unix_ms,
+            last_fence: 0,
+            node: 2,
+            version,
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -241,7 +250,7 @@ mod tests {
 
     #[test]
     fn a_name_tells_whose_it_is_and_when_it_was_taken() {
-        let name = own().name(&heading(1_700_000_000_123, 42));
+        let name = own().name(&header(1_700_000_000_123, 42));
         assert_eq!(name, "holdfast-00ff-2-20231114T221320123Z-42.hfbackup");
         assert_eq!(own().index(&name), Some(42));
     }
@@ -251,7 +260,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let plan = BackupPlan { every: Duration::from_secs(1), dir: folder.path().into(), keep };
         for (unix_s, index) in taken {
-            let path = folder.path().join(own().name(&heading(unix_s * 1_000, *index)));
+            let path = folder.path().join(own().name(&header(unix_s * 1_000, *index)));
             fs::write(&path, "").unwrap();
             own().prune(&plan, &path).unwrap();
             assert!(path.exists(), "the one that was just taken is gone");
@@ -276,7 +285,7 @@ mod tests {
     fn only_the_oldest_own_files_go_and_only_own_unfinished_ones() {
         let folder = tempfile::tempdir().unwrap();
         let plan = BackupPlan { every: Duration::from_secs(1), dir: folder.path().into(), keep: 2 };
-        let taken: Vec<_> = (1..=4).map(|n| own().name(&heading(1_700_000_000_000 + n * 1_000, n))).collect();
+        let taken: Vec<_> = (1..=4).map(|n| own().name(&header(1_700_000_000_000 + n * 1_000, n))).collect();
         let others = [
             "holdfast-00ff-22-20231114T221320123Z-42.hfbackup",
             "holdfast-00fe-2-20231114T221320123Z-42.hfbackup",

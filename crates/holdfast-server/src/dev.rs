@@ -134,8 +134,8 @@ fn listeners(nodes: u16, base_port: u16) -> Result<Vec<Listeners>, ServeError> {
 /// Both listeners of the node with this client port.
 fn pair(port: u16) -> Result<Listeners, ServeError> {
     let peer_port = port.checked_add(PEER_PORT_OFFSET).ok_or_else(no_such_port)?;
-    let (client, client_too) = bind_all(&format!("localhost:{port}"))?;
-    Ok(Listeners { client, client_too, peer: loopback(peer_port)?, health: Vec::new() })
+    let (client, extra_client) = bind_all(&format!("localhost:{port}"))?;
+    Ok(Listeners { client, extra_client, peer: loopback(peer_port)?, health: Vec::new() })
 }
 
 fn loopback(port: u16) -> Result<std::net::TcpListener, ServeError> {
@@ -150,10 +150,10 @@ fn no_such_port() -> ServeError {
 fn free_listeners() -> Result<Listeners, ServeError> {
     let mut last = None;
     for _ in 0..PORT_TRIES {
-        let (client, client_too) = bind_all("localhost:0")?;
+        let (client, extra_client) = bind_all("localhost:0")?;
         let port = client.local_addr().map_err(no_address)?.port();
         match port.checked_add(PEER_PORT_OFFSET).ok_or_else(no_such_port).and_then(loopback) {
-            Ok(peer) => return Ok(Listeners { client, client_too, peer, health: Vec::new() }),
+            Ok(peer) => return Ok(Listeners { client, extra_client, peer, health: Vec::new() }),
             Err(error) => last = Some(error),
         }
     }

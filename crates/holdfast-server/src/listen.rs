@@ -21,7 +21,7 @@ pub struct Listeners {
     /// For clients.
     pub client: TcpListener,
     /// More client sockets: the same port at the other addresses that the host name resolves to.
-    pub client_too: Vec<TcpListener>,
+    pub extra_client: Vec<TcpListener>,
     /// For peers.
     pub peer: TcpListener,
     /// For probes and metrics over plain HTTP. Usually empty.
@@ -34,11 +34,11 @@ impl Listeners {
     /// # Errors
     /// An address that is taken, unknown or not allowed.
     pub fn bind(config: &ServeConfig) -> Result<Self, ServeError> {
-        let (client, client_too) = bind_all(&config.listen)?;
+        let (client, extra_client) = bind_all(&config.listen)?;
         let health = config.health_listen.as_deref().map(bind_all).transpose()?;
         let health =
             health.into_iter().flat_map(|(first, others)| [first].into_iter().chain(others)).collect();
-        Ok(Self { client, client_too, peer: bind(&config.peer_listen)?, health })
+        Ok(Self { client, extra_client, peer: bind(&config.peer_listen)?, health })
     }
 }
 
@@ -184,9 +184,9 @@ mod tests {
     #[tokio::test]
     async fn localhost_and_all_addresses_are_ipv4_and_ipv6() {
         for addr in ["localhost:0", "[::]:0"] {
-            let (client, client_too) = bind_all(addr).unwrap();
+            let (client, extra_client) = bind_all(addr).unwrap();
             let port = client.local_addr().unwrap().port();
-            let listeners = ClientListeners::new([client].into_iter().chain(client_too)).unwrap();
+            let listeners = ClientListeners::new([client].into_iter().chain(extra_client)).unwrap();
             assert!(serves(&listeners, "127.0.0.1", port).await, "{addr}");
             assert!(serves(&listeners, "[::1]", port).await, "{addr}");
             assert!(serves(&listeners, "127.0.0.1", port).await, "{addr} a second time");
@@ -195,8 +195,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_address_is_that_one_alone() {
-        let (client, client_too) = bind_all("127.0.0.1:0").unwrap();
-        assert!(client_too.is_empty());
+        let (client, extra_client) = bind_all("127.0.0.1:0").unwrap();
+        assert!(extra_client.is_empty());
         let port = client.local_addr().unwrap().port();
         assert!(TcpStream::connect(format!("[::1]:{port}")).await.is_err());
     }

@@ -78,7 +78,7 @@ impl Node {
         let peer_addr = config.peer_addr(peer_bound);
         let client_url = config.client_url(bound, &peer_addr);
         let client_listeners =
-            ClientListeners::new([listeners.client].into_iter().chain(listeners.client_too));
+            ClientListeners::new([listeners.client].into_iter().chain(listeners.extra_client));
         let client_listeners = client_listeners.map_err(|source| listen_error(&config.listen, source))?;
         let health_listeners = ClientListeners::new(listeners.health);
         let health_listeners =

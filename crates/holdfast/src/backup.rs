@@ -75,27 +75,27 @@ fn cut_short(args: &BackupArgs, error: &BadBackup) -> Failure {
     ))
 }
 
-fn summary_json(args: &BackupArgs, Summary { heading, bytes }: &Summary) -> serde_json::Value {
+fn summary_json(args: &BackupArgs, Summary { header, bytes }: &Summary) -> serde_json::Value {
     json!({
         "file": args.file.to_string_lossy(),
         "bytes": bytes,
-        "cluster_id": heading.cluster.to_string(),
-        "node_id": heading.node,
-        "applied_index": heading.applied_index,
-        "last_fence": heading.last_fence,
-        "taken_at_ms": heading.taken_unix_ms,
-        "version": heading.version,
+        "cluster_id": header.cluster.to_string(),
+        "node_id": header.node,
+        "applied_index": header.applied_index,
+        "last_fence": header.last_fence,
+        "taken_at_ms": header.taken_unix_ms,
+        "version": header.version,
     })
 }
 
-fn summary_text(args: &BackupArgs, Summary { heading, bytes }: &Summary) -> String {
+fn summary_text(args: &BackupArgs, Summary { header, bytes }: &Summary) -> String {
     print::pairs(&[
         ("wrote", args.file.display().to_string()),
         ("bytes", bytes.to_string()),
-        ("cluster", heading.cluster.to_string()),
-        ("taken by", format!("node {}", heading.node)),
-        ("applied", heading.applied_index.to_string()),
-        ("last fence", heading.last_fence.to_string()),
+        ("cluster", header.cluster.to_string()),
+        ("taken by", format!("node {}", header.node)),
+        ("applied", header.applied_index.to_string()),
+        ("last fence", header.last_fence.to_string()),
     ])
 }
 

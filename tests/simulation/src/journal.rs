@@ -233,7 +233,7 @@ fn show_op(op: &Op) -> String {
         | Op::EndSession(_)
         | Op::ForceRelease { .. }
         | Op::ForceLeave { .. }
-        | Op::TellWallClock { .. }
+        | Op::RecordWallClock { .. }
         | Op::Reopen { .. }
         | Op::SetAccess { .. }
         | Op::AsCaller { .. }

@@ -46,7 +46,7 @@ impl UsageCheck {
         }
         sessions.iter().for_each(|session| listed.entry(session.owner.caller()).or_default().sessions += 1);
         // Views leave absent waiters out.
-        let waiting: u64 = table.crowds().map(|(_, _, waiters)| waiters).sum();
+        let waiting: u64 = table.occupancy().map(|(_, _, waiters)| waiters).sum();
         let absent = waiting - listed.values().map(|usage| usage.waits).sum::<u64>();
         listed.into_iter().find_map(|(caller, listed)| {
             let (counted, limit) = (table.usage(caller?), self.limits.get(caller?));

@@ -269,7 +269,7 @@ async fn a_backup_goes_where_it_is_sent_also_to_pipes_devices_and_over_links() {
     let cluster = Cluster::start(1).await;
     cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     let (place, url) = (cluster.folder(), cluster.client(1).url().to_owned());
-    let is_whole = |file: &Path| check_file(file).is_ok_and(|summary| summary.heading.node == 1);
+    let is_whole = |file: &Path| check_file(file).is_ok_and(|summary| summary.header.node == 1);
 
     // Standard output, under each of its names: the summary goes to standard error.
     for name in ["-", "/dev/stdout"] {

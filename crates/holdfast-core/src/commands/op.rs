@@ -152,7 +152,7 @@ pub enum Op {
         by: Intervention,
     },
     /// Record the leader's wall clock. It is used for display only.
-    TellWallClock {
+    RecordWallClock {
         /// In milliseconds since 1970.
         unix_ms: u64,
     },
@@ -289,7 +289,7 @@ impl Op {
             | Self::EndSession(_)
             | Self::ForceRelease { .. }
             | Self::ForceLeave { .. }
-            | Self::TellWallClock { .. }
+            | Self::RecordWallClock { .. }
             | Self::AcquireWithOptions(_)
             | Self::ReleaseDone { .. }
             | Self::RaiseVersion { .. }

@@ -92,7 +92,7 @@ pub enum Answer {
 
 impl Answer {
     /// Whether an operator's command was a duplicate: a retry, or the same command from another operator.
-    pub fn is_of_repetition(&self) -> bool {
+    pub fn is_duplicate(&self) -> bool {
         *self == Self::Left { count: 0 }
     }
 }

@@ -92,7 +92,7 @@ impl LockTable {
             Op::ReleaseMany { key, named } => self.release_many(key, named.as_ref()),
             Op::ForceRelease { lock, fence, by } => self.force_release(lock, *fence, by),
             Op::ForceLeave { lock, owner, by } => self.force_leave(lock, owner, by),
-            Op::TellWallClock { unix_ms } => {
+            Op::RecordWallClock { unix_ms } => {
                 self.wall_clock.record(self.now, *unix_ms);
                 Ok(Answer::Done)
             }

@@ -14,7 +14,7 @@ use crate::values::owner::Owner;
 use crate::values::text::LockName;
 
 impl LockTable {
-    /// Ends the hold with this fence. A recent identical command is reported as such ([`Answer::is_of_repetition`]),
+    /// Ends the hold with this fence. A recent identical command is reported as such ([`Answer::is_duplicate`]),
     /// so that a retry learns what its first try did.
     pub(crate) fn force_release(&mut self, name: &LockName, fence: Fence, by: &Intervention) -> Outcome {
         let first = self.events.len();

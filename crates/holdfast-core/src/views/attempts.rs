@@ -38,7 +38,7 @@ pub enum Lookup {
 
 /// The state of an attempt, as its node needs it to answer waiting calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum AttemptState {
     /// It holds the lock.
     Held(Grant),
     /// It waits for the lock.
@@ -85,19 +85,19 @@ impl LockTable {
     }
 
     /// The state of an attempt after the last applied entry.
-    pub fn standing(&self, name: &LockName, key: &AttemptKey) -> Standing {
+    pub fn attempt_state(&self, name: &LockName, key: &AttemptKey) -> AttemptState {
         let lock = self.locks.get(name);
         if let Some(hold) = lock.and_then(|lock| lock.hold(key)) {
             return match hold.is_releasing() {
-                true => Standing::Ended(Cause::Released),
-                false => Standing::Held(self.grant_of(hold)),
+                true => AttemptState::Ended(Cause::Released),
+                false => AttemptState::Held(self.grant_of(hold)),
             };
         }
         if self.waiter(name, key).is_some() {
-            return Standing::Queued;
+            return AttemptState::Queued;
         }
         self.tombstones
             .get(key, self.now)
-            .map_or(Standing::Unknown, |tombstone| Standing::Ended(tombstone.cause))
+            .map_or(AttemptState::Unknown, |tombstone| AttemptState::Ended(tombstone.cause))
     }
 }

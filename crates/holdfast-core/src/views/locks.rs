@@ -162,7 +162,7 @@ impl LockTable {
     }
 
     /// The numbers of holders and of waiters, present or not, of each lock in use.
-    pub fn crowds(&self) -> impl Iterator<Item = (&LockName, u64, u64)> {
+    pub fn occupancy(&self) -> impl Iterator<Item = (&LockName, u64, u64)> {
         let used = self.locks.iter().filter(|(_, lock)| !lock.is_unused());
         used.map(|(name, lock)| (name, lock.holders.len() as u64, lock.queue_len() as u64))
     }

@@ -59,7 +59,7 @@ impl Invariants {
     fn check_occupancy(&mut self, table: &LockTable) -> Result<(), String> {
         self.occupancy.retain(|_, counts| *counts != (0, 0));
         let signed = |n: u64| i64::try_from(n).unwrap();
-        let there = table.crowds();
+        let there = table.occupancy();
         let there = there.map(|(name, holders, waiters)| (name.clone(), (signed(holders), signed(waiters))));
         let there: BTreeMap<_, _> = there.collect();
         match there == self.occupancy {

@@ -138,7 +138,7 @@ impl Naive {
                 self.release_many(key, named)
             }
             Op::ForceRelease { .. } | Op::ForceLeave { .. } => self.intervene(op),
-            Op::TellWallClock { .. } | Op::Reopen { .. } => Ok(Answer::Done), // No rule reads the wall clock.
+            Op::RecordWallClock { .. } | Op::Reopen { .. } => Ok(Answer::Done), // No rule reads the wall clock.
             Op::RaiseVersion { to } => {
                 if *to > self.version {
                     self.version = *to;

@@ -138,7 +138,7 @@ pub(crate) enum Action {
         who: Target,
         reason: usize,
     },
-    TellWallClock {
+    RecordWallClock {
         unix_ms: u64,
     },
     RaiseVersion {
@@ -364,7 +364,7 @@ impl Action {
             Self::AsCaller(caller, action) => {
                 Op::AsCaller { caller: caller.clone(), op: Box::new(action.op(naive)) }
             }
-            Self::TellWallClock { unix_ms } => Op::TellWallClock { unix_ms: *unix_ms },
+            Self::RecordWallClock { unix_ms } => Op::RecordWallClock { unix_ms: *unix_ms },
             Self::RaiseVersion { to } => Op::RaiseVersion { to: ClusterVersion(*to) },
             Self::NodeHeartbeat { node, boot } => Op::NodeHeartbeat { node: NodeId(*node), boot: *boot },
             Self::Register { node, storage } => {

@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 
 use holdfast_core::{
-    ClusterTime, EventKind, HolderView, LockName, LockTable, LockView, Lookup, NodeId, Op, Outcome,
-    Rejection, SessionDetail, SessionView, Standing, WaiterView,
+    AttemptState, ClusterTime, EventKind, HolderView, LockName, LockTable, LockView, Lookup, NodeId, Op,
+    Outcome, Rejection, SessionDetail, SessionView, WaiterView,
 };
 use proptest::test_runner::TestCaseError;
 
@@ -67,7 +67,7 @@ fn same_state(at: &str, table: &LockTable, naive: &Naive) -> Result<(), TestCase
     same(at, "event history", &kept, &naive.history)?;
     for (lock, key) in all_attempts() {
         same(at, "look-up", &table.look_up(&lock, &key, table.now()), &lookup(naive, &lock, &key))?;
-        same(at, "standing", &table.standing(&lock, &key), &standing(naive, &key))?;
+        same(at, "attempt_state", &table.attempt_state(&lock, &key), &attempt_state(naive, &key))?;
     }
     // A leader's clock is a little ahead of the table's.
     for now in [0, naive.now, naive.now + 70] {
@@ -106,13 +106,13 @@ fn same_sessions(at: &str, table: &LockTable, naive: &Naive, now: u64) -> Result
     same(at, "sessions", &table.list_sessions(None, 100, ClusterTime(now)).sessions, &views)
 }
 
-fn standing(naive: &Naive, key: &holdfast_core::AttemptKey) -> Standing {
-    let Some(attempt) = naive.attempt(key) else { return Standing::Unknown };
+fn attempt_state(naive: &Naive, key: &holdfast_core::AttemptKey) -> AttemptState {
+    let Some(attempt) = naive.attempt(key) else { return AttemptState::Unknown };
     match &attempt.state {
-        State::Waits { .. } => Standing::Queued,
-        State::Holds(hold) if hold.is_releasing => Standing::Ended(holdfast_core::Cause::Released),
-        State::Holds(_) => Standing::Held(attempt.grant(naive.now)),
-        State::Ended { cause, .. } => Standing::Ended(*cause),
+        State::Waits { .. } => AttemptState::Queued,
+        State::Holds(hold) if hold.is_releasing => AttemptState::Ended(holdfast_core::Cause::Released),
+        State::Holds(_) => AttemptState::Held(attempt.grant(naive.now)),
+        State::Ended { cause, .. } => AttemptState::Ended(*cause),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Proclamations and hand-overs.
 
-use holdfast_core::{Answer, Cause, EventKind, Rejection, Standing};
+use holdfast_core::{Answer, AttemptState, Cause, EventKind, Rejection};
 
 use crate::action::{
     ALICE, Action, BOB, CAROL, DAVE, Person, abandon, acquire, hand_over, proclaim, release, renew, unclaim,
@@ -90,7 +90,7 @@ fn the_first_of_several_attempts_of_the_named_owner_leads() {
     story.queues(1, campaign(CAROL).token("carol again"));
     story.releases(2, hand_over(ALICE, "job", "carol"));
     assert_eq!(story.queue("job"), ["bob", "carol"]);
-    assert!(matches!(story.standing(&campaign(CAROL), "job"), Standing::Held(_)));
+    assert!(matches!(story.attempt_state(&campaign(CAROL), "job"), AttemptState::Held(_)));
 }
 
 #[test]

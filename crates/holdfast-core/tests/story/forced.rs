@@ -1,8 +1,8 @@
 //! Forced ends of holds and waits.
 
 use holdfast_core::{
-    Answer, Cause, EventKind, Fence, Intervention, LockName, Lookup, Op, Outcome, Owner, Reason, Rejection,
-    Standing,
+    Answer, AttemptState, Cause, EventKind, Fence, Intervention, LockName, Lookup, Op, Outcome, Owner,
+    Reason, Rejection,
 };
 
 use crate::action::{self, ALICE, BOB, CAROL, acquire, open_session, release, renew};
@@ -69,7 +69,7 @@ fn a_waiter_that_was_made_to_leave_is_told_so_and_the_others_keep_their_order() 
     story.queues(20, acquire(CAROL, "db").wait_ms(9_000));
     force_leave(&mut story, 30, "db", "bob").unwrap();
     assert_eq!(story.queue("db"), ["carol"]);
-    assert_eq!(story.standing(&acquire(BOB, "db"), "db"), Standing::Ended(Cause::Forced));
+    assert_eq!(story.attempt_state(&acquire(BOB, "db"), "db"), AttemptState::Ended(Cause::Forced));
     assert_eq!(story.refuses(40, acquire(BOB, "db").wait_ms(9_000)), Rejection::LeaseForced);
 }
 

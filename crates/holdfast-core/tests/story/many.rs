@@ -1,6 +1,6 @@
 //! Many locks at once: all or none.
 
-use holdfast_core::{Answer, Cause, Fence, ManyGrant, Rejection, Standing};
+use holdfast_core::{Answer, AttemptState, Cause, Fence, ManyGrant, Rejection};
 
 use crate::action::{
     ALICE, Action, BOB, CAROL, DAVE, abandon, acquire, force_release, release, renew, set_limit, unclaim,
@@ -234,7 +234,7 @@ fn renewal_and_release_act_on_all_of_them_or_on_those_that_are_named() {
     let rest = granted(&mut story, 800, renew_many(ALICE));
     assert_eq!((rest.fences.len(), rest.ttl.ms(), rest.expires_in_ms), (2, 1_000, 1_000));
     story.tick(1_800);
-    assert_eq!(story.standing(&acquire(ALICE, "a"), "a"), Standing::Ended(Cause::Expired));
+    assert_eq!(story.attempt_state(&acquire(ALICE, "a"), "a"), AttemptState::Ended(Cause::Expired));
     story.does_many(1_900, &release_many(ALICE)).unwrap();
     assert_eq!(story.holder("c"), None);
 }

@@ -136,7 +136,7 @@ fn a_lock_that_only_remembers_a_run_is_free_and_forgotten_once_its_period_is_ove
     // The next attempt may set a new limit.
     story.grants(20, acquire(BOB, "nightly").permits(2, 2));
     story.releases(30, release(BOB, "nightly"));
-    assert!(story.table.is_busy() && story.table.is_in_no_hurry());
+    assert!(story.table.is_busy() && story.table.has_only_period_timers());
     story.tick(HOUR);
     assert!(!story.table.is_busy());
 }

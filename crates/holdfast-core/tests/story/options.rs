@@ -1,6 +1,6 @@
 //! Hold options: the delay after a loss, and the minimum and maximum hold.
 
-use holdfast_core::{Answer, Cause, Fence, Rejection, Standing};
+use holdfast_core::{Answer, AttemptState, Cause, Fence, Rejection};
 
 use crate::action::{ALICE, BOB, CAROL, DAVE, acquire, hand_over, open_session, proclaim, release, renew};
 use crate::story::Story;
@@ -149,7 +149,7 @@ fn a_hold_that_was_given_back_early_can_do_nothing_more() {
     for action in [mine(), renew(ALICE, "db"), proclaim(ALICE, "db", "1"), hand_over(ALICE, "db", "bob")] {
         assert_eq!(story.refuses(600, action), Rejection::LeaseReleased);
     }
-    assert_eq!(story.standing(&mine(), "db"), Standing::Ended(Cause::Released));
+    assert_eq!(story.attempt_state(&mine(), "db"), AttemptState::Ended(Cause::Released));
     assert_eq!(story.holder("db").as_deref(), Some("alice"));
 }
 

@@ -1,7 +1,7 @@
 //! One keep-alive for many locks.
 
 use holdfast_core::{
-    Answer, Cause, Op, Rejection, SESSION_LEN_MAX, SessionId, SessionRef, Standing, TOMBSTONE_TTL_MS,
+    Answer, AttemptState, Cause, Op, Rejection, SESSION_LEN_MAX, SessionId, SessionRef, TOMBSTONE_TTL_MS,
 };
 
 use crate::action::{
@@ -196,7 +196,10 @@ fn a_hold_that_its_session_took_along_ends_as_its_session_did() {
 fn a_wait_that_its_session_took_along_is_over_with_the_session() {
     let (mut story, id) = alice_keeps_three();
     story.leader_does(10, end_session(ALICE, id)).unwrap();
-    assert_eq!(story.standing(&acquire(ALICE, "busy"), "busy"), Standing::Ended(Cause::SessionEnded));
+    assert_eq!(
+        story.attempt_state(&acquire(ALICE, "busy"), "busy"),
+        AttemptState::Ended(Cause::SessionEnded)
+    );
     assert_eq!(story.refuses(10, acquire(ALICE, "busy").session(id)), Rejection::SessionExpired);
     assert_eq!(story.refuses(10, acquire(ALICE, "busy").wait_ms(1_000)), Rejection::SessionExpired);
     assert_eq!(story.refuses(10, release(ALICE, "busy")), Rejection::SessionExpired);

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::{
-    Answer, AttemptKey, Batch, BatchEncoder, Caller, ClusterTime, ClusterVersion, EncodedOp, Fence, Grant,
-    LockName, LockTable, LockView, NodeId, Op, Origin, Outcome, Rejection, SessionDetail, SessionGrant,
-    SessionId, Standing,
+    Answer, AttemptKey, AttemptState, Batch, BatchEncoder, Caller, ClusterTime, ClusterVersion, EncodedOp,
+    Fence, Grant, LockName, LockTable, LockView, NodeId, Op, Origin, Outcome, Rejection, SessionDetail,
+    SessionGrant, SessionId,
 };
 
 use crate::action::Action;
@@ -222,8 +222,8 @@ impl Story {
         self.lock(name).queue.iter().map(|waiter| waiter.owner.to_string()).collect()
     }
 
-    pub(crate) fn standing(&self, action: &Action, lock: &str) -> Standing {
-        self.table.standing(&LockName::new(lock).unwrap(), &action.key())
+    pub(crate) fn attempt_state(&self, action: &Action, lock: &str) -> AttemptState {
+        self.table.attempt_state(&LockName::new(lock).unwrap(), &action.key())
     }
 
     fn op(&mut self, action: &Action) -> Op {

@@ -1,6 +1,6 @@
 //! One token, one attempt: every call can be repeated, and nobody else's hold is touched.
 
-use holdfast_core::{Cause, Rejection, Standing, TOMBSTONE_TTL_MS};
+use holdfast_core::{AttemptState, Cause, Rejection, TOMBSTONE_TTL_MS};
 
 use crate::action::{ALICE, Action, BOB, CAROL, abandon, acquire, release, renew};
 use crate::story::Story;
@@ -65,9 +65,9 @@ fn an_ending_is_remembered_for_more_than_a_minute_and_then_forgotten() {
     let last = 1_000 + TOMBSTONE_TTL_MS - 1;
     assert!(last > 61_000);
     assert_eq!(story.refuses(last, renew(ALICE, "db")), Rejection::LeaseExpired);
-    assert_eq!(story.standing(&acquire(ALICE, "db"), "db"), Standing::Ended(Cause::Expired));
+    assert_eq!(story.attempt_state(&acquire(ALICE, "db"), "db"), AttemptState::Ended(Cause::Expired));
     assert_eq!(story.refuses(last + 1, renew(ALICE, "db")), Rejection::NotHolder);
-    assert_eq!(story.standing(&acquire(ALICE, "db"), "db"), Standing::Unknown);
+    assert_eq!(story.attempt_state(&acquire(ALICE, "db"), "db"), AttemptState::Unknown);
     story.grants(last + 1, acquire(ALICE, "db"));
 }
 
@@ -82,7 +82,7 @@ fn ten_thousand_old_endings_are_forgotten_in_the_same_moment() {
     assert_eq!(story.refuses(TOMBSTONE_TTL_MS + 98, attempt(9_999)), Rejection::LeaseReleased);
     for n in [0, 5_000, 9_999] {
         story.leap(TOMBSTONE_TTL_MS + 99);
-        assert_eq!(story.standing(&attempt(n), "db"), Standing::Unknown);
+        assert_eq!(story.attempt_state(&attempt(n), "db"), AttemptState::Unknown);
     }
     story.grants(TOMBSTONE_TTL_MS + 99, attempt(9_999));
 }
@@ -242,12 +242,12 @@ fn late_calls_after_a_take_over_do_no_harm() {
 fn the_standing_of_an_attempt_tells_its_whole_life() {
     let mut story = Story::default();
     let attempt = acquire(BOB, "db").wait_ms(9_000);
-    assert_eq!(story.standing(&attempt, "db"), Standing::Unknown);
+    assert_eq!(story.attempt_state(&attempt, "db"), AttemptState::Unknown);
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, attempt.clone());
-    assert_eq!(story.standing(&attempt, "db"), Standing::Queued);
+    assert_eq!(story.attempt_state(&attempt, "db"), AttemptState::Queued);
     story.releases(1, release(ALICE, "db"));
-    assert!(matches!(story.standing(&attempt, "db"), Standing::Held(grant) if grant.fence.0 == 2));
+    assert!(matches!(story.attempt_state(&attempt, "db"), AttemptState::Held(grant) if grant.fence.0 == 2));
     story.releases(2, release(BOB, "db"));
-    assert_eq!(story.standing(&attempt, "db"), Standing::Ended(Cause::Released));
+    assert_eq!(story.attempt_state(&attempt, "db"), AttemptState::Ended(Cause::Released));
 }

@@ -88,7 +88,7 @@ fn the_highest_fence_of_a_lock_is_known_when_it_is_free_again() {
 #[test]
 fn what_the_clock_on_the_wall_showed_is_told_with_a_past_moment() {
     let mut story = Story::default();
-    story.leader_does(1_000, Op::TellWallClock { unix_ms: 1_700_000_000_000 }).unwrap();
+    story.leader_does(1_000, Op::RecordWallClock { unix_ms: 1_700_000_000_000 }).unwrap();
     story.tick(5_000);
     assert_eq!(story.table.wall_clock(holdfast_core::ClusterTime(4_000)), Some(1_700_000_003_000));
     let batch = Batch { now: story.table.now(), ops: Vec::new() };

@@ -17,7 +17,7 @@ use crate::runtime::watch::Watched;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Schedule {
     pub(crate) next_due: Option<ClusterTime>,
-    pub(crate) is_in_no_hurry: bool,
+    pub(crate) has_only_period_timers: bool,
     /// When the tick task wakes up by itself.
     wakes_at: ClusterTime,
 }
@@ -86,8 +86,8 @@ impl Effects {
         let era = (position.term, table.reopens_since().is_some());
         self.era.change(|last| std::mem::replace(last, era) != era);
         self.schedule.change(|schedule| {
-            let hurries = schedule.is_in_no_hurry && !table.is_in_no_hurry();
-            schedule.is_in_no_hurry = table.is_in_no_hurry();
+            let hurries = schedule.has_only_period_timers && !table.has_only_period_timers();
+            schedule.has_only_period_timers = table.has_only_period_timers();
             schedule.note_due(table.next_due()) || hurries
         });
         self.version.change(|version| std::mem::replace(version, table.version()) != table.version());

@@ -89,12 +89,12 @@ impl LockCounters {
 
     /// Recomputes the gauges after a snapshot was installed.
     pub(crate) fn recount(&self, table: &LockTable) {
-        let mut crowds = vec![(0, 0); self.counters.len()];
-        for (lock, holders, waiters) in table.crowds() {
-            let gauge = &mut crowds[self.prefixes.of(lock.as_str())];
+        let mut occupancy = vec![(0, 0); self.counters.len()];
+        for (lock, holders, waiters) in table.occupancy() {
+            let gauge = &mut occupancy[self.prefixes.of(lock.as_str())];
             *gauge = (gauge.0 + holders, gauge.1 + waiters);
         }
-        for (group, (holders, waiters)) in self.counters.iter().zip(crowds) {
+        for (group, (holders, waiters)) in self.counters.iter().zip(occupancy) {
             group.holders.store(holders.cast_signed(), Ordering::Relaxed);
             group.waiters.store(waiters.cast_signed(), Ordering::Relaxed);
         }

@@ -5,7 +5,8 @@ use std::sync::Mutex;
 
 use futures_channel::mpsc as unbounded;
 use holdfast_core::{
-    Arrival, AttemptKey, Cause, Event, EventKind, Grant, LockName, LockTable, NodeId, Op, Origin, Standing,
+    Arrival, AttemptKey, AttemptState, Cause, Event, EventKind, Grant, LockName, LockTable, NodeId, Op,
+    Origin,
 };
 use tokio::sync::mpsc;
 
@@ -171,17 +172,17 @@ impl Waiters {
     pub(crate) fn resync(&self, at: Position, table: &LockTable) {
         for (key, of_key) in self.lock().iter_mut() {
             for call in of_key {
-                let standing = table.standing(&call.lock, key);
+                let attempt_state = table.attempt_state(&call.lock, key);
                 // The snapshot may include its acquire.
-                call.has_arrived |= matches!(standing, Standing::Held(_) | Standing::Queued);
-                let notice = match standing {
-                    Standing::Held(grant) => Notice::Acquired { grant, at, from_queue: true },
-                    Standing::Queued => continue,
+                call.has_arrived |= matches!(attempt_state, AttemptState::Held(_) | AttemptState::Queued);
+                let notice = match attempt_state {
+                    AttemptState::Held(grant) => Notice::Acquired { grant, at, from_queue: true },
+                    AttemptState::Queued => continue,
                     // An earlier call was abandoned. This one starts the attempt again, or gets a rejection.
-                    Standing::Ended(Cause::Abandoned) if !call.has_arrived => continue,
-                    Standing::Ended(cause) => Notice::Ended(cause),
+                    AttemptState::Ended(Cause::Abandoned) if !call.has_arrived => continue,
+                    AttemptState::Ended(cause) => Notice::Ended(cause),
                     // Its acquire is not applied yet, or its wait has ended.
-                    Standing::Unknown => continue,
+                    AttemptState::Unknown => continue,
                 };
                 let _ = call.notify.unbounded_send(Box::new(notice));
             }

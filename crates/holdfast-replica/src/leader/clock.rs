@@ -74,7 +74,7 @@ impl<R: Runtime> LeaderClock<R> {
                 continue;
             };
             let now = leading.now();
-            let every_ms = if seen.is_in_no_hurry { TICK_SLOWLY_EVERY_MS } else { TICK_EVERY_MS };
+            let every_ms = if seen.has_only_period_timers { TICK_SLOWLY_EVERY_MS } else { TICK_EVERY_MS };
             // Every entry advances cluster time.
             let last = self.effects.progress.get().now;
             let wait_ms = match seen.next_due.map(|due| due.min(last.after(every_ms))) {
@@ -105,7 +105,7 @@ impl<R: Runtime> LeaderClock<R> {
                     let (now, local_ms) = (leading.now(), (self.node.wall_clock)());
                     let expected = self.consensus.machine.read(|state| state.table.wall_clock(now));
                     if expected.is_none_or(|expected| expected.abs_diff(local_ms) > WALL_CLOCK_DRIFT_MS) {
-                        let op = Op::TellWallClock { unix_ms: local_ms };
+                        let op = Op::RecordWallClock { unix_ms: local_ms };
                         let _ = self.proposals.propose(&op, CALL_TIMEOUT).await; // The next pass retries.
                     }
                 }

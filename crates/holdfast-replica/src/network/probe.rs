@@ -44,14 +44,14 @@ pub enum SignOfLife {
 
 /// A node that was taken for dead, and does not seem to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Signs {
+pub struct ProbeResult {
     /// Its id, and where it was asked.
     pub peer: PeerAddress,
     /// What shows that.
     pub sign: SignOfLife,
 }
 
-impl fmt::Display for Signs {
+impl fmt::Display for ProbeResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let PeerAddress { node, addr } = &self.peer;
         match self.sign {
@@ -68,18 +68,19 @@ impl fmt::Display for Signs {
 }
 
 /// Asks all of them at once, on behalf of a member of their cluster, and names those that may live. Takes 2 s at most.
-pub(crate) async fn probe_all(from: NodeId, cluster: Option<u128>, asked: &[Asked]) -> Vec<Signs> {
+pub(crate) async fn probe_all(from: NodeId, cluster: Option<u128>, asked: &[Asked]) -> Vec<ProbeResult> {
     let until = Instant::now() + PATIENCE;
     let signs = join_all(asked.iter().map(|asked| probe(from, cluster, asked, until))).await;
-    let with_peer =
-        |(asked, sign): (&Asked, Option<SignOfLife>)| Some(Signs { peer: asked.peer.clone(), sign: sign? });
+    let with_peer = |(asked, sign): (&Asked, Option<SignOfLife>)| {
+        Some(ProbeResult { peer: asked.peer.clone(), sign: sign? })
+    };
     asked.iter().zip(signs).filter_map(with_peer).collect()
 }
 
 /// Probes a node of a network that has no connections.
-pub(crate) fn probe_directly(cluster: Option<u128>, asked: &Asked, node: &Peering) -> Option<Signs> {
+pub(crate) fn probe_directly(cluster: Option<u128>, asked: &Asked, node: &Peering) -> Option<ProbeResult> {
     let reply = Reply::Accepted { version: ClusterVersion::FIRST, hello: node.identity.hello() };
-    Some(Signs { peer: asked.peer.clone(), sign: Heard::Reply(reply).meaning(asked, cluster)? })
+    Some(ProbeResult { peer: asked.peer.clone(), sign: Heard::Reply(reply).meaning(asked, cluster)? })
 }
 
 async fn probe(from: NodeId, cluster: Option<u128>, asked: &Asked, until: Instant) -> Option<SignOfLife> {

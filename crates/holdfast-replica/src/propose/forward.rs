@@ -150,7 +150,7 @@ fn reply_within(left: &mut usize, outcome: Outcome) -> Forwarded {
 
 /// Whether the caller handles this answer differently if the command was proposed more than once.
 fn depends_on_repetition(answer: &Answer) -> bool {
-    answer.is_of_repetition() || matches!(answer, Answer::Queued { .. })
+    answer.is_duplicate() || matches!(answer, Answer::Queued { .. })
 }
 
 #[cfg(test)]

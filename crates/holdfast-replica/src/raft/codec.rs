@@ -189,7 +189,7 @@ pub(crate) fn encode_meta<R: Runtime>(meta: &SnapshotMeta<R>) -> Bytes {
 /// The members in a snapshot's metadata.
 pub(crate) fn members_of_meta(bytes: &[u8]) -> io::Result<Members> {
     let record: SnapshotMetaRecord =
-        postcard::from_bytes(bytes).map_err(|_| malformed("heading of the snapshot"))?;
+        postcard::from_bytes(bytes).map_err(|_| malformed("header of the snapshot"))?;
     Ok(record.membership.into())
 }
 
@@ -205,9 +205,9 @@ pub(crate) fn members_in(record: &LogRecord) -> io::Result<Option<Members>> {
 
 pub(crate) fn decode_meta<R: Runtime>(bytes: &[u8]) -> io::Result<SnapshotMeta<R>> {
     let record: SnapshotMetaRecord =
-        postcard::from_bytes(bytes).map_err(|_| malformed("heading of the snapshot"))?;
+        postcard::from_bytes(bytes).map_err(|_| malformed("header of the snapshot"))?;
     if record.format != SNAPSHOT_META_FORMAT {
-        return Err(malformed("heading of the snapshot"));
+        return Err(malformed("header of the snapshot"));
     }
     let at = |pair: (u64, u64)| new_log_id::<R>(pair.0, pair.1);
     Ok(SnapshotMeta::<R> {

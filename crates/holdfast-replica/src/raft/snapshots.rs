@@ -42,7 +42,7 @@ impl<R: Runtime> SnapshotStore<R> {
         match codec::decode_meta::<R>(file.meta()) {
             Ok(meta) => Some((meta, file)),
             Err(error) => {
-                tracing::error!(file = file.file(), %error, "a snapshot has an unknown heading");
+                tracing::error!(file = file.file(), %error, "a snapshot has an unknown header");
                 None
             }
         }

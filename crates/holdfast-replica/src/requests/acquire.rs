@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, Cause, Grant, Item, LockList, LockName,
-    LockTable, ManyGrant, NodeId as CoreNodeId, Op, Origin, Place, Rejection, Share, Standing, Wait,
+    Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, AttemptState, Cause, Grant, Item, LockList,
+    LockName, LockTable, ManyGrant, NodeId as CoreNodeId, Op, Origin, Place, Rejection, Share, Wait,
 };
 use openraft_rt::{Instant as _, Select2};
 
@@ -109,8 +109,9 @@ impl<R: Runtime> Call<R> {
 
     /// Whether the attempt, which had left the queue, was queued again by a repeated proposal.
     fn has_returned(&self) -> bool {
-        let standing = self.inner.consensus.machine.read(|state| state.table.standing(&self.lock, &self.key));
-        matches!(standing, Standing::Queued | Standing::Held(_))
+        let attempt_state =
+            self.inner.consensus.machine.read(|state| state.table.attempt_state(&self.lock, &self.key));
+        matches!(attempt_state, AttemptState::Queued | AttemptState::Held(_))
     }
 
     /// Whether others wait for the lock already, as far as this node knows.
@@ -219,11 +220,11 @@ pub(crate) async fn acquire_many<R: Runtime>(
 fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> Acquired<ManyGrant> {
     let mut fences = Vec::new();
     for Item { place, .. } in items.iter() {
-        match table.standing(&place.lock, &place.key) {
-            Standing::Held(grant) => fences.push((place.lock.clone(), grant.fence)),
-            Standing::Ended(Cause::Expired) => return Acquired::Ended(Rejection::LeaseExpired),
-            Standing::Ended(Cause::Forced) => return Acquired::Ended(Rejection::LeaseForced),
-            Standing::Ended(_) | Standing::Queued | Standing::Unknown => {
+        match table.attempt_state(&place.lock, &place.key) {
+            AttemptState::Held(grant) => fences.push((place.lock.clone(), grant.fence)),
+            AttemptState::Ended(Cause::Expired) => return Acquired::Ended(Rejection::LeaseExpired),
+            AttemptState::Ended(Cause::Forced) => return Acquired::Ended(Rejection::LeaseForced),
+            AttemptState::Ended(_) | AttemptState::Queued | AttemptState::Unknown => {
                 return Acquired::Ended(Rejection::LeaseReleased);
             }
         }

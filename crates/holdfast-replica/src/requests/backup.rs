@@ -9,7 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use crate::propose::error::Unanswered;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{Runtime, random_u128};
-use crate::storage::backup::format::{Heading, HeadingBytes, Sum};
+use crate::storage::backup::format::{BackupHeader, HeadingBytes, Sum};
 use crate::storage::snapshot_files::CHUNK_LEN_MAX;
 
 /// Concurrent backups at one node. Each keeps an old version of the state in memory.
@@ -29,7 +29,7 @@ pub enum BackupFailure {
 /// A backup in progress. It counts towards the limit until it is dropped.
 #[derive(Debug)]
 pub struct Backup {
-    heading: Heading,
+    header: BackupHeader,
     view: SnapshotView,
     /// Encoded state that has not been returned yet.
     rest: Bytes,
@@ -40,23 +40,23 @@ pub struct Backup {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    Heading,
+    BackupHeader,
     Chunks,
     End,
 }
 
 impl Backup {
     /// The backup's header.
-    pub fn heading(&self) -> &Heading {
-        &self.heading
+    pub fn header(&self) -> &BackupHeader {
+        &self.header
     }
 
     /// The next bytes of the file, about 256 KiB; `None` after the last. Takes about a millisecond of work.
     pub fn next_piece(&mut self) -> Option<Bytes> {
         match self.stage {
-            Stage::Heading => {
+            Stage::BackupHeader => {
                 self.stage = Stage::Chunks;
-                let HeadingBytes { bytes, crc } = self.heading.encode();
+                let HeadingBytes { bytes, crc } = self.header.encode();
                 self.sum = Sum::behind(crc);
                 Some(bytes)
             }
@@ -93,7 +93,7 @@ impl<R: Runtime> Replica<R> {
         });
         let not_founded = || Unanswered::NoLeader("the cluster has no identity yet".into());
         let cluster: ClusterId = cluster.ok_or_else(not_founded)?;
-        let heading = Heading {
+        let header = BackupHeader {
             id: random_u128::<R>(),
             cluster,
             applied_index: position.index,
@@ -104,11 +104,11 @@ impl<R: Runtime> Replica<R> {
             version: inner.node.version.clone(),
         };
         Ok(Backup {
-            heading,
+            header,
             view,
             rest: Bytes::new(),
             sum: Sum::default(),
-            stage: Stage::Heading,
+            stage: Stage::BackupHeader,
             _room: room,
         })
     }

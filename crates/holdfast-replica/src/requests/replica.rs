@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
-    Answer, AttemptKey, Caller, ClusterTime, Fence, Grant, Intervention, Limit, LockList, LockName,
-    LockTable, ManyGrant, Metadata, Op, Owner, Place, Rejection, Run, SessionGrant, SessionKey, SessionRef,
-    SnapshotView, Standing, Ttl,
+    Answer, AttemptKey, AttemptState, Caller, ClusterTime, Fence, Grant, Intervention, Limit, LockList,
+    LockName, LockTable, ManyGrant, Metadata, Op, Owner, Place, Rejection, Run, SessionGrant, SessionKey,
+    SessionRef, SnapshotView, Ttl,
 };
 use openraft_rt::Select3;
 
@@ -52,8 +52,8 @@ impl<R: Runtime> Replica<R> {
         ttl: Option<Ttl>,
     ) -> Result<Grant, CallFailure> {
         if planted(Bug::RenewalAnsweredBeforeCommit)
-            && let Standing::Held(grant) =
-                self.0.consensus.machine.read(|state| state.table.standing(&lock, &key))
+            && let AttemptState::Held(grant) =
+                self.0.consensus.machine.read(|state| state.table.attempt_state(&lock, &key))
         {
             self.0.proposals.defer(Op::Renew { lock, key, ttl });
             return Ok(grant);
@@ -189,7 +189,7 @@ impl<R: Runtime> Replica<R> {
         self.0.check_room()?;
         let reported = self.0.proposals.propose_for_reply(&op, CALL_TIMEOUT).await?;
         let answer = reported.outcome??;
-        match answer.is_of_repetition() && !reported.is_repeated {
+        match answer.is_duplicate() && !reported.is_repeated {
             true => Err(done_already.into()),
             false => Ok(answer),
         }

@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::runtime::env::{Disk, NodeId, Runtime, random_u128};
 use crate::start::founding::{Founding, found};
-use crate::storage::backup::format::{self, BadBackup, Heading};
+use crate::storage::backup::format::{self, BackupHeader, BadBackup};
 use crate::storage::disk::{FolderDisk, OpenFolderError};
 
 /// Part of the new cluster's id. Raise it when the same backup gives another state, so that members restored by different
@@ -64,7 +64,7 @@ impl RestoredHolds {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restored {
     /// The backup's header.
-    pub backup: Heading,
+    pub backup: BackupHeader,
     /// The new cluster: the same for all who restore the same backup with the same members.
     pub cluster: ClusterId,
     /// Fences of the new cluster are higher.
@@ -183,7 +183,7 @@ pub async fn restore_onto<R: Runtime>(
 /// Turns the backup's table into the first state of a new cluster.
 fn reseed<R: Runtime>(
     table: &mut LockTable,
-    backup: &Heading,
+    backup: &BackupHeader,
     node_id: NodeId,
     members: BTreeMap<NodeId, String>,
     holds: RestoredHolds,
@@ -217,20 +217,20 @@ fn check_empty(folder: &Path) -> Result<(), RestoreError> {
 }
 
 /// Returns the backup's header, its length in bytes, and its table.
-fn read(mut source: impl io::Read) -> Result<(Heading, u64, LockTable), BadBackup> {
+fn read(mut source: impl io::Read) -> Result<(BackupHeader, u64, LockTable), BadBackup> {
     let mut reader = SnapshotReader::default();
     let summary = format::read(&mut source, |chunk| reader.push(chunk).map_err(|error| error.to_string()))?;
     let finished = reader.finish().map_err(|error| error.to_string());
-    let table = finished.and_then(|table| match table.cluster() == Some(summary.heading.cluster) {
+    let table = finished.and_then(|table| match table.cluster() == Some(summary.header.cluster) {
         true => Ok(table),
-        false => Err("its heading is that of another cluster".to_owned()),
+        false => Err("its header is that of another cluster".to_owned()),
     });
     let table = table.map_err(|what| BadBackup::Damaged { offset: 0, what })?;
-    Ok((summary.heading, summary.bytes, table))
+    Ok((summary.header, summary.bytes, table))
 }
 
 /// The members restore without talking to each other, so the id is a hash of all that determines their state.
-fn cluster_of(backup: &Heading, members: &BTreeMap<NodeId, String>, holds: RestoredHolds) -> ClusterId {
+fn cluster_of(backup: &BackupHeader, members: &BTreeMap<NodeId, String>, holds: RestoredHolds) -> ClusterId {
     let mut hash = Sha256::new();
     hash.update(b"holdfast restore");
     hash.update(RESTORE_VERSION.to_le_bytes());

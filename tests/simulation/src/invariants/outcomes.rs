@@ -164,7 +164,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::SetLimit { .. }
         | Op::ForceRelease { .. }
         | Op::ForceLeave { .. }
-        | Op::TellWallClock { .. }
+        | Op::RecordWallClock { .. }
         | Op::Reopen { .. }
         | Op::SetAccess { .. }
         | Op::AsCaller { .. }

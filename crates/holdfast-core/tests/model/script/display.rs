@@ -108,7 +108,7 @@ impl fmt::Display for Action {
                 write!(f, "access text {text} replaces revision {replaces}")
             }
             Self::AsCaller(caller, action) => write!(f, "{action} as {caller:?}"),
-            Self::TellWallClock { unix_ms } => write!(f, "the wall clock shows {unix_ms}"),
+            Self::RecordWallClock { unix_ms } => write!(f, "the wall clock shows {unix_ms}"),
             Self::RaiseVersion { to } => write!(f, "raise the cluster to version {to}"),
         }
     }

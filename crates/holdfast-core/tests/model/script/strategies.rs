@@ -64,7 +64,7 @@ fn actions() -> impl Strategy<Value = Action> {
         3 => (many_targets(), any::<bool>()).prop_map(|(targets, named)| Action::ReleaseMany { targets, named }),
         2 => (0..LOCKS.len(), forced_back).prop_map(|(lock, back)| Action::ForceRelease { lock, back }),
         2 => (targets(), 0..2_usize).prop_map(|(who, reason)| Action::ForceLeave { who, reason }),
-        1 => any::<u32>().prop_map(|ms| Action::TellWallClock { unix_ms: ms.into() }),
+        1 => any::<u32>().prop_map(|ms| Action::RecordWallClock { unix_ms: ms.into() }),
         2 => (0..3_u64, 0..2_usize).prop_map(|(replaces, text)| Action::SetAccess { replaces, text }),
         1 => (0..4_u16).prop_map(|to| Action::RaiseVersion { to }),
     ]

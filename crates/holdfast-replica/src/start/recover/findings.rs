@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{ClusterId, Fence, FencesUsedUp};
 
-use crate::network::{SignOfLife, Signs};
+use crate::network::{ProbeResult, SignOfLife};
 use crate::runtime::env::NodeId;
 use crate::storage::disk::OpenFolderError;
 use crate::storage::node_store::HighWaterMarkError;
@@ -39,7 +39,7 @@ pub struct Findings {
     /// Entries that the node's log has lost. The node does not start with such a log.
     pub loss: Option<HighWaterMarkError>,
     /// The other voters that may be alive.
-    pub answering: Vec<Signs>,
+    pub answering: Vec<ProbeResult>,
 }
 
 impl Findings {

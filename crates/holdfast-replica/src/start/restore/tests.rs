@@ -83,7 +83,7 @@ fn a_power_cut_anywhere_leaves_a_whole_node_or_one_that_does_not_start() {
 
 #[test]
 fn the_new_identity_depends_on_backup_members_and_holds_and_on_nothing_else() {
-    let backup = Heading {
+    let backup = BackupHeader {
         id: 1,
         cluster: ClusterId(2),
         applied_index: 3,
@@ -94,10 +94,10 @@ fn the_new_identity_depends_on_backup_members_and_holds_and_on_nothing_else() {
         version: "8".into(),
     };
     let members = founding().members;
-    let of = |backup: &Heading, members: &_| cluster_of(backup, members, RestoredHolds::Kept);
+    let of = |backup: &BackupHeader, members: &_| cluster_of(backup, members, RestoredHolds::Kept);
     let one = of(&backup, &members);
     assert_eq!(one, of(&backup.clone(), &members.clone()));
     assert!(one != cluster_of(&backup, &members, RestoredHolds::Dropped));
-    assert!(one != of(&Heading { id: 9, ..backup.clone() }, &members));
+    assert!(one != of(&BackupHeader { id: 9, ..backup.clone() }, &members));
     assert!(one != of(&backup, &BTreeMap::from([(1, "a:1".to_owned())])) && one != backup.cluster);
 }

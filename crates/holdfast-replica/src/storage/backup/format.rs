@@ -2,9 +2,9 @@
 //!
 //! | part | content |
 //! | --- | --- |
-//! | heading | `HFBACKUP` (8); format version (4); length of the rest (4); CRC32C of these 16 and of the rest (4); the rest: the backup's random id (16), cluster (16), index (8) and term (8) of the last entry that it has, when it was taken in milliseconds since 1970 (8), last fence (8), node that took it (8), length of the program's version (1), that version |
+//! | header | `HFBACKUP` (8); format version (4); length of the rest (4); CRC32C of these 16 and of the rest (4); the rest: the backup's random id (16), cluster (16), index (8) and term (8) of the last entry that it has, when it was taken in milliseconds since 1970 (8), last fence (8), node that took it (8), length of the program's version (1), that version |
 //! | chunk, any number | length, at least 1 (4); CRC32C of the bytes (4); the bytes |
-//! | trailer, 32 | 0xFFFFFFFF (4); `HFEND`, CR, LF, 26 (8); number of chunks (4); bytes in all chunks (8); CRC32C of the heading's CRC and those of all chunks (4); CRC32C of the other 28 (4) |
+//! | trailer, 32 | 0xFFFFFFFF (4); `HFEND`, CR, LF, 26 (8); number of chunks (4); bytes in all chunks (8); CRC32C of the header's CRC and those of all chunks (4); CRC32C of the other 28 (4) |
 //!
 //! The chunks together are the stream of a snapshot of the table (`holdfast_core::SnapshotReader`), which has a version
 //! of its own.
@@ -27,7 +27,7 @@ const REST_LEN_MAX: usize = REST_LEN_MIN + u8::MAX as usize;
 
 /// The backup's header.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Heading {
+pub struct BackupHeader {
     /// A random id.
     pub id: u128,
     /// The cluster that it was taken from.
@@ -51,7 +51,7 @@ pub(crate) struct HeadingBytes {
     pub(crate) crc: u32,
 }
 
-impl Heading {
+impl BackupHeader {
     pub(crate) fn encode(&self) -> HeadingBytes {
         let version = &self.version[..self.version.floor_char_boundary(u8::MAX.into())];
         let mut rest = BytesMut::new();
@@ -89,8 +89,8 @@ pub(crate) struct Sum(chunks::Sum);
 
 impl Sum {
     /// The state after the header.
-    pub(crate) fn behind(heading_crc: u32) -> Self {
-        let crc_of_crcs = crc32c::crc32c(&heading_crc.to_le_bytes());
+    pub(crate) fn behind(header_crc: u32) -> Self {
+        let crc_of_crcs = crc32c::crc32c(&header_crc.to_le_bytes());
         Self(chunks::Sum { crc_of_crcs, ..chunks::Sum::default() })
     }
 
@@ -136,7 +136,7 @@ pub enum BadBackup {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
     /// The backup's header.
-    pub heading: Heading,
+    pub header: BackupHeader,
     /// Length of the file, in bytes.
     pub bytes: u64,
 }
@@ -147,7 +147,7 @@ pub(crate) fn read(
     mut take: impl FnMut(&[u8]) -> Result<(), String>,
 ) -> Result<Summary, BadBackup> {
     let mut source = Source { source, offset: 0 };
-    let (heading, crc) = read_heading(&mut source)?;
+    let (header, crc) = read_header(&mut source)?;
     let mut sum = Sum::behind(crc);
     loop {
         let at = source.offset;
@@ -172,10 +172,10 @@ pub(crate) fn read(
     if source.source.read(&mut [0])? != 0 {
         return Err(BadBackup::Damaged { offset: bytes, what: "something follows its end".to_owned() });
     }
-    Ok(Summary { heading, bytes })
+    Ok(Summary { header, bytes })
 }
 
-fn read_heading(source: &mut Source<'_, impl Read>) -> Result<(Heading, u32), BadBackup> {
+fn read_header(source: &mut Source<'_, impl Read>) -> Result<(BackupHeader, u32), BadBackup> {
     let mut magic = Vec::new();
     source.source.by_ref().take(MAGIC.len() as u64).read_to_end(&mut magic)?;
     if magic != MAGIC {
@@ -189,17 +189,17 @@ fn read_heading(source: &mut Source<'_, impl Read>) -> Result<(Heading, u32), Ba
     }
     let damaged = |what: &str| BadBackup::Damaged { offset: 0, what: what.to_owned() };
     if !(REST_LEN_MIN..=REST_LEN_MAX).contains(&rest_len) {
-        return Err(damaged("the length of its heading is impossible"));
+        return Err(damaged("the length of its header is impossible"));
     }
     let rest = source.bytes(rest_len)?;
     let mut head = MAGIC.to_vec();
     head.put_u32_le(version);
     head.put_u32_le(u32::try_from(rest_len).expect("it is short"));
     if crc32c::crc32c_append(crc32c::crc32c(&head), &rest) != crc {
-        return Err(damaged("the checksum of its heading is wrong"));
+        return Err(damaged("the checksum of its header is wrong"));
     }
-    let heading = Heading::decode(&rest).ok_or_else(|| damaged("its heading makes no sense"))?;
-    Ok((heading, crc))
+    let header = BackupHeader::decode(&rest).ok_or_else(|| damaged("its header makes no sense"))?;
+    Ok((header, crc))
 }
 
 struct Source<'a, R> {
@@ -226,9 +226,9 @@ impl<R: Read> Source<'_, R> {
 mod tests {
     use super::*;
 
-    /// A heading, three chunks and a trailer, and where each part begins.
+    /// A header, three chunks and a trailer, and where each part begins.
     fn file() -> Vec<u8> {
-        let heading = Heading {
+        let header = BackupHeader {
             id: 7,
             cluster: ClusterId(0xfeed),
             applied_index: 42,
@@ -238,7 +238,7 @@ mod tests {
             node: 2,
             version: "1.2.3".into(),
         };
-        let HeadingBytes { bytes, crc } = heading.encode();
+        let HeadingBytes { bytes, crc } = header.encode();
         let mut sum = Sum::behind(crc);
         let mut file = bytes.to_vec();
         for chunk in [&b"one"[..], b"two", b"a longer one"] {
@@ -261,8 +261,8 @@ mod tests {
     fn a_backup_reads_back_as_it_was_written() {
         let (summary, content) = read_all(&file()).unwrap();
         assert_eq!(content, b"onetwoa longer one");
-        assert_eq!((summary.bytes, summary.heading.applied_index), (file().len() as u64, 42));
-        assert_eq!((summary.heading.version.as_str(), summary.heading.last_fence), ("1.2.3", 17));
+        assert_eq!((summary.bytes, summary.header.applied_index), (file().len() as u64, 42));
+        assert_eq!((summary.header.version.as_str(), summary.header.last_fence), ("1.2.3", 17));
     }
 
     #[test]
