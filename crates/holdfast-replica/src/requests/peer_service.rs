@@ -253,6 +253,7 @@ impl<R: Runtime> PeerService for SharedService<R> {
 }
 
 #[cfg(test)]
+#[allow(clippy::disallowed_methods, reason = "on tokio's paused clock")]
 mod tests {
     use std::collections::BTreeMap;
 
