@@ -1,9 +1,9 @@
-# The base images are arguments, so that a mirror's or a home-made one can take their place.
+# The base images are arguments, so that a mirror or a local image can replace them.
 # The classic builder and BuildKit both take this file.
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 ARG BUILDER_IMAGE=rust:1.95-slim-bookworm
 
-# All of the final image but the program. It comes first, so that `--target runtime-base` builds nothing else.
+# The final image without the program. It comes first, so that `--target runtime-base` builds nothing else.
 FROM ${RUNTIME_IMAGE} AS runtime-base
 # A new named volume takes its owner from the folder it is mounted on: without this the program could not write there.
 RUN install -d -o 65532 -g 65532 -m 0750 /var/lib/holdfast
@@ -22,7 +22,7 @@ FROM ${BUILDER_IMAGE} AS builder
 ARG CARGO_PROFILE=release
 WORKDIR /src
 COPY . .
-RUN cargo build --profile "${CARGO_PROFILE}" --locked -p holdfast && cp target/*/holdfast /holdfast
+RUN scripts/build-static "${CARGO_PROFILE}" /holdfast
 
 FROM runtime-base AS runtime
 COPY --from=builder /holdfast /usr/local/bin/holdfast

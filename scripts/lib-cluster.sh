@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Questions to the three nodes of a compose project, and checks of the answers.
+# Requests to the three nodes of a compose project, and checks of the answers.
 # Sourced. Expects WORK, a scratch folder, PROJECT, the name of the compose project, and HOLDFAST_CERTS.
 
 readonly NODES=(n1 n2 n3)
@@ -22,14 +22,6 @@ fail() {
   exit 1
 }
 
-# Runs a command whose output matters only when it fails.
-quietly() {
-  if ! "$@" >"$WORK/output" 2>&1; then
-    cat "$WORK/output" >&2
-    return 1
-  fi
-}
-
 # Waits until the command succeeds, at most SECONDS; WHAT says in words what is waited for.
 wait_until() {
   local deadline=$((SECONDS + $1)) what=$2
@@ -41,11 +33,17 @@ wait_until() {
 }
 
 # Sets PORTS to three ports that are free now, and has docker-compose publish n1, n2 and n3 there.
+# They lie below Linux's ephemeral range, so that no other test is given one while a container is down.
 pick_free_ports() {
   read -r -a PORTS < <(python3 -c '
-import socket
-sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
-print(*(s.getsockname()[1] for s in sockets))')
+import itertools, random, socket
+def is_free(port):
+    try:
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return False
+    return True
+print(*itertools.islice(filter(is_free, random.sample(range(20000, 32768), 100)), 3))')
   export HOLDFAST_PORT_1=${PORTS[0]} HOLDFAST_PORT_2=${PORTS[1]} HOLDFAST_PORT_3=${PORTS[2]}
 }
 
@@ -67,7 +65,7 @@ wait_for_health() {
 }
 
 # Sends one request to a published port. Sets STATUS (000 when there was no answer) and BODY.
-# The service answers within 5 s whatever happens, so 7 s is silence.
+# The service answers within 5 s whatever happens, so 7 s means no answer.
 request() {
   local method=$1 where=$2 body=${3:-}
   local args=(--silent --max-time 7 --output "$WORK/answer" --write-out '%{http_code}' --request "$method")
@@ -86,7 +84,7 @@ request_inside() {
   request "$2" "https://127.0.0.1:7101$3" "${4:-}"
 }
 
-# What a node without a majority may answer: nothing was done, or nobody knows.
+# A node without a majority must answer 503 (no effect) or 504 (unknown outcome).
 refuses() {
   local node=$1
   shift

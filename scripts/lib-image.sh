@@ -1,35 +1,44 @@
 # shellcheck shell=bash
-# Makes the images of scripts/compose-test on this machine, from Debian's packages alone: no registry is asked.
-# Sourced after lib-cluster.sh. Expects WORK, a scratch folder, and the repository as the current folder.
+# Makes the images of the Docker tests from Debian's packages, without a registry.
+# Sourced. Expects the function `say`, a scratch folder in WORK, and the repository as the current folder.
+
+# The base images, and the packages that each adds to a minimal Debian.
+declare -A ROOTFS_PACKAGES=([runtime]='' [builder]='gcc,libc6-dev' [service]='adduser,systemd,systemd-sysv')
+
+# Runs a command whose output matters only when it fails.
+quietly() {
+  if ! "$@" >"$WORK/output" 2>&1; then
+    cat "$WORK/output" >&2
+    return 1
+  fi
+}
 
 as_root() {
   if ((EUID == 0)); then "$@"; else sudo "$@"; fi
 }
 
-# Sets ROOTFS to a tarball of Debian bookworm with the PACKAGES (comma separated, may be empty) on top.
-# It is made once and kept in the user's cache folder; delete it there to have it made anew.
+# Sets ROOTFS to the tarball of the base image NAME. It is kept in the user's cache folder; delete it there to rebuild it.
 debian_rootfs() {
-  local name=$1 packages=$2 cache=${XDG_CACHE_HOME:-$HOME/.cache}/holdfast
-  ROOTFS=$cache/bookworm-$(dpkg --print-architecture)-$name.tar.gz
+  local name=$1 packages=${ROOTFS_PACKAGES[$1]} cache=${XDG_CACHE_HOME:-$HOME/.cache}/holdfast
+  ROOTFS=$cache/bookworm-$(dpkg --print-architecture)-$name.tar
   if [[ -s $ROOTFS ]]; then
     say "base image: using $ROOTFS"
     return
   fi
-  say "base image: debootstrap makes $ROOTFS"
+  say "base image: mmdebstrap makes $ROOTFS"
   mkdir -p "$cache"
-  quietly as_root debootstrap --variant=minbase ${packages:+"--include=$packages"} bookworm "$WORK/rootfs" \
-    ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"}
-  # Written beside and renamed: a run that is cut short leaves no half of a cache.
-  as_root tar -C "$WORK/rootfs" --exclude='./var/cache/apt/archives/*.deb' --exclude='./var/lib/apt/lists/*' \
-    --exclude='./dev/*' -c . | gzip -1 >"$ROOTFS.$$"
+  quietly as_root mmdebstrap --variant=minbase ${packages:+"--include=$packages"} bookworm "$WORK/rootfs.tar" \
+    "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" </dev/null
+  # The rename keeps an interrupted run from leaving a partial tarball in the cache.
+  as_root cat "$WORK/rootfs.tar" >"$ROOTFS.$$"
   mv "$ROOTFS.$$" "$ROOTFS"
-  as_root rm -rf --one-file-system "$WORK/rootfs"
+  rm -f "$WORK/rootfs.tar"
 }
 
 # Imports the image TAG that stands in for the Dockerfile's RUNTIME_IMAGE.
 import_runtime_base() {
   local tag=$1
-  debian_rootfs runtime ''
+  debian_rootfs runtime
   quietly docker import "$ROOTFS" "$tag"
 }
 
@@ -38,21 +47,25 @@ import_runtime_base() {
 import_builder_base() {
   local tag=$1 root=$WORK/builder sysroot registry=${CARGO_HOME:-$HOME/.cargo}/registry
   sysroot=$(rustc --print sysroot)
-  debian_rootfs builder gcc,libc6-dev
+  debian_rootfs builder
   say "builder image: adding $(rustc --version) and the crates of Cargo.lock"
-  cargo fetch --quiet --locked --target "$(rustc -vV | sed -n 's/^host: //p')"
+  cargo fetch --quiet --locked --target "$(rustc --print host-tuple)"
   as_root mkdir -p "$root/usr/local/cargo/registry"
-  as_root tar -C "$root" -xzf "$ROOTFS"
+  as_root tar -C "$root" -xf "$ROOTFS"
   as_root cp -a "$sysroot/bin/cargo" "$sysroot/bin/rustc" "$root/usr/local/bin/"
   as_root cp -a "$sysroot/lib" "$root/usr/local/"
   as_root cp -a "$registry/index" "$registry/cache" "$root/usr/local/cargo/registry/"
+  # The Docker tests have few locks, so optimising the rules would only cost build time.
+  echo 'profile.dev.package.holdfast-core.opt-level = 0' | as_root tee "$root/usr/local/cargo/config.toml" >/dev/null
+  # Cargo writes to volumes: they bypass the storage driver, and Docker does not copy them into a layer.
   as_root tar -C "$root" -c . |
     quietly docker import --change 'ENV CARGO_HOME=/usr/local/cargo CARGO_NET_OFFLINE=true' \
-      --change 'ENV CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false' - "$tag"
+      --change 'ENV CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_TARGET_DIR=/target' \
+      --change 'VOLUME /target /usr/local/cargo/registry/src' - "$tag"
   as_root rm -rf --one-file-system "$root"
 }
 
-# Builds IMAGE by the Dockerfile's stage for all but the program, and puts PROGRAM on top.
+# Builds IMAGE from the Dockerfile's stage `runtime-base` and PROGRAM.
 # The Dockerfile's own last stage does nothing else than this COPY. scripts/compose-test builds all stages.
 build_image_around() {
   local image=$1 runtime_base=$2 program=$3

@@ -1,4 +1,4 @@
-//! The log stays short, and whoever was away for longer than it reaches back gets a snapshot.
+//! The log stays short, and a node that needs purged entries gets a snapshot.
 
 use std::fs;
 use std::path::Path;
@@ -54,9 +54,8 @@ fn folder_bytes(folder: &Path) -> u64 {
         .sum()
 }
 
-/// Three nodes whose log does not reach back to the beginning any more, the fence of a lock that is held, and which of them
-/// was away and still is.
-async fn cut_the_log() -> (Cluster, u64, u64) {
+/// Returns three nodes whose first log segment is purged, the fence of a held lock, and the id of the node that is down.
+async fn cluster_with_purged_log() -> (Cluster, u64, u64) {
     let cluster = Cluster::start(3).await;
     let hold = Attempt::at("held").ttl_ms(86_400_000);
     let fence = cluster.client(1).acquire(&hold).await.unwrap().ok().fence();
@@ -65,7 +64,7 @@ async fn cut_the_log() -> (Cluster, u64, u64) {
     let first_segment = "log-00000000000000000001.hf";
     assert!(file_names(away.data_dir()).iter().any(|name| name == first_segment));
     away.kill();
-    // What a lock keeps while nobody holds it comes with the snapshot, too.
+    // The snapshot must also carry the finished run of a free lock.
     let run = Attempt::at("done").once_ms(86_400_000);
     let roamer = cluster.roamer(0);
     roamer.acquire(&run).await.ok();
@@ -80,7 +79,7 @@ async fn cut_the_log() -> (Cluster, u64, u64) {
         clients.spawn(operate(others.clone(), number, done.clone(), operations()));
     }
     clients.join_all().await;
-    let names = eventually(PATIENCE, "the log is cut", async || {
+    let names = eventually(PATIENCE, "the log is purged", async || {
         let names = file_names(cluster.node(leader).data_dir());
         (!names.iter().any(|name| name == first_segment)).then_some(names)
     })
@@ -91,21 +90,21 @@ async fn cut_the_log() -> (Cluster, u64, u64) {
     (cluster, fence, away)
 }
 
-/// How often this was done with a snapshot, as all nodes together tell in their metrics.
+/// Sums the nodes' counters for one kind of snapshot work.
 async fn snapshots_measured(cluster: &Cluster, work: &str) -> u64 {
     let series = format!("holdfast_snapshot_duration_seconds_count{{work=\"{work}\"}} ");
     let mut count = 0;
     for node in cluster.nodes() {
         let text = node.client().get("/metrics").await.unwrap().ok().body;
-        let told = text.as_str().unwrap().lines().find_map(|line| line.strip_prefix(&series));
-        count += told.expect("a node tells of its snapshots").parse::<u64>().unwrap();
+        let value = text.as_str().unwrap().lines().find_map(|line| line.strip_prefix(&series));
+        count += value.expect("the node exports the metric").parse::<u64>().unwrap();
     }
     count
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_that_was_away_for_longer_than_the_log_catches_up_and_folders_stay_small() {
-    let (cluster, fence, away) = cut_the_log().await;
+    let (cluster, fence, away) = cluster_with_purged_log().await;
     let away = cluster.node(away);
     away.start();
     away.ready(PATIENCE).await;
@@ -123,18 +122,17 @@ async fn a_follower_that_was_away_for_longer_than_the_log_catches_up_and_folders
         assert!(snapshots_measured(&cluster, work).await >= 1, "{work}");
     }
 
-    // What was installed is what a restart begins with.
+    // A restart loads the installed snapshot.
     away.kill();
     away.start();
     cluster.ready().await;
     cluster.equal_digests(&cluster.ids()).await;
+
+    // Filling the log takes most of this test's time, so the join uses the same cluster.
+    a_joiner_gets_a_snapshot_and_the_members_survive_a_restart(cluster, fence).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_joins_gets_a_snapshot_and_all_know_their_members_after_a_restart() {
-    let (mut cluster, fence, _) = cut_the_log().await;
-    cluster.start_all();
-    cluster.ready().await;
+async fn a_joiner_gets_a_snapshot_and_the_members_survive_a_restart(mut cluster: Cluster, fence: u64) {
     let joiner = cluster.joiner(4, &[1, 2, 3], &[]);
     joiner.start();
     let voters = |view: &ClusterView| view.voter_ids() == [1, 2, 3, 4];

@@ -1,0 +1,116 @@
+# shellcheck shell=bash
+# Runs the stages of scripts/test. A stage NAME is a function stage_NAME.
+# Sourced. Expects LOGS, a folder for output and results, and NEEDS, which maps a stage to the stages that must pass before it.
+
+declare -A SELECTED=()
+
+select_stages() {
+  local name needed
+  for name in "$@"; do
+    SELECTED[$name]=yes
+    for needed in ${NEEDS[$name]:-}; do select_stages "$needed"; done
+  done
+}
+
+reset_logs() {
+  rm -rf "$LOGS"
+  mkdir -p "$LOGS"
+}
+
+# Each argument is a list of stages. Runs the lists at the same time and waits for all of them.
+side_by_side() {
+  local list pids=()
+  for list in "$@"; do
+    # shellcheck disable=SC2086 # A list is split into its stages.
+    in_order $list &
+    pids+=($!)
+  done
+  wait "${pids[@]}"
+}
+
+# Runs those of the stages that are selected. A failure does not stop the list.
+in_order() {
+  local name
+  for name in "$@"; do
+    if [[ -v SELECTED[$name] ]]; then run_stage "$name"; fi
+  done
+}
+
+run_stage() {
+  local STAGE=$1 start=$SECONDS TIMEFORMAT='%0R %0U %0S' status result=passed wall user system
+  printf '== %-10s starts at %d s\n' "$STAGE" "$start"
+  # Bash ignores `set -e` inside a condition, so the stage must not be part of one.
+  set +e
+  { time call_stage >"$LOGS/$STAGE.log" 2>&1 </dev/null; } 2>"$LOGS/$STAGE.time"
+  status=$?
+  set -e
+  if ((status != 0)); then
+    result=FAILED
+    cat "$LOGS/$STAGE.log"
+  elif [[ -e $LOGS/$STAGE.skipped ]]; then
+    result="SKIPPED: $(<"$LOGS/$STAGE.skipped")"
+  else
+    touch "$LOGS/$STAGE.passed"
+  fi
+  read -r wall user system < <(tail -n 1 "$LOGS/$STAGE.time")
+  printf '== %-10s from %4d s, wall %4d s, CPU %4d s, %s\n' "$STAGE" "$start" "$wall" $((user + system)) "$result" |
+    tee -a "$LOGS/results"
+}
+
+call_stage() (
+  set -e
+  local needed
+  for needed in ${NEEDS[$STAGE]:-}; do
+    [[ ! -e $LOGS/$needed.skipped ]] || skip "$needed was skipped"
+    [[ -e $LOGS/$needed.passed ]] || { echo "$STAGE needs $needed, which has not passed" && exit 1; }
+  done
+  "stage_$STAGE"
+)
+
+# Ends the current stage without a failure.
+skip() {
+  echo "$1" >"$LOGS/$STAGE.skipped"
+  exit 0
+}
+
+# Linux divides the processors between sessions first (autogroups), and applies a process's priority only inside its session.
+# So the command gets its own session with a low weight. The idle policy covers systems without autogroups.
+low_priority() {
+  setsid --wait bash -c '{ echo 15 >/proc/self/autogroup; } 2>/dev/null; exec chrt --idle 0 "$@"' low_priority "$@"
+}
+
+# Background jobs of a script ignore SIGINT and SIGQUIT, and their children inherit that. Some tests send these signals.
+with_signals() { env --default-signal=INT,QUIT "$@"; }
+
+process_tree() {
+  local child
+  echo "$1"
+  for child in $(pgrep --parent "$1"); do process_tree "$child"; done
+}
+
+# Terminates the running stages, and gives them a minute to remove their containers and folders.
+stop_stages() {
+  local pid pids=() deadline=$((SECONDS + 60))
+  for pid in $(jobs -pr); do mapfile -t -O "${#pids[@]}" pids < <(process_tree "$pid"); done
+  kill "${pids[@]}" 2>/dev/null || true
+  for pid in "${pids[@]}"; do
+    while [[ -e /proc/$pid ]] && ((SECONDS < deadline)); do sleep 0.2; done
+    [[ ! -e /proc/$pid ]] || kill -KILL "$pid" 2>/dev/null || true
+  done
+}
+
+# Prints all results and nextest's summary. Fails unless every selected stage passed or was skipped.
+report() {
+  local name failed=()
+  printf '\nAll stages (the CPU time excludes Docker and its containers):\n'
+  cat "$LOGS/results"
+  [[ ! -e $LOGS/tests.log ]] || grep -aE '^ +(SLOW|Summary) \[ *[0-9]' "$LOGS/tests.log" || true
+  for name in "${!SELECTED[@]}"; do
+    [[ -e $LOGS/$name.passed || -e $LOGS/$name.skipped ]] || failed+=("$name")
+  done
+  if ((${#failed[@]} > 0)); then
+    printf '== FAILED after %d s: %s\n' "$SECONDS" "${failed[*]}"
+    return 1
+  fi
+  printf '== passed in %d s\n' "$SECONDS"
+}
