@@ -10,6 +10,7 @@
 use std::process::{Command, Output};
 
 use private_databases::PrivatePostgres;
+use stage::{Cluster, DemoError, Harness};
 
 fn invoices(args: &[&str]) -> Output {
     let output = Command::new(env!("CARGO_BIN_EXE_invoices")).args(args).output().unwrap();
@@ -49,4 +50,14 @@ fn a_demo_without_its_cluster_fails_and_says_so() {
         "{printed}"
     );
     assert_eq!(output.status.code(), Some(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_of_the_readme_succeeds() -> Result<(), DemoError> {
+    let mut harness = Harness::open()?;
+    let cluster = Cluster::start(&mut harness).await?;
+    let readme = include_str!("../README.md").replace("--work 2s", "--work 0s");
+    let mut worker = cluster.start_from_readme(&mut harness, env!("CARGO_BIN_EXE_invoices"), &readme)?;
+    assert!(harness.end(&mut worker).await?.success());
+    cluster.close(&mut harness).await
 }

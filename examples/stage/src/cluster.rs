@@ -65,6 +65,29 @@ impl Cluster {
         &self.endpoints
     }
 
+    /// Starts the command that an example's README shows for `holdfast dev`, against this cluster.
+    ///
+    /// # Errors
+    /// The program cannot be started.
+    ///
+    /// # Panics
+    /// If the README has no command with `--endpoints`.
+    pub fn start_from_readme(
+        &self,
+        harness: &mut Harness,
+        program: &str,
+        readme: &str,
+    ) -> Result<Worker, DemoError> {
+        let (readme, endpoints) = (readme.replace("\\\n", " "), self.endpoints.join(","));
+        let line =
+            readme.lines().find(|line| line.contains(" --endpoints ")).expect("the README has a command");
+        let words = line.split_whitespace().skip(1).take_while(|word| *word != "#");
+        let mut command = Command::new(program);
+        command.args(words.map(|word| if word.starts_with("http://") { endpoints.as_str() } else { word }));
+        command.current_dir(harness.folder());
+        harness.start("readme", command)
+    }
+
     /// Stops the cluster if it was started here.
     ///
     /// # Errors

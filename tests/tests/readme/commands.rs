@@ -14,7 +14,15 @@ const ENDS: [&str; 10] = ["--", "|", "||", "&&", ";", "&", "#", ">", "<", "…"]
 /// The documents, and what else tells people to run something.
 fn documents() -> Vec<PathBuf> {
     let is_document = |path: &PathBuf| path.extension().is_some_and(|it| it == "md" || it == "yml");
-    let folders = ["", "docs", "docs/decisions", "monitoring"];
+    let folders = [
+        "",
+        "docs",
+        "docs/decisions",
+        "monitoring",
+        "examples/election",
+        "examples/invoices",
+        "examples/warehouse",
+    ];
     let files = folders.iter().flat_map(|folder| {
         let entries = std::fs::read_dir(root().join(folder)).expect("the folder is there");
         entries.map(|entry| entry.expect("an entry can be read").path()).collect::<Vec<_>>()
@@ -32,7 +40,9 @@ fn command_lines(text: &str) -> Vec<String> {
         } else if is_code {
             // Output has no prompt in front of it; a shell's lines may have one.
             let line = line.trim_start().trim_start_matches("$ ");
-            found.extend(line.strip_prefix("holdfast ").map(str::to_owned));
+            // A second command can follow `--`, as with `kubectl exec`.
+            let commands = line.split(" -- ").filter_map(|command| command.strip_prefix("holdfast "));
+            found.extend(commands.map(str::to_owned));
         } else {
             let quoted = line.split('`').skip(1).step_by(2);
             found.extend(quoted.filter_map(|code| code.strip_prefix("holdfast ")).map(str::to_owned));

@@ -27,13 +27,17 @@ fn text(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap()
 }
 
-/// The block of code that contains a text.
+/// The README's block of code that contains a text.
 fn block(language: &str, containing: &str) -> String {
-    let readme = text("README.md");
+    block_of("README.md", language, containing)
+}
+
+fn block_of(path: &str, language: &str, containing: &str) -> String {
+    let page = text(path);
     let start = format!("```{language}\n");
-    let blocks = readme.split(&start).skip(1);
+    let blocks = page.split(&start).skip(1);
     let mut blocks = blocks.filter_map(|rest| rest.split("\n```").next());
-    blocks.find(|block| block.contains(containing)).expect("the README has this block").to_owned()
+    blocks.find(|block| block.contains(containing)).expect("the page has this block").to_owned()
 }
 
 /// A development cluster that ends with the test.

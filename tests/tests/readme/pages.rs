@@ -1,9 +1,9 @@
-//! The `console` examples of the manual print what the pages show.
+//! The `console` examples of the manual print what the pages show, and the `sh` examples for one machine work.
 
 use holdfast_tests::{Addresses, Cluster, LoopbackHost, PATIENCE, Setup, eventually};
 
 use crate::terminal::Terminal;
-use crate::{BASE_PORT, Dev, text};
+use crate::{BASE_PORT, Dev, block_of, text};
 
 const DATA_DIR: &str = "/var/lib/holdfast";
 
@@ -57,6 +57,50 @@ async fn a_cluster_is_backed_up_restored_and_recovered_as_its_page_shows() {
     terminal.play(restore).unwrap();
     terminal.replace("DATA_DIR", cluster.node(2).data_dir().to_str().unwrap());
     terminal.play(recover).unwrap();
+}
+
+#[tokio::test]
+async fn the_scheduled_job_of_the_page_runs_once() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    terminal.replace("./nightly", "echo ran");
+    let line = block_of("docs/cli.md", "sh", "--once");
+    terminal.run(&format!("{line}\n{line}"), "ran\n").unwrap();
+}
+
+#[tokio::test]
+async fn a_history_is_recorded_and_checked_as_the_page_shows() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    terminal.replace("URL,URL,URL", cluster.client(1).url());
+    terminal.replace("--seconds 600", "--seconds 2");
+    terminal.run(&block_of("docs/chaos.md", "sh", "holdfast check"), "").unwrap();
+}
+
+#[tokio::test]
+async fn the_backup_schedule_of_the_page_writes_a_backup() {
+    let node = LoopbackHost::choose().reserve(1)[0];
+    let mut terminal = Terminal::new(format!("http://{}", node.client));
+    terminal.replace("/backups", "backups");
+    terminal.replace("…", &single_node_options(node));
+    terminal.run(&block_of("docs/backup.md", "sh", "--backup-every"), "").unwrap();
+    eventually(PATIENCE, "a backup", async || terminal.run("ls backups/holdfast-*.hfbackup", "").ok()).await;
+}
+
+#[test]
+fn clients_connect_with_certificates_as_the_page_shows() {
+    let node = LoopbackHost::choose().reserve(1)[0];
+    let mut terminal = Terminal::new(format!("https://{}", node.client));
+    terminal.replace("n1.example", &node.client.ip().to_string());
+    terminal.replace(&format!(":{BASE_PORT}"), &format!(":{}", node.client.port()));
+    terminal.replace("curl ", "curl --fail --noproxy '*' ");
+    terminal.play(text("docs/certificates.md").split_once("## Clients").unwrap().0).unwrap();
+    terminal.run(&format!("holdfast serve --certs n1 {}", single_node_options(node)), "").unwrap();
+    terminal.run(&block_of("docs/certificates.md", "sh", "--cacert"), "").unwrap();
+}
+
+fn single_node_options(node: Addresses) -> String {
+    format!("--node-id 1 --data-dir data --listen {} --peer-listen {}", node.client, node.peer)
 }
 
 fn terminal_of(cluster: &Cluster) -> Terminal {

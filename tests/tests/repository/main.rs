@@ -9,4 +9,5 @@ mod guarantees;
 mod imports;
 mod layers;
 mod links;
+mod scripts;
 mod tests_behave;
