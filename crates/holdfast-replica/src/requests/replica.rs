@@ -17,6 +17,7 @@ use crate::requests::components::Components;
 use crate::requests::peer_service::SharedService;
 use crate::runtime::env::{NodeId, PeerService, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
+use crate::storage::disk::blocking;
 
 /// One member of a cluster. Cheap to clone.
 pub struct Replica<R: Runtime>(pub(crate) Arc<Components<R>>);
@@ -327,5 +328,12 @@ impl<R: Runtime> Replica<R> {
         self.0.tasks.close().await;
         self.0.housekeeper.update_node_store().await;
         let _ = self.0.consensus.raft.shutdown().await; // It fails only if the core has panicked, which is as good as stopped.
+        // Cancelled tasks may still own the store. It must not write when the last of them drops it.
+        let store = self.0.storage.node_store.clone();
+        let closed = blocking(&self.0.storage.disk, move |_| {
+            store.close();
+            Ok(())
+        });
+        let _ = closed.await; // It fails only if the disk has stopped.
     }
 }

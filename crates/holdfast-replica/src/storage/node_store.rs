@@ -77,4 +77,6 @@ pub trait NodeStore: Send + Sync + 'static {
     fn history_extent(&self) -> HistoryExtent;
     /// The store's health.
     fn health(&self) -> NodeStoreHealth;
+    /// Blocks until all updates are written. Later updates are not written.
+    fn close(&self) {}
 }

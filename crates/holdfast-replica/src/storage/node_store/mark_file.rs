@@ -35,7 +35,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Writes the newest mark about once a second on its own thread, and on drop.
 pub(super) struct MarkFile {
     shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
+    thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 #[derive(Default)]
@@ -64,7 +64,7 @@ impl MarkFile {
         let thread = thread::Builder::new()
             .name("high-water-mark".to_owned())
             .spawn(move || writer.work(&for_thread))?;
-        Ok(Self { shared, thread: Some(thread) })
+        Ok(Self { shared, thread: Mutex::new(Some(thread)) })
     }
 
     pub(super) fn high_water_mark(&self) -> Option<HighWaterMark> {
@@ -83,15 +83,20 @@ impl MarkFile {
             self.shared.changed.notify_one();
         }
     }
+
+    /// Writes the newest mark, and ends the thread.
+    pub(super) fn close(&self) {
+        self.shared.state().is_closing = true;
+        self.shared.changed.notify_one();
+        if let Some(thread) = self.thread.lock().expect("no holder panics").take() {
+            let _ = thread.join();
+        }
+    }
 }
 
 impl Drop for MarkFile {
     fn drop(&mut self) {
-        self.shared.state().is_closing = true;
-        self.shared.changed.notify_one();
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+        self.close();
     }
 }
 

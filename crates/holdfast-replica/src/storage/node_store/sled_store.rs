@@ -29,8 +29,8 @@ pub struct SledNodeStore {
     mark: MarkFile,
     folder: PathBuf,
     shared: Arc<Shared>,
-    /// `None` if the thread hangs and was detached.
-    thread: Option<JoinHandle<()>>,
+    /// `None` once the store is closed, or if the thread hangs and was detached.
+    thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 pub(super) struct Shared {
@@ -94,7 +94,7 @@ impl SledNodeStore {
             state.health.stopped = true;
             state.closing = true;
         }
-        Ok(Self { mark, folder: folder.to_owned(), shared, thread: (!hangs).then_some(thread) })
+        Ok(Self { mark, folder: folder.to_owned(), shared, thread: Mutex::new((!hangs).then_some(thread)) })
     }
 
     fn update(&self, change: impl FnOnce(&mut Catalog)) {
@@ -177,6 +177,20 @@ impl NodeStore for SledNodeStore {
     fn health(&self) -> NodeStoreHealth {
         self.shared.state().health
     }
+
+    fn close(&self) {
+        self.mark.close();
+        self.shared.state().closing = true;
+        self.shared.changed.notify_one();
+        if let Some(thread) = self.thread.lock().expect("no holder panics").take() {
+            // It catches panics of sled itself and reports them.
+            let _ = thread.join();
+            // The service user could not open files that root owns.
+            if let Err(error) = give_all_to_owner_of(&self.folder, &self.folder.join(FOLDER)) {
+                tracing::debug!(%error, "the node store cannot be given to the owner of its folder");
+            }
+        }
+    }
 }
 
 /// Decodes a history block's key and value.
@@ -187,16 +201,7 @@ fn named((key, block): (sled::IVec, sled::IVec)) -> Option<(u64, Bytes)> {
 
 impl Drop for SledNodeStore {
     fn drop(&mut self) {
-        self.shared.state().closing = true;
-        self.shared.changed.notify_one();
-        if let Some(thread) = self.thread.take() {
-            // It catches panics of sled itself and reports them.
-            let _ = thread.join();
-            // The service user could not open files that root owns.
-            if let Err(error) = give_all_to_owner_of(&self.folder, &self.folder.join(FOLDER)) {
-                tracing::debug!(%error, "the node store cannot be given to the owner of its folder");
-            }
-        }
+        self.close();
     }
 }
 

@@ -27,6 +27,17 @@ fn filled() -> tempfile::TempDir {
 }
 
 #[test]
+fn a_closed_store_has_written_everything_and_writes_no_more() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    store.set_high_water_mark(point(7));
+    store.close();
+    store.set_high_water_mark(point(8));
+    drop(store);
+    assert_eq!(SledNodeStore::open(folder.path()).unwrap().high_water_mark(), Some(point(7)));
+}
+
+#[test]
 fn what_it_was_told_is_there_when_it_is_opened_again() {
     let folder = filled();
     let store = SledNodeStore::open(folder.path()).unwrap();
