@@ -26,8 +26,6 @@ pub(crate) enum Command {
     Scale(ScaleArgs),
     /// Prints the tables of a run that was saved, as Markdown
     Tables(SavedArgs),
-    /// Prints the picture of a run that was saved, as SVG: throughput against latency
-    Picture(SavedArgs),
     /// Clients that wait (started by `scale`)
     #[command(hide = true)]
     Wait(WaitArgs),

@@ -2,7 +2,6 @@
 //! `scripts/bench-scale` run this program.
 
 mod args;
-mod chart;
 mod cluster;
 mod delay;
 mod etcd;
@@ -56,11 +55,6 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         Command::Scale(args) => generator().block_on(unless_interrupted(scale(args))),
         Command::Tables(args) => {
             print(&markdown::render(&versions::publishable(Record::read(&args.file)?)?));
-            Ok(())
-        }
-        Command::Picture(args) => {
-            let picture = chart::draw(&versions::publishable(Record::read(&args.file)?)?);
-            print(&picture.ok_or("this run has no measurement of pairs")?);
             Ok(())
         }
         Command::Delay(args) => Ok(delay::serve(&args)?),

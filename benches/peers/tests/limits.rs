@@ -41,8 +41,6 @@ fn the_limits_are_measured_kept_and_shown() {
     let tables = succeeds(&["tables", text(&file)]);
     assert!(tables.contains("| limit: one node |") && tables.contains("| limit: two nodes |"), "{tables}");
     assert!(tables.contains("commit none"), "{tables}");
-    let picture = succeeds(&["picture", text(&file)]);
-    assert!(picture.starts_with("<svg ") && picture.contains("limit: echo"), "{picture}");
 
     let left: Vec<_> = std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert_eq!(left, [file], "something was left behind");
