@@ -4,6 +4,7 @@ mod acceptor;
 mod connection;
 mod driver;
 mod handshake;
+mod handshake_threads;
 mod limits;
 mod long_calls;
 mod parked;

@@ -14,6 +14,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::connection::Connection;
+use super::handshake_threads;
 use crate::tls::Transport;
 
 /// How long a handshake may take from its first byte.
@@ -36,7 +37,7 @@ pub(super) async fn accept(
 ) -> Option<Box<TlsStream<TcpStream>>> {
     let tls = transport.tls.as_ref()?;
     let handshake = TlsAcceptor::from(tls.server_config()).accept(stream).into_fallible();
-    match timeout(HANDSHAKE_TIMEOUT, handshake).await {
+    match timeout(HANDSHAKE_TIMEOUT, handshake_threads::run(handshake)).await {
         Ok(Ok(stream)) => {
             transport.metrics.completed.fetch_add(1, Relaxed);
             connection.tls.get_or_init(|| tls.identity_of(stream.get_ref().1).map(Arc::new));
