@@ -88,25 +88,22 @@ impl Variant {
         }
     }
 
-    /// The loads that the goals need, and a few that show what bounds them.
+    /// The loads that the goals need, and a few that show what bounds them. `pairs` is first, so that `single` does not
+    /// measure a new, empty log.
     pub(crate) fn default_loads(self) -> Vec<Load> {
         let loads = match self {
-            Self::Holdfast => "single,pairs,pairs:256,hot,renew,reads",
-            Self::EtcdTransactions => "single,pairs,pairs:256,hot,renew",
-            Self::EtcdLockApi => "single,pairs,pairs:256,hot",
-            Self::Baseline
-            | Self::OneNode
-            | Self::TwoNodes
-            | Self::FiveNodes
-            | Self::Link10ms
-            | Self::Link50ms
-            | Self::Fsync10ms => "single,pairs,hot,renew",
+            Self::Holdfast => "pairs,pairs:256,single,hot,renew,reads",
+            Self::EtcdTransactions | Self::OneNode | Self::TwoNodes => "pairs,pairs:256,single,hot,renew",
+            Self::EtcdLockApi => "pairs,pairs:256,single,hot",
+            Self::Baseline | Self::FiveNodes | Self::Link10ms | Self::Link50ms | Self::Fsync10ms => {
+                "pairs,single,hot,renew"
+            }
             Self::HoldfastTls => "pairs,hot,renew",
             // All waiters of a bare node wake at every release, so `hot` is measured with the recipe.
-            Self::ZookeeperNode => "single,pairs,pairs:256,renew",
+            Self::ZookeeperNode => "pairs,pairs:256,single,renew",
             Self::EtcdGo | Self::ZookeeperRecipe | Self::ZookeeperCurator => "pairs,hot",
-            Self::Redlock => "single,pairs,pairs:256",
-            Self::Echo => "single,pairs",
+            Self::Redlock => "pairs,pairs:256,single",
+            Self::Echo => "pairs,single",
             Self::Redis => "pairs",
             Self::Disk => "single",
         };

@@ -8,6 +8,7 @@ use std::collections::{HashMap, VecDeque};
 use std::convert::Infallible;
 use std::fs::File;
 use std::net::SocketAddr;
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
@@ -19,15 +20,14 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
-use rustix::fs::{FallocateFlags, fallocate};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
 use super::follower::{self, Follower};
 use super::log::Log;
 
-/// More than a load writes within its time.
-const PREALLOCATED_BYTES: u64 = 1 << 30;
+/// More than the loads of a default round write.
+const PREALLOCATED_BYTES: u64 = 128 << 20;
 
 /// These answers have the length of Holdfast's.
 const GRANT: &str = r#"{"name":"bench.00000000.0.0","owner":"bench-0","token":"00000000000000000000000000000000","fence":1,"ttl_ms":120000,"expires_in_ms":120000,"metadata":{}}"#;
@@ -77,9 +77,11 @@ fn create(args: &ServerArgs) -> std::io::Result<File> {
     File::create_new(path)
 }
 
-/// Holdfast preallocates too: a sync is faster if the file's length stays the same. The other limits append.
+/// Writes zeros ahead, as Holdfast does, so that a sync changes no metadata. The other limits append.
 fn preallocate(file: &File) -> std::io::Result<()> {
-    Ok(fallocate(file, FallocateFlags::empty(), 0, PREALLOCATED_BYTES)?)
+    let zeros = [0; 16 << 10];
+    (0..PREALLOCATED_BYTES).step_by(zeros.len()).try_for_each(|at| file.write_all_at(&zeros, at))?;
+    file.sync_data()
 }
 
 async fn serve(listen: SocketAddr, node: Option<Arc<Node>>) -> std::io::Result<()> {
