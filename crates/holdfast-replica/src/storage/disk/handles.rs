@@ -6,13 +6,14 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use rustix::fs::{FallocateFlags, fallocate};
 
 use super::folder_guard::TrackedFile;
 use super::owner::give_to_owner_of;
 
 /// A lane uses two files only while it switches. More open files would pin the space of deleted ones.
 const OPEN_MAX: usize = 2;
+/// Larger writes get larger folios in the page cache, which slow down the small writes that follow.
+static ZEROS: [u8; 16 << 10] = [0; 16 << 10];
 
 /// Open files of one lane, the most recently used last.
 pub(super) struct Handles {
@@ -111,15 +112,17 @@ impl OpenFile {
         Ok(())
     }
 
-    /// Preallocates up to `len` bytes, if the file system supports it.
+    /// Preallocates up to `len` bytes, if there is room.
+    ///
+    /// It writes zeros. After `fallocate`, each fsync of a new block would also have to mark that block as written.
     pub(super) fn reserve(&mut self, len: u64) {
-        if len <= self.len {
-            return;
-        }
-        match fallocate(&self.file.file, FallocateFlags::empty(), self.end, len - self.end) {
-            Ok(()) => self.len = len,
-            // It may have partly succeeded.
-            Err(_) => self.free_preallocated(),
+        while self.len < len {
+            let piece = (len - self.len).min(ZEROS.len() as u64);
+            if self.file.file.write_all_at(&ZEROS[..piece as usize], self.len).is_err() {
+                // It may have partly succeeded.
+                return self.free_preallocated();
+            }
+            self.len += piece;
         }
     }
 
@@ -212,6 +215,22 @@ mod tests {
         assert_eq!(read(), b"abcdX\0");
         drop(handles);
         assert_eq!(read(), b"abcdX");
+    }
+
+    #[test]
+    fn preallocation_never_overwrites_what_was_appended() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut handles = Handles::new(folder.path());
+        handles.create("a").unwrap();
+        let file = handles.get("a").unwrap();
+        file.reserve(2);
+        file.append_all(&[&Bytes::from_static(b"abc")]).unwrap();
+        file.reserve(1);
+        file.reserve(40_003);
+        assert_eq!(
+            std::fs::read(folder.path().join("a")).unwrap(),
+            [b"abc".to_vec(), vec![0; 40_000]].concat()
+        );
     }
 
     #[test]

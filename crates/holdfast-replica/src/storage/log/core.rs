@@ -19,6 +19,8 @@ use crate::storage::identity::StorageId;
 
 /// A segment is preallocated in steps of this fraction. An fsync is faster if the length stays the same.
 const PREALLOCATE_DIVISOR: u64 = 32;
+/// The next fsync has to write the zeros of a step, so steps are small.
+const PREALLOCATE_BYTES_MAX: u64 = 64 << 10;
 /// Preallocation starts at this fraction of a segment, so that small logs stay small.
 const PREALLOCATE_FROM_DIVISOR: u64 = 16;
 /// The allowance for an entry's id and header.
@@ -229,7 +231,8 @@ impl Core {
         if end <= self.reserved || !self.is_preallocated_at(end) {
             return;
         }
-        self.reserved = end.max(full.min(end + full / PREALLOCATE_DIVISOR));
+        let step = (full / PREALLOCATE_DIVISOR).min(PREALLOCATE_BYTES_MAX);
+        self.reserved = end.max(full.min(end + step));
         ops.push(DiskOp::Reserve { file: self.active().file(), len: self.reserved });
     }
 
