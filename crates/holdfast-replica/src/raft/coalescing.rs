@@ -1,10 +1,11 @@
 //! Coalesces append requests to a follower.
 //!
-//! openraft produces a request for each entry and each commit. Unless a client of the follower waits, two kinds are
+//! openraft produces a request for each entry and each commit. Unless a client of the follower waits, three things are
 //! delayed:
 //!
 //! - **Entries for a follower that is not needed for the majority** (see [`pacing`](super::pacing)).
 //! - **Commit updates without entries**, which would cost an extra round trip for each entry.
+//! - **The commit index in a request with new entries**, so that the follower applies several entries at a time.
 
 use std::time::Duration;
 
@@ -15,12 +16,12 @@ use openraft_rt::{Instant as _, Select2};
 
 use crate::raft::log_store::APPEND_BYTES_MAX;
 use crate::raft::pacing::{LAZY_DELAY, Pacing, Urgency};
-use crate::raft::types::Types;
+use crate::raft::types::{LogId, Types};
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::watch::Watched;
 
-/// How long a commit update waits for entries.
-const COMMIT_DELAY: Duration = Duration::from_millis(1);
+/// How long a commit update waits for entries, and how often requests with new entries raise the commit index.
+const COMMIT_DELAY: Duration = Duration::from_millis(5);
 /// A request of this size means that the follower is catching up, so the next one is not delayed.
 const MANY_ENTRIES: usize = 32;
 const MANY_BYTES: usize = APPEND_BYTES_MAX / 2;
@@ -31,7 +32,9 @@ struct Coalescer<R: Runtime, S> {
     input: S,
     urgency: Watched<Urgency>,
     /// The last commit index sent.
-    sent_commit: u64,
+    sent_commit: Option<LogId<R>>,
+    /// Until then, requests with new entries repeat `sent_commit`.
+    next_commit: R::Instant,
     /// The earliest time for a request that is not urgent.
     next_send: R::Instant,
     is_over: bool,
@@ -50,7 +53,8 @@ where
     let coalescer = Coalescer::<R, S> {
         input,
         urgency: pacing.urgency_of(node),
-        sent_commit: 0,
+        sent_commit: None,
+        next_commit: next_send,
         next_send,
         is_over: false,
     };
@@ -68,7 +72,7 @@ impl<R: Runtime, S: Stream<Item = Request<R>> + Send + Unpin> Coalescer<R, S> {
         let mut request = self.input.next().await?;
         let until = R::Instant::now() + COMMIT_DELAY;
         let mut urgency = self.urgency.watch();
-        while request.entries.is_empty() && urgency.take().awaited <= self.sent_commit {
+        while request.entries.is_empty() && !self.is_awaited(urgency.take()) {
             let next = R::select2(urgency.changed(), self.input.next());
             match R::timeout_at(until, next).await {
                 Ok(Select2::First(())) => {}
@@ -80,18 +84,34 @@ impl<R: Runtime, S: Stream<Item = Request<R>> + Send + Unpin> Coalescer<R, S> {
                 Err(_) => break,
             }
         }
-        self.sent_commit = committed(&request);
+        self.pace_commit(&mut request, urgency.take());
         let pause = if has_many_entries(&request) { Duration::ZERO } else { LAZY_DELAY };
         self.next_send = R::Instant::now() + pause;
         Some(request)
     }
 
+    /// Withholds the commit index only beside an uncommitted entry: the commit of that entry causes another request.
+    fn pace_commit(&mut self, request: &mut Request<R>, urgency: Urgency) {
+        let now = R::Instant::now();
+        let has_uncommitted =
+            request.entries.last().is_some_and(|last| last.log_id.index > committed(request));
+        if has_uncommitted && now < self.next_commit && !self.is_awaited(urgency) {
+            request.leader_commit = self.sent_commit;
+        } else {
+            (self.sent_commit, self.next_commit) = (request.leader_commit, now + COMMIT_DELAY);
+        }
+    }
+
+    fn is_awaited(&self, urgency: Urgency) -> bool {
+        urgency.awaited > self.sent_commit.map_or(0, |log_id| log_id.index)
+    }
+
     async fn wait_until_due(&mut self) {
         let mut urgency = self.urgency.watch();
         loop {
-            let Urgency { is_eager, awaited } = urgency.take();
-            if is_eager
-                || awaited > self.sent_commit
+            let current = urgency.take();
+            if current.is_eager
+                || self.is_awaited(current)
                 || R::timeout_at(self.next_send, urgency.changed()).await.is_err()
             {
                 return;
@@ -122,7 +142,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::raft::types::{Entry, LogId, VoteOf};
+    use crate::raft::types::{Entry, VoteOf};
 
     type R = TokioRuntime;
 
@@ -189,6 +209,21 @@ mod tests {
         let pacing = follower.pacing.clone();
         let (sent_commit, ()) = tokio::join!(follower.next(), async { pacing.await_at(NODE, 6) });
         assert_eq!(sent_commit, (6, Duration::ZERO), "it is awaited while it waits");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn new_entries_raise_the_commit_index_once_per_delay() {
+        let mut follower = follower();
+        for (last, committed) in [(5, 4), (6, 5), (7, 6), (8, 7), (9, 9)] {
+            follower.openraft.send(request(Some(last), committed)).unwrap();
+        }
+        assert_eq!(follower.next().await, (4, Duration::ZERO));
+        assert_eq!(follower.next().await, (4, Duration::ZERO));
+        tokio::time::advance(COMMIT_DELAY).await;
+        assert_eq!(follower.next().await, (6, Duration::ZERO));
+        follower.pacing.await_at(NODE, 7);
+        assert_eq!(follower.next().await, (7, Duration::ZERO), "a client waits for it");
+        assert_eq!(follower.next().await, (9, Duration::ZERO), "no other request would follow");
     }
 
     #[tokio::test(start_paused = true)]

@@ -13,7 +13,7 @@ use crate::runtime::env::NodeId;
 use crate::runtime::watch::Watched;
 
 /// The longest delay for a lazy follower.
-pub(super) const LAZY_DELAY: Duration = Duration::from_millis(5);
+pub(super) const LAZY_DELAY: Duration = Duration::from_millis(10);
 
 /// Tracks the eager majority. Followers maintain it too, in case they become leader.
 #[derive(Default)]
