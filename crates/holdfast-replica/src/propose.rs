@@ -7,4 +7,5 @@ pub(crate) mod error;
 pub(crate) mod forward;
 pub(crate) mod in_flight;
 pub(crate) mod queue;
+mod slow_disk;
 pub(crate) mod submit;

@@ -7,6 +7,7 @@ use holdfast_core::planted::{Bug, planted};
 use tokio::sync::mpsc;
 
 use crate::propose::queue::{Pending, ProposalStats};
+use crate::propose::slow_disk::SlowDisk;
 use crate::raft::leadership::Leadership;
 use crate::raft::state_machine::Raft;
 use crate::runtime::env::{Runtime, Transport};
@@ -20,6 +21,7 @@ pub(super) struct Dispatcher<R: Runtime> {
     pub(super) retries: mpsc::UnboundedSender<Vec<Pending<R>>>,
     pub(super) stats: Arc<ProposalStats>,
     pub(super) metrics: Arc<Metrics>,
+    pub(super) slow_disk: Arc<SlowDisk>,
 }
 
 impl<R: Runtime> Clone for Dispatcher<R> {
@@ -31,6 +33,7 @@ impl<R: Runtime> Clone for Dispatcher<R> {
             retries: self.retries.clone(),
             stats: self.stats.clone(),
             metrics: self.metrics.clone(),
+            slow_disk: self.slow_disk.clone(),
         }
     }
 }

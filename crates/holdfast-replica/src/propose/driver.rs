@@ -42,6 +42,9 @@ pub(crate) struct Driver<R: Runtime> {
     forward_slots: ForwardSlots,
     /// Whether the last batch had several non-lingering commands.
     last_had_several: bool,
+    last_submit: R::Instant,
+    /// Whether the next batch has begun to wait for a slow disk.
+    waits_for_disk: bool,
 }
 
 impl<R: Runtime> Driver<R> {
@@ -61,10 +64,20 @@ impl<R: Runtime> Driver<R> {
             returned,
             backlog: VecDeque::new(),
             wants_tick: false,
-            dispatcher: Dispatcher { raft, transport, leadership, retries, stats, metrics },
+            dispatcher: Dispatcher {
+                raft,
+                transport,
+                leadership,
+                retries,
+                stats,
+                metrics,
+                slow_disk: Arc::default(),
+            },
             batches: Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX)),
             forward_slots: ForwardSlots::new(),
             last_had_several: false,
+            last_submit: R::Instant::now(),
+            waits_for_disk: false,
         };
         (proposals, driver)
     }
@@ -183,7 +196,21 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
+    /// How much longer the next batch waits for a slow disk. A lone caller and a full batch never wait.
+    fn slow_disk_pause(&self) -> Option<Duration> {
+        let due = self.last_submit + self.dispatcher.slow_disk.batch_interval()?;
+        let is_in_flight = self.batches.available_permits() < BATCHES_IN_FLIGHT_MAX;
+        let has_others = self.waits_for_disk || is_in_flight || self.last_had_several;
+        let pause = due.saturating_duration_since(R::Instant::now());
+        (has_others && self.backlog.len() < BATCH_LEN_MAX && !pause.is_zero()).then_some(pause)
+    }
+
     async fn propose_batch(&mut self, leading: Leading<R>) {
+        let pause = self.slow_disk_pause();
+        self.waits_for_disk = pause.is_some();
+        if let Some(pause) = pause {
+            return R::sleep(pause.min(POLL_EVERY)).await;
+        }
         // A partitioned leader's batches stay in flight until it hears of a new leader.
         let Ok(permit) = R::timeout(POLL_EVERY, self.batches.clone().acquire_owned()).await else { return };
         let permit = permit.expect("the semaphore is never closed");
@@ -195,6 +222,7 @@ impl<R: Runtime> Driver<R> {
         let batch = self.take_batch();
         let wants_tick = std::mem::take(&mut self.wants_tick);
         if !batch.is_empty() || wants_tick {
+            self.last_submit = R::Instant::now();
             self.dispatcher.clone().submit(leading, batch, permit).await;
         }
     }

@@ -1,7 +1,7 @@
 //! The queue of commands in front of the driver.
 //!
-//! The driver sends a batch as soon as a slot is free. Commands that arrive meanwhile form the next batch. Commands are
-//! idempotent, so one without an outcome is retried until its deadline.
+//! The driver sends a batch as soon as a slot is free, unless the disk is slow. Commands that arrive meanwhile form the
+//! next batch. Commands are idempotent, so one without an outcome is retried until its deadline.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

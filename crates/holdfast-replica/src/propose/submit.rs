@@ -55,12 +55,14 @@ impl<R: Runtime> Dispatcher<R> {
             batch.into_iter().for_each(|pending| pending.fail("this node is shutting down"));
             return;
         }
+        let begun = R::Instant::now();
         drop(R::spawn(async move {
             let reply = async { write_result::<R, _>(reply.await) };
             let result = match batch.is_empty() {
                 true => Some(reply.await), // A tick has no deadline, but holds its permit.
                 false => within_deadlines(&mut batch, reply).await,
             };
+            self.slow_disk.record(self.metrics.last_append(), R::Instant::now() - begun);
             drop(permit);
             if let Some(result) = result {
                 self.complete(batch, result).await;

@@ -158,7 +158,7 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
         let (metrics, begun) = (self.metrics.clone(), R::Instant::now());
         let (node, pacing) = (self.node, self.pacing.clone());
         let done = move |result: io::Result<()>| {
-            metrics.append.count_span(R::Instant::now() - begun);
+            metrics.appended(R::Instant::now() - begun);
             if let (Ok(()), Some(last)) = (&result, last) {
                 pacing.has_stored(node, last);
             }

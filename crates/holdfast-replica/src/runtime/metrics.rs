@@ -14,7 +14,8 @@ const SNAPSHOT_BOUNDS_MS: [u64; 11] =
 #[derive(Debug)]
 pub(crate) struct Metrics {
     /// The time until appended entries are durable.
-    pub(crate) append: LatencyHistogram,
+    append: LatencyHistogram,
+    last_append_us: AtomicU64,
     /// The time to apply an entry.
     pub(crate) apply: Histogram<{ APPLY_BOUNDS_US.len() }>,
     /// The latency of commands that this node wrote as leader.
@@ -33,6 +34,7 @@ impl Default for Metrics {
     fn default() -> Self {
         Self {
             append: LatencyHistogram::default(),
+            last_append_us: AtomicU64::default(),
             apply: Histogram::new(Scale::Millionths, &APPLY_BOUNDS_US),
             logged: LatencyHistogram::default(),
             forwarded: LatencyHistogram::default(),
@@ -151,6 +153,15 @@ pub struct MetricsSnapshot {
 }
 
 impl Metrics {
+    pub(crate) fn appended(&self, took: Duration) {
+        self.append.count_span(took);
+        self.last_append_us.store(u64::try_from(took.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    pub(crate) fn last_append(&self) -> Duration {
+        Duration::from_micros(self.last_append_us.load(Ordering::Relaxed))
+    }
+
     pub(crate) fn count_forwarded(&self, outcome: ForwardOutcome, commands: usize) {
         self.forwards[outcome as usize].fetch_add(commands as u64, Ordering::Relaxed);
     }
