@@ -83,8 +83,8 @@ impl<'a> Supervision<'a> {
             self.kill_if_due();
             let wake_at = self.wake_at();
             tokio::select! {
-                happening = signals.next_or_child() => {
-                    if let Some(number) = happening {
+                signal = signals.next_or_child() => {
+                    if let Some(number) = signal {
                         self.forward(number);
                     }
                 }
@@ -188,7 +188,7 @@ impl<'a> Supervision<'a> {
         }
         let reach = system::signal_group(self.group, signal);
         if reach != Delivery::Forbidden {
-            system::signal_group(self.group, libc::SIGCONT); // A stopped process would not hear it.
+            system::signal_group(self.group, libc::SIGCONT); // A stopped process would not handle it.
             self.progress.kill_at = Some(self.progress.kill_at.map_or(kill_at, |before| before.min(kill_at)));
         }
         reach
