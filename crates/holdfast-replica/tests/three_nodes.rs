@@ -61,7 +61,7 @@ fn attempt(lock: &str, token: u8, wait_ms: u64) -> Attempt {
         metadata: Metadata::default(),
         session: None,
         caller: None,
-        terms: holdfast_core::HoldOptions::default(),
+        options: holdfast_core::HoldOptions::default(),
         share: Share::Exclusive,
     }
 }

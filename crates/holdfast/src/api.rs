@@ -32,7 +32,7 @@ pub(crate) fn acquire(args: AcquireArgs, matches: Option<&ArgMatches>) -> Result
         metadata: given(args.metadata).map(metadata).transpose()?.unwrap_or_default(),
         share: args.share.share(),
         session: session::named(args.session, args.session_token)?,
-        terms: args.terms.terms(),
+        terms: args.hold_options.options(),
     };
     let client = client(&args.client)?;
     let acquired = async {

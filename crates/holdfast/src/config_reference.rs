@@ -83,8 +83,8 @@ fn note(help: &str) -> (Option<&str>, &str) {
 /// The default, if it is a literal value and not a description.
 fn literal_default(option: &Arg) -> Option<String> {
     let help = plain(option.get_help());
-    let told = note(&help).0?.strip_prefix("default: ")?;
-    (!told.contains(' ')).then(|| told.to_owned())
+    let default = note(&help).0?.strip_prefix("default: ")?;
+    (!default.contains(' ')).then(|| default.to_owned())
 }
 
 #[cfg(test)]
@@ -98,7 +98,7 @@ fn default(option: &Arg) -> String {
     }
     let help = plain(option.get_help());
     match note(&help).0 {
-        Some(told) => told.trim_start_matches("default: ").to_owned(),
+        Some(default) => default.trim_start_matches("default: ").to_owned(),
         None if takes_value(option) => "none".into(),
         None => "`false`".into(),
     }

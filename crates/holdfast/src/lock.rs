@@ -50,11 +50,11 @@ enum Target {
 
 /// Runs the command while it holds a lock.
 pub(crate) fn run(args: &LockArgs, matches: Option<&ArgMatches>) -> Result<ExitCode, Failure> {
-    let terms = args.terms.terms();
-    if args.once_exit.is_some() && terms.once.is_none() {
+    let options = args.hold_options.options();
+    if args.once_exit.is_some() && options.once.is_none() {
         return Err(Failure::usage("--once-exit needs --once: how long the period is"));
     }
-    let target = Target::Lock(args.share.clone(), args.also.clone(), terms);
+    let target = Target::Lock(args.share.clone(), args.also.clone(), options);
     match run_under(&target, &args.run, matches)? {
         Outcome::Ran(code) => Ok(code),
         Outcome::AlreadyDone(done) => {
@@ -178,7 +178,7 @@ async fn acquire(
     let notify = move |notice| reporter.take(notice);
     let owner = api::given(args.owner.clone()).unwrap_or_else(owner::default_owner);
     match target {
-        Target::Lock(share, also, terms) => {
+        Target::Lock(share, also, options) => {
             let (any_limit, share) = (share.any_limit, share.share());
             let mut request = client.lock(&args.name).ttl(args.ttl).owner(owner).share(share).on_wait(notify);
             if any_limit {
@@ -187,7 +187,7 @@ async fn acquire(
             for name in also.iter().filter(|name| !name.is_empty()) {
                 request = request.also(name, share);
             }
-            let request = request.hold_options(*terms);
+            let request = request.hold_options(*options);
             let request = match waiting {
                 Wait::No => request,
                 Wait::AtMost(wait) => request.wait(wait),

@@ -55,7 +55,7 @@ struct AttemptSpec {
     share: Share,
     /// The session that keeps the hold, if any.
     session: Option<SessionRef>,
-    terms: HoldOptions,
+    options: HoldOptions,
     /// The candidate's value in an election.
     value: Option<u16>,
 }
@@ -80,7 +80,7 @@ impl AttemptSpec {
             wait_ms: 0,
             share: Share::Exclusive,
             session: None,
-            terms: HoldOptions::default(),
+            options: HoldOptions::default(),
             value: None,
         }
     }
@@ -113,7 +113,7 @@ impl AttemptSpec {
 
     /// Three of four attempts with a period complete their run.
     fn run(&self) -> Run {
-        let completes = self.terms.period_ms().is_some() && !self.attempt.0[3].is_multiple_of(4);
+        let completes = self.options.period_ms().is_some() && !self.attempt.0[3].is_multiple_of(4);
         if completes { Run::Done } else { Run::Open }
     }
 
@@ -127,7 +127,7 @@ impl AttemptSpec {
             metadata: value(self.value),
             session: self.session,
             share: self.share,
-            terms: self.terms,
+            options: self.options,
             caller: self.caller(),
         }
     }
@@ -252,8 +252,8 @@ impl Client {
                 (OwnerLabel::Itself, None)
             }
         };
-        let (session, terms) = (None, HoldOptions::default());
-        AttemptSpec { lock, attempt, labelled, ttl_ms, wait_ms, share, session, terms, value }
+        let (session, options) = (None, HoldOptions::default());
+        AttemptSpec { lock, attempt, labelled, ttl_ms, wait_ms, share, session, options, value }
     }
 
     /// Runs `ask` on the node of a call and brings its answer back.
@@ -331,7 +331,7 @@ impl Client {
             share: spec.share,
             action: action.clone(),
             ttl_ms: spec.ttl_ms,
-            terms: spec.terms,
+            options: spec.options,
             invoked: now(),
             returned: Nanos::MAX,
             result: CallResult::Unknown,

@@ -67,7 +67,7 @@ pub(crate) struct CallRecord {
     pub(crate) action: Action,
     pub(crate) ttl_ms: u64,
     /// The hold options of an acquire.
-    pub(crate) terms: HoldOptions,
+    pub(crate) options: HoldOptions,
     pub(crate) invoked: Nanos,
     pub(crate) returned: Nanos,
     pub(crate) result: CallResult,

@@ -61,7 +61,7 @@ impl LockKind {
     }
 
     /// One attempt in four has hold options. Elections take none.
-    pub(crate) fn terms(self) -> HoldOptions {
+    pub(crate) fn options(self) -> HoldOptions {
         if self == Self::Election || !one_in(4) {
             return HoldOptions::default();
         }

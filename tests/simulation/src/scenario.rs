@@ -179,7 +179,7 @@ pub(super) fn attempt_of(attempt: u8, ttl_ms: u64, wait_ms: u64) -> Attempt {
         session: None,
         caller: None,
         share: holdfast_core::Share::Exclusive,
-        terms: holdfast_core::HoldOptions::default(),
+        options: holdfast_core::HoldOptions::default(),
     }
 }
 

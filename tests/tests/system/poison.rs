@@ -53,7 +53,7 @@ async fn propose_poison(replica: NodeReplica) {
         metadata: Default::default(),
         session: None,
         share,
-        terms: Default::default(),
+        options: Default::default(),
         caller: None,
     };
     eventually(PATIENCE, "node 3 serves", async || replica.acquire(hold.clone()).await.ok())

@@ -63,7 +63,7 @@ impl LockTable {
         let ttl = self.span(hold.lease).ttl;
         let hold = self.lock_mut(name).and_then(|lock| lock.hold_mut(key)).expect("it is there");
         let options = hold.extras.get_mut().and_then(|extras| extras.options.as_mut());
-        let options = options.expect("only a hold on terms has a least hold");
+        let options = options.expect("only a hold with options has a least hold");
         options.is_releasing = true;
         let deadline = hold.granted_at.after(options.options.min_hold_ms());
         hold.lease = Lease::Own { ttl, deadline };

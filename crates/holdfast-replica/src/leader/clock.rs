@@ -139,7 +139,7 @@ impl<R: Runtime> LeaderClock<R> {
             return None;
         }
         let now = self.consensus.leadership.estimated_now(&progress);
-        let told = self.consensus.machine.read(|state| state.table.wall_clock(now))?;
-        i64::try_from((self.node.wall_clock)()).ok()?.checked_sub(i64::try_from(told).ok()?)
+        let cluster_ms = self.consensus.machine.read(|state| state.table.wall_clock(now))?;
+        i64::try_from((self.node.wall_clock)()).ok()?.checked_sub(i64::try_from(cluster_ms).ok()?)
     }
 }

@@ -170,10 +170,10 @@ fn command_of<R: Runtime>(attempt: Attempt, call: &Call<R>) -> Op {
         metadata: attempt.metadata,
         origin: call.origin,
     };
-    let (share, session, terms) = (attempt.share, attempt.session, attempt.terms);
+    let (share, session, options) = (attempt.share, attempt.session, attempt.options);
     let op = match (session, share) {
-        _ if !terms.is_plain() => {
-            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, options: terms }))
+        _ if !options.is_plain() => {
+            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, options }))
         }
         (Some(session), share) => Op::AcquireInSession(acquire, share, session),
         (None, Share::Exclusive) => Op::Acquire(acquire),

@@ -45,7 +45,7 @@ pub struct Attempt {
     /// Exclusive, shared or a number of permits.
     pub share: Share,
     /// Options besides the TTL.
-    pub terms: HoldOptions,
+    pub options: HoldOptions,
     /// The authenticated caller, if there is one.
     pub caller: Option<Caller>,
 }

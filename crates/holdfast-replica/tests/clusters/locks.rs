@@ -35,7 +35,7 @@ pub(crate) fn attempt(lock: &str) -> Attempt {
         metadata: Metadata::default(),
         session: None,
         caller: None,
-        terms: holdfast_core::HoldOptions::default(),
+        options: holdfast_core::HoldOptions::default(),
         share: Share::Exclusive,
     }
 }

@@ -84,18 +84,7 @@ fn admit(
     }
     let key = key_of(&lock, &token);
     Ok((
-        Attempt {
-            key,
-            lock,
-            owner,
-            ttl,
-            session,
-            wait,
-            metadata,
-            share,
-            terms: options,
-            caller: call.caller(),
-        },
+        Attempt { key, lock, owner, ttl, session, wait, metadata, share, options, caller: call.caller() },
         token,
     ))
 }

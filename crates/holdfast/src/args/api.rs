@@ -36,7 +36,7 @@ pub(crate) struct AcquireArgs {
     #[command(flatten)]
     pub(crate) share: ShareArgs,
     #[command(flatten)]
-    pub(crate) terms: HoldOptionArgs,
+    pub(crate) hold_options: HoldOptionArgs,
     /// The id of the session whose lease to use, instead of a TTL
     #[arg(long, env = "HOLDFAST_SESSION", value_name = "ID")]
     pub(crate) session: Option<String>,
@@ -96,7 +96,7 @@ pub(crate) struct HoldOptionArgs {
 }
 
 impl HoldOptionArgs {
-    pub(crate) fn terms(&self) -> HoldOptions {
+    pub(crate) fn options(&self) -> HoldOptions {
         let Self { delay, min_hold, max_hold, once } = *self;
         // A value out of range is sent unchanged, so that the refusal names it.
         let min_hold = min_hold.map(|span| if span <= MIN_HOLD_MAX { schedule_period(span) } else { span });

@@ -46,7 +46,7 @@ pub(crate) struct LockArgs {
     #[command(flatten)]
     pub(crate) share: ShareArgs,
     #[command(flatten)]
-    pub(crate) terms: HoldOptionArgs,
+    pub(crate) hold_options: HoldOptionArgs,
     /// With --once: the exit status if it was done already; CMD is not run then [default: 0]
     #[arg(long, env = "HOLDFAST_ONCE_EXIT", value_name = "N")]
     pub(crate) once_exit: Option<u8>,

@@ -259,9 +259,9 @@ impl Page<'_> {
     fn events(&mut self, model: &Model) {
         let widths = [9, 11, self.name_width(54), 20, 10];
         self.heading(&["EVENT", "WHAT", "LOCK", "OWNER", "FENCE"], &widths);
-        for told in model.events.iter().take(self.room().into()) {
-            let fence = told.fence.map_or_else(|| "-".into(), |fence| fence.to_string());
-            let columns = [&*told.seq.to_string(), &told.kind, &told.name, &told.owner, &fence];
+        for event in model.events.iter().take(self.room().into()) {
+            let fence = event.fence.map_or_else(|| "-".into(), |fence| fence.to_string());
+            let columns = [&*event.seq.to_string(), &event.kind, &event.name, &event.owner, &fence];
             self.row(&columns, &widths, Style::new());
         }
     }

@@ -55,10 +55,10 @@ async fn only_a_command_that_succeeds_is_done() {
 #[tokio::test]
 async fn the_terms_are_sent_and_those_that_do_not_go_together_are_refused() {
     let fake = agreeing(60_000).await;
-    let terms = ["--delay", "5s", "--min-hold", "1m", "--max-hold", "2h"];
-    assert!(run(lock(&fake, &terms, "true")).await.status.success());
+    let options = ["--delay", "5s", "--min-hold", "1m", "--max-hold", "2h"];
+    assert!(run(lock(&fake, &options, "true")).await.status.success());
     let mut acquire = holdfast(&fake.url());
-    acquire.args(["acquire", "db"]).args(terms).args(["--token", TOKEN]);
+    acquire.args(["acquire", "db"]).args(options).args(["--token", TOKEN]);
     assert!(run(acquire).await.status.success());
     for seen in fake.seen("acquire") {
         let sent = [&seen.body["delay_ms"], &seen.body["min_hold_ms"], &seen.body["max_hold_ms"]];

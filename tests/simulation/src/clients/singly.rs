@@ -19,7 +19,7 @@ impl Client {
         if let Some(limit) = lock_kind.new_limit() {
             self.set_limit(lock, limit).await;
         }
-        let spec = AttemptSpec { terms: lock_kind.terms(), ..self.new_spec(lock, lock_kind) };
+        let spec = AttemptSpec { options: lock_kind.options(), ..self.new_spec(lock, lock_kind) };
         if one_in(4) {
             let seen = self.read(spec.lock).await;
             if self.intervene(spec.lock, &seen).await {
@@ -190,7 +190,7 @@ impl Client {
         }
         if now() >= until || !one_in(4) {
             self.release(spec).await;
-            if spec.terms.min_hold_ms() > 0 && one_in(2) {
+            if spec.options.min_hold_ms() > 0 && one_in(2) {
                 self.renew(spec).await; // A renewal task that has missed the release.
             }
         }

@@ -55,7 +55,7 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Requested<'_>> {
 #[derive(Debug, Default)]
 pub(crate) struct Asked<'a> {
     sessions: BTreeMap<AttemptKey, SessionId>,
-    terms: BTreeMap<AttemptKey, HoldOptions>,
+    options: BTreeMap<AttemptKey, HoldOptions>,
     /// The places of attempts at many.
     parts: BTreeMap<AttemptKey, Vec<&'a Place>>,
     whole: BTreeMap<AttemptKey, AttemptKey>,
@@ -70,7 +70,7 @@ impl<'a> Asked<'a> {
                     asked.sessions.insert(acquire.key, session.id);
                 }
                 Op::AcquireWithOptions(on) => {
-                    asked.terms.insert(on.acquire.key, on.options);
+                    asked.options.insert(on.acquire.key, on.options);
                     asked.sessions.extend(on.session.map(|session| (on.acquire.key, session.id)));
                 }
                 Op::AcquireMany(many) if !asked.parts.contains_key(&many.key) => {
@@ -91,7 +91,7 @@ impl<'a> Asked<'a> {
 
     /// The attempt's hold options.
     pub(crate) fn options_of(&self, key: &AttemptKey) -> HoldOptions {
-        self.terms.get(key).copied().unwrap_or_default()
+        self.options.get(key).copied().unwrap_or_default()
     }
 
     /// The attempts that a session is to keep.

@@ -130,7 +130,7 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
     match &line.result {
         CallResult::Granted(fence, expires_in_ms) => {
             // A longest hold cuts leases.
-            let is_cut = line.terms.max_hold_ms().is_some();
+            let is_cut = line.options.max_hold_ms().is_some();
             let is_anew = line.session.is_none() && line.action != Action::Proclaim && !is_cut;
             let ttl_ms = if is_anew { line.ttl_ms } else { *expires_in_ms };
             Outcome::Ok(Answer::Granted { fence: *fence, ttl_ms, expires_in_ms: *expires_in_ms })
@@ -144,7 +144,7 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
         // The history format treats an early release as a delayed one.
         CallResult::Releasing(_) => Outcome::unknown("the least hold is not over".into()),
         // Given back, its hold may still be there.
-        CallResult::Refused(Rejection::LeaseReleased) if line.terms.min_hold_ms() > 0 => {
+        CallResult::Refused(Rejection::LeaseReleased) if line.options.min_hold_ms() > 0 => {
             code(Code::InvalidArgument)
         }
         CallResult::Refused(Rejection::Of { lock, why }) if *lock == name(line.lock) => refused(why),
@@ -231,7 +231,7 @@ mod tests {
             share,
             action: Action::Acquire { wait_ms: 0 },
             ttl_ms: 1_000,
-            terms: holdfast_core::HoldOptions::default(),
+            options: holdfast_core::HoldOptions::default(),
             invoked: at_ms * MS,
             returned: (at_ms + 1) * MS,
             result: CallResult::Granted(fence, 1_000),
@@ -248,8 +248,8 @@ mod tests {
     /// A least hold keeps the lock from others after its release, and the holder hears no more of it.
     #[test]
     fn a_release_that_takes_effect_later_contradicts_nobody() {
-        let terms = holdfast_core::HoldOptions::new(0, 600, None, None).unwrap();
-        let held = CallRecord { terms, ..granted(1, Share::Exclusive, 7, 10) };
+        let options = holdfast_core::HoldOptions::new(0, 600, None, None).unwrap();
+        let held = CallRecord { options, ..granted(1, Share::Exclusive, 7, 10) };
         let at = |at_ms: u64, action, result| CallRecord {
             action,
             result,

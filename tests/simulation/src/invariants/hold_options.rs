@@ -165,9 +165,9 @@ mod tests {
         found_on(HoldOptions::new(delay_ms, 0, None, period_ms).unwrap(), rows)
     }
 
-    fn found_on(terms: HoldOptions, rows: Vec<Row>) -> String {
+    fn found_on(options: HoldOptions, rows: Vec<Row>) -> String {
         let asked: Vec<Asked> =
-            [1, 2].map(|number| (acquire_with_options(number, terms), Ok(Answer::Done))).into();
+            [1, 2].map(|number| (acquire_with_options(number, options), Ok(Answer::Done))).into();
         let begun = (0, asked, vec![acquired(1, 1, false)]);
         let journal = journal(std::iter::once(begun).chain(rows).collect());
         check(&journal).into_iter().map(|violation| violation.what).collect()
@@ -238,14 +238,14 @@ mod tests {
 
     #[test]
     fn a_run_that_is_made_up_is_found() {
-        let terms = HoldOptions::new(0, 0, None, Some(3_000)).unwrap();
+        let options = HoldOptions::new(0, 0, None, Some(3_000)).unwrap();
         let done = Rejection::AlreadyDone {
             owner: holdfast_core::Owner::default(),
             fence: holdfast_core::Fence(1),
             next_in_ms: 5,
             done_ms_ago: 5,
         };
-        let refused = (10, vec![(acquire_with_options(3, terms), Err(done))], vec![]);
+        let refused = (10, vec![(acquire_with_options(3, options), Err(done))], vec![]);
         assert!(found(0, Some(3_000), vec![refused]).contains("no such run"));
     }
 }

@@ -190,7 +190,7 @@ mod tests {
             share: Share::Exclusive,
             action,
             ttl_ms: 1_000,
-            terms: holdfast_core::HoldOptions::default(),
+            options: holdfast_core::HoldOptions::default(),
             invoked: 1,
             returned: 2,
             result,

@@ -14,7 +14,7 @@ pub(super) struct Presence {
     /// Each node's boot, and when its heartbeat expires.
     words: BTreeMap<u64, (u32, u64)>,
     /// Waiters of an ended session are absent.
-    terms: SessionLeases,
+    leases: SessionLeases,
 }
 
 /// Nodes and attempts whose presence may change within the entry.
@@ -34,7 +34,7 @@ impl Presence {
     pub(super) fn unsettled(&self, entry: &Entry, asked: &Asked<'_>) -> Unsettled {
         let unclaims = entry.ops.iter().any(|op| matches!(op, Op::Unclaim { .. }));
         let mut nodes: Vec<u64> = if unclaims { self.words.keys().copied().collect() } else { Vec::new() };
-        let over = self.terms.over_at(entry).map(|(session, _)| session);
+        let over = self.leases.over_at(entry).map(|(session, _)| session);
         let ended = entry.ops.iter().filter_map(|op| match op {
             Op::EndSession(session) => Some(session.id),
             _ => None,
@@ -72,7 +72,7 @@ impl Presence {
 
     /// Updates the heartbeats from an entry. `waits` says which attempts wait after it.
     pub(super) fn learn(&mut self, entry: &Entry, waits: impl Fn(&AttemptKey) -> bool) {
-        self.terms.learn(entry);
+        self.leases.learn(entry);
         let until = entry.cluster_ms + NODE_HEARTBEAT_MS;
         for op in &entry.ops {
             for wanted in wanted(op) {

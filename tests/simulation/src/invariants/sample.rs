@@ -58,13 +58,13 @@ pub(super) fn release(number: u8) -> Op {
     Op::Release { lock: lock(), key: key(number) }
 }
 
-pub(super) fn acquire_with_options(number: u8, terms: HoldOptions) -> Op {
+pub(super) fn acquire_with_options(number: u8, options: HoldOptions) -> Op {
     let acquire = attempt(number, 1, 1_000, 9_000);
     Op::AcquireWithOptions(Box::new(AcquireWithOptions {
         acquire,
         share: Share::Exclusive,
         session: None,
-        options: terms,
+        options,
     }))
 }
 

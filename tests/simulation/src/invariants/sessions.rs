@@ -21,7 +21,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
             model.take(entry, event);
         }
         model.check_outcomes(entry);
-        model.terms.learn(entry);
+        model.leases.learn(entry);
         model.check_rest(entry);
     }
     model.violations
@@ -30,7 +30,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
 #[derive(Default)]
 struct Model<'a> {
     asked: Asked<'a>,
-    terms: SessionLeases,
+    leases: SessionLeases,
     opened: BTreeSet<SessionId>,
     /// What each session holds (true) or waits for.
     kept: BTreeMap<SessionId, BTreeMap<AttemptKey, bool>>,
@@ -54,7 +54,7 @@ impl Model<'_> {
             .filter_map(|event| self.asked.session_of(&event.key))
             .collect();
         for session in ended {
-            let Some(lease) = self.terms.of(session).copied() else { continue };
+            let Some(lease) = self.leases.of(session).copied() else { continue };
             if lease.deadline_ms > entry.cluster_ms {
                 let early = lease.deadline_ms - entry.cluster_ms;
                 self.found(entry, format!("session {session} is over {early} ms before its time"));
@@ -77,7 +77,7 @@ impl Model<'_> {
         match event.what {
             EventKind::Queued | EventKind::Acquired { .. } => {
                 let is_over =
-                    self.terms.of(session).is_none_or(|lease| lease.deadline_ms <= entry.cluster_ms);
+                    self.leases.of(session).is_none_or(|lease| lease.deadline_ms <= entry.cluster_ms);
                 // It may have been opened, or renewed, in this entry; but not once it was over.
                 if is_over && !opens(entry, session) || self.ending.contains(&session) {
                     let what = format!("{:?} gets something of session {session}, which is over", event.key);
@@ -139,14 +139,16 @@ impl Model<'_> {
     }
 
     fn is_over(&self, entry: &Entry, session: SessionId) -> bool {
-        let lives = self.terms.of(session).is_some_and(|lease| lease.deadline_ms > entry.cluster_ms);
+        let lives = self.leases.of(session).is_some_and(|lease| lease.deadline_ms > entry.cluster_ms);
         !lives && !opens(entry, session)
     }
 
     /// Ended sessions have no holds or waits.
     fn check_rest(&mut self, entry: &Entry) {
-        let over =
-            self.kept.iter().filter(|(session, kept)| !kept.is_empty() && self.terms.of(**session).is_none());
+        let over = self
+            .kept
+            .iter()
+            .filter(|(session, kept)| !kept.is_empty() && self.leases.of(**session).is_none());
         let say = |(session, kept): (&SessionId, &BTreeMap<AttemptKey, bool>)| {
             let holds = kept.values().filter(|holds| **holds).count();
             let waits = kept.len() - holds;
@@ -156,7 +158,7 @@ impl Model<'_> {
         for what in found {
             self.found(entry, what);
         }
-        self.kept.retain(|session, kept| !kept.is_empty() && self.terms.of(*session).is_some());
+        self.kept.retain(|session, kept| !kept.is_empty() && self.leases.of(*session).is_some());
         self.ending.clear();
     }
 }

@@ -104,7 +104,7 @@ impl Holders {
             metadata: Metadata::default(),
             session: None,
             share: Share::Exclusive,
-            terms: HoldOptions::default(),
+            options: HoldOptions::default(),
         };
         let (grants, generation, asked) = (self.grants.clone(), self.generation_of[&node], executor::now());
         executor::spawn_on(node, async move {

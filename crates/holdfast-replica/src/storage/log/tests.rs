@@ -21,9 +21,9 @@ fn try_open(disk: &Arc<MemoryDisk>) -> Result<(Log, OpenReport), LogError> {
 
 /// Runs one write and returns its result.
 fn write(act: impl FnOnce(DiskDone)) -> io::Result<()> {
-    let (tell, told) = oneshot::channel();
-    act(Box::new(move |result| tell.send(result).unwrap()));
-    told.now_or_never().expect("a disk in memory never waits").expect("done is called once")
+    let (sender, receiver) = oneshot::channel();
+    act(Box::new(move |result| sender.send(result).unwrap()));
+    receiver.now_or_never().expect("a disk in memory never waits").expect("done is called once")
 }
 
 fn id(index: u64, term: u64) -> Bytes {

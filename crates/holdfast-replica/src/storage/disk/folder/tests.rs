@@ -13,9 +13,9 @@ fn sync(file: &str) -> DiskOp {
 }
 
 fn do_all(disk: &FolderDisk, ops: Vec<DiskOp>) -> io::Result<()> {
-    let (tell, told) = channel();
-    disk.submit(DiskLane::Log, ops, Box::new(move |result| tell.send(result).unwrap()));
-    told.recv().unwrap()
+    let (sender, receiver) = channel();
+    disk.submit(DiskLane::Log, ops, Box::new(move |result| sender.send(result).unwrap()));
+    receiver.recv().unwrap()
 }
 
 #[test]
@@ -45,15 +45,15 @@ fn jobs_that_queue_up_behind_a_busy_lane_share_one_sync() {
     });
     disk.submit(DiskLane::Log, vec![], hold);
     is_busy.recv().unwrap();
-    let (tell, told) = channel();
+    let (sender, receiver) = channel();
     for n in 0..50_u32 {
-        let tell = tell.clone();
+        let sender = sender.clone();
         let ops = vec![append("a", b"0123456789"), sync("a")];
-        disk.submit(DiskLane::Log, ops, Box::new(move |result| tell.send((n, result.is_ok())).unwrap()));
+        disk.submit(DiskLane::Log, ops, Box::new(move |result| sender.send((n, result.is_ok())).unwrap()));
     }
     go_on.send(()).unwrap();
-    drop(tell);
-    let answers: Vec<_> = told.iter().collect();
+    drop(sender);
+    let answers: Vec<_> = receiver.iter().collect();
     assert_eq!(answers, (0..50).map(|n| (n, true)).collect::<Vec<_>>(), "in order of submission");
     assert_eq!(stats.syncs() - syncs_before, 1);
     assert_eq!(disk.len("a").unwrap(), 500);
@@ -66,9 +66,9 @@ fn a_failed_write_closes_its_lane_for_ever_and_no_other() {
     assert!(do_all(&disk, vec![append("missing", b"x"), sync("missing")]).is_err());
     let error = do_all(&disk, vec![DiskOp::SyncDir]).unwrap_err();
     assert!(error.to_string().contains("closed"), "{error}");
-    let (tell, told) = channel();
-    disk.submit(DiskLane::Bulk, vec![DiskOp::SyncDir], Box::new(move |result| tell.send(result).unwrap()));
-    told.recv().unwrap().unwrap();
+    let (sender, receiver) = channel();
+    disk.submit(DiskLane::Bulk, vec![DiskOp::SyncDir], Box::new(move |result| sender.send(result).unwrap()));
+    receiver.recv().unwrap().unwrap();
 }
 
 #[test]
@@ -151,10 +151,10 @@ fn a_link_that_is_switched_to_another_folder_is_a_change_of_place() {
     assert!(do_all(&disk, vec![append("log", b"b"), sync("log")]).is_err());
     // Nor is anything created or removed where the link leads now.
     fs::write(other.join("old"), b"").unwrap();
-    let (tell, told) = channel();
+    let (sender, receiver) = channel();
     let ops = vec![DiskOp::Remove { file: "old".into() }, DiskOp::Create { file: "new".into() }];
-    disk.submit(DiskLane::Bulk, ops, Box::new(move |result| tell.send(result).unwrap()));
-    assert!(told.recv().unwrap().is_err());
+    disk.submit(DiskLane::Bulk, ops, Box::new(move |result| sender.send(result).unwrap()));
+    assert!(receiver.recv().unwrap().is_err());
     assert!(other.join("old").exists() && !other.join("new").exists());
 }
 
