@@ -38,7 +38,7 @@ impl Drop for Calling {
 /// For nodes: half of the cores.
 ///
 /// The disk and the network need the other half. Under light load a second thread only adds wake-ups
-/// (docs/performance.md).
+/// (docs/decisions/0019-speed.md).
 pub(crate) fn multi_threaded() -> Result<Runtime, Failure> {
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
     let threads = (cores / 2).max(1);

@@ -75,7 +75,7 @@ thread_local! {
 
 /// Counts a situation.
 pub(crate) fn saw(what: &'static str) {
-    debug_assert!(ALL.contains(&what) || STORAGE_ONLY.contains(&what), "{what} is in the list");
+    assert!(ALL.contains(&what) || STORAGE_ONLY.contains(&what), "{what} is in the list");
     SEEN.with(|seen| *seen.borrow_mut().entry(what).or_default() += 1);
 }
 
