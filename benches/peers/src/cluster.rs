@@ -35,8 +35,6 @@ pub(crate) enum System {
     Holdfast,
     /// Three nodes with TLS on both ports, and clients with certificates
     HoldfastTls,
-    /// Three nodes of the program that --baseline names
-    Baseline,
     /// Five nodes
     FiveNodes,
     /// Three nodes with a round trip of 10 ms between them
@@ -81,7 +79,6 @@ impl System {
         match self {
             Self::Holdfast => "Holdfast",
             Self::HoldfastTls => "Holdfast with TLS",
-            Self::Baseline => "the baseline",
             Self::FiveNodes => "Holdfast, 5 nodes",
             Self::Link10ms => "Holdfast, 10 ms round trip",
             Self::Link50ms => "Holdfast, 50 ms round trip",

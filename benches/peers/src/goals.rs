@@ -10,7 +10,7 @@ use crate::load::Load;
 use crate::outcome::{Bound, Outcome};
 use crate::record::Record;
 use crate::variant::Variant::{
-    self, Baseline, EtcdGo, EtcdLockApi, EtcdTransactions, Holdfast, HoldfastTls, OneNode, Redlock,
+    self, EtcdGo, EtcdLockApi, EtcdTransactions, Holdfast, HoldfastTls, OneNode, Redlock, TwoNodes,
     ZookeeperCurator, ZookeeperNode, ZookeeperRecipe,
 };
 
@@ -77,7 +77,6 @@ const ZOOKEEPER: (&str, &[Variant]) = ("ZooKeeper", &[ZookeeperNode, ZookeeperRe
 const REDLOCK: (&str, &[Variant]) = ("Redlock", &[Redlock]);
 const ONE_NODE: (&str, &[Variant]) = ("the one-node limit", &[OneNode]);
 const PLAIN: (&str, &[Variant]) = ("plain", &[Holdfast]);
-const BASELINE: (&str, &[Variant]) = ("the baseline", &[Baseline]);
 
 /// The same metric under the same load.
 const fn against(
@@ -132,9 +131,6 @@ fn all() -> Vec<Goal> {
         Goal { subject: HoldfastTls, ..against(pairs_64, Rate, PLAIN, AtLeast(0.85)) },
         Goal { subject: HoldfastTls, ..against(hot, Rate, PLAIN, AtLeast(0.85)) },
         Goal { subject: HoldfastTls, ..against(renew, Rate, PLAIN, AtLeast(0.85)) },
-        against(pairs_64, Rate, BASELINE, AtLeast(0.97)),
-        against(hot, Rate, BASELINE, AtLeast(0.97)),
-        against(renew, Rate, BASELINE, AtLeast(0.97)),
         against_itself(
             follower(Reads, 64),
             Rate,
@@ -148,13 +144,20 @@ fn all() -> Vec<Goal> {
 
 /// Evaluates the goals for which the record has measurements.
 pub(crate) fn outcomes(record: &Record) -> Vec<Outcome> {
-    let loads = all().into_iter().filter_map(|goal| goal.outcome(record));
+    let loads = load_outcomes(record).into_iter().map(|(outcome, _)| outcome);
     loads.chain(failover::outcomes(&record.failovers)).chain(record.outcomes.iter().cloned()).collect()
 }
 
+/// The goals for loads, each with the value that the two-node limit gets in Holdfast's place.
+pub(crate) fn load_outcomes(record: &Record) -> Vec<(Outcome, Option<f64>)> {
+    let limit = |goal: &Goal| goal.value(record, TwoNodes).filter(|_| goal.subject == Holdfast);
+    all().iter().filter_map(|goal| Some((goal.outcome(record)?, limit(goal)))).collect()
+}
+
 impl Goal {
-    fn outcome(&self, record: &Record) -> Option<Outcome> {
-        let ours = values(record, self.subject, self.load, self.metric);
+    /// The median over the rounds.
+    fn value(&self, record: &Record, subject: Variant) -> Option<f64> {
+        let ours = values(record, subject, self.load, self.metric);
         let values = match &self.reference {
             None => ours.into_values().collect(),
             Some(reference) => {
@@ -162,7 +165,11 @@ impl Goal {
                 ours.iter().filter_map(|(round, ours)| Some(ours / theirs.get(round)?)).collect()
             }
         };
-        let value = median(values)?;
+        median(values)
+    }
+
+    fn outcome(&self, record: &Record) -> Option<Outcome> {
+        let value = self.value(record, self.subject)?;
         let tls = if self.subject == HoldfastTls { ", with TLS" } else { "" };
         let unit =
             self.reference.as_ref().map_or(String::new(), |reference| format!("× {}{tls}", reference.name));
@@ -256,6 +263,15 @@ mod tests {
             line(EtcdLockApi, load, &[1], 2_000),
         ];
         assert_eq!(shown(lines), ["MISSED   single:1, p50: 0.90 × etcd (at most 0.4 is the goal)"]);
+    }
+
+    #[test]
+    fn the_two_node_limit_is_compared_with_the_same_reference() {
+        let load = leader(Workload::Renew, 64);
+        let lines = [(Holdfast, 100), (EtcdTransactions, 200), (TwoNodes, 300)];
+        let lines = lines.map(|(variant, rate)| line(variant, load, &[rate], 1)).into();
+        let outcomes = load_outcomes(&Record { lines, ..Record::default() });
+        assert_eq!((outcomes[0].0.value, outcomes[0].1), (0.5, Some(1.5)));
     }
 
     #[test]

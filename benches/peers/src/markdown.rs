@@ -13,7 +13,7 @@ pub(crate) fn render(record: &Record) -> String {
     let parts = [
         table("operations a second (p99 in ms)", &rates(record)),
         table("size", &record.growth),
-        table("goal", &goals::outcomes(record).iter().map(goal).collect::<Vec<_>>()),
+        table("goal", &goal_cells(record)),
         table("ms without grants: median (worst)", &failovers(&record.failovers)),
         about(record),
         record.errors.iter().map(|error| format!("Failed: {error}")).collect::<Vec<_>>().join("\n\n"),
@@ -82,13 +82,21 @@ fn unless_zero(count: u64, what: &str) -> String {
     if count == 0 { String::new() } else { format!(", {} {what}", number(count as f64)) }
 }
 
-fn goal(outcome: &Outcome) -> Cell {
+/// The goals for failovers are left out, because their figures have a table of their own.
+fn goal_cells(record: &Record) -> Vec<Cell> {
+    let loads = goals::load_outcomes(record).into_iter().map(|(outcome, limit)| goal(&outcome, limit));
+    loads.chain(record.outcomes.iter().map(|outcome| goal(outcome, None))).collect()
+}
+
+/// A missed goal also shows the value of the two-node limit.
+fn goal(outcome: &Outcome, limit: Option<f64>) -> Cell {
     let bound = match outcome.bound {
         Bound::AtLeast(least) => format!("≥ {least}"),
         Bound::AtMost(most) => format!("≤ {most}"),
     };
     let mark = if outcome.is_reached() { "" } else { "**" };
-    let text = format!("{mark}{}{mark} ({bound})", outcome.shown());
+    let limit = limit.filter(|_| !outcome.is_reached()).map(|limit| format!(", two nodes {limit:.2}"));
+    let text = format!("{mark}{}{mark} ({bound}{})", outcome.shown(), limit.unwrap_or_default());
     Cell { row: outcome.what.clone(), column: "measured (goal); bold is missed".into(), text }
 }
 

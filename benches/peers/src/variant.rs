@@ -22,7 +22,6 @@ use crate::zookeeper::{self, Ensemble, ZookeeperNode, ZookeeperRecipe};
 pub(crate) enum Variant {
     Holdfast,
     HoldfastTls,
-    Baseline,
     FiveNodes,
     Link10ms,
     Link50ms,
@@ -46,13 +45,12 @@ pub(crate) type RunError = Box<dyn std::error::Error>;
 
 impl Variant {
     /// In the order of a round. The variants that goals compare with run close to Holdfast.
-    pub(crate) const ALL: [Self; 19] = [
+    pub(crate) const ALL: [Self; 18] = [
         Self::ZookeeperNode,
         Self::ZookeeperRecipe,
         Self::ZookeeperCurator,
         Self::Redlock,
         Self::OneNode,
-        Self::Baseline,
         Self::Holdfast,
         Self::HoldfastTls,
         Self::FiveNodes,
@@ -72,7 +70,6 @@ impl Variant {
         match self {
             Self::Holdfast => System::Holdfast,
             Self::HoldfastTls => System::HoldfastTls,
-            Self::Baseline => System::Baseline,
             Self::FiveNodes => System::FiveNodes,
             Self::Link10ms => System::Link10ms,
             Self::Link50ms => System::Link50ms,
@@ -95,9 +92,7 @@ impl Variant {
             Self::Holdfast => "pairs,pairs:256,single,hot,renew,reads",
             Self::EtcdTransactions | Self::OneNode | Self::TwoNodes => "pairs,pairs:256,single,hot,renew",
             Self::EtcdLockApi => "pairs,pairs:256,single,hot",
-            Self::Baseline | Self::FiveNodes | Self::Link10ms | Self::Link50ms | Self::Fsync10ms => {
-                "pairs,single,hot,renew"
-            }
+            Self::FiveNodes | Self::Link10ms | Self::Link50ms | Self::Fsync10ms => "pairs,single,hot,renew",
             Self::HoldfastTls => "pairs,hot,renew",
             // All waiters of a bare node wake at every release, so `hot` is measured with the recipe.
             Self::ZookeeperNode => "pairs,pairs:256,single,renew",
@@ -112,7 +107,6 @@ impl Variant {
 
     pub(crate) fn has_program(self, programs: &Programs) -> bool {
         match self {
-            Self::Baseline => programs.baseline.is_some(),
             Self::EtcdGo => programs.etcd_client.is_some(),
             Self::ZookeeperCurator => programs.curator.is_some(),
             _ => true,
@@ -128,7 +122,6 @@ impl Variant {
         match self {
             Self::Holdfast
             | Self::HoldfastTls
-            | Self::Baseline
             | Self::FiveNodes
             | Self::Link10ms
             | Self::Link50ms
@@ -159,7 +152,6 @@ impl Variant {
         match self {
             Self::Holdfast
             | Self::HoldfastTls
-            | Self::Baseline
             | Self::FiveNodes
             | Self::Link10ms
             | Self::Link50ms
@@ -228,7 +220,6 @@ pub(crate) async fn until_ready(cluster: &Cluster) -> Result<(), RunError> {
     match system {
         System::Holdfast
         | System::HoldfastTls
-        | System::Baseline
         | System::FiveNodes
         | System::Link10ms
         | System::Link50ms
@@ -256,7 +247,6 @@ impl fmt::Display for Variant {
         f.write_str(match self {
             Self::Holdfast => "Holdfast",
             Self::HoldfastTls => "Holdfast with TLS",
-            Self::Baseline => "Holdfast, baseline",
             Self::EtcdTransactions => "etcd, transactions",
             Self::EtcdLockApi => "etcd, lock API",
             Self::ZookeeperNode => "ZooKeeper, bare node",

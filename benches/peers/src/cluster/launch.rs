@@ -23,8 +23,7 @@ pub(super) fn all(system: System, programs: &Programs, data: &Path) -> Result<La
         | System::FiveNodes
         | System::Link10ms
         | System::Link50ms
-        | System::Fsync10ms
-        | System::Baseline => holdfast(system, programs, data),
+        | System::Fsync10ms => holdfast(system, programs, data),
         System::Etcd => etcd(programs, data),
         System::Zookeeper => zookeeper(programs, data),
         System::Redis => redis(programs, data, 1, &["--appendonly", "yes", "--appendfsync", "always"]),
@@ -50,8 +49,7 @@ fn issue_certificates(program: &Path, data: &Path) -> Result<PathBuf, StartError
 }
 
 fn holdfast(system: System, programs: &Programs, data: &Path) -> Result<Launched, StartError> {
-    let program =
-        programs.baseline.as_ref().filter(|_| system == System::Baseline).unwrap_or(&programs.holdfast);
+    let program = &programs.holdfast;
     let certs = (system == System::HoldfastTls).then(|| issue_certificates(program, data)).transpose()?;
     let has_proxies = matches!(system, System::Link10ms | System::Link50ms);
     let [clients, peers, proxies] = free_ports(if system == System::FiveNodes { 5 } else { NODES })?;

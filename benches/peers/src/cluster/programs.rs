@@ -8,9 +8,6 @@ pub(crate) struct Programs {
     /// Holdfast's program
     #[arg(long, value_name = "FILE", default_value = "holdfast")]
     pub(crate) holdfast: PathBuf,
-    /// An earlier program of Holdfast to compare with
-    #[arg(long, value_name = "FILE")]
-    pub(crate) baseline: Option<PathBuf>,
     /// etcd's program
     #[arg(long, value_name = "FILE", default_value = "etcd")]
     pub(crate) etcd: PathBuf,

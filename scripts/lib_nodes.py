@@ -1,0 +1,48 @@
+"""Starts three nodes on loopback, for the benchmark scripts."""
+
+import contextlib
+import socket
+import subprocess
+import sys
+import time
+import urllib.request
+from collections.abc import Iterator
+
+
+def free_addresses(count: int) -> list[str]:
+    with contextlib.ExitStack() as stack:
+        listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners]
+
+
+@contextlib.contextmanager
+def running(command: list[str]) -> Iterator[int]:
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+        try:
+            yield process.pid
+        finally:
+            process.kill()
+
+
+def wait_until_ready(url: str) -> None:
+    deadline = time.monotonic() + 20
+    while time.monotonic() < deadline:
+        with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/readyz", timeout=5):
+            return
+        time.sleep(0.05)
+    sys.exit(f"{url} was not ready after 20 s")
+
+
+def start_nodes(stack: contextlib.ExitStack, program: str, folder: str) -> tuple[list[int], str]:
+    """Returns the nodes' process ids and their endpoints."""
+    addresses = free_addresses(6)
+    clients, peers = addresses[:3], addresses[3:]
+    members = ",".join(f"{node}={peer}" for node, peer in enumerate(peers, 1))
+    pids = []
+    for node, (client, peer) in enumerate(zip(clients, peers, strict=True), 1):
+        options = [f"--node-id={node}", f"--listen={client}", f"--peer-listen={peer}", f"--data-dir={folder}/{node}"]
+        pids.append(stack.enter_context(running([program, "serve", f"--initial-cluster={members}", *options])))
+    urls = [f"http://{client}" for client in clients]
+    for url in urls:
+        wait_until_ready(url)
+    return pids, ",".join(urls)
