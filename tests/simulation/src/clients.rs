@@ -33,6 +33,7 @@ use super::lock_kind::LockKind;
 use super::network::Network;
 use super::runtime::SimRuntime;
 use super::triggers::Triggers;
+use super::usage::{LIMITED_CALLER, LIMITED_QUOTA};
 use super::workload::Workload;
 
 /// A replica of the simulation.
@@ -137,7 +138,7 @@ impl AttemptSpec {
 fn caller_of(client: u64) -> Option<Caller> {
     let (name, quota) = match client % 4 {
         0 => return None,
-        3 => ("limited", Quota { holds: Some(2), waits: Some(3), sessions: Some(2) }),
+        3 => (LIMITED_CALLER, LIMITED_QUOTA),
         _ => ("unlimited", Quota::default()),
     };
     Some(Caller { name: CallerName::new(name).expect("a short name"), quota })

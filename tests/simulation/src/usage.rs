@@ -2,8 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{LockTable, Op, Usage};
+use holdfast_core::{LockTable, Op, Quota, Usage};
 use holdfast_replica::raft::StateChange;
+
+/// The one caller that has a quota.
+pub(crate) const LIMITED_CALLER: &str = "limited";
+pub(crate) const LIMITED_QUOTA: Quota = Quota { holds: Some(2), waits: Some(3), sessions: Some(2) };
 
 /// Checks the tables while a run goes on, because the journal does not keep them.
 #[derive(Debug, Default)]

@@ -168,7 +168,7 @@ pub enum Rejection {
     #[error("the holder of this token has handed the lock over")]
     HandedOver,
     /// There is nobody to hand over to; the holder keeps what it has.
-    #[error("no attempt of that owner waits for the lock with its client there")]
+    #[error("no connected attempt of that owner waits for the lock, or its caller has no quota for the hold")]
     NoSuchCandidate,
     /// The wait would close a cycle of waits.
     #[error("the wait would close a cycle of waits")]

@@ -17,7 +17,7 @@ const CLOCK_ERROR_PPM: u32 = 26_000;
 pub(crate) fn check(lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Violation> {
     let history = match History::new(header(), entries(lines, doubled)) {
         Ok(history) => history,
-        Err(error) => return vec![Violation::new("the history is one", error.to_string())],
+        Err(error) => return vec![Violation::new("the history is well formed", error.to_string())],
     };
     let verdict = holdfast_history::check(&history);
     let found = verdict.violations.iter();

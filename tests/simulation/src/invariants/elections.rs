@@ -1,7 +1,7 @@
 //! A hand-over goes to the chosen owner's first candidate, in one entry and with a higher fence. A proclamation changes
 //! only the value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::{
     Answer, AttemptKey, Cause, Event, EventKind, LockName, Metadata, Op, Origin, Owner, Rejection, Share,
@@ -12,8 +12,9 @@ use super::attempts::{Asked, wanted};
 use super::presence::{Presence, Unsettled, given_up};
 use super::shares::Shares;
 use crate::journal::{Entry, Journal};
+use crate::usage::{LIMITED_CALLER, LIMITED_QUOTA};
 
-const NAME: &str = "a leader's word counts";
+const NAME: &str = "hand-overs and proclamations follow the rules";
 
 pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
     let mut model = Model { asked: Asked::of(journal), ..Model::default() };
@@ -47,10 +48,12 @@ struct Model<'a> {
     shares: Shares<'a>,
     presence: Presence,
     owners: BTreeMap<AttemptKey, &'a Owner>,
+    /// The attempts of the caller that has a quota.
+    limited: BTreeSet<AttemptKey>,
     /// The origin of each attempt's last call, unless that call was abandoned.
     origins: BTreeMap<AttemptKey, Origin>,
     /// The arrival order. It survives a revoked grant.
-    result: BTreeMap<AttemptKey, usize>,
+    arrivals: BTreeMap<AttemptKey, usize>,
     /// The value of each hold, by fence.
     values: BTreeMap<u64, Metadata>,
     violations: Vec<Violation>,
@@ -69,13 +72,25 @@ impl<'a> Model<'a> {
 
     /// Whether an attempt that waits can be chosen: alone, and not together with other locks.
     fn can_lead(&self, key: &AttemptKey, share: Share, to: &Owner) -> bool {
-        let is_his = self.owners.get(key).is_some_and(|owner| *owner == to);
-        is_his && share == Share::Exclusive && self.asked.whole_of(key).is_none()
+        let is_chosen = self.owners.get(key).is_some_and(|owner| *owner == to);
+        is_chosen && share == Share::Exclusive && self.asked.whole_of(key).is_none()
     }
 
     fn is_there(&self, key: &AttemptKey, now_ms: u64, unsettled: &Unsettled) -> bool {
         let origin = self.origins.get(key).filter(|_| !unsettled.has(key));
         origin.is_some_and(|origin| self.presence.speaks(origin, now_ms, unsettled))
+    }
+
+    /// Whether the candidate's caller may be at its quota of holds within the entry. A leader of the same caller makes room.
+    fn may_lack_quota(&self, entry: &Entry, leader: &AttemptKey, candidate: &AttemptKey) -> bool {
+        let holders = self.shares.locks().flat_map(|(_, users)| &users.holders);
+        let held = holders.filter(|(key, ..)| self.limited.contains(key)).count();
+        let is_new_hold =
+            |event: &&Event| is_limited(event) && matches!(event.what, EventKind::Acquired { .. });
+        let most = held + entry.events.iter().filter(is_new_hold).count();
+        self.limited.contains(candidate)
+            && !self.limited.contains(leader)
+            && LIMITED_QUOTA.holds.is_some_and(|limit| most as u64 >= limit)
     }
 
     /// Checks the grant that follows a hand-over.
@@ -94,12 +109,12 @@ impl<'a> Model<'a> {
         let chosen: Vec<_> = chosen.collect();
         let waiting = self.shares.of(&leader.lock).map_or(&[][..], |users| &users.waiting);
         let share = waiting.iter().find(|(key, _)| *key == next.key).map(|(_, share)| *share);
-        let is_his = |to: &&Owner| share.is_some_and(|share| self.can_lead(&next.key, share, to));
-        let Some(to) = chosen.into_iter().find(is_his) else {
+        let is_chosen = |to: &&Owner| share.is_some_and(|share| self.can_lead(&next.key, share, to));
+        let Some(to) = chosen.into_iter().find(is_chosen) else {
             let what = format!("{lock} is handed over to {:?}, who was not chosen", next.key);
             return self.found(entry, what);
         };
-        let before = waiting.iter().filter(|(key, _)| self.result.get(key) < self.result.get(&next.key));
+        let before = waiting.iter().filter(|(key, _)| self.arrivals.get(key) < self.arrivals.get(&next.key));
         let mut before = before.filter(|(key, share)| self.can_lead(key, *share, to));
         if let Some((first, _)) = before.find(|(key, _)| self.is_there(key, entry.cluster_ms, unsettled)) {
             let what = format!("{lock} is handed over to {:?} before {first:?}, who came earlier", next.key);
@@ -107,7 +122,7 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// A hand-over is not refused if its candidate is present before and after the entry.
+    /// A hand-over is not refused if its candidate is present before and after the entry, and has quota.
     fn check_refusals(&mut self, entry: &Entry, unsettled: &Unsettled) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let (Op::HandOver { lock, key, to }, Err(Rejection::NoSuchCandidate)) = (op, outcome) else {
@@ -122,6 +137,7 @@ impl<'a> Model<'a> {
                 self.can_lead(candidate, *share, to)
                     && self.is_there(candidate, entry.cluster_ms, unsettled)
                     && is_steady(candidate)
+                    && !self.may_lack_quota(entry, key, candidate)
             });
             if let Some((candidate, _)) = candidate.filter(|_| leads(users) && is_steady(key)) {
                 let lock = lock.as_str();
@@ -131,6 +147,9 @@ impl<'a> Model<'a> {
     }
 
     fn take(&mut self, entry: &Entry, event: &Event) {
+        if is_limited(event) {
+            self.limited.insert(event.key);
+        }
         match &event.what {
             EventKind::Acquired { fence, metadata, .. } => {
                 self.values.insert(fence.0, metadata.clone());
@@ -150,7 +169,7 @@ impl<'a> Model<'a> {
                 }
                 self.values.insert(fence.0, metadata.clone());
             }
-            EventKind::Queued => drop(self.result.insert(event.key, self.result.len())),
+            EventKind::Queued => drop(self.arrivals.insert(event.key, self.arrivals.len())),
             EventKind::Left(_) | EventKind::Ended { .. } => {}
         }
     }
@@ -191,6 +210,10 @@ impl<'a> Model<'a> {
     }
 }
 
+fn is_limited(event: &Event) -> bool {
+    event.owner.caller() == Some(LIMITED_CALLER)
+}
+
 fn is_handed_over(event: &Event) -> bool {
     matches!(event.what, EventKind::Ended { cause: Cause::HandedOver, .. })
 }
@@ -204,8 +227,11 @@ fn lock_of(op: &Op) -> Option<&LockName> {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_core::CallerName;
+
     use super::super::sample::{
-        Row, acquired, campaign, changed, ended, hand_over, journal, no_candidate, proclaim, queued,
+        Row, acquired, acquired_of, campaign, changed, ended, hand_over, journal, no_candidate, proclaim,
+        queued,
     };
     use super::*;
 
@@ -253,6 +279,21 @@ mod tests {
     fn a_candidate_that_is_said_not_to_be_there_is_found() {
         assert!(found((40, vec![no_candidate(1, "3")], vec![])).contains("although"));
         assert_eq!(found((40, vec![no_candidate(1, "7")], vec![])), "");
+    }
+
+    #[test]
+    fn a_candidate_is_refused_only_if_its_caller_is_at_its_quota_of_holds() {
+        let limited = |event: Event| {
+            let owner = event.owner.with_caller(&CallerName::new(LIMITED_CALLER).unwrap());
+            Event { owner, ..event }
+        };
+        let found_with = |holds: u8| {
+            let held = (0..holds).map(|lock| limited(acquired_of(6 + lock, 2 + u64::from(lock))));
+            let events = held.chain([limited(queued(5))]).collect();
+            let rows = [(40, vec![campaign(5, "5")], events), (50, vec![no_candidate(1, "5")], vec![])];
+            check(&journal([led(), rows.into()].concat())).len()
+        };
+        assert_eq!([1, 2].map(found_with), [1, 0]);
     }
 
     #[test]
