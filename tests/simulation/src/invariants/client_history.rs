@@ -122,6 +122,8 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
     let may_be_done_later = match line.action {
         Action::SetLimit(_) | Action::ForceRelease(_) => true, // The duplicate may succeed, whatever the original's outcome.
         Action::HandOver | Action::EndSession => matches!(line.result, CallResult::Refused(_)),
+        // A late copy queues the attempt again. A node follows its own retries, but does not know of this copy.
+        Action::Acquire { .. } => line.result == CallResult::WaitTimeout,
         _ => false,
     };
     if is_doubled && may_be_done_later {
