@@ -82,10 +82,12 @@ fn unless_zero(count: u64, what: &str) -> String {
     if count == 0 { String::new() } else { format!(", {} {what}", number(count as f64)) }
 }
 
-/// The goals for failovers are left out, because their figures have a table of their own.
+/// The goals of a `scale` run, or else those for loads. Failovers have a table of their own.
 fn goal_cells(record: &Record) -> Vec<Cell> {
-    let loads = goals::load_outcomes(record).into_iter().map(|(outcome, limit)| goal(&outcome, limit));
-    loads.chain(record.outcomes.iter().map(|outcome| goal(outcome, None))).collect()
+    match record.outcomes.is_empty() {
+        true => goals::load_outcomes(record).iter().map(|(outcome, limit)| goal(outcome, *limit)).collect(),
+        false => record.outcomes.iter().map(|outcome| goal(outcome, None)).collect(),
+    }
 }
 
 /// A missed goal also shows the value of the two-node limit.

@@ -8,6 +8,7 @@ use holdfast_bench::{LockClient, Placement, Settings, Target, TargetError};
 use tokio::time::Instant;
 
 use super::{FILLING_CLIENTS, Fixture, IDLE_BEFORE_READING};
+use crate::markdown::number;
 use crate::outcome::{Bound, Outcome};
 use crate::variant::RunError;
 
@@ -30,21 +31,19 @@ pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
     tokio::time::sleep(IDLE_BEFORE_READING).await;
     let grown = fixture.resident()?.saturating_sub(before);
     drop(clients);
-    let of = format!("{count} clients{}", fixture.with_tls());
+    let what = format!("{} clients{} connect and take a lock", number(count as f64), fixture.with_tls());
     Ok(vec![
         Outcome {
-            what: format!("{of} connect to one node and take a lock each"),
+            what: what.clone(),
             value: seconds,
             unit: "s".into(),
             // A lease of the default 30 s is renewed after 10 s, so 20 s are left.
             bound: Bound::AtMost(20.0),
         },
         Outcome {
-            what: format!(
-                "resident memory of each of {of} that hold a lock and are idle, all nodes together"
-            ),
+            what,
             value: grown as f64 / count as f64 / 1_024.0,
-            unit: "KiB".into(),
+            unit: "KiB each".into(),
             bound: Bound::AtMost(32.0),
         },
     ])

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::{FILLING_CLIENTS, Fixture};
+use crate::markdown::number;
 use crate::outcome::{Bound, Outcome};
 use crate::progress;
 use crate::variant::RunError;
@@ -54,17 +55,17 @@ pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
         }
     }
     let p99_us = Latency::of(latencies_us).ok_or("nobody renewed")?.p99_us;
-    let when = format!("{expiring} leases end in the same second beside {renewing} live ones");
-    let outcome = |what: &str, value, unit: &str, most| Outcome {
-        what: format!("{when}: {what}"),
+    let [expiring, renewing] = [expiring, renewing].map(|count| number(count as f64));
+    let outcome = |value, unit: &str, most| Outcome {
+        what: format!("{expiring} leases end in one second, {renewing} others renew"),
         value,
         unit: unit.into(),
         bound: Bound::AtMost(most),
     };
     Ok(vec![
-        outcome("live holders that lost their lock", f64::from(lost), "", 0.0),
-        outcome("p99 of renewals", p99_us as f64 / 1_000.0, "ms", 1_000.0),
-        outcome("all that ended are free after", all_free.as_secs_f64(), "s", 5.0),
+        outcome(f64::from(lost), "others lost", 0.0),
+        outcome(p99_us as f64 / 1_000.0, "ms p99 of renewals", 1_000.0),
+        outcome(all_free.as_secs_f64(), "s until all are free", 5.0),
     ])
 }
 

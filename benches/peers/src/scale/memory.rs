@@ -10,9 +10,9 @@ const LOCKS: usize = 1_000_000;
 pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
     let report = fixture.fill(LOCKS).await?;
     Ok(vec![Outcome {
-        what: format!("memory of each of {} locks, one a call", number(report.locks as f64)),
+        what: format!("{} locks, one a call", number(report.locks as f64)),
         value: report.bytes_per_lock() as f64,
-        unit: "bytes".into(),
+        unit: "bytes each".into(),
         bound: Bound::AtMost(344.0),
     }])
 }

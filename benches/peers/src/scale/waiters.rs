@@ -45,18 +45,18 @@ pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
 
     let idle_percent = idle_cpu_percent(fixture).await?;
     drop(processes);
-    let of = format!("{} waiters{}", number((each * nodes) as f64), fixture.with_tls());
+    let what = format!("{} waiters{}, HTTP/1", number((each * nodes) as f64), fixture.with_tls());
     Ok(vec![
         Outcome {
-            what: format!("memory of each of {of}, with its connection"),
+            what: what.clone(),
             value: grown as f64 / (each * nodes) as f64 / 1_024.0,
-            unit: "KiB".into(),
+            unit: "KiB each".into(),
             bound: Bound::AtMost(if fixture.cluster.client_certs().is_some() { 24.0 } else { 7.2 }),
         },
         Outcome {
-            what: format!("idle CPU time of all nodes with {of}"),
+            what,
             value: idle_percent,
-            unit: "% of a core".into(),
+            unit: "% of a core when idle".into(),
             bound: Bound::AtMost(5.0),
         },
     ])
