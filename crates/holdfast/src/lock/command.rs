@@ -1,14 +1,14 @@
 //! Starting the command.
 
 use std::ffi::OsString;
-use std::io::ErrorKind;
+use std::io;
 use std::process::Command;
 
 use holdfast_client::{Client, Guard, HOLDS_VARIABLE, Moment, holds_text};
 
 use super::system::{self, BeforeExec, MAY_NOT_RUN, Pid, SignalMask};
 use super::terminal::Terminal;
-use crate::exit::Failure;
+use crate::exit::{Failure, SYSTEM};
 
 /// The shell's status for a missing command.
 const NOT_FOUND: u8 = 127;
@@ -69,9 +69,27 @@ pub(crate) fn start(
         Ok(child) => Ok(Pid::try_from(child.id()).expect("a process id comes from the system's own type")),
         Err(error) if error.raw_os_error() == Some(MAY_NOT_RUN) => Err(NotStarted::TooLate),
         Err(error) => {
-            let status = if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_RUNNABLE };
             let message = format!("cannot run {}: {error}", program.display());
-            Err(NotStarted::Failed(Failure::new(status, message)))
+            Err(NotStarted::Failed(Failure::new(exit_status(&error), message)))
         }
+    }
+}
+
+fn exit_status(spawn_error: &io::Error) -> u8 {
+    match spawn_error.raw_os_error() {
+        Some(libc::ENOENT) => NOT_FOUND,
+        Some(libc::EAGAIN | libc::ENOMEM | libc::EMFILE | libc::ENFILE) => SYSTEM,
+        _ => NOT_RUNNABLE,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_fork_is_not_blamed_on_the_command() {
+        let errors = [libc::ENOENT, libc::EACCES, libc::EAGAIN].map(io::Error::from_raw_os_error);
+        assert_eq!(errors.each_ref().map(exit_status), [127, 126, 71]);
     }
 }
