@@ -30,6 +30,8 @@ mod shrink;
 mod situations;
 mod triggers;
 mod usage;
+#[cfg(test)]
+mod waiters_and_snapshots;
 mod watchers;
 mod workload;
 

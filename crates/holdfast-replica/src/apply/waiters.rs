@@ -26,6 +26,8 @@ pub(crate) enum Notice {
     },
     Left(Cause),
     Ended(Cause),
+    /// An installed snapshot may hide the call's acquire, or the end of its wait. Later notices may belong to an earlier call.
+    Gap,
 }
 
 /// Boxed, because an empty channel already allocates one slot.
@@ -173,16 +175,20 @@ impl Waiters {
         for (key, of_key) in self.lock().iter_mut() {
             for call in of_key {
                 let attempt_state = table.attempt_state(&call.lock, key);
-                // The snapshot may include its acquire.
-                call.has_arrived |= matches!(attempt_state, AttemptState::Held(_) | AttemptState::Queued);
+                let is_in_table = matches!(attempt_state, AttemptState::Held(_) | AttemptState::Queued);
+                if is_in_table && !call.has_arrived {
+                    // The attempt is there through this call's acquire, or through an earlier call.
+                    call.has_arrived = true;
+                    let _ = call.notify.unbounded_send(Box::new(Notice::Gap));
+                }
                 let notice = match attempt_state {
                     AttemptState::Held(grant) => Notice::Acquired { grant, at, from_queue: true },
                     AttemptState::Queued => continue,
                     // An earlier call was abandoned. This one starts the attempt again, or gets a rejection.
-                    AttemptState::Ended(Cause::Abandoned) if !call.has_arrived => continue,
+                    AttemptState::Ended(Cause::Abandoned) if !call.has_arrived => Notice::Gap,
                     AttemptState::Ended(cause) => Notice::Ended(cause),
                     // Its acquire is not applied yet, or its wait has ended.
-                    AttemptState::Unknown => continue,
+                    AttemptState::Unknown => Notice::Gap,
                 };
                 let _ = call.notify.unbounded_send(Box::new(notice));
             }

@@ -93,6 +93,8 @@ enum Step {
     AlreadyDone,
     /// Its turn came while its caller had no quota left for the hold.
     QuotaFull,
+    /// A snapshot has hidden events, so the call must catch up and look at the table.
+    Recheck,
     /// A grant that has to be claimed first.
     Claim(Grant, Position),
 }
@@ -107,8 +109,15 @@ impl<R: Runtime> Call<R> {
         (Self { inner, lock, key, origin, is_registered: waits, is_armed: true }, notices)
     }
 
-    /// Whether the attempt, which had left the queue, was queued again by a repeated proposal.
-    fn has_returned(&self) -> bool {
+    /// Waits until this node has applied all that the leader has answered.
+    async fn catch_up(&self) -> Result<(), Unanswered> {
+        // Boxed, to keep the future of a waiting call small.
+        let is_current = Box::pin(self.inner.read_now()).await;
+        is_current.map(drop).map_err(|_| Unanswered::UnknownOutcome("this node has lost its leader".into()))
+    }
+
+    /// Whether the attempt is queued or holds the lock, as far as this node knows.
+    fn is_in_table(&self) -> bool {
         let attempt_state =
             self.inner.consensus.machine.read(|state| state.table.attempt_state(&self.lock, &self.key));
         matches!(attempt_state, AttemptState::Queued | AttemptState::Held(_))
@@ -302,8 +311,7 @@ async fn propose_and_wait<R: Runtime>(
         (Answer::Queued { .. }, Some(notices)) => {
             if is_repeated {
                 // The wait of an earlier try may have ended. This node must apply the last try to know that it goes on.
-                let is_current = Box::pin(call.inner.read_now()).await;
-                is_current.map_err(|_| Unanswered::UnknownOutcome("this node has lost its leader".into()))?;
+                call.catch_up().await?;
             }
             wait_in_queue(call, notices, is_repeated).await
         }
@@ -311,20 +319,32 @@ async fn propose_and_wait<R: Runtime>(
     }
 }
 
+/// With `may_be_stale`, a notice of an end may be about an earlier proposal or call of the attempt.
 async fn wait_in_queue<R: Runtime>(
     call: &Call<R>,
     mut notices: Notices,
-    is_repeated: bool,
+    mut may_be_stale: bool,
 ) -> Result<Acquired<Answer>, CallFailure> {
     let mut notice = next_notice::<R>(&mut notices).await;
     loop {
         let step = match *notice.ok_or(Unanswered::Closing)? {
-            Notice::Left(_) if is_repeated && call.has_returned() => Step::Waiting,
+            Notice::Left(_) | Notice::Ended(_) if may_be_stale && call.is_in_table() => Step::Waiting,
             notice => on_notice(notice),
         };
         notice = match step {
             Step::Over(acquired) => return Ok(acquired),
             Step::Waiting => next_notice::<R>(&mut notices).await,
+            Step::Recheck => {
+                call.catch_up().await?;
+                if !call.is_in_table() {
+                    return Err(Unanswered::UnknownOutcome(
+                        "this node has missed the end of the wait".into(),
+                    )
+                    .into());
+                }
+                may_be_stale = true;
+                next_notice::<R>(&mut notices).await
+            }
             Step::LimitChanged => {
                 let limit = call.inner.consensus.machine.read(|state| state.table.limit_of(&call.lock));
                 return Ok(Acquired::Ended(Rejection::LimitConflict { limit }));
@@ -389,6 +409,7 @@ fn on_notice(notice: Notice) -> Step {
         }
         Notice::Left(Cause::Forced) => Step::Over(Acquired::Ended(Rejection::LeaseForced)),
         Notice::Left(_) => Step::Over(Acquired::Ended(Rejection::LeaseReleased)),
+        Notice::Gap => Step::Recheck,
         // It is back in the queue.
         Notice::Ended(Cause::Unclaimed) => Step::Waiting,
         Notice::Ended(Cause::Expired) => Step::Over(Acquired::Ended(Rejection::LeaseExpired)),
