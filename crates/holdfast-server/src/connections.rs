@@ -11,6 +11,7 @@ mod parked;
 mod probe;
 mod registry;
 mod rewind;
+mod wake_filter;
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -27,6 +28,7 @@ use self::limits::ConnectionLimits;
 pub(crate) use self::long_calls::LongCalls;
 pub(crate) use self::probe::{AcceptLoopProbe, ProbeResponder};
 use self::registry::ConnectionRegistry;
+pub(crate) use self::wake_filter::next_frame;
 use crate::listen::ClientListeners;
 use crate::metrics::{CloseReason, HttpMetrics};
 

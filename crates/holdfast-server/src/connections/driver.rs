@@ -24,6 +24,7 @@ use super::connection::Connection;
 use super::handshake;
 use super::parked::ParkedRequest;
 use super::rewind::Rewind;
+use super::wake_filter::filtered;
 use crate::tls::Transport;
 
 /// The first bytes of an HTTP/2 connection (RFC 9113, section 3.4).
@@ -159,7 +160,7 @@ impl ConnectionDriver {
                 let mut http = Box::new(self.http1.serve_connection(TokioIo::new(&mut *stream), &service));
                 tokio::select! {
                     biased;
-                    result = &mut http => return result,
+                    result = filtered(&mut http) => return result,
                     // The flag needs no waker: only the branch above sets it.
                     () = poll_fn(|_| if connection.is_queued.get() { Poll::Ready(()) } else { Poll::Pending }) => {}
                     () = stop_requested(stop) => {

@@ -17,7 +17,7 @@ use http_body_util::{BodyExt, Limited};
 use super::call::Call;
 use super::error::{ApiError, ApiResult};
 use super::origin::is_from_browser;
-use crate::connections::{BUFFERED_BODY_BYTES_MAX, Connection};
+use crate::connections::{BUFFERED_BODY_BYTES_MAX, Connection, next_frame};
 
 /// The longest time from the end of a request's head to the end of its body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(4);
@@ -93,7 +93,7 @@ async fn read(body: &mut Body) -> ApiResult<Bytes> {
 /// block the other bodies.
 async fn collect(body: &mut Body, connection: &Connection, len_max: usize) -> ApiResult<Bytes> {
     let mut buffer = connection.body_buffer();
-    while let Some(frame) = body.frame().await {
+    while let Some(frame) = next_frame(body).await {
         let frame = frame.map_err(|_| InvalidArgument::new("body", "could not be read to its end"))?;
         let Ok(chunk) = frame.into_data() else { continue };
         if buffer.bytes().len() + chunk.len() > len_max {
