@@ -123,7 +123,9 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
         Action::SetLimit(_) | Action::ForceRelease(_) => true, // The duplicate may succeed, whatever the original's outcome.
         Action::HandOver | Action::EndSession => matches!(line.result, CallResult::Refused(_)),
         // A late copy queues the attempt again. A node follows its own retries, but does not know of this copy.
-        Action::Acquire { .. } => line.result == CallResult::WaitTimeout,
+        Action::Acquire { wait_ms: 1.. } => {
+            matches!(line.result, CallResult::WaitTimeout | CallResult::Refused(_))
+        }
         _ => false,
     };
     if is_doubled && may_be_done_later {
@@ -280,6 +282,7 @@ mod tests {
         let takes = |attempt, at_ms| granted(attempt, three, attempt.into(), at_ms);
         assert!(check(&[takes(1, 10), takes(2, 500)], &[])[0].what.contains("6 permits of 5"));
     }
+
     #[test]
     fn a_limit_whose_change_was_refused_may_be_set_by_a_copy_of_the_call() {
         let takes = |attempt: u8, limit, at_ms| {
@@ -294,6 +297,23 @@ mod tests {
         assert_eq!(check(&lines, &[5 * MS]), []);
         assert!(!check(&lines, &[]).is_empty());
     }
+
+    #[test]
+    fn an_acquire_that_was_refused_may_be_queued_by_a_copy_of_the_call() {
+        let owner = Owner::new("refused").unwrap();
+        let conflict = CallResult::Refused(Rejection::LimitConflict { limit: Some(3) });
+        for result in [conflict, CallResult::Refused(Rejection::QueueFull), CallResult::WaitTimeout] {
+            let action = Action::Acquire { wait_ms: 1 };
+            let refused =
+                CallRecord { action, result, owner: owner.clone(), ..granted(1, Share::Exclusive, 0, 20) };
+            let result = CallResult::Seen(vec![], vec![owner.clone()]);
+            let read = CallRecord { action: Action::Read, result, ..granted(2, Share::Exclusive, 0, 100) };
+            let lines = [refused, read];
+            assert_eq!(check(&lines, &[20 * MS]), []);
+            assert!(!check(&lines, &[]).is_empty());
+        }
+    }
+
     /// Its candidate had not come yet, and was there when the copy came.
     #[test]
     fn a_hand_over_that_was_refused_may_be_made_by_a_copy_of_the_call() {
@@ -309,6 +329,7 @@ mod tests {
         assert_eq!(check(&lines, &[20 * MS]), []);
         assert!(!check(&lines, &[]).is_empty());
     }
+
     /// The end of a session is told as a release of all that it was known to hold.
     #[test]
     fn the_end_of_a_session_does_not_contradict_a_force_that_came_before_it() {
