@@ -253,6 +253,14 @@ mod tests {
     }
 
     #[test]
+    fn a_grant_that_is_taken_back_and_made_again_may_name_an_earlier_limit() {
+        let mut rows = let_in(&[takes(1, 2), takes(1, 2)]);
+        rows.push((3, vec![(set_limit(5), done())], vec![]));
+        rows.push((4, vec![], vec![ended(2, 2, Cause::Unclaimed), acquired(2, 3, false)]));
+        assert_eq!(found(rows), [""; 0]);
+    }
+
+    #[test]
     fn a_limit_that_is_lowered_takes_nothing_away_and_lets_nobody_in() {
         let lowered = |third: Vec<Row>| {
             let mut rows = let_in(&[takes(2, 5), takes(2, 5)]);

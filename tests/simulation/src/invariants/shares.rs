@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::{AttemptKey, Event, EventKind, LockName, Op, Share};
+use holdfast_core::{AttemptKey, Cause, Event, EventKind, LockName, Op, Share};
 
 use super::attempts::{Requested, wanted};
 use crate::journal::Entry;
@@ -129,7 +129,7 @@ impl<'a> Shares<'a> {
             EventKind::Ended { fence, cause, .. } => {
                 let there = users.holders.len();
                 users.holders.retain(|(key, held, _)| (*key, *held) != (event.key, fence.0));
-                if cause == holdfast_core::Cause::Unclaimed {
+                if cause == Cause::Unclaimed {
                     users.waiting.push((event.key, share));
                 }
                 return users.holders.len() < there;
@@ -156,7 +156,10 @@ impl<'a> Shares<'a> {
             users.limits = set.last().map_or_else(|| before.limits.clone(), |last| [*last].into());
             let allowed: BTreeSet<_> = before.limits.iter().copied().chain(set).collect();
             // Of many grants from the queue only the first says that it is one.
-            let waited = |event: &Event| before.waiting.iter().any(|(key, _)| *key == event.key);
+            let waited = |event: &Event| {
+                before.waiting.iter().any(|(key, _)| *key == event.key)
+                    || entry.events.iter().any(|other| is_taken_back(other, &event.key))
+            };
             let result = entry.events.iter().filter(|event| event.lock == *lock && has_come(event));
             let result = result.filter(|event| !waited(event));
             for key in result.map(|event| event.key) {
@@ -181,6 +184,11 @@ fn limits_set(entry: &Entry, lock: &LockName) -> Vec<Option<u32>> {
 
 fn has_come(event: &Event) -> bool {
     matches!(event.what, EventKind::Queued | EventKind::Acquired { from_queue: false, .. })
+}
+
+/// A grant that is taken back returns its attempt to the queue.
+fn is_taken_back(event: &Event, key: &AttemptKey) -> bool {
+    event.key == *key && matches!(event.what, EventKind::Ended { cause: Cause::Unclaimed, .. })
 }
 
 fn has_gone(event: &Event, key: &AttemptKey) -> bool {
