@@ -25,12 +25,13 @@ pub(super) fn check(lock: &Lock<'_>, history: &History, clock: Clock) -> Vec<Vio
                 let (next_fence, fence, end) = (next.fence, hold.fence, ms(end));
                 let what =
                     format!("fence {next_fence} was granted in the {what} of fence {fence}, before {end}");
-                Violation::new(Check::HoldOptions, what, &[grant, hold.sure_until.1, next.known_by])
+                Violation::new(Check::HoldOptions, what, &[grant, hold.leased_until.1, next.known_by])
             })
         };
         // A hold that nobody releases ends by expiry or by force. The delay follows both.
+        // It counts from the time of the entry that ends the hold. Reads still show the hold until that entry is committed.
         if let Some(delay_ms) = options.delay_ms.filter(|_| attempt.releases().is_empty()) {
-            violations.extend(granted_before(clock.lease_end_min(hold.sure_until.0, delay_ms), "delay"));
+            violations.extend(granted_before(clock.lease_end_min(hold.leased_until.0, delay_ms), "delay"));
         }
         if let Some(min_ms) = options.min_hold_ms.filter(|_| !attempt.may_be_forced()) {
             let min_ms = min_ms.min(attempt.ttl_min_ms).min(options.max_hold_ms.unwrap_or(u64::MAX));
@@ -95,6 +96,13 @@ mod tests {
         granted_at(forced, 500).assert_found(Check::HoldOptions, "delay");
         released.releases("a", 100..105).unknown();
         granted_at(released, 110).assert_clean();
+    }
+
+    #[test]
+    fn a_read_between_the_end_of_a_lease_and_its_commit_does_not_prolong_the_delay() {
+        let mut story = held_with("delay_ms", 500);
+        story.reads(1_050..1_051).sees(&[("a", 1)], &[]);
+        granted_at(story, 1_500).assert_clean();
     }
 
     #[test]
