@@ -301,11 +301,12 @@ mod tests {
     #[test]
     fn an_acquire_that_was_refused_may_be_queued_by_a_copy_of_the_call() {
         let owner = Owner::new("refused").unwrap();
+        let attempt = AttemptKey(std::array::from_fn(|at| u8::from(at == 1))); // At this lock alone.
+        let call = CallRecord { attempt, owner: owner.clone(), ..granted(1, Share::Exclusive, 0, 20) };
         let conflict = CallResult::Refused(Rejection::LimitConflict { limit: Some(3) });
         for result in [conflict, CallResult::Refused(Rejection::QueueFull), CallResult::WaitTimeout] {
             let action = Action::Acquire { wait_ms: 1 };
-            let refused =
-                CallRecord { action, result, owner: owner.clone(), ..granted(1, Share::Exclusive, 0, 20) };
+            let refused = CallRecord { action, result, ..call.clone() };
             let result = CallResult::Seen(vec![], vec![owner.clone()]);
             let read = CallRecord { action: Action::Read, result, ..granted(2, Share::Exclusive, 0, 100) };
             let lines = [refused, read];
