@@ -27,8 +27,12 @@ async fn a_leader_that_is_told_to_stop_hands_over_and_answers_what_is_in_flight(
         gaps.push(told.elapsed());
 
         assert!(cluster.node(leader).exited(PATIENCE).await.success(), "the leader ends with status 0");
-        for answer in in_flight.join_all().await {
-            assert!(matches!(answer.status, 200 | 409 | 503 | 504), "{answer:?}");
+        for last in in_flight.join_all().await {
+            match last {
+                Ok(answer) => assert!(matches!(answer.status, 200 | 409 | 503 | 504), "{answer:?}"),
+                // The node may close an idle connection while the next request is on its way. It never reads that one.
+                Err(unanswered) => assert_eq!(others.lock(&unanswered).await.held_fence(), None),
+            }
         }
         assert_eq!(others.lock(&lock).await.held_fence(), Some(fence));
         cluster.start_all();
@@ -38,18 +42,23 @@ async fn a_leader_that_is_told_to_stop_hands_over_and_answers_what_is_in_flight(
     assert!(gap < Duration::from_millis(300), "median {gap:?} of {gaps:?}");
 }
 
-/// Clients that wait at the leader, and clients that renew and try there without a pause.
-async fn requests_in_flight(cluster: &Cluster, leader: u64, lock: &str) -> JoinSet<Answer> {
+/// A client's last answer, or the lock whose acquire got none.
+type LastCall = Result<Answer, String>;
+
+/// Clients that wait at the leader, and clients that acquire there without a pause.
+async fn requests_in_flight(cluster: &Cluster, leader: u64, lock: &str) -> JoinSet<LastCall> {
     const WAITERS: usize = 10;
     const BUSY: usize = 5;
     let mut calls = JoinSet::new();
     for number in 0..WAITERS {
         let (client, attempt) = (cluster.client(leader), Attempt::at(lock).wait_ms(60_000));
         let attempt = attempt.owner(format!("waiter-{number}"));
-        calls.spawn(async move { client.acquire(&attempt).await.expect("a request in flight is answered") });
+        calls.spawn(
+            async move { Ok(client.acquire(&attempt).await.expect("a request in flight is answered")) },
+        );
     }
     for number in 0..BUSY {
-        calls.spawn(try_until_refused(cluster.client(leader), format!("{lock}-{number}")));
+        calls.spawn(acquire_until_refused(cluster.client(leader), format!("{lock}-{number}")));
     }
     let roamer = cluster.roamer(0);
     eventually(PATIENCE, "all of them wait", async || {
@@ -59,25 +68,18 @@ async fn requests_in_flight(cluster: &Cluster, leader: u64, lock: &str) -> JoinS
     calls
 }
 
-/// Acquires and renews until the node shuts down. It may refuse connections only after it has closed its listener.
-async fn try_until_refused(client: Client, lock: String) -> Answer {
-    let attempt = Attempt::at(lock).ttl_ms(600_000);
-    let mut last = client.acquire(&attempt).await.expect("the node runs");
-    while last.is_ok() {
-        match client.renew(&attempt).await {
-            Ok(answer) => last = answer,
-            // Between two requests the node may close the connection, and then its listener.
-            Err(NoAnswer::Broken(why)) => {
-                assert!(
-                    why.contains("Connect") || why.contains("ChannelClosed") || why.contains("Canceled"),
-                    "{why}"
-                );
-                return last;
-            }
+/// Acquires one lock after the other until the node shuts down.
+async fn acquire_until_refused(client: Client, prefix: String) -> LastCall {
+    let mut number = 0;
+    loop {
+        let lock = format!("{prefix}-{number}");
+        match client.acquire(&Attempt::at(&lock).ttl_ms(600_000)).await {
+            Ok(answer) if answer.is_ok() => number += 1,
+            Ok(answer) => return Ok(answer),
+            Err(NoAnswer::Broken(_)) => return Err(lock),
             Err(NoAnswer::Silent(span)) => panic!("no answer for {span:?}"),
         }
     }
-    last
 }
 
 #[tokio::test(flavor = "multi_thread")]
