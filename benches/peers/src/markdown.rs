@@ -127,8 +127,9 @@ fn about(record: &Record) -> String {
             line.report.plan.measured.as_secs_f64()
         ));
     }
-    if let Some(most) = record.stolen.iter().copied().max_by(f64::total_cmp) {
-        facts.push(format!("CPU steal at most {:.1} %", most * 100.0));
+    let most = record.stolen.iter().copied().max_by(f64::total_cmp);
+    if let Some((usual, most)) = median(record.stolen.clone()).zip(most) {
+        facts.push(format!("CPU steal {:.1} % in the median, at most {:.1} %", usual * 100.0, most * 100.0));
     }
     if facts.is_empty() { String::new() } else { format!("Run: {}.", facts.join("; ")) }
 }
@@ -159,9 +160,9 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_steal_is_shown() {
+    fn the_median_and_the_largest_steal_are_shown() {
         let text = render(&Record { stolen: vec![0.0, 0.25, 0.01], ..Record::default() });
-        assert!(text.ends_with("CPU steal at most 25.0 %."), "{text}");
+        assert!(text.ends_with("CPU steal 1.0 % in the median, at most 25.0 %."), "{text}");
     }
 
     #[test]
