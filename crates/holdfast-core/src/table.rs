@@ -27,6 +27,7 @@ use crate::values::access::AccessPolicy;
 use crate::values::caller::Usage;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, StorageId, Ticket};
 use crate::values::lock_list::Place;
+use crate::values::owner_pool::OwnerPool;
 use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
 
@@ -71,6 +72,8 @@ pub struct LockTable {
     pub(crate) cooldown: CooldownTimers,
     /// Locks that have only a cooldown. Derived.
     pub(crate) cooling_down: BTreeSet<LockName>,
+    /// Not part of a snapshot.
+    pub(crate) owners: OwnerPool,
     /// Locks whose queues must be served before the current command ends.
     pub(crate) grant_pending: VecDeque<LockName>,
     /// The events of the entry that is being applied.

@@ -29,6 +29,7 @@ use crate::time::wall_clock::WallClock;
 use crate::values::access::AccessPolicy;
 use crate::values::caller::CallerName;
 use crate::values::ids::{AttemptKey, ClusterId, SessionId};
+use crate::values::owner_pool::OwnerPool;
 use crate::values::text::LockName;
 use crate::values::version::{ClusterVersion, VersionRange};
 
@@ -237,6 +238,7 @@ pub struct SnapshotReader {
     buffer: Vec<u8>,
     header: Option<Header>,
     body: Body,
+    owners: OwnerPool,
 }
 
 impl SnapshotReader {
@@ -279,7 +281,12 @@ impl SnapshotReader {
         match decode(record)? {
             Record::Header(_) => return Err(SnapshotError::Malformed),
             Record::Lock(_, lock) if !lock.is_in_order() => return Err(SnapshotError::Malformed),
-            Record::Lock(name, lock) => drop(body.locks.insert(name, lock)),
+            Record::Lock(name, mut lock) => {
+                for hold in Arc::make_mut(&mut lock).holders.iter_mut() {
+                    self.owners.intern(&mut hold.owner);
+                }
+                body.locks.insert(name, lock);
+            }
             Record::Tombstone(key, tombstone) => drop(body.tombstones.insert(key, tombstone)),
             Record::Many(key, many) => drop(body.many.insert(key, many)),
             Record::Session(id, session) => drop(body.sessions.insert(id, session)),

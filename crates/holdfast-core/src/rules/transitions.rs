@@ -28,6 +28,7 @@ impl LockTable {
         if let Some(own) = hold.lease.own() {
             hold.lease = hold.within_max(own).into();
         }
+        self.owners.intern(&mut hold.owner);
         self.set_deadline(hold.own_deadline(), hold.ticket, name);
         self.sessions.add_hold(hold.lease.session(), hold.ticket, name);
         let span = self.span_of(&hold);

@@ -19,7 +19,7 @@ const SEPARATOR: char = '\u{1f}';
 /// without a caller pays nothing for it. Comparisons, `Display` and JSON use the label alone: a client that gets
 /// credentials between two calls still repeats the same attempt.
 #[derive(Clone)]
-pub struct Owner(ArcStr);
+pub struct Owner(pub(super) ArcStr);
 
 impl Owner {
     /// Longest label, in bytes.

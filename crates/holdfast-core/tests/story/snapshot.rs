@@ -229,3 +229,18 @@ fn a_digest_tells_tables_apart_that_differ_in_one_thing() {
     digests.dedup();
     assert_eq!(digests.len(), 5);
 }
+
+#[test]
+fn holds_of_one_owner_share_its_text_also_after_a_snapshot() {
+    let mut story = Story::default();
+    story.grants(0, acquire(ALICE, "a"));
+    story.grants(0, acquire(BOB, "b"));
+    story.grants(0, acquire(ALICE, "c"));
+    let restored = read(pieces(&story.table).iter().map(Vec::as_slice)).unwrap();
+    for table in [&story.table, &restored] {
+        let locks = table.list("", None, 3, table.now()).locks;
+        let [a, b, c] = [0, 1, 2].map(|at| locks[at].holders[0].owner.as_str());
+        assert_eq!([a, b, c], ["alice", "bob", "alice"]);
+        assert!(std::ptr::eq(a, c));
+    }
+}

@@ -1,0 +1,58 @@
+//! Lets the holds of one owner share its text.
+
+use std::collections::BTreeSet;
+
+use arcstr::ArcStr;
+
+use crate::values::owner::Owner;
+
+/// A full pool starts again, so the texts of former owners take less than 2 MiB.
+const TEXTS_MAX: usize = 4_096;
+
+/// The texts of recent owners. It only saves memory, so it may differ between replicas.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OwnerPool {
+    /// Not a set of [`Owner`], whose comparison ignores the caller.
+    texts: BTreeSet<ArcStr>,
+}
+
+impl OwnerPool {
+    /// Replaces the owner's text by an equal one of the pool, or adds it to the pool.
+    pub(crate) fn intern(&mut self, owner: &mut Owner) {
+        if let Some(known) = self.texts.get(&owner.0) {
+            owner.0 = known.clone();
+            return;
+        }
+        if self.texts.len() == TEXTS_MAX {
+            self.texts.clear();
+        }
+        self.texts.insert(owner.0.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::values::caller::CallerName;
+
+    #[test]
+    fn an_owner_keeps_its_own_caller() {
+        let mut pool = OwnerPool::default();
+        for caller in [Some("billing"), None, Some("reports"), Some("billing")] {
+            let job = Owner::new("job").unwrap();
+            let mut owner =
+                caller.map_or(job.clone(), |name| job.with_caller(&CallerName::new(name).unwrap()));
+            pool.intern(&mut owner);
+            assert_eq!((owner.as_str(), owner.caller()), ("job", caller));
+        }
+    }
+
+    #[test]
+    fn owners_that_never_repeat_do_not_grow_the_pool() {
+        let mut pool = OwnerPool::default();
+        for number in 0..3 * TEXTS_MAX {
+            pool.intern(&mut Owner::new(&number.to_string()).unwrap());
+            assert!(pool.texts.len() <= TEXTS_MAX);
+        }
+    }
+}
