@@ -2,6 +2,7 @@
 
 use std::num::NonZero;
 use std::ops::Deref;
+use std::os::unix::net::UnixStream;
 
 use tokio::runtime::{Builder, Runtime};
 
@@ -9,7 +10,7 @@ use crate::exit::Failure;
 
 /// Everything on this thread.
 pub(crate) fn single_threaded() -> Result<Runtime, Failure> {
-    started(Builder::new_current_thread().enable_all().build())
+    start(&mut Builder::new_current_thread())
 }
 
 /// For one call of the API, or one command under a lock.
@@ -42,11 +43,19 @@ impl Drop for Calling {
 pub(crate) fn multi_threaded() -> Result<Runtime, Failure> {
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
     let threads = (cores / 2).max(1);
-    started(Builder::new_multi_thread().worker_threads(threads).enable_all().build())
+    start(Builder::new_multi_thread().worker_threads(threads))
 }
 
-fn started(result: std::io::Result<Runtime>) -> Result<Runtime, Failure> {
-    result.map_err(|error| Failure::other(format!("cannot start the runtime: {error}")))
+fn start(builder: &mut Builder) -> Result<Runtime, Failure> {
+    check_descriptors()
+        .and_then(|()| builder.enable_all().build())
+        .map_err(|error| Failure::other(format!("cannot start the runtime: {error}")))
+}
+
+/// A runtime takes six file descriptors, and tokio panics if those for signals are refused.
+fn check_descriptors() -> std::io::Result<()> {
+    let _six = [UnixStream::pair()?, UnixStream::pair()?, UnixStream::pair()?];
+    Ok(())
 }
 
 #[cfg(test)]

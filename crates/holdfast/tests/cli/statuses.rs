@@ -45,6 +45,24 @@ async fn a_command_that_is_not_there_or_cannot_be_run_gives_127_or_126_and_the_l
 }
 
 #[tokio::test]
+async fn too_few_file_descriptors_give_71() {
+    let fake = agreeing(60_000).await;
+    for limit in 5..=8 {
+        let mut command = lock(&fake, &[], "true");
+        let limits = libc::rlimit { rlim_cur: limit, rlim_max: limit };
+        // SAFETY: setrlimit is a single system call, and its argument is valid.
+        let set_limit = move || match unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &limits) } {
+            0 => Ok(()),
+            _ => Err(std::io::Error::last_os_error()),
+        };
+        // SAFETY: the closure neither allocates nor locks.
+        unsafe { command.pre_exec(set_limit) };
+        let output = run(command).await;
+        assert_eq!(output.status.code(), Some(71), "{limit}: {}", stderr(&output));
+    }
+}
+
+#[tokio::test]
 async fn the_command_gets_exactly_its_arguments_and_no_shell() {
     let fake = agreeing(60_000).await;
     let arguments = ["a b", "\"q\"", "'", "$HOME", "line\nbreak", "", "-v", "--ttl", "--", "ü", "*"];
