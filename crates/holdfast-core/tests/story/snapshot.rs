@@ -231,6 +231,7 @@ fn a_digest_tells_tables_apart_that_differ_in_one_thing() {
 }
 
 #[test]
+#[allow(clippy::disallowed_methods, reason = "only the address shows that memory is shared")]
 fn holds_of_one_owner_share_its_text_also_after_a_snapshot() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
