@@ -43,6 +43,12 @@ impl Seen {
     pub(crate) fn wait_ms(&self) -> u64 {
         self.body["wait_ms"].as_u64().unwrap_or(0)
     }
+
+    /// The client sends what is left of its wait, which is a little less than the user gave.
+    #[allow(dead_code, reason = "the program's tests use it")]
+    pub(crate) fn wait_ms_in_whole_seconds(&self) -> u64 {
+        self.wait_ms().next_multiple_of(1_000)
+    }
 }
 
 /// What to do about a request.
