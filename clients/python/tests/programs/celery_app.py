@@ -1,15 +1,28 @@
 """A Celery app whose broker is the current folder. Its tasks append lines to the file `runs`."""
 
 import os
+import time
+import uuid
 from pathlib import Path
 
 from celery import Celery
 from celery.beat import PersistentScheduler
+from kombu.transport.filesystem import Channel
+from kombu.utils.json import dumps
 
 import holdfast
 
 NAME = os.environ["LOCK"]
 
+
+def put_atomically(channel, queue, payload, **_options):
+    """The broker writes a message in place, so a worker could read it while it is empty."""
+    message = Path(f"{time.monotonic_ns():020}_{uuid.uuid4()}.{queue}.msg")
+    message.write_text(dumps(payload))
+    message.rename("queue" / message)
+
+
+Channel._put = put_atomically
 Path("queue").mkdir(exist_ok=True)
 app = Celery(NAME, broker="filesystem://")
 app.conf.broker_transport_options = {"data_folder_in": "queue", "data_folder_out": "queue", "polling_interval": 0.05}
