@@ -61,7 +61,7 @@ import_builder_base() {
   as_root tar -C "$root" -c . |
     quietly docker import --change 'ENV CARGO_HOME=/usr/local/cargo CARGO_NET_OFFLINE=true' \
       --change 'ENV CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_TARGET_DIR=/target' \
-      --change "ENV MALLOC_CONF=${MALLOC_CONF:-} CARGO_PROFILE_DEV_CODEGEN_UNITS=1" \
+      --change "ENV MALLOC_CONF=${MALLOC_CONF:-}" \
       --change 'VOLUME /target /usr/local/cargo/registry/src' - "$tag"
   as_root rm -rf --one-file-system "$root"
 }
