@@ -44,9 +44,9 @@ impl Seen {
         self.body["wait_ms"].as_u64().unwrap_or(0)
     }
 
-    /// The client sends what is left of its wait, which is a little less than the user gave.
+    /// Rounded up to whole seconds: the client sends what is left of its wait, a little less than the user gave.
     #[allow(dead_code, reason = "the program's tests use it")]
-    pub(crate) fn wait_ms_in_whole_seconds(&self) -> u64 {
+    pub(crate) fn wait_ms_rounded_up(&self) -> u64 {
         self.wait_ms().next_multiple_of(1_000)
     }
 }

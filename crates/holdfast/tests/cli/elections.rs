@@ -51,7 +51,7 @@ async fn it_waits_as_a_lock_does_and_its_value_may_come_from_the_environment() {
         assert!(run(command).await.status.success());
         let seen = fake.seen("campaign");
         let asked = seen.last().unwrap();
-        assert_eq!((asked.wait_ms_in_whole_seconds(), &asked.body["value"]), (wait_ms, &value), "{flags:?}");
+        assert_eq!((asked.wait_ms_rounded_up(), &asked.body["value"]), (wait_ms, &value), "{flags:?}");
     }
 }
 

@@ -56,7 +56,7 @@ async fn it_waits_as_long_as_it_is_told_to_and_a_flag_goes_before_the_environmen
         let mut command = holdfast(&fake.url());
         command.args(["lock", "db"]).args(flags).args(["--", "true"]).envs(environment.iter().copied());
         assert!(run(command).await.status.success());
-        let asked_ms = fake.seen("acquire").last().unwrap().wait_ms_in_whole_seconds();
+        let asked_ms = fake.seen("acquire").last().unwrap().wait_ms_rounded_up();
         assert_eq!(asked_ms, wait_ms, "{flags:?} {environment:?}");
     }
 }
