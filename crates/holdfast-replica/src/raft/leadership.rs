@@ -211,8 +211,8 @@ impl<R: Runtime> Leadership<R> {
         if planted(Bug::OldLeaderReadsStale) {
             return true;
         }
-        let is_alone = metrics.membership_config.voter_ids().count() == 1;
-        is_alone || self.is_fresh(metrics.last_quorum_acked.as_ref().map(|at| **at))
+        self.is_fresh(metrics.last_quorum_acked.as_ref().map(|at| **at))
+            || metrics.membership_config.voter_ids().count() == 1
     }
 
     /// How long ago this node last knew of a leader with a majority, itself included; `None` if it never has.

@@ -70,19 +70,18 @@ impl FolderGuard {
         })
     }
 
-    /// Whether the folder still has this open file under its name.
+    /// Whether the folder's path and the name still lead to this open file.
     ///
     /// # Errors
     /// As [`FolderGuard::check`].
     pub(super) fn check_file(&self, name: &str, file: &TrackedFile) -> io::Result<()> {
+        let Err(found) = file.look_up(&self.path.join(name)) else { return Ok(()) };
         self.check_folder()?;
-        file.look_up(&self.path.join(name)).map_err(|found| {
-            self.lost(format!(
+        Err(self.lost(format!(
                 "{name} was removed from the data folder {}, or replaced, while this node ran: {found}. Nothing that was \
                  written since then was confirmed. If the file was moved, put it back, then start the node again. {IF_GONE}",
                 self.path.display()
-            ))
-        })
+            )))
     }
 
     /// Replaces `error` with its root cause if the folder is gone.

@@ -13,7 +13,7 @@ use super::owner::give_to_owner_of;
 /// A lane uses two files only while it switches. More open files would pin the space of deleted ones.
 const OPEN_MAX: usize = 2;
 /// Larger writes get larger folios in the page cache, which slow down the small writes that follow.
-static ZEROS: [u8; 16 << 10] = [0; 16 << 10];
+static ZEROS: [u8; 4 << 10] = [0; 4 << 10];
 
 /// Open files of one lane, the most recently used last.
 pub(super) struct Handles {
