@@ -6,14 +6,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft_rt::Instant as _;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 
 use crate::apply::effects::Effects;
 use crate::propose::dispatcher::Dispatcher;
-use crate::propose::in_flight::ForwardSlots;
+use crate::propose::in_flight::BatchSlots;
 use crate::propose::queue::{
-    BATCH_BYTES_MAX, BATCH_LEN_MAX, BATCHES_IN_FLIGHT_MAX, Mode, NO_LEADER_TIMEOUT, NOT_IN_TIME, Pending,
-    ProposalStats, Proposals, QUEUE_LEN_MAX, Request,
+    BATCH_BYTES_MAX, BATCH_LEN_MAX, Mode, NO_LEADER_TIMEOUT, NOT_IN_TIME, Pending, ProposalStats, Proposals,
+    QUEUE_LEN_MAX, Request,
 };
 use crate::raft::leadership::{Leader, Leadership, Leading};
 use crate::raft::state_machine::Raft;
@@ -38,8 +38,8 @@ pub(crate) struct Driver<R: Runtime> {
     backlog: VecDeque<Pending<R>>,
     wants_tick: bool,
     pub(super) dispatcher: Dispatcher<R>,
-    batches: Arc<Semaphore>,
-    forward_slots: ForwardSlots,
+    log_slots: BatchSlots<R>,
+    forward_slots: BatchSlots<R>,
     /// Whether the last batch had several non-lingering commands.
     last_had_several: bool,
     last_submit: R::Instant,
@@ -73,8 +73,8 @@ impl<R: Runtime> Driver<R> {
                 metrics,
                 slow_disk: Arc::default(),
             },
-            batches: Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX)),
-            forward_slots: ForwardSlots::new(),
+            log_slots: BatchSlots::for_log(),
+            forward_slots: BatchSlots::for_forwarding(),
             last_had_several: false,
             last_submit: R::Instant::now(),
             waits_for_disk: false,
@@ -199,7 +199,7 @@ impl<R: Runtime> Driver<R> {
     /// How much longer the next batch waits for a slow disk. A lone caller and a full batch never wait.
     fn slow_disk_pause(&self) -> Option<Duration> {
         let due = self.last_submit + self.dispatcher.slow_disk.batch_interval()?;
-        let is_in_flight = self.batches.available_permits() < BATCHES_IN_FLIGHT_MAX;
+        let is_in_flight = self.log_slots.in_flight() > 0;
         let has_others = self.waits_for_disk || is_in_flight || self.last_had_several;
         let pause = due.saturating_duration_since(R::Instant::now());
         (has_others && self.backlog.len() < BATCH_LEN_MAX && !pause.is_zero()).then_some(pause)
@@ -212,9 +212,10 @@ impl<R: Runtime> Driver<R> {
             return R::sleep(pause.min(POLL_EVERY)).await;
         }
         // A partitioned leader's batches stay in flight until it hears of a new leader.
-        let Ok(permit) = R::timeout(POLL_EVERY, self.batches.clone().acquire_owned()).await else { return };
-        let permit = permit.expect("the semaphore is never closed");
-        self.gather_yielding(self.batches.available_permits() + 1 < BATCHES_IN_FLIGHT_MAX).await;
+        if !self.log_slots.wait_for_room(POLL_EVERY).await {
+            return;
+        }
+        self.gather_yielding(self.log_slots.in_flight() > 0).await;
         self.fail_where(
             |pending| matches!(pending.mode, Mode::OnlyIn(term) if term != leading.term),
             OTHER_TERM,
@@ -223,24 +224,23 @@ impl<R: Runtime> Driver<R> {
         let wants_tick = std::mem::take(&mut self.wants_tick);
         if !batch.is_empty() || wants_tick {
             self.last_submit = R::Instant::now();
-            self.dispatcher.clone().submit(leading, batch, permit).await;
+            self.dispatcher.clone().submit(leading, batch, self.log_slots.take()).await;
         }
     }
 
     async fn forward_batch(&mut self, leader: PeerAddress) {
         self.wants_tick = false;
         self.fail_where(|pending| pending.is_forwarded(), "this node does not lead");
-        if self.backlog.is_empty() {
+        if self.backlog.is_empty() || !self.forward_slots.wait_for_room(POLL_EVERY).await {
             return;
         }
-        let Some(permit) = self.forward_slots.slot::<R>().await else { return };
-        self.gather_yielding(self.forward_slots.are_several()).await;
+        self.gather_yielding(self.forward_slots.in_flight() > 0).await;
         self.fail_where(|pending| matches!(pending.mode, Mode::OnlyIn(_)), OTHER_TERM);
         self.fail_where(|pending| pending.is_forwarded(), "this node does not lead");
         let batch = self.take_batch();
         if !batch.is_empty() {
             let dispatcher = self.dispatcher.clone();
-            drop(R::spawn(dispatcher.forward(leader, batch, permit)));
+            drop(R::spawn(dispatcher.forward(leader, batch, self.forward_slots.take())));
         }
     }
 

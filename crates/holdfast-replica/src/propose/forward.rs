@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use holdfast_core::{Answer, EncodedOp, Outcome, Rejection};
 use openraft_rt::{Instant as _, Select2};
-use tokio::sync::OwnedSemaphorePermit;
 
 use crate::network::messages::{self, Forwarded, ProposeCall, ProposeReply};
 use crate::propose::dispatcher::Dispatcher;
 use crate::propose::error::Unanswered;
+use crate::propose::in_flight::Slot;
 use crate::propose::queue::{NOT_IN_TIME, Pending, Proposals, set_route, within_deadlines};
 use crate::raft::leadership::Leader;
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Runtime};
@@ -21,12 +21,7 @@ const POLL_EVERY: Duration = Duration::from_millis(50);
 const LONG_ANSWERS_BYTES_MAX: usize = 2 << 20;
 
 impl<R: Runtime> Dispatcher<R> {
-    pub(super) async fn forward(
-        self,
-        leader: PeerAddress,
-        mut batch: Vec<Pending<R>>,
-        permit: OwnedSemaphorePermit,
-    ) {
+    pub(super) async fn forward(self, leader: PeerAddress, mut batch: Vec<Pending<R>>, slot: Slot<R>) {
         set_route(&mut batch, Some(leader.node));
         let deadline = batch.iter().map(|pending| pending.deadline).max();
         let now = R::Instant::now();
@@ -44,7 +39,7 @@ impl<R: Runtime> Dispatcher<R> {
             }
         };
         let answer = within_deadlines(&mut batch, answer).await;
-        drop(permit);
+        drop(slot);
         match answer.unwrap_or(Err(CallError::NoAnswer(NOT_IN_TIME.into()))) {
             Ok(bytes) => self.complete_forwarded(batch, messages::decode(&bytes)),
             Err(CallError::NotSent(_)) => {

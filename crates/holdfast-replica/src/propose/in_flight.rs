@@ -1,76 +1,172 @@
-//! Limits the batches that a follower has in flight to the leader.
+//! Limits the batches in flight, and spreads them over a long round trip.
+//!
+//! On a fast network two batches are in flight: more would be smaller, at the same cost each. Over a distance a
+//! command would then wait half a round trip for a slot. So further slots open as the batches take longer.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use openraft_rt::Instant as _;
 
 use crate::runtime::env::Runtime;
+use crate::runtime::watch::Watched;
 
-/// Batches that are sent without delay. More would be smaller, at the same cost each.
-const IN_FLIGHT: usize = 2;
-/// The hard limit, reached when the leader is far away.
-const IN_FLIGHT_MAX: usize = 4;
-/// How long a batch waits for a regular slot before it takes an extra one.
-const SLOT_WAIT: Duration = Duration::from_millis(5);
+/// Batches that are sent without delay.
+pub(crate) const REGULAR_SLOTS: u32 = 2;
+const SLOTS_MAX: u32 = 8;
+/// The round trip is the shortest of so many batches. A single stall then opens no slots.
+const SAMPLES: usize = 8;
 
-/// One permit for each batch in flight.
-pub(super) struct ForwardSlots(Arc<Semaphore>);
+/// The slots for one destination.
+pub(super) struct BatchSlots<R: Runtime> {
+    usage: Watched<Usage>,
+    /// How many slots there are on a fast network.
+    slots_min: u32,
+    /// The shortest time from any batch to one in an extra slot.
+    spacing_min: Duration,
+    last_taken: R::Instant,
+}
 
-impl ForwardSlots {
-    pub(super) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(IN_FLIGHT_MAX)))
+#[derive(Clone, Copy, Default)]
+struct Usage {
+    in_flight: u32,
+    round_trips: [Duration; SAMPLES],
+}
+
+/// The place of one batch. Dropping it frees the slot.
+pub(super) struct Slot<R: Runtime> {
+    usage: Watched<Usage>,
+    since: R::Instant,
+}
+
+impl<R: Runtime> BatchSlots<R> {
+    /// For the leader's entries. With a shorter spacing, a leader that is merely busy loses throughput.
+    pub(super) fn for_log() -> Self {
+        Self::new(REGULAR_SLOTS, Duration::from_millis(4))
     }
 
-    /// Waits briefly for a slot. Returns `None` if all stay taken.
-    pub(super) async fn slot<R: Runtime>(&self) -> Option<OwnedSemaphorePermit> {
-        // With this many free slots, fewer than `IN_FLIGHT` are taken.
-        let free = IN_FLIGHT_MAX - IN_FLIGHT + 1;
-        let soon = self.0.clone().acquire_many_owned(free as u32);
-        let slot = match R::timeout(SLOT_WAIT, soon).await {
-            Ok(slots) => slots.map(|mut slots| slots.split(1).expect("there are more")),
-            Err(_) => R::timeout(SLOT_WAIT, self.0.clone().acquire_owned()).await.ok()?,
-        };
-        Some(slot.expect("the semaphore is never closed"))
+    /// For a follower's calls to the leader. Two calls that hang leave it room for others.
+    pub(super) fn for_forwarding() -> Self {
+        Self::new(2 * REGULAR_SLOTS, Duration::from_millis(5))
     }
 
-    /// Whether more than one batch is in flight.
-    pub(super) fn are_several(&self) -> bool {
-        self.0.available_permits() + 1 < IN_FLIGHT_MAX
+    fn new(slots_min: u32, spacing_min: Duration) -> Self {
+        Self { usage: Watched::default(), slots_min, spacing_min, last_taken: R::Instant::now() }
+    }
+
+    pub(super) fn in_flight(&self) -> u32 {
+        self.usage.get().in_flight
+    }
+
+    /// Waits until a slot is free, at most for `timeout`. Returns whether one is.
+    pub(super) async fn wait_for_room(&self, timeout: Duration) -> bool {
+        if self.in_flight() < REGULAR_SLOTS {
+            return true;
+        }
+        let deadline = R::Instant::now() + timeout;
+        let mut watch = self.usage.watch();
+        loop {
+            let (usage, now) = (watch.take(), R::Instant::now());
+            let extra = self.extra_slot_at(usage);
+            if usage.in_flight < REGULAR_SLOTS || extra.is_some_and(|at| at <= now) {
+                return true;
+            }
+            if deadline <= now {
+                return false;
+            }
+            let _ = R::timeout_at(extra.map_or(deadline, |at| at.min(deadline)), watch.changed()).await;
+        }
+    }
+
+    /// Takes the slot that [`Self::wait_for_room`] has found.
+    pub(super) fn take(&mut self) -> Slot<R> {
+        self.last_taken = R::Instant::now();
+        self.usage.change(|usage| {
+            usage.in_flight += 1;
+            false
+        });
+        Slot { usage: self.usage.clone(), since: self.last_taken }
+    }
+
+    /// When the next batch may take an extra slot. `None` if all are taken.
+    fn extra_slot_at(&self, usage: Usage) -> Option<R::Instant> {
+        let round_trip = usage.round_trips.into_iter().min().unwrap_or_default();
+        let slots = (self.slots_min..=SLOTS_MAX).rfind(|slots| self.spacing_min * *slots <= round_trip);
+        let slots = slots.unwrap_or(self.slots_min);
+        (usage.in_flight < slots).then(|| self.last_taken + self.spacing_min.max(round_trip / slots))
+    }
+}
+
+impl<R: Runtime> Drop for Slot<R> {
+    fn drop(&mut self) {
+        let round_trip = R::Instant::now().saturating_duration_since(self.since);
+        self.usage.change(|usage| {
+            usage.in_flight -= 1;
+            usage.round_trips.rotate_right(1);
+            usage.round_trips[0] = round_trip;
+            true
+        });
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use openraft_rt::{AsyncRuntime, Instant as _};
-    use openraft_rt_tokio::TokioRuntime as R;
+    use openraft_rt_tokio::TokioRuntime;
+    use tokio::time::{Instant, sleep};
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn two_go_out_at_once_and_two_more_each_after_a_while() {
-        let slots = ForwardSlots::new();
-        let begin = <R as AsyncRuntime>::Instant::now();
-        let mut in_flight = Vec::new();
-        for waited in [0, 0, 1, 2] {
-            in_flight.push(slots.slot::<R>().await.unwrap());
-            assert_eq!(slots.are_several(), in_flight.len() > 1);
-            assert_eq!(begin.elapsed().as_millis() / SLOT_WAIT.as_millis(), waited);
+    type Slots = BatchSlots<TokioRuntime>;
+
+    const LONG: Duration = Duration::from_secs(1);
+
+    async fn send_batches(slots: &mut Slots, count: usize, round_trip_ms: u64) {
+        for _ in 0..count {
+            let _slot = slots.take();
+            sleep(Duration::from_millis(round_trip_ms)).await;
         }
-        assert!(slots.slot::<R>().await.is_none(), "all places are taken");
+    }
+
+    /// The milliseconds at which batches leave if none comes back.
+    async fn departures(slots: &mut Slots) -> Vec<u128> {
+        let (begin, mut taken) = (Instant::now(), Vec::new());
+        while slots.wait_for_room(LONG).await {
+            taken.push((begin.elapsed().as_millis(), slots.take()));
+        }
+        taken.into_iter().map(|(at, _)| at).collect()
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_next_goes_out_when_one_comes_back() {
-        let slots = ForwardSlots::new();
-        let first = slots.slot::<R>().await;
-        let _second = slots.slot::<R>().await;
-        let begin = <R as AsyncRuntime>::Instant::now();
+    async fn on_a_fast_network_a_leader_has_two_slots_and_a_follower_two_more_after_a_while() {
+        assert_eq!(departures(&mut Slots::for_log()).await, [0, 0]);
+        assert_eq!(departures(&mut Slots::for_forwarding()).await, [0, 0, 5, 10]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn batches_are_spread_over_a_long_round_trip() {
+        let mut slots = Slots::for_log();
+        send_batches(&mut slots, SAMPLES, 15).await;
+        assert_eq!(departures(&mut slots).await, [0, 0, 5]);
+        send_batches(&mut slots, SAMPLES, 80).await;
+        assert_eq!(departures(&mut slots).await, [0, 0, 10, 20, 30, 40, 50, 60]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_fast_batch_closes_the_extra_slots() {
+        let mut slots = Slots::for_log();
+        send_batches(&mut slots, 1, 1).await;
+        send_batches(&mut slots, SAMPLES - 1, 80).await;
+        assert_eq!(departures(&mut slots).await, [0, 0]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_next_batch_leaves_when_one_comes_back() {
+        let mut slots = Slots::for_log();
+        let (first, _second, begin) = (slots.take(), slots.take(), Instant::now());
         let back = async {
-            R::sleep(SLOT_WAIT / 5).await;
+            sleep(Duration::from_millis(3)).await;
             drop(first);
         };
-        let (_third, ()) = tokio::join!(slots.slot::<R>(), back);
-        assert!(begin.elapsed() < SLOT_WAIT, "{:?}", begin.elapsed());
+        assert!(tokio::join!(slots.wait_for_room(LONG), back).0);
+        assert_eq!(begin.elapsed().as_millis(), 3);
     }
 }

@@ -20,8 +20,6 @@ use crate::runtime::request_timing::{self, StepKind};
 pub(super) const BATCH_LEN_MAX: usize = 512;
 /// A batch is closed at this size.
 pub(super) const BATCH_BYTES_MAX: usize = 256 * 1024;
-/// The leader's batches in flight. More would be smaller, at the same cost each.
-pub(crate) const BATCHES_IN_FLIGHT_MAX: usize = 2;
 pub(super) const QUEUE_LEN_MAX: usize = 16_384;
 /// How long an acquire that will only join a lock's queue waits to share a batch.
 ///

@@ -8,9 +8,9 @@ use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
 use openraft_rt::Instant as _;
-use tokio::sync::OwnedSemaphorePermit;
 
 use crate::propose::dispatcher::Dispatcher;
+use crate::propose::in_flight::Slot;
 use crate::propose::queue::{Pending, set_route, within_deadlines};
 use crate::raft::codec;
 use crate::raft::leadership::Leading;
@@ -29,12 +29,7 @@ impl<R: Runtime> Dispatcher<R> {
     /// Stamps the batch with cluster time and writes it, provided that this node still leads in that term.
     ///
     /// Returns once openraft has the batch, which keeps batches in order. A task awaits the outcomes.
-    pub(super) async fn submit(
-        self,
-        leading: Leading<R>,
-        mut batch: Vec<Pending<R>>,
-        permit: OwnedSemaphorePermit,
-    ) {
+    pub(super) async fn submit(self, leading: Leading<R>, mut batch: Vec<Pending<R>>, slot: Slot<R>) {
         set_route(&mut batch, None);
         let mut encoder = BatchEncoder::new(leading.now());
         for pending in &batch {
@@ -59,11 +54,11 @@ impl<R: Runtime> Dispatcher<R> {
         drop(R::spawn(async move {
             let reply = async { write_result::<R, _>(reply.await) };
             let result = match batch.is_empty() {
-                true => Some(reply.await), // A tick has no deadline, but holds its permit.
+                true => Some(reply.await), // A tick has no deadline, but holds its slot.
                 false => within_deadlines(&mut batch, reply).await,
             };
             self.slow_disk.record(self.metrics.last_append(), R::Instant::now() - begun);
-            drop(permit);
+            drop(slot);
             if let Some(result) = result {
                 self.complete(batch, result).await;
             }

@@ -125,11 +125,15 @@ fn committed<R: Runtime>(request: &Request<R>) -> u64 {
 }
 
 fn has_many_entries<R: Runtime>(request: &Request<R>) -> bool {
+    request.entries.len() >= MANY_ENTRIES || payload_bytes(request) >= MANY_BYTES
+}
+
+pub(super) fn payload_bytes<R: Runtime>(request: &Request<R>) -> usize {
     let bytes = request.entries.iter().map(|entry| match &entry.payload {
         EntryPayload::Normal(batch) => batch.0.len(),
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     });
-    request.entries.len() >= MANY_ENTRIES || bytes.sum::<usize>() >= MANY_BYTES
+    bytes.sum()
 }
 
 #[cfg(test)]

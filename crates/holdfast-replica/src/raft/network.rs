@@ -5,9 +5,9 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::future::{self, BoxFuture};
 use futures_util::stream::BoxStream;
+use futures_util::{FutureExt, StreamExt};
 use holdfast_core::ClusterTime;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::impls::BasicNode;
@@ -19,9 +19,11 @@ use openraft::raft::{
 use openraft::{OptionalSend, alias};
 use openraft_rt::{Instant as _, Select2};
 use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
 
 use crate::network::messages;
 use crate::raft::leadership::Leadership;
+use crate::raft::log_store::APPEND_BYTES_MAX;
 use crate::raft::pacing::Pacing;
 use crate::raft::types::{Types, VoteOf};
 use crate::raft::wire::{AppendCall, Wire};
@@ -30,8 +32,10 @@ use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Ru
 use crate::runtime::metrics::{Metrics, SnapshotWork};
 use crate::storage::snapshot_files::SnapshotFile;
 
-/// Pipelined appends for each follower.
-const APPENDS_IN_FLIGHT_MAX: usize = 3;
+/// Pipelined appends for each follower: one for each batch in flight, and some that carry only a commit.
+const APPENDS_IN_FLIGHT_MAX: usize = 12;
+/// Their bytes together. On a slow link, heartbeats queue behind them.
+const BYTES_IN_FLIGHT_MAX: usize = 3 * APPEND_BYTES_MAX;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Long enough for any distance. The TCP user timeout detects broken connections earlier.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(3);
@@ -228,12 +232,20 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
         let peer = &*self;
         let node = self.address.node;
         let input = coalescing::coalesce::<R, S>(input, node, &self.pacing);
+        let room = Arc::new(Semaphore::new(BYTES_IN_FLIGHT_MAX));
         let answers = input
-            .map(move |request| {
+            .then(move |request| {
+                let bytes = coalescing::payload_bytes::<R>(&request).min(APPEND_BYTES_MAX);
+                room.clone().acquire_many_owned(bytes as u32).map(|share| (request, share))
+            })
+            .map(move |(request, share)| {
                 let previous = request.prev_log_id;
                 let last = request.entries.last().map(|entry| entry.log_id).or(previous);
                 let answer = peer.append(request);
-                async move { answer.await.map(|answer| (answer, previous, last)) }
+                async move {
+                    let _share = share;
+                    answer.await.map(|answer| (answer, previous, last))
+                }
             })
             .buffered(APPENDS_IN_FLIGHT_MAX)
             .scan(false, move |is_over, answer| {

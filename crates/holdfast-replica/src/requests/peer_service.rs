@@ -12,7 +12,7 @@ use openraft_rt::Instant as _;
 
 use crate::network::messages::{self, ClaimCall, OperateCall, ProposeCall, ProposeReply, ReadIndexReply};
 use crate::propose::forward;
-use crate::propose::queue::BATCHES_IN_FLIGHT_MAX;
+use crate::propose::in_flight::REGULAR_SLOTS;
 use crate::raft::codec;
 use crate::raft::consensus::Consensus;
 use crate::raft::network::{ChunkCall, ChunkReply};
@@ -165,7 +165,7 @@ impl<R: Runtime> Service<R> {
         let Some(call) = messages::decode::<ProposeCall>(&body) else { return MALFORMED };
         // The client may read from the follower next, so the commit is sent to it without delay.
         let last = self.inner.storage.log.last().map_or(0, |last| last.index);
-        self.inner.effects.pacing.await_at(from, last + BATCHES_IN_FLIGHT_MAX as u64 + 1);
+        self.inner.effects.pacing.await_at(from, last + u64::from(REGULAR_SLOTS) + 1);
         let reply: ProposeReply = forward::serve(&self.inner.proposals, call).await;
         messages::encode(&reply)
     }

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -26,6 +27,10 @@ pub(crate) struct Port {
     service: OnceLock<Arc<dyn PeerService>>,
     pub(crate) drops_requests: watch::Sender<bool>,
     pub(crate) delays_replies: watch::Sender<bool>,
+    /// Added to every reply.
+    pub(crate) round_trip: watch::Sender<Duration>,
+    /// Of all appends that were sent to this node.
+    pub(crate) append_bytes: AtomicUsize,
 }
 
 pub(crate) struct Node {
@@ -94,12 +99,19 @@ impl Transport for Network {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let (from, port) = (self.from, self.ports[&to.node].clone());
+        if kind == CallKind::Append {
+            port.append_bytes.fetch_add(body.len(), Ordering::Relaxed);
+        }
         let timeout = timeout.min(unacknowledged_max(lane)); // TCP would give up by then.
         let call = tokio::spawn(tokio::time::timeout(timeout, async move {
             let Some(service) = port.service.get().filter(|_| !*port.drops_requests.borrow()) else {
                 return std::future::pending().await;
             };
             let reply = service.serve(from, kind, body).await;
+            let round_trip = *port.round_trip.borrow();
+            if !round_trip.is_zero() {
+                tokio::time::sleep(round_trip).await;
+            }
             port.delays_replies.subscribe().wait_for(|delays| !delays).await.unwrap();
             reply
         }));

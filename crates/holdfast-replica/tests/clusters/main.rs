@@ -8,6 +8,7 @@
 
 mod access;
 mod alone;
+mod distance;
 mod in_memory;
 mod locks;
 mod machines;
