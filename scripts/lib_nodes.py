@@ -6,7 +6,7 @@ import subprocess
 import sys
 import time
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 
 def free_addresses(count: int) -> list[str]:
@@ -33,11 +33,13 @@ def wait_until_ready(url: str) -> None:
     sys.exit(f"{url} was not ready after 20 s")
 
 
-def start_nodes(stack: contextlib.ExitStack, program: str, folder: str) -> tuple[list[int], str]:
-    """Returns the nodes' process ids and their endpoints."""
+def start_nodes(
+    stack: contextlib.ExitStack, program: str, folder: str, reached_at: Callable[[str], str] = str
+) -> tuple[list[int], str]:
+    """Returns the nodes' process ids and their endpoints. `reached_at` maps a peer port to the address to dial."""
     addresses = free_addresses(6)
     clients, peers = addresses[:3], addresses[3:]
-    members = ",".join(f"{node}={peer}" for node, peer in enumerate(peers, 1))
+    members = ",".join(f"{node}={reached_at(peer)}" for node, peer in enumerate(peers, 1))
     pids = []
     for node, (client, peer) in enumerate(zip(clients, peers, strict=True), 1):
         options = [f"--node-id={node}", f"--listen={client}", f"--peer-listen={peer}", f"--data-dir={folder}/{node}"]
