@@ -110,19 +110,20 @@ impl<R: Runtime> Drop for Slot<R> {
 
 #[cfg(test)]
 mod tests {
-    use openraft_rt_tokio::TokioRuntime;
-    use tokio::time::{Instant, sleep};
+    use openraft_rt::AsyncRuntime;
+    use openraft_rt_tokio::TokioRuntime as R;
 
     use super::*;
 
-    type Slots = BatchSlots<TokioRuntime>;
+    type Slots = BatchSlots<R>;
+    type Instant = <R as AsyncRuntime>::Instant;
 
     const LONG: Duration = Duration::from_secs(1);
 
     async fn send_batches(slots: &mut Slots, count: usize, round_trip_ms: u64) {
         for _ in 0..count {
             let _slot = slots.take();
-            sleep(Duration::from_millis(round_trip_ms)).await;
+            R::sleep(Duration::from_millis(round_trip_ms)).await;
         }
     }
 
@@ -163,7 +164,7 @@ mod tests {
         let mut slots = Slots::for_log();
         let (first, _second, begin) = (slots.take(), slots.take(), Instant::now());
         let back = async {
-            sleep(Duration::from_millis(3)).await;
+            R::sleep(Duration::from_millis(3)).await;
             drop(first);
         };
         assert!(tokio::join!(slots.wait_for_room(LONG), back).0);

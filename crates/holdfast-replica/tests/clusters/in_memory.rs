@@ -110,7 +110,7 @@ impl Transport for Network {
             let reply = service.serve(from, kind, body).await;
             let round_trip = *port.round_trip.borrow();
             if !round_trip.is_zero() {
-                tokio::time::sleep(round_trip).await;
+                tokio::time::sleep(round_trip).await; // The clock is paused.
             }
             port.delays_replies.subscribe().wait_for(|delays| !delays).await.unwrap();
             reply
