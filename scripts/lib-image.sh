@@ -4,6 +4,9 @@
 
 # The base images, and the packages that each adds to a minimal Debian.
 declare -A ROOTFS_PACKAGES=([runtime]='' [builder]='gcc,libc6-dev' [service]='adduser,systemd,systemd-sysv')
+# The stand-ins for the Dockerfile's slim images have few files. Some storage drivers compare all of them at each build step.
+SLIM=(--variant=essential --hook-dir=/usr/share/mmdebstrap/hooks/merged-usr
+  --dpkgopt='path-exclude=/usr/share/'{doc,info,lintian,locale,man}'/*')
 
 # Runs a command whose output matters only when it fails.
 quietly() {
@@ -19,7 +22,8 @@ as_root() {
 
 # Sets ROOTFS to the tarball of the base image NAME. It is kept in the user's cache folder; delete it there to rebuild it.
 debian_rootfs() {
-  local name=$1 packages=${ROOTFS_PACKAGES[$1]} cache=${XDG_CACHE_HOME:-$HOME/.cache}/holdfast
+  local name=$1 packages=${ROOTFS_PACKAGES[$1]} cache=${XDG_CACHE_HOME:-$HOME/.cache}/holdfast options=("${SLIM[@]}")
+  [[ $name != service ]] || options=(--variant=minbase)
   ROOTFS=$cache/bookworm-$(dpkg --print-architecture)-$name.tar
   if [[ -s $ROOTFS ]]; then
     say "base image: using $ROOTFS"
@@ -27,7 +31,7 @@ debian_rootfs() {
   fi
   say "base image: mmdebstrap makes $ROOTFS"
   mkdir -p "$cache"
-  quietly as_root mmdebstrap --variant=minbase ${packages:+"--include=$packages"} bookworm "$WORK/rootfs.tar" \
+  quietly as_root mmdebstrap "${options[@]}" ${packages:+"--include=$packages"} bookworm "$WORK/rootfs.tar" \
     "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" </dev/null
   # The rename keeps an interrupted run from leaving a partial tarball in the cache.
   as_root cat "$WORK/rootfs.tar" >"$ROOTFS.$$"
@@ -42,27 +46,45 @@ import_runtime_base() {
   quietly docker import "$ROOTFS" "$tag"
 }
 
+# Lists what cargo has compiled of the program's third-party dependencies. ARTIFACTS has the JSON messages of a `dev` build.
+compiled_dependencies() {
+  local artifacts=$1 packages
+  packages=$(cargo tree --quiet --locked --package holdfast --edges normal,build --prefix none | cut -d ' ' -f 1)
+  jq --raw-output --arg packages "$packages" '
+    ($packages | split("\n")) as $packages
+    | (.package_id // empty | capture("^registry.*#(?<name>.*)@").name | select(IN($packages[]))) as $name
+    | (.out_dir // .filenames[]) | sub("(?<folder>/build/[^/]+)/[^/]+$"; .folder)
+    | ., (capture("^(?<profile>.*)/(build|deps)/.*-(?<hash>[0-9a-f]{16})") | "\(.profile)/.fingerprint/\($name)-\(.hash)")
+  ' "$artifacts" | sort --unique
+}
+
 # Imports the image TAG that stands in for the Dockerfile's BUILDER_IMAGE: Debian with a linker, this machine's Rust
 # toolchain, and the crates that cargo has downloaded here, so that it needs no registry there.
+# With ARTIFACTS, it also gets the compiled dependencies. Cargo uses those whose features and settings are the same.
 import_builder_base() {
-  local tag=$1 root=$WORK/builder sysroot registry=${CARGO_HOME:-$HOME/.cargo}/registry
+  local tag=$1 artifacts=${2:-} root=$WORK/builder sysroot cargo_home=${CARGO_HOME:-$HOME/.cargo} target
   sysroot=$(rustc --print sysroot)
+  target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
   debian_rootfs builder
   say "builder image: adding $(rustc --version) and the crates of Cargo.lock"
   cargo fetch --quiet --locked --target "$(rustc --print host-tuple)"
-  as_root mkdir -p "$root/usr/local/cargo/registry"
+  # Cargo's folders keep their paths, which its fingerprints contain.
+  as_root mkdir -p "$root$cargo_home/registry"
   as_root tar -C "$root" -xf "$ROOTFS"
   as_root cp -a "$sysroot/bin/cargo" "$sysroot/bin/rustc" "$root/usr/local/bin/"
   as_root cp -a "$sysroot/lib" "$root/usr/local/"
-  as_root cp -a "$registry/index" "$registry/cache" "$root/usr/local/cargo/registry/"
+  as_root cp -a "$cargo_home/registry/index" "$cargo_home/registry/cache" "$root$cargo_home/registry/"
+  # Macros that were built on another system may not load in the image.
+  if [[ -n $artifacts ]] && grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
+    compiled_dependencies "$artifacts"
+  fi | cut -c 2- >"$WORK/compiled"
   # The Docker tests have few locks, so optimising the rules would only cost build time.
-  echo 'profile.dev.package.holdfast-core.opt-level = 0' | as_root tee "$root/usr/local/cargo/config.toml" >/dev/null
+  echo 'profile.dev.package.holdfast-core.opt-level = 0' | as_root tee "$root$cargo_home/config.toml" >/dev/null
   # Cargo writes to volumes: they bypass the storage driver, and Docker does not copy them into a layer.
-  as_root tar -C "$root" -c . |
-    quietly docker import --change 'ENV CARGO_HOME=/usr/local/cargo CARGO_NET_OFFLINE=true' \
-      --change 'ENV CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_TARGET_DIR=/target' \
-      --change "ENV MALLOC_CONF=${MALLOC_CONF:-}" \
-      --change 'VOLUME /target /usr/local/cargo/registry/src' - "$tag"
+  as_root tar -c -C "$root" . -C / --files-from "$WORK/compiled" |
+    quietly docker import --change "ENV CARGO_HOME=\"$cargo_home\" CARGO_TARGET_DIR=\"$target\" CARGO_NET_OFFLINE=true" \
+      --change "ENV CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false MALLOC_CONF=${MALLOC_CONF:-}" \
+      --change "VOLUME [\"$target\", \"$cargo_home/registry/src\"]" - "$tag"
   as_root rm -rf --one-file-system "$root"
 }
 
