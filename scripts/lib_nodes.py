@@ -1,12 +1,22 @@
 """Starts three nodes on loopback, for the benchmark scripts."""
 
+import argparse
 import contextlib
+import os
 import socket
 import subprocess
 import sys
 import time
 import urllib.request
 from collections.abc import Callable, Iterator
+from pathlib import Path
+
+
+def executable(text: str) -> Path:
+    """The type of an argument that names a program."""
+    if not (os.path.isfile(text) and os.access(text, os.X_OK)):
+        raise argparse.ArgumentTypeError(f"no such program: {text}")
+    return Path(text)
 
 
 def free_addresses(count: int) -> list[str]:
