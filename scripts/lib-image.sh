@@ -84,6 +84,7 @@ import_builder_base() {
   as_root tar -c -C "$root" . -C / --files-from "$WORK/compiled" |
     quietly docker import --change "ENV CARGO_HOME=\"$cargo_home\" CARGO_TARGET_DIR=\"$target\" CARGO_NET_OFFLINE=true" \
       --change "ENV CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false MALLOC_CONF=${MALLOC_CONF:-}" \
+      ${CARGO_PROFILE_DEV_CODEGEN_UNITS:+"--change=ENV CARGO_PROFILE_DEV_CODEGEN_UNITS=$CARGO_PROFILE_DEV_CODEGEN_UNITS"} \
       --change "VOLUME [\"$target\", \"$cargo_home/registry/src\"]" - "$tag"
   as_root rm -rf --one-file-system "$root"
 }

@@ -1,6 +1,6 @@
 //! Writes a long history of a naive lock service to standard output, to measure the checker with.
 //!
-//! usage: large_history OPERATIONS [LOCKS [CLIENTS]]
+//! usage: `large_history OPERATIONS [LOCKS [CLIENTS]]`
 #![allow(clippy::print_stderr, reason = "it is a tool")]
 
 #[path = "../tests/naive/mod.rs"]
