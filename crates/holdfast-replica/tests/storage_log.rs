@@ -16,5 +16,7 @@ mod folder;
 mod full_disk;
 #[path = "storage_log/model.rs"]
 mod model;
+#[path = "storage_log/preallocation.rs"]
+mod preallocation;
 #[path = "storage_log/steps.rs"]
 mod steps;

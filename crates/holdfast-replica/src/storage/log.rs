@@ -18,6 +18,7 @@ mod error;
 mod index;
 mod open;
 mod outbox;
+mod preallocation;
 mod read;
 mod record;
 mod removal;

@@ -11,18 +11,13 @@ use super::cache::Cache;
 use super::entry::{LogFile, LogLimits, LogPoint, LogRecord};
 use super::error::invalid;
 use super::index::{Index, Location};
+use super::preallocation::Preallocation;
 use super::read::ReadPlan;
 use super::record::{BODY_LEN_MAX, Framer, HEADER_LEN};
 use super::segment::{self, Segment};
 use crate::runtime::env::DiskOp;
 use crate::storage::identity::StorageId;
 
-/// A segment is preallocated in steps of this fraction. An fsync is faster if the length stays the same.
-const PREALLOCATE_DIVISOR: u64 = 32;
-/// The next fsync has to write the zeros of a step, so steps are small.
-const PREALLOCATE_BYTES_MAX: u64 = 64 << 10;
-/// Preallocation starts at this fraction of a segment, so that small logs stay small.
-const PREALLOCATE_FROM_DIVISOR: u64 = 16;
 /// The allowance for an entry's id and header.
 const ENTRY_EXTRA_MAX: usize = 1 << 20;
 
@@ -220,20 +215,19 @@ impl Core {
         ops.push(DiskOp::Sync { file });
     }
 
-    /// Whether a segment of `len` bytes is preallocated.
-    pub(super) fn is_preallocated_at(&self, len: u64) -> bool {
-        len >= self.limits.segment_bytes / PREALLOCATE_FROM_DIVISOR
+    pub(super) fn preallocation(&self) -> Preallocation {
+        Preallocation::new(self.limits.segment_bytes)
     }
 
-    /// Preallocates for `more` bytes if needed, up to the segment size.
+    /// Preallocates for `more` bytes if needed.
     fn reserve(&mut self, more: u64, ops: &mut Vec<DiskOp>) {
-        let (end, full) = (self.active().len + more, self.limits.segment_bytes);
-        if end <= self.reserved || !self.is_preallocated_at(end) {
-            return;
+        let end = self.active().len + more;
+        if end > self.reserved
+            && let Some(len) = self.preallocation().len_for(more, end)
+        {
+            self.reserved = len;
+            ops.push(DiskOp::Reserve { file: self.active().file(), len });
         }
-        let step = (full / PREALLOCATE_DIVISOR).min(PREALLOCATE_BYTES_MAX);
-        self.reserved = end.max(full.min(end + step));
-        ops.push(DiskOp::Reserve { file: self.active().file(), len: self.reserved });
     }
 
     pub(super) fn check_entries(&self, entries: &[LogRecord]) -> io::Result<()> {

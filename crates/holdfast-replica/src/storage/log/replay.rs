@@ -47,7 +47,7 @@ impl SegmentFile {
                 Ok((at, frame)) => self.take_up(core, at, frame)?,
                 Err(_)
                     if self.is_last
-                        && core.is_preallocated_at(scan.at as u64)
+                        && core.preallocation().explains_zeros(scan.at as u64, self.data.len() as u64)
                         && scan.is_at_preallocated() =>
                 {
                     rest = Some(Tail { offset: scan.at, torn: None });
