@@ -50,10 +50,25 @@ pub(super) async fn run(
         record.add_growth(&row, "memory of each", format!("{} bytes", number(grown as f64 / held)));
         record.add_growth(&row, "added a second", number(per_second));
         record.add_growth(&row, "pairs:64", fixture.pairs().await?);
-        let follower = (fixture.leader().await? + 1) % empty.len();
-        let seconds = restart::time(fixture, follower).await?;
-        record.add_growth(&row, "restart", format!("{seconds:.1} s"));
+        measure_restarts(fixture, &row, record).await?;
     }
+    Ok(())
+}
+
+/// Restarts a follower twice: with the log that it happens to have, and right after a snapshot.
+async fn measure_restarts(fixture: &mut Fixture, row: &str, record: &mut Record) -> Result<(), RunError> {
+    let follower = (fixture.leader().await? + 1) % fixture.cluster.urls.len();
+    let log_bytes =
+        metrics::value(&fixture.cluster.urls[follower], "holdfast_log_since_snapshot_bytes").await?;
+    let seconds = restart::time(fixture, follower).await?;
+    record.add_growth(
+        row,
+        "restart (log replayed)",
+        format!("{seconds:.1} s ({} MB)", number(log_bytes / 1e6)),
+    );
+    restart::take_snapshot(fixture, follower).await?;
+    let seconds = restart::time(fixture, follower).await?;
+    record.add_growth(row, "restart after a snapshot", format!("{seconds:.1} s"));
     Ok(())
 }
 

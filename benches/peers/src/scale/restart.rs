@@ -1,12 +1,13 @@
 //! Measures the restart time of a node.
 
+use std::fs;
 use std::time::Duration;
 
 use holdfast_bench::holdfast::{Holdfast, get};
 use holdfast_bench::{Placement, median};
 use tokio::time::Instant;
 
-use super::Fixture;
+use super::{Fixture, metrics};
 use crate::cluster::ready;
 use crate::outcome::{Bound, Outcome};
 use crate::progress;
@@ -14,6 +15,7 @@ use crate::variant::RunError;
 
 const LOCKS: usize = 1_000_000;
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(120);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(300);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Kills each node in turn, and counts from its start until it grants a lock itself.
@@ -50,4 +52,27 @@ pub(super) async fn time(fixture: &mut Fixture, node: usize) -> Result<f64, RunE
     }
     progress(&format!("node {} was back after {} ms", node + 1, start.elapsed().as_millis()));
     Ok(start.elapsed().as_secs_f64())
+}
+
+/// Makes a node write a snapshot of all that it has applied, so that its next restart replays almost no log.
+///
+/// No call asks for a snapshot, but a node replaces one whose file is removed.
+pub(super) async fn take_snapshot(fixture: &Fixture, node: usize) -> Result<(), RunError> {
+    let (url, start) = (&fixture.cluster.urls[node], Instant::now());
+    let applied = metrics::value(url, "holdfast_log_applied_index").await?;
+    while start.elapsed() < SNAPSHOT_TIMEOUT {
+        let index = metrics::value(url, "holdfast_snapshot_index").await?;
+        if index >= applied {
+            return Ok(());
+        }
+        let prefix = format!("snap-{:020}-", index as u64);
+        for file in fs::read_dir(fixture.cluster.data().join(node.to_string()))? {
+            let file = file?;
+            if file.file_name().to_string_lossy().starts_with(&prefix) {
+                fs::remove_file(file.path())?;
+            }
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    Err(format!("node {} wrote no snapshot within {} s", node + 1, SNAPSHOT_TIMEOUT.as_secs()).into())
 }
