@@ -1,15 +1,15 @@
 //! How far the last segment is extended with zeros. An fsync is faster if the file's length stays the same.
 //!
-//! Sizes are fractions of a segment, so that tests with small segments meet every case.
+//! Sizes are fractions of a segment, so that the smaller segments of tests are preallocated too.
 
 /// The lengths that decide how a segment is preallocated, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Preallocation {
-    /// A shorter segment has no preallocated space, so that any change at its end is noticed. By default 64 KiB.
+    /// A shorter segment has no preallocated space, so it ends with its last record. By default 64 KiB.
     blocks_from: u64,
     /// A segment below `steps_from` is extended to a multiple of this. By default 4 KiB, a block of the file system.
     block: u64,
-    /// By default 1 MiB.
+    /// From this length on, a segment is extended by `step`. By default 1 MiB.
     steps_from: u64,
     /// The next fsync has to write the zeros of a step, so steps are small. By default 64 KiB.
     step: u64,
