@@ -2,6 +2,7 @@
 
 mod access;
 mod add_member;
+mod allocator;
 mod api;
 mod args;
 mod backup;
@@ -40,9 +41,8 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use crate::args::{Cli, Command};
 use crate::exit::{Failure, USAGE};
 
-/// mimalloc needs less time and memory for a node's many small allocations than the C library.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
     let parsed = environment::without_empty_variables(Cli::command()).try_get_matches().and_then(|matches| {
