@@ -8,6 +8,7 @@ mod handles;
 mod lane;
 mod memory;
 pub(crate) mod owner;
+mod polling;
 mod stats;
 
 use std::io;
