@@ -56,7 +56,7 @@ fn churn(seed: u64, mut vectors: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
         let vector = &mut vectors[usize::from(mark)];
         assert!(*vector == vec![mark; vector.len()], "seed {seed}: a block was overwritten");
         let bits = random.random_range(3..15);
-        let len = random.random_range(0..1 << bits);
+        let len: usize = random.random_range(0..1 << bits);
         if random.random() {
             vector.reserve_exact(len.saturating_sub(vector.len()));
             vector.resize(len, mark);
