@@ -79,7 +79,7 @@ fn padded(layout: Layout) -> Layout {
     Class::of(layout).map_or(layout, Class::layout)
 }
 
-/// Sizes that share their blocks. The classes are mimalloc's own, so the padding costs no memory.
+/// Sizes that share their blocks. mimalloc rounds sizes up at least as far, so the padding costs no memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Class {
     index: usize,

@@ -37,14 +37,10 @@ fn a_thread_keeps_few_blocks_and_less_than_a_mebibyte() {
 }
 
 #[test]
-fn a_large_alignment_is_kept() {
-    #[repr(align(256))]
-    struct Aligned(u8);
-
-    for _ in 0..100 {
-        drop(Vec::<u8>::with_capacity(size_of::<Aligned>()));
-        let aligned = Box::new(Aligned(7));
-        assert_eq!((std::hint::black_box(&raw const *aligned).addr() % 256, aligned.0), (0, 7));
+fn a_large_size_or_alignment_reaches_mimalloc_unchanged() {
+    for (size, align) in [(BLOCK_BYTES_MAX + 1, 1), (20, 2 * ALIGN)] {
+        let layout = Layout::from_size_align(size, align).unwrap();
+        assert_eq!((Class::of(layout), padded(layout)), (None, layout));
     }
 }
 
