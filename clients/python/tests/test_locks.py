@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import pytest
 
 import holdfast
-from holdfast._shells.guard import Guard
+from holdfast._api.guard import Guard
 from support import HOUR, PATIENCE, SHORT, ending, eventually, is_free
 
 

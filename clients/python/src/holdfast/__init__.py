@@ -9,13 +9,13 @@ Example:
 
 from ._core.target import Share
 from ._core.values import Duration
-from ._shells.async_client import AsyncClient
-from ._shells.async_guards import AsyncHeld, AsyncLeadership, AsyncLock, AsyncSession
-from ._shells.client import Client
-from ._shells.jobs import current
-from ._shells.request import LockOptions
-from ._shells.sync_guards import Held, Leadership, Lock, Session
-from ._shells.watch import AsyncWatch, Watch
+from ._api.async_client import AsyncClient
+from ._api.async_guards import AsyncHeld, AsyncLeadership, AsyncLock, AsyncSession
+from ._api.client import Client
+from ._api.jobs import current
+from ._api.request import LockOptions
+from ._api.sync_guards import Held, Leadership, Lock, Session
+from ._api.watch import AsyncWatch, Watch
 from .errors import (
     AccessDenied,
     AlreadyDone,

@@ -12,7 +12,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError
 
 from .. import AccessDenied, AlreadyDone, Duration, Held, HoldfastError, LockBusy, LockLost, Unreachable
-from .._shells.jobs import as_current
+from .._api.jobs import as_current
 from .conf import get_client
 
 # The exit statuses of `holdfast lock`.
