@@ -23,7 +23,7 @@ pub(crate) struct Programs {
     /// The class path of benches/official-clients/CuratorLoad.java and its libraries
     #[arg(long, value_name = "CLASSPATH")]
     pub(crate) curator: Option<String>,
-    /// The shared library that is built from scripts/disk-faults.c
+    /// The shared library that is built from tests/chaos/shims/disk-faults.c
     #[arg(long, value_name = "FILE", default_value = "disk-faults.so")]
     pub(crate) disk_faults: PathBuf,
 }

@@ -1,0 +1,14 @@
+//! Nodes that start, fail, restart, join, leave and are upgraded.
+
+mod failover;
+mod host_environment;
+mod leader_change;
+mod members;
+mod operator_mistakes;
+mod poison;
+mod quorum;
+mod recovery;
+mod restart;
+pub(crate) mod startup;
+mod status_polling;
+mod upgrades;

@@ -1,0 +1,170 @@
+//! Operator mistakes: none of them grants a held lock again or loses data.
+
+use std::fs;
+use std::path::Path;
+
+use holdfast_tests::{Attempt, Cluster, Node, PATIENCE, Setup, eventually};
+
+use crate::cluster::startup::stranger;
+use crate::storage::backups::{back_up, list_of, restore_node, run, told};
+
+const LONG_MS: u64 = 600_000;
+
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap() {
+        let path = entry.unwrap().path();
+        let target = to.join(path.file_name().unwrap());
+        match path.is_dir() {
+            true => copy(&path, &target),
+            false => drop(fs::copy(&path, &target).unwrap()),
+        }
+    }
+}
+
+/// The health problems that a node reports for its cluster.
+async fn reasons(node: &Node) -> String {
+    let status = node.client().get("/v1/cluster").await.unwrap().ok();
+    assert_eq!(status.body["health"]["status"], "degraded", "{}", status.body);
+    status.body["health"]["reasons"].to_string()
+}
+
+async fn is_told(node: &Node, words: &str) {
+    eventually(PATIENCE, &format!("node {} says {words:?}", node.id()), async || {
+        let status = node.client().get("/v1/cluster").await.ok()?;
+        status.body["health"]["reasons"].to_string().contains(words).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_that_are_added_by_the_list_found_nothing_beside_a_cluster() {
+    let cluster = Setup::nodes(3).make();
+    let [first, second, third] = cluster.nodes() else { unreachable!() };
+    // One node alone, which is grown to three by its configuration.
+    let alone = stranger(&cluster, 1, first.data_dir(), &[]);
+    alone.start();
+    alone.ready(PATIENCE).await;
+    let hold = Attempt::at("pay").ttl_ms(LONG_MS);
+    let fence = alone.client().acquire(&hold).await.unwrap().ok().fence();
+    alone.terminate().await;
+    cluster.start_all();
+    first.ready(PATIENCE).await;
+    for node in [second, third] {
+        node.says("node 1 belongs to a cluster already").await;
+        assert!(node.log().contains("to get in, start this node with --join"));
+        assert_eq!(node.client().acquire(&Attempt::at("pay")).await.unwrap().code(), "no_leader");
+    }
+    assert_eq!(first.client().renew(&hold).await.unwrap().ok().fence(), fence);
+    first.kill();
+    first.start();
+    first.ready(PATIENCE).await;
+    assert_eq!(first.client().renew(&hold).await.unwrap().ok().fence(), fence);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn empty_nodes_found_nothing_while_the_one_that_knows_better_is_away() {
+    let cluster = Cluster::start(3).await;
+    let hold = Attempt::at("pay").ttl_ms(LONG_MS);
+    cluster.client(1).acquire(&hold).await.unwrap().ok();
+    cluster.equal_digests(&cluster.ids()).await;
+    cluster.kill_all();
+    let lost = [cluster.node(2), cluster.node(3)];
+    for node in lost {
+        fs::remove_dir_all(node.data_dir()).unwrap();
+        node.start();
+        node.says("node 1 does not answer").await;
+        assert_eq!(node.client().acquire(&Attempt::at("pay")).await.unwrap().code(), "no_leader");
+    }
+    cluster.node(1).start();
+    for node in lost {
+        node.says("`holdfast recover` at node 1 comes first").await;
+        assert!(!node.is_ready().await);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_is_repeated_on_most_machines_does_not_outvote_the_one_that_went_on() {
+    let old = Cluster::start(1).await;
+    old.client(1).acquire(&Attempt::at("old").ttl_ms(LONG_MS)).await.unwrap().ok();
+    let file = old.folder().join("backup");
+    told(&back_up(old.client(1).url(), &file));
+    old.kill_all();
+    let cluster = Setup::nodes(3).make();
+    cluster.ids().into_iter().for_each(|id| drop(restore_node(&file, &cluster, id, &[])));
+    cluster.start_all();
+    cluster.ready().await;
+    let hold = Attempt::at("pay").ttl_ms(LONG_MS);
+    cluster.roamer(0).acquire(&hold).await.ok();
+    cluster.equal_digests(&cluster.ids()).await;
+    cluster.kill_all();
+    // Two disks are lost, and the original restore is repeated.
+    let again = [cluster.node(2), cluster.node(3)];
+    for node in again {
+        fs::remove_dir_all(node.data_dir()).unwrap();
+        restore_node(&file, &cluster, node.id(), &[]);
+        node.start();
+        node.says("node 1 does not answer").await;
+        assert_eq!(node.client().acquire(&Attempt::at("pay")).await.unwrap().code(), "no_leader");
+    }
+    cluster.node(1).start();
+    for node in again {
+        node.says("this one is a second try of the same restore").await;
+        assert!(!node.is_ready().await);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_older_copy_of_a_folder_is_kept_out_and_stops() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let moved = cluster.node(cluster.others(leader)[0]);
+    moved.terminate().await;
+    let left_behind = cluster.folder().join("left-behind");
+    copy(moved.data_dir(), &left_behind);
+    moved.start();
+    moved.ready(PATIENCE).await;
+    // The machine that the folder was copied from boots again.
+    let old = stranger(&cluster, moved.id(), &left_behind, &["--initial-cluster", &list_of(&cluster)]);
+    old.start();
+    assert!(!old.exited(PATIENCE).await.success());
+    assert!(old.log().contains("data folder is an older copy"), "{}", old.log());
+    old.start();
+    assert!(!old.exited(PATIENCE).await.success(), "it does not become the newer one by being started again");
+    assert!(moved.is_ready().await);
+    assert_eq!(cluster.leader().await, leader);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clusters_of_one_origin_that_meet_are_degraded_at_both_ends() {
+    let cluster = Cluster::start(3).await;
+    let old_id = cluster.cluster_id(1).await;
+    cluster.kill_all();
+    let node = cluster.node(1);
+    let folder = node.data_dir().to_str().unwrap();
+    let recovered = told(&run(&["recover", "--data-dir", folder, "--node-id", "1", "--json", "--yes"]));
+    let new_id = recovered["cluster_id"].as_str().unwrap();
+    cluster.start_all();
+    node.ready(PATIENCE).await;
+    cluster.leader_among(&[2, 3]).await;
+    is_told(node, &format!("runs in cluster {old_id}, of which this one was made")).await;
+    is_told(cluster.node(2), &format!("node 1 runs in cluster {new_id}, which was made of this one")).await;
+    assert!(reasons(node).await.contains("Decide which cluster stays"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_of_one_list_that_belong_to_several_clusters_say_so() {
+    let cluster = Setup::nodes(3).make();
+    for node in cluster.nodes() {
+        let alone = stranger(&cluster, node.id(), node.data_dir(), &[]);
+        alone.start();
+        alone.ready(PATIENCE).await;
+        alone.terminate().await;
+    }
+    cluster.start_all();
+    for node in cluster.nodes() {
+        node.ready(PATIENCE).await;
+        is_told(node, "is in --initial-cluster but belongs to another cluster").await;
+        assert_eq!(reasons(node).await.matches("belongs to another cluster").count(), 2);
+    }
+}

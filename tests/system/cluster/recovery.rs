@@ -1,0 +1,157 @@
+//! A cluster of one from what a single node has, after the majority was lost for good.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use holdfast_tests::{Attempt, Cluster, PATIENCE, eventually};
+
+use crate::storage::backups::{error_of, queue_of, run, told};
+
+const LONG_MS: u64 = 600_000;
+
+/// Every file below the folder.
+fn content(folder: &Path) -> BTreeMap<String, Vec<u8>> {
+    let mut files = BTreeMap::new();
+    for entry in fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        match path.is_dir() {
+            true => files.extend(content(&path)),
+            false => drop(files.insert(path.display().to_string(), fs::read(&path).unwrap())),
+        }
+    }
+    files
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_whose_majority_is_lost_becomes_a_cluster_of_one_and_the_old_ones_are_strangers() {
+    let cluster = Cluster::start(3).await;
+    let roamer = cluster.roamer(0);
+    let alice = Attempt::at("db").owner("alice").ttl_ms(LONG_MS);
+    let fence = roamer.acquire(&alice).await.ok().fence();
+    let bob = Attempt::at("db").owner("bob").ttl_ms(LONG_MS).wait_ms(LONG_MS);
+    let waiting = {
+        let (roamer, bob) = (cluster.roamer(1), bob.clone());
+        tokio::spawn(async move { roamer.acquire(&bob).await })
+    };
+    queue_of(&cluster, "db", &["bob"]).await;
+    let last = roamer.acquire(&Attempt::at("last").ttl_ms(LONG_MS)).await.ok().fence();
+    cluster.equal_digests(&cluster.ids()).await;
+    let leader = cluster.leader().await;
+    let survivor = cluster.others(leader)[0];
+    let lost = cluster.others(survivor);
+    let old_id = cluster.cluster_id(survivor).await;
+
+    let node = cluster.node(survivor);
+    let (id, folder) = (survivor.to_string(), node.data_dir().to_str().unwrap().to_owned());
+    let recover = |more: &[&str]| {
+        run(&[&["recover", "--data-dir", &folder, "--node-id", &id, "--json"], more].concat())
+    };
+    let output = recover(&["--yes"]);
+    assert!(output.status.code() == Some(1) && error_of(&output).contains("in use"), "{}", error_of(&output));
+    lost.iter().for_each(|id| cluster.node(*id).kill());
+    node.kill();
+    waiting.abort();
+
+    let before = content(node.data_dir());
+    let output = recover(&[]);
+    assert!(output.status.code() == Some(64) && error_of(&output).contains("--yes"), "{}", error_of(&output));
+    assert!(content(node.data_dir()) == before, "something was changed");
+    let other = run(&["recover", "--data-dir", &folder, "--node-id", "77", "--yes"]);
+    assert!(
+        other.status.code() == Some(1) && error_of(&other).contains("belongs to node"),
+        "{}",
+        error_of(&other)
+    );
+    let recovered = told(&recover(&["--yes"]));
+    assert_eq!(recovered["from_cluster_id"], old_id);
+    assert!(recovered["fences_above"].as_u64().unwrap() > last, "{recovered}");
+
+    node.start();
+    node.ready(PATIENCE).await;
+    let new_id = cluster.cluster_id(survivor).await;
+    assert_eq!(recovered["cluster_id"], new_id);
+    let client = node.client();
+    assert_eq!(client.renew(&alice).await.unwrap().ok().fence(), fence);
+    let fresh = client.acquire(&Attempt::at("new")).await.unwrap().ok().fence();
+    assert!(fresh > last, "{last} {fresh}");
+    let waiting = {
+        let (client, bob) = (node.client(), bob.clone());
+        tokio::spawn(async move { client.acquire(&bob).await.unwrap().ok().fence() })
+    };
+    queue_of_node(&cluster, survivor).await;
+    client.release(&alice).await.unwrap().ok();
+    assert!(waiting.await.unwrap() > fresh);
+
+    // The old ones come back all the same: they are another cluster, and change nothing here.
+    lost.iter().for_each(|id| cluster.node(*id).start());
+    cluster.leader_among(&lost).await;
+    eventually(PATIENCE, "the strangers are turned away", async || {
+        lost.iter().any(|id| cluster.node(*id).log().contains("other_cluster")).then_some(())
+    })
+    .await;
+    let view = cluster.status(survivor).await.unwrap();
+    assert_eq!((view.leader_id(), view.member_ids()), (Some(survivor), vec![survivor]));
+    assert_eq!(cluster.cluster_id(survivor).await, new_id);
+    node.kill();
+    node.start();
+    node.ready(PATIENCE).await;
+    assert!(client.renew(&bob).await.unwrap().ok().fence() > fresh);
+}
+
+/// Bob has kept his place.
+async fn queue_of_node(cluster: &Cluster, node: u64) {
+    eventually(PATIENCE, "bob waits", async || {
+        let lock = cluster.client(node).lock("db").await.ok()?;
+        (lock.queue() == ["bob"]).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_is_refused_while_another_voter_answers_and_disturbs_nobody() {
+    let cluster = Cluster::start(3).await;
+    cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
+    let survivor = cluster.others(cluster.leader().await)[0];
+    let others = cluster.others(survivor);
+    let node = cluster.node(survivor);
+    node.kill();
+    cluster.leader_among(&others).await;
+    let (id, folder) = (survivor.to_string(), node.data_dir().to_str().unwrap());
+    let recover =
+        |more: &[&str]| run(&[&["recover", "--data-dir", folder, "--node-id", &id, "--json"], more].concat());
+    let before = content(node.data_dir());
+    let view = cluster.status(others[0]).await.unwrap();
+    for args in [&["--yes"][..], &[]] {
+        let output = recover(args);
+        let text = error_of(&output);
+        let code = if args.is_empty() { 64 } else { 1 };
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        for other in &others {
+            let peer = cluster.node(*other).addresses().peer;
+            assert!(text.contains(&format!("node {other} answers at {peer}")), "{text}");
+        }
+        assert!(text.contains("start this node as usual"), "{text}");
+    }
+    let after = cluster.status(others[0]).await.unwrap();
+    assert_eq!((after.leader_id(), after.term()), (view.leader_id(), view.term()));
+
+    // One that is frozen may go on at any time.
+    cluster.node(others[0]).kill();
+    cluster.node(others[1]).pause();
+    let output = recover(&["--yes"]);
+    let text = error_of(&output);
+    assert!(
+        output.status.code() == Some(1) && text.contains("says nothing") && text.contains("for good"),
+        "{text}"
+    );
+    assert!(content(node.data_dir()) == before, "something was changed");
+
+    cluster.node(others[1]).kill();
+    assert_eq!(told(&recover(&["--yes"]))["recovered"], true);
+    let recovered = content(node.data_dir());
+    assert_eq!(told(&recover(&["--yes"]))["recovered"], false, "there is nothing more to recover");
+    assert!(content(node.data_dir()) == recovered, "something was changed");
+    node.start();
+    node.ready(PATIENCE).await;
+}

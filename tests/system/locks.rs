@@ -1,0 +1,16 @@
+//! Locks, sessions, elections and events, as clients see them.
+
+mod bad_input;
+mod disconnected_waiters;
+mod elections;
+mod fences;
+mod hold_options;
+mod inspect_and_force;
+mod leases;
+mod many;
+mod queue_order;
+mod rust_client;
+mod sessions;
+mod sharing;
+mod waiting;
+mod watching;

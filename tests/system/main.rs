@@ -1,0 +1,9 @@
+//! What the service promises, shown on real processes.
+#![allow(clippy::unwrap_used, reason = "a helper of a test fails the test")]
+
+mod cluster;
+mod locks;
+mod observability;
+mod security;
+mod storage;
+mod web;

@@ -1,0 +1,10 @@
+//! Logs, metrics, alerts, traces and `holdfast top`.
+
+mod logs;
+mod metrics;
+mod monitoring;
+mod prometheus;
+mod promql;
+mod terminal;
+mod top;
+mod traces;

@@ -1,0 +1,6 @@
+//! Certificates, access control and secrets.
+
+pub(crate) mod access;
+mod peer_port;
+mod secrets;
+pub(crate) mod tls;

@@ -1,0 +1,9 @@
+//! Data directories, snapshots and backups.
+
+pub(crate) mod backups;
+mod damage;
+mod disk_full;
+mod durability;
+mod moved_data_dir;
+mod snapshots;
+mod strace;

@@ -1,0 +1,472 @@
+//! Backups that are taken while a cluster serves, and the new clusters that are made of them.
+
+use std::fs;
+use std::os::unix::fs::{FileTypeExt, MetadataExt, chown, symlink};
+use std::path::Path;
+use std::process::{Command, Output};
+use std::time::Duration;
+
+use holdfast_client::{Client, WatchItem};
+use holdfast_replica::backup::check_file;
+use holdfast_tests::{Attempt, Cluster, PATIENCE, Setup, eventually, holdfast, let_pass, new_token};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+
+use crate::storage::disk_full::SmallDisk;
+
+const LONG_MS: u64 = 600_000;
+
+/// Runs the program to its end.
+pub(crate) fn run(args: &[&str]) -> Output {
+    Command::new(holdfast()).args(args).env_remove("HOLDFAST_ENDPOINTS").output().unwrap()
+}
+
+pub(crate) fn error_of(output: &Output) -> String {
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+/// Parses the JSON output of a successful run.
+#[track_caller]
+pub(crate) fn told(output: &Output) -> Value {
+    assert!(output.status.success(), "{}", error_of(output));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+pub(crate) fn back_up(url: &str, file: &Path) -> Output {
+    run(&["cluster", "backup", file.to_str().unwrap(), "--endpoints", url, "--json"])
+}
+
+pub(crate) fn list_of(cluster: &Cluster) -> String {
+    let members = cluster.nodes().iter().map(|node| format!("{}={}", node.id(), node.addresses().peer));
+    members.collect::<Vec<_>>().join(",")
+}
+
+/// Restores the backup on each node of a cluster that was not started yet.
+fn restore(file: &Path, cluster: &Cluster, more: &[&str]) -> Vec<Value> {
+    cluster.ids().into_iter().map(|id| restore_node(file, cluster, id, more)).collect()
+}
+
+/// Restores the backup on one node, whose folder is not there.
+pub(crate) fn restore_node(file: &Path, cluster: &Cluster, id: u64, more: &[&str]) -> Value {
+    let (list, folder) = (list_of(cluster), cluster.node(id).data_dir().to_str().unwrap().to_owned());
+    let id = id.to_string();
+    let mut args = vec!["restore", file.to_str().unwrap(), "--node-id", &id, "--data-dir", &folder];
+    args.extend(["--initial-cluster", &list, "--json"]);
+    args.extend(more);
+    told(&run(&args))
+}
+
+pub(crate) async fn queue_of(cluster: &Cluster, lock: &str, expected: &[&str]) {
+    eventually(PATIENCE, &format!("{expected:?} wait for {lock}"), async || {
+        (cluster.roamer(0).lock(lock).await.ok().queue() == expected).then_some(())
+    })
+    .await;
+}
+
+/// Acquires and releases locks until it is stopped. Returns the number of rounds.
+async fn keep_busy(roamer: holdfast_tests::Roamer, stop: watch::Receiver<bool>) -> u64 {
+    let mut times = 0;
+    while !*stop.borrow() {
+        let attempt = Attempt::at("busy").wait_ms(60_000);
+        roamer.acquire(&attempt).await.ok();
+        roamer.release(&attempt).await.ok();
+        times += 1;
+    }
+    times
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_is_restored_with_its_holds_queues_sessions_and_runs_and_its_fences_jump() {
+    let old = Cluster::start(3).await;
+    let roamer = old.roamer(0);
+    let alice = Attempt::at("db").owner("alice").ttl_ms(LONG_MS);
+    let fence = roamer.acquire(&alice).await.ok().fence();
+    let [bob, carol] =
+        ["bob", "carol"].map(|who| Attempt::at("db").owner(who).ttl_ms(LONG_MS).wait_ms(LONG_MS));
+    let mut waiting = Vec::new();
+    for (who, others) in [(&bob, &["bob"][..]), (&carol, &["bob", "carol"])] {
+        let (roamer, attempt) = (old.roamer(1), who.clone());
+        waiting.push(tokio::spawn(async move { roamer.acquire(&attempt).await }));
+        queue_of(&old, "db", others).await;
+    }
+    let token = new_token();
+    let body = json!({"token": token, "ttl_ms": LONG_MS});
+    let session = roamer.post("/v1/sessions", &body, Duration::ZERO).await.ok().body["id"].clone();
+    let session = session.as_str().unwrap();
+    let in_session = Attempt::at("in session").in_session(session, &token);
+    roamer.acquire(&in_session).await.ok();
+    let permit = Attempt::at("pool").permits(2, 5).ttl_ms(LONG_MS);
+    roamer.acquire(&permit).await.ok();
+    let job = Attempt::at("job").once_ms(LONG_MS);
+    roamer.acquire(&job).await.ok();
+    let done = json!({"token": job.token, "done": true});
+    roamer.post("/v1/locks/job/release", &done, Duration::ZERO).await.ok();
+
+    let (stop, stopped) = watch::channel(false);
+    let busy = tokio::spawn(keep_busy(old.roamer(2), stopped));
+    let leader = old.leader().await;
+    let follower = old.others(leader)[0];
+    let file = old.folder().join("backup");
+    let backup = told(&back_up(old.client(follower).url(), &file));
+    stop.send_replace(true);
+    assert!(busy.await.unwrap() > 0);
+    let after = roamer.acquire(&Attempt::at("after").ttl_ms(LONG_MS)).await.ok().fence();
+    let last_fence = backup["last_fence"].as_u64().unwrap();
+    assert!(fence <= last_fence && last_fence < after, "{backup}");
+    assert_eq!(backup["node_id"], follower);
+    assert_eq!(backup["cluster_id"], old.cluster_id(1).await);
+    assert_eq!(backup["bytes"].as_u64().unwrap(), fs::metadata(&file).unwrap().len());
+    let seq = roamer.get("/v1/locks").await.ok().body["seq"].as_u64().unwrap();
+    old.kill_all();
+    waiting.iter().for_each(tokio::task::JoinHandle::abort);
+
+    let new = Setup::nodes(3).make();
+    let restored = restore(&file, &new, &[]);
+    assert!(restored.iter().all(|one| one["cluster_id"] == restored[0]["cluster_id"]), "{restored:?}");
+    assert!(restored[0]["cluster_id"] != backup["cluster_id"]);
+    assert!(restored[0]["fences_above"].as_u64().unwrap() > last_fence);
+    new.start_all();
+    new.ready().await;
+    assert_eq!(Some(&*new.cluster_id(1).await), restored[0]["cluster_id"].as_str());
+    new.equal_digests(&new.ids()).await;
+
+    let endpoints = new.nodes().iter().map(|node| node.client().url().to_owned());
+    let client = Client::builder().endpoints(endpoints).build().unwrap();
+    let first = tokio::time::timeout(PATIENCE, client.watch("", Some(seq)).next()).await.unwrap().unwrap();
+    assert!(matches!(first, WatchItem::Reset(_)), "{first:?}");
+
+    let roamer = new.roamer(0);
+    assert_eq!(roamer.renew(&alice).await.ok().fence(), fence);
+    assert!(restored[0]["waiters"].as_u64().unwrap() >= 2);
+    assert_eq!(roamer.acquire(&Attempt::at("job").once_ms(LONG_MS)).await.code(), "already_done");
+    assert_eq!(roamer.acquire(&Attempt::at("in session")).await.code(), "held");
+    assert_eq!(roamer.lock("pool").await.ok().body["permits_out"], 2);
+    assert_eq!(roamer.lock("after").await.ok().body["state"], "free");
+    let path = format!("/v1/sessions/{session}");
+    roamer.post(&format!("{path}/renew"), &json!({"token": token}), Duration::ZERO).await.ok();
+    assert_eq!(roamer.get(&path).await.ok().body["holds"], json!(["in session"]));
+    // Carol comes back before Bob, and is behind him all the same.
+    let mut waiting = Vec::new();
+    for (who, node) in [(&carol, 1), (&bob, 2)] {
+        let (roamer, attempt) = (new.roamer(node), who.clone());
+        waiting.push(tokio::spawn(async move { roamer.acquire(&attempt).await.ok() }));
+    }
+    queue_of(&new, "db", &["bob", "carol"]).await;
+    assert_eq!(roamer.release(&alice).await.ok().fence(), fence);
+    let bobs = waiting.remove(1).await.unwrap().fence();
+    roamer.release(&bob).await.ok();
+    let carols = waiting.remove(0).await.unwrap().fence();
+    assert!(last_fence < bobs && bobs < carols, "{last_fence} {bobs} {carols}");
+    let ended = roamer.post(&format!("{path}/end"), &json!({"token": token}), Duration::ZERO).await.ok();
+    assert_eq!(ended.body["released"], 1);
+    new.equal_digests(&new.ids()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clusters_that_are_made_of_the_same_backup_never_hand_out_the_same_fences() {
+    let old = Cluster::start(1).await;
+    let attempt = Attempt::at("db").ttl_ms(LONG_MS);
+    let short = Attempt::at("short").ttl_ms(6_000);
+    old.roamer(0).acquire(&attempt).await.ok();
+    let fence = old.roamer(0).acquire(&short).await.ok().fence();
+    let file = old.folder().join("backup");
+    told(&back_up(old.client(1).url(), &file));
+    old.kill_all();
+
+    let one = Setup::nodes(1).make();
+    restore(&file, &one, &[]);
+    // The lease follows the new cluster's time. Counted from the restore, it would have expired by now.
+    let_pass(Duration::from_secs(6)).await;
+    one.start_all();
+    one.ready().await;
+    assert_eq!(one.roamer(0).renew(&short).await.ok().fence(), fence);
+    let mut of_one = 0;
+    for n in 0..20 {
+        of_one = one.roamer(0).acquire(&Attempt::at(format!("lock {n}")).ttl_ms(LONG_MS)).await.ok().fence();
+    }
+    one.kill_all();
+
+    let other = Setup::nodes(1).make();
+    restore(&file, &other, &["--drop-holds"]);
+    other.start_all();
+    other.ready().await;
+    let roamer = other.roamer(0);
+    assert_eq!(roamer.renew(&attempt).await.code(), "lease_forced");
+    let of_other = roamer.acquire(&Attempt::at("db")).await.ok().fence();
+    assert!(of_one > fence && of_other > of_one, "{fence} {of_one} {of_other}");
+    let history = roamer.get("/v1/locks/db/history").await.ok();
+    assert_eq!(history.body["endings"][0]["ended"], "forced");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_cannot_be_restored_is_refused_before_anything_is_written() {
+    let cluster = Cluster::start(1).await;
+    cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
+    let file = cluster.folder().join("backup");
+    told(&back_up(cluster.client(1).url(), &file));
+    let whole = fs::read(&file).unwrap();
+    let place = TempDir::with_prefix("holdfast-test-").unwrap();
+    let folder = place.path().join("new");
+    let bad = place.path().join("bad");
+    let mut flipped = whole.clone();
+    flipped[whole.len() / 2] ^= 1;
+    let mut newer = whole.clone();
+    newer[8] = 2;
+    let cases = [
+        (flipped, "damaged at offset"),
+        (whole[..whole.len() - 1].to_vec(), "only a part of it is there"),
+        (newer, "backup format 2"),
+        (b"something else altogether".to_vec(), "no backup of Holdfast"),
+    ];
+    let restore = |file: &Path, more: &[&str]| {
+        let (file, folder) = (file.to_str().unwrap(), folder.to_str().unwrap());
+        run(&[&["restore", file, "--data-dir", folder, "--node-id", "1"], more].concat())
+    };
+    for (bytes, why) in cases {
+        fs::write(&bad, bytes).unwrap();
+        let output = restore(&bad, &[]);
+        assert!(error_of(&output).contains(why), "{why}: {}", error_of(&output));
+        assert!(output.status.code() == Some(1) && !folder.exists());
+    }
+    let output = restore(&file, &["--initial-cluster", "2=127.0.0.1:1"]);
+    assert!(output.status.code() == Some(64) && !folder.exists(), "{}", error_of(&output));
+    fs::create_dir(&folder).unwrap();
+    fs::write(folder.join("anything"), "").unwrap();
+    let output = restore(&file, &[]);
+    assert!(error_of(&output).contains("anything"), "{}", error_of(&output));
+    assert_eq!((output.status.code(), fs::read_dir(&folder).unwrap().count()), (Some(64), 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_that_cannot_be_written_leaves_what_was_there_and_nothing_else() {
+    let place = TempDir::with_prefix("holdfast-test-disk-").unwrap();
+    let Some(disk) = SmallDisk::mount(&place.path().join("disk")) else { return };
+    let cluster = Cluster::start(1).await;
+    cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
+    let folder = place.path().join("disk");
+    let file = folder.join("backup");
+    let first = told(&back_up(cluster.client(1).url(), &file));
+    let before = fs::read(&file).unwrap();
+    let ballast = disk.fill(0);
+    let output = back_up(cluster.client(1).url(), &file);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(error_of(&output).contains("No space left"), "{}", error_of(&output));
+    assert_eq!(fs::read(&file).unwrap(), before);
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 2, "the backup and the ballast");
+    fs::remove_file(ballast).unwrap();
+    let second = told(&back_up(cluster.client(1).url(), &file));
+    assert!(second["applied_index"].as_u64() >= first["applied_index"].as_u64());
+    let output =
+        run(&["cluster", "backup", folder.to_str().unwrap(), "--endpoints", cluster.client(1).url()]);
+    assert!(error_of(&output).contains("it is a folder"), "{}", error_of(&output));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_goes_where_it_is_sent_also_to_pipes_devices_and_over_links() {
+    let cluster = Cluster::start(1).await;
+    cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
+    let (place, url) = (cluster.folder(), cluster.client(1).url().to_owned());
+    let is_whole = |file: &Path| check_file(file).is_ok_and(|summary| summary.header.node == 1);
+
+    // Standard output, under each of its names: the summary goes to standard error.
+    for name in ["-", "/dev/stdout"] {
+        let output = back_up(&url, Path::new(name));
+        assert!(output.status.success(), "{name}: {}", error_of(&output));
+        fs::write(place.join("piped"), &output.stdout).unwrap();
+        let summary: Value = serde_json::from_slice(&output.stderr).unwrap();
+        assert!(is_whole(&place.join("piped")) && summary["bytes"] == output.stdout.len(), "{name}");
+    }
+    assert!(!Path::new("-").exists());
+
+    let [pipe, kept, latest, old] = ["pipe", "kept", "latest", "old"].map(|name| place.join(name));
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let reader = Command::new("cp").arg(&pipe).arg(&kept).spawn().unwrap();
+    told(&back_up(&url, &pipe));
+    assert!(reader.wait_with_output().unwrap().status.success() && is_whole(&kept));
+    assert!(fs::metadata(&pipe).unwrap().file_type().is_fifo());
+
+    fs::write(&old, "an older one").unwrap();
+    for target in ["old", "not there yet"] {
+        let _ = fs::remove_file(&latest); // The first time there is none.
+        symlink(target, &latest).unwrap();
+        told(&back_up(&url, &latest));
+        assert!(latest.is_symlink() && is_whole(&place.join(target)), "{target}");
+    }
+
+    let output = back_up(&url, Path::new("/dev/full"));
+    assert_eq!(output.status.code(), Some(1), "{}", error_of(&output));
+    assert!(error_of(&output).contains("is no whole backup"), "{}", error_of(&output));
+}
+
+/// The service could not open what belongs to root.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_root_restores_and_recovers_belongs_to_whom_the_folder_belongs() {
+    const SERVICE: (u32, u32) = (4_711, 4_712);
+    let cluster = Cluster::start(1).await;
+    cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
+    let file = cluster.folder().join("backup");
+    told(&back_up(cluster.client(1).url(), &file));
+    let folder = cluster.folder().join("of a service");
+    fs::create_dir(&folder).unwrap();
+    if chown(&folder, Some(SERVICE.0), Some(SERVICE.1)).is_err() {
+        eprintln!("*** SKIPPED, NOTHING IS SHOWN: only root can give a folder away");
+        return;
+    }
+    let path = folder.to_str().unwrap();
+    let lost = Setup::nodes(3).make(); // Its nodes are never started.
+    let list = list_of(&lost);
+    let args = ["--data-dir", path, "--node-id", "1", "--json"];
+    told(&run(&[&["restore", file.to_str().unwrap(), "--initial-cluster", &list], &args[..]].concat()));
+    let check = |after: &str| {
+        let files: Vec<_> = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+        assert!(files.len() > 3, "{files:?}");
+        for file in files {
+            let found = fs::metadata(&file).unwrap();
+            assert_eq!((found.uid(), found.gid()), SERVICE, "{after}: {}", file.display());
+        }
+    };
+    check("restore");
+    told(&run(&[&["recover", "--yes"], &args[..]].concat()));
+    check("recover");
+}
+
+fn files_of(folder: &Path, node: u64) -> Vec<String> {
+    let names = fs::read_dir(folder).into_iter().flatten();
+    let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let mut own: Vec<_> = names.filter(|name| name.split('-').nth(2) == Some(&node.to_string())).collect();
+    own.sort_unstable();
+    own
+}
+
+pub(crate) async fn metric(cluster: &Cluster, node: u64, name: &str) -> Option<f64> {
+    let body = cluster.client(node).get("/metrics").await.ok()?.body;
+    let text = body.as_str()?;
+    text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_node_takes_backups_by_its_schedule_and_keeps_the_newest() {
+    let place = TempDir::with_prefix("holdfast-test-").unwrap();
+    let folder = place.path().join("backups");
+    let args = ["--backup-every", "1s", "--backup-dir", folder.to_str().unwrap(), "--backup-keep", "2"];
+    let args = args.map(str::to_owned).to_vec();
+    let cluster = Setup { args, ..Setup::nodes(2) }.start().await;
+    let fence = cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok().fence();
+    fs::create_dir_all(&folder).unwrap();
+    fs::write(folder.join("of-somebody-else"), "").unwrap();
+    for node in cluster.ids() {
+        let first =
+            eventually(PATIENCE, "there is a backup", async || files_of(&folder, node).first().cloned());
+        let first = first.await;
+        eventually(PATIENCE, "the first one has gone", async || {
+            let files = files_of(&folder, node);
+            let whole = files.iter().filter(|name| name.ends_with(".hfbackup")).count();
+            assert!(whole <= 3, "{files:?}"); // One more, for as long as it takes to remove the oldest.
+            (!files.contains(&first) && whole == 2).then_some(())
+        })
+        .await;
+        let last = metric(&cluster, node, "holdfast_backup_last_success_timestamp_seconds").await;
+        assert!(last.unwrap() > 1.7e9);
+        assert!(metric(&cluster, node, "holdfast_backup_last_bytes").await.unwrap() > 100.0);
+        assert_eq!(metric(&cluster, node, "holdfast_backup_failures_total").await, Some(0.0));
+    }
+    cluster.kill_all();
+    assert!(folder.join("of-somebody-else").exists());
+    let newest = files_of(&folder, 1).into_iter().rfind(|name| name.ends_with(".hfbackup")).unwrap();
+    let restored = restore(&folder.join(newest), &Setup::nodes(1).make(), &[]);
+    assert!(restored[0]["fences_above"].as_u64().unwrap() > fence);
+    assert_eq!(restored[0]["locks_held"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scheduled_backup_that_fails_is_said_and_counted_and_the_node_serves_on() {
+    let place = TempDir::with_prefix("holdfast-test-").unwrap();
+    let folder = place.path().join("in the way");
+    fs::write(&folder, "").unwrap();
+    let args = ["--backup-every", "1s", "--backup-dir", folder.to_str().unwrap()].map(str::to_owned).to_vec();
+    let cluster = Setup { args, ..Setup::nodes(1) }.start().await;
+    eventually(PATIENCE, "failures are counted", async || {
+        metric(&cluster, 1, "holdfast_backup_failures_total").await.filter(|failures| *failures >= 2.0)
+    })
+    .await;
+    assert!(cluster.node(1).log().contains("a backup has failed"));
+    assert!(cluster.node(1).is_ready().await);
+    fs::remove_file(&folder).unwrap();
+    eventually(PATIENCE, "a backup is taken", async || files_of(&folder, 1).first().cloned()).await;
+}
+
+/// Holds many locks with long names, so that a backup exceeds the socket buffers.
+async fn fill(cluster: &Cluster) {
+    for round in 0..250 {
+        let locks: Vec<_> =
+            (0..64).map(|n| json!({"name": format!("{round}/{n}/{}", "a".repeat(480))})).collect();
+        let body = json!({"locks": locks, "owner": "o".repeat(256), "ttl_ms": LONG_MS});
+        cluster.client(1).post("/v1/acquire", &body, Duration::ZERO).await.unwrap().ok();
+    }
+}
+
+/// Asks for a backup, and reads nothing of it.
+async fn ask_for_a_backup(cluster: &Cluster) -> TcpStream {
+    let mut stream = TcpStream::connect(cluster.node(1).addresses().client).await.unwrap();
+    stream.write_all(b"GET /v1/cluster/backup HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
+    stream
+}
+
+/// Whether the kernel still has the node's end of a connection.
+fn node_has(stream: &TcpStream) -> bool {
+    let port = |end: std::io::Result<std::net::SocketAddr>| format!(":{:04X}", end.unwrap().port());
+    let (node, client) = (port(stream.peer_addr()), port(stream.local_addr()));
+    let connections = fs::read_to_string("/proc/net/tcp").unwrap();
+    connections.lines().any(|line| {
+        let mut ends = line.split_whitespace().skip(1);
+        ends.next().is_some_and(|end| end.ends_with(&node))
+            && ends.next().is_some_and(|end| end.ends_with(&client))
+    })
+}
+
+/// Reads a piece at a time, with pauses, until the answer ends or the connection is cut.
+async fn read_slowly(mut stream: TcpStream) -> Vec<u8> {
+    let (mut answer, mut piece) = (Vec::new(), vec![0; 0x4_0000]);
+    while !answer.ends_with(b"\r\n0\r\n\r\n") {
+        match stream.read(&mut piece).await {
+            Ok(len) if len > 0 => answer.extend_from_slice(&piece[..len]),
+            Ok(_) | Err(_) => break,
+        }
+        let_pass(Duration::from_millis(50)).await;
+    }
+    answer
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_reader_gets_its_backup_and_a_silent_one_is_cut_and_neither_holds_anybody_up() {
+    let cluster = Cluster::start(1).await;
+    fill(&cluster).await;
+    // A first backup fills the allocator's pools before memory is measured.
+    told(&back_up(cluster.client(1).url(), &cluster.folder().join("first")));
+    let memory = async || metric(&cluster, 1, "process_resident_memory_bytes").await.unwrap();
+    let memory_before = memory().await;
+    let mut silent = ask_for_a_backup(&cluster).await;
+    let slow = tokio::spawn(read_slowly(ask_for_a_backup(&cluster).await));
+    let (mut longest, mut memory_most) = (Duration::ZERO, memory_before);
+    while !slow.is_finished() {
+        let attempt = Attempt::at("db");
+        longest = longest.max(cluster.client(1).acquire(&attempt).await.unwrap().ok().took);
+        cluster.client(1).release(&attempt).await.unwrap().ok();
+        memory_most = memory_most.max(memory().await);
+    }
+    let whole = slow.await.unwrap();
+    assert!(whole.ends_with(b"\r\n0\r\n\r\n"), "{} bytes", whole.len());
+    assert!(longest < Duration::from_secs(1), "{longest:?}");
+    // Buffering both backups completely would take twice as much.
+    assert!(memory_most - memory_before < whole.len() as f64, "{memory_before} {memory_most}");
+
+    eventually(PATIENCE, "the silent reader is cut", async || (!node_has(&silent)).then_some(())).await;
+    let mut rest = Vec::new();
+    assert!(silent.read_to_end(&mut rest).await.is_err(), "{} bytes end as if they were all", rest.len());
+    // Both backups have freed their slots.
+    let _others = [ask_for_a_backup(&cluster).await];
+    told(&back_up(cluster.client(1).url(), &cluster.folder().join("backup")));
+}

@@ -1,0 +1,5 @@
+//! The web page, load balancers and unusual HTTP clients.
+
+mod load_balancers;
+mod page;
+mod raw_http;

@@ -1,0 +1,88 @@
+//! The page on a cluster with TLS and an access text.
+
+use bytes::Bytes;
+use holdfast_tests::{PATIENCE, Setup};
+use holdfast_tls::{Authority, Subject, Validity};
+use hyper::Method;
+use serde_json::json;
+
+use super::browser::{Browser, ENTER};
+use super::{END_HOLD, LONG_MS, three_nodes};
+use crate::security::access::secured::{Secured, key, section};
+
+async fn sign_in(page: &Browser, name: &str) {
+    page.shows("#sign-in", &["API key"]).await;
+    page.focus("#key").await;
+    page.write(key(name).expose()).await;
+    page.press(ENTER).await;
+}
+
+#[tokio::test]
+async fn a_caller_sees_what_it_may_read_and_has_buttons_where_it_may_operate() {
+    let secured = Secured::start(three_nodes(), &[]).await;
+    let billing = section("billing", "hold = ['*']");
+    let reads = "read = ['jobs/*', 'single']";
+    secured.apply(&(billing.clone() + &section("piet", reads))).await;
+    let locks = ["jobs/1", "single", "single-secret"].map(|name| json!({"name": name}));
+    let grants =
+        secured.key("billing").post("/v1/acquire", json!({"locks": locks, "ttl_ms": LONG_MS})).await.ok();
+    let page = Browser::open(&secured.olga.url).await;
+
+    sign_in(&page, "stranger").await;
+    page.shows("#key-error", &["key"]).await;
+    sign_in(&page, "piet").await;
+    page.shows("header", &["certificates end in 89 d", "live", "as piet (view only)"]).await;
+    page.shows_lock("single", &["caller billing", "at once with jobs/1, 1 other lock"]).await;
+    page.shows("#list", &["single"]).await;
+    page.shows("#events", &["acquired single"]).await;
+    assert!(!page.text("body").await.contains("secret"));
+    page.shows_lock("jobs/1", &["caller billing"]).await;
+    assert_eq!(page.count(END_HOLD).await, 0);
+    let call = json!({"method": "POST", "body": json!({"fence": grants["grants"][0]["fence"], "reason": "r"}).to_string(),
+        "headers": {"authorization": format!("Bearer {}", key("piet").expose()), "content-type": "application/json"}});
+    let status =
+        format!("fetch('/v1/locks/-/force-release?name=jobs/1', {call}).then(answer => answer.status)");
+    assert_eq!(page.value(&status).await, 403);
+
+    // New rights and new certificates arrive without a reload.
+    secured.apply(&(billing.clone() + &section("piet", &format!("{reads}\noperate = ['jobs/*']")))).await;
+    page.shows("header", &["as piet (operate jobs/*)"]).await;
+    page.shows("#events", &["revision 2 of the access text"]).await;
+    let host = secured.cluster.node(1).addresses().client.ip().to_string();
+    let ca = Authority::open(&secured.certs("ca")).unwrap();
+    ca.issue(&Subject::node("node", &[&host]).unwrap(), Validity::days(60), &secured.certs("node")).unwrap();
+    page.shows("#events", &["uses a new tls.crt"]).await;
+
+    // The key goes along to the next node.
+    secured.cluster.node(1).kill();
+    page.shows("header", &["leads", "2 of 3 answer", "live"]).await;
+    page.activate(END_HOLD).await;
+    page.write("stuck").await;
+    page.press(ENTER).await;
+    page.shows("#detail", &["forced by piet: “stuck”"]).await;
+
+    let olga = secured.olga.at(&secured.cluster, 2);
+    olga.call("PUT", "/v1/access", json!({"text": billing, "replaces": 2})).await.ok();
+    page.shows("#sign-in", &["API key"]).await;
+    assert!(!page.text("body").await.contains("jobs/1"));
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn page_urls_replace_the_advertised_urls_in_the_policy_and_in_cors() {
+    let args = ["--page-urls", "http://localhost:1/, https://locks.example"].map(String::from).into();
+    let cluster = Setup { args, ..Setup::nodes(1) }.start().await;
+    let client = cluster.client(1);
+    let page = client.get("/ui").await.unwrap();
+    let policy = page.headers["content-security-policy"].to_str().unwrap();
+    assert!(policy.contains("connect-src 'self' http://localhost:1 https://locks.example:443;"), "{policy}");
+    for (origin, status) in
+        [("https://locks.example", 204), ("http://localhost:1", 204), ("http://localhost:2", 403)]
+    {
+        let headers = [("origin", origin)];
+        let preflight =
+            client.send_with(Method::OPTIONS, "/v1/locks", &headers, Bytes::new(), PATIENCE).await.unwrap();
+        let is_allowed = preflight.headers.get("access-control-allow-origin").is_some_and(|it| it == origin);
+        assert_eq!((preflight.status, is_allowed), (status, status == 204), "{origin}");
+    }
+}
