@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Runs the stages of scripts/test. A stage NAME is a function stage_NAME.
-# Sourced. Expects LOGS, a folder for output and results, and NEEDS, which maps a stage to the stages that must pass before it.
+# Sourced. Expects LOGS, a folder for output and results, TEST_SKIPS_FILE, and NEEDS, which maps a stage to the stages that must
+# pass before it.
 
 declare -A SELECTED=()
 
@@ -99,12 +100,16 @@ stop_stages() {
   done
 }
 
-# Prints all results and nextest's summary. Fails unless every selected stage passed or was skipped.
+# Prints all results, nextest's summary and the skipped tests. Fails unless every selected stage passed or was skipped.
 report() {
   local name failed=()
   printf '\nAll stages (the CPU time excludes Docker and its containers):\n'
   cat "$LOGS/results"
   [[ ! -e $LOGS/tests.log ]] || grep -aE '^ +(SLOW|Summary) \[ *[0-9]' "$LOGS/tests.log" || true
+  if [[ -s $TEST_SKIPS_FILE ]]; then
+    printf '== SKIPPED, wholly or in part, although counted as passed: %d\n' "$(wc -l <"$TEST_SKIPS_FILE")"
+    sort "$TEST_SKIPS_FILE" | sed 's/^/   /'
+  fi
   for name in "${!SELECTED[@]}"; do
     [[ -e $LOGS/$name.passed || -e $LOGS/$name.skipped ]] || failed+=("$name")
   done

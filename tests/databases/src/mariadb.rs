@@ -21,8 +21,8 @@ pub struct PrivateMariadb {
 impl PrivateMariadb {
     /// Starts a server; none, said on stderr, where no MariaDB is installed. With `CI=true` that is a failure.
     pub fn start() -> Option<Self> {
-        if ![SERVER, INSTALL, CLIENT].iter().all(|program| Path::new(program).is_file()) {
-            server::left_out("MariaDB", "mariadb-server-core and mariadb-client-core");
+        let is_installed = [SERVER, INSTALL, CLIENT].iter().all(|program| Path::new(program).is_file());
+        if !test_support::require(is_installed, "MariaDB") {
             return None;
         }
         let folder = server::folder("my-");

@@ -22,10 +22,8 @@ pub struct PrivatePostgres {
 impl PrivatePostgres {
     /// Starts a server; none, said on stderr, where no PostgreSQL is installed. With `CI=true` that is a failure.
     pub fn start() -> Option<Self> {
-        let Some(programs) = installed() else {
-            server::left_out("PostgreSQL", "postgresql");
-            return None;
-        };
+        let programs = installed();
+        let programs = test_support::require(programs.is_some(), "PostgreSQL").then_some(programs?)?;
         let folder = server::folder("pg-");
         let data = folder.path().join("data");
         let mut initdb = server::unprivileged(&programs.join("initdb"));

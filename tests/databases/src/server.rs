@@ -13,14 +13,6 @@ use tempfile::TempDir;
 const NOBODY: u32 = 65_534;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Says that a part of the tests is left out, for want of a program; where everything must be there, it fails.
-pub(crate) fn left_out(what: &str, package: &str) {
-    assert!(std::env::var("CI").as_deref() != Ok("true"), "{what} is not installed (Debian: {package})");
-    eprintln!(
-        "*** SKIPPED: {what} is not installed (Debian: {package}). What it promises is NOT tested by this run. ***"
-    );
-}
-
 /// A folder for a server: short, since the path of a socket must fit into 107 bytes.
 pub(crate) fn folder(prefix: &str) -> TempDir {
     let folder = tempfile::Builder::new().prefix(prefix).tempdir().unwrap();

@@ -20,14 +20,8 @@ pub(crate) struct Prometheus {
 }
 
 /// Whether Prometheus is installed. CI fails if it is missing.
-#[expect(clippy::print_stderr, reason = "the test runner shows it")]
 pub(crate) fn is_installed() -> bool {
-    let is_there = Path::new(PROMETHEUS).is_file() && Path::new(PROMTOOL).is_file();
-    assert!(is_there || std::env::var("CI").as_deref() != Ok("true"), "prometheus is not installed");
-    if !is_there {
-        eprintln!("*** SKIPPED: Prometheus is not installed (Debian: prometheus). ***");
-    }
-    is_there
+    test_support::require(Path::new(PROMETHEUS).is_file() && Path::new(PROMTOOL).is_file(), "Prometheus")
 }
 
 impl Prometheus {

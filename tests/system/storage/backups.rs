@@ -311,8 +311,7 @@ async fn what_root_restores_and_recovers_belongs_to_whom_the_folder_belongs() {
     told(&back_up(cluster.client(1).url(), &file));
     let folder = cluster.folder().join("of a service");
     fs::create_dir(&folder).unwrap();
-    if chown(&folder, Some(SERVICE.0), Some(SERVICE.1)).is_err() {
-        eprintln!("*** SKIPPED, NOTHING IS SHOWN: only root can give a folder away");
+    if !test_support::require(chown(&folder, Some(SERVICE.0), Some(SERVICE.1)).is_ok(), "root") {
         return;
     }
     let path = folder.to_str().unwrap();

@@ -19,18 +19,12 @@ const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(10);
 pub(crate) struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    /// Prints the reason and returns `None` if mounting is not permitted.
-    #[expect(clippy::print_stderr, reason = "a test that shows nothing must say so")]
+    /// `None` if mounting is not permitted.
     pub(crate) fn mount(at: &Path) -> Option<Self> {
         fs::create_dir_all(at).unwrap();
         let output = Command::new("mount").args(["-t", "tmpfs", "-o", "size=64m", "tmpfs"]).arg(at).output();
-        match output {
-            Ok(output) if output.status.success() => Some(Self(at.into())),
-            other => {
-                eprintln!("*** SKIPPED, NOTHING IS SHOWN: cannot mount a tmpfs: {other:?}");
-                None
-            }
-        }
+        let is_mounted = output.is_ok_and(|output| output.status.success());
+        test_support::require(is_mounted, "root, to mount a tmpfs").then(|| Self(at.into()))
     }
 
     /// Fills the disk until only this many bytes are free.

@@ -5,14 +5,10 @@ use std::path::Path;
 use std::process::Command;
 
 use holdfast_tests::{Attempt, Cluster};
+use test_support::{require, require_program};
 use tokio::task::JoinSet;
 
-use crate::storage::strace::{self, Event, Trace};
-
-#[expect(clippy::print_stderr, reason = "a test that shows nothing must say so")]
-fn skipped(why: &str) {
-    eprintln!("*** SKIPPED, NOTHING IS SHOWN: {why}");
-}
+use crate::storage::strace::{Event, Trace};
 
 fn contains(bytes: &[u8], part: &str) -> bool {
     bytes.windows(part.len()).any(|window| window == part.as_bytes())
@@ -28,8 +24,8 @@ fn is_log(descriptor: &str) -> bool {
 async fn every_success_leaves_after_its_entry_was_written_and_synced() {
     const CLIENTS: usize = 4;
     const LOCKS_EACH: usize = 8;
-    if !strace::is_there() {
-        return skipped("this machine has no strace");
+    if require_program("strace").is_none() {
+        return;
     }
     let cluster = Cluster::start(1).await;
     let trace = Trace::of(cluster.node(1), cluster.folder().join("trace")).await;
@@ -85,8 +81,8 @@ const FRAME_KIND_AT: usize = 12;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_vote_is_synced_before_it_is_given() {
-    if !strace::is_there() {
-        return skipped("this machine has no strace");
+    if require_program("strace").is_none() {
+        return;
     }
     let cluster = Cluster::start(3).await;
     let mut traces = BTreeMap::new();
@@ -132,7 +128,7 @@ fn votes_after_their_sync(events: &[Event]) -> usize {
 #[test]
 fn what_was_acknowledged_is_there_after_power_cuts() {
     const ROUNDS: &str = "4";
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/chaos/power-cuts");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("chaos/power-cuts");
     let output = Command::new(script)
         .args(["--rounds", ROUNDS, "--binary"])
         .arg(holdfast_tests::holdfast())
@@ -140,9 +136,7 @@ fn what_was_acknowledged_is_there_after_power_cuts() {
         .expect("the script can be started");
     let said =
         String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    match output.status.code() {
-        Some(0) => {}
-        Some(77) => skipped(&said),
-        _ => panic!("{said}"),
+    if require(output.status.code() != Some(77), &format!("a machine for power cuts: {said}")) {
+        assert!(output.status.success(), "{said}");
     }
 }

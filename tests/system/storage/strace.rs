@@ -24,11 +24,6 @@ pub(crate) struct Trace {
     output: PathBuf,
 }
 
-/// Whether this machine has strace.
-pub(crate) fn is_there() -> bool {
-    Command::new("strace").arg("-V").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
-}
-
 impl Trace {
     /// Watches all threads of a node from now on.
     pub(crate) async fn of(node: &Node, output: PathBuf) -> Self {

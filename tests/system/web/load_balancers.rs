@@ -2,12 +2,13 @@
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use holdfast_tests::{Attempt, Client, Cluster, LoopbackHost, PATIENCE, Setup, eventually};
 use tempfile::TempDir;
+use test_support::require_program;
 
 /// So many calls in a row have to be a success: each node would have had several of them.
 const CALLS: usize = 30;
@@ -19,22 +20,6 @@ fn blocks(language: &str) -> Vec<String> {
     let start = format!("```{language}\n");
     let blocks = page.split(&start).skip(1).filter_map(|rest| rest.split("\n```").next());
     blocks.map(|block| format!("{block}\n")).collect()
-}
-
-/// The load balancers that Debian packages. CI fails if one is missing.
-const OF_DEBIAN: [&str; 2] = ["haproxy", "nginx"];
-
-/// Where a program is; none if it is not installed.
-#[expect(clippy::print_stderr, reason = "the test runner shows it")]
-fn program(name: &str) -> Option<PathBuf> {
-    let path = std::env::var("PATH").unwrap() + ":/usr/sbin:/usr/local/bin";
-    let found = std::env::split_paths(&path).map(|folder| folder.join(name)).find(|path| path.is_file());
-    let is_needed = OF_DEBIAN.contains(&name) && std::env::var("CI").as_deref() == Ok("true");
-    assert!(found.is_some() || !is_needed, "{name} is not installed");
-    if found.is_none() {
-        eprintln!("*** SKIPPED: {name} is not installed (scripts/install-deps). ***");
-    }
-    found
 }
 
 /// Two nodes that serve, and one that waits for others that never come.
@@ -161,7 +146,7 @@ fn traefik(program: &Path, lines: &[String], nodes: &Nodes) -> Balancer {
 #[tokio::test(flavor = "multi_thread")]
 async fn load_balancers_pass_over_a_node_that_is_not_ready() {
     let nodes = Nodes::start().await;
-    if let Some(program) = program("haproxy") {
+    if let Some(program) = require_program("haproxy") {
         let lines = &blocks("haproxy")[0];
         haproxy(&program, lines, &nodes).passes_over_the_node_that_is_not_ready().await;
         // As its users write it: with the method that it asks with by default, and without a second try.
@@ -169,10 +154,10 @@ async fn load_balancers_pass_over_a_node_that_is_not_ready() {
         assert_ne!(*lines, usual);
         haproxy(&program, &usual, &nodes).passes_over_the_node_that_is_not_ready().await;
     }
-    if let Some(program) = program("nginx") {
+    if let Some(program) = require_program("nginx") {
         nginx(&program, &blocks("nginx")[0], &nodes).passes_over_the_node_that_is_not_ready().await;
     }
-    if let Some(program) = program("traefik") {
+    if let Some(program) = require_program("traefik") {
         traefik(&program, &blocks("yaml"), &nodes).passes_over_the_node_that_is_not_ready().await;
     }
 }

@@ -13,7 +13,8 @@ const NOBODY: u32 = 65_534;
 /// None where this test is not run by root, who alone can arrange that.
 fn lock_with_sudo(fake: &Fake, notes: &Notes, ttl: &str, script: &str) -> Option<tokio::process::Child> {
     // SAFETY: it has no preconditions.
-    if unsafe { libc::geteuid() } != 0 {
+    let is_root = unsafe { libc::geteuid() } == 0;
+    if !test_support::require(is_root, "root") {
         return None;
     }
     let sudo = notes.path("sudo");

@@ -25,15 +25,8 @@ pub(crate) fn text(path: &str) -> String {
 }
 
 /// Whether a program is installed. A missing one fails the test where all tools are required.
-#[expect(clippy::print_stderr, reason = "the test runner shows it")]
 pub(crate) fn is_installed(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let is_there = std::env::split_paths(&path).any(|folder| folder.join(program).is_file());
-    assert!(is_there || std::env::var("CI").as_deref() != Ok("true"), "{program} is not installed");
-    if !is_there {
-        eprintln!("*** SKIPPED: {program} is not installed. ***");
-    }
-    is_there
+    test_support::require_program(program).is_some()
 }
 
 /// Asserts that a command succeeds, and returns its output.

@@ -86,13 +86,8 @@ mod tests {
     /// `None`, with a message, unless the tests run as root.
     fn folder_of_a_service() -> Option<tempfile::TempDir> {
         let folder = tempfile::tempdir().unwrap();
-        match chown(folder.path(), Some(SERVICE.0), Some(SERVICE.1)) {
-            Ok(()) => Some(folder),
-            Err(error) => {
-                eprintln!("*** SKIPPED, NOTHING IS SHOWN: only root can give a folder away: {error}");
-                None
-            }
-        }
+        let is_root = chown(folder.path(), Some(SERVICE.0), Some(SERVICE.1)).is_ok();
+        test_support::require(is_root, "root").then_some(folder)
     }
 
     #[test]

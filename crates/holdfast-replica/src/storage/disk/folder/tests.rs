@@ -165,8 +165,10 @@ fn a_file_system_that_is_mounted_over_the_folder_or_gone_from_under_it_is_a_chan
     let guard = tempfile::tempdir().unwrap();
     let folder = guard.path().join("data");
     fs::create_dir(&folder).unwrap();
-    if !mount(&tmpfs, &folder).is_ok_and(|status| status.success()) {
-        eprintln!("*** SKIPPED, NOTHING IS SHOWN: cannot mount a tmpfs");
+    if !test_support::require(
+        mount(&tmpfs, &folder).is_ok_and(|status| status.success()),
+        "root, to mount a tmpfs",
+    ) {
         return;
     }
     let disk = FolderDisk::open(&folder).unwrap();
@@ -188,8 +190,7 @@ fn a_file_system_that_is_mounted_over_the_folder_or_gone_from_under_it_is_a_chan
 fn what_root_writes_belongs_to_whom_the_folder_belongs() {
     const SERVICE: (u32, u32) = (4_711, 4_712);
     let guard = tempfile::tempdir().unwrap();
-    if chown(guard.path(), Some(SERVICE.0), Some(SERVICE.1)).is_err() {
-        eprintln!("*** SKIPPED, NOTHING IS SHOWN: only root can give a folder away");
+    if !test_support::require(chown(guard.path(), Some(SERVICE.0), Some(SERVICE.1)).is_ok(), "root") {
         return;
     }
     let folder = guard.path().join("made").join("here");
