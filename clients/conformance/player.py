@@ -30,6 +30,7 @@ class Request:
     body: bytes
     open: bool = True
     answer: Json | None = None
+    age_ms: float = 0
 
     def fields(self) -> Json:
         """What patterns are matched against."""
@@ -39,7 +40,7 @@ class Request:
         except ValueError:
             body = repr(self.body)
         head = {"node": self.node, "method": self.method, "path": path, "query": dict(parse_qsl(query))}
-        return {**head, "body": body, "open": self.open}
+        return {**head, "body": body, "open": self.open, "age_ms": int(self.age_ms)}
 
 
 class Subject(Protocol):
@@ -123,7 +124,11 @@ class Player:
 
     def _happens(self, condition: Callable[[], object], within: float) -> bool:
         while within > 0:
-            within -= self._subject.poll()
+            earlier = self._subject.requests.copy()
+            passed = self._subject.poll()
+            within -= passed
+            for request in earlier:
+                request.age_ms += passed * 1000
             for pattern, answer in self._standing_answers:
                 self._answer(pattern, answer)
             if condition():

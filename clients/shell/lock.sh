@@ -6,9 +6,10 @@ token=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ') lease=$((ttl - 1000 - ttl / 1
 IFS=', ' read -ra nodes <<<"${HOLDFAST_ENDPOINTS:-http://127.0.0.1:7101}"
 clock() { read -r now _ </proc/uptime; now=$((10#${now/./} * 10)); } # Milliseconds. It counts during a suspension.
 call() { # ACTION DEADLINE [FIELDS]: repeats with the same token, node after node, until the answer is definite.
+  clock; try=$((($2 - now) / 4 + 1)); ((try < 1000)) || try=1000 # A frozen node gets only a part of the time.
   while clock; sent=$now code=unreachable; left=$(($2 - now)); ((left > 0)); do
-    answer=$(timeout "$((left < 2000 ? left : 2000))e-3" curl -s -H 'content-type: application/json' -d @- \
-      --path-as-is "${nodes[node]%/}/v1/locks/$name/$1" <<<"{\"token\":\"$token\"$3}")
+    answer=$(timeout "$((left < try ? left : try))e-3" curl -s -H 'content-type: application/json' -d @- \
+      --path-as-is "${nodes[node]%/}/v1/locks/$name/$1" <<<"{\"token\":\"$token\"$3}") || (($? != 124 || (try *= 2)))
     code=$(T=$token jq -r 'if .token == env.T or .released then "ok"
       else select(.status < 500 and .status != 408 and .status != 429).code // empty end' <<<"$answer" 2>/dev/null)
     case $code in ok) return 0 ;; ?*) echo "$answer" >&2; return 1 ;; esac
@@ -26,5 +27,4 @@ while clock; ((now < deadline)) || exit 76; kill -0 "$job" 2>/dev/null; do
   call renew "$deadline" && clock && ((now < deadline)) || exit 76
   deadline=$((sent + lease))
 done
-wait "$job"; status=$?; finish 10000 || [[ $code == unreachable ]] || exit 76
-exit "$status"
+wait "$job"; status=$?; finish 10000 || [[ $code == unreachable ]] || exit 76; exit "$status"
