@@ -1,8 +1,12 @@
-//! Standard output: answers and nothing else.
+//! What the program prints, and how it exits. Standard output has answers and nothing else.
+
+pub(crate) mod duration;
+pub(crate) mod exit;
+pub(crate) mod print;
 
 use std::io::{ErrorKind, Write};
 
-use crate::exit::Failure;
+use self::exit::Failure;
 
 /// Writes one line of text.
 pub(crate) fn line(text: &str) -> Result<(), Failure> {

@@ -1,0 +1,73 @@
+//! The arguments that all client commands share.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::{ArgPredicate, FalseyValueParser};
+use holdfast_client::api::LIST_LIMIT_MAX;
+
+use crate::output::duration;
+
+/// The cluster and the timeouts.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ClientArgs {
+    #[command(flatten)]
+    pub(crate) connection: ConnectionArgs,
+    /// How long to retry while no node gives a usable answer
+    #[arg(long, env = "HOLDFAST_TIMEOUT", value_name = "DURATION", default_value = "10s", value_parser = duration::parse)]
+    pub(crate) timeout: Duration,
+    /// How often a waiting request is sent again, keeping its place in the queue, 1s to 9m30s; set it below the idle timeout
+    /// of your load balancer
+    #[arg(long, env = "HOLDFAST_LONG_POLL", value_name = "DURATION", default_value = "25s", value_parser = duration::parse_long_poll)]
+    pub(crate) long_poll: Duration,
+}
+
+/// The nodes and the credentials for them.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ConnectionArgs {
+    /// Base URLs of the nodes, separated by commas; with --certs the default uses https://
+    #[arg(
+        long,
+        env = "HOLDFAST_ENDPOINTS",
+        value_name = "URL,URL,…",
+        value_delimiter = ',',
+        default_value = "http://127.0.0.1:7101",
+        default_value_if("certs", ArgPredicate::IsPresent, "https://127.0.0.1:7101")
+    )]
+    pub(crate) endpoints: Vec<String>,
+    #[command(flatten)]
+    pub(crate) credentials: CredentialArgs,
+}
+
+/// There is no flag for the key itself, because `ps` would show it.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct CredentialArgs {
+    /// Folder with ca.crt and, for a client certificate, tls.crt and tls.key
+    #[arg(long, env = "HOLDFAST_CERTS", value_name = "DIR")]
+    pub(crate) certs: Option<PathBuf>,
+    /// File with an API key; without it, the key in HOLDFAST_API_KEY is used
+    #[arg(long, env = "HOLDFAST_API_KEY_FILE", value_name = "FILE", hide_env_values = true)]
+    pub(crate) api_key_file: Option<PathBuf>,
+}
+
+/// How an answer is printed.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct OutputArgs {
+    /// Print the API's JSON answer unchanged, also for a refusal
+    #[arg(long, env = "HOLDFAST_JSON", value_parser = FalseyValueParser::new())]
+    pub(crate) json: bool,
+}
+
+/// How fresh a read must be.
+#[derive(Debug, Args)]
+pub(crate) struct ReadArgs {
+    /// Read one node's state, which may be old; works without a quorum
+    #[arg(long, env = "HOLDFAST_STALE", value_parser = FalseyValueParser::new())]
+    pub(crate) stale: bool,
+}
+
+pub(crate) fn parse_list_limit(text: &str) -> Result<usize, String> {
+    let limit = text.parse().ok().filter(|limit| (1..=LIST_LIMIT_MAX).contains(limit));
+    limit.ok_or_else(|| format!("must be a whole number between 1 and {LIST_LIMIT_MAX}, got {text}"))
+}

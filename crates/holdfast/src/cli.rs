@@ -1,0 +1,174 @@
+//! The command line. Every flag has an environment variable `HOLDFAST_<FLAG>`.
+
+use std::process::ExitCode;
+
+use clap::{ArgMatches, CommandFactory, Parser, Subcommand};
+
+use crate::commands::admin::{access, certs, cluster};
+use crate::commands::locks::{election, force, hold, inspect, many, session, watch};
+use crate::commands::node::{dev, healthcheck, recover, restore, serve};
+use crate::commands::tools::{bench, chaos, check, config_reference, generated};
+use crate::commands::{run, top};
+use crate::output;
+use crate::output::exit::{Failure, STATUSES_HELP};
+use crate::process::logging::{self, LogArgs};
+
+/// A replicated lock service: leases with fencing tokens, over HTTP.
+#[derive(Debug, Parser)]
+#[command(name = "holdfast", version, subcommand_required = true, after_help = STATUSES_HELP)]
+pub(crate) struct Cli {
+    #[command(flatten)]
+    pub(crate) log: LogArgs,
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Run one node
+    Serve(Box<serve::ServeArgs>),
+    /// Run a whole cluster in this process, on loopback, for development
+    Dev(dev::DevArgs),
+    /// Run a command while holding a lock
+    Lock(run::LockArgs),
+    /// Win an election, and run a command while leading
+    Elect(run::ElectArgs),
+    /// Show an election, or act as its leader
+    #[command(subcommand, after_help = STATUSES_HELP)]
+    Election(election::ElectionCommand),
+    /// Acquire a lock and print its token and fence
+    #[command(after_help = STATUSES_HELP)]
+    Acquire(hold::AcquireArgs),
+    /// Renew a lease
+    #[command(after_help = STATUSES_HELP)]
+    Renew(hold::RenewArgs),
+    /// Release a lock, or leave its queue
+    #[command(after_help = STATUSES_HELP)]
+    Release(hold::ReleaseArgs),
+    /// Acquire many locks, all or none, and print their token and fences
+    #[command(after_help = STATUSES_HELP)]
+    AcquireMany(many::AcquireManyArgs),
+    /// Renew the leases of many locks
+    #[command(after_help = STATUSES_HELP)]
+    RenewMany(many::RenewManyArgs),
+    /// Release many locks, or leave their queues
+    #[command(after_help = STATUSES_HELP)]
+    ReleaseMany(many::ReleaseManyArgs),
+    /// Show a lock, its holder and its queue
+    #[command(after_help = STATUSES_HELP)]
+    Get(inspect::GetArgs),
+    /// Change the number of permits of a lock that is in use
+    #[command(after_help = STATUSES_HELP)]
+    Limit(force::LimitArgs),
+    /// List the locks that somebody holds or waits for
+    #[command(after_help = STATUSES_HELP)]
+    List(inspect::ListArgs),
+    /// Print the events of locks as they happen
+    #[command(after_help = STATUSES_HELP)]
+    Watch(watch::WatchArgs),
+    /// Explain why an acquire of a lock would have to wait
+    #[command(after_help = STATUSES_HELP)]
+    Why(inspect::WhyArgs),
+    /// List the past holds of a lock
+    #[command(after_help = STATUSES_HELP)]
+    History(inspect::HistoryArgs),
+    /// Show the state of an attempt whose answer was lost
+    #[command(after_help = STATUSES_HELP)]
+    Attempt(inspect::AttemptArgs),
+    /// Exit with 0 if a fence belongs to a current hold, with 76 otherwise
+    #[command(after_help = STATUSES_HELP)]
+    CheckFence(inspect::CheckFenceArgs),
+    /// End another client's hold
+    #[command(after_help = STATUSES_HELP)]
+    ForceRelease(force::ForceReleaseArgs),
+    /// Remove all waiters of an owner from a queue
+    #[command(after_help = STATUSES_HELP)]
+    ForceLeave(force::ForceLeaveArgs),
+    /// Keep many locks with one renewal
+    #[command(subcommand)]
+    Session(session::SessionCommand),
+    /// Look at the cluster, or change it
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
+    /// Show or change who may do what, and make API keys
+    #[command(subcommand, after_help = STATUSES_HELP)]
+    Access(access::AccessCommand),
+    /// Make, renew and revoke certificates
+    #[command(subcommand)]
+    Certs(certs::CertsCommand),
+    /// Create the data folder for a node of a new cluster from a backup
+    #[command(after_help = STATUSES_HELP)]
+    Restore(restore::RestoreArgs),
+    /// Turn a stopped node's folder into a single-node cluster, after the quorum is lost for good
+    #[command(after_help = STATUSES_HELP)]
+    Recover(recover::RecoverArgs),
+    /// Watch the cluster, its locks and its queues in the terminal
+    #[command(after_help = STATUSES_HELP)]
+    Top(top::TopArgs),
+    /// Measure how fast a cluster is
+    Bench(bench::BenchArgs),
+    /// Run random, unreliable clients against a cluster, and record their history
+    Chaos(chaos::ChaosArgs),
+    /// Check a history against the guarantees
+    Check(check::CheckArgs),
+    /// Exit with 0 if a URL is answered with status 200 within 3 s, with 1 otherwise
+    Healthcheck(healthcheck::HealthcheckArgs),
+    /// Print a shell completion script
+    Completions(generated::CompletionsArgs),
+    /// Write man pages, one for each command, into a folder
+    Man(generated::ManArgs),
+    /// Print the table of a node's options that is part of docs/configuration.md
+    #[command(hide = true)]
+    ConfigReference,
+    /// Print the version
+    Version,
+}
+
+/// Runs the command that was given.
+pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
+    let done = |()| ExitCode::SUCCESS;
+    let Cli { log, command } = cli;
+    if !matches!(command, Command::Serve(_) | Command::Dev(_)) {
+        logging::start(&log, "warn")?;
+    }
+    match command {
+        Command::Serve(args) => serve::run(*args, log).map(done),
+        Command::Dev(args) => dev::run(args, &log).map(done),
+        Command::Lock(args) => run::lock(&args, matches.subcommand_matches("lock")),
+        Command::Elect(args) => run::elect(&args, matches.subcommand_matches("elect")),
+        Command::Election(command) => election::run(command).map(done),
+        Command::Acquire(args) => hold::acquire(args, matches.subcommand_matches("acquire")).map(done),
+        Command::Renew(args) => hold::renew(args).map(done),
+        Command::Release(args) => hold::release(args).map(done),
+        Command::AcquireMany(args) => {
+            many::acquire(args, matches.subcommand_matches("acquire-many")).map(done)
+        }
+        Command::RenewMany(args) => many::renew(args).map(done),
+        Command::ReleaseMany(args) => many::release(args).map(done),
+        Command::Watch(args) => watch::watch(args).map(done),
+        Command::Attempt(args) => inspect::attempt(args).map(done),
+        Command::CheckFence(args) => inspect::check_fence(args).map(done),
+        Command::ForceRelease(args) => force::force_release(args).map(done),
+        Command::ForceLeave(args) => force::force_leave(args).map(done),
+        Command::History(args) => inspect::history(args).map(done),
+        Command::Why(args) => inspect::why(args).map(done),
+        Command::Get(args) => inspect::get(args).map(done),
+        Command::Limit(args) => force::limit(args).map(done),
+        Command::List(args) => inspect::list(args).map(done),
+        Command::Session(command) => session::run(command).map(done),
+        Command::Access(command) => access::run(command).map(done),
+        Command::Cluster(command) => cluster::run(command).map(done),
+        Command::Certs(command) => certs::run(command).map(done),
+        Command::Restore(args) => restore::restore(args).map(done),
+        Command::Recover(args) => recover::recover(&args).map(done),
+        Command::Top(args) => top::run(args),
+        Command::Bench(args) => bench::run(&args).map(done),
+        Command::Chaos(args) => chaos::run(&args).map(done),
+        Command::Check(args) => check::run(&args),
+        Command::Healthcheck(args) => healthcheck::run(&args).map(done),
+        Command::Completions(args) => generated::completions(&args, Cli::command()).map(done),
+        Command::Man(args) => generated::man(&args, Cli::command()).map(done),
+        Command::ConfigReference => config_reference::run(Cli::command()).map(done),
+        Command::Version => output::line(concat!("holdfast ", env!("CARGO_PKG_VERSION"))).map(done),
+    }
+}

@@ -1,0 +1,7 @@
+//! The commands that manage a cluster.
+
+pub(crate) mod access;
+mod add_member;
+mod backup;
+pub(crate) mod certs;
+pub(crate) mod cluster;

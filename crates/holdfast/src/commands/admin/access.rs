@@ -1,0 +1,248 @@
+//! `holdfast access`: shows, compares, applies and tries access texts, and makes API keys.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use clap::builder::FalseyValueParser;
+use clap::{Args, Subcommand, ValueEnum};
+use holdfast_access::{ApiKey, Baseline, Basis, Change, Decision, Need, Policy, Right, Rules, TEXT_LEN_MAX};
+use holdfast_client::Answer;
+use holdfast_client::api::{AccessApplied, AccessText, parse_lock_name};
+
+use crate::api::{ClientArgs, OutputArgs, answer, client};
+use crate::output;
+use crate::output::exit::{Failure, OTHER};
+use crate::process::runtime;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AccessCommand {
+    /// Print the cluster's access text, and its revision on standard error
+    Show(ShowAccessArgs),
+    /// Print the rights that a file would add and remove
+    Diff(DiffAccessArgs),
+    /// Make a file the cluster's access text
+    Apply(ApplyAccessArgs),
+    /// Say whether a caller has a right, and by which line; the exit status is 1 if not
+    Try(TryAccessArgs),
+    /// Make an API key; print the key, and below it the hash for the access text
+    Key(KeyArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ShowAccessArgs {
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct DiffAccessArgs {
+    /// The access text; - for standard input
+    file: PathBuf,
+    /// Exit with status 1 if the rights differ
+    #[arg(long, env = "HOLDFAST_CHECK", value_parser = FalseyValueParser::new())]
+    check: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ApplyAccessArgs {
+    /// The access text; - for standard input
+    file: PathBuf,
+    /// Apply it only if the cluster's text has this revision, as `diff` printed it [default: the current one]
+    #[arg(long, env = "HOLDFAST_REPLACES", value_name = "REVISION")]
+    replaces: Option<u64>,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TryAccessArgs {
+    /// The name of a section or of a client certificate, or `anybody`
+    caller: String,
+    /// The right
+    right: TriedRight,
+    /// The lock, for read, hold and operate
+    #[arg(required_if_eq_any = [("right", "read"), ("right", "hold"), ("right", "operate")])]
+    lock: Option<String>,
+    /// Use this access text, and ask no cluster
+    #[arg(long, env = "HOLDFAST_FILE", value_name = "FILE")]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum TriedRight {
+    Read,
+    Hold,
+    Operate,
+    Admin,
+    Metrics,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct KeyArgs {
+    /// The caller that is to use the key
+    name: String,
+}
+
+pub(crate) fn run(command: AccessCommand) -> Result<(), Failure> {
+    match command {
+        AccessCommand::Show(args) => show(&args),
+        AccessCommand::Diff(args) => diff(&args),
+        AccessCommand::Apply(args) => apply(&args),
+        AccessCommand::Try(args) => try_right(&args),
+        AccessCommand::Key(args) => key(&args),
+    }
+}
+
+fn show(args: &ShowAccessArgs) -> Result<(), Failure> {
+    let current = fetch(&args.client)?;
+    if args.output.json {
+        return output::bytes_and_newline(&current.json);
+    }
+    if current.revision == 0 {
+        return output::line_on_stderr("revision 0: no access text was applied yet");
+    }
+    output::line_on_stderr(&format!("revision {}", current.revision))?;
+    output::line(&current.text)
+}
+
+fn diff(args: &DiffAccessArgs) -> Result<(), Failure> {
+    let (_, policy) = read(&args.file)?;
+    let current = fetch(&args.client)?;
+    let changes = holdfast_access::diff(policy_of(&current)?.as_ref(), &policy);
+    if changes.is_empty() {
+        return output::line_on_stderr(&format!("the same rights as revision {}", current.revision));
+    }
+    output::line_on_stderr(&format!("compared with revision {}", current.revision))?;
+    output::line(&lines(&changes))?;
+    if args.check { Err(Failure::already_written(OTHER)) } else { Ok(()) }
+}
+
+fn apply(args: &ApplyAccessArgs) -> Result<(), Failure> {
+    let (text, policy) = read(&args.file)?;
+    let current = fetch(&args.client)?;
+    // The cluster takes the request that made the current revision as a repeat, and only asks the members again.
+    let is_unchanged = current.revision > 0 && current.text == text;
+    let replaces =
+        if is_unchanged { current.revision - 1 } else { args.replaces.unwrap_or(current.revision) };
+    // A text that this program cannot read must stay replaceable.
+    let changes = holdfast_access::diff(policy_of(&current).ok().flatten().as_ref(), &policy);
+    let client = client(&args.client)?;
+    answer(client.apply_access(&text, replaces), &args.output, |applied: &AccessApplied| {
+        let mut report = match is_unchanged {
+            true => format!("revision {} has this text already", applied.revision),
+            false => format!("{}revision {} replaces revision {replaces}", lines(&changes), applied.revision),
+        };
+        for node in &applied.not_confirmed {
+            report +=
+                &format!("\nnode {node} has not confirmed it, and uses the old text until it has caught up");
+        }
+        report
+    })
+}
+
+fn try_right(args: &TryAccessArgs) -> Result<(), Failure> {
+    let need = need_of(args)?;
+    let (text, policy) = match &args.file {
+        Some(file) => read(file)?,
+        None => {
+            let current = fetch(&args.client)?.value;
+            let none = || Failure::usage("the cluster has no access text yet. Try one with --file");
+            let policy = policy_of(&current)?.ok_or_else(none)?;
+            (current.text, policy)
+        }
+    };
+    let rules = Rules { baseline: Baseline::Proven, policy: Some(policy) };
+    if let Decision::Allowed(Basis::Line(line)) = rules.assume(&args.caller).decide(need) {
+        return output::line(&format!(
+            "yes: line {line}: {}",
+            text.lines().nth(line - 1).unwrap_or_default().trim()
+        ));
+    }
+    let remark = if rules.enforces_text() { "" } else { ", but it has enforce = false" };
+    output::line(&format!("no: the text does not give this right to {:?}{remark}", args.caller))?;
+    Err(Failure::already_written(OTHER))
+}
+
+fn need_of(args: &TryAccessArgs) -> Result<Need<'_>, Failure> {
+    let right = match args.right {
+        TriedRight::Admin => return Ok(Need::Admin),
+        TriedRight::Metrics => return Ok(Need::Metrics),
+        TriedRight::Read => Right::Read,
+        TriedRight::Hold => Right::Hold,
+        TriedRight::Operate => Right::Operate,
+    };
+    let lock = args.lock.as_deref().unwrap_or_default();
+    parse_lock_name("LOCK", lock).map_err(|error| Failure::usage(error.to_string()))?;
+    Ok(Need::Lock(right, lock))
+}
+
+fn key(args: &KeyArgs) -> Result<(), Failure> {
+    holdfast_access::check_caller_name(&args.name).map_err(Failure::usage)?;
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes)
+        .map_err(|error| Failure::other(format!("cannot get random numbers: {error}")))?;
+    let key = ApiKey::from_random(bytes);
+    output::line(&format!("{}\n{}", key.expose(), key.hash()))?;
+    output::line_on_stderr(&format!(
+        "The first line is the key. It is shown only now: put it into a file for --api-key-file.\n\
+         The second line is its hash: add it to `keys` in the section [{}] of the access text.",
+        args.name
+    ))
+}
+
+fn fetch(args: &ClientArgs) -> Result<Answer<AccessText>, Failure> {
+    runtime::calling()?.block_on(client(args)?.access_text()).map_err(|error| Failure::of_call(&error))
+}
+
+/// None before the first text.
+fn policy_of(current: &AccessText) -> Result<Option<Policy>, Failure> {
+    let parsed = (current.revision > 0).then(|| holdfast_access::parse(&current.text)).transpose();
+    parsed.map_err(|error| {
+        Failure::other(format!(
+            "cannot read the cluster's access text: {error}. Use the nodes' version of this program"
+        ))
+    })
+}
+
+fn lines(changes: &[Change]) -> String {
+    changes.iter().map(|change| format!("{change}\n")).collect()
+}
+
+/// Reads and checks an access text.
+fn read(path: &Path) -> Result<(String, Policy), Failure> {
+    let wrong = |problem: String| Failure::usage(format!("{}: {problem}", path.display()));
+    let bytes = read_limited(path).map_err(|error| wrong(format!("cannot be read: {error}")))?;
+    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
+        return Err(wrong("is saved as UTF-16. Save it as UTF-8".into()));
+    }
+    // A failed step of a pipeline must not take all rights away.
+    if bytes.is_empty() {
+        return Err(wrong("is empty. To allow nothing, write a text that has only [anybody]".into()));
+    }
+    if bytes.len() > TEXT_LEN_MAX {
+        return Err(wrong(format!("is too long; at most {TEXT_LEN_MAX} bytes (64 KiB) are allowed")));
+    }
+    let text = str::from_utf8(&bytes).map_err(|error| {
+        let line = bytes[..error.valid_up_to()].split(|byte| *byte == b'\n').count();
+        wrong(format!("line {line} is not UTF-8. Save the file as UTF-8"))
+    })?;
+    let policy = holdfast_access::parse(text).map_err(|error| wrong(error.to_string()))?;
+    Ok((text.into(), policy))
+}
+
+/// Reads at most one byte more than a text may have.
+fn read_limited(path: &Path) -> io::Result<Vec<u8>> {
+    let source: Box<dyn Read> = if path == "-" { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
+    let mut bytes = Vec::new();
+    source.take(TEXT_LEN_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}

@@ -1,0 +1,210 @@
+//! `holdfast certs …`: makes, renews and revokes certificates. It needs no cluster.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use clap::{Args, Subcommand};
+use holdfast_tls::{
+    Authority, CA_CRT, CA_KEY, EXPIRY_WARNING, FolderError, InvalidSubject, REVOKED_CRL, Role, Subject,
+    TLS_CRT, Validity,
+};
+use humantime::format_rfc3339_seconds;
+
+use crate::output::exit::{Failure, note};
+use crate::output::{self, duration};
+
+const CA_DAYS: u16 = 3_650;
+const LIFETIME_MAX: Duration = Duration::from_secs(36_500 * 86_400);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CertsCommand {
+    /// Make a certificate authority (CA): ca.crt for everybody, ca.key for the operator alone
+    Ca(SigningArgs),
+    /// Make the certificate folder of a node
+    Node {
+        #[command(flatten)]
+        folder: FolderArgs,
+        /// DNS names and IP addresses by which clients reach the node; NAME and localhost are always included
+        #[arg(long, value_name = "HOST,HOST,…", value_delimiter = ',')]
+        host: Vec<String>,
+    },
+    /// Make the certificate folder of a program
+    Client(FolderArgs),
+    /// Make the certificate folder of a person who may do everything, for 7 days
+    Operator(FolderArgs),
+    /// Replace the certificates that expire within 30 days, with the same names and in the same folders
+    Renew {
+        /// A certificate folder, or the folder that has them in it
+        #[arg(value_name = "DIR", default_value = ".")]
+        folder: PathBuf,
+        /// Also those that expire later, as when the CA is replaced
+        #[arg(long)]
+        all: bool,
+        #[command(flatten)]
+        signing: SigningArgs,
+    },
+    /// Add a certificate to the CA's revoked.crl, which you then copy into each node's folder
+    Revoke {
+        /// The certificate folder
+        #[arg(value_name = "DIR")]
+        folder: PathBuf,
+        /// The folder with ca.crt and ca.key
+        #[arg(long, env = "HOLDFAST_CA", value_name = "DIR", default_value = ".")]
+        ca: PathBuf,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct FolderArgs {
+    /// The name in the certificate
+    name: String,
+    /// The folder to write ca.crt, tls.crt and tls.key to [default: NAME]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    signing: SigningArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SigningArgs {
+    /// The folder with ca.crt and ca.key [default: the current folder]
+    #[arg(long, env = "HOLDFAST_CA", value_name = "DIR")]
+    ca: Option<PathBuf>,
+    /// How long it is valid [default: 3650d for a CA, 365d for a node or client, 7d for an operator]
+    #[arg(long, value_name = "DURATION", value_parser = parse_lifetime)]
+    valid_for: Option<Duration>,
+}
+
+impl SigningArgs {
+    fn ca(&self) -> &Path {
+        self.ca.as_deref().unwrap_or(Path::new("."))
+    }
+
+    fn validity(&self, default_days: u16) -> Validity {
+        self.valid_for.map_or_else(|| Validity::days(default_days), Validity::lasting)
+    }
+}
+
+fn parse_lifetime(text: &str) -> Result<Duration, String> {
+    let lifetime = duration::parse(text)?;
+    let is_allowed = (Duration::from_secs(1)..=LIFETIME_MAX).contains(&lifetime);
+    is_allowed.then_some(lifetime).ok_or_else(|| format!("must be 1s to 36500d, got {text}"))
+}
+
+pub(crate) fn run(command: CertsCommand) -> Result<(), Failure> {
+    match command {
+        CertsCommand::Ca(args) => create_ca(&args),
+        CertsCommand::Node { folder, host } => {
+            let hosts: Vec<_> = host.iter().map(String::as_str).filter(|host| !host.is_empty()).collect();
+            create_folder(Subject::node(&folder.name, &hosts), &folder)
+        }
+        CertsCommand::Client(args) => create_folder(Subject::client(&args.name), &args),
+        CertsCommand::Operator(args) => create_folder(Subject::operator(&args.name), &args),
+        CertsCommand::Renew { folder, all, signing } => {
+            renew(&folder, if all { LIFETIME_MAX } else { EXPIRY_WARNING }, &signing)
+        }
+        CertsCommand::Revoke { folder, ca } => revoke(&folder, &ca),
+    }
+}
+
+fn create_ca(args: &SigningArgs) -> Result<(), Failure> {
+    let ca = Authority::create(args.ca(), args.validity(CA_DAYS)).map_err(failed)?;
+    output::line(&format!(
+        "{}: the CA, valid until {}\n{}: its key. Whoever has it may do everything: keep it off the nodes and out of git",
+        args.ca().join(CA_CRT).display(),
+        format_rfc3339_seconds(ca.expires()),
+        args.ca().join(CA_KEY).display(),
+    ))
+}
+
+fn create_folder(subject: Result<Subject, InvalidSubject>, args: &FolderArgs) -> Result<(), Failure> {
+    let subject = subject.map_err(|error| Failure::usage(error.to_string()))?;
+    let ca = Authority::open(args.signing.ca()).map_err(failed)?;
+    let folder = args.out.as_deref().unwrap_or(Path::new(&args.name));
+    let is_same = |old: &Subject| (old.role(), old.name()) == (subject.role(), subject.name());
+    let is_taken =
+        folder.join(TLS_CRT).exists() && !ca.inspect(folder).is_ok_and(|old| is_same(&old.subject));
+    if is_taken || folder.join(CA_KEY).exists() {
+        return Err(Failure::other(format!(
+            "{} already has a CA, or a certificate of another name, role or CA. Name another folder with --out",
+            folder.display()
+        )));
+    }
+    issue(&ca, &subject, folder, &args.signing)
+}
+
+fn issue(ca: &Authority, subject: &Subject, folder: &Path, args: &SigningArgs) -> Result<(), Failure> {
+    let validity = args.validity(match subject.role() {
+        Role::Node | Role::Client => 365,
+        Role::Operator => 7,
+    });
+    ca.issue(subject, validity, folder).map_err(failed)?;
+    if ca.expires() < validity.until {
+        note(&format!(
+            "the CA expires first, at {}: replace it before then",
+            format_rfc3339_seconds(ca.expires())
+        ));
+    }
+    let hosts = match subject.hosts() {
+        [] => String::new(),
+        hosts => format!(", for {}", hosts.join(", ")),
+    };
+    let (role, name, until) = (subject.role(), subject.name(), format_rfc3339_seconds(validity.until));
+    output::line(&format!("{}: {role} {name}, valid until {until}{hosts}", folder.display()))
+}
+
+/// Renews what expires `within` that time. A folder that cannot be renewed does not stop the others.
+fn renew(parent: &Path, within: Duration, args: &SigningArgs) -> Result<(), Failure> {
+    let has_the_ca = args.ca.is_none() && parent.join(CA_KEY).exists();
+    let ca = Authority::open(if has_the_ca { parent } else { args.ca() }).map_err(failed)?;
+    let folders = certificate_folders(parent)?;
+    let failures = folders.iter().filter_map(|folder| renew_folder(&ca, folder, within, args).err());
+    match failures.inspect(Failure::print).count() {
+        0 => Ok(()),
+        count => Err(Failure::other(format!("{count} of {} folders could not be renewed", folders.len()))),
+    }
+}
+
+fn renew_folder(ca: &Authority, folder: &Path, within: Duration, args: &SigningArgs) -> Result<(), Failure> {
+    let old = ca.inspect(folder).map_err(failed)?;
+    if old.is_revoked {
+        output::line(&format!("{}: unchanged, revoked", folder.display()))
+    } else if old.expires > SystemTime::now() + within {
+        output::line(&format!(
+            "{}: unchanged, valid until {}",
+            folder.display(),
+            format_rfc3339_seconds(old.expires)
+        ))
+    } else {
+        issue(ca, &old.subject, folder, args)
+    }
+}
+
+/// Of `parent` and the folders in it, those that have a certificate.
+fn certificate_folders(parent: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let shown = parent.display();
+    let entries =
+        fs::read_dir(parent).map_err(|error| Failure::other(format!("cannot read {shown}: {error}")))?;
+    let all = entries.flatten().map(|entry| entry.path()).chain([parent.to_owned()]);
+    let mut folders: Vec<_> = all.filter(|folder| folder.join(TLS_CRT).exists()).collect();
+    folders.sort();
+    match folders.is_empty() {
+        true => Err(Failure::other(format!("neither {shown} nor a folder in it has a {TLS_CRT}"))),
+        false => Ok(folders),
+    }
+}
+
+fn revoke(folder: &Path, ca: &Path) -> Result<(), Failure> {
+    let subject = Authority::open(ca).and_then(|ca| ca.revoke(folder)).map_err(failed)?;
+    output::line(&format!(
+        "{}: revokes the {} {}. Copy it into the certificate folder of each node",
+        ca.join(REVOKED_CRL).display(),
+        subject.role(),
+        subject.name()
+    ))
+}
+
+fn failed(error: FolderError) -> Failure {
+    Failure::other(error.to_string())
+}

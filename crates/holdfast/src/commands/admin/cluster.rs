@@ -1,0 +1,239 @@
+//! `holdfast cluster`: shows and changes the members and the leader.
+
+use std::time::Duration;
+
+use clap::builder::FalseyValueParser;
+use clap::{Args, Subcommand};
+use futures_util::future::join_all;
+use holdfast_client::api::Cluster;
+use holdfast_client::{Answer, CallError, Client, Unanswered};
+
+use super::add_member::{self, AddMemberArgs};
+use super::backup::{self, BackupArgs};
+use crate::api::{self, ClientArgs, ConnectionArgs, OutputArgs};
+use crate::commands::node::restore::{self, RestoreArgs};
+use crate::output::exit::{Failure, STATUS_STATUSES_HELP, STATUSES_HELP, UNREACHABLE, note};
+use crate::output::print;
+use crate::process::runtime;
+
+/// Values of `health.status` in the API.
+const OK: &str = "ok";
+const DOWN: &str = "down";
+/// The timeout for each other node if the first one knows no leader.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The interval of progress messages.
+const REPORT_EVERY: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ClusterCommand {
+    /// Show the members, as the node that answers sees them; ends with 69 if no leader is known
+    #[command(after_help = STATUS_STATUSES_HELP)]
+    Status(StatusArgs),
+    /// Wait until a node that was started with `serve --join` is a voter and has caught up
+    #[command(after_help = STATUSES_HELP)]
+    Add(AddMemberArgs),
+    /// Remove a member, dead or alive
+    #[command(after_help = STATUSES_HELP)]
+    Remove(RemoveMemberArgs),
+    /// Transfer leadership to another node
+    #[command(after_help = STATUSES_HELP)]
+    Transfer(TransferArgs),
+    /// Write the whole state into a file, from any node, while the cluster serves
+    #[command(after_help = STATUSES_HELP)]
+    Backup(BackupArgs),
+    /// The same as `holdfast restore`
+    #[command(after_help = STATUSES_HELP)]
+    Restore(RestoreArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StatusArgs {
+    /// Print only problems, on standard error; exit with 1 for them, or with 69 if no leader is known
+    #[arg(long, env = "HOLDFAST_CHECK", value_parser = FalseyValueParser::new())]
+    check: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RemoveMemberArgs {
+    /// The member's id
+    id: u64,
+    /// Remove it even if the cluster loses its quorum until other nodes return
+    #[arg(long, env = "HOLDFAST_FORCE", value_parser = FalseyValueParser::new())]
+    force: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TransferArgs {
+    /// The voter that becomes the leader [default: the best one]
+    #[arg(long, env = "HOLDFAST_TO", value_name = "ID")]
+    to: Option<u64>,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+pub(crate) fn run(command: ClusterCommand) -> Result<(), Failure> {
+    match command {
+        ClusterCommand::Status(args) => status(args),
+        ClusterCommand::Add(args) => add_member::run(args),
+        ClusterCommand::Remove(args) => remove(args),
+        ClusterCommand::Transfer(args) => transfer(args),
+        ClusterCommand::Backup(args) => backup::backup(&args),
+        ClusterCommand::Restore(args) => restore::restore(args),
+    }
+}
+
+fn status(args: StatusArgs) -> Result<(), Failure> {
+    let clients = Clients::new(&args.client)?;
+    let mut seen = None;
+    let asked = async {
+        let answer = clients.status().await?;
+        seen = Some(answer.value.clone());
+        Ok(answer)
+    };
+    match args.check && !args.output.json {
+        true => drop(runtime::calling()?.block_on(asked).map_err(|error| Failure::of_call(&error))?),
+        false => api::answer(asked, &args.output, print::cluster)?,
+    }
+    let cluster = seen.expect("an answer was printed");
+    health_result(&cluster, args.check)
+}
+
+/// Maps the cluster's health to the exit status.
+fn health_result(cluster: &Cluster, is_check: bool) -> Result<(), Failure> {
+    let why = cluster.health.reasons.join("; ");
+    if !has_leader(cluster) {
+        let message = format!("no leader with a majority is known to node {}: {why}", cluster.node_id);
+        return Err(Failure::new(UNREACHABLE, message));
+    }
+    match is_check && cluster.health.status != OK {
+        true => Err(Failure::other(format!("the cluster serves, but not all is well: {why}"))),
+        false => Ok(()),
+    }
+}
+
+fn has_leader(cluster: &Cluster) -> bool {
+    cluster.leader_id.is_some() && cluster.health.status != DOWN
+}
+
+/// One client for all nodes, and one for each.
+struct Clients {
+    all: Client,
+    each: Vec<Client>,
+}
+
+impl Clients {
+    fn new(args: &ClientArgs) -> Result<Self, Failure> {
+        let of_one = |endpoint: &String| {
+            api::client(&ClientArgs {
+                connection: ConnectionArgs { endpoints: vec![endpoint.clone()], ..args.connection.clone() },
+                timeout: args.timeout.min(NODE_TIMEOUT),
+                ..args.clone()
+            })
+        };
+        Ok(Self {
+            all: api::client(args)?,
+            each: args.connection.endpoints.iter().map(of_one).collect::<Result<_, _>>()?,
+        })
+    }
+
+    /// Reads the status. A node that knows no leader may be partitioned, so then all others are asked too.
+    async fn status(&self) -> Result<Answer<Cluster>, CallError> {
+        let first = self.all.cluster().await?;
+        if has_leader(&first.value) || self.each.len() < 2 {
+            return Ok(first);
+        }
+        let others = join_all(self.each.iter().map(Client::cluster)).await.into_iter().flatten();
+        Ok(others.into_iter().find(|other| has_leader(&other.value)).unwrap_or(first))
+    }
+}
+
+fn remove(args: RemoveMemberArgs) -> Result<(), Failure> {
+    let (client, id) = (api::client(&args.client)?, args.id);
+    let call = async {
+        match args.force {
+            true => client.force_remove_member(id).await,
+            false => client.remove_member(id).await,
+        }
+    };
+    let call = with_progress(call, format!("node {id} is being removed; waiting until that is done"));
+    api::call(call, &args.output, print::member_removed)?.map_err(|error| match &error {
+        CallError::Unanswered(unanswered) if unanswered.may_have_happened => unfinished(id, unanswered),
+        _ => with_quorum_advice(Failure::of_call(&error)),
+    })
+}
+
+/// A removal that was begun waits for the voters that it needs.
+fn unfinished(id: u64, unanswered: &Unanswered) -> Failure {
+    let message = format!(
+        "the removal of node {id} is not finished: {unanswered}. If it was begun, it cannot be taken back, and is finished by \
+         itself once enough voters answer: holdfast cluster status says who does not. Bring them back; if they are gone for \
+         good, holdfast recover makes a new cluster of a node that is left"
+    );
+    Failure::new(UNREACHABLE, message)
+}
+
+fn transfer(args: TransferArgs) -> Result<(), Failure> {
+    let client = api::client(&args.client)?;
+    let call = with_progress(client.transfer(args.to), "waiting until another node leads".into());
+    api::answer(call, &args.output, print::transferred).map_err(with_quorum_advice)
+}
+
+/// Adds advice for a lost quorum to a failure without an answer.
+fn with_quorum_advice(failure: Failure) -> Failure {
+    if failure.status != UNREACHABLE {
+        return failure;
+    }
+    let advice = "This needs a majority of the voters: holdfast cluster status says who does not answer. Bring them back; if \
+                  they are gone for good, holdfast recover makes a new cluster of a node that is left";
+    Failure::new(failure.status, format!("{} {advice}", failure.message))
+}
+
+/// Prints a progress message while the work is pending.
+async fn with_progress<T>(work: impl Future<Output = T>, what: String) -> T {
+    let mut work = std::pin::pin!(work);
+    loop {
+        match tokio::time::timeout(REPORT_EVERY, work.as_mut()).await {
+            Ok(done) => return done,
+            Err(_) => note(&what),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_client::api::ClusterHealth;
+
+    use super::*;
+    use crate::output::exit::OTHER;
+
+    fn status_of(leader_id: Option<u64>, health: &str, is_check: bool) -> u8 {
+        let health = ClusterHealth { status: health.into(), reasons: vec!["node 3 does not answer".into()] };
+        let cluster = serde_json::json!({"cluster_id": null, "node_id": 1, "leader_id": leader_id, "term": 1, "members": []});
+        let cluster = Cluster { health, ..serde_json::from_value(cluster).unwrap() };
+        health_result(&cluster, is_check).err().map_or(0, |failure| failure.status)
+    }
+
+    #[test]
+    fn without_a_leader_the_status_says_so_and_with_check_whatever_is_wrong() {
+        for (leader_id, health, plain, checked) in [
+            (Some(1), "ok", 0, 0),
+            (Some(1), "degraded", 0, OTHER),
+            (Some(1), "down", UNREACHABLE, UNREACHABLE),
+            (None, "down", UNREACHABLE, UNREACHABLE),
+        ] {
+            assert_eq!(status_of(leader_id, health, false), plain, "{health}");
+            assert_eq!(status_of(leader_id, health, true), checked, "{health} with --check");
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! The commands that are one call of the API about locks, sessions or elections.
+
+pub(crate) mod election;
+pub(crate) mod force;
+pub(crate) mod hold;
+pub(crate) mod inspect;
+pub(crate) mod many;
+pub(crate) mod options;
+pub(crate) mod session;
+pub(crate) mod watch;

@@ -1,0 +1,181 @@
+//! `holdfast acquire`, `renew` and `release`.
+
+use std::time::Duration;
+
+use clap::builder::FalseyValueParser;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args};
+use holdfast_api::latest::{ErrorCode, HeldBy, Token};
+use holdfast_client::{Acquire, CallError, Refusal, Wait};
+use serde_json::{Map, Value};
+
+use super::options::{HoldOptionArgs, ShareArgs};
+use super::session;
+use crate::api::{ClientArgs, OutputArgs, answer, call, client, given, required_token, token};
+use crate::output::exit::{Failure, already_done};
+use crate::output::{duration, print};
+
+#[derive(Debug, Args)]
+pub(crate) struct AcquireArgs {
+    /// The lock's name
+    name: String,
+    /// How long the lease lasts without renewal, 100ms to 24h; default 30s
+    #[arg(long, env = "HOLDFAST_TTL", value_name = "DURATION", value_parser = duration::parse_ttl)]
+    ttl: Option<Duration>,
+    /// How long to wait if the lock is busy; default: not at all
+    #[arg(long, env = "HOLDFAST_WAIT", value_name = "DURATION", value_parser = duration::parse)]
+    wait: Option<Duration>,
+    /// A public label, shown in listings; default `anonymous`
+    #[arg(long, env = "HOLDFAST_OWNER", value_name = "LABEL")]
+    owner: Option<String>,
+    /// The secret of the attempt; default: a new random one. Under `holdfast lock` the variable is ignored
+    #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    token: Option<String>,
+    /// A JSON object of at most 1024 bytes, shown to everybody
+    #[arg(long, env = "HOLDFAST_METADATA", value_name = "JSON")]
+    metadata: Option<String>,
+    #[command(flatten)]
+    share: ShareArgs,
+    #[command(flatten)]
+    hold_options: HoldOptionArgs,
+    /// The id of the session whose lease to use, instead of a TTL
+    #[arg(long, env = "HOLDFAST_SESSION", value_name = "ID")]
+    session: Option<String>,
+    /// The secret of that session
+    #[arg(long, env = "HOLDFAST_SESSION_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    session_token: Option<String>,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RenewArgs {
+    /// The lock's name
+    name: String,
+    /// The secret of the hold; in the environment it does not show in `ps`
+    #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    token: Option<String>,
+    /// A new TTL; default: the current one
+    #[arg(long, env = "HOLDFAST_TTL", value_name = "DURATION", value_parser = duration::parse_ttl)]
+    ttl: Option<Duration>,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ReleaseArgs {
+    /// The lock's name
+    pub(crate) name: String,
+    /// The secret of the attempt; in the environment it does not show in `ps`
+    #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    pub(crate) token: Option<String>,
+    /// Mark the run as completed: acquires with --once are refused until the period is over
+    #[arg(long, env = "HOLDFAST_DONE", value_parser = FalseyValueParser::new())]
+    pub(crate) done: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) client: ClientArgs,
+}
+
+pub(crate) fn acquire(args: AcquireArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
+    let is_token_inherited = is_token_inherited(matches);
+    let any_limit = args.share.any_limit;
+    let mut acquire = Acquire {
+        owner: given(args.owner),
+        token: own_token(args.token, matches)?,
+        ttl: args.ttl,
+        wait: args.wait.filter(|wait| !wait.is_zero()).map_or(Wait::No, Wait::AtMost),
+        metadata: given(args.metadata).map(metadata).transpose()?.unwrap_or_default(),
+        share: args.share.share(),
+        session: session::named(args.session, args.session_token)?,
+        terms: args.hold_options.options(),
+    };
+    let client = client(&args.client)?;
+    let acquired = async {
+        loop {
+            let acquired = client.acquire(&args.name, &acquire).await;
+            let share = match &acquired {
+                Err(CallError::Refused(refusal)) if any_limit => acquire.share.under_limit_in_force(refusal),
+                _ => None,
+            };
+            match share {
+                Some(share) => acquire.share = share,
+                None => return acquired,
+            }
+        }
+    };
+    let result = call(acquired, &args.output, print::grant)?;
+    result.map_err(|error| not_acquired(&args.name, &error, is_token_inherited))
+}
+
+fn is_token_inherited(matches: Option<&ArgMatches>) -> bool {
+    matches.is_some_and(|matches| matches.value_source("token") == Some(ValueSource::EnvVariable))
+}
+
+/// Ignores a token inherited from `holdfast lock`, because a token belongs to one attempt.
+pub(crate) fn own_token(
+    text: Option<String>,
+    matches: Option<&ArgMatches>,
+) -> Result<Option<Token>, Failure> {
+    let is_for_another = is_token_inherited(matches) && std::env::var_os("HOLDFAST_LOCK").is_some();
+    given(text).filter(|_| !is_for_another).map(token).transpose()
+}
+
+/// Explains a failed acquire, with the holder if there is one.
+fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Failure {
+    let mut failure = Failure::of_call(error);
+    let CallError::Refused(refusal) = error else { return failure };
+    if let Some(holder) = refusal.field::<HeldBy>("holder") {
+        let (held_by, left) = (print::held_by(&holder), duration::text(holder.expires_in_ms));
+        failure.message = match refusal.latest_code() {
+            Some(ErrorCode::WaitTimeout) => format!(
+                "the wait for {name:?} ended without a grant: it is {held_by}. Try again, or give a longer --wait"
+            ),
+            _ => format!(
+                "{name:?} is {held_by}, for {left} at most unless renewed. Wait for it with --wait 30s"
+            ),
+        };
+    }
+    if let Refusal { already_done: Some(done), .. } = &**refusal {
+        failure.message =
+            format!("{}; next in {}", already_done(name, done), duration::text_of(done.next_in));
+    }
+    if let Refusal { delay: Some(delay), .. } = &**refusal {
+        let delay = duration::text_of(*delay);
+        failure.message = format!(
+            "{name:?} is granted to nobody for {delay}, after its holder was lost. Wait for it with --wait 30s"
+        );
+    }
+    let is_used_up = matches!(
+        refusal.latest_code(),
+        Some(ErrorCode::LeaseExpired | ErrorCode::LeaseReleased | ErrorCode::LeaseForced)
+    );
+    if is_used_up && is_token_inherited {
+        failure.message.push_str(". The token came from HOLDFAST_TOKEN; unset it");
+    }
+    failure
+}
+
+pub(crate) fn renew(args: RenewArgs) -> Result<(), Failure> {
+    let (client, token) = (client(&args.client)?, required_token(args.token)?);
+    answer(client.renew(&args.name, &token, args.ttl), &args.output, print::renewed)
+}
+
+pub(crate) fn release(args: ReleaseArgs) -> Result<(), Failure> {
+    let (client, token) = (client(&args.client)?, required_token(args.token)?);
+    match args.done {
+        true => answer(client.release_done(&args.name, &token), &args.output, print::released_done),
+        false => answer(client.release(&args.name, &token), &args.output, print::released),
+    }
+}
+
+fn metadata(text: String) -> Result<Map<String, Value>, Failure> {
+    serde_json::from_str(&text).map_err(|_| {
+        Failure::usage(r#"--metadata (HOLDFAST_METADATA) must be a JSON object like {"ticket": 7}"#)
+    })
+}

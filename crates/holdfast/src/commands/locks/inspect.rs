@@ -1,0 +1,190 @@
+//! The commands that show locks: `get`, `list`, `attempt`, `check-fence`, `history` and `why`.
+
+use std::time::Duration;
+
+use clap::Args;
+use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
+use holdfast_client::Page;
+
+use crate::api::{
+    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, given, parse_list_limit, required_token,
+};
+use crate::output::exit::{Failure, LOST};
+use crate::output::{duration, print};
+
+#[derive(Debug, Args)]
+pub(crate) struct GetArgs {
+    /// The lock's name
+    pub(crate) name: String,
+    /// Wait up to this long for a change of the lock
+    #[arg(long, env = "HOLDFAST_WAIT", value_name = "DURATION", value_parser = duration::parse, conflicts_with = "stale")]
+    pub(crate) wait: Option<Duration>,
+    /// With --wait: since this event number, a `seq` of another answer; default: from now on
+    #[arg(long, env = "HOLDFAST_SINCE", value_name = "SEQ", requires = "wait")]
+    pub(crate) since: Option<u64>,
+    #[command(flatten)]
+    pub(crate) read: ReadArgs,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ListArgs {
+    /// Only names with this prefix
+    #[arg(long, env = "HOLDFAST_PREFIX", value_name = "TEXT")]
+    prefix: Option<String>,
+    /// Only names that sort after this one
+    #[arg(long, env = "HOLDFAST_AFTER", value_name = "NAME")]
+    after: Option<String>,
+    /// The page size, 1 to 1000; default 100
+    #[arg(long, env = "HOLDFAST_LIMIT", value_name = "N", value_parser = parse_list_limit)]
+    limit: Option<usize>,
+    #[command(flatten)]
+    read: ReadArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AttemptArgs {
+    /// The lock's name
+    name: String,
+    /// The secret of the attempt; in the environment it does not show in `ps`
+    #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    token: Option<String>,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CheckFenceArgs {
+    /// The lock's name
+    name: String,
+    /// The fence
+    fence: u64,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct HistoryArgs {
+    /// The lock's name
+    name: String,
+    /// The page size, 1 to 1000; default 100
+    #[arg(long, env = "HOLDFAST_LIMIT", value_name = "N", value_parser = parse_list_limit)]
+    limit: Option<usize>,
+    /// Only holds whose fence is below this one
+    #[arg(long, env = "HOLDFAST_BEFORE", value_name = "FENCE")]
+    before: Option<u64>,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct WhyArgs {
+    /// The lock's name
+    name: String,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+pub(crate) fn get(args: GetArgs) -> Result<(), Failure> {
+    let client = client(&args.client)?;
+    match args.wait {
+        Some(wait) => answer(client.get_after(&args.name, args.since, wait), &args.output, print::lock),
+        None => answer(client.get(&args.name, consistency(&args.read)), &args.output, print::lock),
+    }
+}
+
+pub(crate) fn list(args: ListArgs) -> Result<(), Failure> {
+    let client = client(&args.client)?;
+    let page = Page { prefix: given(args.prefix), after: given(args.after), limit: args.limit };
+    answer(client.list(&page, consistency(&args.read)), &args.output, print::list)
+}
+
+pub(crate) fn attempt(args: AttemptArgs) -> Result<(), Failure> {
+    let (client, token) = (client(&args.client)?, required_token(args.token)?);
+    answer(client.look_up(&args.name, &token), &args.output, attempt_text)
+}
+
+fn attempt_text(status: &AttemptStatus) -> String {
+    let AttemptStatus { name, state, place, fence, expires_in_ms, ending, ended_ms_ago } = status;
+    let fence = fence.map(|fence| format!(", fence {fence}")).unwrap_or_default();
+    let span = |ms: &Option<u64>| duration::text(ms.unwrap_or_default());
+    match state {
+        AttemptState::Queued => format!("waits for {name}, place {}", place.unwrap_or_default()),
+        AttemptState::Held => format!("holds {name}{fence}, {} left", span(expires_in_ms)),
+        AttemptState::Ended => {
+            let how = ending.as_deref().unwrap_or("for reasons unknown");
+            format!("has ended at {name}: {how}{fence}, {} ago", span(ended_ms_ago))
+        }
+        AttemptState::Unknown => {
+            format!("is not known at {name}: it has not come there, or is so long ago that it is forgotten")
+        }
+    }
+}
+
+/// Succeeds only with the current fence.
+pub(crate) fn check_fence(args: CheckFenceArgs) -> Result<(), Failure> {
+    let client = client(&args.client)?;
+    let mut is_current = false;
+    let check = async {
+        let answer = client.check_fence(&args.name, args.fence).await?;
+        is_current = answer.current;
+        Ok(answer)
+    };
+    answer(check, &args.output, fence_text)?;
+    if is_current { Ok(()) } else { Err(Failure::new(LOST, "no hold in force has this fence")) }
+}
+
+fn fence_text(check: &FenceCheck) -> String {
+    let FenceCheck { name, fence, current, highest } = check;
+    let is = if *current { "is" } else { "is not" };
+    let highest = match highest {
+        0 => String::new(),
+        highest => format!("; the highest one known is {highest}"),
+    };
+    format!("fence {fence} {is} current for {name}{highest}")
+}
+
+pub(crate) fn history(args: HistoryArgs) -> Result<(), Failure> {
+    let client = client(&args.client)?;
+    answer(client.history(&args.name, args.limit, args.before), &args.output, history_text)
+}
+
+fn history_text(page: &PastHolds) -> String {
+    if page.endings.is_empty() {
+        return format!("no hold of {} is remembered", page.name);
+    }
+    let mut rows = vec![print::row(["FENCE", "OWNER", "HELD FOR", "ENDED", "AT (FOR PEOPLE)"])];
+    rows.extend(page.endings.iter().map(|hold: &PastHold| {
+        let ended = format!("{}{}", hold.ended, print::by_whom(hold.by.as_deref(), hold.reason.as_deref()));
+        let (fence, held) = (hold.fence.to_string(), duration::text(hold.held_ms));
+        print::row([
+            &fence,
+            &print::with_caller(&hold.owner, hold.caller.as_deref()),
+            &held,
+            &ended,
+            hold.at.as_deref().unwrap_or("-"),
+        ])
+    }));
+    let more = page.next.map(|next| format!("\nmore with --before {next}")).unwrap_or_default();
+    print::table(&rows) + &more
+}
+
+pub(crate) fn why(args: WhyArgs) -> Result<(), Failure> {
+    let client = client(&args.client)?;
+    answer(client.why(&args.name), &args.output, |why: &Why| why.why.clone())
+}

@@ -1,0 +1,98 @@
+//! The commands that are one call each about many locks.
+
+use std::time::Duration;
+
+use clap::builder::FalseyValueParser;
+use clap::{ArgMatches, Args};
+use holdfast_client::{Acquire, Share, Wait};
+
+use super::hold::own_token;
+use crate::api::{ClientArgs, OutputArgs, answer, client, given, required_token};
+use crate::output::exit::Failure;
+use crate::output::{duration, print};
+
+#[derive(Debug, Args)]
+pub(crate) struct AcquireManyArgs {
+    /// The locks' names, 1 to 64
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+    /// How long the leases last without renewal, 100ms to 24h; default 30s
+    #[arg(long, env = "HOLDFAST_TTL", value_name = "DURATION", value_parser = duration::parse_ttl)]
+    ttl: Option<Duration>,
+    /// How long to wait until all of them are free; default: not at all
+    #[arg(long, env = "HOLDFAST_WAIT", value_name = "DURATION", value_parser = duration::parse)]
+    wait: Option<Duration>,
+    /// A public label, shown in listings; default `anonymous`
+    #[arg(long, env = "HOLDFAST_OWNER", value_name = "LABEL")]
+    owner: Option<String>,
+    /// The secret of the attempt; default: a new random one. Under `holdfast lock` only the flag counts
+    #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    token: Option<String>,
+    /// Take shared locks instead of exclusive ones
+    #[arg(long, env = "HOLDFAST_SHARED", value_parser = FalseyValueParser::new())]
+    shared: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RenewManyArgs {
+    /// Which of the locks; default: all that the token holds
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
+    /// The secret of the holds; in the environment it does not show in `ps`
+    #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    token: Option<String>,
+    /// A new TTL; default: the current ones
+    #[arg(long, env = "HOLDFAST_TTL", value_name = "DURATION", value_parser = duration::parse_ttl)]
+    ttl: Option<Duration>,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ReleaseManyArgs {
+    /// Which of the locks; default: all that the token holds or waits for
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
+    /// The secret of the attempt; in the environment it does not show in `ps`
+    #[arg(long, env = "HOLDFAST_TOKEN", value_name = "TOKEN", hide_env_values = true)]
+    token: Option<String>,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+pub(crate) fn acquire(args: AcquireManyArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
+    let acquire = Acquire {
+        owner: given(args.owner),
+        token: own_token(args.token, matches)?,
+        ttl: args.ttl,
+        wait: args.wait.filter(|wait| !wait.is_zero()).map_or(Wait::No, Wait::AtMost),
+        ..Acquire::default()
+    };
+    let share = if args.shared { Share::Shared } else { Share::Exclusive };
+    let locks: Vec<_> = args.names.iter().map(|name| (name.as_str(), share)).collect();
+    answer(client(&args.client)?.acquire_many(&locks, &acquire), &args.output, print::grant_many)
+}
+
+pub(crate) fn renew(args: RenewManyArgs) -> Result<(), Failure> {
+    let (client, token) = (client(&args.client)?, required_token(args.token)?);
+    let named = named(&args.names);
+    answer(client.renew_many(&token, named.as_deref(), args.ttl), &args.output, print::renewed_many)
+}
+
+pub(crate) fn release(args: ReleaseManyArgs) -> Result<(), Failure> {
+    let (client, token) = (client(&args.client)?, required_token(args.token)?);
+    let named = named(&args.names);
+    answer(client.release_many(&token, named.as_deref()), &args.output, print::released_many)
+}
+
+fn named(names: &[String]) -> Option<Vec<&str>> {
+    (!names.is_empty()).then(|| names.iter().map(String::as_str).collect())
+}

@@ -1,0 +1,73 @@
+//! The options of a hold, for `acquire` and for `lock`.
+
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::FalseyValueParser;
+use holdfast_client::{HoldOptions, Share, schedule_period};
+
+use crate::output::duration;
+
+/// The service's limit.
+const MIN_HOLD_MAX: Duration = Duration::from_secs(24 * 3_600);
+
+/// How much of a lock to take.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ShareArgs {
+    /// Take a shared lock instead of an exclusive one
+    #[arg(long, env = "HOLDFAST_SHARED", value_parser = FalseyValueParser::new(), conflicts_with = "share_limit")]
+    pub(crate) shared: bool,
+    /// The lock's total of permits, 1 to 1000000; all its users must give the same
+    #[arg(long = "limit", id = "share_limit", env = "HOLDFAST_LIMIT", value_name = "N", value_parser = parse_limit)]
+    pub(crate) limit: Option<u32>,
+    /// How many of them to take, 1 to the limit [default: 1]
+    #[arg(long, env = "HOLDFAST_PERMITS", value_name = "K", value_parser = parse_limit, requires = "share_limit")]
+    pub(crate) permits: Option<u32>,
+    /// Accept the lock's current limit if it differs, for example during a rollout
+    #[arg(long, env = "HOLDFAST_ANY_LIMIT", value_parser = FalseyValueParser::new(), requires = "share_limit")]
+    pub(crate) any_limit: bool,
+}
+
+impl ShareArgs {
+    pub(crate) fn share(&self) -> Share {
+        match (self.limit, self.shared) {
+            (Some(limit), _) => Share::Permits { limit, permits: self.permits.unwrap_or(1) },
+            (None, true) => Share::Shared,
+            (None, false) => Share::Exclusive,
+        }
+    }
+}
+
+/// The options of a hold beside its TTL.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct HoldOptionArgs {
+    /// Block the lock for this long after an expiry or a forced end, at most 5m
+    #[arg(long, env = "HOLDFAST_DELAY", value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) delay: Option<Duration>,
+    /// Keep the lock for at least this long after the grant, at most 24h. It is shortened to tolerate a schedule's
+    /// jitter: by a tenth, or by a quarter up to one minute if that is more
+    #[arg(long, env = "HOLDFAST_MIN_HOLD", value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) min_hold: Option<Duration>,
+    /// End the hold this long after the grant, despite renewals, 100ms to 366d
+    #[arg(long, env = "HOLDFAST_MAX_HOLD", value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) max_hold: Option<Duration>,
+    /// Allow one completed run per interval of a schedule, 1ms to 366d. It counts from that run's grant, and is
+    /// shortened like --min-hold
+    #[arg(long, env = "HOLDFAST_ONCE", value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) once: Option<Duration>,
+}
+
+impl HoldOptionArgs {
+    pub(crate) fn options(&self) -> HoldOptions {
+        let Self { delay, min_hold, max_hold, once } = *self;
+        // A value out of range is sent unchanged, so that the refusal names it.
+        let min_hold = min_hold.map(|span| if span <= MIN_HOLD_MAX { schedule_period(span) } else { span });
+        HoldOptions { delay, min_hold, max_hold, once }
+    }
+}
+
+pub(super) fn parse_limit(text: &str) -> Result<u32, String> {
+    const MAX: u32 = 1_000_000;
+    let limit = text.parse().ok().filter(|limit| (1..=MAX).contains(limit));
+    limit.ok_or_else(|| format!("must be a whole number between 1 and {MAX}, got {text}"))
+}

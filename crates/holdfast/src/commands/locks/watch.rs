@@ -1,0 +1,74 @@
+//! `holdfast watch`: the events of locks.
+
+use clap::Args;
+use holdfast_api::latest::LockEvent;
+use holdfast_client::{Watch, WatchItem};
+
+use crate::api::{ClientArgs, OutputArgs, client};
+use crate::output::exit::Failure;
+use crate::output::{self, duration, print};
+use crate::process::runtime;
+
+#[derive(Debug, Args)]
+pub(crate) struct WatchArgs {
+    /// Only locks with this prefix
+    #[arg(default_value = "")]
+    prefix: String,
+    /// Start after this event number, the `seq` of another answer; default: now
+    #[arg(long, env = "HOLDFAST_SINCE", value_name = "SEQ")]
+    since: Option<u64>,
+    /// Take the prefix as the whole name of one lock, which needs only the right to read that lock
+    #[arg(long, env = "HOLDFAST_EXACT", value_parser = clap::builder::FalseyValueParser::new())]
+    exact: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// Prints one line for each event, until it is interrupted.
+pub(crate) fn watch(args: WatchArgs) -> Result<(), Failure> {
+    let client = client(&args.client)?;
+    let watch = if args.exact {
+        client.watch_lock(args.prefix, args.since)
+    } else {
+        client.watch(args.prefix, args.since)
+    };
+    runtime::calling()?.block_on(follow(watch, args.output.json))
+}
+
+async fn follow(mut watch: Watch, is_json: bool) -> Result<(), Failure> {
+    loop {
+        let watched = watch.next().await.map_err(|error| Failure::of_call(&error))?;
+        let line = match (&watched, is_json) {
+            (WatchItem::Event { json, .. }, true) => String::from_utf8_lossy(json).into_owned(),
+            (WatchItem::Reset(reset), true) => {
+                serde_json::to_string(reset).expect("a reset has text keys only")
+            }
+            (WatchItem::Event { kind, json, .. }, false) => event_line(
+                kind,
+                &serde_json::from_slice(json)
+                    .map_err(|error| Failure::other(format!("unexpected event: {error}")))?,
+            ),
+            (WatchItem::Reset(reset), false) => {
+                format!("{}  reset: {}. Read again what you know", reset.seq, reset.reason)
+            }
+        };
+        if !output::line_unless_closed(&line)? {
+            return Ok(());
+        }
+    }
+}
+
+fn event_line(kind: &str, event: &LockEvent) -> String {
+    let LockEvent { seq, name, owner, fence, cause, held_ms, by, reason, .. } = event;
+    let owner = print::with_caller(owner, event.caller.as_deref());
+    let fence = fence.map(|fence| format!(", fence {fence}")).unwrap_or_default();
+    let held = held_ms.map(|ms| format!(", held for {}", duration::text(ms))).unwrap_or_default();
+    let cause = cause.as_deref().filter(|cause| *cause != kind);
+    let cause = cause.map(|cause| format!(", {cause}")).unwrap_or_default();
+    format!(
+        "{seq}  {kind}  {name}  {owner}{fence}{held}{cause}{}",
+        print::by_whom(by.as_deref(), reason.as_deref())
+    )
+}

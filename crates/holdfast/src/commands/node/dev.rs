@@ -1,0 +1,126 @@
+//! `holdfast dev`: a whole cluster in this process.
+
+use std::io::{ErrorKind, IsTerminal, Write};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::FalseyValueParser;
+use holdfast_server::{DevCluster, DevOptions, ServeError, dev_cluster};
+
+use super::serve;
+use crate::output;
+use crate::output::exit::Failure;
+use crate::process::logging::{self, LogArgs};
+use crate::process::runtime;
+use crate::process::signals::StopSignals;
+
+/// Hides election messages, because every start has an election.
+const LOG_LEVEL: &str = "warn,openraft=error";
+/// A start that takes longer reports what blocks it.
+const READY_SOON: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Args)]
+pub(crate) struct DevArgs {
+    /// How many nodes
+    #[arg(long, env = "HOLDFAST_NODES", value_name = "N", default_value_t = 3)]
+    nodes: u16,
+    /// Client port of the first node; the others follow, peer ports are 100 above. 0 takes free ports
+    #[arg(long, env = "HOLDFAST_BASE_PORT", value_name = "PORT", default_value_t = 7101)]
+    base_port: u16,
+    /// Take only TLS, with a throw-away CA, and print the two variables that clients need
+    #[arg(long, env = "HOLDFAST_SECURE", value_parser = FalseyValueParser::new())]
+    secure: bool,
+    /// Where the nodes keep their data [default: a temporary folder, removed at the end]
+    #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Prefixes of lock names, each of which is a group of its own in the metrics: jobs/,invoices/,…
+    #[arg(long, env = "HOLDFAST_METRICS_PREFIXES", value_name = "LIST")]
+    metrics_prefixes: Option<String>,
+}
+
+/// Runs a development cluster until it is told to stop.
+pub(crate) fn run(args: DevArgs, log: &LogArgs) -> Result<(), Failure> {
+    let log = logging::start_for_nodes(log, LOG_LEVEL)?;
+    serve::raise_descriptor_limit();
+    serve_all(args).map_err(|failure| log.write_failure(failure))
+}
+
+fn serve_all(args: DevArgs) -> Result<(), Failure> {
+    runtime::multi_threaded()?.block_on(async {
+        let stop = StopSignals::new()?;
+        let options = DevOptions {
+            nodes: args.nodes,
+            base_port: args.base_port,
+            data_dir: args.data_dir.filter(|path| !path.as_os_str().is_empty()),
+            metrics_prefixes: args.metrics_prefixes,
+            secure: args.secure,
+            ..DevOptions::default()
+        };
+        let mut cluster = dev_cluster(options).await.map_err(explain)?;
+        output::line(&cluster.urls().join("\n"))?;
+        if let Some(certs) = cluster.operator_certs() {
+            output::line(&format!("export HOLDFAST_ENDPOINTS={}", cluster.urls().join(",")))?;
+            output::line(&format!("export HOLDFAST_CERTS={}", shell_word(&certs.to_string_lossy())))?;
+        }
+        let mut stop = std::pin::pin!(stop.first());
+        tokio::select! {
+            ready = ready(&cluster) => ready.map_err(explain)?,
+            () = &mut stop => return cluster.shutdown().await.map_err(explain),
+        }
+        output::line("ready")?;
+        if std::io::stderr().is_terminal() {
+            say(&usage_hint(&cluster.urls()[0]));
+        }
+        tokio::select! {
+            error = cluster.failed() => Err(explain(error)),
+            () = &mut stop => cluster.shutdown().await.map_err(explain),
+        }
+    })
+}
+
+/// Waits until the cluster serves, and says so if that takes long.
+async fn ready(cluster: &DevCluster) -> Result<(), ServeError> {
+    let mut ready = std::pin::pin!(cluster.ready());
+    tokio::select! {
+        ready = &mut ready => return ready,
+        () = tokio::time::sleep(READY_SOON) => {}
+    }
+    let why = cluster.obstacle().unwrap_or_else(|| "not every node serves".into());
+    say(&format!("holdfast: still not ready after {} s: {why}", READY_SOON.as_secs()));
+    ready.await
+}
+
+/// The hint that is printed once the cluster is ready.
+fn usage_hint(url: &str) -> String {
+    match url {
+        "http://127.0.0.1:7101" => "Ctrl-C ends it; try: holdfast acquire db".into(),
+        _ if url.starts_with("https") => {
+            "Ctrl-C ends it; set the two variables, and try: holdfast acquire db".into()
+        }
+        _ => format!("Ctrl-C ends it; try: holdfast acquire db --endpoints {url}"),
+    }
+}
+
+/// Quotes a text for a POSIX shell, if it needs that.
+fn shell_word(text: &str) -> String {
+    match text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c)) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
+/// Prints to stderr and ignores a failed write.
+fn say(what: &str) {
+    let _ = writeln!(std::io::stderr(), "{what}");
+}
+
+fn explain(error: ServeError) -> Failure {
+    match error {
+        ServeError::Refused(what) => Failure::usage(what),
+        ServeError::Listen { ref source, .. } if source.kind() == ErrorKind::AddrInUse => {
+            Failure::other(format!("{error} (another holdfast dev? --base-port 0 takes free ports)"))
+        }
+        other => Failure::other(other.to_string()),
+    }
+}

@@ -1,0 +1,159 @@
+//! `holdfast recover`: turns one node's folder into a single-node cluster.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::FalseyValueParser;
+use holdfast_server::backup::{Findings, Recovered, Recovery, SignOfLife};
+use serde_json::json;
+
+use crate::api::OutputArgs;
+use crate::output::exit::{Failure, USAGE, note};
+use crate::output::{self, duration, print};
+use crate::process::runtime;
+
+#[derive(Debug, Args)]
+pub(crate) struct RecoverArgs {
+    /// The node's folder
+    #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIR")]
+    data_dir: PathBuf,
+    /// The node's number within its cluster
+    #[arg(long, env = "HOLDFAST_NODE_ID", value_name = "N")]
+    node_id: u64,
+    /// Confirm the recovery. Without this, nothing is changed, and the exit status is 64
+    #[arg(long, env = "HOLDFAST_YES", value_parser = FalseyValueParser::new())]
+    yes: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// Inspects the folder, and recovers it if that is confirmed.
+pub(crate) fn recover(args: &RecoverArgs) -> Result<(), Failure> {
+    let runtime = runtime::single_threaded()?;
+    let failed = |error: holdfast_server::backup::RecoverError| Failure::other(error.to_string());
+    let recovery = runtime.block_on(Recovery::look(&args.data_dir, args.node_id)).map_err(failed)?;
+    let findings = recovery.findings().clone();
+    let mut recovered = None;
+    if args.yes && !findings.is_whole() {
+        recovered = Some(runtime.block_on(recovery.carry_out()).map_err(failed)?);
+    }
+    if args.output.json {
+        output::line(&findings_json(&findings, recovered.as_ref()).to_string())?;
+    } else {
+        output::line(&findings_text(&findings, recovered.as_ref()))?;
+    }
+    if args.yes {
+        if recovered.is_none() {
+            note("nothing was changed: there is nothing to recover");
+        }
+        return Ok(());
+    }
+    Err(Failure::new(USAGE, format!("nothing was changed. {}", next_step(&findings))))
+}
+
+/// The advice after a dry run.
+fn next_step(findings: &Findings) -> String {
+    if let Some(objection) = findings.objection() {
+        return objection;
+    }
+    match (findings.is_whole(), findings.voters == [findings.node_id]) {
+        (true, _) => "Start the node as it is",
+        (false, true) => {
+            "To go on without the entries that are missing, say --yes; a newer backup may have more than this folder"
+        }
+        (false, false) => {
+            "If the other voters are lost for good and stopped for certain, say --yes; their folders, or a newer backup, may \
+             have more than this one"
+        }
+    }
+    .to_owned()
+}
+
+fn findings_json(findings: &Findings, recovered: Option<&Recovered>) -> serde_json::Value {
+    json!({
+        "recovered": recovered.is_some(),
+        "node_id": findings.node_id,
+        "from_cluster_id": findings.cluster_id,
+        "voters": findings.voters,
+        "last_index": findings.last_index,
+        "committed_index": findings.committed_index,
+        "as_of_ms": findings.as_of_unix_ms,
+        "last_fence": findings.last_fence,
+        "locks_held": findings.locks_held,
+        "waiters": findings.waiters,
+        "sessions": findings.sessions,
+        "loss": findings.loss.as_ref().map(ToString::to_string),
+        "answering": findings.answering.iter().map(|signs| json!({
+            "node_id": signs.peer.node,
+            "peer_addr": signs.peer.addr,
+            "sign": match signs.sign {
+                SignOfLife::Answers => "answers",
+                SignOfLife::OtherFolder => "other_folder",
+                SignOfLife::Silent => "silent",
+            },
+        })).collect::<Vec<_>>(),
+        "cluster_id": recovered.map(|recovered| recovered.cluster.to_string()),
+        "fences_above": recovered.map(|recovered| recovered.fences_above.0),
+    })
+}
+
+fn findings_text(findings: &Findings, recovered: Option<&Recovered>) -> String {
+    let Findings { node_id, last_index, committed_index, last_fence, .. } = findings;
+    let is_lost =
+        |id: &&u64| *id != node_id && findings.answering.iter().all(|signs| signs.peer.node != **id);
+    let lost: Vec<_> = findings.voters.iter().filter(is_lost).map(|id| format!("node {id}")).collect();
+    let answering: Vec<_> = findings.answering.iter().map(ToString::to_string).collect();
+    let table = print::pairs(&[
+        ("of cluster", findings.cluster_id.clone()),
+        (
+            "node",
+            format!("{node_id}{}", if findings.is_voter { "" } else { ", a learner: it may be far behind" }),
+        ),
+        ("lost", lost.join(", ")),
+        ("not lost", answering.join("; ")),
+        ("last entry", format!("{last_index}; known to be committed: {committed_index}")),
+        ("as of", findings.as_of_unix_ms.map(ago).unwrap_or_default()),
+        ("last fence", last_fence.to_string()),
+        ("locks held", findings.locks_held.to_string()),
+        ("waiters", findings.waiters.to_string()),
+        ("sessions", findings.sessions.to_string()),
+        ("new cluster", recovered.map(|recovered| recovered.cluster.to_string()).unwrap_or_default()),
+        ("fences above", recovered.map(|recovered| recovered.fences_above.to_string()).unwrap_or_default()),
+    ]);
+    format!("{table}\n\n{}", what_is_missing(findings))
+}
+
+fn what_is_missing(findings: &Findings) -> String {
+    let Findings { last_index, committed_index, .. } = findings;
+    if findings.is_whole() {
+        return "Nothing is missing: the node is the only voter. It starts as it is, without a recovery."
+            .into();
+    }
+    let mut sentences = Vec::new();
+    let missing =
+        "grants, renewals, releases, places in queues. Whoever was granted a lock there is told not_holder.";
+    if let Some(loss) = &findings.loss {
+        sentences.push(format!(
+            "This folder is not whole: {}. What it has lost is missing: {missing}",
+            loss.fact()
+        ));
+    }
+    if findings.voters != [findings.node_id] {
+        sentences.push(format!(
+            "What the lost voters have agreed on behind entry {last_index} is missing: {missing}"
+        ));
+    }
+    if committed_index < last_index {
+        sentences.push(format!(
+            "The entries behind {committed_index} may not have been agreed on; they count all the same, and holds that they \
+             granted get a new fence with their next renewal."
+        ));
+    }
+    sentences.join(" ")
+}
+
+fn ago(unix_ms: u64) -> String {
+    let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    let now_ms = u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX);
+    format!("{} ago", duration::text(now_ms.saturating_sub(unix_ms)))
+}

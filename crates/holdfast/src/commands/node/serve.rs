@@ -1,0 +1,144 @@
+//! `holdfast serve`: one node.
+
+mod args;
+
+use std::sync::Arc;
+
+use holdfast_server::{Listeners, Liveness, ServeConfig, ServeOptions, TraceConfig};
+
+pub(crate) use self::args::ServeArgs;
+use super::join;
+use crate::output::exit::Failure;
+use crate::process::logging::{self, Identity, LogArgs};
+use crate::process::runtime;
+use crate::process::signals::{self, StopSignals};
+use crate::process::systemd::ServiceManager;
+
+/// The standard variable for OpenTelemetry's collector.
+const OTEL_ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
+
+/// Runs a node until it is told to stop.
+pub(crate) fn run(args: ServeArgs, log: LogArgs) -> Result<(), Failure> {
+    let mut options = options(args, log)?;
+    let ignored = use_otel_endpoint(&mut options, std::env::var(OTEL_ENDPOINT).ok());
+    let config = options.resolve().map_err(|error| Failure::usage(error.to_string()))?;
+    let identity = Arc::new(Identity::of(config.node_id));
+    let log = logging::start_for_node(&config.log_level, config.log_format, Some(identity.clone()))?;
+    if let Err(error) = ignored {
+        tracing::warn!(error, "{OTEL_ENDPOINT} is ignored, and traces are off");
+    }
+    raise_descriptor_limit();
+    serve(config, &identity).map_err(|failure| log.write_failure(failure))
+}
+
+fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
+    runtime::multi_threaded()?.block_on(async {
+        let stop = StopSignals::new()?;
+        signals::handle_others(config.tls.as_ref().map(|tls| tls.certificates()))?;
+        let manager = ServiceManager::of_this_process();
+        let listeners = Listeners::bind(&config).map_err(|error| Failure::other(error.to_string()))?;
+        manager.send_status(&format!("opening {}", config.data_dir.display())).await;
+        let stopping = async {
+            stop.first().await;
+            manager.report_stopping().await;
+        };
+        let manager = &manager;
+        let report_status = |node: Liveness| async move {
+            manager.report_status(|| node.status_line(), async || node.answers().await).await
+        };
+        let born = |id| identity.set_cluster_id(id);
+        holdfast_server::serve(config, listeners, stopping, join::join, report_status, born)
+            .await
+            .map_err(|error| Failure::other(error.to_string()))
+    })
+}
+
+/// Allows the process as many open files as its hard limit does. With a lower limit a node serves fewer clients.
+pub(crate) fn raise_descriptor_limit() {
+    if let Err(error) = holdfast_server::raise_descriptor_limit() {
+        tracing::warn!(%error, "cannot raise the soft limit of open files");
+    }
+}
+
+/// Uses the collector that all programs of the machine share, unless the node has an option of its own for it.
+///
+/// # Errors
+/// Why that collector cannot be used. The node starts all the same: the variable was not set for it.
+fn use_otel_endpoint(options: &mut ServeOptions, endpoint: Option<String>) -> Result<(), String> {
+    let is_given = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
+    if is_given(&options.otlp_endpoint) || !is_given(&endpoint) {
+        return Ok(());
+    }
+    let endpoint = TraceConfig::endpoint(&endpoint.unwrap_or_default()).map_err(|error| error.what)?;
+    options.otlp_endpoint = Some(endpoint);
+    Ok(())
+}
+
+/// Flags and environment first, then the file.
+pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Failure> {
+    let file = match &args.config {
+        Some(path) if !path.as_os_str().is_empty() => {
+            let text = std::fs::read_to_string(path)
+                .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
+            ServeOptions::from_toml(&text)
+                .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?
+        }
+        _ => ServeOptions::default(),
+    };
+    let given = ServeOptions {
+        node_id: args.node_id,
+        listen: args.listen,
+        peer_listen: args.peer_listen,
+        advertise: args.advertise,
+        peer_advertise: args.peer_advertise,
+        data_dir: args.data_dir,
+        initial_cluster: args.initial_cluster,
+        join: args.join,
+        learner: args.learner.then_some(true),
+        heartbeat_interval: args.heartbeat_interval,
+        election_timeout: args.election_timeout,
+        election_timeout_max: args.election_timeout_max,
+        log_format: log.log_format,
+        log_level: log.log_level,
+        slow_request: args.slow_request,
+        audit: args.audit,
+        audit_file: args.audit_file,
+        otlp_endpoint: args.otlp_endpoint,
+        trace_sample_ratio: args.trace_sample_ratio,
+        metrics_prefixes: args.metrics_prefixes,
+        backup_every: args.backup_every,
+        backup_dir: args.backup_dir,
+        backup_keep: args.backup_keep,
+        idle_timeout: args.idle_timeout,
+        skip_entries: args.skip_entries,
+        page_hosts: args.page_hosts,
+        page_urls: args.page_urls,
+        certs: args.certs,
+        tls: args.tls,
+        peer_names: args.peer_names,
+        operator_names: args.operator_names,
+        health_listen: args.health_listen,
+    };
+    Ok(given.merge(file))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_collector_of_all_programs_is_used_if_it_can_be_and_no_other_is_given() {
+        let taken = |own: Option<&str>, general: &str| {
+            let mut options = ServeOptions { otlp_endpoint: own.map(Into::into), ..ServeOptions::default() };
+            let result = use_otel_endpoint(&mut options, Some(general.into()));
+            (options.otlp_endpoint, result.is_ok())
+        };
+        assert_eq!(taken(None, "http://c:4318/otlp/"), (Some("http://c:4318/otlp".into()), true));
+        assert_eq!(taken(Some(""), "http://c:4318"), (Some("http://c:4318".into()), true));
+        assert_eq!(taken(Some("http://mine:1"), "https://c"), (Some("http://mine:1".into()), true));
+        assert_eq!(taken(None, ""), (None, true));
+        for general in ["grpc://c:4318", "c:4318", "/", "http://", "%&!"] {
+            assert_eq!(taken(None, general), (None, false), "{general}");
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Arguments of `holdfast serve`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::FalseyValueParser;
+
+/// All of it may also stand in the configuration file, with underscores instead of dashes.
+#[derive(Debug, Args)]
+pub(crate) struct ServeArgs {
+    /// A TOML file with these options; flags and variables override it
+    #[arg(long, env = "HOLDFAST_CONFIG", value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// The node's id, from 1 [default: none, required]
+    ///
+    /// Never reuse it for another data folder.
+    #[arg(long, env = "HOLDFAST_NODE_ID", value_name = "N")]
+    pub(crate) node_id: Option<u64>,
+    /// HOST:PORT for clients [default: localhost:7101]
+    ///
+    /// `localhost` and `[::]` (all addresses) cover IPv4 and IPv6. Port 0 takes a free port.
+    #[arg(long, env = "HOLDFAST_LISTEN", value_name = "ADDR")]
+    pub(crate) listen: Option<String>,
+    /// HOST:PORT for peers [default: 127.0.0.1:7201]
+    ///
+    /// Only the other nodes should reach it.
+    #[arg(long, env = "HOLDFAST_PEER_LISTEN", value_name = "ADDR")]
+    pub(crate) peer_listen: Option<String>,
+    /// The node's URL for clients, without a path [default: from --listen]
+    #[arg(long, env = "HOLDFAST_ADVERTISE", value_name = "URL")]
+    pub(crate) advertise: Option<String>,
+    /// The node's address for peers [default: from --initial-cluster, or --peer-listen]
+    #[arg(long, env = "HOLDFAST_PEER_ADVERTISE", value_name = "HOST:PORT")]
+    pub(crate) peer_advertise: Option<String>,
+    /// The data folder [default: none, required]
+    ///
+    /// The node creates and locks it.
+    #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// The first members, the same on each: 1=HOST:PEERPORT,2=HOST:PEERPORT,… [default: a cluster of one]
+    ///
+    /// The first start needs all of them. Later they are fallback addresses.
+    #[arg(long, env = "HOLDFAST_INITIAL_CLUSTER", value_name = "LIST")]
+    pub(crate) initial_cluster: Option<String>,
+    /// Join the cluster of these members
+    ///
+    /// A node with data ignores it. It excludes --initial-cluster.
+    #[arg(long, env = "HOLDFAST_JOIN", value_name = "URL,URL,…")]
+    pub(crate) join: Option<String>,
+    /// Replicate all data, but never vote
+    #[arg(long, env = "HOLDFAST_LEARNER", value_parser = FalseyValueParser::new())]
+    pub(crate) learner: bool,
+    /// The time between a leader's heartbeats, 10ms to 10s [default: 60ms]
+    #[arg(long, env = "HOLDFAST_HEARTBEAT_INTERVAL", value_name = "DURATION")]
+    pub(crate) heartbeat_interval: Option<String>,
+    /// Start an election if the leader is silent for this long, at least 3 heartbeats [default: 300ms]
+    #[arg(long, env = "HOLDFAST_ELECTION_TIMEOUT", value_name = "DURATION")]
+    pub(crate) election_timeout: Option<String>,
+    /// The longest random delay before a failed election is retried, at most 120s [default: twice --election-timeout]
+    #[arg(long, env = "HOLDFAST_ELECTION_TIMEOUT_MAX", value_name = "DURATION")]
+    pub(crate) election_timeout_max: Option<String>,
+    /// Log requests that take this long, not counting waits; 0s turns it off [default: 1s]
+    #[arg(long, env = "HOLDFAST_SLOW_REQUEST", value_name = "DURATION")]
+    pub(crate) slow_request: Option<String>,
+    /// What is audited: security (refusals, calls that need operate or admin, new access texts), or all (also grants and
+    /// endings) [default: security, once the node has certificates, an access text or an audit file]
+    #[arg(long, env = "HOLDFAST_AUDIT", value_name = "WHAT")]
+    pub(crate) audit: Option<String>,
+    /// Append the audit lines to this file [default: standard error]
+    #[arg(long, env = "HOLDFAST_AUDIT_FILE", value_name = "FILE")]
+    pub(crate) audit_file: Option<PathBuf>,
+    /// Send traces over OTLP (HTTP, protobuf) to this collector, like http://127.0.0.1:4318; also taken from
+    /// OTEL_EXPORTER_OTLP_ENDPOINT [default: no traces]
+    #[arg(long, env = "HOLDFAST_OTLP_ENDPOINT", value_name = "URL")]
+    pub(crate) otlp_endpoint: Option<String>,
+    /// The fraction of requests to trace, 0 to 1, unless the client decides [default: 1]
+    #[arg(long, env = "HOLDFAST_TRACE_SAMPLE_RATIO", value_name = "RATIO")]
+    pub(crate) trace_sample_ratio: Option<String>,
+    /// Group the lock metrics by these name prefixes: jobs/,invoices/,…
+    ///
+    /// Give up to 32, of 1 to 128 bytes without control characters. Blanks are trimmed, and `other` is reserved.
+    #[arg(long, env = "HOLDFAST_METRICS_PREFIXES", value_name = "LIST")]
+    pub(crate) metrics_prefixes: Option<String>,
+    /// The time between scheduled backups, 1s to 8784h
+    ///
+    /// It needs --backup-dir.
+    #[arg(long, env = "HOLDFAST_BACKUP_EVERY", value_name = "DURATION")]
+    pub(crate) backup_every: Option<String>,
+    /// The folder for scheduled backups
+    ///
+    /// The node creates it. Nodes may share it.
+    #[arg(long, env = "HOLDFAST_BACKUP_DIR", value_name = "DIR")]
+    pub(crate) backup_dir: Option<PathBuf>,
+    /// How many of its backups the node keeps, 1 to 10000 [default: 24]
+    #[arg(long, env = "HOLDFAST_BACKUP_KEEP", value_name = "N")]
+    pub(crate) backup_keep: Option<u64>,
+    /// Close client connections that are idle for this long, 10s to 24h [default: 11m]
+    ///
+    /// Set it above the load balancer's idle timeout.
+    #[arg(long, env = "HOLDFAST_IDLE_TIMEOUT", value_name = "DURATION")]
+    pub(crate) idle_timeout: Option<String>,
+    /// Skip these log entries, which cause a panic; give every node the value from the log
+    #[arg(long, env = "HOLDFAST_SKIP_ENTRIES", value_name = "INDEX:CHECKSUM,…")]
+    pub(crate) skip_entries: Option<String>,
+    /// The host names by which browsers and local proxies may call the node
+    ///
+    /// IP addresses, localhost and the host of --advertise are always allowed.
+    #[arg(long, env = "HOLDFAST_PAGE_HOSTS", value_name = "HOST,HOST,…")]
+    pub(crate) page_hosts: Option<String>,
+    /// The members' URLs to which the web page fails over [default: their --advertise URLs]
+    #[arg(long, env = "HOLDFAST_PAGE_URLS", value_name = "URL,URL,…")]
+    pub(crate) page_urls: Option<String>,
+    /// The node's certificate folder: ca.crt, tls.crt, tls.key, optionally revoked.crl [default: no TLS]
+    ///
+    /// `holdfast certs node` makes it. The node reads it again every 2 s and on SIGHUP.
+    #[arg(long, env = "HOLDFAST_CERTS", value_name = "DIR")]
+    pub(crate) certs: Option<PathBuf>,
+    /// `only` refuses plain connections; `both` takes them too, while a cluster switches [default: only, with --certs]
+    #[arg(long, env = "HOLDFAST_TLS", value_name = "MODE")]
+    pub(crate) tls: Option<String>,
+    /// The names of node certificates from your own CA, like `*.nodes.example`
+    #[arg(long, env = "HOLDFAST_PEER_NAMES", value_name = "LIST")]
+    pub(crate) peer_names: Option<String>,
+    /// The names of operator certificates from your own CA
+    #[arg(long, env = "HOLDFAST_OPERATOR_NAMES", value_name = "LIST")]
+    pub(crate) operator_names: Option<String>,
+    /// HOST:PORT to serve /livez, /readyz and /metrics on, in plain HTTP and without credentials
+    #[arg(long, env = "HOLDFAST_HEALTH_LISTEN", value_name = "ADDR")]
+    pub(crate) health_listen: Option<String>,
+}

@@ -1,0 +1,365 @@
+//! `holdfast lock` and `holdfast elect`: a command that runs while a lock is held.
+
+mod args;
+mod command;
+mod lease;
+mod owner;
+mod signals;
+mod supervision;
+mod system;
+mod terminal;
+mod watchdog;
+
+use std::ffi::c_int;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{ExitCode, ExitStatus};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use clap::ArgMatches;
+use clap::parser::ValueSource;
+use holdfast_client::{
+    AcquireError, AlreadyDone, Client, Guard, HoldOptions, Leadership, LossReason, Refusal, ReleaseError,
+    Wait, WaitNotice,
+};
+use serde_json::Value;
+
+use self::args::RunArgs;
+pub(crate) use self::args::{ElectArgs, LockArgs};
+use self::command::NotStarted;
+use self::lease::StopTimes;
+use self::signals::Signals;
+use self::supervision::{Ended, Supervision};
+use self::system::SignalMask;
+use self::terminal::Terminal;
+use self::watchdog::Watchdog;
+use super::locks::election;
+use super::locks::options::ShareArgs;
+use crate::api;
+use crate::output::exit::{self, BUSY, CONFLICT, Failure, LOST, OTHER, SYSTEM, deadlock, note};
+use crate::output::{duration, print};
+use crate::process::runtime;
+
+/// How long the release at the end may take. The lease runs out by itself otherwise.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout if the lease is about to expire anyway.
+const LATE_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// What to acquire before the command runs.
+enum Target {
+    /// A lock, with further locks and options.
+    Lock(ShareArgs, Vec<String>, HoldOptions),
+    /// An election, with the candidate's value.
+    Election(Value),
+}
+
+/// Runs the command while it holds a lock.
+pub(crate) fn lock(args: &LockArgs, matches: Option<&ArgMatches>) -> Result<ExitCode, Failure> {
+    let options = args.hold_options.options();
+    if args.once_exit.is_some() && options.once.is_none() {
+        return Err(Failure::usage("--once-exit needs --once: how long the period is"));
+    }
+    let target = Target::Lock(args.share.clone(), args.also.clone(), options);
+    match run_under(&target, &args.run, matches)? {
+        Outcome::Ran(code) => Ok(code),
+        Outcome::AlreadyDone(done) => {
+            if !args.run.quiet {
+                note(&already_done(&args.run.name, &done));
+            }
+            Ok(ExitCode::from(args.once_exit.unwrap_or(0)))
+        }
+    }
+}
+
+/// Runs the command while it leads.
+pub(crate) fn elect(args: &ElectArgs, matches: Option<&ArgMatches>) -> Result<ExitCode, Failure> {
+    let value = api::given(args.value.clone()).map(|text| election::value(&text)).transpose()?;
+    match run_under(&Target::Election(value.unwrap_or_default()), &args.run, matches)? {
+        Outcome::Ran(code) => Ok(code),
+        Outcome::AlreadyDone(done) => Err(Failure::new(BUSY, already_done(&args.run.name, &done))),
+    }
+}
+
+/// The result of `lock` or `elect`.
+enum Outcome {
+    /// The command ran. This is the exit status.
+    Ran(ExitCode),
+    /// The run of this period was completed before.
+    AlreadyDone(AlreadyDone),
+}
+
+impl Target {
+    /// Whether a command that succeeds is the run of its period.
+    fn is_once(&self) -> bool {
+        matches!(self, Self::Lock(_, _, HoldOptions { once: Some(_), .. }))
+    }
+}
+
+fn already_done(name: &str, done: &AlreadyDone) -> String {
+    let next_in = duration::text_of(done.next_in);
+    format!("{}. The command was not run; next in {next_in}", exit::already_done(name, done))
+}
+
+/// Runs the command and returns its exit status, or one of our own: never 1, which would look like the command's.
+fn run_under(target: &Target, args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Outcome, Failure> {
+    run_on_this_thread(target, args, matches).map_err(|failure| match failure.status {
+        OTHER => Failure { status: SYSTEM, ..failure },
+        _ => failure,
+    })
+}
+
+/// Everything happens on this thread: the kernel kills the command when the thread that started it is gone.
+fn run_on_this_thread(
+    target: &Target,
+    args: &RunArgs,
+    matches: Option<&ArgMatches>,
+) -> Result<Outcome, Failure> {
+    let wait = resolve_wait(args, matches)?;
+    let mask = SignalMask::block(libc::SIGTTOU); // To handle the terminal from the background.
+    runtime::calling()?.block_on(async {
+        let mut signals = Signals::new()?;
+        let client = api::client(&args.client)?;
+        let mut stopped_by = None;
+        let stop = async { stopped_by = Some(signals.next_fatal().await) };
+        let reporter = Arc::new(WaitReporter { is_quiet: args.quiet, blocked_by: Mutex::default() });
+        let guard = match acquire(&client, target, args, wait, reporter.clone(), stop).await {
+            Ok(guard) => guard,
+            Err(AcquireError::AlreadyDone(done)) => return Ok(Outcome::AlreadyDone(done)),
+            Err(error) => return Err(not_acquired(args, error, stopped_by, &reporter)),
+        };
+        let is_once = target.is_once();
+        under_lock(args, &client, guard, &mut signals, mask, is_once).await.map(Outcome::Ran)
+    })
+}
+
+/// Reports the holder that blocks the attempt.
+struct WaitReporter {
+    is_quiet: bool,
+    /// The lock and its holder, after an attempt without a grant.
+    blocked_by: Mutex<Option<(String, String)>>,
+}
+
+impl WaitReporter {
+    fn take(&self, notice: WaitNotice) {
+        match notice {
+            WaitNotice::Waiting { lock, holder } if !self.is_quiet => {
+                note(&format!("waiting for {lock:?}, {}", print::held_by(&holder)));
+            }
+            WaitNotice::Waiting { .. } => {}
+            WaitNotice::NotGranted { lock, holder } => {
+                let held = (lock, print::held_by(&holder));
+                *self.blocked_by.lock().expect("nothing panics while it holds this") = Some(held);
+            }
+        }
+    }
+
+    fn holder(&self) -> Option<(String, String)> {
+        self.blocked_by.lock().expect("nothing panics while it holds this").take()
+    }
+}
+
+/// A flag overrides both its own variable and that of the other flag.
+fn resolve_wait(args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Wait, Failure> {
+    let is_flag =
+        |id| matches.is_some_and(|matches| matches.value_source(id) == Some(ValueSource::CommandLine));
+    match (args.wait, args.no_wait) {
+        (Some(_), true) if is_flag("wait") && is_flag("no_wait") => {
+            Err(Failure::usage("--wait and --no-wait exclude each other: give one of them"))
+        }
+        (Some(wait), no_wait) if !wait.is_zero() && (!no_wait || is_flag("wait")) => Ok(Wait::AtMost(wait)),
+        (None, false) => Ok(Wait::Forever),
+        (Some(_) | None, _) => Ok(Wait::No),
+    }
+}
+
+async fn acquire(
+    client: &Client,
+    target: &Target,
+    args: &RunArgs,
+    waiting: Wait,
+    reporter: Arc<WaitReporter>,
+    stop: impl Future<Output = ()>,
+) -> Result<Guard, AcquireError> {
+    let notify = move |notice| reporter.take(notice);
+    let owner = api::given(args.owner.clone()).unwrap_or_else(owner::default_owner);
+    match target {
+        Target::Lock(share, also, options) => {
+            let (any_limit, share) = (share.any_limit, share.share());
+            let mut request = client.lock(&args.name).ttl(args.ttl).owner(owner).share(share).on_wait(notify);
+            if any_limit {
+                request = request.any_limit();
+            }
+            for name in also.iter().filter(|name| !name.is_empty()) {
+                request = request.also(name, share);
+            }
+            let request = request.hold_options(*options);
+            let request = match waiting {
+                Wait::No => request,
+                Wait::AtMost(wait) => request.wait(wait),
+                Wait::Forever => request.wait_forever(),
+            };
+            request.acquire_until(stop).await
+        }
+        Target::Election(value) => {
+            let election = client.election(&args.name).ttl(args.ttl).owner(owner).on_wait(notify);
+            let election = match waiting {
+                Wait::No => election.wait(Duration::ZERO),
+                Wait::AtMost(wait) => election.wait(wait),
+                Wait::Forever => election,
+            };
+            election.campaign_until(value.clone(), stop).await.map(Leadership::into_guard)
+        }
+    }
+}
+
+fn not_acquired(
+    args: &RunArgs,
+    error: AcquireError,
+    stopped_by: Option<c_int>,
+    reporter: &WaitReporter,
+) -> Failure {
+    let name = &args.name;
+    // A busy lock is no error, so --quiet and --busy-exit apply.
+    let busy = |text: String| Failure::new(args.busy_exit, if args.quiet { String::new() } else { text });
+    match error {
+        AcquireError::Stopped => {
+            let number = stopped_by.expect("only a signal stops the attempt");
+            let status = u8::try_from(128 + number).expect("signals are small numbers");
+            Failure::new(
+                status,
+                format!("signal {number} ended the wait for {name:?}; the command was not run"),
+            )
+        }
+        AcquireError::Busy { delay, .. } => {
+            let (name, error) = match reporter.holder().filter(|_| delay.is_none()) {
+                Some((lock, held)) => (lock, format!("the lock is {held}")),
+                None => (name.clone(), error.to_string()),
+            };
+            busy(format!("{name:?}: {error}. The command was not run; leave out --no-wait to wait for it"))
+        }
+        AcquireError::WaitTimeout => {
+            let holder =
+                reporter.holder().map(|(lock, held)| format!(": {lock:?} is {held}")).unwrap_or_default();
+            busy(format!("{name:?}: {error}{holder}. The command was not run; --wait may be longer"))
+        }
+        AcquireError::Deadlock { cycle } => {
+            Failure::new(BUSY, format!("{name:?}: {}. The command was not run", deadlock(&cycle)))
+        }
+        AcquireError::SessionOver => Failure::new(LOST, error.to_string()),
+        // An operator has ended the wait or the fresh grant.
+        AcquireError::Lost(LossReason::Forced) => Failure::new(
+            BUSY,
+            format!(
+                "{name:?}: an operator has ended the attempt. The command was not run; holdfast history {name:?} may say why"
+            ),
+        ),
+        AcquireError::Lost(reason) => Failure::new(LOST, lost_before_start(name, reason)),
+        AcquireError::Refused(refusal) => refused(&refusal),
+        AcquireError::Unreachable(unanswered) => Failure::unreachable(unanswered),
+        AcquireError::AlreadyDone(done) => Failure::new(BUSY, already_done(name, &done)),
+        AcquireError::Protocol(what) => Failure::unreachable(format!("unexpected answer: {what}")),
+    }
+}
+
+fn refused(refusal: &Refusal) -> Failure {
+    let mut failure = Failure::of_refusal(refusal);
+    if refusal.limit_in_force().is_some() {
+        failure.message.push_str(". --any-limit takes as many under the limit in force, if it has them");
+    }
+    if failure.status == OTHER {
+        failure.status = CONFLICT;
+    }
+    failure
+}
+
+fn lost_before_start(name: &str, reason: LossReason) -> String {
+    format!(
+        "{name:?} was granted, but lost before the command could start ({reason}); a longer --ttl may help"
+    )
+}
+
+/// Runs the command, and releases the lock when its process group is empty.
+async fn under_lock(
+    args: &RunArgs,
+    client: &Client,
+    mut guard: Guard,
+    signals: &mut Signals,
+    mask: SignalMask,
+    is_once: bool,
+) -> Result<ExitCode, Failure> {
+    let clock = client.clock();
+    system::adopt_orphans().map_err(|error| Failure::other(format!("cannot adopt orphans: {error}")))?;
+    let terminal = Terminal::open();
+    let deadline = guard.deadline().unwrap_or_else(|| clock.now());
+    let times = StopTimes::before(deadline, guard.ttl(), args.kill_after);
+    // The watchdog starts first, so that it inherits no files opened for the command.
+    let watchdog = Watchdog::start(clock)
+        .inspect_err(|error| note(&format!("nobody ends the command if this program is killed: {error}")))
+        .ok();
+    let registration = watchdog.as_ref().map(|watchdog| watchdog.registration(times));
+    let register = move || registration.iter().for_each(|registration| registration());
+    let (start_by, terminal_of) = (times.terminate_at, terminal.as_ref());
+    let ended = match command::start(&args.command, &guard, start_by, register, client, terminal_of, mask) {
+        Ok(group) => {
+            let supervision =
+                Supervision::new(group, &guard, clock, terminal.as_ref(), args.kill_after, watchdog);
+            let ended = supervision.run(signals).await;
+            if let Some(terminal) = &terminal {
+                terminal.take_from(group);
+            }
+            Ok(ended)
+        }
+        Err(NotStarted::TooLate) => {
+            Err(Failure::new(LOST, lost_before_start(&args.name, LossReason::Deadline)))
+        }
+        Err(NotStarted::Failed(failure)) => Err(failure),
+    };
+    let is_late = ended.as_ref().is_ok_and(|ended| ended.lost);
+    // A failed run does not count, so another machine may retry it.
+    let is_done = is_once && ended.as_ref().is_ok_and(|ended| !ended.lost && ended.status.success());
+    let loss = release(&mut guard, is_late, is_done).await;
+    let Ended { status, lost } = ended?;
+    if lost || loss.is_some() {
+        return Ok(ExitCode::from(LOST));
+    }
+    Ok(ExitCode::from(shell_status(status)))
+}
+
+/// Releases the lock. Returns the reason if it turns out to be lost.
+async fn release(guard: &mut Guard, is_late: bool, is_done: bool) -> Option<LossReason> {
+    let was_held = guard.is_held();
+    let patience = if is_late { LATE_RELEASE_TIMEOUT } else { RELEASE_TIMEOUT };
+    let released = async {
+        match is_done {
+            true => guard.release_done().await,
+            false => guard.release().await,
+        }
+    };
+    match tokio::time::timeout(patience, released).await {
+        Ok(Ok(())) => None,
+        // The command ended in time, so a late release does not matter.
+        Ok(Err(ReleaseError::Lost(LossReason::Deadline | LossReason::MaxHold))) if !is_done => None,
+        Ok(Err(ReleaseError::Lost(reason))) => {
+            if was_held {
+                note(&format!("the lock was lost while the command ran ({reason})"));
+            }
+            Some(reason)
+        }
+        Ok(Err(error)) => {
+            note(&format!("{error}; the lock stays taken until its lease has run out"));
+            None
+        }
+        Err(_) => {
+            note(
+                "the release was not confirmed in time; the lock may stay taken until its lease has run out",
+            );
+            None
+        }
+    }
+}
+
+/// The shell's convention: the exit code, or 128 plus the signal number.
+fn shell_status(status: ExitStatus) -> u8 {
+    let number = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
+    u8::try_from(number).unwrap_or(u8::MAX)
+}

@@ -1,0 +1,105 @@
+//! The signals that reach the program while it runs a command.
+
+use std::ffi::c_int;
+use std::future::poll_fn;
+use std::task::Poll;
+
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use super::system::{self, Stopping, is_ignored};
+use crate::output::exit::Failure;
+
+/// Forwarded signals whose default action ends a process. Faults such as SIGSEGV are not forwarded, and SIGPIPE is
+/// ignored.
+const FATAL: [c_int; 15] = [
+    libc::SIGTERM,
+    libc::SIGINT,
+    libc::SIGHUP,
+    libc::SIGQUIT,
+    libc::SIGUSR1,
+    libc::SIGUSR2,
+    libc::SIGALRM,
+    libc::SIGVTALRM,
+    libc::SIGPROF,
+    libc::SIGIO,
+    libc::SIGXCPU,
+    libc::SIGXFSZ,
+    libc::SIGABRT,
+    libc::SIGTRAP,
+    libc::SIGSYS,
+];
+/// Forwarded signals that do not end a process.
+const HARMLESS: [c_int; 5] = [libc::SIGWINCH, libc::SIGCONT, libc::SIGTSTP, libc::SIGTTIN, libc::SIGURG];
+
+/// The platform's further signals that end a process.
+#[cfg(target_os = "linux")]
+fn platform_fatal() -> impl Iterator<Item = c_int> {
+    [libc::SIGPWR, libc::SIGSTKFLT].into_iter().chain(libc::SIGRTMIN()..=libc::SIGRTMAX())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn platform_fatal() -> impl Iterator<Item = c_int> {
+    std::iter::empty()
+}
+
+/// Whether a signal requests termination.
+pub(crate) fn is_termination(number: c_int) -> bool {
+    [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT].contains(&number)
+}
+
+/// The handlers of all forwarded signals.
+pub(crate) struct Signals {
+    streams: Vec<(c_int, Signal)>,
+    children: Signal,
+}
+
+impl Signals {
+    /// Installs the handlers, inside a runtime. SIGHUP stays ignored under `nohup`.
+    pub(crate) fn new() -> Result<Self, Failure> {
+        let wanted = FATAL.into_iter().chain(platform_fatal()).chain(HARMLESS);
+        let wanted = wanted.filter(|number| *number != libc::SIGHUP || !is_ignored(libc::SIGHUP));
+        let streams = wanted.map(|number| Ok((number, take(number)?))).collect::<Result<_, Failure>>()?;
+        Ok(Self { streams, children: take(libc::SIGCHLD)? })
+    }
+
+    /// The next signal that is passed on.
+    pub(crate) async fn next(&mut self) -> c_int {
+        next_of(&mut self.streams).await
+    }
+
+    /// The next signal that would end a process. Ctrl-Z stops this one meanwhile, as it does any other.
+    pub(crate) async fn next_fatal(&mut self) -> c_int {
+        loop {
+            let number = self.next().await;
+            if number == libc::SIGTSTP {
+                system::stop(Stopping::Itself);
+            }
+            if !HARMLESS.contains(&number) {
+                return number;
+            }
+        }
+    }
+
+    /// The next signal to forward, or `None` for SIGCHLD.
+    pub(crate) async fn next_or_child(&mut self) -> Option<c_int> {
+        tokio::select! {
+            _ = self.children.recv() => None,
+            number = next_of(&mut self.streams) => Some(number),
+        }
+    }
+}
+
+fn take(number: c_int) -> Result<Signal, Failure> {
+    signal(SignalKind::from_raw(number))
+        .map_err(|error| Failure::other(format!("cannot take signal {number}: {error}")))
+}
+
+async fn next_of(streams: &mut [(c_int, Signal)]) -> c_int {
+    poll_fn(|context| {
+        let ready = streams
+            .iter_mut()
+            .find_map(|(number, stream)| stream.poll_recv(context).is_ready().then_some(*number));
+        ready.map_or(Poll::Pending, Poll::Ready)
+    })
+    .await
+}

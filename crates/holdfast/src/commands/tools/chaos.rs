@@ -1,0 +1,116 @@
+//! `holdfast chaos`: random, unreliable clients that record a history.
+
+mod answer;
+mod call;
+mod client;
+mod connection;
+mod marks;
+mod recorder;
+mod workload;
+
+use std::fs::File;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::FalseyValueParser;
+use holdfast_bench::holdfast::Endpoint;
+use holdfast_client::fresh_token;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use self::client::{Client, Run};
+use self::recorder::{Recorder, clock_name};
+use crate::api::{self, ConnectionArgs};
+use crate::output;
+use crate::output::exit::Failure;
+use crate::process::runtime;
+use crate::process::signals::StopSignals;
+
+/// A call that is still open at the end is given up after this, and its outcome is unknown.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+const AFTER_HELP: &str = "\
+The clients acquire, wait, renew, read, release, disconnect and retry through every endpoint, and record a history
+(docs/history-format.md). Of every five locks, two are exclusive, one is read-write, one has permits and one is an election.
+The clients also use sessions, several locks at once, delays, least and longest holds, limit changes and forced ends.
+Name each node as an endpoint, not a proxy. Inject faults with your own tools, then run `holdfast check FILE`.
+
+With --marks, each line of standard input becomes a mark of the history: `fault TEXT` when something is about to be done
+to the cluster, `healthy TEXT` when nothing is any more and a leader serves, `note TEXT` for people.";
+
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(crate) struct ChaosArgs {
+    #[command(flatten)]
+    connection: ConnectionArgs,
+    /// The file to write; an existing one is overwritten
+    #[arg(long, env = "HOLDFAST_HISTORY", value_name = "FILE")]
+    history: PathBuf,
+    /// How long to run; SIGINT or SIGTERM ends it earlier
+    #[arg(long, env = "HOLDFAST_SECONDS", value_name = "N", default_value_t = 60)]
+    seconds: u64,
+    /// How many clients
+    #[arg(long, env = "HOLDFAST_CLIENTS", value_name = "N", default_value_t = 12)]
+    clients: u64,
+    /// How many locks they share
+    #[arg(long, env = "HOLDFAST_LOCKS", value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    locks: u64,
+    /// The seed of the clients' random choices
+    #[arg(long, env = "HOLDFAST_SEED", value_name = "N", default_value_t = 1)]
+    seed: u64,
+    /// Record each line of standard input as a mark
+    #[arg(long, env = "HOLDFAST_MARKS", value_parser = FalseyValueParser::new())]
+    marks: bool,
+}
+
+/// Runs the clients to the end of their time.
+pub(crate) fn run(args: &ChaosArgs) -> Result<(), Failure> {
+    let credentials = api::checked_credentials(&args.connection, "chaos-access")?;
+    let endpoints = args.connection.endpoints.iter().map(|url| Endpoint::parse(url, &credentials));
+    let endpoints =
+        endpoints.collect::<Result<Vec<_>, _>>().map_err(|error| Failure::usage(error.to_string()))?;
+    let path = args.history.display();
+    let cannot = |error: std::io::Error| Failure::other(format!("cannot write {path}: {error}"));
+    let file = File::create(&args.history).map_err(cannot)?;
+    let about =
+        format!("holdfast chaos --seed {} --clients {} --locks {}", args.seed, args.clients, args.locks);
+    let recorder = Recorder::begin(file, clock_name(), about).map_err(cannot)?;
+    let recorder = Arc::new(recorder);
+    let runtime = runtime::single_threaded()?;
+    let signals = runtime.block_on(run_clients(args, endpoints.into(), &recorder));
+    // The thread that reads standard input may be blocked.
+    runtime.shutdown_background();
+    signals?;
+    let counts = recorder.finish().map_err(cannot)?;
+    output::line(&format!("{counts}, in {path}"))
+}
+
+async fn run_clients(
+    args: &ChaosArgs,
+    endpoints: Arc<[Endpoint]>,
+    recorder: &Arc<Recorder>,
+) -> Result<(), Failure> {
+    let signals = StopSignals::new()?;
+    let end = Instant::now() + Duration::from_secs(args.seconds);
+    let locks = workload::locks(&fresh_token().expose()[..8], args.locks);
+    let run = Run { endpoints, locks, recorder: recorder.clone(), end };
+    let mut clients = JoinSet::new();
+    for number in 1..=args.clients {
+        clients.spawn(Client::new(number, args.seed, run.clone()).run());
+    }
+    let mut marking = JoinSet::new();
+    if args.marks {
+        let recorder = recorder.clone();
+        marking.spawn_blocking(move || marks::read(std::io::stdin().lock(), &recorder));
+    }
+    tokio::select! {
+        () = signals.first() => {}
+        () = tokio::time::sleep_until(end) => {}
+    }
+    let ended = async { while clients.join_next().await.is_some() {} };
+    // Clients that are still running after that are aborted.
+    let _ = tokio::time::timeout(DRAIN_TIMEOUT, ended).await;
+    Ok(())
+}

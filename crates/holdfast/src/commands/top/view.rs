@@ -1,0 +1,348 @@
+//! The view: from the model to the cells of a screen, and to plain text.
+
+use ratatui_core::buffer::Buffer;
+use ratatui_core::layout::Rect;
+use ratatui_core::style::{Color, Modifier, Style};
+use ratatui_core::text::Span;
+
+use super::model::{FsyncTime, Model, Rate};
+use super::ranking::{Order, Ranked, ms};
+use crate::output::duration;
+
+/// A screen of this height has room for empty lines and for all members.
+const HIGH: u16 = 30;
+/// Most members and groups that are shown on a low screen.
+const MEMBERS_MAX: usize = 7;
+const GROUPS_MAX: usize = 6;
+const KEYS: &str = "q quit  p pause  sort: h held longest, l least left, n name  up/down choose";
+
+/// Draws everything.
+pub(super) fn draw(model: &Model, buffer: &mut Buffer, area: Rect) {
+    buffer.reset();
+    let gap = if area.height < HIGH { 0 } else { 1 };
+    let mut page = Page { buffer, area, y: area.top(), gap };
+    page.header(model);
+    page.members(model);
+    page.groups(model);
+    // Each of the three lists has a heading.
+    let entries = page.room().saturating_sub(3 + 2 * gap);
+    let queues = entries / 4;
+    page.held(model, entries / 2);
+    page.queues(model, queues);
+    page.events(model);
+    page.last_line(model);
+}
+
+/// The same as lines of text, without the line of keys.
+pub(super) fn plain(model: &Model, width: u16, height: u16) -> String {
+    let area = Rect::new(0, 0, width, height);
+    let mut buffer = Buffer::empty(area);
+    draw(model, &mut buffer, area);
+    let mut lines: Vec<_> = (0..height.saturating_sub(1)).map(|y| line(&buffer, y)).collect();
+    while lines.last().is_some_and(String::is_empty) {
+        lines.pop();
+    }
+    lines.join("\n")
+}
+
+/// One line of a buffer. A wide letter stands for the cells that it covers.
+pub(super) fn line(buffer: &Buffer, y: u16) -> String {
+    let (mut text, mut x) = (String::new(), 0);
+    while x < buffer.area.width {
+        let symbol = buffer[(x, y)].symbol();
+        text.push_str(symbol);
+        x += cells(Span::raw(symbol).width().max(1));
+    }
+    text.trim_end().to_owned()
+}
+
+struct Page<'a> {
+    buffer: &'a mut Buffer,
+    area: Rect,
+    /// The next line.
+    y: u16,
+    /// Empty lines between two parts.
+    gap: u16,
+}
+
+/// How wide a column is; the last one takes what is left.
+type Widths<'a> = &'a [u16];
+
+impl Page<'_> {
+    /// The number of free lines above the last one.
+    fn room(&self) -> u16 {
+        self.area.bottom().saturating_sub(self.y + 1)
+    }
+
+    fn text(&mut self, text: &str, style: Style) {
+        if self.room() > 0 {
+            put(self.buffer, self.area.x, self.y, text, self.area.width, style);
+            self.y += 1;
+        }
+    }
+
+    fn heading(&mut self, columns: &[&str], widths: Widths<'_>) {
+        let line = Rect { y: self.y, height: 1, ..self.area };
+        if self.room() > 0 {
+            self.buffer.set_style(line, Style::new().add_modifier(Modifier::REVERSED));
+        }
+        self.row(columns, widths, Style::new().add_modifier(Modifier::REVERSED));
+    }
+
+    fn row(&mut self, columns: &[&str], widths: Widths<'_>, style: Style) {
+        if self.room() == 0 {
+            return;
+        }
+        let mut x = self.area.x;
+        for (at, column) in columns.iter().enumerate() {
+            let left = self.area.right().saturating_sub(x);
+            let width = widths.get(at).copied().unwrap_or(left).min(left);
+            put(self.buffer, x, self.y, column, width, style);
+            x = x.saturating_add(width + 1);
+        }
+        self.y += 1;
+    }
+
+    fn header(&mut self, model: &Model) {
+        let bold = Style::new().add_modifier(Modifier::BOLD);
+        let cluster = match model.cluster() {
+            Ok(cluster) => cluster,
+            Err(why) => {
+                self.text("holdfast top  no node answers", bold.fg(Color::Red));
+                self.text(why, Style::new());
+                self.y += self.gap;
+                return;
+            }
+        };
+        let leader = cluster.leader_id.map_or_else(|| "none".into(), |id| id.to_string());
+        let id = cluster.cluster_id.as_deref().unwrap_or("not formed yet");
+        let health = &cluster.health;
+        self.text(&format!("holdfast top  cluster {id}"), bold);
+        let status = format!(
+            "health {}  leader {leader}  term {}  answered by {}",
+            health.status, cluster.term, cluster.node_id
+        );
+        let colour = match health.status.as_str() {
+            "ok" => Color::Green,
+            "degraded" => Color::Yellow,
+            _ => Color::Red,
+        };
+        self.text(&status, Style::new().fg(colour));
+        if !health.reasons.is_empty() {
+            self.text(&health.reasons.join("; "), Style::new().fg(colour));
+        }
+        let totals = model.totals();
+        let causes: Vec<_> = totals
+            .causes
+            .iter()
+            .map(|(cause, rate)| format!("{cause} {}", per_second(Some(*rate))))
+            .collect();
+        let causes = if causes.is_empty() { String::new() } else { format!(" ({})", causes.join(", ")) };
+        let counts =
+            format!("held {}  waiting {}  sessions {}", totals.held, totals.waiting, totals.sessions);
+        self.text(&counts, Style::new());
+        let (grants, endings) = (per_second(totals.grants), per_second(totals.endings));
+        self.text(&format!("grants/s {grants}  endings/s {endings}{causes}"), Style::new());
+        self.y += self.gap;
+    }
+
+    fn members(&mut self, model: &Model) {
+        let Ok(cluster) = model.cluster() else { return };
+        let widths = [5, 9, 12, 7, 7, 5, 8, 10, 9];
+        let heading = ["NODE", "ROLE", "APPLIED", "LAG", "SEEN", "READY", "OPS/S", "SYNC", "DISK FREE"];
+        self.heading(&heading, &widths);
+        let shown = if self.area.height < HIGH { MEMBERS_MAX } else { usize::MAX };
+        for member in cluster.members.iter().take(shown) {
+            let metrics = model.metrics(member.id);
+            let count = |number: Option<u64>| number.map_or_else(|| "-".into(), |number| number.to_string());
+            let seen = member.last_seen_ms.map_or_else(|| "-".into(), duration::text);
+            let ready = metrics.map_or("-", |metrics| if metrics.is_ready { "yes" } else { "no" });
+            let free = metrics.map_or_else(|| "-".into(), |metrics| bytes(metrics.free_bytes));
+            let columns = [
+                member.id.to_string(),
+                member.role.clone(),
+                count(member.applied_index),
+                count(member.lag),
+                seen,
+                ready.into(),
+                per_second(model.requests(member.id)),
+                sync(model.fsync_time(member.id)),
+                free,
+            ];
+            let style = match (member.role.as_str(), &member.version) {
+                ("leader", _) => Style::new().add_modifier(Modifier::BOLD),
+                (_, None) => Style::new().fg(Color::Red), // It did not answer.
+                _ => Style::new(),
+            };
+            self.row(&columns.each_ref().map(String::as_str), &widths, style);
+        }
+        self.more(cluster.members.len(), shown, "members");
+        self.y += self.gap;
+    }
+
+    fn groups(&mut self, model: &Model) {
+        let groups = model.groups();
+        if groups.is_empty() {
+            return;
+        }
+        let widths = [28, 9, 9, 10];
+        self.heading(&["GROUP", "HOLDS", "WAITING", "ENDINGS/S"], &widths);
+        let shown = if self.area.height < HIGH { GROUPS_MAX } else { usize::MAX };
+        for (name, holds, waiting, endings) in groups.iter().take(shown) {
+            let columns = [name, &*format!("{holds}"), &*format!("{waiting}"), &*per_second(*endings)];
+            self.row(&columns, &widths, Style::new());
+        }
+        self.more(groups.len(), shown, "groups");
+        self.y += self.gap;
+    }
+
+    fn more(&mut self, all: usize, shown: usize, what: &str) {
+        if all > shown {
+            self.text(&format!("… {} more {what}", all - shown), Style::new());
+        }
+    }
+
+    /// Names take what the other columns leave.
+    fn name_width(&self, others: u16) -> u16 {
+        self.area.width.saturating_sub(others).max(8)
+    }
+
+    fn held(&mut self, model: &Model, entries: u16) {
+        let held = model.held();
+        let by = match model.order {
+            Order::Held => "HELD LONGEST",
+            Order::Left => "LEAST LEFT",
+            Order::Name => "HELD, BY NAME",
+        };
+        let scanned = model.ranking.scanned();
+        let by = match scanned {
+            Some(count) => format!("{by}, {count} looked at so far"),
+            None => by.into(),
+        };
+        let widths = [self.name_width(50), 20, 10, 8, 8];
+        self.heading(&[&by, "OWNER", "FENCE", "HELD", "LEFT"], &widths);
+        let now = ms(model.now());
+        let end = usize::from(entries).max(1);
+        let from = model.selected.map_or(0, |at| (at + 1).saturating_sub(end));
+        for (at, lock) in held.iter().enumerate().skip(from).take(entries.into()) {
+            let mut style = Style::new();
+            if model.selected == Some(at) {
+                style = style.add_modifier(Modifier::REVERSED);
+            }
+            let [owner, fence, held, left] = holding(lock, now);
+            self.row(&[&lock.name, &owner, &fence, &held, &left], &widths, style);
+        }
+        if held.is_empty() && entries > 0 {
+            self.text("no lock is held", Style::new().add_modifier(Modifier::DIM));
+        }
+        self.y += self.gap;
+    }
+
+    fn queues(&mut self, model: &Model, entries: u16) {
+        let widths = [self.name_width(50), 9, 10, 28];
+        self.heading(&["LONGEST QUEUES", "WAITING", "FIRST FOR", "HELD BY"], &widths);
+        let now = ms(model.now());
+        let mut count = 0;
+        for lock in model.ranking.longest_queues().take(entries.into()) {
+            let first = lock.waiting_since_ms.map_or_else(|| "-".into(), |since| span(now - since));
+            let holder = lock.holders.first().map_or("-", |holder| holder.owner.as_str());
+            self.row(&[&lock.name, &lock.queue_length.to_string(), &first, holder], &widths, Style::new());
+            count += 1;
+        }
+        if count == 0 && entries > 0 {
+            self.text("nobody waits", Style::new().add_modifier(Modifier::DIM));
+        }
+        self.y += self.gap;
+    }
+
+    /// Events fill the rest of the screen.
+    fn events(&mut self, model: &Model) {
+        let widths = [9, 11, self.name_width(54), 20, 10];
+        self.heading(&["EVENT", "WHAT", "LOCK", "OWNER", "FENCE"], &widths);
+        for event in model.events.iter().take(self.room().into()) {
+            let fence = event.fence.map_or_else(|| "-".into(), |fence| fence.to_string());
+            let columns = [&*event.seq.to_string(), &event.kind, &event.name, &event.owner, &fence];
+            self.row(&columns, &widths, Style::new());
+        }
+    }
+
+    /// The chosen lock in full, or the keys.
+    fn last_line(&mut self, model: &Model) {
+        let y = self.area.bottom().saturating_sub(1);
+        let held = model.held();
+        let chosen = model.selected.and_then(|at| held.get(at)).map(|lock| {
+            let holder = lock.holders.first().map_or("", |holder| &holder.owner);
+            format!("{}  {holder}", lock.name)
+        });
+        let text = chosen.unwrap_or_else(|| KEYS.into());
+        let text = if model.is_paused { format!("PAUSED  {text}") } else { text };
+        put(self.buffer, self.area.x, y, &text, self.area.width, Style::new().add_modifier(Modifier::BOLD));
+    }
+}
+
+/// Owner, fence, how long, how much is left.
+fn holding(lock: &Ranked, now_ms: i64) -> [String; 4] {
+    let Some(first) = lock.holders.iter().min_by_key(|holder| holder.since_ms) else {
+        return Default::default();
+    };
+    let owner = match lock.holders.len() {
+        1 => first.owner.clone(),
+        several => format!("{} and {} more", first.owner, several - 1),
+    };
+    let left = lock.ends_ms().map_or_else(|| "-".into(), |ends| span(ends - now_ms));
+    [owner, first.fence.to_string(), span(now_ms - first.since_ms), left]
+}
+
+/// Writes a text into a number of cells, and marks a truncation.
+fn put(buffer: &mut Buffer, x: u16, y: u16, text: &str, width: u16, style: Style) {
+    if width == 0 || !buffer.area.contains((x, y).into()) {
+        return;
+    }
+    if Span::raw(text).width() <= usize::from(width) {
+        buffer.set_stringn(x, y, text, width.into(), style);
+        return;
+    }
+    let (end, _) = buffer.set_stringn(x, y, text, usize::from(width) - 1, style);
+    buffer.set_stringn(end, y, "…", 1, style);
+}
+
+fn cells(width: usize) -> u16 {
+    u16::try_from(width).unwrap_or(u16::MAX)
+}
+
+fn span(ms: i64) -> String {
+    duration::text(u64::try_from(ms).unwrap_or(0))
+}
+
+fn per_second(rate: Rate) -> String {
+    match rate {
+        None => "-".into(),
+        Some(rate) if rate < 100.0 => format!("{rate:.1}"),
+        Some(rate) => format!("{rate:.0}"),
+    }
+}
+
+fn sync(time: Option<FsyncTime>) -> String {
+    let shown = |seconds: f64| match seconds {
+        seconds if seconds < 0.01 => format!("{:.2}ms", seconds * 1e3),
+        seconds => format!("{:.0}ms", seconds * 1e3),
+    };
+    match time {
+        None => "-".into(),
+        Some(FsyncTime::P99(seconds)) => format!("p99 {}", shown(seconds)),
+        Some(FsyncTime::Mean(seconds)) => format!("~{}", shown(seconds)),
+    }
+}
+
+fn bytes(count: u64) -> String {
+    const UNITS: [(u64, &str); 4] = [(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
+    let unit = UNITS.iter().find(|(size, _)| count >= *size);
+    match unit {
+        #[expect(clippy::cast_precision_loss, reason = "one digit behind the point is shown")]
+        Some((size, name)) => format!("{:.1} {name}", count as f64 / *size as f64),
+        None => format!("{count} B"),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,179 @@
+//! Compares frames with the files in `golden`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use holdfast_api::latest::{Cluster, LockEvent, LockList};
+use serde_json::json;
+
+use super::*;
+use crate::commands::top::metrics::{Fsyncs, Group, Metrics};
+use crate::commands::top::model::Sample;
+
+fn cluster(leader: Option<u64>, health: &str, reasons: &[&str]) -> Cluster {
+    let member = |id: u64| {
+        let is_known = leader.is_some() || id != 3;
+        let role = if leader == Some(id) { "leader" } else { "follower" };
+        json!({
+            "id": id, "role": role, "voter": true, "peer_addr": format!("10.0.0.{id}:7201"),
+            "client_url": is_known.then(|| format!("http://10.0.0.{id}:7101")), "version": is_known.then_some("0.1.0"),
+            "applied_index": is_known.then_some(4_711), "lag": leader.map(|_| id - 1),
+            "last_seen_ms": leader.map(|leader| if leader == id { 0 } else { 31 }),
+        })
+    };
+    let cluster = json!({
+        "cluster_id": "eedc3d98ab173f94c57860d3c49b6729", "node_id": 2, "leader_id": leader, "term": 7,
+        "members": [member(1), member(2), member(3)],
+        "health": {"status": health, "reasons": reasons},
+    });
+    serde_json::from_value(cluster).unwrap()
+}
+
+fn metrics(round: f64, groups: &[&str]) -> Metrics {
+    let group = |name: &&str| {
+        let group = Group { holders: 3.0, queued: 2.0, endings: round * 4.0 };
+        ((*name).to_owned(), group)
+    };
+    Metrics {
+        is_ready: true,
+        requests: round * 150.0,
+        held: 3,
+        waiting: 12,
+        sessions: 1,
+        grants: round * 12.5,
+        endings: BTreeMap::from([("released".into(), round * 12.0), ("expired".into(), round * 0.5)]),
+        free_bytes: 12_345_678_901,
+        syncs: Fsyncs { count: round * 100.0, seconds: round * 0.12, buckets: Vec::new() },
+        groups: groups.iter().map(group).collect(),
+    }
+}
+
+fn lock(name: &str, owner: &str, fence: u64, held_ms: u64, waiting: u64) -> serde_json::Value {
+    json!({
+        "name": name, "state": "held", "seq": 9, "queue_length": waiting,
+        "holders": [{"owner": owner, "fence": fence, "ttl_ms": 60_000, "expires_in_ms": 41_200, "held_ms": held_ms,
+            "metadata": {}}],
+        "queue": if waiting > 0 { json!([{"owner": "first", "waiting_ms": 8_300}]) } else { json!([]) },
+    })
+}
+
+fn page(locks: &[serde_json::Value], next: Option<&str>) -> LockList {
+    serde_json::from_value(json!({"locks": locks, "next": next, "seq": 9})).unwrap()
+}
+
+fn model(cluster: &Cluster, groups: &[&str], page: &LockList) -> Model {
+    let mut model = Model::default();
+    for round in [1_u8, 2] {
+        let nodes = cluster.members.iter().filter(|member| member.client_url.is_some());
+        model.take_sample(Sample {
+            at: Duration::from_secs(u64::from(round)),
+            cluster: Ok(cluster.clone()),
+            nodes: nodes.map(|member| (member.id, metrics(f64::from(round), groups))).collect(),
+            page: Some((None, page.clone())),
+        });
+    }
+    model
+}
+
+fn frame(model: &Model, width: u16, height: u16) -> String {
+    let area = Rect::new(0, 0, width, height);
+    let mut buffer = Buffer::empty(area);
+    draw(model, &mut buffer, area);
+    (0..height).map(|y| line(&buffer, y) + "\n").collect()
+}
+
+#[track_caller]
+fn assert_looks_like(model: &Model, width: u16, height: u16, golden: &str) {
+    let frame = frame(model, width, height);
+    assert!(frame == golden, "it looks like this:\n{frame}");
+}
+
+fn busy() -> Model {
+    let locks = [
+        lock("invoices/2024/12", "host-a:4711", 12, 3_725_000, 0),
+        lock("jobs/nightly", "host-b:17", 4_095, 62_300, 11),
+        lock(
+            "请求/锁定/夜间发票作业的名字非常非常长所以放不下",
+            "主机一号的所有者名字也很长很长",
+            13,
+            900,
+            1,
+        ),
+    ];
+    let cluster = cluster(Some(1), "ok", &[]);
+    let mut model = model(&cluster, &["invoices/", "jobs/", "other"], &page(&locks, None));
+    for (seq, kind) in [(7, "acquired"), (8, "queued"), (9, "handed_over")] {
+        let event =
+            json!({"seq": seq, "name": "jobs/nightly", "owner": "host-c", "fence": seq, "cause": null});
+        model.events.push_front(crate::commands::top::model::EventRow {
+            seq,
+            kind: kind.into(),
+            name: "jobs/nightly".into(),
+            owner: "host-c".into(),
+            fence: event["fence"].as_u64(),
+        });
+    }
+    model
+}
+
+#[test]
+fn a_busy_cluster_fits_into_80_by_24_and_120_by_40() {
+    assert_looks_like(&busy(), 80, 24, include_str!("../golden/busy-80x24.txt"));
+    assert_looks_like(&busy(), 120, 40, include_str!("../golden/busy-120x40.txt"));
+}
+
+#[test]
+fn an_empty_cluster_says_that_nothing_is_held() {
+    let model = model(&cluster(Some(1), "ok", &[]), &["other"], &page(&[], None));
+    assert_looks_like(&model, 80, 24, include_str!("../golden/empty-80x24.txt"));
+}
+
+#[test]
+fn a_cluster_without_a_leader_says_so_and_why() {
+    let reasons = ["no leader with a majority is known", "node 3 does not answer, last heard of 12 s ago"];
+    let model = model(&cluster(None, "down", &reasons), &["other"], &page(&[], None));
+    assert_looks_like(&model, 80, 24, include_str!("../golden/leaderless-80x24.txt"));
+}
+
+#[test]
+fn no_answer_at_all_is_shown_as_such() {
+    let mut model = Model::default();
+    model.take_sample(Sample {
+        at: Duration::ZERO,
+        cluster: Err("no node has answered within 2 s".into()),
+        nodes: BTreeMap::new(),
+        page: None,
+    });
+    assert_looks_like(&model, 80, 24, include_str!("../golden/silent-80x24.txt"));
+}
+
+#[test]
+fn the_chosen_lock_is_shown_in_full_and_a_pause_is_told() {
+    let mut model = busy();
+    model.select(isize::MAX);
+    model.select(isize::MAX);
+    model.is_paused = true;
+    let last = frame(&model, 80, 24).lines().last().unwrap().to_owned();
+    assert_eq!(last, "PAUSED  请求/锁定/夜间发票作业的名字非常非常长所以放不下  主机一号的所有者名字…");
+}
+
+#[test]
+fn no_size_of_the_screen_is_too_small_and_none_is_left_out_of_a_line() {
+    for (width, height) in [(1, 1), (3, 2), (10, 5), (40, 10), (79, 23), (300, 100)] {
+        let frame = frame(&busy(), width, height);
+        for line in frame.lines() {
+            assert!(Span::raw(line).width() <= usize::from(width), "{width}x{height}: {line}");
+        }
+    }
+}
+
+#[test]
+fn an_event_takes_the_hold_that_it_ended_off_the_list() {
+    let mut model = busy();
+    let event = json!({"seq": 10, "name": "invoices/2024/12", "owner": "host-a:4711", "fence": 12, "cause": "released"});
+    let event: LockEvent = serde_json::from_value(event).unwrap();
+    model.take_event("released", &event);
+    let text = plain(&model, 120, 40);
+    assert_eq!(text.matches("invoices/2024/12").count(), 1, "as an event alone:\n{text}");
+    assert!(!text.contains(KEYS));
+}

@@ -1,0 +1,169 @@
+//! How the program ends: its exit statuses, and the messages that go with them.
+
+use std::fmt;
+use std::io::Write;
+use std::process::ExitCode;
+
+use holdfast_api::latest::ErrorCode;
+use holdfast_client::{AlreadyDone, CallError, Refusal};
+
+use super::duration;
+
+/// Something went wrong that has no status of its own.
+pub(crate) const OTHER: u8 = 1;
+/// The command line, the environment or a request cannot be used (`EX_USAGE`).
+pub(crate) const USAGE: u8 = 64;
+/// The cluster cannot be reached or has no leader (`EX_UNAVAILABLE`).
+pub(crate) const UNREACHABLE: u8 = 69;
+/// The system cannot do what is needed (`EX_OSERR`).
+pub(crate) const SYSTEM: u8 = 71;
+/// The lock is busy or the wait is over (`EX_TEMPFAIL`).
+pub(crate) const BUSY: u8 = 75;
+/// The lock is lost: expired, released, forced, or never held (`EX_PROTOCOL`).
+pub(crate) const LOST: u8 = 76;
+/// A certificate or the API key was refused, or the caller lacks a right (`EX_NOPERM`).
+pub(crate) const DENIED: u8 = 77;
+/// The request conflicts with the lock's use or with the cluster's state (`EX_CONFIG`).
+pub(crate) const CONFLICT: u8 = 78;
+
+/// For the end of every help text.
+pub(crate) const STATUSES_HELP: &str = "\
+Exit status:
+  0   done
+  1   something else went wrong
+  64  the command line or the request is not valid
+  69  the cluster cannot be reached or has no leader
+  75  the lock is busy, the wait is over or would deadlock, it was done already (--once), or a quota is used up
+  76  the lock or the session is not held (any more): expired, released, forced, or another's
+  77  access is denied: a certificate, the API key or a right";
+
+/// The same for `holdfast cluster status`.
+pub(crate) const STATUS_STATUSES_HELP: &str = "\
+Exit status:
+  0   a leader with a majority is known; with --check: and all is well
+  1   with --check: the cluster serves, but something is wrong, as a node that does not answer
+  64  the command line is not valid
+  69  no leader with a majority is known, or no node answers
+  77  access is denied: a certificate, the API key or a right";
+
+/// An exit status with its message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Failure {
+    pub(crate) status: u8,
+    /// What happened and what to do next. Empty if that was written already.
+    pub(crate) message: String,
+}
+
+impl Failure {
+    pub(crate) fn new(status: u8, message: impl Into<String>) -> Self {
+        Self { status, message: message.into() }
+    }
+
+    pub(crate) fn usage(message: impl Into<String>) -> Self {
+        Self::new(USAGE, message)
+    }
+
+    pub(crate) fn other(message: impl Into<String>) -> Self {
+        Self::new(OTHER, message)
+    }
+
+    /// A failure whose message was written already.
+    pub(crate) fn already_written(status: u8) -> Self {
+        Self::new(status, "")
+    }
+
+    /// Prints the message to standard error. If that fails, the exit status has to be enough.
+    pub(crate) fn print(&self) {
+        if !self.message.is_empty() {
+            let _ = writeln!(std::io::stderr(), "holdfast: {}", self.message);
+        }
+    }
+
+    pub(crate) fn code(&self) -> ExitCode {
+        ExitCode::from(self.status)
+    }
+
+    /// A call of the API that gave no result.
+    pub(crate) fn of_call(error: &CallError) -> Self {
+        match error {
+            CallError::Refused(refusal) => Self::of_refusal(refusal),
+            CallError::Unanswered(unanswered) => Self::unreachable(unanswered),
+            CallError::Protocol(_) => Self::new(
+                UNREACHABLE,
+                format!("{error}. Do --endpoints (HOLDFAST_ENDPOINTS) name Holdfast nodes?"),
+            ),
+        }
+    }
+
+    pub(crate) fn unreachable(what: impl fmt::Display) -> Self {
+        let advice = "Is the cluster up, and do --endpoints (HOLDFAST_ENDPOINTS) name its nodes?";
+        Self::new(UNREACHABLE, format!("{what}. {advice}"))
+    }
+
+    pub(crate) fn of_refusal(refusal: &Refusal) -> Self {
+        let advice = match refusal.latest_code() {
+            Some(ErrorCode::Held) => ". Wait for it with --wait 30s",
+            Some(ErrorCode::WaitTimeout) => ". Try again, or give a longer --wait",
+            Some(ErrorCode::LeaseExpired) => ". Acquire it again with a new token; a longer --ttl may help",
+            Some(ErrorCode::Deadlock) => return Self::new(BUSY, deadlock(&refusal.cycle)),
+            Some(ErrorCode::TokenConflict) => {
+                ". Use a new token for another owner, TTL, session, metadata, delay, least or longest hold, or period"
+            }
+            Some(ErrorCode::Unauthenticated) => ". Check --certs, --api-key-file and HOLDFAST_API_KEY",
+            _ => "",
+        };
+        let detail = refusal.detail.trim_end_matches('.');
+        Self::new(refusal_status(refusal), format!("{detail} ({}){advice}", refusal.code_text))
+    }
+}
+
+/// The message for a completed run.
+pub(crate) fn already_done(name: &str, done: &AlreadyDone) -> String {
+    let AlreadyDone { owner, fence, done_ago, .. } = done;
+    format!("{name:?} was done already by {owner:?} (fence {fence}), {} ago", duration::text_of(*done_ago))
+}
+
+/// The message for a deadlock.
+pub(crate) fn deadlock(cycle: &[String]) -> String {
+    if let [name] = cycle {
+        return format!(
+            "this runs under {name:?} already, and would wait for itself (deadlock). Leave the inner lock out, or give it another name"
+        );
+    }
+    let names: Vec<_> = cycle.iter().map(|name| format!("{name:?}")).collect();
+    let names = names.join(", ");
+    format!(
+        "the wait would close a cycle of waits: {names} (deadlock). Release what is held of them, and take them again"
+    )
+}
+
+/// Prints a message to standard error, and ignores a failed write.
+pub(crate) fn note(text: &str) {
+    let _ = writeln!(std::io::stderr(), "holdfast: {text}");
+}
+
+fn refusal_status(refusal: &Refusal) -> u8 {
+    match refusal.latest_code() {
+        Some(
+            ErrorCode::Held
+            | ErrorCode::WaitTimeout
+            | ErrorCode::QueueFull
+            | ErrorCode::QuotaFull
+            | ErrorCode::RateLimited
+            | ErrorCode::Deadlock
+            | ErrorCode::AlreadyDone,
+        ) => BUSY,
+        Some(
+            ErrorCode::LeaseExpired
+            | ErrorCode::LeaseReleased
+            | ErrorCode::LeaseForced
+            | ErrorCode::NotHolder
+            | ErrorCode::SessionExpired
+            | ErrorCode::SessionNotFound
+            | ErrorCode::SessionNotYours,
+        ) => LOST,
+        Some(ErrorCode::InvalidArgument | ErrorCode::TooLarge) => USAGE,
+        _ if refusal.is_access_denied() => DENIED,
+        _ => OTHER,
+    }
+}

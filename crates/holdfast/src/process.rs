@@ -1,0 +1,8 @@
+//! What the program needs from its process: runtimes, signals, logs and the environment.
+
+pub(crate) mod environment;
+pub(crate) mod host;
+pub(crate) mod logging;
+pub(crate) mod runtime;
+pub(crate) mod signals;
+pub(crate) mod systemd;

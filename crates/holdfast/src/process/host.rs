@@ -1,0 +1,11 @@
+//! The machine that the program runs on.
+
+/// The name of this machine.
+pub(crate) fn host_name() -> Option<String> {
+    let mut name = [0_u8; 256];
+    // SAFETY: the buffer is ours, and its length is given.
+    let status = unsafe { libc::gethostname(name.as_mut_ptr().cast(), name.len()) };
+    let length = name.iter().position(|byte| *byte == 0)?;
+    let text = String::from_utf8(name[..length].to_vec()).ok()?;
+    (status == 0 && !text.is_empty()).then_some(text)
+}

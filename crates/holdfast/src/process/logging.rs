@@ -1,0 +1,160 @@
+//! Logs go to stderr, as text or as JSON lines.
+
+mod fields;
+mod json;
+mod text;
+mod writer;
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::fs::File;
+use std::io::{IsTerminal, Write};
+use std::os::fd::AsFd;
+use std::panic::PanicHookInfo;
+use std::sync::{Arc, OnceLock};
+
+use clap::Args;
+use holdfast_server::LogFormat;
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
+
+use self::writer::{FlushOnDrop, LogWriter};
+use crate::output::exit::Failure;
+
+/// These libraries log request bytes, and so tokens, at more verbose levels.
+const CAPPED_TARGETS: [&str; 4] = ["h2=warn", "hyper=warn", "hyper_util=warn", "tokio_util=warn"];
+
+/// The logging options.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct LogArgs {
+    /// How log lines look: text, or json with one object a line [default: text]
+    #[arg(long, global = true, env = "HOLDFAST_LOG_FORMAT", value_name = "FORMAT")]
+    pub(crate) log_format: Option<String>,
+    /// A level (error, warn, info, debug, trace), or a filter per module [default: warn, and info,openraft=error for a node]
+    #[arg(long, global = true, env = "HOLDFAST_LOG_LEVEL", value_name = "LEVEL")]
+    pub(crate) log_level: Option<String>,
+}
+
+/// The node and the cluster that log lines name.
+#[derive(Debug)]
+pub(crate) struct Identity {
+    node_id: u64,
+    cluster_id: OnceLock<String>,
+}
+
+impl Identity {
+    pub(crate) fn of(node_id: u64) -> Self {
+        Self { node_id, cluster_id: OnceLock::new() }
+    }
+
+    /// From now on lines carry the id of the cluster.
+    pub(crate) fn set_cluster_id(&self, id: String) {
+        let _ = self.cluster_id.set(id); // It never changes.
+    }
+}
+
+/// The log of a process that serves, which never blocks the process. What is left in its queue is written on drop.
+#[derive(Debug)]
+pub(crate) struct NodeLog {
+    writer: LogWriter,
+    _flush: FlushOnDrop,
+}
+
+impl NodeLog {
+    /// Logs the failure that ends the process, and returns it without its message.
+    pub(crate) fn write_failure(mut self, failure: Failure) -> Failure {
+        let _ = writeln!(self.writer, "holdfast: {}", failure.message); // Dropping it is counted.
+        Failure::already_written(failure.status)
+    }
+}
+
+/// Starts blocking logging, for a short-lived command.
+pub(crate) fn start(log: &LogArgs, default_level: &str) -> Result<(), Failure> {
+    let (level, format) = given(log, default_level)?;
+    start_with(&level, format, None, BoxMakeWriter::new(std::io::stderr))
+}
+
+/// Starts non-blocking logging from the arguments, for a server process.
+pub(crate) fn start_for_nodes(log: &LogArgs, default_level: &str) -> Result<NodeLog, Failure> {
+    let (level, format) = given(log, default_level)?;
+    start_for_node(&level, format, None)
+}
+
+/// Starts non-blocking logging with a level or a `tracing` filter.
+pub(crate) fn start_for_node(
+    level: &str,
+    format: LogFormat,
+    identity: Option<Arc<Identity>>,
+) -> Result<NodeLog, Failure> {
+    let failed = |error| Failure::other(format!("cannot log to standard error: {error}"));
+    // A separate descriptor: the handle of the standard library stays locked while a write blocks.
+    let stderr = File::from(std::io::stderr().as_fd().try_clone_to_owned().map_err(failed)?);
+    let (writer, flush) =
+        LogWriter::start(stderr, holdfast_server::count_dropped_log_lines).map_err(failed)?;
+    start_with(level, format, identity, BoxMakeWriter::new(writer.clone()))?;
+    std::panic::set_hook(Box::new(log_panic));
+    Ok(NodeLog { writer, _flush: flush })
+}
+
+/// Logs a panic. The standard library would write it to standard error itself, and block while nobody reads that.
+fn log_panic(panic: &PanicHookInfo<'_>) {
+    let backtrace = Backtrace::capture();
+    let backtrace = (backtrace.status() == BacktraceStatus::Captured).then(|| backtrace.to_string());
+    tracing::error!(backtrace, "{}", panic.to_string().replace('\n', " "));
+}
+
+/// Level and format.
+fn given(log: &LogArgs, default_level: &str) -> Result<(String, LogFormat), Failure> {
+    let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
+    let level = given(&log.log_level).unwrap_or_else(|| default_level.into());
+    let format = match given(&log.log_format).as_deref() {
+        None | Some("text") => LogFormat::Text,
+        Some("json") => LogFormat::Json,
+        Some(other) => {
+            let message = format!("--log-format (HOLDFAST_LOG_FORMAT) must be text or json, got `{other}`");
+            return Err(Failure::usage(message));
+        }
+    };
+    Ok((level, format))
+}
+
+fn start_with(
+    level: &str,
+    format: LogFormat,
+    identity: Option<Arc<Identity>>,
+    writer: BoxMakeWriter,
+) -> Result<(), Failure> {
+    // `tracing` would report a failed write to standard error, and panic because that fails as well.
+    let lines = tracing_subscriber::fmt()
+        .with_env_filter(filter(level)?)
+        .with_writer(writer)
+        .log_internal_errors(false);
+    match format {
+        LogFormat::Json => lines.event_format(json::Json { identity }).init(),
+        LogFormat::Text => lines.with_ansi(std::io::stderr().is_terminal()).event_format(text::Text).init(),
+    }
+    Ok(())
+}
+
+fn filter(level: &str) -> Result<EnvFilter, Failure> {
+    let usage = |error: &dyn std::fmt::Display| {
+        Failure::usage(format!("--log-level (HOLDFAST_LOG_LEVEL) `{level}`: {error}"))
+    };
+    let filter = EnvFilter::try_new(level).map_err(|error| usage(&error))?;
+    CAPPED_TARGETS.iter().try_fold(filter, |filter, directive| {
+        Ok(filter.add_directive(directive.parse().map_err(|error| usage(&error))?))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn libraries_that_see_what_clients_send_stay_discreet_whatever_is_asked_for() {
+        let filter = filter("trace,h2=trace").unwrap().to_string();
+        for directive in CAPPED_TARGETS {
+            assert!(filter.contains(directive), "{filter}");
+        }
+        assert!(!filter.contains("h2=trace"), "{filter}");
+    }
+}

@@ -1,0 +1,79 @@
+//! The runtimes that commands run on.
+
+use std::num::NonZero;
+use std::ops::Deref;
+use std::os::unix::net::UnixStream;
+
+use tokio::runtime::{Builder, Runtime};
+
+use crate::output::exit::Failure;
+
+/// Everything on this thread.
+pub(crate) fn single_threaded() -> Result<Runtime, Failure> {
+    start(&mut Builder::new_current_thread())
+}
+
+/// For one call of the API, or one command under a lock.
+///
+/// Dropping it does not wait for blocking tasks, such as a DNS lookup that hangs.
+pub(crate) struct Calling(Option<Runtime>);
+
+pub(crate) fn calling() -> Result<Calling, Failure> {
+    single_threaded().map(|runtime| Calling(Some(runtime)))
+}
+
+impl Deref for Calling {
+    type Target = Runtime;
+
+    fn deref(&self) -> &Runtime {
+        self.0.as_ref().expect("it is there until the end")
+    }
+}
+
+impl Drop for Calling {
+    fn drop(&mut self) {
+        self.0.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
+/// For nodes: half of the cores.
+///
+/// The disk and the network need the other half. Under light load a second thread only adds wake-ups
+/// (docs/decisions/0019-speed.md).
+pub(crate) fn multi_threaded() -> Result<Runtime, Failure> {
+    let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+    let threads = (cores / 2).max(1);
+    start(Builder::new_multi_thread().worker_threads(threads))
+}
+
+fn start(builder: &mut Builder) -> Result<Runtime, Failure> {
+    check_descriptors()
+        .and_then(|()| builder.enable_all().build())
+        .map_err(|error| Failure::other(format!("cannot start the runtime: {error}")))
+}
+
+/// A runtime takes six file descriptors, and tokio panics if those for signals are refused.
+fn check_descriptors() -> std::io::Result<()> {
+    let _six = [UnixStream::pair()?, UnixStream::pair()?, UnixStream::pair()?];
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_name_server_that_is_silent_does_not_keep_the_program_from_ending() {
+        let (ended, end) = mpsc::channel();
+        std::thread::spawn(move || {
+            let runtime = calling().unwrap();
+            runtime.block_on(async { drop(tokio::task::spawn_blocking(std::thread::park)) });
+            drop(runtime);
+            ended.send(()).unwrap();
+        });
+        end.recv_timeout(Duration::from_secs(20)).expect("the runtime waits for nobody");
+    }
+}

@@ -1,0 +1,63 @@
+//! Signals: SIGTERM and SIGINT end a node, the first one gracefully, a second one at once. Others do not end it.
+
+use holdfast_tls::Certificates;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use crate::output::exit::Failure;
+
+/// Keeps SIGHUP, SIGUSR1 and SIGUSR2 from ending the process, as they would by default: tools that rotate logs send them to all
+/// nodes at the same minute. SIGHUP reloads the certificates. Within a runtime only.
+pub(crate) fn handle_others(certificates: Option<&Certificates>) -> Result<(), Failure> {
+    for kind in [SignalKind::hangup(), SignalKind::user_defined1(), SignalKind::user_defined2()] {
+        let mut signal = take(kind)?;
+        let reloaded = certificates.filter(|_| kind == SignalKind::hangup()).cloned();
+        tokio::spawn(async move {
+            while signal.recv().await.is_some() {
+                if let Some(certificates) = &reloaded {
+                    holdfast_server::reload_certificates(certificates).await;
+                    continue;
+                }
+                let signal = kind.as_raw_value();
+                tracing::info!(
+                    signal,
+                    "the signal changes nothing: the node serves on, and writes to the same log"
+                );
+            }
+        });
+    }
+    Ok(())
+}
+
+fn take(kind: SignalKind) -> Result<Signal, Failure> {
+    signal(kind).map_err(|error| Failure::other(format!("cannot take signals: {error}")))
+}
+
+/// SIGTERM and SIGINT, from here on.
+pub(crate) struct StopSignals {
+    terminate: Signal,
+    interrupt: Signal,
+}
+
+impl StopSignals {
+    /// Takes the signals over. Within a runtime only.
+    pub(crate) fn new() -> Result<Self, Failure> {
+        Ok(Self { terminate: take(SignalKind::terminate())?, interrupt: take(SignalKind::interrupt())? })
+    }
+
+    /// Completes at the first signal. The second one ends the process at once.
+    pub(crate) async fn first(mut self) {
+        let number = self.next().await;
+        tracing::info!(signal = number, "stopping; the same signal again ends the process at once");
+        tokio::spawn(async move {
+            let number = self.next().await;
+            std::process::exit(128 + number);
+        });
+    }
+
+    async fn next(&mut self) -> i32 {
+        tokio::select! {
+            _ = self.terminate.recv() => SignalKind::terminate().as_raw_value(),
+            _ = self.interrupt.recv() => SignalKind::interrupt().as_raw_value(),
+        }
+    }
+}
