@@ -1,4 +1,4 @@
-//! Serves the three files of the web page. They are open to everybody and no part of the API's description.
+//! Serves the files of the web page. They are open to everybody and no part of the API's description.
 
 use std::sync::Arc;
 
@@ -14,18 +14,42 @@ use axum::routing::{MethodRouter, get};
 use super::cluster_events::wait_for_members;
 use crate::http::{App, AppState, typed};
 
+/// Pairs the path of each file under `ui/` with its text.
+macro_rules! embedded {
+    ($($name:literal),* $(,)?) => {
+        &[$((concat!("/ui/", $name), include_str!(concat!("../../ui/", $name)))),*]
+    };
+}
+
 const HTML: &str = include_str!("../../ui/page.html");
-const SCRIPT: &str = include_str!("../../ui/page.js");
 const STYLE: &str = include_str!("../../ui/page.css");
+/// The entry, and the modules that it imports.
+const SCRIPTS: &[(&str, &str)] = embedded![
+    "page.js",
+    "js/actions.js",
+    "js/api.js",
+    "js/connection.js",
+    "js/consequences.js",
+    "js/dom.js",
+    "js/links.js",
+    "js/reads.js",
+    "js/render.js",
+    "js/state.js",
+    "js/text.js",
+    "js/views/board.js",
+    "js/views/controls.js",
+    "js/views/detail.js",
+    "js/views/end_form.js",
+    "js/views/header.js",
+    "js/words.js",
+];
 
 /// The path and the handler of each file.
-pub(super) fn files() -> [(&'static str, MethodRouter<Arc<App>>); 4] {
-    [
-        ("/ui", file("text/html; charset=utf-8", HTML)),
-        ("/ui/", file("text/html; charset=utf-8", HTML)),
-        ("/ui/page.js", file("text/javascript; charset=utf-8", SCRIPT)),
-        ("/ui/page.css", file("text/css; charset=utf-8", STYLE)),
-    ]
+pub(super) fn files() -> impl Iterator<Item = (&'static str, MethodRouter<Arc<App>>)> {
+    let pages = ["/ui", "/ui/"].map(|path| (path, file("text/html; charset=utf-8", HTML)));
+    let style = ("/ui/page.css", file("text/css; charset=utf-8", STYLE));
+    let scripts = SCRIPTS.iter().map(|&(path, text)| (path, file("text/javascript; charset=utf-8", text)));
+    pages.into_iter().chain([style]).chain(scripts)
 }
 
 /// Sends a browser that opens `/` to the page.
@@ -59,7 +83,7 @@ fn file(content_type: &'static str, text: &'static str) -> MethodRouter<Arc<App>
     })
 }
 
-/// The page may connect to its own node and to the other members, and load nothing but its two files.
+/// The page may connect to its own node and to the other members, and load nothing but its own files.
 fn content_policy(app: &App, head: &Parts) -> String {
     let origins = app.page_origins(head);
     let members: String = origins.iter().filter(|it| it.fits_policy()).map(|it| format!(" {it}")).collect();
@@ -79,7 +103,7 @@ mod tests {
             ["innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "eval", "Function(", "srcdoc"];
         let others =
             ["style=", "<style", "<script>", "://", "@import", "url(", "Storage", "cookie", "Date.now"];
-        for text in [HTML, SCRIPT, STYLE] {
+        for text in SCRIPTS.iter().map(|(_, text)| *text).chain([HTML, STYLE]) {
             for word in sinks.iter().chain(&others) {
                 assert!(!text.contains(word), "{word}");
             }
@@ -91,7 +115,19 @@ mod tests {
     #[test]
     fn the_page_has_words_for_every_way_in_which_a_hold_or_a_wait_ends() {
         for cause in holdfast_core::Cause::ALL {
-            assert!(SCRIPT.contains(&format!("\n  {}: '", cause.as_str())), "{cause:?}");
+            let entry = format!("\n  {}: '", cause.as_str());
+            assert!(SCRIPTS.iter().any(|(_, text)| text.contains(&entry)), "{cause:?}");
         }
+    }
+
+    #[test]
+    fn every_imported_module_is_served() {
+        let mut imported = std::collections::BTreeSet::from(["/ui/page.js".to_owned()]);
+        for (path, text) in SCRIPTS {
+            let base = reqwest::Url::parse("http://node").unwrap().join(path).unwrap();
+            let imports = text.lines().filter_map(|line| line.split_once("} from '")?.1.strip_suffix("';"));
+            imported.extend(imports.map(|import| base.join(import).unwrap().path().to_owned()));
+        }
+        assert_eq!(imported, SCRIPTS.iter().map(|(path, _)| (*path).to_owned()).collect());
     }
 }

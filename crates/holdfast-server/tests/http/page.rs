@@ -21,9 +21,12 @@ async fn only_browsers_are_sent_to_the_page_and_its_files_have_a_strict_policy()
     }
     service.post("/", json!({})).await.problem("not_found");
     service.post("/ui", json!({})).await.problem("method_not_allowed");
-    for (path, kind) in
-        [("/ui", "text/html"), ("/ui/page.js", "text/javascript"), ("/ui/page.css", "text/css")]
-    {
+    for (path, kind) in [
+        ("/ui", "text/html"),
+        ("/ui/page.js", "text/javascript"),
+        ("/ui/js/views/board.js", "text/javascript"),
+        ("/ui/page.css", "text/css"),
+    ] {
         let file = get(&service, path, "Origin: http://box").await;
         assert!(file.header("content-type").unwrap().starts_with(kind), "{path}");
         let policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; \

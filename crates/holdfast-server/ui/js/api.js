@@ -1,0 +1,53 @@
+// Requests to the node in use.
+
+import { now, READ_GAP_MS, state, TIMEOUT_MS } from './state.js';
+
+/** An error that a node has answered with. */
+export class Refusal extends Error {
+  constructor(status, problem) {
+    super(problem.detail ?? `The node answered with status ${status}.`);
+    this.status = status;
+    this.code = problem.code;
+  }
+}
+
+/** Keeps all digits of integers beyond 2^53, such as ids in metadata. */
+export function readJson(text) {
+  if (!/\d{16}/.test(text)) return JSON.parse(text);
+  const isLarge = (value, source) => !Number.isSafeInteger(value) && /^-?\d+$/.test(source);
+  return JSON.parse(text, (_, value, context) => (isLarge(value, context?.source) ? BigInt(context.source) : value));
+}
+
+export const writeJson = (data) => JSON.stringify(data, (_, value) => (typeof value === 'bigint' ? JSON.rawJSON(value) : value));
+
+/** Sends a request to the node in use. Lock names go in the query: browsers resolve `..` in a path. */
+export async function request(path, query, signal, body) {
+  const url = new URL(path, state.node);
+  url.search = new URLSearchParams(Object.entries(query).filter(([, value]) => value || value === 0));
+  const response = await fetch(url, {
+    method: body ? 'POST' : 'GET',
+    headers: {
+      ...(state.key && { authorization: `Bearer ${state.key}` }),
+      ...(body && { 'content-type': 'application/json' }),
+    },
+    body: body && JSON.stringify(body),
+    // The browser's client certificate counts as a credential.
+    credentials: 'include',
+    cache: 'no-store',
+    redirect: 'error',
+    signal,
+  });
+  if (response.status === 429) {
+    // The caller's rate limit has refused it, so nothing was done. The signal ends the repeats.
+    await new Promise((resolve) => setTimeout(resolve, READ_GAP_MS));
+    return request(path, query, signal, body);
+  }
+  if (!response.ok) throw new Refusal(response.status, await response.json().catch(() => ({})));
+  return response;
+}
+
+export async function get(path, query, signal) {
+  const response = await request(path, query, AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]));
+  if (!state.isStreaming) state.heardAt = now();
+  return readJson(await response.text());
+}

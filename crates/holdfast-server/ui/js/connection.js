@@ -1,0 +1,155 @@
+// Follows one node's events, and fails over to the next node.
+
+import { get, readJson, request } from './api.js';
+import { byId, foreign, show } from './dom.js';
+import { linked } from './links.js';
+import { keepReading, pause, readAll, reads, scopeQuery } from './reads.js';
+import { render } from './render.js';
+import {
+  EVENTS_MAX, EVENTS_SEARCHED, hasNoLeader, LAG_SAMPLES, matches, mayRead, noData, now, READ_GAP_MS, state, TIMEOUT_MS,
+} from './state.js';
+
+let connection = new AbortController();
+const RECONNECT = new Error('The page asks for other data.');
+
+export const reconnect = () => connection.abort(RECONNECT);
+
+function noteCluster(cluster, pageUrls) {
+  const known = state.cluster?.cluster_id;
+  if (known && cluster.cluster_id && cluster.cluster_id !== known) {
+    if (state.node !== location.origin) throw new Error('The node belongs to another cluster.');
+    Object.assign(state, noData());
+    throw RECONNECT;
+  }
+  state.cluster = cluster;
+  for (const { id, lag } of cluster.members) {
+    state.lag.set(id, [...(state.lag.get(id) ?? []), lag ?? 0].slice(-LAG_SAMPLES));
+  }
+  // A key that was entered over TLS never goes to a plain address.
+  const isUsable = (url) => URL.canParse(url) && [location.protocol, 'https:'].includes(new URL(url).protocol);
+  const urls = pageUrls ?? (state.currentAt === null ? cluster.members.map((member) => member.client_url) : state.nodes);
+  state.nodes = [...new Set([location.origin, ...urls.filter(isUsable).map((url) => new URL(url).origin)])];
+}
+
+function noteStatus(status) {
+  if (status.access_revision > state.rights.revision) throw RECONNECT;
+  if (state.status?.cluster.leader_id === null && status.cluster.leader_id === null) throw new Error('The node knows no leader.');
+  state.status = status;
+  noteCluster(status.cluster, status.page_urls);
+}
+
+function keep(events, event) {
+  // Network delay must not change the order.
+  events.push({ ...event, at: Math.max(now() - (event.age_ms ?? 0), events.at(-1)?.at ?? -Infinity) });
+  if (events.length > EVENTS_MAX) events.shift();
+}
+
+function noteLockEvent(event) {
+  const isReset = event.event === 'reset';
+  if (isReset && state.seq !== null) keep(state.events, { ...event, detail: `Events are missing: ${event.reason}.` });
+  if (!isReset && event.name.startsWith(state.find)) keep(state.events, event);
+  if (isReset || event.name === state.selected?.lock) reads.isHistoryOld = true;
+  state.seq = event.seq;
+  reads.eventAt = now();
+  reads.wake();
+}
+
+function noteEvent(event) {
+  if (event.event === 'status') noteStatus(event);
+  else if (event.seq === undefined) keep(state.clusterEvents, event);
+  else noteLockEvent(event);
+}
+
+/** Reads server-sent events with `fetch`, because `EventSource` cannot send a key. Ends only with an error. */
+async function streamEvents(controller) {
+  const past = state.find || state.scope !== '*' ? EVENTS_SEARCHED : EVENTS_MAX;
+  const since = state.seq ?? (state.overview.waiting && Math.max(0, state.overview.waiting.seq - past));
+  const query = { ...scopeQuery(), since, include: 'age,cluster' };
+  const inTime = (promise) => {
+    const timer = setTimeout(() => controller.abort(new Error('The node is silent.')), TIMEOUT_MS);
+    return promise.finally(() => clearTimeout(timer));
+  };
+  const response = await inTime(request('/v1/events', query, controller.signal));
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  // Each stream begins with the cluster events that its node remembers.
+  state.clusterEvents = [];
+  let rest = '';
+  for (;;) {
+    const { value, done } = await inTime(reader.read());
+    if (done) throw new Error('The node ended the stream.');
+    const lines = (rest + value).split('\n');
+    rest = lines.pop();
+    lines.filter((line) => line.startsWith('data:')).forEach((line) => noteEvent(readJson(line.slice(5))));
+    state.heardAt = now();
+    // A node that cannot serve sends a stream without an id.
+    if (!state.isStreaming && lines.some((line) => line.startsWith('id:'))) {
+      Object.assign(state, { isStreaming: true, failure: null });
+      render();
+    }
+  }
+}
+
+/** Moves the scope to a readable pattern that covers the name, or else to any readable one. Says whether it moved. */
+export function moveScope(name) {
+  const read = state.rights?.read ?? [];
+  const candidates = read.includes('*') ? ['*'] : [...read.filter((pattern) => pattern === state.scope), ...read];
+  const scope = candidates.find((pattern) => name && matches(pattern, name)) ?? candidates[0] ?? state.scope;
+  const hasMoved = scope !== state.scope;
+  if (hasMoved) Object.assign(state, { scope, seq: null, events: [], pages: [] });
+  return hasMoved;
+}
+
+/** Follows the node in use until it fails. */
+async function followNode(controller) {
+  const { signal } = controller;
+  state.rights = await get('/v1/whoami', {}, signal);
+  state.status = null;
+  if (state.rights.known) noteCluster(await get('/v1/cluster', {}, signal));
+  moveScope(state.selected?.lock);
+  if (!mayRead()) {
+    state.failure = null;
+    render();
+    return pause(TIMEOUT_MS, signal);
+  }
+  Object.assign(reads, { lastAt: now(), isHistoryOld: true });
+  await readAll(signal);
+  if (hasNoLeader()) throw new Error('The node knows no leader.');
+  return Promise.all([streamEvents(controller), keepReading(signal)]);
+}
+
+/** Decides how to go on after a connection has ended. Returns how long to wait. */
+function recover(error) {
+  if (error === RECONNECT) return 0;
+  if (error.status === 401 && state.key) {
+    useKey(null);
+    state.isSigningIn = true;
+    show('key-error', foreign(error.message));
+    return 0;
+  }
+  state.failure = error;
+  state.node = state.nodes[(state.nodes.indexOf(state.node) + 1) % state.nodes.length];
+  return state.node === location.origin || hasNoLeader() ? READ_GAP_MS : 100;
+}
+
+export async function followCluster() {
+  for (;;) {
+    const controller = new AbortController();
+    connection = controller;
+    // A browser has only six connections to a host, so a hidden tab keeps none.
+    const following = document.hidden ? pause(60_000, controller.signal) : followNode(controller);
+    const waitMs = await following.then(() => 0, (error) => recover(controller.signal.reason ?? error));
+    controller.abort();
+    state.isStreaming = false;
+    if (waitMs > 0) {
+      connection = new AbortController();
+      render();
+      await pause(waitMs, connection.signal);
+    }
+  }
+}
+
+export function useKey(key) {
+  byId('end').close();
+  Object.assign(state, noData(), { key, isSigningIn: false, failure: null, currentAt: null, selected: linked() });
+  reconnect();
+}

@@ -1,0 +1,66 @@
+// Says what follows if a hold or a wait is ended.
+
+import { foreign, h, t } from './dom.js';
+import { count, exactSpan, span, sum } from './text.js';
+import { isSilent, otherLocks } from './words.js';
+
+/** The waiters at the front of the queue that fit beside these holders, up to one that also needs other locks. */
+function admitted({ limit, holders, queue }) {
+  let permits = sum(holders.map((holder) => holder.permits ?? 0));
+  let mode = holders[0]?.mode;
+  const fitting = [];
+  for (const waiter of queue) {
+    permits += waiter.permits ?? 0;
+    const fits = limit ? permits <= limit : !mode || (mode === 'shared' && waiter.mode === 'shared');
+    if (!fits || (waiter.together_count && fitting.length > 0)) break;
+    fitting.push(waiter);
+    if (waiter.together_count) break;
+    mode = waiter.mode;
+  }
+  return fitting;
+}
+
+/** Who gets a lock that is left with these holders and waiters. */
+function successionWords(lock, delayMs) {
+  const [next, ...others] = admitted(lock);
+  const when = delayMs > 0 ? `after a delay of ${exactSpan(delayMs)}` : 'at once';
+  if (next) {
+    const subject = [h('b', foreign(next.owner)), others.length > 0 ? ` and ${others.length} more get` : ' gets'];
+    const condition = next.together_count ? t`, if it can also have ${otherLocks(next)}` : '';
+    return t`${subject} it ${when}, with a higher fence${condition}.`;
+  }
+  if (lock.holders.length === 0) return `Nobody waits, so the lock is free ${when}.`;
+  const staying = count(lock.holders.length, 'holder stays', 'holders stay');
+  const waiting = lock.queue.length > 0 && t`, so ${foreign(lock.queue[0].owner)} still waits`;
+  return t`${staying}${waiting}.${delayMs > 0 && ` Nobody else gets the lock for ${exactSpan(delayMs)}.`}`;
+}
+
+export function afterHold(lock, holder, age) {
+  const holders = lock.holders.filter((other) => other !== holder);
+  return successionWords({ ...lock, holders }, Math.max(holder.delay_ms ?? 0, (lock.delay_ms ?? 0) - age));
+}
+
+export function holdConsequences(lock, holder, age) {
+  const owner = foreign(holder.owner);
+  const told = t`${owner} is told at its next renewal, usually within ${exactSpan(holder.ttl_ms / 3)}.`;
+  return [
+    afterHold(lock, holder, age),
+    !holder.releasing && t`${told} Until then it may go on working, and only a store that checks fences stops it.`,
+    isSilent(holder) && `The holder is silent. If you do nothing, the hold ends in ${span(holder.expires_in_ms - age)}.`,
+    holder.session && 'Its session and the other locks of the session stay.',
+    holder.together_count && t`It keeps the locks that it took with this one: ${otherLocks(holder)}.`,
+    holder.period_ms && !holder.releasing && 'Its run does not count as done, so the job may run again in this period.',
+    `Only the hold with fence ${holder.fence} ends. A newer hold is never hit.`,
+  ];
+}
+
+export function waitConsequences(lock, owner, age) {
+  const many = lock.queue.find((waiter) => waiter.owner === owner && waiter.together_count);
+  const queue = lock.queue.filter((waiter) => waiter.owner !== owner);
+  const isQueueKnown = queue.length > 0 || lock.queue.length === lock.queue_length;
+  return [
+    t`Every wait of ${foreign(owner)} for this lock ends at once with the error lease_forced. It may ask again.`,
+    many && t`It also stops waiting for ${otherLocks(many)}.`,
+    isQueueKnown && successionWords({ ...lock, queue }, (lock.delay_ms ?? 0) - age),
+  ];
+}

@@ -1,0 +1,14 @@
+// The addresses of a lock and of a session.
+
+import { foreign, h } from './dom.js';
+
+export const fragment = (kind, value) => `#${kind}=${encodeURIComponent(value)}`;
+export const lockLink = (name) => h('a', { href: fragment('lock', name) }, foreign(name));
+export const sessionLink = (id) => h('a', { href: fragment('session', id) }, 'session ', foreign(id));
+
+/** The lock or session that the address names. */
+export function linked() {
+  const link = new URLSearchParams(location.hash.slice(1).replaceAll('+', '%2B'));
+  if (link.get('lock')) return { lock: link.get('lock') };
+  return /^\d+$/.test(link.get('session')) ? { session: link.get('session') } : null;
+}

@@ -1,0 +1,72 @@
+// All that the page knows and the user has chosen, and the limits of the page.
+
+export const ROWS = 10;
+export const ROWS_MAX = 50;
+export const EVENTS_MAX = 200;
+/** How many past events a search looks through. */
+export const EVENTS_SEARCHED = 5000;
+export const LAG_SAMPLES = 120;
+/** A wait of this length is highlighted. */
+export const LONG_WAIT_MS = 60_000;
+/** Events cause at most one read in this time. A node also caches its rankings for this long. */
+export const READ_GAP_MS = 1000;
+/** A node sends its status once a second. After this silence the page is not live. */
+const LIVE_MS = 3000;
+/** A node answers within 5 s. After this silence the page tries the next node. */
+export const TIMEOUT_MS = 6000;
+
+export const now = () => performance.now();
+
+/** What was read from the API. It is dropped when the caller changes. */
+export const noData = () => ({
+  rights: null,
+  cluster: null,
+  status: null,
+  lag: new Map(),
+  overview: null,
+  detail: null,
+  /** The last lock event that has arrived. */
+  seq: null,
+  events: [],
+  clusterEvents: [],
+  /** The events that stay on the screen while the list is paused. */
+  paused: null,
+});
+
+export const state = {
+  ...noData(),
+  key: null,
+  isSigningIn: false,
+  /** The origin of the node in use, and those of all known nodes. */
+  node: location.origin,
+  nodes: [location.origin],
+  isStreaming: false,
+  /** When a node last answered, and when the data was last known to be current. */
+  heardAt: -Infinity,
+  currentAt: null,
+  failure: null,
+  /** The readable name or prefix that is shown, written as in the access text. */
+  scope: '*',
+  find: '',
+  list: 'held',
+  /** The `after` of each page of the list up to the one that is shown. */
+  pages: [],
+  eventFilter: 'all',
+  /** `{lock}` or `{session}`. */
+  selected: null,
+  expanded: new Set(),
+  /** The hold or wait that the form is about to end. */
+  ending: null,
+  outcome: null,
+  copied: null,
+};
+
+export const matches = (pattern, name) => (pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern);
+export const mayOperate = (name) => state.rights?.operate.some((pattern) => matches(pattern, name));
+export const mayRead = () => state.rights?.read.length > 0;
+export const hasNoLeader = () => state.cluster?.leader_id === null;
+export const isLive = () => state.isStreaming && now() - state.heardAt < LIVE_MS && !hasNoLeader();
+export const isUnreachable = () => !state.isStreaming && state.failure !== null && now() - state.heardAt > TIMEOUT_MS;
+
+/** How far the spans of an answer have run on. They stop while the page is not live. */
+export const elapsed = (answer) => Math.max(0, (state.currentAt ?? 0) - answer.at);

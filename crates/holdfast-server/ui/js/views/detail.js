@@ -1,0 +1,90 @@
+// The selected lock or session.
+
+import { writeJson } from '../api.js';
+import { afterHold } from '../consequences.js';
+import { foreign, h, INVISIBLE, joined, markOf, quiet, row, t, tag } from '../dom.js';
+import { lockLink } from '../links.js';
+import { elapsed, mayOperate, state } from '../state.js';
+import { count, exactSpan, moment, span } from '../text.js';
+import { endingWords, isElection, isSilent, kindsOf, livenessLine, optionWords, who, whyWords } from '../words.js';
+import { button, copyButton, limited } from './controls.js';
+
+function endButton(lock, kind, value, owner) {
+  const label = `End this ${kind} of ${owner.replace(INVISIBLE, markOf)}`;
+  const attributes = { 'aria-label': label, 'aria-haspopup': 'dialog', class: kind === 'hold' ? 'danger' : null };
+  return mayOperate(lock.name) && button(`End this ${kind}…`, kind === 'hold' ? 'endHold' : 'endWait', value, attributes);
+}
+
+function holderRow(lock, holder, age) {
+  const metadata = writeJson(holder.metadata);
+  return row(holder.fence,
+    h('div.title', h('span', who(holder)), endButton(lock, 'hold', holder.fence, holder.owner)),
+    livenessLine(holder, age),
+    quiet(joined([
+      t`held for ${span(holder.held_ms + age)}${holder.since && t`, since ${moment(holder.since)}`}`,
+      `fence ${holder.fence}`,
+      ...optionWords(holder, age),
+    ])),
+    !['{}', 'null'].includes(metadata) && quiet(isElection(lock) ? 'value ' : 'metadata ', h('code', foreign(metadata))),
+    h('p', h('span.quiet', 'If it is ended: '), afterHold(lock, holder, age)));
+}
+
+function waiterRow(lock, waiter, at, age) {
+  const facts = joined([`for ${span(waiter.waiting_ms + age)}`, ...optionWords(waiter, age)]);
+  return row(waiter.owner, h('div.title',
+    h('span', h('span.quiet', `${at + 1}. `), who(waiter), ' ', h('span.quiet', facts), ' ', at === 0 && tag('quiet', 'next')),
+    endButton(lock, 'wait', waiter.owner, waiter.owner)));
+}
+
+function pastRow(hold) {
+  return row(hold.fence,
+    h('p', who(hold), ' ', endingWords(hold.ended, hold)),
+    quiet(joined([`after ${exactSpan(hold.held_ms)}`, hold.at && moment(hold.at), `fence ${hold.fence}`])));
+}
+
+function lockView({ lock, history }, age) {
+  const { holders, queue } = lock;
+  const [holding, waiting] = isElection(lock) ? ['Leader', 'Candidates'] : [holders.length > 1 ? 'Holders' : 'Holder', 'Waiting'];
+  const silentFirst = holders.toSorted((a, b) => isSilent(b) - isSilent(a));
+  const endings = history?.endings ?? [];
+  return [
+    h('p.why', { 'data-key': 'why' }, whyWords(lock, age)),
+    holders.length > 0 && h('h3', holding),
+    limited('holders', silentFirst, holders.length, (holder) => holderRow(lock, holder, age)),
+    queue.length > 0 && h('h3', waiting),
+    limited('queue', queue, lock.queue_length, (waiter, at) => waiterRow(lock, waiter, at, age)),
+    h('h3', 'History'),
+    limited('history', endings, endings.length, pastRow)
+      || quiet(history ? 'No earlier hold is known.' : 'The history needs a leader.'),
+    history?.next && quiet(t`${h('code', 'holdfast history')} lists older holds.`),
+  ];
+}
+
+function sessionView({ session }, age) {
+  const names = (title, list) => list.length > 0 && [
+    h('h3', title),
+    limited(title, list, list.length, (name) => row(name, lockLink(name))),
+  ];
+  return [
+    h('p.why', t`${who(session)} keeps these locks with one renewal. When the session ends, all are free at once.`),
+    livenessLine(session, age),
+    names('Holds', session.holds),
+    names('Waits for', session.waits),
+    session.hidden > 0 && quiet(`You may not read ${count(session.hidden, 'more lock')}.`),
+  ];
+}
+
+export function detailView() {
+  const { selected, detail, outcome } = state;
+  const title = (...text) => h('h2', { id: 'detail-title' }, text);
+  if (!selected) return [title('Details'), quiet('Choose a lock to see who holds it, who waits, and how earlier holds ended.')];
+  const name = selected.session ? t`Session ${foreign(selected.session)}` : foreign(selected.lock);
+  return [
+    h('div.title', title(name, detail?.lock && kindsOf(detail.lock)), copyButton('link')),
+    outcome && h('p.banner.good', foreign(outcome)),
+    !detail && quiet('Loading…'),
+    detail?.refusal && h('p.banner.warn', foreign(detail.refusal)),
+    detail?.lock && lockView(detail, elapsed(detail)),
+    detail?.session && sessionView(detail, elapsed(detail)),
+  ];
+}
