@@ -14,6 +14,8 @@ pub use crate::election::{
     CampaignRequest, Election, HandOverRequest, HandedOver, Leader, Leadership, ProclaimRequest,
     ResignRequest,
 };
+pub use crate::force::{ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased};
+pub use crate::inspect::{AttemptRequest, AttemptState, AttemptStatus, CheckRequest, FenceCheck};
 pub use crate::limits::{BODY_LEN_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX};
 pub use crate::many::{AcquireManyRequest, LockItem, ReleaseManyRequest, RenewManyRequest, parse_lock_name};
 pub use crate::membership::{
@@ -27,10 +29,6 @@ pub use crate::request::{
 pub use crate::session::{
     OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary,
     SessionTokenRequest, parse_session_id,
-};
-pub use crate::steering::{
-    AttemptRequest, AttemptState, AttemptStatus, CheckRequest, FenceCheck, ForceLeaveRequest, ForceLeft,
-    ForceReleaseRequest, ForceReleased,
 };
 pub use crate::token::{Token, TokenError};
 pub use crate::validate::{Acquisition, Validate};

@@ -362,7 +362,7 @@ impl ReleaseRequest {
 
     /// Whether the run is completed.
     pub fn run(&self) -> Run {
-        if self.done { Run::Done } else { Run::Open }
+        if self.done { Run::Done } else { Run::Incomplete }
     }
 }
 

@@ -9,11 +9,12 @@ use holdfast_core::{
 
 use crate::body::{RequestBody, read_body};
 use crate::election::{CampaignRequest, HandOverRequest, ProclaimRequest, ResignRequest};
+use crate::force::{ForceLeaveRequest, ForceReleaseRequest};
+use crate::inspect::{AttemptRequest, CheckRequest};
 use crate::many::{AcquireManyRequest, ReleaseManyRequest, RenewManyRequest};
 use crate::membership::{JoinRequest, RemoveMemberRequest, TransferRequest};
 use crate::request::{AcquireRequest, InvalidArgument, ReleaseRequest, RenewRequest, SetLimitRequest};
 use crate::session::{OpenSessionRequest, SessionTokenRequest};
-use crate::steering::{AttemptRequest, CheckRequest, ForceLeaveRequest, ForceReleaseRequest};
 use crate::token::Token;
 
 /// A request body that is validated as it is read.

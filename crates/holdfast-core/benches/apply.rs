@@ -5,8 +5,8 @@
 use divan::Bencher;
 use divan::counter::ItemsCount;
 use holdfast_core::{
-    Acquire, AttemptKey, Batch, BatchEncoder, ClusterTime, EncodedOp, LockName, LockTable, Metadata, NodeId,
-    Op, Origin, Owner, SnapshotReader, Ttl, Wait,
+    Acquire, AttemptKey, Batch, BatchEncoder, ClusterTime, EncodedOp, LockName, LockTable, Metadata, Op,
+    Origin, Owner, SnapshotReader, Ttl, Wait,
 };
 
 const LOCKS: u64 = 100_000;
@@ -34,7 +34,7 @@ fn attempt(lock: LockName, number: u64, wait_ms: u64) -> Op {
         ttl: Ttl::default(),
         wait: Wait::from_ms(wait_ms).expect("in range"),
         metadata: Metadata::default(),
-        origin: Origin { node: NodeId(number % 3 + 1), boot: 1, call: 7 },
+        origin: Origin { node: number % 3 + 1, boot: 1, call: 7 },
     })
 }
 

@@ -11,7 +11,7 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use holdfast_core::{
-    Acquire, AttemptKey, Batch, ClusterTime, LockName, LockTable, Metadata, NodeId, Op, Origin, Owner,
+    Acquire, AttemptKey, Batch, ClusterTime, LockName, LockTable, Metadata, Op, Origin, Owner,
     SnapshotReader, Ttl, Wait,
 };
 
@@ -66,7 +66,7 @@ fn acquire(lock: &str, number: usize, salt: u8, owner_len: usize, wait_ms: u64) 
         ttl: Ttl::default(),
         wait: Wait::from_ms(wait_ms).expect("in range"),
         metadata: Metadata::default(),
-        origin: Origin { node: NodeId(1), boot: 1, call: 1 },
+        origin: Origin { node: 1, boot: 1, call: 1 },
     })
 }
 

@@ -13,7 +13,7 @@ use std::cell::Cell;
 use holdfast_core::{
     Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, BatchEncoder, ClusterId, ClusterTime,
     ClusterVersion, DecodeError, EncodedOp, Fence, HoldOptions, Item, LockList, LockName, LockTable,
-    Metadata, NodeId, Op, Origin, Owner, Place, SessionId, SessionKey, SessionRef, Share, SnapshotError,
+    Metadata, Op, Origin, Owner, Place, SessionId, SessionKey, SessionRef, Share, SnapshotError,
     SnapshotReader, StorageId, Ttl, Wait,
 };
 use proptest::prelude::*;
@@ -67,7 +67,7 @@ fn encoded(bytes: &[u8]) -> EncodedOp {
 }
 
 fn origin() -> Origin {
-    Origin { node: NodeId(3), boot: 2, call: 77 }
+    Origin { node: 3, boot: 2, call: 77 }
 }
 
 fn attempt(name: &str, number: u8, wait_ms: u64) -> Op {
@@ -137,8 +137,8 @@ fn one_of_each() -> Vec<Op> {
         Op::Renew { lock: lock.clone(), key, ttl: Some(Ttl::from_ms(86_400_000).unwrap()) },
         Op::Abandon { lock: lock.clone(), key: AttemptKey([9; 16]), origin: origin() },
         Op::Unclaim { lock: LockName::new("web").unwrap(), fence: Fence::MAX },
-        Op::NodeHeartbeat { node: NodeId(u64::MAX), boot: u32::MAX },
-        Op::Register { node: NodeId(3), storage: StorageId(u128::MAX) },
+        Op::NodeHeartbeat { node: u64::MAX, boot: u32::MAX },
+        Op::Register { node: 3, storage: StorageId(u128::MAX) },
         Op::Found { cluster: ClusterId(u128::MAX) },
         Op::Release { lock: LockName::new("web").unwrap(), key: AttemptKey([3; 16]) },
         Op::Proclaim { lock: lock.clone(), key, metadata: Metadata::new("[1]").unwrap() },

@@ -12,9 +12,8 @@ use std::fmt::Write;
 use holdfast_core::{
     AccessText, Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, AttemptState, Batch,
     BatchEncoder, Caller, CallerName, ClusterId, ClusterTime, ClusterVersion, EncodedOp, Fence, HoldOptions,
-    Intervention, Item, LockList, LockName, LockTable, Metadata, NodeId, Op, Origin, Owner, Place, Quota,
-    Reason, SessionId, SessionKey, SessionRef, Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage,
-    Wait,
+    Intervention, Item, LockList, LockName, LockTable, Metadata, Op, Origin, Owner, Place, Quota, Reason,
+    SessionId, SessionKey, SessionRef, Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage, Wait,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-1.log");
@@ -30,7 +29,7 @@ const DIGEST: u64 = 0x5b07_d542_c0f6_a2b2;
 fn history() -> Vec<Batch> {
     let name = |text: &str| LockName::new(text).unwrap();
     let key = |n: u8| AttemptKey([n; 16]);
-    let origin = |node: u64, call: u32| Origin { node: NodeId(node), boot: 1, call };
+    let origin = |node: u64, call: u32| Origin { node, boot: 1, call };
     let acquire = |lock: &str, n: u8, owner: &str, ttl_ms: u64, wait_ms: u64, json: &str| {
         Op::Acquire(Acquire {
             lock: name(lock),
@@ -84,12 +83,7 @@ fn history() -> Vec<Batch> {
     let at = |now: u64, ops: Vec<Op>| Batch { now: ClusterTime(now), ops };
     vec![
         at(0, vec![Op::Found { cluster: ClusterId(0x0123_4567_89ab_cdef) }]),
-        at(
-            1,
-            (1..=3)
-                .map(|n| Op::Register { node: NodeId(n), storage: StorageId(u128::from(n) << 90) })
-                .collect(),
-        ),
+        at(1, (1..=3).map(|n| Op::Register { node: n, storage: StorageId(u128::from(n) << 90) }).collect()),
         at(
             1_000,
             vec![
@@ -126,15 +120,12 @@ fn history() -> Vec<Batch> {
         at(1_300, vec![Op::Unclaim { lock: name("taken back"), fence: Fence(8) }]),
         at(
             4_000,
-            vec![
-                Op::NodeHeartbeat { node: NodeId(1), boot: 2 },
-                Op::Release { lock: name("stalled"), key: key(8) },
-            ],
+            vec![Op::NodeHeartbeat { node: 1, boot: 2 }, Op::Release { lock: name("stalled"), key: key(8) }],
         ),
         at(
             4_500,
             vec![
-                Op::NodeHeartbeat { node: NodeId(2), boot: 1 },
+                Op::NodeHeartbeat { node: 2, boot: 1 },
                 acquire_many(["many a", "many b"], 21, "mia", 0),
                 acquire_many(["many b", "warehouse"], 31, "noah", 90_000),
                 acquire_many(["many a", "many c"], 41, "olga", 0),
@@ -257,7 +248,7 @@ fn meaning(table: &LockTable) -> String {
         table.seq()
     )
     .unwrap();
-    for node in (1..=3).map(NodeId) {
+    for node in 1..=3 {
         writeln!(text, "node {node} uses folder {}", table.storage_of(node).unwrap()).unwrap();
     }
     for lock in table.list("", None, 100, table.now()).locks {
@@ -344,7 +335,7 @@ fn the_future_of_the_snapshot_is_the_future_of_the_log() {
     let (mut replayed, mut restored) = (table_of(&read(LOG)), restored());
     // Every wait, and the last lease of a day.
     for now in (5_500..700_000).step_by(500).chain([86_500_000]) {
-        let ops = vec![Op::NodeHeartbeat { node: NodeId(3), boot: 1 }];
+        let ops = vec![Op::NodeHeartbeat { node: 3, boot: 1 }];
         let batch = Batch { now: ClusterTime(now), ops };
         assert_eq!(restored.apply(&batch).events, replayed.apply(&batch).events);
     }
@@ -376,7 +367,7 @@ fn history_2() -> Batch {
             ttl,
             wait: Wait::from_ms(9_000).unwrap(),
             metadata: Metadata::NONE,
-            origin: Origin { node: NodeId(2), boot: 1, call: n.into() },
+            origin: Origin { node: 2, boot: 1, call: n.into() },
         }))
     };
     let access = |text| Op::SetAccess { replaces: 0, text: AccessText::new(text).unwrap() };

@@ -43,7 +43,7 @@ async fn cluster(count: u64) -> Cluster {
             initial_cluster: members.clone(),
             timing: Timing::default(),
             version: "test".into(),
-            speaks: VersionRange::HERE,
+            supported_versions: VersionRange::SUPPORTED,
         };
         nodes.push(start::open(options).await.unwrap());
         folders.push(folder);

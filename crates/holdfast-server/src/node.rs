@@ -116,7 +116,7 @@ impl Node {
             announced,
             timing: config.timing,
             version: version.into(),
-            speaks: VersionRange::HERE,
+            supported_versions: VersionRange::SUPPORTED,
             metric_prefixes: config.metric_prefixes,
             tls: config.tls,
         })

@@ -115,7 +115,7 @@ impl AttemptSpec {
     /// Three of four attempts with a period complete their run.
     fn run(&self) -> Run {
         let completes = self.options.period_ms().is_some() && !self.attempt.0[3].is_multiple_of(4);
-        if completes { Run::Done } else { Run::Open }
+        if completes { Run::Done } else { Run::Incomplete }
     }
 
     fn attempt(&self) -> Attempt {

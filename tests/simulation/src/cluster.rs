@@ -178,7 +178,7 @@ impl World {
         let list = hardware.list.clone().unwrap_or_else(|| (1..=self.nodes).collect());
         let initial_cluster = list.into_iter().map(|id| (id, format!("node-{id}"))).collect();
         let on_applied = self.journal.listener(node);
-        let (tuning, speaks) = (self.tuning, self.speaks());
+        let (tuning, supported_versions) = (self.tuning, self.supported_versions());
         executor::spawn_on(node, async move {
             let fail = |why: String| {
                 executor::trace(|| format!("node {node} FAILED: {why}"));
@@ -188,7 +188,15 @@ impl World {
                 }
             };
             let limits = LogLimits { segment_bytes: tuning.segment_bytes, cache_bytes: 4_000 };
-            let folder = match OpenFolder::open_with::<SimRuntime>(disk, store, node, speaks, limits).await {
+            let folder = match OpenFolder::open_with::<SimRuntime>(
+                disk,
+                store,
+                node,
+                supported_versions,
+                limits,
+            )
+            .await
+            {
                 Ok(folder) => folder,
                 Err(error) => return fail(error.to_string()),
             };
@@ -284,7 +292,7 @@ impl World {
     }
 
     /// The cluster versions that a newly started node supports.
-    fn speaks(&self) -> VersionRange {
+    fn supported_versions(&self) -> VersionRange {
         let is_new = self.upgrade.is_none_or(|at| at <= executor::now());
         let newest = ClusterVersion(if is_new { 2 } else { 1 });
         VersionRange { oldest: ClusterVersion::FIRST, newest }

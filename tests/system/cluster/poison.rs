@@ -31,7 +31,7 @@ async fn replica_3(cluster: &Cluster) -> NodeReplica {
         announced: None,
         timing: Default::default(),
         version: "test".into(),
-        speaks: VersionRange::HERE,
+        supported_versions: VersionRange::SUPPORTED,
         metric_prefixes: Default::default(),
         tls: None,
         skip_entries: Vec::new(),

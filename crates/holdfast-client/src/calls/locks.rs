@@ -47,7 +47,7 @@ impl Client {
     ///
     /// `lease_expired`, `lease_forced` and `not_holder` mean that there was nothing to release.
     pub async fn release(&self, name: &str, token: &Token) -> Result<Answer<Released>, CallError> {
-        self.call(Target::One(lock_name(name)?).release(token, Run::Open)).await
+        self.call(Target::One(lock_name(name)?).release(token, Run::Incomplete)).await
     }
 
     /// Releases a lock and marks the run as completed. With `once`, no other run is granted in this period.

@@ -157,7 +157,7 @@ impl Client {
     /// Tries to release whatever the token still holds or waits for. If that fails, the lease expires by itself.
     pub(crate) async fn abandon(&self, target: &Target, token: &Token, timeout: Duration) {
         let request = match target {
-            Target::One(_) | Target::Election(..) => target.release(token, Run::Open),
+            Target::One(_) | Target::Election(..) => target.release(token, Run::Incomplete),
             Target::Many(_) => Request::post(
                 "/v1/release",
                 &ReleaseManyRequest { token: token.expose().into(), names: None },

@@ -125,7 +125,7 @@ impl Guard {
     /// If it fails or is cancelled, call it again: the lock counts as held until the local deadline. After a loss it
     /// returns [`ReleaseError::Lost`] within a second.
     pub async fn release(&mut self) -> Result<(), ReleaseError> {
-        self.release_run(Run::Open).await
+        self.release_run(Run::Incomplete).await
     }
 
     /// Like [`Guard::release`], and marks the run of this [period](crate::LockRequest::once) as completed. A run whose

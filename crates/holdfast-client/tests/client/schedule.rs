@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_client::schedule_period;
 use holdfast_core::{
     Acquire, AcquireWithOptions, Answer, AttemptKey, Batch, BatchEncoder, ClusterTime, EncodedOp,
-    HoldOptions, LockName, LockTable, Metadata, NodeId, Op, Origin, Outcome, Owner, Share, Ttl, Wait,
+    HoldOptions, LockName, LockTable, Metadata, Op, Origin, Outcome, Owner, Share, Ttl, Wait,
 };
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -57,7 +57,7 @@ impl Service {
             ttl: Ttl::from_ms(60_000).unwrap(),
             wait: Wait::from_ms(0).unwrap(),
             metadata: Metadata::default(),
-            origin: Origin { node: NodeId(1), boot: 1, call: self.jobs },
+            origin: Origin { node: 1, boot: 1, call: self.jobs },
         };
         let op = AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options: terms };
         let is_granted =

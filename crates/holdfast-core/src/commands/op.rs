@@ -323,7 +323,7 @@ impl Op {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Run {
     /// The run may be incomplete, so another attempt may make it.
-    Open,
+    Incomplete,
     /// It is done.
     Done,
 }

@@ -126,7 +126,7 @@ impl BatchEncoder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Acquire, AttemptKey, Fence, LockName, Metadata, NodeId, Origin, Owner, Ttl, Wait};
+    use crate::{Acquire, AttemptKey, Fence, LockName, Metadata, Origin, Owner, Ttl, Wait};
 
     fn renew(name: &str) -> Op {
         Op::Renew { lock: LockName::new(name).unwrap(), key: AttemptKey([7; 16]), ttl: None }
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_batch_reads_back_as_it_was_written() {
-        let ops = vec![renew("a"), Op::NodeHeartbeat { node: NodeId(3), boot: 2 }, renew("b")];
+        let ops = vec![renew("a"), Op::NodeHeartbeat { node: 3, boot: 2 }, renew("b")];
         let mut encoder = BatchEncoder::new(ClusterTime(42));
         for op in &ops {
             encoder.push(&EncodedOp::new(op));
@@ -175,7 +175,7 @@ mod tests {
             ttl: Ttl::from_ms(1_000).unwrap(),
             wait: Wait::NONE,
             metadata: Metadata::default(),
-            origin: Origin { node: NodeId(1), boot: 2, call: 3 },
+            origin: Origin { node: 1, boot: 2, call: 3 },
         })));
         encoder.push(&EncodedOp::new(&Op::Unclaim { lock: LockName::new("db").unwrap(), fence: Fence(5) }));
         let mut expected = vec![1, 2, 1, 0, 0, 0, 0, 0, 0];

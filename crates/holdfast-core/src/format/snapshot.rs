@@ -97,12 +97,12 @@ struct Body {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// This program does not speak the snapshot's cluster version.
-    #[error("the snapshot is of a cluster at version {found}, this program speaks {speaks}")]
+    #[error("the snapshot is of a cluster at version {found}, this program speaks {supported_versions}")]
     Version {
         /// The snapshot's version.
         found: ClusterVersion,
         /// The versions of this program.
-        speaks: VersionRange,
+        supported_versions: VersionRange,
     },
     /// The bytes are not a valid encoding.
     #[error("the snapshot is malformed")]
@@ -234,7 +234,7 @@ fn write_record(piece: &mut Vec<u8>, record: &Record) {
 /// Builds a table from a stream of pieces, cut in any way.
 #[derive(Debug, Default)]
 pub struct SnapshotReader {
-    speaks: VersionRange,
+    supported_versions: VersionRange,
     buffer: Vec<u8>,
     header: Option<Header>,
     body: Body,
@@ -243,8 +243,8 @@ pub struct SnapshotReader {
 
 impl SnapshotReader {
     /// A reader that accepts these cluster versions. The default accepts those of this program.
-    pub fn speaking(speaks: VersionRange) -> Self {
-        Self { speaks, ..Self::default() }
+    pub fn supporting(supported_versions: VersionRange) -> Self {
+        Self { supported_versions, ..Self::default() }
     }
 
     /// Reads the cluster version from the first bytes of a snapshot; none if they are not a header.
@@ -274,7 +274,7 @@ impl SnapshotReader {
 
     fn take(&mut self, record: &[u8]) -> Result<(), SnapshotError> {
         if self.header.is_none() {
-            self.header = Some(read_header(record, self.speaks)?);
+            self.header = Some(read_header(record, self.supported_versions)?);
             return Ok(());
         }
         let body = &mut self.body;
@@ -331,9 +331,9 @@ impl SnapshotReader {
 }
 
 /// Checks the version first, because the rest of the header depends on it.
-fn read_header(record: &[u8], speaks: VersionRange) -> Result<Header, SnapshotError> {
-    if let Some(found) = version_of_header(record).filter(|found| !speaks.contains(*found)) {
-        return Err(SnapshotError::Version { found, speaks });
+fn read_header(record: &[u8], supported_versions: VersionRange) -> Result<Header, SnapshotError> {
+    if let Some(found) = version_of_header(record).filter(|found| !supported_versions.contains(*found)) {
+        return Err(SnapshotError::Version { found, supported_versions });
     }
     match decode(record)? {
         Record::Header(header) => Ok(header),

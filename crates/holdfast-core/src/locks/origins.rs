@@ -18,7 +18,7 @@ pub(crate) struct SoleOrigin {
 }
 
 impl SoleOrigin {
-    pub(crate) const NONE: Self = Self { node: NodeId(0), boot: None, call: 0 };
+    pub(crate) const NONE: Self = Self { node: 0, boot: None, call: 0 };
 
     pub(crate) fn get(self) -> Option<Origin> {
         self.boot.map(|boot| Origin { node: self.node, boot: boot.get(), call: self.call })

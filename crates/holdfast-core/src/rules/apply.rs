@@ -75,7 +75,7 @@ impl LockTable {
             Op::Proclaim { lock, key, metadata } => self.proclaim(lock, key, metadata),
             Op::HandOver { lock, key, to } => self.hand_over(lock, key, to),
             Op::Renew { lock, key, ttl } => self.renew(lock, key, *ttl),
-            Op::Release { lock, key } => self.release(lock, key, Run::Open),
+            Op::Release { lock, key } => self.release(lock, key, Run::Incomplete),
             Op::Abandon { lock, key, origin } => self.abandon(lock, key, *origin),
             Op::Unclaim { lock, fence } => self.unclaim(lock, *fence),
             Op::NodeHeartbeat { node, boot } => {

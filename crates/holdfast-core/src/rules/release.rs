@@ -40,7 +40,7 @@ impl LockTable {
     /// Releases one of several locks. The result is that of [`Self::give_up`].
     pub(crate) fn release_place(&mut self, lock: &LockName, key: &AttemptKey) -> Option<Option<Fence>> {
         self.give_up(lock, key, Cause::Released).or_else(|| {
-            match self.release_with_options(lock, key, Run::Open)? {
+            match self.release_with_options(lock, key, Run::Incomplete)? {
                 Answer::ReleasedWithOptions { fence, .. } => Some(Some(fence)),
                 Answer::Released { fence } => Some(fence),
                 _ => None,

@@ -55,16 +55,8 @@ impl fmt::Debug for SessionKey {
     }
 }
 
-/// Identifies a node within its cluster, for ever.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct NodeId(pub u64);
-
-impl fmt::Display for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.0)
-    }
-}
+/// Identifies a node within its cluster. Never reused for another data directory.
+pub type NodeId = u64;
 
 /// Identifies a call by its node, the node's boot count and a sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -44,7 +44,7 @@ pub struct VersionRange {
 
 impl VersionRange {
     /// What this program speaks.
-    pub const HERE: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::SECOND };
+    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::SECOND };
 
     /// Whether it has this version.
     pub fn contains(self, version: ClusterVersion) -> bool {
@@ -60,7 +60,7 @@ impl VersionRange {
 
 impl Default for VersionRange {
     fn default() -> Self {
-        Self::HERE
+        Self::SUPPORTED
     }
 }
 

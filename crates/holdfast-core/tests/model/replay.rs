@@ -65,7 +65,7 @@ fn through_bytes(batch: &Batch) -> Result<Batch, TestCaseError> {
 fn restore(table: &LockTable, piece_len: usize) -> LockTable {
     let mut view = table.snapshot();
     let all = VersionRange { oldest: ClusterVersion::FIRST, newest: ClusterVersion(u16::MAX) };
-    let mut reader = SnapshotReader::speaking(all);
+    let mut reader = SnapshotReader::supporting(all);
     while let Some(piece) = view.next_piece() {
         piece.chunks(piece_len).for_each(|part| reader.push(part).unwrap());
     }

@@ -8,8 +8,8 @@ pub(crate) mod strategies;
 
 use holdfast_core::{
     AccessText, Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, Caller, ClusterId, ClusterTime,
-    ClusterVersion, Fence, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, NodeId, Op,
-    Origin, Owner, Permits, Place, Reason, SessionId, SessionKey, SessionRef, Share, StorageId, Ttl, Wait,
+    ClusterVersion, Fence, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, Op, Origin,
+    Owner, Permits, Place, Reason, SessionId, SessionKey, SessionRef, Share, StorageId, Ttl, Wait,
 };
 
 use crate::naive::Naive;
@@ -341,7 +341,7 @@ impl Action {
             Self::Release { who, done: true } => Op::ReleaseDone { lock: who.lock(), key: who.key() },
             Self::Abandon { who, origin } => {
                 let origin = origin.or_else(|| naive.origin_of(&who.key()));
-                let origin = origin.unwrap_or(Origin { node: NodeId(1), boot: 1, call: 1 });
+                let origin = origin.unwrap_or(Origin { node: 1, boot: 1, call: 1 });
                 Op::Abandon { lock: who.lock(), key: who.key(), origin }
             }
             Self::Unclaim { lock, back } => {
@@ -366,10 +366,8 @@ impl Action {
             }
             Self::RecordWallClock { unix_ms } => Op::RecordWallClock { unix_ms: *unix_ms },
             Self::RaiseVersion { to } => Op::RaiseVersion { to: ClusterVersion(*to) },
-            Self::NodeHeartbeat { node, boot } => Op::NodeHeartbeat { node: NodeId(*node), boot: *boot },
-            Self::Register { node, storage } => {
-                Op::Register { node: NodeId(*node), storage: StorageId(*storage) }
-            }
+            Self::NodeHeartbeat { node, boot } => Op::NodeHeartbeat { node: *node, boot: *boot },
+            Self::Register { node, storage } => Op::Register { node: *node, storage: StorageId(*storage) },
             Self::Found { cluster } => Op::Found { cluster: ClusterId(*cluster) },
             Self::SetLimit { lock, limit } => {
                 Op::SetLimit { lock: lock_name(*lock), limit: Limit::new(*limit).unwrap() }

@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 
 use holdfast_core::{
-    AttemptState, ClusterTime, EventKind, HolderView, LockName, LockTable, LockView, Lookup, NodeId, Op,
-    Outcome, Rejection, SessionDetail, SessionView, WaiterView,
+    AttemptState, ClusterTime, EventKind, HolderView, LockName, LockTable, LockView, Lookup, Op, Outcome,
+    Rejection, SessionDetail, SessionView, WaiterView,
 };
 use proptest::test_runner::TestCaseError;
 
@@ -60,7 +60,7 @@ fn same_state(at: &str, table: &LockTable, naive: &Naive) -> Result<(), TestCase
     for caller in CALLERS {
         same(at, "usage", &table.usage(caller), &naive.usage(caller))?;
     }
-    for node in (1..=3).map(NodeId) {
+    for node in 1..=3 {
         same(at, "folder", &table.storage_of(node), &naive.folder(node))?;
     }
     let kept: Vec<_> = table.event_history().after(0).into_iter().flatten().cloned().collect();

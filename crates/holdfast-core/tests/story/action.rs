@@ -237,7 +237,7 @@ impl Action {
     }
 
     pub(crate) fn node(&self) -> NodeId {
-        NodeId(self.node)
+        self.node
     }
 
     pub(crate) fn is_acquire(&self) -> bool {

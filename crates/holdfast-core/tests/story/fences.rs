@@ -126,7 +126,7 @@ fn the_last_fence_is_the_last_grant() {
     story.releases(2, release(ALICE, "db"));
     // Nobody gets it, and nothing else goes wrong: the wait ends in its time.
     assert_eq!((story.holder("db"), story.queue("db")), (None, vec!["carol".to_owned()]));
-    story.leader_does(3, Op::NodeHeartbeat { node: holdfast_core::NodeId(2), boot: 1 }).unwrap();
+    story.leader_does(3, Op::NodeHeartbeat { node: 2, boot: 1 }).unwrap();
     assert_eq!(story.tick(5_000).wait_ends_of(CAROL).len(), 1);
     assert_eq!(story.table.last_fence(), Fence::MAX.0);
 }

@@ -1,12 +1,12 @@
 //! The cluster id and the registration of data folders.
 
-use holdfast_core::{Answer, ClusterId, NodeId, Op, Rejection, StorageId};
+use holdfast_core::{Answer, ClusterId, Op, Rejection, StorageId};
 
 use crate::action::{ALICE, BOB, acquire, release};
 use crate::story::Story;
 
 fn register(node: u64, storage: u128) -> Op {
-    Op::Register { node: NodeId(node), storage: StorageId(storage) }
+    Op::Register { node, storage: StorageId(storage) }
 }
 
 #[test]
@@ -26,8 +26,8 @@ fn a_nodes_number_belongs_to_the_folder_that_registered_it_first() {
     assert_eq!(story.leader_does(0, register(4, 11)), Ok(Answer::Done));
     assert_eq!(story.leader_does(0, register(4, 12)), Err(Rejection::ForeignStorage));
     assert_eq!(story.leader_does(0, register(5, 12)), Ok(Answer::Done));
-    assert_eq!(story.table.storage_of(NodeId(4)), Some(StorageId(11)));
-    assert_eq!(story.table.storage_of(NodeId(6)), None);
+    assert_eq!(story.table.storage_of(4), Some(StorageId(11)));
+    assert_eq!(story.table.storage_of(6), None);
 }
 
 /// A folder is registered at a node's first start; its waiters come and go as those of any other node.

@@ -33,7 +33,7 @@ fn locks_are_ranked_by_their_first_waiter_that_is_present() {
     story.queues(20, acquire(CAROL, "a").wait_ms(20_000));
     story.queues(30, acquire(CAROL, "b").wait_ms(20_000));
     assert_eq!(names(&story.table.scan().rank("", |_| true).waiting), ["b", "a"]);
-    story.kill(story.last_call_of(&first).node.0);
+    story.kill(story.last_call_of(&first).node);
     story.tick(5_000);
     assert_eq!(names(&story.table.scan().rank("", |_| true).waiting), ["a", "b"]);
 }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{Answer, Cause, Fence, NODE_HEARTBEAT_MS, NodeId, Op, Origin, Rejection};
+use holdfast_core::{Answer, Cause, Fence, NODE_HEARTBEAT_MS, Op, Origin, Rejection};
 
 use crate::action::{ALICE, BOB, CAROL, DAVE, abandon, acquire, release, renew, unclaim};
 use crate::story::Story;
 
 fn node_heartbeat(node: u64, boot: u32) -> Op {
-    Op::NodeHeartbeat { node: NodeId(node), boot }
+    Op::NodeHeartbeat { node, boot }
 }
 
 /// Alice holds `db`; Bob at node 2 and then Carol at node 3 wait for it, for a minute.
@@ -253,8 +253,7 @@ fn a_grant_from_the_queue_stays_while_one_call_of_its_attempt_is_there() {
 fn only_a_call_of_the_attempt_gives_it_up() {
     let mut story = bob_and_carol_wait();
     let call = story.last_call_of(&acquire(ALICE, "db"));
-    for other in [Origin { call: 99, ..call }, Origin { boot: 9, ..call }, Origin { node: NodeId(2), ..call }]
-    {
+    for other in [Origin { call: 99, ..call }, Origin { boot: 9, ..call }, Origin { node: 2, ..call }] {
         story.abandons(500, abandon(ALICE, "db").call(other));
     }
     assert_eq!(story.holder("db").as_deref(), Some("alice"));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_core::{
     Answer, Batch, ClusterId, ClusterTime, FENCES_PER_MS, Fence, FencesUsedUp, Holds, Intervention, JUMP,
-    LockName, LockTable, NodeId, Op, Origin, Outcome, Owner, Reason, Rejection, Reseed, StorageId,
+    LockName, LockTable, Op, Origin, Outcome, Owner, Reason, Rejection, Reseed, StorageId,
 };
 
 use crate::action::{ALICE, Action, BOB, CAROL, acquire, open_session, release, renew, renew_session};
@@ -52,7 +52,7 @@ fn fences_jump_once_at_the_restore_and_once_more_for_the_time_that_has_passed() 
         let mut reseeded = Reseeded::of(&story, Holds::Kept, None);
         assert_eq!(reseeded.table.reopens_since(), Some(1_000));
         // Its place in the batch does not matter.
-        let origin = Origin { node: NodeId(1), boot: 1, call: 1 };
+        let origin = Origin { node: 1, boot: 1, call: 1 };
         let outcomes =
             reseeded.apply(0, vec![acquire(BOB, "new").op(origin, &BTreeMap::new()), Op::Reopen { unix_ms }]);
         let Ok(Answer::Granted(grant)) = &outcomes[0] else { panic!("not granted: {outcomes:?}") };
@@ -86,13 +86,13 @@ fn first_fence_of_a_successor(table: &LockTable, unix_ms: u64) -> (LockTable, u6
 
 #[test]
 fn whichever_cluster_begins_later_has_the_higher_fences_whatever_it_was_made_of() {
-    let born = LockTable::bootstrap(ClusterId(1), [(NodeId(1), StorageId(1))], TODAY_MS);
+    let born = LockTable::bootstrap(ClusterId(1), [(1, StorageId(1))], TODAY_MS);
     // The same state is reseeded twice by one node, then by another.
     let (once, first) = first_fence_of_a_successor(&born, TODAY_MS + 10_000);
     let (_, second) = first_fence_of_a_successor(&once, TODAY_MS + 20_000);
     let (_, third) = first_fence_of_a_successor(&born, TODAY_MS + 30_000);
     // A cluster that is bootstrapped without any state.
-    let fresh = LockTable::bootstrap(ClusterId(3), [(NodeId(1), StorageId(2))], TODAY_MS + 40_000);
+    let fresh = LockTable::bootstrap(ClusterId(3), [(1, StorageId(2))], TODAY_MS + 40_000);
     let fences = [born.last_fence(), first, second, third, fresh.last_fence()];
     assert!(fences.is_sorted_by(|a, b| a < b), "{fences:?}");
     assert!(fresh.last_fence() >= FENCES_PER_MS * (TODAY_MS + 40_000));
@@ -101,7 +101,7 @@ fn whichever_cluster_begins_later_has_the_higher_fences_whatever_it_was_made_of(
 
 #[test]
 fn a_clock_that_was_set_back_does_not_set_fences_back() {
-    let born = LockTable::bootstrap(ClusterId(1), [(NodeId(1), StorageId(1))], TODAY_MS);
+    let born = LockTable::bootstrap(ClusterId(1), [(1, StorageId(1))], TODAY_MS);
     for unix_ms in [0, TODAY_MS - 3_600_000, u64::MAX - 1_000] {
         let (_, fence) = first_fence_of_a_successor(&born, unix_ms);
         assert!(fence > born.last_fence() + JUMP, "{unix_ms}: {fence}");
@@ -152,12 +152,12 @@ fn a_place_in_the_queue_is_kept_and_nobody_waits_for_who_is_not_back() {
     story.queues(0, acquire(CAROL, "db").wait_ms(60_000));
     let mut reseeded = Reseeded::of(&story, Holds::Kept, None);
     // Node ids and call numbers may repeat in the new cluster, but they identify other calls.
-    let heartbeats = (1..=3).map(|node| Op::NodeHeartbeat { node: NodeId(node), boot: 1 }).collect();
+    let heartbeats = (1..=3).map(|node| Op::NodeHeartbeat { node, boot: 1 }).collect();
     reseeded.apply(0, heartbeats);
     reseeded.does(0, &release(ALICE, "db")).unwrap();
     let name = LockName::new("db").unwrap();
     assert!(reseeded.table.view(&name, reseeded.table.now()).holders.is_empty());
-    let heartbeats = (1..=3).map(|node| Op::NodeHeartbeat { node: NodeId(node), boot: 9 }).collect();
+    let heartbeats = (1..=3).map(|node| Op::NodeHeartbeat { node, boot: 9 }).collect();
     reseeded.apply(0, heartbeats);
     let carols = reseeded.fence_of(0, &acquire(CAROL, "db").wait_ms(60_000));
     assert!(carols > JUMP);

@@ -1,7 +1,7 @@
 //! The table written out and read back.
 
 use holdfast_core::{
-    ClusterId, ClusterVersion, LockTable, NodeId, Op, Rejection, SnapshotError, SnapshotReader, StorageId,
+    ClusterId, ClusterVersion, LockTable, Op, Rejection, SnapshotError, SnapshotReader, StorageId,
     TOMBSTONE_TTL_MS, VersionRange,
 };
 
@@ -16,7 +16,7 @@ fn pieces(table: &LockTable) -> Vec<Vec<u8>> {
 }
 
 fn read<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Result<LockTable, SnapshotError> {
-    read_as(VersionRange::HERE, pieces)
+    read_as(VersionRange::SUPPORTED, pieces)
 }
 
 fn only(version: u16) -> VersionRange {
@@ -24,10 +24,10 @@ fn only(version: u16) -> VersionRange {
 }
 
 fn read_as<'a>(
-    speaks: VersionRange,
+    supported_versions: VersionRange,
     pieces: impl IntoIterator<Item = &'a [u8]>,
 ) -> Result<LockTable, SnapshotError> {
-    let mut reader = SnapshotReader::speaking(speaks);
+    let mut reader = SnapshotReader::supporting(supported_versions);
     for piece in pieces {
         reader.push(piece)?;
     }
@@ -38,7 +38,7 @@ fn read_as<'a>(
 fn rich() -> Story {
     let mut story = Story::default();
     story.leader_does(0, Op::Found { cluster: ClusterId(0xfeed) }).unwrap();
-    story.leader_does(0, Op::Register { node: NodeId(2), storage: StorageId(0xbeef) }).unwrap();
+    story.leader_does(0, Op::Register { node: 2, storage: StorageId(0xbeef) }).unwrap();
     story.grants(0, acquire(ALICE, "db").ttl_ms(60_000).metadata(r#"{"job":7}"#));
     story.queues(0, acquire(BOB, "db").wait_ms(20_000));
     story.queues(0, acquire(CAROL, "db").wait_ms(30_000));
@@ -78,7 +78,7 @@ fn a_table_reads_back_as_it_was_written() {
     let restored = read(whole.iter().map(Vec::as_slice)).unwrap();
     assert_eq!(restored.digest(), story.table.digest());
     assert_eq!(restored.cluster(), Some(ClusterId(0xfeed)));
-    assert_eq!(restored.storage_of(NodeId(2)), Some(StorageId(0xbeef)));
+    assert_eq!(restored.storage_of(2), Some(StorageId(0xbeef)));
     assert_eq!(restored.next_due(), story.table.next_due());
     assert_eq!(restored.counts(), story.table.counts());
     assert_eq!((restored.now(), restored.seq()), (story.table.now(), story.table.seq()));
@@ -137,7 +137,7 @@ fn a_stream_of_a_later_version_is_refused_as_such_whatever_its_header_looks_like
     let later = [4_u8, 0, 0, 0, 0, 2, 0xff, 0xff];
     assert_eq!(
         read_as(only(1), [&later[..]]).unwrap_err(),
-        SnapshotError::Version { found: ClusterVersion(2), speaks: only(1) }
+        SnapshotError::Version { found: ClusterVersion(2), supported_versions: only(1) }
     );
 }
 
@@ -157,9 +157,9 @@ fn a_snapshot_keeps_the_version_of_the_cluster_and_is_read_by_those_who_speak_it
     let whole = pieces(&story.table).concat();
     let restored = read_as(only(2), whole.chunks(7)).unwrap();
     assert_eq!((restored.version(), restored.digest()), (ClusterVersion(2), story.table.digest()));
-    for speaks in [only(1), only(3)] {
-        let refused = read_as(speaks, whole.chunks(7)).unwrap_err();
-        assert_eq!(refused, SnapshotError::Version { found: ClusterVersion(2), speaks });
+    for supported_versions in [only(1), only(3)] {
+        let refused = read_as(supported_versions, whole.chunks(7)).unwrap_err();
+        assert_eq!(refused, SnapshotError::Version { found: ClusterVersion(2), supported_versions });
     }
     let text = read_as(only(1), [&whole[..]]).unwrap_err().to_string();
     assert_eq!(text, "the snapshot is of a cluster at version 2, this program speaks version 1");
@@ -217,7 +217,7 @@ fn a_snapshot_is_one_moment_however_long_it_takes_to_write() {
 fn a_digest_tells_tables_apart_that_differ_in_one_thing() {
     let mut digests = vec![LockTable::default().digest()];
     let mut story = Story::default();
-    story.leader_does(1, Op::NodeHeartbeat { node: NodeId(1), boot: 1 }).unwrap();
+    story.leader_does(1, Op::NodeHeartbeat { node: 1, boot: 1 }).unwrap();
     digests.push(story.table.digest());
     story.grants(1, acquire(ALICE, "db"));
     digests.push(story.table.digest());

@@ -34,7 +34,7 @@ pub(crate) struct Story {
 
 impl Default for Story {
     fn default() -> Self {
-        let nodes: BTreeMap<_, _> = (1..=3).map(|node| (NodeId(node), 1)).collect();
+        let nodes: BTreeMap<_, _> = (1..=3).map(|node| (node, 1)).collect();
         Self {
             table: LockTable::default(),
             caller: None,
@@ -64,7 +64,7 @@ impl Story {
     pub(crate) fn does_many(&mut self, at_ms: u64, action: &ManyAction) -> Outcome {
         self.pass_until(at_ms);
         self.calls += 1;
-        let node = NodeId(action.node());
+        let node = action.node();
         let origin = Origin { node, boot: self.starts[&node], call: self.calls };
         if action.is_acquire() {
             self.last_origins.extend(action.keys().into_iter().map(|key| (key, origin)));
@@ -174,19 +174,19 @@ impl Story {
 
     /// Stops a node's heartbeats.
     pub(crate) fn kill(&mut self, node: u64) {
-        self.living.remove(&NodeId(node)).expect("a living node");
+        self.living.remove(&node).expect("a living node");
     }
 
     /// A node starts again, after a crash or not.
     pub(crate) fn restart(&mut self, node: u64) {
-        let start = self.starts.get_mut(&NodeId(node)).expect("a known node");
+        let start = self.starts.get_mut(&node).expect("a known node");
         *start += 1;
-        self.living.insert(NodeId(node), *start);
+        self.living.insert(node, *start);
     }
 
     /// Ends a node's partition, without a restart.
     pub(crate) fn reconnect(&mut self, node: u64) {
-        self.living.insert(NodeId(node), self.starts[&NodeId(node)]);
+        self.living.insert(node, self.starts[&node]);
     }
 
     /// The call that the last command was made by.

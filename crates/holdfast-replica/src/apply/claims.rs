@@ -125,7 +125,7 @@ mod tests {
             lock: LockName::new("db").unwrap(),
             owner: Owner::default(),
             key: AttemptKey([1; 16]),
-            origin: Some(Origin { node: NodeId(node), boot: 1, call: 1 }),
+            origin: Some(Origin { node, boot: 1, call: 1 }),
             what: EventKind::Acquired {
                 expires_in_ms: Ttl::default().ms(),
                 fence: Fence(fence),
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_confirmed_grant_is_never_taken_back() {
-        let claims = Claims::new(NodeId(1), 1);
+        let claims = Claims::new(1, 1);
         claims.note(3, &granted(7, 2), &LockTable::default());
         assert!(claims.confirm(Fence(7)));
         assert_eq!(claims.open_in(3), BTreeSet::new());
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn a_grant_that_is_being_taken_back_is_not_confirmed() {
-        let claims = Claims::new(NodeId(1), 1);
+        let claims = Claims::new(1, 1);
         claims.note(3, &granted(7, 2), &LockTable::default());
         assert!(claims.revoke(Fence(7), 3).is_some());
         assert!(!claims.confirm(Fence(7)));
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn a_grant_of_an_earlier_term_is_not_taken_back() {
-        let claims = Claims::new(NodeId(1), 1);
+        let claims = Claims::new(1, 1);
         claims.note(3, &granted(7, 2), &LockTable::default());
         assert_eq!(claims.revoke(Fence(7), 4), None);
         assert_eq!(claims.open_in(4), BTreeSet::new());
@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn grants_of_a_term_in_which_another_node_leads_are_forgotten_and_later_ones_are_not() {
-        let claims = Claims::new(NodeId(1), 1);
+        let claims = Claims::new(1, 1);
         claims.note(3, &granted(7, 2), &LockTable::default());
         claims.note(4, &granted(8, 2), &LockTable::default());
         claims.forget_upto(3);
@@ -176,14 +176,14 @@ mod tests {
 
     #[test]
     fn a_waiter_of_a_former_start_of_the_leader_needs_a_claim() {
-        let claims = Claims::new(NodeId(1), 2);
+        let claims = Claims::new(1, 2);
         claims.note(3, &granted(7, 1), &LockTable::default());
         assert_eq!(claims.open_in(3), BTreeSet::from([Fence(7)]));
     }
 
     #[test]
     fn a_waiter_of_the_leader_itself_and_an_ended_hold_need_no_claim() {
-        let claims = Claims::new(NodeId(1), 1);
+        let claims = Claims::new(1, 1);
         claims.note(3, &granted(7, 1), &LockTable::default());
         claims.note(3, &granted(8, 2), &LockTable::default());
         let mut ended = granted(8, 2);
@@ -199,7 +199,7 @@ mod tests {
             place: Place { lock: LockName::new(name).unwrap(), key: key(number) },
             share: Share::Exclusive,
         };
-        let origin = |call| Origin { node: NodeId(2), boot: 1, call };
+        let origin = |call| Origin { node: 2, boot: 1, call };
         let many = |number: u8| {
             Op::AcquireMany(AcquireMany {
                 key: key(number),
@@ -211,14 +211,14 @@ mod tests {
             })
         };
         let free = Op::ReleaseMany { key: key(10), named: None };
-        let ops = vec![Op::NodeHeartbeat { node: NodeId(2), boot: 1 }, many(10), many(20), free];
+        let ops = vec![Op::NodeHeartbeat { node: 2, boot: 1 }, many(10), many(20), free];
         let mut table = LockTable::default();
         let events = table.apply(&Batch { now: ClusterTime(10), ops }).events;
         (table, events)
     }
 
     fn claims_of(table: &LockTable, events: &[Event]) -> Claims {
-        let claims = Claims::new(NodeId(1), 1);
+        let claims = Claims::new(1, 1);
         for event in events {
             claims.note(3, event, table);
         }

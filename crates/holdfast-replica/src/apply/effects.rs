@@ -105,7 +105,7 @@ impl ApplyListener for Effects {
         for event in &events {
             self.counters.count(position.index, event);
             if let Some(node) = self.claims.note(position.term, event, table) {
-                self.pacing.await_at(node.0, position.index);
+                self.pacing.await_at(node, position.index);
             }
         }
         self.waiters.notify_all(position, &events, table);

@@ -162,8 +162,7 @@ impl PrefixCounters {
 #[cfg(test)]
 mod tests {
     use holdfast_core::{
-        Acquire, AttemptKey, Batch, ClusterTime, Fence, LockName, Metadata, NodeId, Op, Origin, Owner, Ttl,
-        Wait,
+        Acquire, AttemptKey, Batch, ClusterTime, Fence, LockName, Metadata, Op, Origin, Owner, Ttl, Wait,
     };
     use proptest::prelude::*;
 
@@ -192,7 +191,7 @@ mod tests {
     }
 
     fn origin(n: u8) -> Origin {
-        Origin { node: NodeId(1), boot: 1, call: n.into() }
+        Origin { node: 1, boot: 1, call: n.into() }
     }
 
     fn op() -> impl Strategy<Value = Op> {
@@ -201,7 +200,7 @@ mod tests {
             2 => (1..20_u8).prop_map(|n| Op::Release { lock: lock_of(n), key: AttemptKey([n; 16]) }),
             1 => (1..20_u8).prop_map(|n| Op::Abandon { lock: lock_of(n), key: AttemptKey([n; 16]), origin: origin(n) }),
             1 => (1..4_u8, 1..60_u64).prop_map(|(n, fence)| Op::Unclaim { lock: lock_of(n), fence: Fence(fence) }),
-            1 => Just(Op::NodeHeartbeat { node: NodeId(1), boot: 1 }),
+            1 => Just(Op::NodeHeartbeat { node: 1, boot: 1 }),
         ]
     }
 

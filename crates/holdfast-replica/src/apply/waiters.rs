@@ -232,7 +232,7 @@ mod tests {
     const WAITER: AttemptKey = AttemptKey([2; 16]);
 
     fn origin(node: u64, call: u32) -> Origin {
-        Origin { node: NodeId(node), boot: 1, call }
+        Origin { node, boot: 1, call }
     }
 
     fn lock() -> LockName {
@@ -255,8 +255,8 @@ mod tests {
     fn granted_to_one_who_asked_twice() -> (LockTable, Event) {
         let mut table = LockTable::default();
         let ops = [
-            Op::NodeHeartbeat { node: NodeId(1), boot: 1 },
-            Op::NodeHeartbeat { node: NodeId(2), boot: 1 },
+            Op::NodeHeartbeat { node: 1, boot: 1 },
+            Op::NodeHeartbeat { node: 2, boot: 1 },
             acquire(HOLDER, origin(1, 1)),
             acquire(WAITER, origin(1, 7)),
             acquire(WAITER, origin(2, 9)),
@@ -268,7 +268,7 @@ mod tests {
 
     fn abandoned(number: Option<u32>, has_answered: bool) -> Vec<Op> {
         let (deferred, mut run) = mpsc::unbounded_channel();
-        let waiters = Waiters::new(NodeId(2), 1, deferred);
+        let waiters = Waiters::new(2, 1, deferred);
         let (table, granted) = granted_to_one_who_asked_twice();
         let _notices = number.map(|number| waiters.register(WAITER, lock(), number));
         if has_answered {
@@ -294,7 +294,7 @@ mod tests {
     /// The notices for an attempt's second call after `entries` are applied.
     fn heard_by_one_who_asks_again(entries: Vec<Vec<Op>>) -> Vec<Notice> {
         let (deferred, _run) = mpsc::unbounded_channel();
-        let waiters = Waiters::new(NodeId(1), 1, deferred);
+        let waiters = Waiters::new(1, 1, deferred);
         let mut table = LockTable::default();
         let first = vec![acquire(HOLDER, origin(1, 1)), acquire(WAITER, origin(1, 7))];
         table.apply(&Batch { now: ClusterTime(10), ops: first });

@@ -18,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{ClusterId, ClusterVersion, LockTable, NodeId as CoreNodeId, StorageId};
+use holdfast_core::{ClusterId, ClusterVersion, LockTable, StorageId};
 use openraft::raft::TransferLeaderRequest;
 use openraft::rt::WatchReceiver;
 use openraft::storage::Snapshot;
@@ -249,7 +249,7 @@ impl<R: Runtime> Bootstrap<R> {
         let others = addresses(list, self.node.id);
         let findings = join_all(others.iter().map(|peer| self.check_founder(peer))).await;
         let (mut folders, mut obstacles) = (BTreeMap::from([(self.node.id, self.node.storage)]), Vec::new());
-        let mut version = self.node.speaks.newest;
+        let mut version = self.node.supported_versions.newest;
         for (peer, finding) in others.iter().zip(findings) {
             match finding {
                 Finding::Ready(storage, newest) => {
@@ -269,11 +269,7 @@ impl<R: Runtime> Bootstrap<R> {
         // A leader may have added this node during the round.
         if obstacles.is_empty() && self.storage.log.last().is_none() {
             let cluster = ClusterId(random_u128::<R>());
-            let table = LockTable::bootstrap(
-                cluster,
-                folders.into_iter().map(|(node, storage)| (CoreNodeId(node), storage)),
-                (self.node.wall_clock)(),
-            );
+            let table = LockTable::bootstrap(cluster, folders, (self.node.wall_clock)());
             self.install_first_state(&table.at_version(version)).await?;
             tracing::info!(%cluster, "founded a cluster");
         }
@@ -356,10 +352,8 @@ impl<R: Runtime> Bootstrap<R> {
             Ok(intro) => intro,
             Err(why) => return unreachable_peer(peer, &why),
         };
-        let (ours, known) = self
-            .consensus
-            .machine
-            .read(|state| (state.table.cluster(), state.table.storage_of(CoreNodeId(node))));
+        let (ours, known) =
+            self.consensus.machine.read(|state| (state.table.cluster(), state.table.storage_of(node)));
         match intro.cluster {
             Some(_) if intro.cluster == ours => match intro.caller_storage {
                 Some(storage) if storage != self.node.storage => Finding::Obstacle(format!(
@@ -443,7 +437,7 @@ impl<R: Runtime> Bootstrap<R> {
         let progress = self.effects.progress.get();
         let cluster = progress.cluster;
         Introduction {
-            newest: self.node.speaks.newest,
+            newest: self.node.supported_versions.newest,
             storage: self.node.storage,
             cluster,
             ancestors: self.storage.lineage.get().ancestors,

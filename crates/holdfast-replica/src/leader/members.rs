@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use holdfast_core::{NodeId as CoreNodeId, Op, StorageId};
+use holdfast_core::{Op, StorageId};
 use openraft::ChangeMembers;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::impls::BasicNode;
@@ -132,7 +132,7 @@ impl<R: Runtime> Members<R> {
                 }
                 if matches!(reply, OperateReply::Done { .. }) && self.consensus.storage_of(*node).is_none() {
                     // Registered last, because a registered node that is not a member counts as removed.
-                    self.proposals.defer(Op::Register { node: CoreNodeId(*node), storage: *storage });
+                    self.proposals.defer(Op::Register { node: *node, storage: *storage });
                 }
                 Ok(reply)
             }
@@ -222,12 +222,12 @@ impl<R: Runtime> Members<R> {
         let report = answer.map(|bytes| NodeReport::decode(&bytes));
         let why = match report {
             Ok(Some(report)) if report.storage != storage => "it has another data folder than it says".into(),
-            Ok(Some(report)) if !report.speaks.contains(self.effects.version.get()) => {
+            Ok(Some(report)) if !report.supported_versions.contains(self.effects.version.get()) => {
                 let what = format!("node {node} cannot be let in: the cluster is");
                 return Err(ChangeRefusal::Unsafe(unsupported_version(
                     &what,
                     self.effects.version.get(),
-                    report.speaks,
+                    report.supported_versions,
                 )));
             }
             Ok(Some(_)) => return Ok(()),

@@ -41,7 +41,7 @@ impl<R: Runtime> Reports<R> {
             is_draining: self.node.is_draining.get(),
             storage: self.node.storage,
             heard_ms: self.heard_ms(),
-            speaks: self.node.speaks,
+            supported_versions: self.node.supported_versions,
             disk_health: Some(self.disk_health()),
             stalled: self.followers.stalled(),
             plain_callers: self.peer_stats.plain_callers.list(),

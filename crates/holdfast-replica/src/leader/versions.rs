@@ -18,13 +18,16 @@ pub(crate) fn upgrade(
     current: ClusterVersion,
     members: &[(NodeId, Option<VersionRange>)],
 ) -> Option<Upgrade> {
-    let newest = members.iter().filter_map(|(_, speaks)| Some((*speaks)?.newest)).max();
+    let newest =
+        members.iter().filter_map(|(_, supported_versions)| Some((*supported_versions)?.newest)).max();
     let to = newest.filter(|newest| *newest > current)?;
-    let waits_for = members.iter().filter_map(|(id, speaks)| match speaks {
+    let waits_for = members.iter().filter_map(|(id, supported_versions)| match supported_versions {
         None => Some(format!(
             "node {id} does not answer: bring it back, or remove it (holdfast cluster remove {id})"
         )),
-        Some(speaks) if speaks.newest < to => Some(format!("node {id} speaks {speaks} only: upgrade it")),
+        Some(supported_versions) if supported_versions.newest < to => {
+            Some(format!("node {id} speaks {supported_versions} only: upgrade it"))
+        }
         Some(_) => None,
     });
     Some(Upgrade { to, waits_for: waits_for.collect() })
@@ -32,14 +35,16 @@ pub(crate) fn upgrade(
 
 /// The highest newer version that all members support. An unreachable member blocks it.
 fn raisable(current: ClusterVersion, members: &[Option<VersionRange>]) -> Option<ClusterVersion> {
-    let spoken = members.iter().map(|speaks| speaks.map_or(current, |speaks| speaks.newest));
+    let spoken = members.iter().map(|supported_versions| {
+        supported_versions.map_or(current, |supported_versions| supported_versions.newest)
+    });
     spoken.min().filter(|spoken| *spoken > current)
 }
 
 impl<R: Runtime> Members<R> {
     /// Runs until the cluster is at the newest version that this node supports.
     pub(crate) async fn raise_version(self: Arc<Self>) {
-        while self.effects.version.get() < self.node.speaks.newest {
+        while self.effects.version.get() < self.node.supported_versions.newest {
             R::sleep(POLL_EVERY).await;
             self.try_to_raise().await;
         }
@@ -64,7 +69,7 @@ impl<R: Runtime> Members<R> {
         let members: Vec<_> = self.consensus.membership().peers().collect();
         let reports = join_all(members.iter().map(|peer| self.reports.of(peer))).await;
         let spoken: Vec<_> =
-            reports.iter().map(|report| report.as_ref().map(|report| report.speaks)).collect();
+            reports.iter().map(|report| report.as_ref().map(|report| report.supported_versions)).collect();
         raisable(self.effects.version.get(), &spoken)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{Fence, NodeId as CoreNodeId, Op};
+use holdfast_core::{Fence, Op};
 use openraft_rt::Instant as _;
 
 use crate::apply::effects::Effects;
@@ -32,7 +32,7 @@ pub(crate) async fn send_node_heartbeats<R: Runtime>(
     effects: Arc<Effects>,
     proposals: Proposals<R>,
 ) {
-    let heartbeat = Op::NodeHeartbeat { node: CoreNodeId(node.id), boot: node.boot };
+    let heartbeat = Op::NodeHeartbeat { node: node.id, boot: node.boot };
     loop {
         R::sleep(NODE_HEARTBEAT_EVERY).await;
         if effects.waiters.len() > 0 {

@@ -64,8 +64,9 @@ fn common_version(ours: &Hello, theirs: &Hello) -> Result<ClusterVersion, Refusa
     if let Some(text) = member.and_then(|member| version_mismatch(theirs, ours, member.version)) {
         return Err(Refusal::new(RefusalReason::Outdated, text));
     }
-    ours.speaks.common(theirs.speaks).ok_or_else(|| {
-        let tell = |of: &Hello| format!("node {} ({}) speaks {}", of.node, of.software, of.speaks);
+    ours.supported_versions.common(theirs.supported_versions).ok_or_else(|| {
+        let tell =
+            |of: &Hello| format!("node {} ({}) speaks {}", of.node, of.software, of.supported_versions);
         let text = format!(
             "{}, {}: they have none in common. Upgrade over a program in between",
             tell(theirs),
@@ -79,19 +80,19 @@ fn common_version(ours: &Hello, theirs: &Hello) -> Result<ClusterVersion, Refusa
 pub(super) fn is_left_behind(ours: &Hello, theirs: &Hello) -> bool {
     ours.cluster == theirs.cluster
         && ours.cluster.is_some()
-        && !ours.speaks.contains(theirs.version.max(ours.version))
+        && !ours.supported_versions.contains(theirs.version.max(ours.version))
 }
 
 /// The refusal text if `who` does not support `version`.
 fn version_mismatch(who: &Hello, other: &Hello, version: ClusterVersion) -> Option<String> {
-    if who.speaks.contains(version) {
+    if who.supported_versions.contains(version) {
         return None;
     }
     let what = format!(
         "node {} ({}) cannot talk to node {} ({}): the cluster is",
         who.node, who.software, other.node, other.software
     );
-    Some(unsupported_version(&what, version, who.speaks))
+    Some(unsupported_version(&what, version, who.supported_versions))
 }
 
 fn same_id(ours: &Hello, theirs: &Hello) -> Refusal {

@@ -6,13 +6,17 @@ use holdfast_core::{ClusterVersion, VersionRange};
 pub(crate) const START_ANOTHER: &str = "Start the program that this node ran before, or a newer one";
 
 /// Describes an unsupported version, with advice. `what` is the start of the sentence, before "at version".
-pub(crate) fn unsupported_version(what: &str, found: ClusterVersion, speaks: VersionRange) -> String {
-    let fact = format!("{what} at version {found}, but this program speaks {speaks}.");
-    if found > speaks.newest {
+pub(crate) fn unsupported_version(
+    what: &str,
+    found: ClusterVersion,
+    supported_versions: VersionRange,
+) -> String {
+    let fact = format!("{what} at version {found}, but this program speaks {supported_versions}.");
+    if found > supported_versions.newest {
         return format!("{fact} The version of a cluster never goes back. {START_ANOTHER}");
     }
     format!(
         "{fact} It is too new for it: first start one that speaks both version {found} and version {}, on every node",
-        speaks.oldest
+        supported_versions.oldest
     )
 }

@@ -203,7 +203,7 @@ fn put_hello(body: &mut BytesMut, hello: &Hello) {
     body.put_u64_le(hello.node);
     body.put_u128_le(hello.storage);
     body.put_u64_le(hello.boot);
-    for version in [hello.speaks.oldest, hello.speaks.newest, hello.version] {
+    for version in [hello.supported_versions.oldest, hello.supported_versions.newest, hello.version] {
         body.put_u16_le(version.0);
     }
     let software = &hello.software[..hello.software.floor_char_boundary(SOFTWARE_LEN_MAX)];
@@ -223,11 +223,11 @@ fn take_hello(body: &mut &[u8]) -> Result<Hello, HandshakeError> {
     let storage = body.try_get_u128_le()?;
     let boot = body.try_get_u64_le()?;
     let mut version = || body.try_get_u16_le().map(ClusterVersion);
-    let speaks = VersionRange { oldest: version()?, newest: version()? };
+    let supported_versions = VersionRange { oldest: version()?, newest: version()? };
     let version = version()?;
     let len = usize::from(body.try_get_u8()?);
     let software = take_text(body, len, SOFTWARE_LEN_MAX)?;
-    Ok(Hello { cluster, node, storage, boot, speaks, version, software, ..Hello::default() })
+    Ok(Hello { cluster, node, storage, boot, supported_versions, version, software, ..Hello::default() })
 }
 
 fn take_text(body: &mut &[u8], len: usize, len_max: usize) -> Result<String, HandshakeError> {

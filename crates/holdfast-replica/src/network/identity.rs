@@ -22,7 +22,7 @@ pub struct Hello {
     /// How often that folder has been opened.
     pub boot: u64,
     /// The versions that it supports.
-    pub speaks: VersionRange,
+    pub supported_versions: VersionRange,
     /// The cluster version that it knows. Meaningless without a cluster.
     pub version: ClusterVersion,
     /// The program version, for messages.
@@ -62,7 +62,7 @@ pub struct PeerIdentity {
     storage: u128,
     boot: u64,
     software: String,
-    speaks: VersionRange,
+    supported_versions: VersionRange,
     version: AtomicU16,
     cluster: watch::Sender<Option<u128>>,
     /// The cluster whose leader is adding this node.
@@ -75,15 +75,25 @@ pub struct PeerIdentity {
 impl PeerIdentity {
     /// Creates the identity. Truncates the software version to [`SOFTWARE_LEN_MAX`] bytes.
     pub fn new(hello: Hello) -> Self {
-        let Hello { cluster, node, storage, boot, speaks, version, mut software, ancestors, boots, .. } =
-            hello;
+        let Hello {
+            cluster,
+            node,
+            storage,
+            boot,
+            supported_versions,
+            version,
+            mut software,
+            ancestors,
+            boots,
+            ..
+        } = hello;
         software.truncate(software.floor_char_boundary(SOFTWARE_LEN_MAX));
         Self {
             node,
             storage,
             boot,
             software,
-            speaks,
+            supported_versions,
             version: AtomicU16::new(version.0),
             cluster: watch::Sender::new(cluster),
             joining: Mutex::default(),
@@ -141,8 +151,8 @@ impl PeerIdentity {
     }
 
     /// The versions that this node supports.
-    pub fn speaks(&self) -> VersionRange {
-        self.speaks
+    pub fn supported_versions(&self) -> VersionRange {
+        self.supported_versions
     }
 
     /// The current handshake identity.
@@ -152,7 +162,7 @@ impl PeerIdentity {
             node: self.node,
             storage: self.storage,
             boot: self.boot,
-            speaks: self.speaks,
+            supported_versions: self.supported_versions,
             version: ClusterVersion(self.version.load(Ordering::Relaxed)),
             software: self.software.clone(),
             ..Hello::default()

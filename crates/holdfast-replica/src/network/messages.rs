@@ -66,7 +66,7 @@ pub(crate) struct NodeReport {
     pub(crate) storage: StorageId,
     /// Leader only: milliseconds since each follower's last reply.
     pub(crate) heard_ms: Vec<(NodeId, Option<u64>)>,
-    pub(crate) speaks: VersionRange,
+    pub(crate) supported_versions: VersionRange,
     /// Encoded after the fields above, where older versions ignore it.
     #[serde(skip)]
     pub(crate) disk_health: Option<DiskHealth>,
@@ -218,7 +218,7 @@ mod tests {
             is_draining: false,
             storage: StorageId(9),
             heard_ms: vec![(2, Some(3))],
-            speaks: VersionRange::HERE,
+            supported_versions: VersionRange::SUPPORTED,
             disk_health: None,
             stalled: Vec::new(),
             plain_callers: Vec::new(),

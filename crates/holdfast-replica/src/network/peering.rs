@@ -76,7 +76,7 @@ impl Peering {
     ) -> Result<ClusterVersion, Refusal> {
         if lane == PeerLane::Inquiry || planted(Bug::OtherClusterLetIn) {
             // Nodes of any cluster may inquire.
-            return Ok(ours.speaks.common(theirs.speaks).unwrap_or(ours.version));
+            return Ok(ours.supported_versions.common(theirs.supported_versions).unwrap_or(ours.version));
         }
         let version = self.admit(ours, theirs, Side::Listener)?;
         if let (PeerLane::Consensus | PeerLane::Bulk, Some(cluster)) = (lane, theirs.cluster)

@@ -123,7 +123,7 @@ async fn exchange(asked: &Asked, lane: PeerLane, hello: Hello, until: Instant) -
 /// Nobody takes the sender for a later start of a folder: no node has boot 0.
 fn hello() -> Hello {
     Hello {
-        speaks: VersionRange::HERE,
+        supported_versions: VersionRange::SUPPORTED,
         version: ClusterVersion::FIRST,
         software: "holdfast recover".to_owned(),
         ..Hello::default()

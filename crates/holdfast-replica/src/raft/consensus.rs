@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use holdfast_core::{NodeId as CoreNodeId, StorageId};
+use holdfast_core::StorageId;
 use openraft::Membership;
 use openraft::impls::BasicNode;
 use openraft::rt::WatchReceiver;
@@ -32,7 +32,7 @@ impl<R: Runtime> Consensus<R> {
 
     /// The data folder that is registered for `node`.
     pub(crate) fn storage_of(&self, node: NodeId) -> Option<StorageId> {
-        self.machine.read(|state| state.table.storage_of(CoreNodeId(node)))
+        self.machine.read(|state| state.table.storage_of(node))
     }
 
     /// All members except this node.
@@ -48,8 +48,7 @@ impl<R: Runtime> Consensus<R> {
     /// Whether `node` is registered but no longer a member.
     pub(crate) fn was_removed(&self, node: NodeId) -> bool {
         self.machine.read(|state| {
-            state.table.storage_of(CoreNodeId(node)).is_some()
-                && state.membership.membership().get_node(&node).is_none()
+            state.table.storage_of(node).is_some() && state.membership.membership().get_node(&node).is_none()
         })
     }
 

@@ -128,8 +128,11 @@ impl<R: Runtime> SnapshotBuilder<R> {
 }
 
 /// Loads the table from a snapshot, and yields between chunks.
-pub(crate) async fn read_table(file: &SnapshotFile, speaks: VersionRange) -> io::Result<LockTable> {
-    let mut reader = SnapshotReader::speaking(speaks);
+pub(crate) async fn read_table(
+    file: &SnapshotFile,
+    supported_versions: VersionRange,
+) -> io::Result<LockTable> {
+    let mut reader = SnapshotReader::supporting(supported_versions);
     for number in 0..file.chunk_count() {
         reader.push(&file.read_chunk(number).await?).map_err(io::Error::other)?;
         tokio::task::yield_now().await;

@@ -53,7 +53,7 @@ pub(crate) struct StateMachine<R: Runtime> {
     snapshots: SnapshotStore<R>,
     listener: Arc<dyn ApplyListener>,
     on_applied: Option<OnApplied>,
-    speaks: VersionRange,
+    supported_versions: VersionRange,
     /// Applying an entry yields after this many expired leases and waits.
     ended_at_once: usize,
     /// Receives the reason if the node must stop.
@@ -69,7 +69,7 @@ impl<R: Runtime> Clone for StateMachine<R> {
             snapshots: self.snapshots.clone(),
             listener: self.listener.clone(),
             on_applied: self.on_applied.clone(),
-            speaks: self.speaks,
+            supported_versions: self.supported_versions,
             ended_at_once: self.ended_at_once,
             failure: self.failure.clone(),
             skip_entries: self.skip_entries.clone(),
@@ -83,13 +83,13 @@ impl<R: Runtime> StateMachine<R> {
         snapshots: SnapshotStore<R>,
         listener: Arc<dyn ApplyListener>,
         on_applied: Option<OnApplied>,
-        speaks: VersionRange,
+        supported_versions: VersionRange,
         ended_at_once: usize,
         failure: Watched<Option<String>>,
     ) -> io::Result<Self> {
         let state = match snapshots.current() {
             Some((meta, file)) => MachineState {
-                table: read_table(&file, speaks).await?,
+                table: read_table(&file, supported_versions).await?,
                 last_applied: meta.last_log_id,
                 membership: meta.last_membership,
             },
@@ -105,7 +105,7 @@ impl<R: Runtime> StateMachine<R> {
             snapshots,
             listener,
             on_applied,
-            speaks,
+            supported_versions,
             ended_at_once,
             failure,
             skip_entries: Vec::new(),
@@ -148,9 +148,9 @@ impl<R: Runtime> StateMachine<R> {
     pub(crate) fn decode_batch(&self, index: u64, bytes: &[u8]) -> io::Result<Batch> {
         let why = match Batch::decode(bytes) {
             Ok(batch) => {
-                let unspoken = raised_by(&batch).find(|to| *to > self.speaks.newest);
+                let unspoken = raised_by(&batch).find(|to| *to > self.supported_versions.newest);
                 let Some(to) = unspoken else { return Ok(batch) };
-                unsupported_version("from this entry on the cluster is", to, self.speaks)
+                unsupported_version("from this entry on the cluster is", to, self.supported_versions)
             }
             Err(error) => format!("{error}. {START_ANOTHER}"),
         };
@@ -294,7 +294,7 @@ impl<R: Runtime> RaftStateMachine<Types<R>> for StateMachine<R> {
 
 impl<R: Runtime> StateMachine<R> {
     async fn install(&self, meta: &SnapshotMeta<R>, snapshot: &SnapshotFile) -> io::Result<()> {
-        let table = read_table(snapshot, self.speaks).await.map_err(|error| {
+        let table = read_table(snapshot, self.supported_versions).await.map_err(|error| {
             self.stop(format!("the node stops before a snapshot from the leader: {error}"))
         })?;
         if planted(Bug::SnapshotInstalledAmidApply) {
@@ -332,8 +332,8 @@ async fn let_woken_run() {
 mod tests {
     use bytes::Bytes;
     use holdfast_core::{
-        Acquire, AttemptKey, BatchEncoder, ClusterVersion, EncodedOp, LockName, Metadata, NodeId, Op, Origin,
-        Owner, Ttl, Wait,
+        Acquire, AttemptKey, BatchEncoder, ClusterVersion, EncodedOp, LockName, Metadata, Op, Origin, Owner,
+        Ttl, Wait,
     };
     use openraft_rt_tokio::TokioRuntime;
     use tokio::sync::mpsc;
@@ -351,18 +351,20 @@ mod tests {
         VersionRange { oldest: ClusterVersion::FIRST, newest: ClusterVersion::FIRST };
 
     async fn machine(
-        speaks: VersionRange,
+        supported_versions: VersionRange,
         ended_at_once: usize,
         failure: Watched<Option<String>>,
     ) -> StateMachine<TokioRuntime> {
         let (files, _) = SnapshotFiles::open(Arc::new(MemoryDisk::new())).await.unwrap();
         let (deferred, _deferred) = mpsc::unbounded_channel();
-        let node = NodeId(1);
+        let node = 1;
         let counters = LockCounters::new(Arc::default(), 0);
         let listener =
             Effects::new(Waiters::new(node, 1, deferred), Claims::new(node, 1), counters, Arc::default());
         let snapshots = SnapshotStore::new(files, Arc::default());
-        StateMachine::open(snapshots, Arc::new(listener), None, speaks, ended_at_once, failure).await.unwrap()
+        StateMachine::open(snapshots, Arc::new(listener), None, supported_versions, ended_at_once, failure)
+            .await
+            .unwrap()
     }
 
     async fn apply(
@@ -389,7 +391,7 @@ mod tests {
     async fn others_run_while_very_many_leases_end() {
         const LEASES: u64 = 1_000;
         const AT_ONCE: u64 = 10;
-        let machine = machine(VersionRange::HERE, AT_ONCE as usize, Watched::new(None)).await;
+        let machine = machine(VersionRange::SUPPORTED, AT_ONCE as usize, Watched::new(None)).await;
         let mut acquires = BatchEncoder::new(ClusterTime(1));
         for number in 0..LEASES {
             acquires.push(&EncodedOp::new(&acquire(number)));
@@ -415,7 +417,7 @@ mod tests {
             ttl: Ttl::default(),
             wait: Wait::default(),
             metadata: Metadata::default(),
-            origin: Origin { node: NodeId(1), boot: 1, call: 1 },
+            origin: Origin { node: 1, boot: 1, call: 1 },
         })
     }
 

@@ -6,7 +6,7 @@ use std::ops::RangeBounds;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use holdfast_core::{NodeId as CoreNodeId, VersionRange};
+use holdfast_core::VersionRange;
 use openraft::StorageError;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
@@ -103,18 +103,19 @@ async fn stores(disk: Arc<dyn Disk>) -> Stores {
     let (log, _) = Log::open(disk.clone(), 1).await.unwrap();
     let (files, _) = SnapshotFiles::open(disk).await.unwrap();
     let (deferred, _) = mpsc::unbounded_channel();
-    let waiters = Waiters::new(CoreNodeId(1), 1, deferred);
+    let waiters = Waiters::new(1, 1, deferred);
     let effects = Arc::new(Effects::new(
         waiters,
-        Claims::new(CoreNodeId(1), 1),
+        Claims::new(1, 1),
         LockCounters::new(Arc::default(), 0),
         Arc::default(),
     ));
     let (snapshots, failure) = (SnapshotStore::new(files, Arc::default()), Watched::new(None));
     let ended_at_once = Housekeeping::default().ended_at_once;
-    let machine = StateMachine::open(snapshots, effects, None, VersionRange::HERE, ended_at_once, failure)
-        .await
-        .unwrap();
+    let machine =
+        StateMachine::open(snapshots, effects, None, VersionRange::SUPPORTED, ended_at_once, failure)
+            .await
+            .unwrap();
     (FromAnywhere { store: LogStore::new(log.clone(), Arc::default(), 1, Arc::default()), log }, machine)
 }
 

@@ -9,7 +9,7 @@ use futures_util::StreamExt;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
     Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, AttemptState, Cause, Grant, Item, LockList,
-    LockName, LockTable, ManyGrant, NodeId as CoreNodeId, Op, Origin, Place, Rejection, Share, Wait,
+    LockName, LockTable, ManyGrant, Op, Origin, Place, Rejection, Share, Wait,
 };
 use openraft_rt::{Instant as _, Select2};
 
@@ -103,7 +103,7 @@ impl<R: Runtime> Call<R> {
     /// A multi-lock attempt is tracked by its first lock.
     fn begin(inner: Arc<Components<R>>, Place { lock, key }: Place, wait: Wait) -> (Self, Option<Notices>) {
         let call = inner.next_call.fetch_add(1, Ordering::Relaxed);
-        let origin = Origin { node: CoreNodeId(inner.node.id), boot: inner.node.boot, call };
+        let origin = Origin { node: inner.node.id, boot: inner.node.boot, call };
         let waits = wait.ms() > 0;
         let notices = waits.then(|| inner.effects.waiters.register(key, lock.clone(), call));
         (Self { inner, lock, key, origin, is_registered: waits, is_armed: true }, notices)

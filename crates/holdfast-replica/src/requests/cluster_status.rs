@@ -49,7 +49,7 @@ pub struct Member {
     /// Version of its program; `None` if it did not answer.
     pub version: Option<String>,
     /// The cluster versions that its program supports; `None` if it did not answer.
-    pub speaks: Option<VersionRange>,
+    pub supported_versions: Option<VersionRange>,
     /// The last log index that it has applied; `None` if it did not answer.
     pub applied_index: Option<u64>,
     /// How many log entries it has applied less than the leader; `None` if one of them did not answer.
@@ -122,7 +122,7 @@ impl<R: Runtime> Replica<R> {
         others.extend(of_leader.iter().flat_map(|leader| &leader.stalled).map(Stalled::describe));
         let health = health(inner.obstacle(), leader_id, is_changing, others, &members, &reports);
         let cluster = inner.effects.progress.get().cluster;
-        let spoken: Vec<_> = members.iter().map(|member| (member.id, member.speaks)).collect();
+        let spoken: Vec<_> = members.iter().map(|member| (member.id, member.supported_versions)).collect();
         ClusterStatus {
             cluster_id: cluster.map(|id| id.to_string()),
             node_id: inner.node.id,
@@ -160,7 +160,7 @@ fn member(
         plain_callers: report.map(|report| report.plain_callers.clone()).unwrap_or_default(),
         client_url: report.map(|report| report.client_url.clone()),
         version: report.map(|report| report.version.clone()),
-        speaks: report.map(|report| report.speaks),
+        supported_versions: report.map(|report| report.supported_versions),
         applied_index: report.map(applied),
         lag: report.map(applied).zip(of_leader.map(applied)).map(|(own, leads)| leads.saturating_sub(own)),
         last_seen_ms: if leads { report.map(|_| 0) } else { heard.and_then(|(_, ms)| *ms) },

@@ -258,7 +258,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use holdfast_core::ClusterTime;
-    use holdfast_core::{ClusterId, LockTable, NodeId as CoreNodeId, StorageId, VersionRange};
+    use holdfast_core::{ClusterId, LockTable, StorageId, VersionRange};
     use openraft::EntryPayload;
     use openraft::raft::AppendEntriesRequest;
     use openraft_rt_tokio::TokioRuntime;
@@ -281,14 +281,14 @@ mod tests {
 
     impl Follower {
         async fn start(disk: &Arc<MemoryDisk>) -> Self {
-            let replica = crate::start::format_1::start(disk, VersionRange::HERE).await;
+            let replica = crate::start::format_1::start(disk, VersionRange::SUPPORTED).await;
             let service = replica.service();
             Self { replica, service }
         }
 
         async fn send_snapshot(&self, index: u64) {
             let members = (1..=3).map(|node| (node, format!("127.0.0.1:{node}"))).collect::<BTreeMap<_, _>>();
-            let folders = (1..=3).map(|node| (CoreNodeId(node), StorageId(node.into())));
+            let folders = (1..=3).map(|node| (node, StorageId(node.into())));
             let mut view = LockTable::bootstrap(ClusterId(5), folders, 0).snapshot();
             let pieces: Vec<_> = std::iter::from_fn(|| view.next_piece()).collect();
             let last = pieces.len() - 1;

@@ -105,7 +105,7 @@ impl<R: Runtime> Replica<R> {
         run: Run,
     ) -> Result<Released, CallFailure> {
         self.release_by(match run {
-            Run::Open => Op::Release { lock, key },
+            Run::Incomplete => Op::Release { lock, key },
             Run::Done => Op::ReleaseDone { lock, key },
         })
         .await

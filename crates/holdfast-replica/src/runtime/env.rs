@@ -18,8 +18,7 @@ pub mod primitives {
     pub use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot};
 }
 
-/// Identifies a node within its cluster. Never reused for another data folder.
-pub type NodeId = u64;
+pub use holdfast_core::NodeId;
 
 /// Time, tasks and randomness, as in openraft's runtime trait.
 pub trait Runtime: AsyncRuntime + Send + Sync {}

@@ -18,7 +18,7 @@ pub(crate) struct LocalNode {
     pub(crate) client_url: String,
     pub(crate) version: String,
     /// The cluster versions that this program supports.
-    pub(crate) speaks: VersionRange,
+    pub(crate) supported_versions: VersionRange,
     pub(crate) timing: Timing,
     /// Unix time in milliseconds. For display only.
     pub(crate) wall_clock: fn() -> u64,

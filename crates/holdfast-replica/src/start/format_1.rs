@@ -13,8 +13,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use holdfast_core::{
     Acquire, Answer, AttemptKey, Batch, BatchEncoder, ClusterId, ClusterTime, ClusterVersion, EncodedOp,
-    Fence, LockName, LockTable, Metadata, NodeId as CoreNodeId, Op, Origin, Owner, Rejection, StorageId, Ttl,
-    VersionRange, Wait,
+    Fence, LockName, LockTable, Metadata, Op, Origin, Owner, Rejection, StorageId, Ttl, VersionRange, Wait,
 };
 use openraft::impls::BasicNode;
 use openraft::raft::{
@@ -82,14 +81,14 @@ fn acquire(lock: &str, number: u8, wait_ms: u64) -> Op {
         ttl: Ttl::from_ms(86_400_000).unwrap(),
         wait: Wait::from_ms(wait_ms).unwrap(),
         metadata: Metadata::new("{\"a\":1}").unwrap(),
-        origin: Origin { node: CoreNodeId(1), boot: 1, call: u32::from(number) },
+        origin: Origin { node: 1, boot: 1, call: u32::from(number) },
     })
 }
 
 fn first_batch() -> Batch {
     let ops = vec![
         Op::Found { cluster: ClusterId(CLUSTER) },
-        Op::Register { node: CoreNodeId(1), storage: StorageId(STORAGE) },
+        Op::Register { node: 1, storage: StorageId(STORAGE) },
         acquire("before the snapshot", 1, 0),
     ];
     Batch { now: ClusterTime(1_000), ops }
@@ -197,9 +196,10 @@ fn range(oldest: u16, newest: u16) -> VersionRange {
     VersionRange { oldest: ClusterVersion(oldest), newest: ClusterVersion(newest) }
 }
 
-async fn open(disk: &Arc<MemoryDisk>, speaks: VersionRange) -> Result<OpenFolder, String> {
+async fn open(disk: &Arc<MemoryDisk>, supported_versions: VersionRange) -> Result<OpenFolder, String> {
     let store = Arc::new(MemoryNodeStore::new());
-    let opened = OpenFolder::open_with::<R>(disk.clone(), store, 1, speaks, LogLimits::default()).await;
+    let opened =
+        OpenFolder::open_with::<R>(disk.clone(), store, 1, supported_versions, LogLimits::default()).await;
     opened.map_err(|error| error.to_string())
 }
 
@@ -219,9 +219,9 @@ impl Transport for NoPeers {
 }
 
 /// Starts the only member of its cluster.
-pub(crate) async fn start(disk: &Arc<MemoryDisk>, speaks: VersionRange) -> Replica<R> {
+pub(crate) async fn start(disk: &Arc<MemoryDisk>, supported_versions: VersionRange) -> Replica<R> {
     let parts = ReplicaParts {
-        folder: open(disk, speaks).await.unwrap(),
+        folder: open(disk, supported_versions).await.unwrap(),
         skip_entries: Vec::new(),
         transport: Arc::new(NoPeers),
         lost_peers: tokio::sync::broadcast::channel(1).1,
@@ -256,7 +256,7 @@ async fn until<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>) -> T {
 #[tokio::test]
 async fn todays_program_serves_the_folder_of_the_first_day() {
     let disk = fixture_folder(|_, _| {}).await;
-    let replica = start(&disk, VersionRange::HERE).await;
+    let replica = start(&disk, VersionRange::SUPPORTED).await;
     until("it serves", async || replica.status().not_ready.is_none().then_some(())).await;
     for (lock, fence) in [("before the snapshot", 1), ("behind the snapshot", 2)] {
         let look = |table: &LockTable, now| table.view(&name(lock), now).holders[0].fence;
@@ -348,7 +348,7 @@ fn hello() -> Hello {
         node: 2,
         storage: STORAGE,
         boot: 7,
-        speaks: range(1, 1),
+        supported_versions: range(1, 1),
         version: ClusterVersion(1),
         software: "0.1.0".into(),
         ..Hello::default()
@@ -402,7 +402,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
         storage: StorageId(STORAGE),
         heard_ms: vec![(1, Some(30)), (3, None)],
         disk_health: None,
-        speaks: range(1, 1),
+        supported_versions: range(1, 1),
         stalled: Vec::new(),
         plain_callers: Vec::new(),
     };
@@ -503,5 +503,5 @@ fn what_nodes_said_on_the_first_day_is_understood() {
     let call = messages::decode::<ProposeCall>(&said_then("propose")).unwrap();
     assert_eq!(call.ops[0].decode(), Ok(acquire("db", 3, 100)));
     let report = messages::decode::<NodeReport>(&said_then("status")).unwrap();
-    assert_eq!((report.applied_index, report.speaks), (41, range(1, 1)));
+    assert_eq!((report.applied_index, report.supported_versions), (41, range(1, 1)));
 }

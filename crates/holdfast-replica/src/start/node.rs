@@ -61,7 +61,7 @@ pub struct NodeOptions {
     /// Version of the program.
     pub version: String,
     /// The supported cluster versions.
-    pub speaks: VersionRange,
+    pub supported_versions: VersionRange,
     /// The lock name prefixes for metrics.
     pub metric_prefixes: MetricPrefixes,
     /// The certificates for peer connections. None: plain TCP.
@@ -88,7 +88,7 @@ pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
     let first_members = first_members(&options)?;
     let listed = options.initial_cluster.iter().cloned().collect();
     let listener = listen(options.peer_listener)?;
-    let (disk, folder) = open_folder(options.data_dir, options.node_id, options.speaks).await?;
+    let (disk, folder) = open_folder(options.data_dir, options.node_id, options.supported_versions).await?;
     let identity = Arc::new(folder.peer_identity(&options.version));
     let directory = Directory::new(&folder);
     let peering = Peering::new(identity.clone(), Arc::new(directory.clone())).with_tls(options.tls);
@@ -131,7 +131,7 @@ pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
 async fn open_folder(
     path: PathBuf,
     node_id: NodeId,
-    speaks: VersionRange,
+    supported_versions: VersionRange,
 ) -> Result<(Arc<FolderDisk>, OpenFolder), OpenError> {
     let aborted = |error| OpenError::Folder(format!("the data folder cannot be opened: {error}"));
     let disk = tokio::task::spawn_blocking(move || FolderDisk::open(&path));
@@ -143,7 +143,8 @@ async fn open_folder(
         })?;
         let node_store = SledNodeStore::open(disk.folder())
             .map_err(|error| OpenError::Folder(format!("the node store cannot be opened: {error}")))?;
-        let folder = OpenFolder::open::<TokioRuntime>(disk.clone(), Arc::new(node_store), node_id, speaks);
+        let folder =
+            OpenFolder::open::<TokioRuntime>(disk.clone(), Arc::new(node_store), node_id, supported_versions);
         Ok((disk, tokio::runtime::Handle::current().block_on(folder)?))
     });
     opened.await.map_err(aborted)?

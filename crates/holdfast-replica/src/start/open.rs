@@ -37,7 +37,7 @@ pub struct OpenFolder {
     /// The torn log tail that was removed, if any.
     pub trimmed: Option<TrimmedTail>,
     /// The supported cluster versions.
-    pub speaks: VersionRange,
+    pub supported_versions: VersionRange,
     /// The cluster version from identity and snapshot. The log is ignored, because its entries may be uncommitted.
     pub version: ClusterVersion,
     /// The registrations in the log, applied or not.
@@ -53,14 +53,14 @@ impl OpenFolder {
     ///
     /// # Errors
     /// [`OpenError::Damaged`] if it is corrupt or below its high-water mark, [`OpenError::Refused`] if it belongs to
-    /// another node, [`OpenError::OtherVersion`] if its version is outside `speaks`.
+    /// another node, [`OpenError::OtherVersion`] if its version is outside `supported_versions`.
     pub async fn open<R: Runtime>(
         disk: Arc<dyn Disk>,
         node_store: Arc<dyn NodeStore>,
         node_id: NodeId,
-        speaks: VersionRange,
+        supported_versions: VersionRange,
     ) -> Result<Self, OpenError> {
-        Self::open_with::<R>(disk, node_store, node_id, speaks, LogLimits::default()).await
+        Self::open_with::<R>(disk, node_store, node_id, supported_versions, LogLimits::default()).await
     }
 
     /// Like [`OpenFolder::open`], with other sizes of the log.
@@ -71,7 +71,7 @@ impl OpenFolder {
         disk: Arc<dyn Disk>,
         node_store: Arc<dyn NodeStore>,
         node_id: NodeId,
-        speaks: VersionRange,
+        supported_versions: VersionRange,
         limits: LogLimits,
     ) -> Result<Self, OpenError> {
         let identity = match Identity::load(&*disk).map_err(bad_identity)? {
@@ -85,7 +85,7 @@ impl OpenFolder {
             Some(identity) => identity,
             None => Identity::create(&*disk, node_id, random_u128::<R>()).await.map_err(damaged)?,
         };
-        check_supported(identity.version, speaks)?;
+        check_supported(identity.version, supported_versions)?;
         let (log, report) =
             Log::open_with(disk.clone(), identity.storage_id, limits).await.map_err(bad_log)?;
         if report.fresh && identity.cluster_id.is_some() {
@@ -111,22 +111,35 @@ impl OpenFolder {
         if let Some(file) = snapshots.newest() {
             codec::decode_meta::<R>(file.meta()).map_err(damaged)?;
             version = version.max(version_of(&file).await.map_err(damaged)?);
-            check_supported(version, speaks)?;
+            check_supported(version, supported_versions)?;
         }
         let mut registered = BTreeMap::new();
         scan_batches(&log, |batch| {
             registered.extend(batch.ops.iter().filter_map(|op| match op {
-                Op::Register { node, storage } => Some((node.0, *storage)),
+                Op::Register { node, storage } => Some((*node, *storage)),
                 _ => None,
             }));
             // Includes uncommitted entries, which could stop the node later.
-            raised_by(batch).filter(|to| *to > version).try_for_each(|to| check_supported(to, speaks))
+            raised_by(batch)
+                .filter(|to| *to > version)
+                .try_for_each(|to| check_supported(to, supported_versions))
         })?;
         let mut lineage = Lineage::load(&*disk);
         lineage.open(BootRecord { boot: log.boot(), mark: R::thread_rng().next_u64().max(1) });
         lineage.save(&*disk).await.map_err(damaged)?;
         let (trimmed, lineage) = (report.trimmed, Watched::new(lineage));
-        Ok(Self { disk, node_store, identity, log, snapshots, trimmed, speaks, version, registered, lineage })
+        Ok(Self {
+            disk,
+            node_store,
+            identity,
+            log,
+            snapshots,
+            trimmed,
+            supported_versions,
+            version,
+            registered,
+            lineage,
+        })
     }
 
     /// The identity that this folder's node presents to its peers.
@@ -136,7 +149,7 @@ impl OpenFolder {
             node: self.identity.node_id,
             storage: self.identity.storage_id,
             boot: self.log.boot(),
-            speaks: self.speaks,
+            supported_versions: self.supported_versions,
             version: self.version,
             software: software.to_owned(),
             ..Hello::default()
@@ -169,13 +182,13 @@ pub(super) fn damaged(error: impl std::fmt::Display) -> OpenError {
     OpenError::Damaged(error.to_string())
 }
 
-fn check_supported(version: ClusterVersion, speaks: VersionRange) -> Result<(), OpenError> {
-    match speaks.contains(version) {
+fn check_supported(version: ClusterVersion, supported_versions: VersionRange) -> Result<(), OpenError> {
+    match supported_versions.contains(version) {
         true => Ok(()),
         false => Err(OpenError::OtherVersion(unsupported_version(
             "the data folder is of a cluster",
             version,
-            speaks,
+            supported_versions,
         ))),
     }
 }
@@ -275,7 +288,7 @@ mod tests {
     use crate::raft::types::{Entry, VoteOf};
     use crate::storage::disk::MemoryDisk;
     use crate::storage::log::LogRecord;
-    use holdfast_core::{ClusterId, NodeId as CoreNodeId};
+    use holdfast_core::ClusterId;
     use std::time::Duration;
 
     /// A log of entries 0 to 9 from term "b", and a snapshot up to 7 whose last entry is from term `id`.
@@ -320,7 +333,7 @@ mod tests {
         let snapshots = SnapshotStore::<TokioRuntime>::new(folder.snapshots, Arc::default());
         let members = BTreeMap::from([(1, "127.0.0.1:1".to_owned())]);
         let mut writer = snapshots.begin(&meta_of::<TokioRuntime>((2, 7), &members)).await.unwrap();
-        let folders = [(CoreNodeId(1), StorageId(folder.identity.storage_id))];
+        let folders = [(1, StorageId(folder.identity.storage_id))];
         let table = holdfast_core::LockTable::bootstrap(ClusterId(5), folders, 0);
         let mut view = table.snapshot();
         while let Some(piece) = view.next_piece() {
@@ -332,7 +345,7 @@ mod tests {
 
     async fn open_folder(disk: &Arc<MemoryDisk>) -> Result<OpenFolder, OpenError> {
         let store = Arc::new(crate::storage::node_store::MemoryNodeStore::new());
-        OpenFolder::open::<TokioRuntime>(disk.clone(), store, 1, VersionRange::HERE).await
+        OpenFolder::open::<TokioRuntime>(disk.clone(), store, 1, VersionRange::SUPPORTED).await
     }
 
     #[tokio::test(start_paused = true)]
@@ -343,7 +356,7 @@ mod tests {
                 disk.stop_after(steps);
                 let was_interrupted = open_folder(&disk).await.is_err();
                 disk.crash(|unsynced| unsynced / 2);
-                let replica = crate::start::format_1::start(&disk, VersionRange::HERE).await;
+                let replica = crate::start::format_1::start(&disk, VersionRange::SUPPORTED).await;
                 let ready = async {
                     while replica.status().not_ready.is_some() {
                         TokioRuntime::sleep(Duration::from_millis(5)).await;

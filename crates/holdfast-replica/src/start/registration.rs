@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use holdfast_core::{ClusterId, ClusterVersion, NodeId as CoreNodeId, Op, Rejection, StorageId};
+use holdfast_core::{ClusterId, ClusterVersion, Op, Rejection, StorageId};
 
 use crate::network::PeerIdentity;
 use crate::requests::components::Components;
@@ -53,7 +53,7 @@ impl<R: Runtime> Components<R> {
 
     /// Registers the data folder. Stops the node and returns false if its id belongs to another folder.
     async fn register(&self, storage: StorageId) -> bool {
-        let register = Op::Register { node: CoreNodeId(self.node.id), storage };
+        let register = Op::Register { node: self.node.id, storage };
         loop {
             let known = self.consensus.storage_of(self.node.id);
             if known == Some(storage) {

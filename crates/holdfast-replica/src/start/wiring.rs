@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use holdfast_core::{NodeId as CoreNodeId, Op, StorageId};
+use holdfast_core::{Op, StorageId};
 use tokio::sync::{Semaphore, broadcast, mpsc};
 
 use crate::apply::claims::Claims;
@@ -94,8 +94,8 @@ impl<R: Runtime> Replica<R> {
         let (defer, deferred) = mpsc::unbounded_channel();
         let last_index = parts.folder.log.last().map_or(0, |last| last.index);
         let effects = Arc::new(Effects::new(
-            Waiters::new(CoreNodeId(node.id), node.boot, defer),
-            Claims::new(CoreNodeId(node.id), node.boot),
+            Waiters::new(node.id, node.boot, defer),
+            Claims::new(node.id, node.boot),
             LockCounters::new(parts.metric_prefixes.clone(), last_index),
             Arc::default(),
         ));
@@ -107,7 +107,7 @@ impl<R: Runtime> Replica<R> {
 }
 
 fn local_node(parts: &ReplicaParts) -> LocalNode {
-    let OpenFolder { identity, log, speaks, .. } = &parts.folder;
+    let OpenFolder { identity, log, supported_versions, .. } = &parts.folder;
     LocalNode {
         id: identity.node_id,
         boot: u32::try_from(log.boot()).unwrap_or(u32::MAX),
@@ -115,7 +115,7 @@ fn local_node(parts: &ReplicaParts) -> LocalNode {
         cluster_at_start: identity.cluster_id.clone(),
         client_url: parts.client_url.clone(),
         version: parts.version.clone(),
-        speaks: *speaks,
+        supported_versions: *supported_versions,
         timing: parts.timing,
         wall_clock: parts.wall_clock,
         has_recovered: Watched::new(false),
@@ -137,7 +137,7 @@ async fn start_raft<R: Runtime>(
         snapshots.clone(),
         effects.clone(),
         parts.on_applied.clone(),
-        node.speaks,
+        node.supported_versions,
         parts.housekeeping.ended_at_once,
         node.failure.clone(),
     );

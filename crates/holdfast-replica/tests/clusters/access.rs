@@ -31,7 +31,7 @@ async fn acquire_as_billing(node: &NodeReplica, lock: &str, key: u8) -> Result<O
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_cluster_has_version_2_at_once_and_a_change_names_the_members_that_miss_it() {
-    let (machines, mut nodes) = three(VersionRange::HERE).await;
+    let (machines, mut nodes) = three(VersionRange::SUPPORTED).await;
     assert!(nodes.iter().all(|node| node.status().cluster_version == ClusterVersion::SECOND));
     end(nodes.remove(2)).await;
     let applied = eventually("the living members confirm the text", async || {
@@ -44,9 +44,9 @@ async fn a_new_cluster_has_version_2_at_once_and_a_change_names_the_members_that
         Err(Rejection::RevisionConflict { current: 1 }.into())
     );
 
-    nodes.push(machines.start(3, VersionRange::HERE).await.unwrap());
+    nodes.push(machines.start(3, VersionRange::SUPPORTED).await.unwrap());
     assert_eq!(nodes[2].access_changed(0).await.text, text("one"));
-    machines.restart(&mut nodes, 1, VersionRange::HERE).await;
+    machines.restart(&mut nodes, 1, VersionRange::SUPPORTED).await;
     nodes[1].recovered().await;
     assert_eq!(nodes[1].access().text, text("one"));
     stop(nodes).await;
@@ -61,7 +61,7 @@ async fn callers_are_left_out_at_version_1_and_counted_from_version_2_on() {
     let pending = Unanswered::UpgradePending { at: ClusterVersion::FIRST, needs: ClusterVersion::SECOND };
     assert_eq!(nodes[0].set_access(0, text("one")).await, Err(pending.into()));
 
-    machines.restart(&mut nodes, 0, VersionRange::HERE).await;
+    machines.restart(&mut nodes, 0, VersionRange::SUPPORTED).await;
     let node = &nodes[0];
     eventually("the cluster rises", async || node.set_access(0, text("one")).await.ok()).await;
     assert_eq!(acquire_as_billing(node, "own", 3).await, Ok(Some("billing".into())));

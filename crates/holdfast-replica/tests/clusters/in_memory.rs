@@ -49,7 +49,7 @@ pub(crate) async fn cluster() -> Vec<Node> {
         let limits = LogLimits { segment_bytes: 1_000, cache_bytes: 300 };
         MAY_BLOCK.set(true); // A real node opens its folder on a blocking thread.
         let folder =
-            OpenFolder::open_with::<TokioRuntime>(strict, store, id, VersionRange::HERE, limits).await;
+            OpenFolder::open_with::<TokioRuntime>(strict, store, id, VersionRange::SUPPORTED, limits).await;
         MAY_BLOCK.set(false);
         let parts = ReplicaParts {
             folder: folder.unwrap(),

@@ -27,25 +27,31 @@ impl Machines {
         self.folder.path().join(format!("node-{id}"))
     }
 
-    pub(crate) async fn start(&self, id: u64, speaks: VersionRange) -> Result<NodeReplica, OpenError> {
-        self.start_as(id, speaks, StartMode::Form).await
+    pub(crate) async fn start(
+        &self,
+        id: u64,
+        supported_versions: VersionRange,
+    ) -> Result<NodeReplica, OpenError> {
+        self.start_as(id, supported_versions, StartMode::Form).await
     }
 
     /// Retries while the stopped node still holds its folder's lock.
     pub(crate) async fn start_as(
         &self,
         id: u64,
-        speaks: VersionRange,
+        supported_versions: VersionRange,
         mode: StartMode,
     ) -> Result<NodeReplica, OpenError> {
-        eventually("a folder is free", async || match start::open(self.options(id, speaks, mode)).await {
-            Err(OpenError::Folder(why)) if why.contains("in use") => None,
-            opened => Some(opened),
+        eventually("a folder is free", async || {
+            match start::open(self.options(id, supported_versions, mode)).await {
+                Err(OpenError::Folder(why)) if why.contains("in use") => None,
+                opened => Some(opened),
+            }
         })
         .await
     }
 
-    fn options(&self, id: u64, speaks: VersionRange, mode: StartMode) -> NodeOptions {
+    fn options(&self, id: u64, supported_versions: VersionRange, mode: StartMode) -> NodeOptions {
         let (_, at) = self.members.iter().find(|(member, _)| *member == id).unwrap();
         let first = self.members.iter().map(|(id, at)| (*id, at.to_string()));
         let (initial_cluster, promotion) = match mode {
@@ -66,17 +72,22 @@ impl Machines {
             announced: None,
             initial_cluster,
             timing: Timing::default(),
-            version: format!("speaks {speaks}"),
-            speaks,
+            version: format!("speaks {supported_versions}"),
+            supported_versions,
         }
     }
 
     /// The same node with another program.
-    pub(crate) async fn restart(&self, nodes: &mut Vec<NodeReplica>, at: usize, speaks: VersionRange) {
+    pub(crate) async fn restart(
+        &self,
+        nodes: &mut Vec<NodeReplica>,
+        at: usize,
+        supported_versions: VersionRange,
+    ) {
         let node = nodes.remove(at);
         let id = node.node_id();
         end(node).await;
-        nodes.insert(at, self.start(id, speaks).await.unwrap());
+        nodes.insert(at, self.start(id, supported_versions).await.unwrap());
         is_ready(&nodes[at]).await;
     }
 }

@@ -30,11 +30,11 @@ async fn waits_for(node: &NodeReplica) -> Vec<String> {
     eventually("an upgrade is seen", async || Some(node.cluster().await.upgrade?.waits_for)).await
 }
 
-pub(crate) async fn three(speaks: VersionRange) -> (Machines, Vec<NodeReplica>) {
+pub(crate) async fn three(supported_versions: VersionRange) -> (Machines, Vec<NodeReplica>) {
     let machines = Machines::of(3);
     let mut nodes = Vec::new();
     for id in 1..=3 {
-        nodes.push(machines.start(id, speaks).await.unwrap());
+        nodes.push(machines.start(id, supported_versions).await.unwrap());
     }
     for node in &nodes {
         is_ready(node).await;

@@ -47,7 +47,7 @@ async fn a_node_whose_log_has_lost_entries_is_recovered_starts_again_and_lets_ot
     let joiner = machines.members.pop().unwrap();
     let (folder, kept) = (machines.data_dir(1), machines.folder.path().join("kept"));
     let start = async || {
-        let node = machines.start(1, VersionRange::HERE).await?;
+        let node = machines.start(1, VersionRange::SUPPORTED).await?;
         is_ready(&node).await;
         Ok::<_, holdfast_replica::start::OpenError>(node)
     };
@@ -85,7 +85,7 @@ async fn a_node_whose_log_has_lost_entries_is_recovered_starts_again_and_lets_ot
     assert_eq!(holder(&node, "db").await, Some(fence));
 
     machines.members.push(joiner);
-    let other = machines.start_as(2, VersionRange::HERE, StartMode::Join).await.unwrap();
+    let other = machines.start_as(2, VersionRange::SUPPORTED, StartMode::Join).await.unwrap();
     node.join(Joiner { node: 2, addr: joiner.1.to_string(), storage: other.storage() }).await.unwrap();
     is_ready(&other).await;
     assert_eq!(holder(&other, "db").await, Some(fence));

@@ -18,7 +18,7 @@ async fn the_next_leader_finishes_a_removal_in_whose_middle_the_last_one_died() 
     let machines = Machines::of(5);
     let mut nodes = Vec::new();
     for id in 1..=5 {
-        nodes.push(machines.start(id, VersionRange::HERE).await.unwrap());
+        nodes.push(machines.start(id, VersionRange::SUPPORTED).await.unwrap());
     }
     for node in &nodes {
         is_ready(node).await;
@@ -42,7 +42,7 @@ async fn the_next_leader_finishes_a_removal_in_whose_middle_the_last_one_died() 
     end(nodes.remove(0)).await;
 
     for id in [3, 4] {
-        nodes.push(machines.start(id, VersionRange::HERE).await.unwrap());
+        nodes.push(machines.start(id, VersionRange::SUPPORTED).await.unwrap());
     }
     let left = [(1, true), (2, true), (3, true), (4, true)];
     let done = async || (members(&nodes[0]).await == left).then_some(());

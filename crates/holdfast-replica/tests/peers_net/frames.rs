@@ -36,8 +36,19 @@ fn hellos() -> impl Strategy<Value = Hello> {
             (cluster, node, storage, boot, [oldest, newest, version], software),
             (ancestors, boots, last_index),
         )| {
-            let speaks = VersionRange { oldest, newest };
-            Hello { cluster, node, storage, boot, speaks, version, software, ancestors, boots, last_index }
+            let supported_versions = VersionRange { oldest, newest };
+            Hello {
+                cluster,
+                node,
+                storage,
+                boot,
+                supported_versions,
+                version,
+                software,
+                ancestors,
+                boots,
+                last_index,
+            }
         },
     )
 }

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::support::{
     Listening, SOON, accepted, call, closed, echo, greet_raw, hello, identity, opening, peering, read_frame,
-    request, silent, speaks,
+    request, silent, version_range,
 };
 
 /// A cluster 7 that knows every node by the storage id of [`identity`], and has removed node 9.
@@ -50,12 +50,14 @@ async fn is_refused(reason: RefusalReason, change: impl FnOnce(&mut Opening)) {
 
 #[tokio::test]
 async fn a_node_that_does_not_speak_what_the_cluster_is_at_is_refused() {
-    is_refused(RefusalReason::Outdated, |opening| opening.hello.speaks = speaks(7, 9)).await;
+    is_refused(RefusalReason::Outdated, |opening| opening.hello.supported_versions = version_range(7, 9))
+        .await;
 }
 
 #[tokio::test]
 async fn an_impossible_version_range_is_refused() {
-    is_refused(RefusalReason::Outdated, |opening| opening.hello.speaks = speaks(9, 1)).await;
+    is_refused(RefusalReason::Outdated, |opening| opening.hello.supported_versions = version_range(9, 1))
+        .await;
 }
 
 #[tokio::test]
@@ -97,7 +99,7 @@ async fn a_node_that_was_removed_is_refused() {
 async fn a_newer_version_range_that_includes_ours_is_accepted_with_ours() {
     let listening = Listening::start(1, echo()).await;
     let mut newer = opening();
-    newer.hello.speaks = speaks(1, 9);
+    newer.hello.supported_versions = version_range(1, 9);
     let (_stream, reply) = greet_raw(listening.socket_addr(), &newer.encode()).await;
     let Reply::Accepted { version, hello } = reply else { panic!("{reply:?}") };
     assert_eq!((version, hello), (ClusterVersion::FIRST, identity(1, Some(7)).hello()));

@@ -62,13 +62,13 @@ pub fn silent() -> (Arc<dyn PeerService>, tokio::sync::mpsc::UnboundedReceiver<B
 
 /// The hello of a node with storage id 1000 + node, in its first boot.
 pub fn hello(node: NodeId, cluster: Option<u128>) -> Hello {
-    let (speaks, version) = (speaks(1, 1), ClusterVersion::FIRST);
+    let (supported_versions, version) = (version_range(1, 1), ClusterVersion::FIRST);
     let software = "0.0.0-test".to_owned();
     let storage = 1000 + u128::from(node);
-    Hello { cluster, node, storage, boot: 1, speaks, version, software, ..Hello::default() }
+    Hello { cluster, node, storage, boot: 1, supported_versions, version, software, ..Hello::default() }
 }
 
-pub fn speaks(oldest: u16, newest: u16) -> VersionRange {
+pub fn version_range(oldest: u16, newest: u16) -> VersionRange {
     VersionRange { oldest: ClusterVersion(oldest), newest: ClusterVersion(newest) }
 }
 

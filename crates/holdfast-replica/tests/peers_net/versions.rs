@@ -9,7 +9,7 @@ use holdfast_replica::network::{
 };
 use holdfast_replica::runtime::env::CallError;
 
-use crate::support::{Listening, call, echo, greet_raw, hello, opening, speaks};
+use crate::support::{Listening, call, echo, greet_raw, hello, opening, version_range};
 
 /// A node's supported range and cluster version. 0 means no cluster.
 type Side = ((u16, u16), u16);
@@ -17,7 +17,7 @@ type Side = ((u16, u16), u16);
 fn side(node: u64, ((oldest, newest), version): Side) -> Hello {
     let cluster = (version > 0).then_some(7);
     let version = ClusterVersion(version.max(1));
-    Hello { speaks: speaks(oldest, newest), version, ..hello(node, cluster) }
+    Hello { supported_versions: version_range(oldest, newest), version, ..hello(node, cluster) }
 }
 
 /// Accepts every peer, and records why it should stop.
@@ -124,8 +124,8 @@ async fn a_peer_that_is_accepted_is_told_the_newest_version_that_both_speak() {
     let (mine, _) = peering(side(1, ((1, 3), 1)));
     let listening = Listening::start_as(1, mine, echo()).await;
     let mut theirs = opening();
-    theirs.hello.speaks = speaks(1, 2);
+    theirs.hello.supported_versions = version_range(1, 2);
     let (_stream, reply) = greet_raw(listening.socket_addr(), &theirs.encode()).await;
     let Reply::Accepted { version, hello } = reply else { panic!("{reply:?}") };
-    assert_eq!((version, hello.speaks), (ClusterVersion(2), speaks(1, 3)));
+    assert_eq!((version, hello.supported_versions), (ClusterVersion(2), version_range(1, 3)));
 }

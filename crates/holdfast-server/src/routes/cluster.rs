@@ -50,7 +50,7 @@ pub(super) async fn cluster_status(app: &App) -> Cluster {
             peer_addr: member.peer_addr,
             client_url: member.client_url,
             version: member.version,
-            speaks: member.speaks.map(version_range),
+            speaks: member.supported_versions.map(version_range),
             applied_index: member.applied_index,
             lag: member.lag,
             last_seen_ms: member.last_seen_ms,

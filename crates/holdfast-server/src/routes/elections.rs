@@ -60,7 +60,7 @@ pub(super) async fn resign(
     Valid(token): Valid<ResignRequest>,
 ) -> ApiResult<Json<Released>> {
     let released =
-        app.replica.release_run(election.clone(), attempt_key(&election, &token), Run::Open).await?;
+        app.replica.release_run(election.clone(), attempt_key(&election, &token), Run::Incomplete).await?;
     Ok(Json(answers::released(&election, &released)))
 }
 

@@ -54,7 +54,7 @@ fn cost_of_unclaimed(journal: &Journal, asked: &Asked<'_>, granted: &Entry, even
     let EventKind::Acquired { from_queue: true, .. } = event.what else { return None };
     let origin = event.origin?;
     let is_down = |(node, from, until): &(u64, Nanos, Nanos)| {
-        *node == origin.node.0 && (*from..*until).contains(&granted.first_at)
+        *node == origin.node && (*from..*until).contains(&granted.first_at)
     };
     journal.downs.iter().find(|down| is_down(down))?;
     // Its client may have come back elsewhere in the same entry.
@@ -176,7 +176,7 @@ mod tests {
     /// Two who have gone, one after the other, and then one who is there.
     fn rows(served_ms: u64) -> Journal {
         let at = |ms| 2_000 + ms;
-        let heartbeat = Op::NodeHeartbeat { node: NodeId(1), boot: 2 };
+        let heartbeat = Op::NodeHeartbeat { node: 1, boot: 2 };
         let mut journal = journal(vec![
             (at(0), vec![(heartbeat, Ok(Answer::Done))], vec![]),
             (at(100), vec![], vec![acquired(2, 2, true)]),

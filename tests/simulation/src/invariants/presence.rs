@@ -44,14 +44,13 @@ impl Presence {
             for wanted in wanted(op) {
                 keys.push(wanted.key);
                 nodes.extend(
-                    self.is_other_boot(wanted.origin.node.0, wanted.origin.boot)
-                        .then_some(wanted.origin.node.0),
+                    self.is_other_boot(wanted.origin.node, wanted.origin.boot).then_some(wanted.origin.node),
                 );
             }
             match op {
                 Op::Abandon { key, .. } => keys.extend(given_up(key, asked)),
                 Op::NodeHeartbeat { node, boot } => {
-                    nodes.extend(self.is_other_boot(node.0, *boot).then_some(node.0));
+                    nodes.extend(self.is_other_boot(*node, *boot).then_some(*node));
                 }
                 _ => {}
             }
@@ -65,9 +64,9 @@ impl Presence {
 
     /// Whether a valid node heartbeat covers this origin.
     pub(super) fn speaks(&self, origin: &Origin, now_ms: u64, unsettled: &Unsettled) -> bool {
-        let word = self.words.get(&origin.node.0);
+        let word = self.words.get(&origin.node);
         word.is_some_and(|(boot, until)| *boot == origin.boot && *until > now_ms)
-            && !unsettled.nodes.contains(&origin.node.0)
+            && !unsettled.nodes.contains(&origin.node)
     }
 
     /// Updates the heartbeats from an entry. `waits` says which attempts wait after it.
@@ -77,16 +76,16 @@ impl Presence {
         for op in &entry.ops {
             for wanted in wanted(op) {
                 let Origin { node, boot, .. } = wanted.origin;
-                if self.is_other_boot(node.0, boot) {
-                    self.heartbeat(node.0, boot, 0); // The earlier boot's waiters are absent now.
+                if self.is_other_boot(node, boot) {
+                    self.heartbeat(node, boot, 0); // The earlier boot's waiters are absent now.
                 }
                 // One that holds the lock by now makes no waiter present.
                 if waits(&wanted.key) {
-                    self.heartbeat(node.0, boot, until);
+                    self.heartbeat(node, boot, until);
                 }
             }
             match op {
-                Op::NodeHeartbeat { node, boot } => self.heartbeat(node.0, *boot, until),
+                Op::NodeHeartbeat { node, boot } => self.heartbeat(*node, *boot, until),
                 // The node is unknown, so all heartbeats count as expired. Earlier boots stay ended.
                 Op::Unclaim { .. } => self.words.values_mut().for_each(|(_, until)| *until = 0),
                 _ => {}
@@ -112,7 +111,7 @@ pub(super) fn given_up(key: &AttemptKey, asked: &Asked<'_>) -> Vec<AttemptKey> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::{Answer, Fence, NodeId};
+    use holdfast_core::{Answer, Fence};
 
     use super::super::sample::{acquire, journal, lock_of, origin, origin_of_start};
     use super::*;
@@ -120,7 +119,7 @@ mod tests {
     #[test]
     fn a_call_of_a_former_start_makes_nobody_present_also_after_a_grant_was_taken_back() {
         let done = |op| (op, Ok(Answer::Done));
-        let heartbeat = || done(Op::NodeHeartbeat { node: NodeId(1), boot: 2 });
+        let heartbeat = || done(Op::NodeHeartbeat { node: 1, boot: 2 });
         let unclaim = done(Op::Unclaim { lock: lock_of(1), fence: Fence(1) });
         let late = done(acquire(1, 1, 1_000, 9_000));
         let rows = [heartbeat(), unclaim, late, heartbeat()];

@@ -374,7 +374,7 @@ mod tests {
         let anew = (15, vec![refused, again], vec![left(2, Cause::WaitTimeout), queued(2)]);
         let behind = (20, vec![(acquire(3, 2, 1_000, 9_000), Ok(Answer::Done))], vec![queued(3)]);
         // Only the second node's heartbeat is still valid.
-        let heartbeat = Op::NodeHeartbeat { node: holdfast_core::NodeId(2), boot: 1 };
+        let heartbeat = Op::NodeHeartbeat { node: 2, boot: 1 };
         let heartbeat = (1_900, vec![(heartbeat, Ok(Answer::Done))], vec![]);
         let rows = [two_wait(9_000)[..2].to_vec(), vec![anew, behind, heartbeat, granted(2_500, 3)]].concat();
         assert_eq!(found(rows), [""; 0]);

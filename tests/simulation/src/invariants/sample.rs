@@ -2,8 +2,8 @@
 
 use holdfast_core::{
     Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, Cause, ClusterTime, Event, EventKind,
-    Fence, Grant, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, NodeId, Op, Origin,
-    Outcome, Owner, Place, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Share, Ttl, Wait,
+    Fence, Grant, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, Op, Origin, Outcome,
+    Owner, Place, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Share, Ttl, Wait,
 };
 
 use crate::executor::MS;
@@ -18,7 +18,7 @@ fn lock() -> LockName {
 }
 
 pub(super) fn origin(node: u64) -> Origin {
-    Origin { node: NodeId(node), boot: 1, call: 1 }
+    Origin { node, boot: 1, call: 1 }
 }
 
 pub(super) fn origin_of_start(boot: u32) -> Origin {

@@ -38,7 +38,7 @@ fn op(step: &Step, sessions: &[SessionId]) -> Op {
         ttl,
         wait: Wait::from_ms(if step.ttl == 0 { 0 } else { 3_000 }).expect("within its limits"),
         metadata: Metadata::default(),
-        origin: Origin { node: NodeId(step.node), boot: 1, call: step.who.into() },
+        origin: Origin { node: step.node, boot: 1, call: step.who.into() },
     };
     let session = |id: &SessionId| SessionRef { id: *id, key: session_key };
     match (step.what, sessions.first()) {
@@ -54,14 +54,14 @@ fn op(step: &Step, sessions: &[SessionId]) -> Op {
         }
         (8, _) => Op::ReleaseDone { lock, key },
         (9, _) => Op::Release { lock, key },
-        _ => Op::NodeHeartbeat { node: NodeId(step.node), boot: 1 },
+        _ => Op::NodeHeartbeat { node: step.node, boot: 1 },
     }
 }
 
 fn lived(steps: &[Step]) -> LockTable {
     let mut table = LockTable::default();
     let storage = StorageId(7);
-    let born = vec![Op::Found { cluster: ClusterId(1) }, Op::Register { node: NodeId(1), storage }];
+    let born = vec![Op::Found { cluster: ClusterId(1) }, Op::Register { node: 1, storage }];
     table.apply(&Batch { now: ClusterTime(0), ops: born });
     for step in steps {
         let sessions: Vec<_> = table.sessions.live().keys().copied().collect();

@@ -1,6 +1,6 @@
 //! Generates random scripts.
 
-use holdfast_core::{Caller, CallerName, NodeId, Origin, Quota};
+use holdfast_core::{Caller, CallerName, Origin, Quota};
 use proptest::prelude::*;
 
 use super::{
@@ -10,7 +10,7 @@ use super::{
 /// Mostly first boots and few call numbers, so that origins collide.
 fn origins() -> impl Strategy<Value = Origin> {
     let boots = prop_oneof![6 => Just(1_u32), 3 => Just(2), 1 => Just(3)];
-    (1..=3_u64, boots, 1..=2_u32).prop_map(|(node, boot, call)| Origin { node: NodeId(node), boot, call })
+    (1..=3_u64, boots, 1..=2_u32).prop_map(|(node, boot, call)| Origin { node, boot, call })
 }
 
 fn targets() -> impl Strategy<Value = Target> {
@@ -51,7 +51,7 @@ fn actions() -> impl Strategy<Value = Action> {
         8 => (targets(), any::<bool>()).prop_map(|(who, done)| Action::Release { who, done }),
         2 => (targets(), origin).prop_map(|(who, origin)| Action::Abandon { who, origin }),
         3 => (0..LOCKS.len(), back).prop_map(|(lock, back)| Action::Unclaim { lock, back }),
-        4 => origins().prop_map(|origin| Action::NodeHeartbeat { node: origin.node.0, boot: origin.boot }),
+        4 => origins().prop_map(|origin| Action::NodeHeartbeat { node: origin.node, boot: origin.boot }),
         1 => (1..=3_u64, 1..=2_u128).prop_map(|(node, storage)| Action::Register { node, storage }),
         1 => (1..=2_u128).prop_map(|cluster| Action::Found { cluster }),
         1 => (0..LOCKS.len(), 1..=5_u64).prop_map(|(lock, limit)| Action::SetLimit { lock, limit }),

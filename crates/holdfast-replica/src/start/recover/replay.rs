@@ -29,7 +29,7 @@ impl Replayed {
     pub(super) async fn read(log: &Log, snapshots: &SnapshotFiles) -> Result<Self, RecoverError> {
         let snapshot = snapshots.newest();
         let table = match &snapshot {
-            Some(file) => read_table(file, VersionRange::HERE).await.map_err(damaged)?,
+            Some(file) => read_table(file, VersionRange::SUPPORTED).await.map_err(damaged)?,
             None => LockTable::default(),
         };
         let mut history = Self {

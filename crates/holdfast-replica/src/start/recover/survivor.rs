@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_core::{ClusterId, Fence, Holds, NodeId as CoreNodeId, Reseed, VersionRange};
+use holdfast_core::{ClusterId, Fence, Holds, Reseed, VersionRange};
 
 use super::findings::{Findings, RecoverError, Recovered, damaged};
 use super::replay::Replayed;
@@ -125,7 +125,7 @@ impl Survivor {
         let Replayed { table, members, .. } = &self.state;
         let asked = |id: &NodeId| {
             let peer = PeerAddress { node: *id, addr: members.addrs.get(id)?.clone() };
-            Some(Asked { peer, storage: table.storage_of(CoreNodeId(*id)).map(|storage| storage.0) })
+            Some(Asked { peer, storage: table.storage_of(*id).map(|storage| storage.0) })
         };
         members.voters.iter().filter(|id| **id != self.findings.node_id).filter_map(asked).collect()
     }
@@ -140,9 +140,9 @@ fn identity(disk: &dyn Disk, folder: &Path, node_id: NodeId) -> Result<(Identity
             let owner = identity.node_id;
             refused(format!("the data folder {folder} belongs to node {owner}, not to node {node_id}"))
         }
-        Some(identity) if !VersionRange::HERE.contains(identity.version) => {
+        Some(identity) if !VersionRange::SUPPORTED.contains(identity.version) => {
             let what = format!("the data folder {folder} is");
-            refused(unsupported_version(&what, identity.version, VersionRange::HERE))
+            refused(unsupported_version(&what, identity.version, VersionRange::SUPPORTED))
         }
         Some(identity) => match identity.cluster_id.clone() {
             Some(cluster) => Ok((identity, cluster)),

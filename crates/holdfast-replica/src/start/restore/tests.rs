@@ -37,7 +37,7 @@ fn table() -> LockTable {
 
 fn open(disk: &Arc<MemoryDisk>) -> Result<OpenFolder, crate::start::OpenError> {
     let store = Arc::new(MemoryNodeStore::default());
-    let opened = OpenFolder::open::<TokioRuntime>(disk.clone(), store, 1, VersionRange::HERE);
+    let opened = OpenFolder::open::<TokioRuntime>(disk.clone(), store, 1, VersionRange::SUPPORTED);
     done(opened)
 }
 
