@@ -2,7 +2,6 @@
 
 mod launch;
 mod process;
-mod programs;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,13 +10,14 @@ use std::time::Duration;
 use holdfast_bench::holdfast::Holdfast;
 use holdfast_bench::{LockClient, Placement, Settings, Target, TargetError};
 use holdfast_client::{Certificates, Credentials};
-use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-pub(crate) use self::process::{Process, Signal};
-pub(crate) use self::programs::Programs;
+pub(crate) use self::process::Process;
+use crate::error::StartError;
 use crate::official::OfficialClient;
+use crate::options::Programs;
+use crate::system::System;
 use crate::variant::Variant;
 
 /// A started system must grant locks within this time.
@@ -26,93 +26,6 @@ const READY_TIMEOUT: Duration = Duration::from_secs(120);
 const GRANT_TIMEOUT: Duration = Duration::from_secs(5);
 const LOG_LINES_SHOWN: usize = 10;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-
-/// A system under test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum System {
-    /// Three nodes
-    Holdfast,
-    /// Three nodes with TLS on both ports, and clients with certificates
-    HoldfastTls,
-    /// Five nodes
-    FiveNodes,
-    /// Three nodes with a round trip of 10 ms between them
-    Link10ms,
-    /// Three nodes with a round trip of 50 ms between them
-    Link50ms,
-    /// Three nodes whose syncs take 10 ms longer
-    Fsync10ms,
-    /// Three members
-    Etcd,
-    /// Three servers
-    Zookeeper,
-    /// One server that syncs its append-only file at every write
-    Redis,
-    /// Three masters that keep all in memory
-    Redlock,
-    /// A limit: one process that syncs each request's record before it answers over HTTP
-    OneNode,
-    /// A limit: the same, with a second process that syncs the record at the same time
-    TwoNodes,
-    /// A limit: one process that answers over HTTP at once
-    Echo,
-    /// A limit: one writer that appends and syncs, without any network
-    Disk,
-}
-
-impl System {
-    /// The variations of Holdfast's cluster that `scale` measures.
-    pub(crate) const TOPOLOGIES: [Self; 4] =
-        [Self::FiveNodes, Self::Link10ms, Self::Link50ms, Self::Fsync10ms];
-
-    /// The time that slow links or a slow disk add to each commit.
-    pub(crate) fn added_delay(self) -> Duration {
-        match self {
-            Self::Link10ms | Self::Fsync10ms => Duration::from_millis(10),
-            Self::Link50ms => Duration::from_millis(50),
-            _ => Duration::ZERO,
-        }
-    }
-
-    pub(crate) fn title(self) -> &'static str {
-        match self {
-            Self::Holdfast => "Holdfast",
-            Self::HoldfastTls => "Holdfast with TLS",
-            Self::FiveNodes => "Holdfast, 5 nodes",
-            Self::Link10ms => "Holdfast, 10 ms round trip",
-            Self::Link50ms => "Holdfast, 50 ms round trip",
-            Self::Fsync10ms => "Holdfast, 10 ms fsync",
-            Self::Etcd => "etcd",
-            Self::Zookeeper => "ZooKeeper",
-            Self::Redis => "Redis",
-            Self::Redlock => "Redlock",
-            Self::OneNode => "the one-node limit",
-            Self::TwoNodes => "the two-node limit",
-            Self::Echo => "the echo limit",
-            Self::Disk => "the disk",
-        }
-    }
-}
-
-/// Why a system does not run.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum StartError {
-    #[error("cannot {0}: {1}")]
-    Io(String, std::io::Error),
-    #[error("{} does not grant locks after {} s: {last}", system.title(), READY_TIMEOUT.as_secs())]
-    NotReady { system: System, last: TargetError },
-    #[error("process {number} has exited; its log ends with: {log}")]
-    Exited { number: usize, log: String },
-}
-
-impl StartError {
-    /// For `map_err`: `what` was tried.
-    fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
-        let what = what.into();
-        |error| Self::Io(what, error)
-    }
-}
 
 /// A system that runs. Dropping it kills its processes and removes its data.
 #[derive(Debug)]
@@ -160,7 +73,7 @@ impl Cluster {
         credentials(self.client_certs().as_deref())
     }
 
-    /// A client of some nodes of a system that has Holdfast's API.
+    /// A client of some of Holdfast's nodes.
     pub(crate) async fn holdfast(&self, placement: Placement) -> Result<Holdfast, TargetError> {
         Holdfast::open_with(&self.urls, placement, &self.credentials()).await
     }
@@ -184,7 +97,11 @@ pub(crate) async fn ready<T: Target>(cluster: &Cluster, target: &T, nodes: usize
         while let Err(last) = grants(target, number).await {
             cluster.check_alive()?;
             if Instant::now() >= deadline {
-                return Err(StartError::NotReady { system: cluster.system, last });
+                return Err(StartError::NotReady {
+                    system: cluster.system,
+                    seconds: READY_TIMEOUT.as_secs(),
+                    last,
+                });
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }

@@ -2,74 +2,27 @@
 
 mod probes;
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_bench::holdfast::{self, Holdfast};
-use holdfast_bench::{Failures, LockClient, Placement, Settings, Target, TargetError};
-use serde::{Deserialize, Serialize};
+use holdfast_bench::holdfast::Holdfast;
+use holdfast_bench::{LockClient, Placement, Target, TargetError};
 use tokio::time::{Instant, timeout};
 
-use self::probes::Probes;
-use crate::cluster::{Cluster, Signal, System};
-use crate::etcd::{self, EtcdTransactions, Members};
-use crate::progress;
+use self::probes::{Probes, name, settings};
+use crate::clients::{leader, until_ready};
+use crate::cluster::Cluster;
+use crate::error::RunError;
+use crate::etcd::{EtcdTransactions, Members};
+use crate::fault::{Failover, Fault};
+use crate::progress::progress;
 use crate::record::Record;
-use crate::variant::{RunError, until_ready};
-use crate::zookeeper::{self, Ensemble, ZookeeperNode};
+use crate::system::System;
+use crate::zookeeper::{Ensemble, ZookeeperNode};
 
 /// So many locks are held during the fault.
 const HOLDERS: usize = 10;
 const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
-const TTL: Duration = Duration::from_secs(120);
-
-/// How the leader fails.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Fault {
-    /// By SIGKILL
-    Killed,
-    /// By SIGSTOP: its connections stay open, and nothing answers
-    Frozen,
-    /// By SIGTERM: it is asked to stop
-    Stopped,
-}
-
-impl Fault {
-    const ALL: [Self; 3] = [Self::Killed, Self::Frozen, Self::Stopped];
-
-    fn signal(self) -> Signal {
-        match self {
-            Self::Killed => Signal::KILL,
-            Self::Frozen => Signal::STOP,
-            Self::Stopped => Signal::TERM,
-        }
-    }
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Killed => "killed",
-            Self::Frozen => "frozen",
-            Self::Stopped => "stopped",
-        })
-    }
-}
-
-/// What one fault did to one system, in all rounds.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Failover {
-    pub(crate) system: System,
-    pub(crate) fault: Fault,
-    /// The longest gap between grants in each round.
-    pub(crate) without_grants_ms: Vec<u64>,
-    /// Requests to the other nodes that failed.
-    pub(crate) failures: Failures,
-    /// Holds that did not survive the fault.
-    pub(crate) lost_holds: usize,
-}
 
 /// Applies each fault to the leader once a round, and records each result at once.
 pub(crate) async fn run(mut cluster: Cluster, rounds: u32, record: &mut Record) -> Result<(), RunError> {
@@ -81,9 +34,9 @@ pub(crate) async fn run(mut cluster: Cluster, rounds: u32, record: &mut Record) 
         for failover in &mut failovers {
             let measured = async {
                 match system {
-                    System::Etcd => failover.round(&mut cluster, open_etcd).await,
-                    System::Zookeeper => failover.round(&mut cluster, open_zookeeper).await,
-                    _ => failover.round(&mut cluster, &open_holdfast).await,
+                    System::Etcd => run_round(failover, &mut cluster, open_etcd).await,
+                    System::Zookeeper => run_round(failover, &mut cluster, open_zookeeper).await,
+                    _ => run_round(failover, &mut cluster, &open_holdfast).await,
                 }
             };
             timeout(ROUND_TIMEOUT, measured).await??;
@@ -104,57 +57,35 @@ async fn open_zookeeper(urls: &[String]) -> Result<ZookeeperNode, TargetError> {
     Ensemble::open(urls, Placement::All).await.map(ZookeeperNode)
 }
 
-/// The first node that says that it leads.
-pub(crate) async fn leader(cluster: &Cluster) -> Result<usize, TargetError> {
-    for (at, url) in cluster.urls.iter().enumerate() {
-        let leads = match cluster.system {
-            System::Etcd => etcd::leads(url).await?,
-            System::Zookeeper => zookeeper::leads(url).await?,
-            _ => holdfast::leads(url, &cluster.credentials()).await?,
-        };
-        if leads {
-            return Ok(at);
-        }
+async fn run_round<T: Target>(
+    failover: &mut Failover,
+    cluster: &mut Cluster,
+    open: impl AsyncFn(&[String]) -> Result<T, TargetError>,
+) -> Result<(), RunError> {
+    let leader = leader(cluster).await?;
+    let mut others = cluster.urls.clone();
+    others.remove(leader);
+    let target = Arc::new(open(&others).await?);
+    let mut holders = hold(&*target).await?;
+
+    let probes = Probes::start(target);
+    probes.steady_since(Instant::now()).await;
+    let fault_at = Instant::now();
+    cluster.processes[leader].signal(failover.fault.signal());
+    probes.steady_since(fault_at).await;
+    let results = probes.end();
+    failover.without_grants_ms.push(results.longest_gap_ms(fault_at, Instant::now()));
+    failover.failures.add(&results.failures);
+
+    // The old leader rejoins as a follower.
+    cluster.processes[leader].restart()?;
+    until_ready(cluster).await?;
+    for holder in &mut holders {
+        failover.lost_holds += usize::from(holder.read().await.is_err());
+        // Releasing a lost lock fails, which is already counted.
+        let _ = holder.release().await;
     }
-    Err(TargetError::Refused("there is no leader".into()))
-}
-
-impl Failover {
-    fn new(system: System, fault: Fault) -> Self {
-        let failures = Failures::default();
-        Self { system, fault, without_grants_ms: Vec::new(), failures, lost_holds: 0 }
-    }
-
-    async fn round<T: Target>(
-        &mut self,
-        cluster: &mut Cluster,
-        open: impl AsyncFn(&[String]) -> Result<T, TargetError>,
-    ) -> Result<(), RunError> {
-        let leader = leader(cluster).await?;
-        let mut others = cluster.urls.clone();
-        others.remove(leader);
-        let target = Arc::new(open(&others).await?);
-        let mut holders = hold(&*target).await?;
-
-        let probes = Probes::start(target);
-        probes.steady_since(Instant::now()).await;
-        let fault_at = Instant::now();
-        cluster.processes[leader].signal(self.fault.signal());
-        probes.steady_since(fault_at).await;
-        let results = probes.end();
-        self.without_grants_ms.push(results.longest_gap_ms(fault_at, Instant::now()));
-        self.failures.add(&results.failures);
-
-        // The old leader rejoins as a follower.
-        cluster.processes[leader].restart()?;
-        until_ready(cluster).await?;
-        for holder in &mut holders {
-            self.lost_holds += usize::from(holder.read().await.is_err());
-            // Releasing a lost lock fails, which is already counted.
-            let _ = holder.release().await;
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 async fn hold<T: Target>(target: &T) -> Result<Vec<T::Client>, TargetError> {
@@ -165,13 +96,4 @@ async fn hold<T: Target>(target: &T) -> Result<Vec<T::Client>, TargetError> {
         holders.push(client);
     }
     Ok(holders)
-}
-
-fn settings(number: usize) -> Settings {
-    Settings { number, owner: "failover".into(), ttl: TTL }
-}
-
-/// A unique lock name.
-fn name(what: &str) -> String {
-    format!("{what}.{:016x}", getrandom::u64().expect("the system gives random numbers"))
 }

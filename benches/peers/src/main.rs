@@ -1,23 +1,25 @@
-//! Benchmarks Holdfast, its peers and the machine's limits under the same load. `scripts/bench-peers` and
-//! `scripts/bench-scale` run this program.
+//! Benchmarks Holdfast and its peers under the same load. `scripts/bench` runs this program.
 
 mod args;
+mod clients;
 mod cluster;
 mod delay;
+mod error;
 mod etcd;
 mod failover;
-mod goals;
+mod fault;
 mod host;
-mod limits;
 mod load;
 mod markdown;
 mod official;
-mod outcome;
+mod options;
 mod placement;
+mod progress;
 mod record;
 mod redis;
 mod rounds;
 mod scale;
+mod system;
 mod variant;
 mod versions;
 mod zookeeper;
@@ -27,14 +29,15 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
-use holdfast_bench::table;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::{Cli, Command, RunArgs, ScaleArgs};
-use crate::cluster::System;
+use crate::args::{Cli, Command, RunArgs};
+use crate::clients::start_ready;
 use crate::record::Record;
-use crate::variant::{Variant, start_ready};
+use crate::scale::ScaleArgs;
+use crate::system::System;
+use crate::variant::Variant;
 
 fn main() -> ExitCode {
     match run(Cli::parse().command) {
@@ -48,25 +51,17 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> Result<(), Box<dyn Error>> {
     // The load generator has one thread, for every variant: the nodes on the same machine need the rest.
-    let generator = || runtime(&mut Builder::new_current_thread());
-    let server = || runtime(&mut Builder::new_multi_thread());
+    let runtime = Builder::new_current_thread().enable_all().build()?;
     match command {
-        Command::Run(args) => generator().block_on(unless_interrupted(compare(args))),
-        Command::Scale(args) => generator().block_on(unless_interrupted(scale(args))),
+        Command::Run(args) => runtime.block_on(unless_interrupted(compare(args))),
+        Command::Scale(args) => runtime.block_on(unless_interrupted(scale(args))),
         Command::Tables(args) => {
             print(&markdown::render(&versions::publishable(Record::read(&args.file)?)?));
             Ok(())
         }
         Command::Delay(args) => Ok(delay::serve(&args)?),
-        Command::Wait(args) => Ok(generator().block_on(scale::wait(&args))?),
-        Command::Echo(args) => Ok(server().block_on(limits::echo(args))?),
-        Command::OneNode(args) => Ok(server().block_on(limits::one_node(args))?),
-        Command::Follower(args) => Ok(limits::follower(&args)?),
+        Command::Wait(args) => Ok(runtime.block_on(scale::wait(&args))?),
     }
-}
-
-fn runtime(builder: &mut Builder) -> Runtime {
-    builder.enable_all().build().expect("a runtime needs a few file descriptors only")
 }
 
 /// A signal drops `work`, which kills its child processes.
@@ -129,22 +124,11 @@ async fn scale(args: ScaleArgs) -> Result<(), Box<dyn Error>> {
 
 /// Prints all results. Fails if some are missing.
 fn report(record: &Record) -> Result<(), Box<dyn Error>> {
-    if !record.lines.is_empty() {
-        print(&table(record.lines.iter().map(|line| &line.report)));
-    }
-    print(&markdown::table("size", &record.growth));
-    for outcome in goals::outcomes(record) {
-        print(&outcome.to_string());
-    }
+    print(&markdown::render(record));
     match record.errors.is_empty() {
         true => Ok(()),
         false => Err(format!("the results are incomplete:\n{}", record.errors.join("\n")).into()),
     }
-}
-
-/// A closed standard error does not end the run.
-fn progress(text: &str) {
-    let _ = writeln!(std::io::stderr(), "bench-peers: {text}");
 }
 
 fn print(text: &str) {

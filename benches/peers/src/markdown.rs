@@ -2,10 +2,8 @@
 
 use holdfast_bench::{Placement, Report, Workload, median};
 
-use crate::failover::Failover;
-use crate::goals;
+use crate::fault::Failover;
 use crate::load::Load;
-use crate::outcome::{Bound, Outcome};
 use crate::record::{Cell, Line, Record};
 
 /// The tables of a run. Empty ones are left out.
@@ -13,7 +11,7 @@ pub(crate) fn render(record: &Record) -> String {
     let parts = [
         table("operations a second (p99 in ms)", &rates(record)),
         table("size", &record.growth),
-        table("goal", &goal_cells(record)),
+        record.notes.join("\n\n"),
         table("ms without grants: median (worst)", &failovers(&record.failovers)),
         about(record),
         record.errors.iter().map(|error| format!("Failed: {error}")).collect::<Vec<_>>().join("\n\n"),
@@ -22,15 +20,14 @@ pub(crate) fn render(record: &Record) -> String {
 }
 
 /// Rows and columns are in the order of their first cells. Cells in the same place are joined.
-pub(crate) fn table(corner: &str, cells: &[Cell]) -> String {
+fn table(corner: &str, cells: &[Cell]) -> String {
     if cells.is_empty() {
         return String::new();
     }
     let columns = distinct(cells.iter().map(|cell| cell.column.as_str()));
-    let alignment = if columns.len() == 1 { " --- |" } else { " ---: |" };
     let mut lines = vec![
         format!("| {corner} | {} |", columns.join(" | ")),
-        format!("| --- |{}", alignment.repeat(columns.len())),
+        format!("| --- |{}", " ---: |".repeat(columns.len())),
     ];
     for row in distinct(cells.iter().map(|cell| cell.row.as_str())) {
         let text = |column: &&str| {
@@ -80,26 +77,6 @@ pub(crate) fn rate_and_p99(report: &Report) -> String {
 
 fn unless_zero(count: u64, what: &str) -> String {
     if count == 0 { String::new() } else { format!(", {} {what}", number(count as f64)) }
-}
-
-/// The goals of a `scale` run, or else those for loads. Failovers have a table of their own.
-fn goal_cells(record: &Record) -> Vec<Cell> {
-    match record.outcomes.is_empty() {
-        true => goals::load_outcomes(record).iter().map(|(outcome, limit)| goal(outcome, *limit)).collect(),
-        false => record.outcomes.iter().map(|outcome| goal(outcome, None)).collect(),
-    }
-}
-
-/// A missed goal also shows the value of the two-node limit.
-fn goal(outcome: &Outcome, limit: Option<f64>) -> Cell {
-    let bound = match outcome.bound {
-        Bound::AtLeast(least) => format!("≥ {least}"),
-        Bound::AtMost(most) => format!("≤ {most}"),
-    };
-    let mark = if outcome.is_reached() { "" } else { "**" };
-    let limit = limit.filter(|_| !outcome.is_reached()).map(|limit| format!(", two nodes {limit:.2}"));
-    let text = format!("{mark}{}{mark} ({bound}{})", outcome.shown(), limit.unwrap_or_default());
-    Cell { row: outcome.what.clone(), column: "measured (goal); bold is missed".into(), text }
 }
 
 fn failovers(failovers: &[Failover]) -> Vec<Cell> {

@@ -11,7 +11,7 @@ use holdfast_bench::{Failures, Latency, Measurement, Plan, Served, Workload};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-use crate::variant::RunError;
+use crate::error::RunError;
 
 /// A generator's process. Dropping it kills the process.
 #[derive(Debug)]

@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 use holdfast_bench::{Measurement, Placement, Plan, Report};
 use serde::{Deserialize, Serialize};
 
-use crate::args::Setup;
-use crate::failover::Failover;
+use crate::fault::Failover;
 use crate::load::Load;
-use crate::outcome::Outcome;
-use crate::progress;
+use crate::options::Setup;
+use crate::progress::progress;
 use crate::variant::Variant;
 
 /// All results of one run.
@@ -21,9 +20,9 @@ pub(crate) struct Record {
     /// The CPU steal during each measurement, from 0 to 1.
     pub(crate) stolen: Vec<f64>,
     pub(crate) failovers: Vec<Failover>,
-    /// The goals that `scale` measures directly.
-    pub(crate) outcomes: Vec<Outcome>,
     pub(crate) growth: Vec<Cell>,
+    /// Results that fit no table.
+    pub(crate) notes: Vec<String>,
     /// Why measurements are missing.
     pub(crate) errors: Vec<String>,
     /// Every change is saved here.
@@ -93,8 +92,8 @@ impl Record {
         self.save();
     }
 
-    pub(crate) fn add_outcomes(&mut self, outcomes: Vec<Outcome>) {
-        self.outcomes.extend(outcomes);
+    pub(crate) fn add_note(&mut self, note: String) {
+        self.notes.push(note);
         self.save();
     }
 
@@ -108,10 +107,6 @@ impl Record {
         progress(&format!("FAILED: {error}"));
         self.errors.push(error);
         self.save();
-    }
-
-    pub(crate) fn line(&self, variant: Variant, load: Load) -> Option<&Line> {
-        self.lines.iter().find(|line| line.variant == variant && line.load() == load)
     }
 
     pub(crate) fn read(path: &Path) -> std::io::Result<Self> {

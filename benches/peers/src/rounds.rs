@@ -6,13 +6,16 @@ use std::time::Duration;
 use holdfast_bench::{Measurement, Placement, Plan, Workload};
 use tokio::time::timeout;
 
-use crate::args::{Schedule, Setup};
-use crate::cluster::{Cluster, System};
+use crate::clients::{measure_variant, start_ready};
+use crate::cluster::Cluster;
+use crate::error::RunError;
 use crate::host::CpuTime;
 use crate::load::Load;
-use crate::progress;
+use crate::options::{Schedule, Setup};
+use crate::progress::progress;
 use crate::record::Record;
-use crate::variant::{RunError, Variant, start_ready};
+use crate::system::System;
+use crate::variant::Variant;
 
 /// A measurement is repeated if the hypervisor took a larger part of the CPU time.
 const STOLEN_MAX: f64 = 0.03;
@@ -62,7 +65,7 @@ impl Runner<'_> {
             if self.failures.get(&variant) == Some(&FAILURES_MAX) {
                 continue;
             }
-            if let Err(error) = self.measure_variant(&mut cluster, cases).await {
+            if let Err(error) = self.measure_loads(&mut cluster, cases).await {
                 self.record.add_error(format!("{variant}, round {}: {error}", self.round));
                 *self.failures.entry(variant).or_default() += 1;
                 cluster = None;
@@ -73,7 +76,7 @@ impl Runner<'_> {
         }
     }
 
-    async fn measure_variant(
+    async fn measure_loads(
         &mut self,
         cluster: &mut Option<Cluster>,
         cases: &[(Variant, Load)],
@@ -151,7 +154,7 @@ impl Runner<'_> {
         placement: Placement,
         plan: Plan,
     ) -> Result<Measurement, RunError> {
-        let measured = variant.measure(cluster, &self.setup.programs, placement, plan);
+        let measured = measure_variant(variant, cluster, &self.setup.programs, placement, plan);
         let result = timeout(plan.warm_up + plan.measured + OVERRUN_MAX, measured).await;
         cluster.check_alive()?;
         let run = result??;

@@ -1,7 +1,7 @@
 //! Figures are published only against current releases of the other systems.
 
-use crate::cluster::System;
 use crate::record::Record;
+use crate::system::System;
 
 /// The oldest release that counts as current, and the name under which a run records the version.
 fn oldest(system: System) -> Option<(&'static str, [u32; 2])> {

@@ -6,7 +6,10 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use super::{Process, Programs, StartError, System};
+use super::process::Process;
+use crate::error::StartError;
+use crate::options::Programs;
+use crate::system::System;
 use crate::zookeeper::java;
 
 const NODES: usize = 3;
@@ -28,10 +31,6 @@ pub(super) fn all(system: System, programs: &Programs, data: &Path) -> Result<La
         System::Zookeeper => zookeeper(programs, data),
         System::Redis => redis(programs, data, 1, &["--appendonly", "yes", "--appendfsync", "always"]),
         System::Redlock => redis(programs, data, NODES, &["--save", "", "--appendonly", "no"]),
-        System::OneNode => limit("one-node", data, 1),
-        System::TwoNodes => limit("one-node", data, 2),
-        System::Echo => limit("echo", data, 1),
-        System::Disk => Ok((Vec::new(), Vec::new())),
     }
 }
 
@@ -148,25 +147,6 @@ fn redis(programs: &Programs, data: &Path, count: usize, options: &[&str]) -> Re
         processes.push(start(command, data, node)?);
     }
     Ok((processes, ports.iter().map(|port| format!("redis://127.0.0.1:{port}")).collect()))
-}
-
-/// Starts a limit, which is a subcommand of this program.
-fn limit(name: &str, data: &Path, nodes: usize) -> Result<Launched, StartError> {
-    let [port, follower] = free_ports(1)?.map(|ports| format!("127.0.0.1:{}", ports[0]));
-    let program = this_program()?;
-    let node = |name: &str, listen: &str| {
-        let mut command = Command::new(&program);
-        command.args([name, "--listen", listen]).arg("--file").arg(data.join(name));
-        command
-    };
-    let mut processes = Vec::new();
-    let mut first = node(name, &port);
-    if nodes == 2 {
-        first.args(["--follower", &follower]);
-        processes.push(start(node("follower", &follower), data, 1)?);
-    }
-    processes.insert(0, start(first, data, 0)?);
-    Ok((processes, vec![format!("http://{port}")]))
 }
 
 /// Sends the process's output to a log file beside its data.

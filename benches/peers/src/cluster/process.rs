@@ -2,11 +2,9 @@
 
 use std::process::{Child, Command};
 
-use rustix::process::{Pid, WaitId, WaitIdOptions, kill_process, waitid};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
-use super::StartError;
-
-pub(crate) use rustix::process::Signal;
+use crate::error::StartError;
 
 /// Dropping it kills the process.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::rpc::refused;
+use super::status::refused;
 
 /// A client has at most one request and one cancellation in flight.
 const OUTGOING_MAX: usize = 4;

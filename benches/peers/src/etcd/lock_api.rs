@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
 
+use super::members::Members;
 use super::proto::{LockRequest, UnlockRequest};
-use super::{Members, Session};
+use super::session::Session;
 
 /// An etcd cluster whose clients call `Lock` and `Unlock`.
 #[derive(Clone, Debug)]

@@ -10,7 +10,13 @@ use super::proto::{
 };
 use super::rpc::Rpc;
 use super::session::Session;
-use super::transactions::Held;
+
+/// The key that stands for a hold, and the revision at which it was created: etcd's fence.
+#[derive(Debug)]
+pub(crate) struct Held {
+    pub(crate) key: Vec<u8>,
+    pub(crate) revision: i64,
+}
 
 /// One client's place in a queue, one at a time.
 #[derive(Debug, Default)]

@@ -3,9 +3,9 @@
 use holdfast_bench::TargetError;
 use hyper::http::uri::PathAndQuery;
 use prost::Message;
+use tonic::Request;
 use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 use super::duplex::Duplex;
@@ -14,6 +14,7 @@ use super::proto::{
     LockResponse, RangeRequest, RangeResponse, StatusRequest, StatusResponse, TxnRequest, TxnResponse,
     UnlockRequest, UnlockResponse, WatchRequest, WatchResponse,
 };
+use super::status::refused;
 
 /// One connection to one member.
 #[derive(Clone, Debug)]
@@ -96,15 +97,5 @@ impl Rpc {
         let mut grpc = Grpc::new(self.0.clone());
         grpc.ready().await.map_err(|error| TargetError::Broken(error.to_string()))?;
         Ok(grpc)
-    }
-}
-
-/// Separates transport failures from refusals by the status code.
-pub(crate) fn refused(status: Status) -> TargetError {
-    match status.code() {
-        Code::Unavailable | Code::Cancelled | Code::DeadlineExceeded => {
-            TargetError::Broken(status.to_string())
-        }
-        _ => TargetError::Refused(status.to_string()),
     }
 }

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
 
+use super::members::Members;
 use super::proto::{Compare, DeleteRangeRequest, PutRequest, Request, TxnRequest};
-use super::queue::Queue;
-use super::{Members, Session};
+use super::queue::{Held, Queue};
+use super::session::Session;
 
 /// An etcd cluster whose clients use transactions, and watches where they wait.
 #[derive(Clone, Debug)]
@@ -32,13 +33,6 @@ pub(crate) struct TransactionClient {
     queue: Queue,
     owner: String,
     held: Option<Held>,
-}
-
-/// The key that stands for a hold, and the revision at which it was created: etcd's fence.
-#[derive(Debug)]
-pub(crate) struct Held {
-    pub(crate) key: Vec<u8>,
-    pub(crate) revision: i64,
 }
 
 impl TransactionClient {

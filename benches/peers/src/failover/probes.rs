@@ -3,12 +3,11 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use holdfast_bench::{Failures, LockClient, Target, TargetError};
+use holdfast_bench::{Failures, LockClient, Settings, Target, TargetError};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval};
 
-use super::{name, settings};
-
+const TTL: Duration = Duration::from_secs(120);
 /// The time between probes, and so the resolution of gaps.
 const INTERVAL: Duration = Duration::from_millis(10);
 /// A cluster is steady after this time without a gap.
@@ -80,6 +79,15 @@ async fn probe<T: Target>(target: &T, number: usize, results: &Mutex<Results>) -
 
 fn lock(results: &Mutex<Results>) -> MutexGuard<'_, Results> {
     results.lock().expect("nothing panics while it holds this")
+}
+
+pub(super) fn settings(number: usize) -> Settings {
+    Settings { number, owner: "failover".into(), ttl: TTL }
+}
+
+/// A unique lock name.
+pub(super) fn name(what: &str) -> String {
+    format!("{what}.{:016x}", getrandom::u64().expect("the system gives random numbers"))
 }
 
 impl Results {

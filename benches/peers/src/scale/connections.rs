@@ -7,14 +7,14 @@ use holdfast_bench::holdfast::Holdfast;
 use holdfast_bench::{LockClient, Placement, Settings, Target, TargetError};
 use tokio::time::Instant;
 
-use super::{FILLING_CLIENTS, Fixture, IDLE_BEFORE_READING};
+use super::fixture::{FILLING_CLIENTS, Fixture, IDLE_BEFORE_READING};
+use crate::error::RunError;
 use crate::markdown::number;
-use crate::outcome::{Bound, Outcome};
-use crate::variant::RunError;
+use crate::record::Record;
 
 const CLIENTS: usize = 10_000;
 
-pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
+pub(super) async fn run(fixture: &Fixture, record: &mut Record) -> Result<(), RunError> {
     let (count, credentials) = (fixture.count(CLIENTS), fixture.cluster.credentials());
     let connect = async |number| {
         // Each client has a TLS configuration of its own, so none resumes another's session.
@@ -31,20 +31,8 @@ pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
     tokio::time::sleep(IDLE_BEFORE_READING).await;
     let grown = fixture.resident()?.saturating_sub(before);
     drop(clients);
-    let what = format!("{} clients{} connect and take a lock", number(count as f64), fixture.with_tls());
-    Ok(vec![
-        Outcome {
-            what: what.clone(),
-            value: seconds,
-            unit: "s".into(),
-            // A lease of the default 30 s is renewed after 10 s, so 20 s are left.
-            bound: Bound::AtMost(20.0),
-        },
-        Outcome {
-            what,
-            value: grown as f64 / count as f64 / 1_024.0,
-            unit: "KiB each".into(),
-            bound: Bound::AtMost(32.0),
-        },
-    ])
+    let row = format!("{} idle clients{}", number(count as f64), fixture.with_tls());
+    record.add_growth(&row, "memory of each", format!("{:.1} KiB", grown as f64 / count as f64 / 1_024.0));
+    record.add_growth(&row, "added a second", number(count as f64 / seconds));
+    Ok(())
 }

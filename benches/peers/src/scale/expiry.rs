@@ -10,11 +10,11 @@ use holdfast_bench::{Latency, LockClient, Placement, Settings, Target, TargetErr
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::{FILLING_CLIENTS, Fixture};
+use super::fixture::{FILLING_CLIENTS, Fixture};
+use crate::error::RunError;
 use crate::markdown::number;
-use crate::outcome::{Bound, Outcome};
-use crate::progress;
-use crate::variant::RunError;
+use crate::progress::progress;
+use crate::record::Record;
 
 const EXPIRING: usize = 100_000;
 const RENEWING: usize = 10_000;
@@ -29,7 +29,7 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 const CONNECTING: usize = 100;
 const PREFIX: &str = "expiring.";
 
-pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
+pub(super) async fn run(fixture: &Fixture, record: &mut Record) -> Result<(), RunError> {
     let (expiring, renewing) = (fixture.count(EXPIRING), fixture.count(RENEWING));
     let target = fixture.target(Placement::All).await?;
     progress(&format!("{renewing} clients acquire a lock each"));
@@ -56,17 +56,13 @@ pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
     }
     let p99_us = Latency::of(latencies_us).ok_or("nobody renewed")?.p99_us;
     let [expiring, renewing] = [expiring, renewing].map(|count| number(count as f64));
-    let outcome = |value, unit: &str, most| Outcome {
-        what: format!("{expiring} leases end in one second, {renewing} others renew"),
-        value,
-        unit: unit.into(),
-        bound: Bound::AtMost(most),
-    };
-    Ok(vec![
-        outcome(f64::from(lost), "others lost", 0.0),
-        outcome(p99_us as f64 / 1_000.0, "ms p99 of renewals", 1_000.0),
-        outcome(all_free.as_secs_f64(), "s until all are free", 5.0),
-    ])
+    record.add_note(format!(
+        "{expiring} leases end in one second, while {renewing} others renew. All are free after {:.2} s. \
+         The renewals' p99 is {} ms, and {lost} of the others lose their lock.",
+        all_free.as_secs_f64(),
+        p99_us / 1_000,
+    ));
+    Ok(())
 }
 
 /// Clients that hold a lock each.

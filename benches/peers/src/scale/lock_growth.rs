@@ -9,12 +9,14 @@ use holdfast_bench::process::resident;
 use holdfast_bench::{LockClient, Placement, Settings, Target};
 use tokio::time::{Instant, sleep};
 
-use super::{Fixture, IDLE_BEFORE_READING, metrics, restart};
-use crate::args::ScaleArgs;
+use super::args::ScaleArgs;
+use super::fixture::{Fixture, IDLE_BEFORE_READING};
+use super::{metrics, restart};
+use crate::error::RunError;
+use crate::host;
 use crate::markdown::number;
+use crate::progress::progress;
 use crate::record::Record;
-use crate::variant::RunError;
-use crate::{host, progress};
 
 const SIZES: [usize; 2] = [1_000_000, 10_000_000];
 /// Enough to fill the leader's batches.

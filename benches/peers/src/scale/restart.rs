@@ -3,39 +3,19 @@
 use std::fs;
 use std::time::Duration;
 
+use holdfast_bench::Placement;
 use holdfast_bench::holdfast::{Holdfast, get};
-use holdfast_bench::{Placement, median};
 use tokio::time::Instant;
 
-use super::{Fixture, metrics};
+use super::fixture::Fixture;
+use super::metrics;
 use crate::cluster::ready;
-use crate::outcome::{Bound, Outcome};
-use crate::progress;
-use crate::variant::RunError;
+use crate::error::RunError;
+use crate::progress::progress;
 
-const LOCKS: usize = 1_000_000;
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(120);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(300);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Kills each node in turn, and counts from its start until it grants a lock itself.
-pub(super) async fn run(fixture: &mut Fixture) -> Result<Vec<Outcome>, RunError> {
-    let locks = fixture.fill(LOCKS).await?.locks;
-    let mut spans = Vec::new();
-    for node in 0..fixture.cluster.urls.len() {
-        spans.push(time(fixture, node).await?);
-    }
-    let outcome = |what: &str, value| Outcome {
-        what: format!("restart of a killed node with {locks} held locks until it serves, {what}"),
-        value,
-        unit: "s".into(),
-        bound: Bound::AtMost(5.0),
-    };
-    let worst = spans.iter().copied().max_by(f64::total_cmp).map(Duration::from_secs_f64);
-    let worst = worst.ok_or("there are no nodes")?.as_secs_f64();
-    let median = median(spans).ok_or("there are no nodes")?;
-    Ok(vec![outcome("median", median), outcome("worst", worst)])
-}
 
 /// Kills and starts a node. Returns the seconds from its start until it grants a lock and answers a read.
 pub(super) async fn time(fixture: &mut Fixture, node: usize) -> Result<f64, RunError> {

@@ -13,11 +13,12 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::fixture::{Fixture, IDLE_BEFORE_READING};
+use super::metrics;
 use super::waiters::{PREFIX, WAIT, hold_locks, idle_cpu_percent};
-use super::{Fixture, IDLE_BEFORE_READING, metrics};
+use crate::error::RunError;
 use crate::markdown::number;
 use crate::record::Record;
-use crate::variant::RunError;
 
 const SIZES: [usize; 2] = [10_000, 100_000];
 /// So many waiters share a connection and arrive together.

@@ -11,12 +11,12 @@ use holdfast_bench::process::Cpu;
 use holdfast_bench::{LockClient, Placement, Settings, Target, TargetError};
 use tokio::time::Instant;
 
-use super::{Fixture, IDLE_BEFORE_READING};
+use super::fixture::{Fixture, IDLE_BEFORE_READING};
 use crate::cluster::{Cluster, Process, credentials};
+use crate::error::RunError;
 use crate::markdown::number;
-use crate::outcome::{Bound, Outcome};
-use crate::progress;
-use crate::variant::RunError;
+use crate::progress::progress;
+use crate::record::Record;
 
 const LOCKS: usize = 1_000;
 const WAITERS: usize = 50_000;
@@ -29,7 +29,7 @@ const IDLE: Duration = Duration::from_secs(5);
 const ARRIVAL_INTERVAL: Duration = Duration::from_micros(500);
 pub(super) const PREFIX: &str = "wanted.";
 
-pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
+pub(super) async fn run(fixture: &Fixture, record: &mut Record) -> Result<(), RunError> {
     let locks = hold_locks(fixture).await?;
     let before = fixture.resident()?;
 
@@ -45,21 +45,11 @@ pub(super) async fn run(fixture: &Fixture) -> Result<Vec<Outcome>, RunError> {
 
     let idle_percent = idle_cpu_percent(fixture).await?;
     drop(processes);
-    let what = format!("{} waiters{}, HTTP/1", number((each * nodes) as f64), fixture.with_tls());
-    Ok(vec![
-        Outcome {
-            what: what.clone(),
-            value: grown as f64 / (each * nodes) as f64 / 1_024.0,
-            unit: "KiB each".into(),
-            bound: Bound::AtMost(if fixture.cluster.client_certs().is_some() { 24.0 } else { 7.2 }),
-        },
-        Outcome {
-            what,
-            value: idle_percent,
-            unit: "% of a core when idle".into(),
-            bound: Bound::AtMost(5.0),
-        },
-    ])
+    let waiters = (each * nodes) as f64;
+    let row = format!("{} waiters{}, HTTP/1", number(waiters), fixture.with_tls());
+    record.add_growth(&row, "memory of each", format!("{:.2} KiB", grown as f64 / waiters / 1_024.0));
+    record.add_growth(&row, "idle CPU", format!("{idle_percent:.1} % of a core"));
+    Ok(())
 }
 
 /// Acquires the locks that the waiters will want. Returns their number.

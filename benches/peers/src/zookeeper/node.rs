@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
 use zookeeper_client::{Acls, Client, CreateMode, Error};
 
-use super::{Ensemble, failed, read, renew};
+use super::ensemble::{Ensemble, failed, read, renew};
 
 /// Servers whose clients create and delete a node. Where they wait, all of them watch it.
 #[derive(Clone, Debug)]

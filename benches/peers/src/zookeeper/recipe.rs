@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
 use zookeeper_client::{Acls, Client, CreateMode, LockOptions, LockPrefix};
 
-use super::{Ensemble, failed, read};
+use super::ensemble::{Ensemble, failed, read};
 
 /// Servers whose clients queue.
 #[derive(Clone, Debug)]

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Shared by the benchmark scripts: builds and fetches the programs, makes the run's folder, and describes the machine.
+# For scripts/bench: builds and fetches the programs, makes the run's folder, and describes the machine.
 # Sourced, with the repository as the working folder.
 
 # The peers' versions, as NAME=VERSION.

@@ -1,4 +1,4 @@
-//! A whole run, with what needs no other program: the machine's limits.
+//! A whole run with Holdfast alone, which needs none of the peers.
 
 #![allow(clippy::unwrap_used, reason = "a test may")]
 
@@ -13,34 +13,40 @@ fn succeeds(arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).expect("it prints text")
 }
 
+/// Cargo puts both programs into one folder.
+fn holdfast() -> String {
+    format!(
+        "--holdfast={}",
+        Path::new(env!("CARGO_BIN_EXE_bench-peers")).with_file_name("holdfast").display()
+    )
+}
+
 fn text(path: &Path) -> &str {
     path.to_str().expect("temporary folders have plain names")
 }
 
 #[test]
-fn the_limits_are_measured_kept_and_shown() {
+fn a_run_is_measured_saved_and_shown() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("run.json");
     let table = succeeds(&[
         "run",
-        "--peers=one-node,two-nodes,echo,disk",
-        "--loads=single,pairs:4,hot:4",
+        "--peers=holdfast",
+        &holdfast(),
+        "--loads=single,hot:4",
+        "--failover-rounds=0",
         "--rounds=1",
         "--seconds=1",
         "--warm-up-seconds=0",
-        "--heat-seconds=0",
         "--about=commit=none",
         "--folder",
         text(folder.path()),
         "--save",
         text(&file),
     ]);
-    // The bare disk and the echo know no waiting.
-    assert_eq!(table.lines().filter(|line| line.contains("limit: ")).count(), 10, "{table}");
-
-    let tables = succeeds(&["tables", text(&file)]);
-    assert!(tables.contains("| limit: one node |") && tables.contains("| limit: two nodes |"), "{tables}");
-    assert!(tables.contains("commit none"), "{tables}");
+    assert!(table.contains("| single:1 | hot:4 |") && table.contains("| Holdfast |"), "{table}");
+    assert!(table.contains("commit none"), "{table}");
+    assert_eq!(succeeds(&["tables", text(&file)]), table);
 
     let left: Vec<_> = std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert_eq!(left, [file], "something was left behind");
@@ -53,8 +59,10 @@ fn a_system_that_fails_does_not_lose_the_results_of_the_others() {
     let output = Command::new(env!("CARGO_BIN_EXE_bench-peers"))
         .args([
             "run",
-            "--peers=holdfast,echo",
-            "--holdfast=false",
+            "--peers=holdfast,redis",
+            &holdfast(),
+            "--redis=false",
+            "--failover-rounds=0",
             "--loads=single",
             "--rounds=1",
             "--seconds=1",
@@ -64,5 +72,5 @@ fn a_system_that_fails_does_not_lose_the_results_of_the_others() {
         .unwrap();
     assert!(!output.status.success());
     let tables = succeeds(&["tables", text(&file)]);
-    assert!(tables.contains("| limit: echo |") && tables.contains("Failed: Holdfast, round 1"), "{tables}");
+    assert!(tables.contains("| Holdfast |") && tables.contains("Failed: Redis, synced, round 1"), "{tables}");
 }
