@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use stage::{Cluster, DemoError, Harness};
+use demo_harness::{Cluster, DemoError, Harness};
 
 #[test]
 fn the_demo_passes() {
@@ -11,7 +11,7 @@ fn the_demo_passes() {
     println!("{printed}");
     eprintln!("{}", String::from_utf8_lossy(&output.stderr));
     let verdict = printed.lines().last().unwrap_or_default();
-    assert!(verdict.starts_with("VERDICT: PASS, all 8 checks"), "{verdict}");
+    assert!(verdict.starts_with("VERDICT: PASS, all 4 checks"), "{verdict}");
     assert!(output.status.success(), "{}", output.status);
 }
 

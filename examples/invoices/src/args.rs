@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
-use stage::{ClusterArgs, CredentialArgs};
+use demo_harness::{ClusterArgs, CredentialArgs};
 
 use crate::job::Job;
 use crate::month::Month;

@@ -4,7 +4,7 @@ mod pair;
 mod paused;
 mod table;
 
-use stage::{DemoError, Harness};
+use demo_harness::{DemoError, Harness};
 
 use self::pair::two_start_at_once;
 use self::paused::one_is_paused_beyond_its_lease;

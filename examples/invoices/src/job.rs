@@ -113,7 +113,7 @@ fn work(client: &Client, guard: &Guard, job: &Job) -> Result<(u32, u32), JobErro
         let left = time_left(client, guard)?;
         if job.pause_at_customer.map(i64::from) == Some(customer.id) {
             Report::Pauses { customer: customer.id, left }.print();
-            stage::stop_here();
+            demo_harness::stop_here();
         }
         match write(&mut *store, job, guard.fence(), &customer)? {
             Written::New => new += 1,

@@ -13,7 +13,7 @@ async fn main() -> ExitCode {
     match Cli::parse().command {
         Command::RunOnce(args) => run_once(args).await,
         Command::Demo(args) => {
-            stage::run_demo(&args.cluster, async |harness, endpoints| {
+            demo_harness::run_demo(&args.cluster, async |harness, endpoints| {
                 demo::run(harness, endpoints, args.db.as_deref()).await
             })
             .await

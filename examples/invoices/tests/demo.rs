@@ -9,8 +9,8 @@
 
 use std::process::{Command, Output};
 
+use demo_harness::{Cluster, DemoError, Harness};
 use private_databases::PrivatePostgres;
-use stage::{Cluster, DemoError, Harness};
 
 fn invoices(args: &[&str]) -> Output {
     let output = Command::new(env!("CARGO_BIN_EXE_invoices")).args(args).output().unwrap();

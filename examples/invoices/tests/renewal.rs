@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-use stage::{Cluster, DemoError, Harness, Worker};
+use demo_harness::{Cluster, DemoError, Harness, Worker};
 
 fn instance(harness: &mut Harness, cluster: &Cluster, name: &str) -> Worker {
     let mut command = Command::new(env!("CARGO_BIN_EXE_invoices"));

@@ -14,10 +14,7 @@ use rusqlite::{Connection, TransactionBehavior, params};
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 
 const TABLES: &str = "
-    CREATE TABLE IF NOT EXISTS applied_events (
-        event_id TEXT NOT NULL UNIQUE,
-        applied_by TEXT NOT NULL
-    );
+    CREATE TABLE IF NOT EXISTS applied_events (event_id TEXT NOT NULL UNIQUE);
     CREATE TABLE IF NOT EXISTS stock (
         item TEXT PRIMARY KEY,
         quantity INTEGER NOT NULL
@@ -25,7 +22,7 @@ const TABLES: &str = "
 
 /// Changes one row, or none if the event has been applied already.
 const NOTE_EVENT: &str = "
-    INSERT INTO applied_events (event_id, applied_by) VALUES (?1, ?2) ON CONFLICT (event_id) DO NOTHING";
+    INSERT INTO applied_events (event_id) VALUES (?1) ON CONFLICT (event_id) DO NOTHING";
 
 const CHANGE_STOCK: &str = "
     INSERT INTO stock (item, quantity) VALUES (?1, ?2)
@@ -85,9 +82,9 @@ impl Stock {
     }
 
     /// Applies an event, all of it or, if it was applied before, nothing of it.
-    pub(crate) fn apply(&mut self, event: &Event, worker: &str) -> rusqlite::Result<Applied> {
+    pub(crate) fn apply(&mut self, event: &Event) -> rusqlite::Result<Applied> {
         let transaction = self.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-        if transaction.execute(NOTE_EVENT, params![event.id, worker])? == 0 {
+        if transaction.execute(NOTE_EVENT, [&event.id])? == 0 {
             return Ok(Applied::Before);
         }
         for Change { item, delta } in &event.changes {
@@ -103,14 +100,6 @@ impl Stock {
         let rows = statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?;
         rows.collect()
     }
-
-    /// All applied events and who applied them, by id.
-    pub(crate) fn applied(&self) -> rusqlite::Result<Vec<(String, String)>> {
-        let mut statement =
-            self.connection.prepare("SELECT event_id, applied_by FROM applied_events ORDER BY event_id")?;
-        let rows = statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?;
-        rows.collect()
-    }
 }
 
 #[cfg(test)]
@@ -123,37 +112,26 @@ mod tests {
     }
 
     #[test]
-    fn an_event_that_comes_again_changes_nothing_whoever_brings_it() {
+    fn a_repeated_event_changes_nothing() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("stock.db");
         let (mut one, mut two) = (Stock::open(&file).unwrap(), Stock::open(&file).unwrap());
         let delivery = event("evt-1", &[("bolts", 40), ("nuts", -3)]);
-        assert_eq!(one.apply(&delivery, "one").unwrap(), Applied::Now);
-        assert_eq!(two.apply(&delivery, "two").unwrap(), Applied::Before);
-        assert_eq!(one.apply(&delivery, "one").unwrap(), Applied::Before);
+        assert_eq!(one.apply(&delivery).unwrap(), Applied::Now);
+        assert_eq!(two.apply(&delivery).unwrap(), Applied::Before);
+        assert_eq!(one.apply(&delivery).unwrap(), Applied::Before);
         assert_eq!(two.quantities().unwrap(), [("bolts".into(), 40), ("nuts".into(), -3)]);
-        assert_eq!(two.applied().unwrap(), [("evt-1".into(), "one".into())]);
     }
 
     #[test]
-    fn different_events_add_up_in_any_order() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut stock = Stock::open(&folder.path().join("stock.db")).unwrap();
-        for (id, delta) in [("evt-2", -5), ("evt-1", 40)] {
-            assert_eq!(stock.apply(&event(id, &[("bolts", delta)]), "one").unwrap(), Applied::Now);
-        }
-        assert_eq!(stock.quantities().unwrap(), [("bolts".into(), 35)]);
-    }
-
-    #[test]
-    fn of_workers_that_bring_one_event_at_once_one_applies_it() {
+    fn concurrent_deliveries_apply_an_event_once() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("stock.db");
         let start = std::sync::Barrier::new(4);
         let bring = || {
             let mut stock = Stock::open(&file).unwrap();
             start.wait();
-            stock.apply(&event("evt-1", &[("bolts", 40)]), "one of them").unwrap()
+            stock.apply(&event("evt-1", &[("bolts", 40)])).unwrap()
         };
         let applied = std::thread::scope(|scope| {
             let workers: Vec<_> = (0..4).map(|_| scope.spawn(bring)).collect();

@@ -1,6 +1,6 @@
 //! Two instances start at the same moment: one runs, one skips.
 
-use stage::{DemoError, Harness};
+use demo_harness::{DemoError, Harness};
 
 use super::Demo;
 use super::table::{customers, lock_of, print};
@@ -20,7 +20,7 @@ pub(super) async fn two_start_at_once(harness: &mut Harness, demo: &Demo) -> Res
     let (winner, other) = if holds.is_by(&one) { (&mut one, &mut two) } else { (&mut two, &mut one) };
     let fence = holds.number("fence")?;
     harness.line(winner, PAUSES).await?;
-    winner.stopped(stage::TIMEOUT).await?;
+    winner.stopped(demo_harness::TIMEOUT).await?;
     let skips = harness.line(other, SKIPS).await?;
     let skipped = harness.end(other).await?;
     harness.transcript.print(format!("{} goes on", winner.name()));

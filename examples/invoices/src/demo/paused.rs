@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use stage::{DemoError, Harness, TIMEOUT, Worker};
+use demo_harness::{DemoError, Harness, TIMEOUT, Worker};
 
 use super::Demo;
 use super::table::{customers, lock_of, print};

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use demo_harness::{DemoError, Harness, TIMEOUT, Worker};
 use holdfast_client::Consistency;
 use holdfast_client::api::LockState;
-use stage::{DemoError, Harness, TIMEOUT, Worker};
 use tokio::task::block_in_place;
 
 use super::Demo;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use stage::{DemoError, Harness, TIMEOUT};
+use demo_harness::{DemoError, Harness, TIMEOUT};
 
 fn sh(script: &str) -> Command {
     let mut command = Command::new("sh");
