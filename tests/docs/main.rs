@@ -96,7 +96,7 @@ fn stdout(output: &Output) -> String {
 }
 
 #[test]
-fn the_calls_of_the_readme_succeed_and_say_what_it_says() {
+fn the_curl_calls_of_the_readme_print_what_it_shows() {
     let dev = Dev::start();
     let answers = stdout(&dev.run(&block("sh", "/acquire")));
     let answers: Vec<serde_json::Value> =
@@ -129,7 +129,7 @@ fn the_page_of_the_http_api_is_current() {
 }
 
 #[test]
-fn the_scripts_that_the_readme_names_are_there_and_the_check_runs_the_tests() {
+fn the_readmes_scripts_exist_and_ci_runs_the_tests() {
     for script in ["scripts/demo", "scripts/test"] {
         assert_eq!(block("sh", script), script);
         let mode = std::fs::metadata(root().join(script)).unwrap().permissions().mode();

@@ -10,7 +10,7 @@ use serde_json::json;
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
 
 #[tokio::test]
-async fn the_examples_are_those_of_the_page_and_take_their_locks() {
+async fn the_rust_examples_match_the_page_and_run() {
     let page = crate::text("docs/client-library.md");
     let blocks = page.split("```rust\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     for line in blocks.flat_map(str::lines) {

@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::eventually::{PATIENCE, eventually, let_pass};
 use crate::node::Node;
 use crate::ports::LoopbackHost;
-use crate::roamer::Roamer;
+use crate::retrying::RetryingClient;
 
 /// How a cluster is to be made.
 #[derive(Clone, Debug)]
@@ -110,8 +110,8 @@ impl Cluster {
     }
 
     /// A client of all nodes, which begins with the `first`th.
-    pub fn roamer(&self, first: usize) -> Roamer {
-        Roamer::new(self.nodes.iter().map(Node::client).collect(), first)
+    pub fn retrying_client(&self, first: usize) -> RetryingClient {
+        RetryingClient::new(self.nodes.iter().map(Node::client).collect(), first)
     }
 
     /// A node that is to join by way of these, with more arguments. It is not started, and does not count as one of the

@@ -22,5 +22,5 @@ pub use crate::cluster::{Cluster, ClusterView, Setup};
 pub use crate::eventually::{PATIENCE, eventually, let_pass, median};
 pub use crate::node::Node;
 pub use crate::ports::{Addresses, LoopbackHost};
-pub use crate::retrying_client::Roamer;
+pub use crate::retrying_client::RetryingClient;
 pub use crate::signal::Signal;

@@ -17,12 +17,12 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 /// Hides node failures and leader changes from its user. Clones share the node that was good last.
 #[derive(Clone, Debug)]
-pub struct Roamer {
+pub struct RetryingClient {
     clients: Vec<Client>,
     at: Arc<AtomicUsize>,
 }
 
-impl Roamer {
+impl RetryingClient {
     /// Tries the clients in turn, beginning with the one at `first`.
     pub fn new(clients: Vec<Client>, first: usize) -> Self {
         Self { at: Arc::new(AtomicUsize::new(first % clients.len())), clients }

@@ -20,7 +20,7 @@ fn explained(text: &str) -> BTreeSet<&str> {
 }
 
 #[test]
-fn every_alert_says_how_bad_it_is_and_what_to_do() {
+fn every_alert_has_a_severity_and_an_action() {
     let text = files::text(Path::new(ALERTS));
     let alerts = alerts(&text);
     let mut findings = Vec::new();
@@ -42,7 +42,7 @@ fn every_alert_says_how_bad_it_is_and_what_to_do() {
 }
 
 #[test]
-fn every_alert_is_explained_and_every_explanation_is_of_an_alert() {
+fn alerts_and_their_documentation_match() {
     let (text, runbook) = (files::text(Path::new(ALERTS)), files::text(Path::new(RUNBOOK)));
     let names: BTreeSet<_> = alerts(&text).into_iter().map(|(name, _)| name).collect();
     let explained = explained(&runbook);

@@ -7,7 +7,7 @@ use holdfast_api::latest::ErrorCode;
 use crate::files;
 
 #[test]
-fn every_error_code_stands_in_the_documentation_with_its_status() {
+fn every_error_code_is_documented_with_its_status() {
     let text = files::text(Path::new("docs/http-api.md"));
     let is_documented = |code: &ErrorCode| {
         let (name, status) = (format!("`{}`", code.as_str()), code.status().to_string());

@@ -63,7 +63,7 @@ fn documents_named_in(text: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn documents_that_the_code_names_are_there() {
+fn documents_that_the_code_cites_exist() {
     let sources = [".rs", ".toml", ".yml", ".yaml", ".service", ".sh", ".sql"];
     let sources: Vec<PathBuf> = sources.into_iter().flat_map(files::with_ending).collect();
     let findings: Vec<_> = sources

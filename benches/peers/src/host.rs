@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stolen_part_is_found_among_the_times_of_all_cores() {
+    fn cpu_steal_is_read_from_proc_stat() {
         let read = |line: &str| CpuTime::read(&format!("{line}\ncpu0 1 2 3 4 5 6 7 8 9 10\n"));
         let before = read("cpu  100 0 50 800 10 0 20 20 7 0").unwrap();
         let after = read("cpu  130 0 70 820 10 0 20 30 9 0").unwrap();

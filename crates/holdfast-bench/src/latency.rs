@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_true_to_a_thousandth() {
+    fn quantiles_are_accurate_to_a_thousandth() {
         let latency = Latency::of((1..=1_000).map(|ms| ms * 1_000)).unwrap();
         for (shown, exact) in [
             (latency.p50_us, 500_000),
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_recorded_is_nothing_said() {
+    fn no_samples_give_no_latency() {
         assert_eq!(Latency::of([]), None);
     }
 }

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_memory_of_a_lock_is_what_the_worst_process_grew_by() {
+    fn memory_per_lock_is_that_of_the_largest_process() {
         let memory = |before, after| ProcessMemory { pid: 1, before, after };
         let processes = vec![memory(1_000, 51_000), memory(9_000, 9_000), memory(500, 400)];
         let report = MemoryReport { target: "x".into(), locks: 100, filled_in_ms: 1, processes };

@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn clients_begin_one_after_the_other_and_end_with_the_plan() {
+    async fn paced_clients_start_in_turn_and_end_with_the_plan() {
         let start = Instant::now();
         let mut moments = Vec::new();
         for number in 0..4 {
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_a_stall_held_up_counts_from_when_it_should_have_begun() {
+    async fn latency_after_a_stall_counts_from_the_planned_start() {
         let start = Instant::now();
         let mut pace = Pace::new(&plan(1, 10), 0, start);
         pace.turn().await;

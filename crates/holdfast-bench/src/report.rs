@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_speaks_of_medians_and_not_of_the_best_run() {
+    fn a_report_shows_medians() {
         let report = report(vec![run(200, 9_000), run(1_000, 1_000), run(600, 2_000)]);
         assert_eq!(report.per_second(), 300.0);
         let latency = Latency { p50_us: 2_000, p99_us: 4_000, p999_us: 6_000, max_us: 8_000 };
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_see_every_run_and_can_read_the_report_back() {
+    fn a_json_report_has_every_run_and_round_trips() {
         let report = report(vec![run(200, 1_500), run(300, 1_500)]);
         let json = report.to_json();
         assert_eq!(json["runs"][1]["per_second"], 150.0);

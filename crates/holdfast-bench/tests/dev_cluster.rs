@@ -92,7 +92,7 @@ async fn a_filled_cluster_holds_as_many_locks_as_were_asked_for() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_not_there_is_named() {
+async fn an_unreachable_node_is_named() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);

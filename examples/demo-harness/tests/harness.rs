@@ -11,7 +11,7 @@ fn sh(script: &str) -> Command {
 }
 
 #[tokio::test]
-async fn lines_are_found_in_any_order_by_who_said_them() -> Result<(), DemoError> {
+async fn output_lines_are_found_by_worker_in_any_order() -> Result<(), DemoError> {
     let mut harness = Harness::open()?;
     let one = harness.start("one", sh("echo holds fence 7; echo done"))?;
     let two = harness.start("two", sh("echo done; echo holds fence 8"))?;
@@ -36,7 +36,7 @@ async fn a_worker_that_ends_without_its_line_is_not_waited_for() -> Result<(), D
 }
 
 #[tokio::test]
-async fn a_stopped_worker_is_seen_to_be_stopped_and_goes_on_where_it_was() -> Result<(), DemoError> {
+async fn sigstop_is_detected_and_sigcont_resumes() -> Result<(), DemoError> {
     let mut harness = Harness::open()?;
     let mut worker = harness.start("worker", sh("kill -STOP $$; echo back"))?;
     worker.stopped(TIMEOUT).await?;

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_month_is_read_as_it_is_written_and_nothing_else_is() {
+    fn only_a_valid_month_is_parsed() {
         assert_eq!("2026-11".parse::<Month>().unwrap().to_string(), "2026-11");
         for text in ["2026-13", "2026-00", "2026-1", "26-11", "2026/11", "+026-11", ""] {
             assert!(text.parse::<Month>().is_err(), "{text}");

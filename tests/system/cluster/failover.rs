@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_tests::{Attempt, Client, Cluster, NoAnswer, PATIENCE, Roamer, eventually};
+use holdfast_tests::{Attempt, Client, Cluster, NoAnswer, PATIENCE, RetryingClient, eventually};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
@@ -42,17 +42,17 @@ async fn holds_fences_and_places_survive_a_killed_leader() {
     let survivors = cluster.others(leader);
     cluster.leader_among(&survivors).await;
 
-    let roamer = cluster.roamer(0);
-    check_holds(&roamer, &holders).await;
+    let retrying = cluster.retrying_client(0);
+    check_holds(&retrying, &holders).await;
     for queue in 0..QUEUES {
         let expected = owners_still_there(&waiters, queue);
         eventually(PATIENCE, "everybody who comes back has the old place", async || {
-            (roamer.lock(&held_lock(queue)).await.queue() == expected).then_some(())
+            (retrying.lock(&held_lock(queue)).await.queue() == expected).then_some(())
         })
         .await;
     }
     for (holder, _) in &holders {
-        roamer.release(holder).await.ok();
+        retrying.release(holder).await.ok();
     }
     calls.join_all().await;
     check_grants(&waiters, &holders, &order.lock().await);
@@ -62,7 +62,7 @@ async fn hold_locks(cluster: &Cluster) -> Vec<(Attempt, u64)> {
     let mut holders = Vec::new();
     for number in 0..HELD {
         let attempt = Attempt::at(held_lock(number)).owner(format!("holder-{number}")).ttl_ms(LONG_MS);
-        let fence = cluster.roamer(number).acquire(&attempt).await.ok().fence();
+        let fence = cluster.retrying_client(number).acquire(&attempt).await.ok().fence();
         holders.push((attempt, fence));
     }
     holders
@@ -83,13 +83,18 @@ async fn queue_up(cluster: &Cluster, leader: u64, order: &Order) -> (Vec<Waiting
         if is_gone {
             calls.spawn(wait_once(cluster.client(leader), attempt.clone()));
         } else {
-            calls.spawn(wait_and_pass_on(cluster.roamer(node), attempt.clone(), queue, order.clone()));
+            calls.spawn(wait_and_pass_on(
+                cluster.retrying_client(node),
+                attempt.clone(),
+                queue,
+                order.clone(),
+            ));
         }
         let owner = format!("waiter-{number}");
-        let roamer = cluster.roamer(node);
+        let retrying = cluster.retrying_client(node);
         let what = format!("{owner} is in the queue of {}", attempt.lock);
         eventually(PATIENCE, &what, async || {
-            (roamer.lock(&attempt.lock).await.queue().last() == Some(&owner)).then_some(())
+            (retrying.lock(&attempt.lock).await.queue().last() == Some(&owner)).then_some(())
         })
         .await;
         waiters.push(Waiting { queue, attempt, is_gone });
@@ -104,16 +109,16 @@ async fn wait_once(client: Client, attempt: Attempt) {
 }
 
 /// A client that comes back with its token, notes its turn, and lets the next one in.
-async fn wait_and_pass_on(roamer: Roamer, attempt: Attempt, queue: usize, order: Order) {
-    let fence = roamer.acquire(&attempt).await.ok().fence();
+async fn wait_and_pass_on(retrying: RetryingClient, attempt: Attempt, queue: usize, order: Order) {
+    let fence = retrying.acquire(&attempt).await.ok().fence();
     order.lock().await[queue].push((attempt.token.clone(), fence));
-    roamer.release(&attempt).await.ok();
+    retrying.release(&attempt).await.ok();
 }
 
-async fn check_holds(roamer: &Roamer, holders: &[(Attempt, u64)]) {
+async fn check_holds(retrying: &RetryingClient, holders: &[(Attempt, u64)]) {
     for (holder, fence) in holders {
-        assert_eq!(roamer.lock(&holder.lock).await.ok().held_fence(), Some(*fence), "{}", holder.lock);
-        assert_eq!(roamer.renew(holder).await.ok().fence(), *fence, "{}", holder.lock);
+        assert_eq!(retrying.lock(&holder.lock).await.ok().held_fence(), Some(*fence), "{}", holder.lock);
+        assert_eq!(retrying.renew(holder).await.ok().fence(), *fence, "{}", holder.lock);
     }
 }
 
@@ -150,8 +155,8 @@ async fn a_new_grant_comes_within_two_seconds_of_a_killed_leader() {
         let killed = std::time::Instant::now();
         cluster.node(leader).kill();
         let survivors: Vec<_> = cluster.others(leader).iter().map(|id| cluster.client(*id)).collect();
-        let roamer = Roamer::new(survivors, round);
-        roamer.acquire(&Attempt::at(format!("after-kill-{round}"))).await.ok();
+        let retrying = RetryingClient::new(survivors, round);
+        retrying.acquire(&Attempt::at(format!("after-kill-{round}"))).await.ok();
         gaps.push(killed.elapsed());
         cluster.start_all();
         cluster.ready().await;

@@ -85,7 +85,7 @@ async fn short_calls_are_answered_however_many_clients_wait() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn signals_of_tools_that_rotate_logs_end_no_node() {
+async fn log_rotation_signals_do_not_stop_a_node() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(1);
     let log = cluster.folder().join("node-1.log");
@@ -128,7 +128,7 @@ fn pipe(folder: &Path) -> (PathBuf, File) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_log_nobody_reads_serves_on_and_ends_when_it_is_told_to() {
+async fn a_blocked_log_pipe_stalls_neither_calls_nor_shutdown() {
     let folder = TempDir::with_prefix("holdfast-test-").unwrap();
     let (path, _never_read) = pipe(folder.path());
     let cluster = lone_node(talkative(), "", &format!("2>'{}'", path.display())).await;
@@ -136,7 +136,7 @@ async fn a_node_whose_log_nobody_reads_serves_on_and_ends_when_it_is_told_to() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_log_has_lost_its_reader_serves_on() {
+async fn a_broken_log_pipe_does_not_stop_a_node() {
     let folder = TempDir::with_prefix("holdfast-test-").unwrap();
     let (path, reader) = pipe(folder.path());
     let cluster = lone_node(talkative(), "", &format!("2>'{}'", path.display())).await;
@@ -145,13 +145,13 @@ async fn a_node_whose_log_has_lost_its_reader_serves_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_log_disk_is_full_serves_on() {
+async fn a_full_log_disk_does_not_stop_a_node() {
     let cluster = lone_node(Setup::nodes(1), "", "2>/dev/full").await;
     serves_without_its_log(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn variables_for_the_traces_of_other_programs_never_keep_a_node_from_starting() {
+async fn foreign_otel_variables_do_not_prevent_a_start() {
     for endpoint in ["grpc://127.0.0.1:1", "http://", "collector", "?"] {
         let cluster =
             lone_node(Setup::nodes(1), &format!("export OTEL_EXPORTER_OTLP_ENDPOINT='{endpoint}'"), "").await;
@@ -200,7 +200,7 @@ async fn a_cluster_works_on_ipv6_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_exit_status_alone_tells_how_a_cluster_is() {
+async fn the_exit_status_reports_cluster_health() {
     let cluster = Cluster::start(3).await;
     let endpoints: Vec<_> = cluster.nodes().iter().map(|node| node.client().url().to_owned()).collect();
     let endpoints = endpoints.join(",");

@@ -3,12 +3,13 @@
 use std::time::{Duration, Instant};
 
 use holdfast_tests::{
-    Answer, Attempt, Client, Cluster, NoAnswer, PATIENCE, Roamer, Signal, eventually, let_pass, median,
+    Answer, Attempt, Client, Cluster, NoAnswer, PATIENCE, RetryingClient, Signal, eventually, let_pass,
+    median,
 };
 use tokio::task::JoinSet;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_told_to_stop_hands_over_and_answers_what_is_in_flight() {
+async fn a_terminated_leader_hands_over_and_answers_calls_in_flight() {
     const ROUNDS: usize = 5;
     let cluster = Cluster::start(3).await;
     let mut gaps = Vec::new();
@@ -22,7 +23,7 @@ async fn a_leader_that_is_told_to_stop_hands_over_and_answers_what_is_in_flight(
         let told = Instant::now();
         cluster.node(leader).signal(Signal::Term);
         let others: Vec<_> = cluster.others(leader).iter().map(|id| cluster.client(*id)).collect();
-        let others = Roamer::new(others, round);
+        let others = RetryingClient::new(others, round);
         others.acquire(&Attempt::at(format!("next-{round}"))).await.ok();
         gaps.push(told.elapsed());
 
@@ -60,9 +61,9 @@ async fn requests_in_flight(cluster: &Cluster, leader: u64, lock: &str) -> JoinS
     for number in 0..BUSY {
         calls.spawn(acquire_until_refused(cluster.client(leader), format!("{lock}-{number}")));
     }
-    let roamer = cluster.roamer(0);
+    let retrying = cluster.retrying_client(0);
     eventually(PATIENCE, "all of them wait", async || {
-        (roamer.lock(lock).await.queue().len() == WAITERS).then_some(())
+        (retrying.lock(lock).await.queue().len() == WAITERS).then_some(())
     })
     .await;
     calls
@@ -83,7 +84,7 @@ async fn acquire_until_refused(client: Client, prefix: String) -> LastCall {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_was_frozen_for_longer_than_a_lease_gives_no_stale_success() {
+async fn a_leader_paused_beyond_a_lease_gives_no_stale_success() {
     const TTL_MS: u64 = 2_000;
     let cluster = Cluster::start(3).await;
     let frozen = cluster.leader().await;
@@ -128,17 +129,17 @@ fn ask_the_frozen(client: &Client, first: &Attempt) -> JoinSet<Answer> {
     let mut calls = JoinSet::new();
     for _ in 0..EACH {
         // A request that times out is sent again.
-        let alone = || Roamer::new(vec![Client::new(client.url())], 0);
-        let (roamer, attempt) = (alone(), first.clone());
-        calls.spawn(async move { roamer.renew(&attempt).await });
-        let roamer = alone();
-        calls.spawn(async move { roamer.lock("db").await });
+        let alone = || RetryingClient::new(vec![Client::new(client.url())], 0);
+        let (retrying, attempt) = (alone(), first.clone());
+        calls.spawn(async move { retrying.renew(&attempt).await });
+        let retrying = alone();
+        calls.spawn(async move { retrying.lock("db").await });
     }
     calls
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_comes_back_never_unseats_a_healthy_leader() {
+async fn a_returning_follower_does_not_depose_the_leader() {
     const AWAY: Duration = Duration::from_secs(10);
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;

@@ -38,7 +38,7 @@ async fn is_told(node: &Node, words: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_that_are_added_by_the_list_found_nothing_beside_a_cluster() {
+async fn an_extended_initial_cluster_bootstraps_no_second_cluster() {
     let cluster = Setup::nodes(3).make();
     let [first, second, third] = cluster.nodes() else { unreachable!() };
     // One node alone, which is grown to three by its configuration.
@@ -63,7 +63,7 @@ async fn nodes_that_are_added_by_the_list_found_nothing_beside_a_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn empty_nodes_found_nothing_while_the_one_that_knows_better_is_away() {
+async fn empty_nodes_do_not_bootstrap_while_a_member_is_down() {
     let cluster = Cluster::start(3).await;
     let hold = Attempt::at("pay").ttl_ms(LONG_MS);
     cluster.client(1).acquire(&hold).await.unwrap().ok();
@@ -84,7 +84,7 @@ async fn empty_nodes_found_nothing_while_the_one_that_knows_better_is_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_that_is_repeated_on_most_machines_does_not_outvote_the_one_that_went_on() {
+async fn a_repeated_restore_does_not_outvote_newer_state() {
     let old = Cluster::start(1).await;
     old.client(1).acquire(&Attempt::at("old").ttl_ms(LONG_MS)).await.unwrap().ok();
     let file = old.folder().join("backup");
@@ -95,7 +95,7 @@ async fn a_restore_that_is_repeated_on_most_machines_does_not_outvote_the_one_th
     cluster.start_all();
     cluster.ready().await;
     let hold = Attempt::at("pay").ttl_ms(LONG_MS);
-    cluster.roamer(0).acquire(&hold).await.ok();
+    cluster.retrying_client(0).acquire(&hold).await.ok();
     cluster.equal_digests(&cluster.ids()).await;
     cluster.kill_all();
     // Two disks are lost, and the original restore is repeated.
@@ -115,7 +115,7 @@ async fn a_restore_that_is_repeated_on_most_machines_does_not_outvote_the_one_th
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_older_copy_of_a_folder_is_kept_out_and_stops() {
+async fn an_older_copy_of_a_data_directory_is_refused() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let moved = cluster.node(cluster.others(leader)[0]);
@@ -136,7 +136,7 @@ async fn an_older_copy_of_a_folder_is_kept_out_and_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clusters_of_one_origin_that_meet_are_degraded_at_both_ends() {
+async fn a_split_brain_degrades_both_clusters() {
     let cluster = Cluster::start(3).await;
     let old_id = cluster.cluster_id(1).await;
     cluster.kill_all();
@@ -153,7 +153,7 @@ async fn clusters_of_one_origin_that_meet_are_degraded_at_both_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_of_one_list_that_belong_to_several_clusters_say_so() {
+async fn listed_nodes_of_different_clusters_report_the_split_brain() {
     let cluster = Setup::nodes(3).make();
     for node in cluster.nodes() {
         let alone = stranger(&cluster, node.id(), node.data_dir(), &[]);

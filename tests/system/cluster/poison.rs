@@ -97,14 +97,14 @@ fn start_with(cluster: &Cluster, args: &[&str]) -> [Node; 2] {
 }
 
 #[test]
-fn an_entry_that_panics_on_every_node_is_skipped_and_no_hold_is_lost() {
+fn a_poison_entry_is_skipped_and_no_hold_is_lost() {
     let (cluster, kept) = (Setup::nodes(3).make(), Attempt::at("kept").ttl_ms(LONG_MS));
     // Node 3 ends with this runtime.
     let fence = Runtime::new().unwrap().block_on(async {
         cluster.nodes()[..2].iter().for_each(Node::start);
         let replica = replica_3(&cluster).await;
         cluster.ready().await;
-        let fence = cluster.roamer(0).acquire(&kept).await.ok().fence();
+        let fence = cluster.retrying_client(0).acquire(&kept).await.ok().fence();
         tokio::select! {
             _ = eventually(PATIENCE, "a node names the entry", async || advice(&cluster)) => {}
             () = async {

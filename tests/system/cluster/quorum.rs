@@ -15,7 +15,7 @@ const BACK_WITHIN: Duration = Duration::from_secs(2);
 const OWED_WITHIN: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_without_a_majority_gives_no_success_says_so_and_recovers() {
+async fn a_node_without_a_quorum_refuses_calls_and_recovers() {
     let cluster = Cluster::start(3).await;
     for survivor_leads in [true, false] {
         let leader = cluster.leader().await;
@@ -43,11 +43,11 @@ async fn a_node_without_a_majority_gives_no_success_says_so_and_recovers() {
         let quorum = Instant::now();
         cluster.node(survivor).ready(PATIENCE).await;
         let attempt = Attempt::at(format!("new-{survivor_leads}"));
-        let roamer = holdfast_tests::Roamer::new(vec![client.clone()], 0);
-        roamer.acquire(&attempt).await.ok();
+        let retrying = holdfast_tests::RetryingClient::new(vec![client.clone()], 0);
+        retrying.acquire(&attempt).await.ok();
         let took = quorum.elapsed();
         assert!(took < BACK_WITHIN, "served again only after {took:?}");
-        assert_eq!(roamer.renew(&held).await.ok().fence(), fence);
+        assert_eq!(retrying.renew(&held).await.ok().fence(), fence);
         cluster.start_all();
         cluster.ready().await;
     }
@@ -95,7 +95,7 @@ async fn check_refusals(calls: JoinSet<(&'static str, Duration, Reply)>) {
 /// Ten holders renew as they should over a gap in which nobody can: a lock changes hands only once its holder's own
 /// clock has told it that the lock may be lost.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_lock_is_given_away_while_its_holder_may_still_rely_on_it() {
+async fn no_lock_is_regranted_within_its_holders_lease() {
     const GAP: Duration = Duration::from_secs(4);
     let cluster = Cluster::start(3).await;
     for is_killed in [false, true] {
@@ -105,12 +105,12 @@ async fn no_lock_is_given_away_while_its_holder_may_still_rely_on_it() {
             let lock = format!("held-{is_killed}-{number}");
             let attempt = Attempt::at(&lock).owner("holder").ttl_ms(TTL_MS);
             let sent = Instant::now();
-            cluster.roamer(number).acquire(&attempt).await.ok();
+            cluster.retrying_client(number).acquire(&attempt).await.ok();
             holders.spawn(keep(clients(&cluster, number), number, attempt, sent, stopped.clone()));
             let rival = Attempt::at(&lock).owner("rival").ttl_ms(LONG_MS).wait_ms(LONG_MS);
-            let roamer = cluster.roamer(number + 1);
+            let retrying = cluster.retrying_client(number + 1);
             rivals.push(tokio::spawn(async move {
-                roamer.acquire(&rival).await.ok();
+                retrying.acquire(&rival).await.ok();
                 Instant::now()
             }));
         }
@@ -190,7 +190,7 @@ async fn keep(
 
 /// Twenty holds of 4 s, some of which lapse, looked at on all nodes while leaders come and go and one node freezes.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_left_of_a_lease_is_never_negative_nor_above_the_ttl() {
+async fn remaining_lease_time_stays_between_zero_and_the_ttl() {
     const LEASE_MS: u64 = 4_000;
     const TRANSFERS: usize = 6;
     let cluster = Cluster::start(3).await;
@@ -202,7 +202,7 @@ async fn what_is_left_of_a_lease_is_never_negative_nor_above_the_ttl() {
     for round in 0..TRANSFERS {
         for number in 0..20 {
             let attempt = Attempt::at(format!("lease-{number}")).ttl_ms(LEASE_MS);
-            cluster.roamer(number).acquire(&attempt).await;
+            cluster.retrying_client(number).acquire(&attempt).await;
         }
         let leader = cluster.leader().await;
         if round % 3 == 2 {

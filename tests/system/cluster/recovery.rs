@@ -24,18 +24,18 @@ fn content(folder: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_majority_is_lost_becomes_a_cluster_of_one_and_the_old_ones_are_strangers() {
+async fn recover_makes_a_cluster_of_one_that_refuses_the_old_members() {
     let cluster = Cluster::start(3).await;
-    let roamer = cluster.roamer(0);
+    let retrying = cluster.retrying_client(0);
     let alice = Attempt::at("db").owner("alice").ttl_ms(LONG_MS);
-    let fence = roamer.acquire(&alice).await.ok().fence();
+    let fence = retrying.acquire(&alice).await.ok().fence();
     let bob = Attempt::at("db").owner("bob").ttl_ms(LONG_MS).wait_ms(LONG_MS);
     let waiting = {
-        let (roamer, bob) = (cluster.roamer(1), bob.clone());
-        tokio::spawn(async move { roamer.acquire(&bob).await })
+        let (retrying, bob) = (cluster.retrying_client(1), bob.clone());
+        tokio::spawn(async move { retrying.acquire(&bob).await })
     };
     queue_of(&cluster, "db", &["bob"]).await;
-    let last = roamer.acquire(&Attempt::at("last").ttl_ms(LONG_MS)).await.ok().fence();
+    let last = retrying.acquire(&Attempt::at("last").ttl_ms(LONG_MS)).await.ok().fence();
     cluster.equal_digests(&cluster.ids()).await;
     let leader = cluster.leader().await;
     let survivor = cluster.others(leader)[0];
@@ -109,9 +109,9 @@ async fn queue_of_node(cluster: &Cluster, node: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recovery_is_refused_while_another_voter_answers_and_disturbs_nobody() {
+async fn recover_is_refused_while_another_voter_answers() {
     let cluster = Cluster::start(3).await;
-    cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
+    cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     let survivor = cluster.others(cluster.leader().await)[0];
     let others = cluster.others(survivor);
     let node = cluster.node(survivor);

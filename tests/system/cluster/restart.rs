@@ -3,29 +3,29 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_tests::{Attempt, Cluster, PATIENCE, Roamer, eventually, let_pass};
+use holdfast_tests::{Attempt, Cluster, PATIENCE, RetryingClient, eventually, let_pass};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 const LONG_MS: u64 = 600_000;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_is_kept_when_all_nodes_are_killed_and_started_in_any_order() {
+async fn state_survives_a_full_restart_in_any_order() {
     let cluster = Cluster::start(3).await;
     let cluster_id = cluster.cluster_id(1).await;
     let holder = Attempt::at("db").owner("holder").ttl_ms(LONG_MS);
-    let fence = cluster.roamer(0).acquire(&holder).await.ok().fence();
+    let fence = cluster.retrying_client(0).acquire(&holder).await.ok().fence();
     let mut waiters = JoinSet::new();
     let owners: Vec<_> = (0..6).map(|number| format!("waiter-{number}")).collect();
     for (number, owner) in owners.iter().enumerate() {
         let attempt = Attempt::at("db").owner(owner).ttl_ms(LONG_MS).wait_ms(LONG_MS);
-        let roamer = cluster.roamer(number);
+        let retrying = cluster.retrying_client(number);
         waiters.spawn(async move {
-            let fence = roamer.acquire(&attempt).await.ok().fence();
-            roamer.release(&attempt).await.ok();
+            let fence = retrying.acquire(&attempt).await.ok().fence();
+            retrying.release(&attempt).await.ok();
             (fence, number)
         });
-        wait_for_queue(&cluster.roamer(0), &owners[..=number]).await;
+        wait_for_queue(&cluster.retrying_client(0), &owners[..=number]).await;
     }
     for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {
         cluster.kill_all();
@@ -34,23 +34,23 @@ async fn everything_is_kept_when_all_nodes_are_killed_and_started_in_any_order()
             cluster.node(id).alive(PATIENCE).await;
         }
         cluster.ready().await;
-        wait_for_queue(&cluster.roamer(0), &owners).await;
+        wait_for_queue(&cluster.retrying_client(0), &owners).await;
         for id in order {
             let lock = cluster.client(id).lock("db").await.unwrap().ok();
             assert_eq!(lock.held_fence(), Some(fence), "node {id}, started in the order {order:?}");
             assert_eq!(cluster.cluster_id(id).await, cluster_id);
         }
     }
-    cluster.roamer(0).release(&holder).await.ok();
+    cluster.retrying_client(0).release(&holder).await.ok();
     let mut granted = waiters.join_all().await;
     granted.sort_unstable();
     assert_eq!(granted.iter().map(|(_, number)| *number).collect::<Vec<_>>(), [0, 1, 2, 3, 4, 5]);
     assert!(granted[0].0 > fence);
 }
 
-async fn wait_for_queue(roamer: &Roamer, owners: &[String]) {
+async fn wait_for_queue(retrying: &RetryingClient, owners: &[String]) {
     eventually(PATIENCE, "everybody has the old place", async || {
-        (roamer.lock("db").await.queue() == owners).then_some(())
+        (retrying.lock("db").await.queue() == owners).then_some(())
     })
     .await;
 }
@@ -83,9 +83,9 @@ async fn no_acknowledged_grant_is_lost_in_fifty_rounds_of_kills() {
         let (stop, stopped) = watch::channel(false);
         let mut clients = JoinSet::new();
         for (client, held) in held.drain(..).enumerate() {
-            let roamer = cluster.roamer(client + round);
+            let retrying = cluster.retrying_client(client + round);
             let stopped = stopped.clone();
-            clients.spawn(async move { (client, take_and_free(roamer, client, held, stopped).await) });
+            clients.spawn(async move { (client, take_and_free(retrying, client, held, stopped).await) });
         }
         crash(&cluster, round).await;
         cluster.ready().await;
@@ -97,17 +97,22 @@ async fn no_acknowledged_grant_is_lost_in_fifty_rounds_of_kills() {
 }
 
 /// Acquires free locks and releases held ones, one after the other, until it is told to stop.
-async fn take_and_free(roamer: Roamer, client: usize, mut held: Held, stop: watch::Receiver<bool>) -> Held {
+async fn take_and_free(
+    retrying: RetryingClient,
+    client: usize,
+    mut held: Held,
+    stop: watch::Receiver<bool>,
+) -> Held {
     for number in (0..LOCKS_EACH).cycle() {
         if *stop.borrow() {
             break;
         }
         let lock = lock_of(client, number);
         if let Some((attempt, _)) = held.remove(&lock) {
-            roamer.release(&attempt).await.ok();
+            retrying.release(&attempt).await.ok();
         } else {
             let attempt = Attempt::at(&lock).ttl_ms(LONG_MS);
-            let fence = roamer.acquire(&attempt).await.ok().fence();
+            let fence = retrying.acquire(&attempt).await.ok().fence();
             held.insert(lock, (attempt, fence));
         }
     }
@@ -129,8 +134,8 @@ async fn crash(cluster: &Cluster, round: usize) {
 
 /// Every lock is what its client was last told, and fences have not gone back.
 async fn check(cluster: &Cluster, round: usize, held: &[Held], last_fence: u64) -> u64 {
-    let roamer = cluster.roamer(round);
-    let listed = roamer.list("client-").await;
+    let retrying = cluster.retrying_client(round);
+    let listed = retrying.list("client-").await;
     let found: BTreeMap<_, _> = listed
         .iter()
         .map(|lock| (lock["name"].as_str().expect("a name"), lock["holders"][0]["fence"].as_u64()))
@@ -141,7 +146,7 @@ async fn check(cluster: &Cluster, round: usize, held: &[Held], last_fence: u64) 
             assert_eq!(found.get(lock.as_str()).copied().flatten(), expected, "{lock} after round {round}");
         }
     }
-    let fence = roamer.acquire(&Attempt::at(format!("probe-{round}"))).await.ok().fence();
+    let fence = retrying.acquire(&Attempt::at(format!("probe-{round}"))).await.ok().fence();
     let highest = held.iter().flat_map(Held::values).map(|(_, fence)| *fence).max().unwrap_or(0);
     assert!(fence > highest && fence > last_fence, "round {round}: {fence}, {highest}, {last_fence}");
     fence

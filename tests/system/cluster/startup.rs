@@ -27,7 +27,7 @@ pub(crate) async fn refuses_to_start(node: &Node, because: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_folder_takes_one_process_and_one_node_id() {
+async fn a_data_directory_takes_one_process_and_one_node_id() {
     let cluster = Cluster::start(1).await;
     let folder = cluster.node(1).data_dir();
     refuses_to_start(&stranger(&cluster, 1, folder, &[]), &["in use by another process"]).await;
@@ -95,7 +95,7 @@ fn limit_files(pid: u32, files: u64) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_runs_out_of_file_descriptors_serves_again_once_there_are_some() {
+async fn a_node_recovers_from_running_out_of_file_descriptors() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let starved = cluster.node(leader);
@@ -105,7 +105,7 @@ async fn a_node_that_runs_out_of_file_descriptors_serves_again_once_there_are_so
     let greedy: Vec<_> = (0..50).map(|_| std::net::TcpStream::connect(address).unwrap()).collect();
     let hold = Attempt::at("db").ttl_ms(LONG_MS);
     let other = cluster.client(cluster.others(leader)[0]);
-    let fence = holdfast_tests::Roamer::new(vec![other], 0).acquire(&hold).await.ok().fence();
+    let fence = holdfast_tests::RetryingClient::new(vec![other], 0).acquire(&hold).await.ok().fence();
     drop(greedy);
     limit_files(starved.pid(), usual);
     eventually(Duration::from_secs(10), "the starved node serves again", async || {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use holdfast_tests::{Attempt, Cluster, Roamer};
+use holdfast_tests::{Attempt, Cluster, RetryingClient};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_is_looked_at_without_a_pause_goes_on_serving() {
+async fn constant_status_polling_does_not_stall_a_node() {
     const FOR: Duration = Duration::from_secs(5);
     const WATCHERS_EACH: usize = 4;
     let cluster = Cluster::start(3).await;
@@ -25,7 +25,7 @@ async fn a_node_that_is_looked_at_without_a_pause_goes_on_serving() {
     }
     let mut workers = JoinSet::new();
     for number in 0..6 {
-        workers.spawn(work(cluster.roamer(number), number, until));
+        workers.spawn(work(cluster.retrying_client(number), number, until));
     }
     workers.join_all().await;
     watchers.join_all().await;
@@ -33,12 +33,12 @@ async fn a_node_that_is_looked_at_without_a_pause_goes_on_serving() {
     assert!(cluster.client(leader).acquire(&Attempt::at("after")).await.unwrap().is_ok());
 }
 
-async fn work(roamer: Roamer, number: usize, until: Instant) {
+async fn work(retrying: RetryingClient, number: usize, until: Instant) {
     while Instant::now() < until {
         let attempt = Attempt::at(format!("busy-{number}"));
         let served = async {
-            roamer.acquire(&attempt).await.ok();
-            roamer.release(&attempt).await.ok();
+            retrying.acquire(&attempt).await.ok();
+            retrying.release(&attempt).await.ok();
         };
         timeout_at(until + Duration::from_secs(5), served).await.expect("the cluster serves");
     }

@@ -156,7 +156,7 @@ async fn serves_the_released_state(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_data_folder_of_the_released_program_keeps_its_holds_and_rises() {
+async fn a_version_1_data_directory_is_upgraded_with_its_holds() {
     let cluster = Setup::nodes(1).make();
     let copied = Command::new("cp").arg("-R").arg(fixture("folder")).arg(cluster.node(1).data_dir()).status();
     assert!(copied.unwrap().success());
@@ -164,7 +164,7 @@ async fn a_data_folder_of_the_released_program_keeps_its_holds_and_rises() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_of_the_released_program_keeps_its_holds_and_rises() {
+async fn a_version_1_backup_is_upgraded_with_its_holds() {
     let cluster = Setup::nodes(1).make();
     let node = cluster.node(1);
     let mut restore = Command::new(holdfast());

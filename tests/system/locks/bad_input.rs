@@ -233,7 +233,7 @@ async fn every_accepted_name_is_a_lock_of_its_own_and_reads_back_exactly() {
         assert_eq!(grant.body["name"], name.as_str());
         holds.push((hold, grant.fence()));
     }
-    let listed = cluster.roamer(0).list("").await;
+    let listed = cluster.retrying_client(0).list("").await;
     let mut expected = names.clone();
     expected.sort();
     assert_eq!(listed.iter().map(|lock| lock["name"].as_str().unwrap()).collect::<Vec<_>>(), expected);
@@ -243,7 +243,7 @@ async fn every_accepted_name_is_a_lock_of_its_own_and_reads_back_exactly() {
         assert_eq!(lock.held_fence(), Some(*fence), "{:?}", hold.lock);
     }
     for prefix in ["a", "a/", "..", "é", ""] {
-        let found = cluster.roamer(1).list(prefix).await;
+        let found = cluster.retrying_client(1).list(prefix).await;
         let found: Vec<_> = found.iter().map(|lock| lock["name"].as_str().unwrap().to_owned()).collect();
         let expected: Vec<_> = expected.iter().filter(|name| name.starts_with(prefix)).cloned().collect();
         assert_eq!(found, expected, "prefix {prefix:?}");
@@ -251,12 +251,17 @@ async fn every_accepted_name_is_a_lock_of_its_own_and_reads_back_exactly() {
     for (number, (hold, fence)) in holds.iter().enumerate() {
         let released = cluster.client(1 + ((number + 2) % 3) as u64).release(hold).await.unwrap().ok();
         assert_eq!(released.fence(), *fence);
-        assert_eq!(cluster.roamer(0).list("").await.len(), names.len() - number - 1, "{:?}", hold.lock);
+        assert_eq!(
+            cluster.retrying_client(0).list("").await.len(),
+            names.len() - number - 1,
+            "{:?}",
+            hold.lock
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dots_in_a_path_are_a_name_and_lead_nowhere_else() {
+async fn dot_segments_are_a_lock_name_and_no_path_traversal() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     let grant = client.post("/v1/locks/../acquire", &json!({}), Duration::ZERO).await.unwrap().ok();

@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_tests::{Attempt, Client, Cluster, PATIENCE, Roamer, eventually};
+use holdfast_tests::{Attempt, Client, Cluster, PATIENCE, RetryingClient, eventually};
 use tokio::task::{JoinHandle, JoinSet};
 
 const LONG_MS: u64 = 600_000;
 const SKIPPED_WITHIN: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_thousand_waiters_that_hang_up_at_once_cost_at_most_two_seconds() {
+async fn two_thousand_disconnected_waiters_cost_at_most_two_seconds() {
     const GONE: usize = 2_000;
     let cluster = Cluster::start(3).await;
     let (holder, fence) = hold(&cluster).await;
@@ -19,23 +19,23 @@ async fn two_thousand_waiters_that_hang_up_at_once_cost_at_most_two_seconds() {
         let attempt = Attempt::at("db").owner("gone").wait_ms(LONG_MS);
         gone.spawn(async move { client.acquire(&attempt).await });
     }
-    queue_len_is(&cluster.roamer(0), GONE).await;
+    queue_len_is(&cluster.retrying_client(0), GONE).await;
     let live = wait_at(cluster.client(1), "live");
-    queue_len_is(&cluster.roamer(0), GONE + 1).await;
+    queue_len_is(&cluster.retrying_client(0), GONE + 1).await;
 
     let hung_up = Instant::now();
     gone.abort_all();
-    cluster.roamer(0).release(&holder).await.ok();
+    cluster.retrying_client(0).release(&holder).await.ok();
     let granted = live.await.unwrap();
     let took = hung_up.elapsed();
     assert!(took < SKIPPED_WITHIN, "{took:?}");
     assert!(granted > fence);
     // Only a grant to a waiter that was just disconnecting may have used up a fence.
-    queue_len_is(&cluster.roamer(0), 0).await;
+    queue_len_is(&cluster.retrying_client(0), 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiters_of_a_killed_node_are_skipped_within_two_seconds_also_at_the_head_of_the_queue() {
+async fn waiters_of_a_killed_node_are_skipped_within_two_seconds() {
     const DEAD: usize = 8;
     let cluster = Cluster::start(3).await;
     let (holder, _) = hold(&cluster).await;
@@ -47,9 +47,9 @@ async fn waiters_of_a_killed_node_are_skipped_within_two_seconds_also_at_the_hea
         let (client, attempt) = (cluster.client(killed), Attempt::at("db").owner("dead").wait_ms(LONG_MS));
         dead.spawn(async move { client.acquire(&attempt).await });
     }
-    queue_len_is(&cluster.roamer(0), DEAD).await;
+    queue_len_is(&cluster.retrying_client(0), DEAD).await;
     let live = wait_at(cluster.client(lives), "live");
-    queue_len_is(&cluster.roamer(0), DEAD + 1).await;
+    queue_len_is(&cluster.retrying_client(0), DEAD + 1).await;
 
     cluster.node(killed).kill();
     let released = Instant::now();
@@ -69,10 +69,10 @@ async fn waiters_of_two_killed_nodes_together_cost_at_most_two_seconds() {
     for number in 0..6 {
         let (client, attempt) = (cluster.client(others[number % 2]), Attempt::at("db").wait_ms(LONG_MS));
         dead.spawn(async move { client.acquire(&attempt).await });
-        queue_len_is(&cluster.roamer(0), number + 1).await;
+        queue_len_is(&cluster.retrying_client(0), number + 1).await;
     }
     let live = wait_at(cluster.client(others[2]), "live");
-    queue_len_is(&cluster.roamer(0), 7).await;
+    queue_len_is(&cluster.retrying_client(0), 7).await;
 
     cluster.node(others[0]).kill();
     cluster.node(others[1]).kill();
@@ -85,7 +85,7 @@ async fn waiters_of_two_killed_nodes_together_cost_at_most_two_seconds() {
 
 /// One waits too short, one hangs up, one only tries, while the leader is killed: only the one who still waits is served.
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_gave_up_is_out_of_the_queue_and_never_granted() {
+async fn a_cancelled_waiter_leaves_the_queue_and_is_never_granted() {
     let cluster = Cluster::start(3).await;
     let (holder, fence) = hold(&cluster).await;
     let leader = cluster.leader().await;
@@ -93,7 +93,7 @@ async fn whoever_gave_up_is_out_of_the_queue_and_never_granted() {
     let short = Attempt::at("db").owner("short").ttl_ms(60_000).wait_ms(1_000);
     assert_eq!(cluster.client(others[0]).acquire(&short).await.unwrap().code(), "wait_timeout");
     let hangs_up = wait_at(cluster.client(others[1]), "hangs-up");
-    queue_len_is(&cluster.roamer(0), 1).await;
+    queue_len_is(&cluster.retrying_client(0), 1).await;
     hangs_up.abort();
     let tries: JoinSet<_> = others
         .iter()
@@ -124,7 +124,7 @@ async fn whoever_gave_up_is_out_of_the_queue_and_never_granted() {
 
 async fn hold(cluster: &Cluster) -> (Attempt, u64) {
     let holder = Attempt::at("db").owner("holder").ttl_ms(LONG_MS);
-    let fence = cluster.roamer(0).acquire(&holder).await.ok().fence();
+    let fence = cluster.retrying_client(0).acquire(&holder).await.ok().fence();
     (holder, fence)
 }
 
@@ -133,9 +133,9 @@ fn wait_at(client: Client, owner: &str) -> JoinHandle<u64> {
     tokio::spawn(async move { client.acquire(&attempt).await.unwrap().ok().fence() })
 }
 
-async fn queue_len_is(roamer: &Roamer, len: usize) {
+async fn queue_len_is(retrying: &RetryingClient, len: usize) {
     eventually(PATIENCE, &format!("{len} wait"), async || {
-        (roamer.lock("db").await.body["queue_length"] == len).then_some(())
+        (retrying.lock("db").await.body["queue_length"] == len).then_some(())
     })
     .await;
 }

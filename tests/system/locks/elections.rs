@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_tests::{Answer, Cluster, PATIENCE, Roamer, eventually, new_token};
+use holdfast_tests::{Answer, Cluster, PATIENCE, RetryingClient, eventually, new_token};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
@@ -14,13 +14,13 @@ const LONG_MS: u64 = 600_000;
 struct Candidate {
     owner: &'static str,
     token: String,
-    roamer: Roamer,
+    retrying: RetryingClient,
 }
 
 impl Candidate {
     /// Its calls go to this node first.
     fn new(cluster: &Cluster, owner: &'static str, node: usize) -> Self {
-        Self { owner, token: new_token(), roamer: cluster.roamer(node) }
+        Self { owner, token: new_token(), retrying: cluster.retrying_client(node) }
     }
 
     /// Sends the campaign request and waits for the lead.
@@ -40,12 +40,12 @@ impl Candidate {
 
     async fn post(&self, action: &str, mut body: Value, wait: Duration) -> Answer {
         body["token"] = self.token.clone().into();
-        self.roamer.post(&format!("/v1/elections/job/{action}"), &body, wait).await
+        self.retrying.post(&format!("/v1/elections/job/{action}"), &body, wait).await
     }
 }
 
 async fn election(cluster: &Cluster) -> Value {
-    cluster.roamer(0).get("/v1/elections/job").await.ok().body
+    cluster.retrying_client(0).get("/v1/elections/job").await.ok().body
 }
 
 fn candidates(election: &Value) -> Vec<&str> {
@@ -61,7 +61,7 @@ async fn waits(cluster: &Cluster, owner: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lead_is_handed_around_fifty_times_and_a_third_candidate_never_slips_in() {
+async fn fifty_hand_overs_never_let_a_third_candidate_in() {
     let cluster = Cluster::start(3).await;
     let mut leader = Candidate::new(&cluster, "ping", 0);
     let first = leader.campaigns().await.unwrap().ok().fence();
@@ -90,7 +90,7 @@ async fn a_lead_is_handed_around_fifty_times_and_a_third_candidate_never_slips_i
 
 /// The candidate is connected to a node that stays; the leader asks the node that is killed that moment.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hand_over_while_the_cluster_changes_its_leader_takes_place_once() {
+async fn a_hand_over_during_a_failover_happens_once() {
     let cluster = Cluster::start(3).await;
     let killed = cluster.leader().await;
     let nodes = |id: u64| cluster.ids().iter().position(|known| *known == id).unwrap();
@@ -135,7 +135,7 @@ async fn a_hand_over_while_the_cluster_changes_its_leader_takes_place_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn candidates_that_resigned_or_were_cut_off_never_lead_and_the_next_one_does_within_a_second() {
+async fn resigned_and_disconnected_candidates_are_skipped_within_a_second() {
     let cluster = Cluster::start(3).await;
     let leader = Candidate::new(&cluster, "leader", 0);
     leader.campaigns().await.unwrap().ok();

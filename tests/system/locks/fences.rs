@@ -9,7 +9,7 @@ const CYCLES: u64 = 500;
 const KILL_EVERY: u64 = 50;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn fences_rise_over_five_hundred_cycles_with_killed_leaders_restarts_and_reads() {
+async fn fences_rise_over_five_hundred_cycles_with_failovers_and_restarts() {
     let cluster = Cluster::start(3).await;
     let mut last = 0;
     for cycle in 0..CYCLES {
@@ -24,35 +24,36 @@ async fn fences_rise_over_five_hundred_cycles_with_killed_leaders_restarts_and_r
             cluster.start_all();
         }
         let attempt = Attempt::at("db");
-        let fence = cluster.roamer(first).acquire(&attempt).await.ok().fence();
+        let fence = cluster.retrying_client(first).acquire(&attempt).await.ok().fence();
         assert!(fence > last, "fence {fence} after {last}, cycle {cycle}");
         if cycle % 10 == 0 {
             for node in 0..3 {
                 for _ in 0..3 {
-                    assert_eq!(cluster.roamer(node).lock("db").await.ok().held_fence(), Some(fence));
+                    assert_eq!(cluster.retrying_client(node).lock("db").await.ok().held_fence(), Some(fence));
                 }
             }
         }
-        cluster.roamer(first + 1).release(&attempt).await.ok();
+        cluster.retrying_client(first + 1).release(&attempt).await.ok();
         last = fence;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_answer_after_a_restart_is_never_older_than_what_was_told_before() {
+async fn the_first_read_after_a_restart_is_not_stale() {
     const ROUNDS: u64 = 30;
     for nodes in [1, 3] {
         let cluster = Cluster::start(nodes).await;
         for round in 0..ROUNDS {
             let lock = format!("lock-{round}");
             let attempt = Attempt::at(&lock).ttl_ms(600_000);
-            let fence = cluster.roamer(0).acquire(&attempt).await.ok().fence();
+            let fence = cluster.retrying_client(0).acquire(&attempt).await.ok().fence();
             cluster.kill_all();
             cluster.start_all();
             for node in 0..nodes {
                 // A node that is not ready answers 503, and is asked again at once.
                 let id = cluster.ids()[node];
-                let seen = holdfast_tests::Roamer::new(vec![cluster.client(id)], 0).lock(&lock).await.ok();
+                let seen =
+                    holdfast_tests::RetryingClient::new(vec![cluster.client(id)], 0).lock(&lock).await.ok();
                 assert_eq!(seen.held_fence(), Some(fence), "node {id} of {nodes}, round {round}");
             }
         }
@@ -60,7 +61,7 @@ async fn the_first_answer_after_a_restart_is_never_older_than_what_was_told_befo
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn survivors_and_a_returner_elect_a_leader_whoever_of_them_has_seen_more() {
+async fn a_leader_is_elected_whichever_node_has_the_longer_log() {
     const ROUNDS: usize = 5;
     const WITHIN: Duration = Duration::from_secs(10);
     let cluster = Cluster::start(3).await;
@@ -68,7 +69,7 @@ async fn survivors_and_a_returner_elect_a_leader_whoever_of_them_has_seen_more()
         let leader = cluster.leader().await;
         let [early, left] = cluster.others(leader)[..] else { panic!("three nodes") };
         cluster.node(early).kill();
-        cluster.roamer(round).acquire(&Attempt::at(format!("lock-{round}"))).await.ok();
+        cluster.retrying_client(round).acquire(&Attempt::at(format!("lock-{round}"))).await.ok();
         cluster.node(leader).kill();
         // It has nobody to vote for it, and time to ask many times.
         holdfast_tests::let_pass(Duration::from_secs(3)).await;

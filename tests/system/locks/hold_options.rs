@@ -10,16 +10,16 @@ const LONG_MS: u64 = 600_000;
 const HOUR_MS: u64 = 3_600_000;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_delay_after_a_lost_holder_outlives_the_leader_and_ends_with_the_next_grant() {
+async fn a_delay_after_a_loss_survives_a_failover() {
     let cluster = Cluster::start(3).await;
     let lost = Attempt::at("db").owner("lost").ttl_ms(500).delay_ms(5_000);
-    let fence = cluster.roamer(0).acquire(&lost).await.ok().fence();
+    let fence = cluster.retrying_client(0).acquire(&lost).await.ok().fence();
     let next = Attempt::at("db").owner("next").ttl_ms(LONG_MS).wait_ms(LONG_MS);
-    let roamer = cluster.roamer(1);
-    let waiting = tokio::spawn(async move { (roamer.acquire(&next).await.ok().fence(), Instant::now()) });
+    let retrying = cluster.retrying_client(1);
+    let waiting = tokio::spawn(async move { (retrying.acquire(&next).await.ok().fence(), Instant::now()) });
     let (seen, left) = eventually(PATIENCE, "the holder is lost", async || {
         let asked = Instant::now();
-        let lock = cluster.roamer(0).lock("db").await.ok();
+        let lock = cluster.retrying_client(0).lock("db").await.ok();
         let left = lock.body["delay_ms"].as_u64()?;
         assert_eq!((lock.held_fence(), lock.queue()), (None, vec!["next".to_owned()]));
         Some((asked, Duration::from_millis(left)))
@@ -40,45 +40,45 @@ async fn a_delay_after_a_lost_holder_outlives_the_leader_and_ends_with_the_next_
     let (next_fence, granted) = waiting.await.unwrap();
     assert!(next_fence > fence);
     assert!(granted - seen >= left, "granted after {:?}, {left:?} were left", granted - seen);
-    let lock = cluster.roamer(0).lock("db").await.ok();
+    let lock = cluster.retrying_client(0).lock("db").await.ok();
     assert_eq!((lock.held_fence(), lock.body.get("delay_ms")), (Some(next_fence), None));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_least_hold_is_kept_over_a_restart_of_all_nodes_though_its_holder_has_released() {
+async fn a_minimum_hold_survives_a_release_and_a_full_restart() {
     let cluster = Cluster::start(3).await;
     let brief = Attempt::at("db").owner("brief").ttl_ms(500).min_hold_ms(6_000);
-    let fence = cluster.roamer(0).acquire(&brief).await.ok().fence();
+    let fence = cluster.retrying_client(0).acquire(&brief).await.ok().fence();
     let asked = Instant::now();
-    let left = cluster.roamer(1).release(&brief).await.ok().millis("effective_in_ms");
+    let left = cluster.retrying_client(1).release(&brief).await.ok().millis("effective_in_ms");
     cluster.kill_all();
     cluster.start_all();
-    let lock = cluster.roamer(2).lock("db").await.ok();
+    let lock = cluster.retrying_client(2).lock("db").await.ok();
     assert_eq!((lock.held_fence(), &lock.body["holders"][0]["releasing"]), (Some(fence), &json!(true)));
-    assert!(cluster.roamer(0).release(&brief).await.ok().millis("effective_in_ms") <= left);
+    assert!(cluster.retrying_client(0).release(&brief).await.ok().millis("effective_in_ms") <= left);
     let next = Attempt::at("db").owner("next").wait_ms(LONG_MS);
-    cluster.roamer(1).acquire(&next).await.ok();
+    cluster.retrying_client(1).acquire(&next).await.ok();
     assert!(asked.elapsed() >= left, "{:?} of {left:?}", asked.elapsed());
     // What has taken effect is an ordinary release.
-    assert!(cluster.roamer(2).release(&brief).await.ok().body.get("effective_in_ms").is_none());
+    assert!(cluster.retrying_client(2).release(&brief).await.ok().body.get("effective_in_ms").is_none());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn renewals_do_not_stretch_a_longest_hold_over_a_killed_leader() {
+async fn renewals_and_a_failover_do_not_extend_a_maximum_hold() {
     const MAX: Duration = Duration::from_secs(5);
     let cluster = Cluster::start(3).await;
     let held = Attempt::at("db").ttl_ms(LONG_MS).max_hold_ms(5_000);
     let began = Instant::now();
-    let grant = cluster.roamer(0).acquire(&held).await.ok();
+    let grant = cluster.retrying_client(0).acquire(&held).await.ok();
     assert_eq!((grant.millis("max_left_ms"), grant.millis("expires_in_ms")), (MAX, MAX));
     let next = Attempt::at("db").ttl_ms(LONG_MS).wait_ms(LONG_MS);
-    let roamer = cluster.roamer(1);
-    let waiting = tokio::spawn(async move { roamer.acquire(&next).await.ok().fence() });
+    let retrying = cluster.retrying_client(1);
+    let waiting = tokio::spawn(async move { retrying.acquire(&next).await.ok().fence() });
     let leader = cluster.leader().await;
     cluster.node(leader).kill();
-    let roamer = cluster.roamer(0);
+    let retrying = cluster.retrying_client(0);
     let ended = eventually(MAX + PATIENCE, "the longest hold is over", async || {
-        let renewed = roamer.renew(&held).await;
+        let renewed = retrying.renew(&held).await;
         if renewed.is_ok() {
             assert!(renewed.millis("expires_in_ms") <= renewed.millis("max_left_ms"), "{}", renewed.body);
         }
@@ -112,11 +112,11 @@ fn runs(outputs: &[Output]) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_jobs_that_start_at_once_on_all_machines_one_runs_and_after_a_restart_none() {
+async fn once_runs_one_of_concurrent_jobs_and_none_after_a_restart() {
     let cluster = Cluster::start(3).await;
     let attempt = Attempt::at("first");
-    let first = cluster.roamer(0).acquire(&attempt).await.ok().fence();
-    cluster.roamer(0).release(&attempt).await.ok();
+    let first = cluster.retrying_client(0).acquire(&attempt).await.ok().fence();
+    cluster.retrying_client(0).release(&attempt).await.ok();
     // One that fails does not count: the next one runs.
     let failed = outputs(vec![job(&cluster, 0, "1h", "exit 3")]).await;
     assert_eq!(failed[0].status.code(), Some(3));
@@ -133,7 +133,7 @@ async fn of_jobs_that_start_at_once_on_all_machines_one_runs_and_after_a_restart
     let again = outputs(cluster.ids().iter().map(|id| job(&cluster, *id, "1h", "echo ran")).collect()).await;
     assert_eq!(runs(&again), 0, "{again:?}");
     let asked = Attempt::at("nightly").once_ms(HOUR_MS);
-    let refused = cluster.roamer(1).acquire(&asked).await;
+    let refused = cluster.retrying_client(1).acquire(&asked).await;
     assert_eq!(
         (refused.code(), refused.body["fence"].as_u64()),
         ("already_done", Some(first + 2)),
@@ -144,19 +144,19 @@ async fn of_jobs_that_start_at_once_on_all_machines_one_runs_and_after_a_restart
     assert!(next_in + done_ago <= Duration::from_millis(HOUR_MS), "{}", refused.body);
     cluster.equal_digests(&cluster.ids()).await;
     // A lock that only records a finished run is not listed, and is free for a request without a period.
-    assert!(cluster.roamer(0).list("").await.is_empty());
-    cluster.roamer(0).acquire(&Attempt::at("nightly")).await.ok();
+    assert!(cluster.retrying_client(0).list("").await.is_empty());
+    cluster.retrying_client(0).acquire(&Attempt::at("nightly")).await.ok();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_runs_again_in_the_next_period_and_the_lock_is_forgotten_after_it() {
+async fn once_runs_again_in_the_next_period() {
     let cluster = Cluster::start(3).await;
-    let first = cluster.roamer(0).acquire(&Attempt::at("first")).await.ok().fence();
+    let first = cluster.retrying_client(0).acquire(&Attempt::at("first")).await.ok().fence();
     for round in 1..=2 {
         eventually(PATIENCE, "the next period has come", async || {
             (runs(&outputs(vec![job(&cluster, round, "2s", "echo ran")]).await) == 1).then_some(())
         })
         .await;
     }
-    assert_eq!(cluster.roamer(0).acquire(&Attempt::at("other")).await.ok().fence(), first + 3);
+    assert_eq!(cluster.retrying_client(0).acquire(&Attempt::at("other")).await.ok().fence(), first + 3);
 }

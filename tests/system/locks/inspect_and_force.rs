@@ -16,7 +16,7 @@ async fn look_up(cluster: &Cluster, node: u64, attempt: &Attempt) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_attempt_is_found_through_every_node_from_its_queue_to_its_end() {
+async fn attempt_lookup_works_at_every_node_in_every_state() {
     let cluster = Cluster::start(3).await;
     let (holder, waiter) = (Attempt::at("a"), Attempt::at("a").wait_ms(60_000));
     assert_eq!(look_up(&cluster, 1, &holder).await, json!({"name": "a", "state": "unknown"}));
@@ -43,7 +43,7 @@ async fn an_attempt_is_found_through_every_node_from_its_queue_to_its_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fence_is_checked_against_the_holds_in_force_and_the_highest_one() {
+async fn a_fence_check_reports_current_holds_and_the_highest_fence() {
     let cluster = Cluster::start(3).await;
     let check = async |node, fence: u64| {
         let found = post(&cluster, node, "/v1/locks/a/check", json!({"fence": fence})).await.ok().body;
@@ -66,7 +66,7 @@ async fn a_fence_is_checked_against_the_holds_in_force_and_the_highest_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_ends_a_hold_and_a_wait_and_their_owners_are_told() {
+async fn force_release_and_force_leave_notify_the_owners() {
     let cluster = Cluster::start(3).await;
     let (holder, waiter) = (Attempt::at("a").owner("alice"), Attempt::at("a").owner("bob").wait_ms(60_000));
     let fence = cluster.client(1).acquire(&holder).await.unwrap().ok().fence();
@@ -109,7 +109,7 @@ async fn an_operator_ends_a_hold_and_a_wait_and_their_owners_are_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_past_of_a_lock_is_told_page_by_page_with_who_and_why_and_when() {
+async fn lock_history_is_paginated_with_owner_cause_and_time() {
     let cluster = Cluster::start(3).await;
     let mut fences = Vec::new();
     for n in 0..5 {
@@ -153,7 +153,7 @@ async fn the_past_of_a_lock_is_told_page_by_page_with_who_and_why_and_when() {
 
 /// The replicated events are bounded. Each node's history store keeps older ones, also over a restart.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_past_outlives_the_replicated_events_and_a_restart() {
+async fn lock_history_outlives_the_event_log_and_a_restart() {
     let cluster = Cluster::start(3).await;
     let mut fences = Vec::new();
     for n in 0..3 {
@@ -191,7 +191,7 @@ async fn the_past_outlives_the_replicated_events_and_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_in_the_way_is_explained_as_data_and_in_one_sentence() {
+async fn a_blocked_waiter_is_explained_as_data_and_text() {
     let cluster = Cluster::start(3).await;
     let why = async || cluster.client(2).get("/v1/locks/a/why").await.unwrap().ok().body;
     let stale = cluster.client(2).get("/v1/locks/a/why?consistency=stale").await.unwrap().ok().body;
@@ -235,7 +235,7 @@ async fn what_is_in_the_way_is_explained_as_data_and_in_one_sentence() {
 
 /// What an operator does at a terminal: every number that is asked for has been shown before.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hold_is_broken_from_what_the_listing_shows() {
+async fn a_listing_has_enough_to_force_release_a_hold() {
     let cluster = Cluster::start(3).await;
     let endpoints = cluster.ids().into_iter().map(|id| cluster.client(id).url().to_owned());
     let endpoints: Vec<_> = endpoints.collect();

@@ -124,7 +124,7 @@ async fn a_late_release_leaves_the_next_holder_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_that_is_over_is_not_revived_whoever_came_after_it() {
+async fn an_expired_lease_is_never_revived() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client(2);
     for after in ["nobody", "somebody who left", "somebody who holds"] {
@@ -171,7 +171,7 @@ impl Store {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_holder_that_wakes_up_too_late_is_stopped_by_its_fence() {
+async fn a_paused_holder_is_stopped_by_its_fence() {
     let cluster = Cluster::start(3).await;
     let mut store = Store::default();
     for round in 0..12 {
@@ -190,7 +190,7 @@ async fn a_holder_that_wakes_up_too_late_is_stopped_by_its_fence() {
 
 /// Late, doubled and unknown calls, all at once.
 #[tokio::test(flavor = "multi_thread")]
-async fn late_doubled_and_unknown_calls_are_refused_and_harm_nobody() {
+async fn late_duplicate_and_unknown_calls_are_refused() {
     const LOCKS: usize = 50;
     let cluster = Cluster::start(3).await;
     let pids: Vec<_> = cluster.nodes().iter().map(|node| node.pid()).collect();

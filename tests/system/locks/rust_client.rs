@@ -37,9 +37,9 @@ async fn no_holder_loses_its_lock_over_three_killed_leaders() {
         cluster.start_all();
         assert!(guards.iter().all(Guard::is_held));
     }
-    let roamer = cluster.roamer(0);
+    let retrying = cluster.retrying_client(0);
     for guard in guards {
-        let held = roamer.lock(guard.name()).await.ok().held_fence();
+        let held = retrying.lock(guard.name()).await.ok().held_fence();
         assert_eq!(held, Some(guard.fence()));
         assert!(fences.contains(&guard.fence()));
     }
@@ -60,9 +60,9 @@ async fn a_release_costs_a_few_commands_however_many_wait() {
             guard.release().await.unwrap();
         });
     }
-    let roamer = cluster.roamer(0);
+    let retrying = cluster.retrying_client(0);
     eventually(holdfast_tests::PATIENCE, "all are in the queue", async || {
-        (roamer.lock("lock-0").await.body["queue_length"] == WAITERS).then_some(())
+        (retrying.lock("lock-0").await.body["queue_length"] == WAITERS).then_some(())
     })
     .await;
     let before = commands(&cluster).await;

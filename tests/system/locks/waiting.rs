@@ -48,25 +48,25 @@ async fn queue(cluster: &Cluster, node: u64, lock: &str) -> tokio::task::JoinHan
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wait_ends_in_time_and_never_early_also_when_the_lock_keeps_changing_hands() {
+async fn a_wait_times_out_on_time_while_the_lock_changes_hands() {
     const AHEAD: usize = 60;
     const EACH_HOLDS: Duration = Duration::from_millis(200);
     const TAIL_MS: u64 = 10_000;
     let cluster = Cluster::start(3).await;
     let mut ahead = JoinSet::new();
     for number in 0..AHEAD {
-        let (roamer, attempt) =
-            (cluster.roamer(number), Attempt::at("busy").ttl_ms(LONG_MS).wait_ms(LONG_MS));
+        let (retrying, attempt) =
+            (cluster.retrying_client(number), Attempt::at("busy").ttl_ms(LONG_MS).wait_ms(LONG_MS));
         ahead.spawn(async move {
-            roamer.acquire(&attempt).await.ok();
+            retrying.acquire(&attempt).await.ok();
             let_pass(EACH_HOLDS).await;
-            roamer.release(&attempt).await.ok();
+            retrying.release(&attempt).await.ok();
         });
     }
     let held = Attempt::at("held").ttl_ms(LONG_MS);
-    cluster.roamer(0).acquire(&held).await.ok();
+    cluster.retrying_client(0).acquire(&held).await.ok();
     eventually(PATIENCE, "most of them wait", async || {
-        let waiting = cluster.roamer(0).lock("busy").await.body["queue_length"].as_u64()?;
+        let waiting = cluster.retrying_client(0).lock("busy").await.body["queue_length"].as_u64()?;
         (waiting >= (AHEAD - 5) as u64).then_some(())
     })
     .await;
@@ -90,7 +90,7 @@ async fn timed_out(client: holdfast_tests::Client, lock: &str, wait_ms: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failing_tries_do_not_keep_a_lapsed_lock_alive() {
+async fn failed_acquires_do_not_extend_a_lease() {
     const TTL: Duration = Duration::from_secs(5);
     const EVERY: Duration = Duration::from_millis(300);
     let cluster = Cluster::start(3).await;

@@ -39,18 +39,18 @@ async fn until(watch: &mut Watch, last: &str) -> Vec<LockEvent> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watcher_is_told_everything_once_over_a_killed_leader_and_a_restart_of_all() {
+async fn a_watcher_gets_every_event_once_across_failover_and_restart() {
     const WORKERS: usize = 6;
     let cluster = Cluster::start(3).await;
     let mut watch = client_of(&cluster, &cluster.ids()).watch("", Some(0));
     let mut workers = tokio::task::JoinSet::new();
     for worker in 0..WORKERS {
-        let roamer = cluster.roamer(worker);
+        let retrying = cluster.retrying_client(worker);
         workers.spawn(async move {
             for round in 0..40 {
                 let attempt = Attempt::at(format!("job-{}", (worker + round) % 4)).wait_ms(60_000);
-                roamer.acquire(&attempt).await.ok();
-                roamer.release(&attempt).await.ok();
+                retrying.acquire(&attempt).await.ok();
+                retrying.release(&attempt).await.ok();
             }
         });
     }
@@ -62,7 +62,7 @@ async fn a_watcher_is_told_everything_once_over_a_killed_leader_and_a_restart_of
     cluster.kill_all();
     cluster.start_all();
     workers.join_all().await;
-    cluster.roamer(0).acquire(&Attempt::at("the end")).await.ok();
+    cluster.retrying_client(0).acquire(&Attempt::at("the end")).await.ok();
 
     let told = watching.await.unwrap();
     let numbers: Vec<_> = told.iter().map(|event| event.seq).collect();
@@ -77,17 +77,17 @@ async fn a_watcher_is_told_everything_once_over_a_killed_leader_and_a_restart_of
 
 /// A watcher that resumes at one node after another, including a lagging one, sees the commit order.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watcher_that_hops_from_node_to_node_sees_every_event_once_and_in_order() {
+async fn a_watcher_that_changes_nodes_gets_events_once_and_in_order() {
     const ROUNDS: u64 = 60;
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let slow = cluster.others(leader)[0];
-    let roamer = cluster.roamer(0);
+    let retrying = cluster.retrying_client(0);
     let changing = tokio::spawn(async move {
         for _ in 0..ROUNDS {
             let attempt = Attempt::at("job");
-            roamer.acquire(&attempt).await.ok();
-            roamer.release(&attempt).await.ok();
+            retrying.acquire(&attempt).await.ok();
+            retrying.release(&attempt).await.ok();
         }
     });
     let (mut seen, mut hops) = (Vec::new(), cluster.ids().into_iter().cycle());
@@ -112,7 +112,7 @@ async fn a_watcher_that_hops_from_node_to_node_sees_every_event_once_and_in_orde
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watcher_of_some_locks_is_told_of_these_alone_and_why_they_end() {
+async fn a_filtered_watcher_gets_only_its_locks_with_end_causes() {
     let cluster = Cluster::start(3).await;
     let list = cluster.client(1).get("/v1/locks?prefix=jobs/").await.unwrap().ok();
     let mut watch = client_of(&cluster, &[2]).watch("jobs/", list.body["seq"].as_u64());
@@ -154,7 +154,7 @@ async fn a_watcher_of_some_locks_is_told_of_these_alone_and_why_they_end() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_told_any_more_is_told_as_a_reset() {
+async fn missing_events_cause_a_reset() {
     let cluster = Cluster::start(3).await;
     let client = client_of(&cluster, &cluster.ids());
     let mut ahead = client.watch("", Some(1_000_000));
@@ -194,7 +194,7 @@ fn reset_of(seq: u64, watch: &mut Watch) -> holdfast_client::api::EventReset {
 
 /// A client without a library: it reads the stream as it is, and resumes it with the last id.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_stream_is_one_of_server_sent_events_and_says_that_it_lives() {
+async fn the_stream_is_server_sent_events_with_keep_alives() {
     use http_body_util::BodyExt;
     use hyper_util::rt::TokioIo;
 
@@ -258,7 +258,7 @@ async fn a_long_poll_answers_when_something_happens_to_its_lock() {
 
 /// A node that is told to stop ends its streams; their clients go on elsewhere.
 #[tokio::test(flavor = "multi_thread")]
-async fn streams_end_with_their_node_and_keep_nobody_from_stopping() {
+async fn event_streams_do_not_delay_a_shutdown() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let others = cluster.others(leader);
@@ -267,6 +267,6 @@ async fn streams_end_with_their_node_and_keep_nobody_from_stopping() {
     until(&mut watch, "first").await;
     let stopped = tokio::time::timeout(PATIENCE, cluster.node(leader).terminate()).await;
     assert!(stopped.expect("it stops").success());
-    cluster.roamer(0).acquire(&Attempt::at("last")).await.ok();
+    cluster.retrying_client(0).acquire(&Attempt::at("last")).await.ok();
     assert_eq!(until(&mut watch, "last").await.len(), 1);
 }

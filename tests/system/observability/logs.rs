@@ -39,7 +39,7 @@ async fn call(cluster: &Cluster, node: u64, path: &str, id: &str, body: &Value, 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_line_is_an_object_that_says_who_wrote_it_and_for_which_request() {
+async fn every_json_log_line_has_the_node_and_the_request_id() {
     let cluster = json_logs(3, "debug,openraft=info", &[]).start().await;
     let cluster_id = cluster.client(1).get("/v1/cluster").await.unwrap().ok().body["cluster_id"].clone();
     assert_eq!(call(&cluster, 2, "/v1/locks/db/acquire", "job 17/a", &json!({}), Duration::ZERO).await, 200);
@@ -88,7 +88,7 @@ async fn a_text_line_carries_the_id_of_its_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_work_is_told_of_with_what_it_was_spent_on_and_a_wait_is_no_work() {
+async fn slow_requests_are_logged_with_their_steps_but_waits_are_not() {
     const STUCK: Duration = Duration::from_millis(700);
     let cluster = json_logs(3, "debug,openraft=error", &["--slow-request", "400ms"]).start().await;
     let leader = cluster.leader().await;

@@ -65,7 +65,7 @@ async fn every_metric_is_documented_and_every_documented_one_exists() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_real_prometheus_scrapes_what_happens_to_locks_by_group() {
+async fn prometheus_scrapes_lock_metrics_by_prefix() {
     if !prometheus::is_installed() {
         return;
     }
@@ -148,7 +148,7 @@ async fn are_healthy(prometheus: &Prometheus) {
 
 /// A follower learns cluster time only from the leader's entries, and none is appended in between.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_left_of_a_lease_at_its_renewal_is_measured_by_a_follower_and_by_the_leader() {
+async fn lease_time_left_at_renewal_is_measured_at_any_node() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     for node in [leader, cluster.others(leader)[0]] {

@@ -50,7 +50,7 @@ fn queries(dashboard: &Value) -> Vec<String> {
 }
 
 #[test]
-fn every_alert_fires_and_stays_silent_as_its_tests_say() {
+fn the_alerts_pass_their_promtool_tests() {
     if !prometheus::is_installed() {
         return;
     }
@@ -65,7 +65,7 @@ fn every_alert_fires_and_stays_silent_as_its_tests_say() {
 }
 
 #[test]
-fn the_dashboard_is_one_that_grafana_can_import() {
+fn grafana_can_import_the_dashboard() {
     let dashboard = dashboard();
     assert!(dashboard["id"].is_null(), "an id belongs to one Grafana");
     assert!(dashboard["title"].is_string() && dashboard["uid"].is_string());
@@ -134,7 +134,7 @@ async fn names_what_there_is(prometheus: &Prometheus, query: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_query_of_the_dashboard_and_of_the_alerts_names_what_nodes_have() {
+async fn dashboard_and_alert_queries_use_existing_metrics() {
     if !prometheus::is_installed() {
         return;
     }

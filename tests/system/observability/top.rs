@@ -49,7 +49,7 @@ const LEAVES_THE_SCREEN: &str = "\x1b[?1049l";
 const SHOWS_THE_CURSOR: &str = "\x1b[?25h";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_view_follows_the_cluster_and_gives_the_terminal_back() {
+async fn top_follows_a_failover_and_restores_the_terminal() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     cluster
@@ -105,7 +105,7 @@ async fn the_view_follows_the_cluster_and_gives_the_terminal_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signal_ends_the_view_and_gives_the_terminal_back() {
+async fn a_signal_ends_top_and_restores_the_terminal() {
     let cluster = Cluster::start(1).await;
     for signal in [libc::SIGTERM, libc::SIGHUP, libc::SIGINT] {
         let terminal = Terminal::open(80, 24);
@@ -121,7 +121,7 @@ async fn a_signal_ends_the_view_and_gives_the_terminal_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_terminal_it_prints_one_frame_or_says_that_no_node_answers() {
+async fn top_without_a_terminal_prints_one_frame_or_an_error() {
     let cluster = Cluster::start(1).await;
     cluster.client(1).acquire(&Attempt::at("db").owner("host-a").ttl_ms(600_000)).await.unwrap().ok();
     let once = |endpoints: &str| {

@@ -147,7 +147,7 @@ fn named<'a>(trace: &'a [Sent], name: &str) -> &'a Sent {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_is_a_trace_of_what_it_went_through_on_its_node() {
+async fn a_trace_has_a_span_for_each_step_of_a_request() {
     let collector = Collector::start().await;
     let mut setup = Setup::nodes(3);
     setup.args = vec!["--otlp-endpoint".into(), collector.url.clone()];
@@ -234,7 +234,7 @@ fn is_inside(inner: &Sent, outer: &Sent) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_samples_nothing_is_heard_and_so_is_the_ratio() {
+async fn sampling_follows_the_traceparent_and_the_ratio() {
     let collector = Collector::start().await;
     let mut setup = Setup::nodes(1);
     setup.args = ["--otlp-endpoint", &collector.url, "--trace-sample-ratio", "0"].map(Into::into).into();
@@ -256,7 +256,7 @@ async fn a_client_that_samples_nothing_is_heard_and_so_is_the_ratio() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_collector_that_is_away_costs_spans_and_nothing_else_and_is_told_of_once() {
+async fn an_unreachable_collector_drops_spans_and_is_logged_once() {
     // A port that nobody listens on: it was just given back.
     let free = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let mut setup = Setup::nodes(1);

@@ -51,7 +51,7 @@ async fn files_open(cluster: &Cluster, node: u64) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn garbage_and_idle_strangers_change_neither_leader_nor_term_nor_process() {
+async fn garbage_and_idle_connections_on_the_peer_port_are_harmless() {
     const IDLE: usize = 1_000;
     let cluster = Cluster::start(3).await;
     let hold = Attempt::at("db").ttl_ms(600_000);

@@ -19,12 +19,12 @@ async fn a_token_is_in_no_listing_error_metric_log_or_file() {
     for number in 0..6 {
         let lock = format!("db-{number}");
         let holder = Attempt::at(&lock).owner("holder").ttl_ms(600_000);
-        cluster.roamer(number).acquire(&holder).await.ok();
+        cluster.retrying_client(number).acquire(&holder).await.ok();
         let waiter = Attempt::at(&lock).owner("waiter").wait_ms(60_000);
-        let (client, attempt) = (cluster.roamer(number + 1), waiter.clone());
+        let (client, attempt) = (cluster.retrying_client(number + 1), waiter.clone());
         tokio::spawn(async move { client.acquire(&attempt).await });
         eventually(PATIENCE, "it waits", async || {
-            (cluster.roamer(0).lock(&lock).await.body["queue_length"] == 1).then_some(())
+            (cluster.retrying_client(0).lock(&lock).await.body["queue_length"] == 1).then_some(())
         })
         .await;
         let stranger = Attempt::at(&lock);
@@ -185,7 +185,7 @@ async fn misplace(cluster: &Cluster, node: u64, lock: &str, token: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_line_of_the_most_talkative_log_has_a_token_or_its_hash_wherever_clients_put_it() {
+async fn no_log_level_shows_a_token_or_its_hash() {
     for format in ["text", "json"] {
         let mut setup = Setup { log_level: "trace".into(), ..Setup::nodes(3) };
         setup.args = ["--log-format", format, "--slow-request", "1ms"].map(Into::into).into();

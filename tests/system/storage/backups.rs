@@ -61,65 +61,65 @@ pub(crate) fn restore_node(file: &Path, cluster: &Cluster, id: u64, more: &[&str
 
 pub(crate) async fn queue_of(cluster: &Cluster, lock: &str, expected: &[&str]) {
     eventually(PATIENCE, &format!("{expected:?} wait for {lock}"), async || {
-        (cluster.roamer(0).lock(lock).await.ok().queue() == expected).then_some(())
+        (cluster.retrying_client(0).lock(lock).await.ok().queue() == expected).then_some(())
     })
     .await;
 }
 
 /// Acquires and releases locks until it is stopped. Returns the number of rounds.
-async fn keep_busy(roamer: holdfast_tests::Roamer, stop: watch::Receiver<bool>) -> u64 {
+async fn keep_busy(retrying: holdfast_tests::RetryingClient, stop: watch::Receiver<bool>) -> u64 {
     let mut times = 0;
     while !*stop.borrow() {
         let attempt = Attempt::at("busy").wait_ms(60_000);
-        roamer.acquire(&attempt).await.ok();
-        roamer.release(&attempt).await.ok();
+        retrying.acquire(&attempt).await.ok();
+        retrying.release(&attempt).await.ok();
         times += 1;
     }
     times
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_is_restored_with_its_holds_queues_sessions_and_runs_and_its_fences_jump() {
+async fn restore_keeps_holds_queues_and_sessions_and_raises_fences() {
     let old = Cluster::start(3).await;
-    let roamer = old.roamer(0);
+    let retrying = old.retrying_client(0);
     let alice = Attempt::at("db").owner("alice").ttl_ms(LONG_MS);
-    let fence = roamer.acquire(&alice).await.ok().fence();
+    let fence = retrying.acquire(&alice).await.ok().fence();
     let [bob, carol] =
         ["bob", "carol"].map(|who| Attempt::at("db").owner(who).ttl_ms(LONG_MS).wait_ms(LONG_MS));
     let mut waiting = Vec::new();
     for (who, others) in [(&bob, &["bob"][..]), (&carol, &["bob", "carol"])] {
-        let (roamer, attempt) = (old.roamer(1), who.clone());
-        waiting.push(tokio::spawn(async move { roamer.acquire(&attempt).await }));
+        let (retrying, attempt) = (old.retrying_client(1), who.clone());
+        waiting.push(tokio::spawn(async move { retrying.acquire(&attempt).await }));
         queue_of(&old, "db", others).await;
     }
     let token = new_token();
     let body = json!({"token": token, "ttl_ms": LONG_MS});
-    let session = roamer.post("/v1/sessions", &body, Duration::ZERO).await.ok().body["id"].clone();
+    let session = retrying.post("/v1/sessions", &body, Duration::ZERO).await.ok().body["id"].clone();
     let session = session.as_str().unwrap();
     let in_session = Attempt::at("in session").in_session(session, &token);
-    roamer.acquire(&in_session).await.ok();
+    retrying.acquire(&in_session).await.ok();
     let permit = Attempt::at("pool").permits(2, 5).ttl_ms(LONG_MS);
-    roamer.acquire(&permit).await.ok();
+    retrying.acquire(&permit).await.ok();
     let job = Attempt::at("job").once_ms(LONG_MS);
-    roamer.acquire(&job).await.ok();
+    retrying.acquire(&job).await.ok();
     let done = json!({"token": job.token, "done": true});
-    roamer.post("/v1/locks/job/release", &done, Duration::ZERO).await.ok();
+    retrying.post("/v1/locks/job/release", &done, Duration::ZERO).await.ok();
 
     let (stop, stopped) = watch::channel(false);
-    let busy = tokio::spawn(keep_busy(old.roamer(2), stopped));
+    let busy = tokio::spawn(keep_busy(old.retrying_client(2), stopped));
     let leader = old.leader().await;
     let follower = old.others(leader)[0];
     let file = old.folder().join("backup");
     let backup = told(&back_up(old.client(follower).url(), &file));
     stop.send_replace(true);
     assert!(busy.await.unwrap() > 0);
-    let after = roamer.acquire(&Attempt::at("after").ttl_ms(LONG_MS)).await.ok().fence();
+    let after = retrying.acquire(&Attempt::at("after").ttl_ms(LONG_MS)).await.ok().fence();
     let last_fence = backup["last_fence"].as_u64().unwrap();
     assert!(fence <= last_fence && last_fence < after, "{backup}");
     assert_eq!(backup["node_id"], follower);
     assert_eq!(backup["cluster_id"], old.cluster_id(1).await);
     assert_eq!(backup["bytes"].as_u64().unwrap(), fs::metadata(&file).unwrap().len());
-    let seq = roamer.get("/v1/locks").await.ok().body["seq"].as_u64().unwrap();
+    let seq = retrying.get("/v1/locks").await.ok().body["seq"].as_u64().unwrap();
     old.kill_all();
     waiting.iter().for_each(tokio::task::JoinHandle::abort);
 
@@ -138,40 +138,40 @@ async fn a_cluster_is_restored_with_its_holds_queues_sessions_and_runs_and_its_f
     let first = tokio::time::timeout(PATIENCE, client.watch("", Some(seq)).next()).await.unwrap().unwrap();
     assert!(matches!(first, WatchItem::Reset(_)), "{first:?}");
 
-    let roamer = new.roamer(0);
-    assert_eq!(roamer.renew(&alice).await.ok().fence(), fence);
+    let retrying = new.retrying_client(0);
+    assert_eq!(retrying.renew(&alice).await.ok().fence(), fence);
     assert!(restored[0]["waiters"].as_u64().unwrap() >= 2);
-    assert_eq!(roamer.acquire(&Attempt::at("job").once_ms(LONG_MS)).await.code(), "already_done");
-    assert_eq!(roamer.acquire(&Attempt::at("in session")).await.code(), "held");
-    assert_eq!(roamer.lock("pool").await.ok().body["permits_out"], 2);
-    assert_eq!(roamer.lock("after").await.ok().body["state"], "free");
+    assert_eq!(retrying.acquire(&Attempt::at("job").once_ms(LONG_MS)).await.code(), "already_done");
+    assert_eq!(retrying.acquire(&Attempt::at("in session")).await.code(), "held");
+    assert_eq!(retrying.lock("pool").await.ok().body["permits_out"], 2);
+    assert_eq!(retrying.lock("after").await.ok().body["state"], "free");
     let path = format!("/v1/sessions/{session}");
-    roamer.post(&format!("{path}/renew"), &json!({"token": token}), Duration::ZERO).await.ok();
-    assert_eq!(roamer.get(&path).await.ok().body["holds"], json!(["in session"]));
+    retrying.post(&format!("{path}/renew"), &json!({"token": token}), Duration::ZERO).await.ok();
+    assert_eq!(retrying.get(&path).await.ok().body["holds"], json!(["in session"]));
     // Carol comes back before Bob, and is behind him all the same.
     let mut waiting = Vec::new();
     for (who, node) in [(&carol, 1), (&bob, 2)] {
-        let (roamer, attempt) = (new.roamer(node), who.clone());
-        waiting.push(tokio::spawn(async move { roamer.acquire(&attempt).await.ok() }));
+        let (retrying, attempt) = (new.retrying_client(node), who.clone());
+        waiting.push(tokio::spawn(async move { retrying.acquire(&attempt).await.ok() }));
     }
     queue_of(&new, "db", &["bob", "carol"]).await;
-    assert_eq!(roamer.release(&alice).await.ok().fence(), fence);
+    assert_eq!(retrying.release(&alice).await.ok().fence(), fence);
     let bobs = waiting.remove(1).await.unwrap().fence();
-    roamer.release(&bob).await.ok();
+    retrying.release(&bob).await.ok();
     let carols = waiting.remove(0).await.unwrap().fence();
     assert!(last_fence < bobs && bobs < carols, "{last_fence} {bobs} {carols}");
-    let ended = roamer.post(&format!("{path}/end"), &json!({"token": token}), Duration::ZERO).await.ok();
+    let ended = retrying.post(&format!("{path}/end"), &json!({"token": token}), Duration::ZERO).await.ok();
     assert_eq!(ended.body["released"], 1);
     new.equal_digests(&new.ids()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clusters_that_are_made_of_the_same_backup_never_hand_out_the_same_fences() {
+async fn two_restores_of_one_backup_never_share_a_fence() {
     let old = Cluster::start(1).await;
     let attempt = Attempt::at("db").ttl_ms(LONG_MS);
     let short = Attempt::at("short").ttl_ms(6_000);
-    old.roamer(0).acquire(&attempt).await.ok();
-    let fence = old.roamer(0).acquire(&short).await.ok().fence();
+    old.retrying_client(0).acquire(&attempt).await.ok();
+    let fence = old.retrying_client(0).acquire(&short).await.ok().fence();
     let file = old.folder().join("backup");
     told(&back_up(old.client(1).url(), &file));
     old.kill_all();
@@ -182,10 +182,15 @@ async fn clusters_that_are_made_of_the_same_backup_never_hand_out_the_same_fence
     let_pass(Duration::from_secs(6)).await;
     one.start_all();
     one.ready().await;
-    assert_eq!(one.roamer(0).renew(&short).await.ok().fence(), fence);
+    assert_eq!(one.retrying_client(0).renew(&short).await.ok().fence(), fence);
     let mut of_one = 0;
     for n in 0..20 {
-        of_one = one.roamer(0).acquire(&Attempt::at(format!("lock {n}")).ttl_ms(LONG_MS)).await.ok().fence();
+        of_one = one
+            .retrying_client(0)
+            .acquire(&Attempt::at(format!("lock {n}")).ttl_ms(LONG_MS))
+            .await
+            .ok()
+            .fence();
     }
     one.kill_all();
 
@@ -193,18 +198,18 @@ async fn clusters_that_are_made_of_the_same_backup_never_hand_out_the_same_fence
     restore(&file, &other, &["--drop-holds"]);
     other.start_all();
     other.ready().await;
-    let roamer = other.roamer(0);
-    assert_eq!(roamer.renew(&attempt).await.code(), "lease_forced");
-    let of_other = roamer.acquire(&Attempt::at("db")).await.ok().fence();
+    let retrying = other.retrying_client(0);
+    assert_eq!(retrying.renew(&attempt).await.code(), "lease_forced");
+    let of_other = retrying.acquire(&Attempt::at("db")).await.ok().fence();
     assert!(of_one > fence && of_other > of_one, "{fence} {of_one} {of_other}");
-    let history = roamer.get("/v1/locks/db/history").await.ok();
+    let history = retrying.get("/v1/locks/db/history").await.ok();
     assert_eq!(history.body["endings"][0]["ended"], "forced");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_restored_is_refused_before_anything_is_written() {
+async fn an_invalid_backup_is_refused_before_any_write() {
     let cluster = Cluster::start(1).await;
-    cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
+    cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     let file = cluster.folder().join("backup");
     told(&back_up(cluster.client(1).url(), &file));
     let whole = fs::read(&file).unwrap();
@@ -241,11 +246,11 @@ async fn what_cannot_be_restored_is_refused_before_anything_is_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_that_cannot_be_written_leaves_what_was_there_and_nothing_else() {
+async fn a_failed_backup_keeps_the_previous_file() {
     let place = TempDir::with_prefix("holdfast-test-disk-").unwrap();
     let Some(disk) = SmallDisk::mount(&place.path().join("disk")) else { return };
     let cluster = Cluster::start(1).await;
-    cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
+    cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     let folder = place.path().join("disk");
     let file = folder.join("backup");
     let first = told(&back_up(cluster.client(1).url(), &file));
@@ -265,9 +270,9 @@ async fn a_backup_that_cannot_be_written_leaves_what_was_there_and_nothing_else(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_goes_where_it_is_sent_also_to_pipes_devices_and_over_links() {
+async fn a_backup_can_go_to_pipes_devices_and_symlinks() {
     let cluster = Cluster::start(1).await;
-    cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
+    cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     let (place, url) = (cluster.folder(), cluster.client(1).url().to_owned());
     let is_whole = |file: &Path| check_file(file).is_ok_and(|summary| summary.header.node == 1);
 
@@ -303,10 +308,10 @@ async fn a_backup_goes_where_it_is_sent_also_to_pipes_devices_and_over_links() {
 
 /// The service could not open what belongs to root.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_root_restores_and_recovers_belongs_to_whom_the_folder_belongs() {
+async fn restore_and_recover_as_root_keep_the_directorys_owner() {
     const SERVICE: (u32, u32) = (4_711, 4_712);
     let cluster = Cluster::start(1).await;
-    cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
+    cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     let file = cluster.folder().join("backup");
     told(&back_up(cluster.client(1).url(), &file));
     let folder = cluster.folder().join("of a service");
@@ -347,13 +352,13 @@ pub(crate) async fn metric(cluster: &Cluster, node: u64, name: &str) -> Option<f
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_node_takes_backups_by_its_schedule_and_keeps_the_newest() {
+async fn scheduled_backups_run_on_each_node_and_keep_the_newest() {
     let place = TempDir::with_prefix("holdfast-test-").unwrap();
     let folder = place.path().join("backups");
     let args = ["--backup-every", "1s", "--backup-dir", folder.to_str().unwrap(), "--backup-keep", "2"];
     let args = args.map(str::to_owned).to_vec();
     let cluster = Setup { args, ..Setup::nodes(2) }.start().await;
-    let fence = cluster.roamer(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok().fence();
+    let fence = cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok().fence();
     fs::create_dir_all(&folder).unwrap();
     fs::write(folder.join("of-somebody-else"), "").unwrap();
     for node in cluster.ids() {
@@ -381,7 +386,7 @@ async fn each_node_takes_backups_by_its_schedule_and_keeps_the_newest() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_scheduled_backup_that_fails_is_said_and_counted_and_the_node_serves_on() {
+async fn a_failed_scheduled_backup_is_logged_and_counted() {
     let place = TempDir::with_prefix("holdfast-test-").unwrap();
     let folder = place.path().join("in the way");
     fs::write(&folder, "").unwrap();
@@ -440,7 +445,7 @@ async fn read_slowly(mut stream: TcpStream) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_reader_gets_its_backup_and_a_silent_one_is_cut_and_neither_holds_anybody_up() {
+async fn a_slow_reader_gets_its_backup_and_a_stalled_one_is_cut() {
     let cluster = Cluster::start(1).await;
     fill(&cluster).await;
     // A first backup fills the allocator's pools before memory is measured.

@@ -29,15 +29,15 @@ fn cut(file: &Path, bytes: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_torn_tail_of_a_followers_log_is_trimmed_said_and_fetched_again() {
+async fn a_torn_log_tail_is_trimmed_logged_and_refetched() {
     let cluster = Cluster::start(3).await;
-    let roamer = cluster.roamer(0);
+    let retrying = cluster.retrying_client(0);
     for (round, bytes) in [1, 7, 40, 100].into_iter().enumerate() {
         let leader = cluster.leader().await;
         let torn = cluster.node(cluster.others(leader)[0]);
         torn.kill();
         for number in 0..5 {
-            roamer.acquire(&Attempt::at(format!("lock-{round}-{number}")).ttl_ms(LONG_MS)).await.ok();
+            retrying.acquire(&Attempt::at(format!("lock-{round}-{number}")).ttl_ms(LONG_MS)).await.ok();
         }
         torn.start();
         cluster.ready().await;
@@ -57,10 +57,10 @@ async fn a_torn_tail_of_a_followers_log_is_trimmed_said_and_fetched_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_flipped_bit_in_the_middle_of_a_log_refuses_to_start_and_names_file_and_offset() {
+async fn a_flipped_bit_in_the_log_stops_the_start_with_file_and_offset() {
     let cluster = Cluster::start(3).await;
     for number in 0..50 {
-        cluster.roamer(0).acquire(&Attempt::at(format!("lock-{number}")).ttl_ms(LONG_MS)).await.ok();
+        cluster.retrying_client(0).acquire(&Attempt::at(format!("lock-{number}")).ttl_ms(LONG_MS)).await.ok();
     }
     let leader = cluster.leader().await;
     let damaged = cluster.node(cluster.others(leader)[0]);
@@ -81,7 +81,7 @@ fn flip_a_bit(file: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wiped_folder_under_an_old_id_is_refused_by_the_others() {
+async fn a_wiped_data_directory_under_an_old_id_is_refused() {
     let cluster = Cluster::start(3).await;
     cluster.settled().await; // Every node has registered its folder.
     let leader = cluster.leader().await;
@@ -110,7 +110,7 @@ fn blank(file: &Path, bytes: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_node_whose_log_has_lost_acknowledged_records_at_its_end_refuses_to_start() {
+async fn a_single_node_with_a_truncated_log_refuses_to_start() {
     let half = |file: &Path| cut(file, fs::metadata(file).unwrap().len() / 2);
     let blanked = |file: &Path| blank(file, 3_000);
     for damage in [&half as &dyn Fn(&Path), &blanked] {
@@ -140,11 +140,11 @@ async fn a_member_without_its_log_refuses_to_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wiped_folder_is_not_counted_on_by_a_cluster_that_starts_anew() {
+async fn a_wiped_node_does_not_count_towards_a_quorum_after_a_restart() {
     let cluster = Cluster::start(3).await;
     cluster.settled().await;
     let hold = Attempt::at("db").ttl_ms(LONG_MS);
-    let fence = cluster.roamer(0).acquire(&hold).await.ok().fence();
+    let fence = cluster.retrying_client(0).acquire(&hold).await.ok().fence();
     cluster.equal_digests(&cluster.ids()).await;
     cluster.kill_all();
     let wiped = cluster.node(1);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use holdfast_tests::{Attempt, Cluster, PATIENCE, Roamer, Setup, eventually};
+use holdfast_tests::{Attempt, Cluster, PATIENCE, RetryingClient, Setup, eventually};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -69,13 +69,13 @@ async fn let_node_one_lead(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_short_of_space_lets_another_lead_and_serves_again_once_there_is_room() {
+async fn a_leader_low_on_disk_steps_down_and_recovers() {
     const LEFT: u64 = 8 << 20;
     let place = place();
     let Some(disk) = SmallDisk::mount(&place.path().join("disk")) else { return };
     let cluster = cluster_with_small_disk(&disk).await;
     let hold = Attempt::at("db").ttl_ms(LONG_MS);
-    let fence = cluster.roamer(0).acquire(&hold).await.ok().fence();
+    let fence = cluster.retrying_client(0).acquire(&hold).await.ok().fence();
     let_node_one_lead(&cluster).await;
 
     let ballast = disk.fill(LEFT);
@@ -93,7 +93,7 @@ async fn a_leader_short_of_space_lets_another_lead_and_serves_again_once_there_i
 }
 
 async fn cluster_goes_on_without_node_one(cluster: &Cluster) {
-    let others = Roamer::new(vec![cluster.client(2), cluster.client(3)], 0);
+    let others = RetryingClient::new(vec![cluster.client(2), cluster.client(3)], 0);
     eventually(TAKEN_OVER_WITHIN, "another node leads, and node 1 is not ready", async || {
         let leader = cluster.status(2).await?.leader_id()?;
         (leader != 1 && !cluster.node(1).is_ready().await).then_some(())
@@ -103,7 +103,7 @@ async fn cluster_goes_on_without_node_one(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_whose_disk_is_full_acknowledges_nothing_more_and_needs_no_repair() {
+async fn a_leader_with_a_full_disk_acknowledges_nothing_and_recovers() {
     const CLIENTS: usize = 8;
     let place = place();
     let Some(disk) = SmallDisk::mount(&place.path().join("disk")) else { return };
@@ -112,7 +112,7 @@ async fn a_leader_whose_disk_is_full_acknowledges_nothing_more_and_needs_no_repa
     let (stop, stopped) = watch::channel(false);
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
-        clients.spawn(take_locks(cluster.roamer(client), client, stopped.clone()));
+        clients.spawn(take_locks(cluster.retrying_client(client), client, stopped.clone()));
     }
     let ballast = disk.fill(0);
     let full = cluster.node(1);
@@ -130,7 +130,7 @@ async fn a_leader_whose_disk_is_full_acknowledges_nothing_more_and_needs_no_repa
     full.ready(PATIENCE).await;
     cluster.equal_digests(&cluster.ids()).await;
     for id in cluster.ids() {
-        let listed = Roamer::new(vec![cluster.client(id)], 0).list("lock-").await;
+        let listed = RetryingClient::new(vec![cluster.client(id)], 0).list("lock-").await;
         let found: BTreeMap<_, _> = listed
             .iter()
             .map(|lock| (lock["name"].as_str().unwrap(), lock["holders"][0]["fence"].as_u64().unwrap()))
@@ -142,11 +142,15 @@ async fn a_leader_whose_disk_is_full_acknowledges_nothing_more_and_needs_no_repa
 }
 
 /// Acquires one lock after another and returns the grants.
-async fn take_locks(roamer: Roamer, client: usize, stop: watch::Receiver<bool>) -> Vec<(String, u64)> {
+async fn take_locks(
+    retrying: RetryingClient,
+    client: usize,
+    stop: watch::Receiver<bool>,
+) -> Vec<(String, u64)> {
     let mut granted = Vec::new();
     while !*stop.borrow() {
         let lock = format!("lock-{client}-{}", granted.len());
-        granted.push((lock.clone(), roamer.acquire(&Attempt::at(lock).ttl_ms(LONG_MS)).await.ok().fence()));
+        granted.push((lock.clone(), retrying.acquire(&Attempt::at(lock).ttl_ms(LONG_MS)).await.ok().fence()));
     }
     granted
 }
@@ -159,7 +163,7 @@ async fn lone_node_with_a_hold(disk: &SmallDisk) -> (Cluster, Attempt, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_node_whose_disk_is_full_serves_again_by_itself_once_there_is_room() {
+async fn a_single_node_recovers_from_a_full_disk() {
     let place = place();
     let Some(disk) = SmallDisk::mount(&place.path().join("disk")) else { return };
     let (cluster, hold, fence) = lone_node_with_a_hold(&disk).await;
@@ -188,7 +192,7 @@ async fn a_lone_node_whose_disk_is_full_serves_again_by_itself_once_there_is_roo
     node.kill();
     node.start();
     node.ready(PATIENCE).await;
-    let listed = cluster.roamer(0).list("after").await;
+    let listed = cluster.retrying_client(0).list("after").await;
     assert_eq!(listed[0]["holders"][0]["fence"].as_u64(), Some(after));
 }
 
@@ -214,7 +218,7 @@ async fn a_node_that_starts_on_a_full_disk_serves_once_there_is_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_whose_disk_is_full_still_passes_calls_on() {
+async fn a_follower_with_a_full_disk_still_forwards_calls() {
     const LONGER_THAN_AN_ELECTION: Duration = Duration::from_secs(3);
     let place = place();
     let Some(disk) = SmallDisk::mount(&place.path().join("disk")) else { return };
@@ -223,9 +227,9 @@ async fn a_follower_whose_disk_is_full_still_passes_calls_on() {
         cluster.client(2).post("/v1/cluster/transfer", &json!({"to": 2}), PATIENCE).await.unwrap().ok();
     }
     let hold = Attempt::at("db").ttl_ms(LONG_MS);
-    let fence = cluster.roamer(1).acquire(&hold).await.ok().fence();
+    let fence = cluster.retrying_client(1).acquire(&hold).await.ok().fence();
     let _ballast = disk.fill(0);
-    let others = Roamer::new(vec![cluster.client(2), cluster.client(3)], 0);
+    let others = RetryingClient::new(vec![cluster.client(2), cluster.client(3)], 0);
     eventually(PATIENCE, "node 1 cannot write", async || {
         others.renew(&hold).await.ok();
         cluster.node(1).log().contains("the disk is full").then_some(())

@@ -21,7 +21,7 @@ fn is_log(descriptor: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_success_leaves_after_its_entry_was_written_and_synced() {
+async fn every_success_is_answered_after_its_fsync() {
     const CLIENTS: usize = 4;
     const LOCKS_EACH: usize = 8;
     if require_program("strace").is_none() {
@@ -32,13 +32,13 @@ async fn every_success_leaves_after_its_entry_was_written_and_synced() {
     let mut clients = JoinSet::new();
     let name = |client: usize, number: usize| format!("durable-{client}-{number}-");
     for client in 0..CLIENTS {
-        let roamer = cluster.roamer(0);
+        let retrying = cluster.retrying_client(0);
         clients.spawn(async move {
             for number in 0..LOCKS_EACH {
                 let attempt = Attempt::at(name(client, number));
-                roamer.acquire(&attempt).await.ok();
-                roamer.renew(&attempt).await.ok();
-                roamer.release(&attempt).await.ok();
+                retrying.acquire(&attempt).await.ok();
+                retrying.renew(&attempt).await.ok();
+                retrying.release(&attempt).await.ok();
             }
         });
     }
@@ -80,7 +80,7 @@ const VOTE_RECORD: [u8; 3] = [b'H', b'R', 2];
 const FRAME_KIND_AT: usize = 12;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_vote_is_synced_before_it_is_given() {
+async fn a_vote_is_answered_after_its_fsync() {
     if require_program("strace").is_none() {
         return;
     }
@@ -126,7 +126,7 @@ fn votes_after_their_sync(events: &[Event]) -> usize {
 
 /// The script prints its own findings. It exits with 77 if this machine cannot run it.
 #[test]
-fn what_was_acknowledged_is_there_after_power_cuts() {
+fn acknowledged_changes_survive_power_cuts() {
     const ROUNDS: &str = "4";
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("chaos/power-cuts");
     let output = Command::new(script)

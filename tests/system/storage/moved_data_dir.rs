@@ -19,7 +19,7 @@ async fn take_locks(client: Client) -> Vec<Attempt> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_folder_is_moved_stops_and_has_all_that_it_confirmed_once_the_folder_is_back() {
+async fn a_moved_data_directory_stops_the_node_without_data_loss() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(1);
     let first = Attempt::at("first").ttl_ms(LONG_MS);
@@ -44,7 +44,7 @@ async fn a_node_whose_folder_is_moved_stops_and_has_all_that_it_confirmed_once_t
 
 /// The node gets no requests, so it writes nothing.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_idle_node_notices_as_well_that_its_log_was_removed() {
+async fn an_idle_node_detects_a_deleted_log() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(1);
     for entry in fs::read_dir(node.data_dir()).unwrap() {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use holdfast_tests::{Attempt, Client, Cluster, ClusterView, PATIENCE, Roamer, eventually};
+use holdfast_tests::{Attempt, Client, Cluster, ClusterView, PATIENCE, RetryingClient, eventually};
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -23,7 +23,7 @@ fn operations() -> usize {
 
 /// Acquires and releases, with names, owners and metadata as long as they may be, until so many operations are done.
 async fn operate(clients: Vec<Client>, number: usize, done: Arc<AtomicUsize>, wanted: usize) {
-    let roamer = Roamer::new(clients, number);
+    let retrying = RetryingClient::new(clients, number);
     let words = "x".repeat(1_000);
     for round in 0.. {
         if done.fetch_add(2, Ordering::Relaxed) >= wanted {
@@ -32,8 +32,8 @@ async fn operate(clients: Vec<Client>, number: usize, done: Arc<AtomicUsize>, wa
         let lock = format!("{:x<512}", format!("lock-{}-", (number + round * CLIENTS) % LOCKS));
         let attempt = Attempt::at(lock).owner("x".repeat(256)).wait_ms(60_000);
         let attempt = attempt.metadata(json!({ "words": words }));
-        roamer.acquire(&attempt).await.ok();
-        roamer.release(&attempt).await.ok();
+        retrying.acquire(&attempt).await.ok();
+        retrying.release(&attempt).await.ok();
     }
 }
 
@@ -66,10 +66,10 @@ async fn cluster_with_purged_log() -> (Cluster, u64, u64) {
     away.kill();
     // The snapshot must also carry the finished run of a free lock.
     let run = Attempt::at("done").once_ms(86_400_000);
-    let roamer = cluster.roamer(0);
-    roamer.acquire(&run).await.ok();
+    let retrying = cluster.retrying_client(0);
+    retrying.acquire(&run).await.ok();
     let body = json!({"token": run.token, "done": true});
-    let released = roamer.post("/v1/locks/done/release", &body, PATIENCE).await.ok();
+    let released = retrying.post("/v1/locks/done/release", &body, PATIENCE).await.ok();
     assert_eq!(released.body["done"], true);
 
     let others: Vec<_> = cluster.others(away.id()).iter().map(|id| cluster.client(*id)).collect();
@@ -103,7 +103,7 @@ async fn snapshots_measured(cluster: &Cluster, work: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_was_away_for_longer_than_the_log_catches_up_and_folders_stay_small() {
+async fn a_follower_catches_up_by_snapshot_and_disk_use_stays_bounded() {
     let (cluster, fence, away) = cluster_with_purged_log().await;
     let away = cluster.node(away);
     away.start();

@@ -144,7 +144,7 @@ fn traefik(program: &Path, lines: &[String], nodes: &Nodes) -> Balancer {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn load_balancers_pass_over_a_node_that_is_not_ready() {
+async fn load_balancers_skip_a_node_that_is_not_ready() {
     let nodes = Nodes::start().await;
     if let Some(program) = require_program("haproxy") {
         let lines = &blocks("haproxy")[0];

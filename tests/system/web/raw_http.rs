@@ -30,7 +30,7 @@ fn head(rest: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_huge_body_is_refused_before_it_is_read_and_an_endless_one_once_it_is_too_long() {
+async fn huge_and_endless_bodies_are_refused_early() {
     let cluster = Cluster::start(1).await;
     let address = cluster.node(1).addresses().client;
     let begun = Instant::now();
@@ -45,7 +45,7 @@ async fn a_huge_body_is_refused_before_it_is_read_and_an_endless_one_once_it_is_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_that_does_not_come_is_given_up_and_holds_nobody_up() {
+async fn a_missing_body_times_out_and_blocks_no_other_call() {
     const GIVEN_UP_WITHIN: Duration = Duration::from_secs(15);
     let cluster = Cluster::start(1).await;
     let address = cluster.node(1).addresses().client;
@@ -59,7 +59,7 @@ async fn a_body_that_does_not_come_is_given_up_and_holds_nobody_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_asks_before_it_sends_is_told_to_go_on() {
+async fn expect_100_continue_is_answered() {
     let cluster = Cluster::start(1).await;
     let address = cluster.node(1).addresses().client;
     let (status, mut stream) =
@@ -72,7 +72,7 @@ async fn a_client_that_asks_before_it_sends_is_told_to_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_http_is_refused_or_cut_and_the_node_goes_on() {
+async fn garbage_on_the_client_port_is_refused() {
     let cluster = Cluster::start(1).await;
     let address = cluster.node(1).addresses().client;
     for request in ["\r\n\r\n\0\0\0", "GET\r\n\r\n", "GET / HTTP/9.9\r\n\r\n", "{\"token\":1}\r\n\r\n"] {

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn the_gap_is_the_longest_one_that_the_fault_could_have_made() {
+    fn the_longest_gap_since_the_fault_counts() {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
         let results = at(start, &[0, 900, 910, 1_300, 1_310]);
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_steady_once_grants_have_come_without_a_gap_for_long_enough() {
+    fn a_cluster_is_steady_after_a_second_without_a_gap() {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
         let grants: Vec<u64> = (20..=30).map(|number| number * 100).collect();

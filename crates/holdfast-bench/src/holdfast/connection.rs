@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_whole_when_its_body_is() {
+    fn a_response_is_complete_with_its_body() {
         let whole = b"HTTP/1.1 409 Conflict\r\nContent-Length: 2\r\ndate: x\r\n\r\n{}";
         for end in 0..whole.len() {
             assert_eq!(parse(&whole[..end]), Ok(None), "after {end} bytes");
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_a_length_is_refused_and_not_waited_for() {
+    fn a_response_without_content_length_is_refused() {
         parse(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n").unwrap_err();
         parse(b"SSH-2.0-x\r\n\r\n").unwrap_err();
     }

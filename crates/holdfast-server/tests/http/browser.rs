@@ -72,7 +72,7 @@ async fn serve(listener: TcpListener, page: String) -> String {
 }
 
 #[tokio::test]
-async fn a_page_that_somebody_visits_takes_no_lock_of_a_node_on_his_machine() {
+async fn a_foreign_page_cannot_lock_through_localhost() {
     let service = Service::start().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
@@ -91,7 +91,7 @@ async fn a_page_that_somebody_visits_takes_no_lock_of_a_node_on_his_machine() {
 }
 
 #[tokio::test]
-async fn a_page_whose_name_is_pointed_at_the_machine_reads_nothing() {
+async fn dns_rebinding_reads_nothing() {
     let service = Service::start().await;
     let port = service.addr().rsplit_once(':').unwrap().1;
     let profile = tempfile::tempdir().unwrap();

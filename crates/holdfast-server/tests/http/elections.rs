@@ -44,7 +44,7 @@ async fn election(service: &Service) -> Value {
 }
 
 #[tokio::test]
-async fn who_campaigns_first_leads_and_everybody_sees_what_it_says() {
+async fn the_first_candidate_leads_and_its_value_is_visible() {
     let service = Service::start().await;
     let nobody = json!({"name": "x", "leader": null, "candidates": [], "candidate_count": 0, "seq": 0});
     assert_eq!(election(&service).await, nobody);
@@ -94,7 +94,7 @@ async fn an_election_is_the_lock_of_that_name_and_its_value_the_metadata() {
 }
 
 #[tokio::test]
-async fn a_campaign_that_says_nothing_has_the_value_null() {
+async fn a_campaign_without_a_value_has_null() {
     let service = Service::start().await;
     assert_eq!(service.call("POST", &path("campaign"), None).await.ok()["value"], Value::Null);
     assert_eq!(election(&service).await["leader"]["value"], Value::Null);
@@ -102,7 +102,7 @@ async fn a_campaign_that_says_nothing_has_the_value_null() {
 }
 
 #[tokio::test]
-async fn a_leader_proclaims_and_a_repeated_call_of_either_kind_is_the_same() {
+async fn repeated_campaigns_and_proclaims_are_idempotent() {
     let service = Service::start().await;
     let lead = leads(&service, 'a', json!(1)).await;
     for _ in 0..2 {
@@ -124,7 +124,7 @@ async fn a_leader_proclaims_and_a_repeated_call_of_either_kind_is_the_same() {
 }
 
 #[tokio::test]
-async fn a_hand_over_passes_those_in_front_and_both_sides_are_told() {
+async fn a_hand_over_skips_the_queue_and_answers_both_sides() {
     let service = Service::start().await;
     let lead = leads(&service, 'a', Value::Null).await;
     let _front = waits(&service, 'b', 1).await;
@@ -163,7 +163,7 @@ async fn a_candidate_that_resigns_leaves_the_queue() {
 }
 
 #[tokio::test]
-async fn what_an_election_does_not_take_is_refused_by_field_and_limit() {
+async fn invalid_election_fields_are_refused_with_their_limits() {
     let service = Service::start().await;
     for (action, more, words) in [
         ("campaign", json!({"value": "x".repeat(1_023)}), ["`value`", "1024 bytes"]),

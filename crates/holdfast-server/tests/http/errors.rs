@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::client::{Service, token};
 
 #[tokio::test]
-async fn a_busy_lock_tells_who_holds_it_and_when_to_come_back() {
+async fn a_busy_lock_names_its_holder_and_retry_after() {
     let service = Service::start().await;
     let grant = service
         .post("/v1/locks/x/acquire", json!({"token": token('a'), "owner": "alice", "ttl_ms": 20_000}))
@@ -25,7 +25,7 @@ async fn a_busy_lock_tells_who_holds_it_and_when_to_come_back() {
 }
 
 #[tokio::test]
-async fn a_repeated_acquire_gives_the_same_grant_and_other_parameters_a_conflict() {
+async fn a_repeated_acquire_is_idempotent_unless_its_parameters_differ() {
     let service = Service::start().await;
     let body = json!({"token": token('a'), "owner": "alice", "metadata": {"b": 1, "a": [2]}});
     let first = service.post("/v1/locks/x/acquire", body.clone()).await.ok();
@@ -44,7 +44,7 @@ async fn a_repeated_acquire_gives_the_same_grant_and_other_parameters_a_conflict
 }
 
 #[tokio::test]
-async fn a_token_that_never_held_the_lock_is_told_so() {
+async fn an_unknown_token_is_not_the_holder() {
     let service = Service::start().await;
     for action in ["renew", "release"] {
         let path = format!("/v1/locks/x/{action}");
@@ -73,7 +73,7 @@ async fn a_released_hold_can_be_released_again_but_not_revived() {
 }
 
 #[tokio::test]
-async fn a_lease_that_ran_out_is_not_mistaken_for_anything_else() {
+async fn an_expired_lease_has_its_own_error_code() {
     let service = Service::start().await;
     let body = json!({"token": token('a'), "ttl_ms": 100});
     service.post("/v1/locks/x/acquire", body.clone()).await.ok();
@@ -87,7 +87,7 @@ async fn a_lease_that_ran_out_is_not_mistaken_for_anything_else() {
 }
 
 #[tokio::test]
-async fn a_wait_that_is_over_is_no_fault_of_the_server() {
+async fn a_wait_timeout_is_no_server_error() {
     let service = Service::start().await;
     service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
     let reply = service.post("/v1/locks/x/acquire", json!({"token": token('b'), "wait_ms": 50})).await;
@@ -105,7 +105,7 @@ async fn a_wait_that_is_over_is_no_fault_of_the_server() {
 }
 
 #[tokio::test]
-async fn the_service_makes_a_token_where_none_is_given() {
+async fn a_missing_token_is_generated() {
     let service = Service::start().await;
     let grant = service.call("POST", "/v1/locks/x/acquire", None).await.ok();
     assert_eq!((&grant["owner"], &grant["ttl_ms"]), (&json!("anonymous"), &json!(30_000)));

@@ -27,7 +27,7 @@ fn once() -> Value {
 }
 
 #[tokio::test]
-async fn a_delay_is_shown_and_told_and_over_in_time() {
+async fn a_delay_after_a_loss_is_reported_and_ends_in_time() {
     let service = Service::start().await;
     acquire(&service, 'a', json!({"ttl_ms": 100, "delay_ms": 1_500})).await.ok();
     while lock(&service).await["state"] == "held" {}
@@ -47,7 +47,7 @@ async fn a_delay_is_shown_and_told_and_over_in_time() {
 }
 
 #[tokio::test]
-async fn an_early_release_says_when_it_takes_effect() {
+async fn a_release_within_the_minimum_hold_says_when_it_takes_effect() {
     let service = Service::start().await;
     acquire(&service, 'a', json!({"min_hold_ms": 1_000})).await.ok();
     let released = release(&service, 'a', json!({})).await.ok();
@@ -63,7 +63,7 @@ async fn an_early_release_says_when_it_takes_effect() {
 }
 
 #[tokio::test]
-async fn what_is_left_of_the_longest_hold_is_told_with_each_grant() {
+async fn each_grant_reports_the_rest_of_the_maximum_hold() {
     let service = Service::start().await;
     let grant = acquire(&service, 'a', json!({"max_hold_ms": 1_000})).await.ok();
     assert_eq!((&grant["max_left_ms"], &grant["expires_in_ms"]), (&json!(1_000), &json!(1_000)));
@@ -80,7 +80,7 @@ async fn what_is_left_of_the_longest_hold_is_told_with_each_grant() {
 }
 
 #[tokio::test]
-async fn a_completed_run_is_told_to_those_who_ask_and_to_those_who_wait() {
+async fn a_completed_once_run_is_reported_to_new_and_waiting_clients() {
     let service = Service::start().await;
     let fence = acquire(&service, 'a', once()).await.ok()["fence"].clone();
     let waiting = json!({"token": token('b'), "wait_ms": 60_000, "once": {"period_ms": PERIOD_MS}});
@@ -108,7 +108,7 @@ async fn a_completed_run_is_told_to_those_who_ask_and_to_those_who_wait() {
 }
 
 #[tokio::test]
-async fn terms_that_cannot_be_are_refused_with_field_and_limits() {
+async fn invalid_hold_options_are_refused_with_their_limits() {
     let service = Service::start().await;
     for (more, parts) in [
         (json!({"delay_ms": 300_001}), ["`delay_ms`", "300000 milliseconds"]),
@@ -131,7 +131,7 @@ async fn terms_that_cannot_be_are_refused_with_field_and_limits() {
 }
 
 #[tokio::test]
-async fn many_locks_take_no_terms_and_a_lead_takes_those_of_a_lock() {
+async fn hold_options_apply_to_elections_but_not_to_many_locks() {
     let service = Service::start().await;
     for field in ["delay_ms", "min_hold_ms", "max_hold_ms", "once"] {
         let problem = service.post("/v1/acquire", json!({(field): 1_000})).await.problem("invalid_argument");
@@ -148,7 +148,7 @@ async fn many_locks_take_no_terms_and_a_lead_takes_those_of_a_lock() {
 }
 
 #[tokio::test]
-async fn the_same_token_with_other_terms_is_a_conflict() {
+async fn the_same_token_with_other_hold_options_is_a_conflict() {
     let service = Service::start().await;
     let asked = json!({"delay_ms": 5, "min_hold_ms": 6, "max_hold_ms": 60_000, "once": {"period_ms": 5_000}});
     acquire(&service, 'a', asked.clone()).await.ok();

@@ -53,7 +53,7 @@ async fn a_thousand_lock_names_add_no_series() {
 }
 
 #[tokio::test]
-async fn every_way_of_asking_for_a_lock_is_counted_by_its_outcome() {
+async fn every_kind_of_acquire_is_counted_by_outcome() {
     let service = Service::start_with_prefixes("jobs/").await;
     service.post("/v1/locks/jobs%2F1/acquire", json!({"token": token('a')})).await.ok();
     service

@@ -21,7 +21,7 @@ fn post(path: &str, headers: &str, body: &str) -> String {
 const JSON: &str = "Content-Type: application/json\r\n";
 
 #[tokio::test]
-async fn a_body_that_is_no_object_of_known_fields_is_refused_by_name() {
+async fn malformed_json_and_unknown_fields_are_refused_by_name() {
     let service = Service::start().await;
     let token = token('a');
     let bodies = [
@@ -103,7 +103,7 @@ async fn the_other_fields_of_an_acquire_have_their_limits() {
 }
 
 #[tokio::test]
-async fn a_body_that_is_not_declared_as_json_is_refused() {
+async fn a_content_type_other_than_json_is_refused() {
     let service = Service::start().await;
     let body = format!("{{\"token\":\"{}\"}}", token('a'));
     for path in POSTS {
@@ -124,7 +124,7 @@ async fn a_body_that_is_not_declared_as_json_is_refused() {
 }
 
 #[tokio::test]
-async fn a_body_that_announces_too_much_is_refused_before_it_is_sent() {
+async fn a_large_content_length_is_refused_before_the_body() {
     let service = Service::start().await;
     let head = "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: test\r\nContent-Type: application/json\r\n\
                 Content-Length: 100000000\r\n\r\n";
@@ -135,7 +135,7 @@ async fn a_body_that_announces_too_much_is_refused_before_it_is_sent() {
 }
 
 #[tokio::test]
-async fn a_client_that_sends_100_megabytes_all_the_same_still_gets_its_answer() {
+async fn a_client_that_sends_100_megabytes_gets_the_refusal() {
     let service = Service::start().await;
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();
     let head = "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: test\r\nContent-Type: application/json\r\n\
@@ -154,7 +154,7 @@ async fn a_client_that_sends_100_megabytes_all_the_same_still_gets_its_answer() 
 }
 
 #[tokio::test]
-async fn a_body_in_chunks_is_cut_at_its_limit() {
+async fn a_chunked_body_is_cut_at_the_limit() {
     let service = Service::start().await;
     let mut request = String::from(
         "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: test\r\nConnection: close\r\nContent-Type: application/json\r\n\
@@ -170,7 +170,7 @@ async fn a_body_in_chunks_is_cut_at_its_limit() {
 }
 
 #[tokio::test]
-async fn a_body_in_many_chunks_is_put_together() {
+async fn a_chunked_body_is_reassembled() {
     let service = Service::start().await;
     let body = format!("{{\"token\":\"{}\",\"owner\":\"in pieces\"}}", token('a'));
     let mut request = String::from(
@@ -185,7 +185,7 @@ async fn a_body_in_many_chunks_is_put_together() {
 }
 
 #[tokio::test]
-async fn a_body_that_comes_too_slowly_is_given_up() {
+async fn a_slow_body_times_out() {
     let service = Service::start().await;
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();
     stream
@@ -199,7 +199,7 @@ async fn a_body_that_comes_too_slowly_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_method_that_a_path_does_not_take_is_refused_with_those_that_it_takes() {
+async fn a_wrong_method_is_refused_with_the_allow_header() {
     let service = Service::start().await;
     let body = || Some(json!({"token": token('a')}));
     for path in POSTS {
@@ -273,7 +273,7 @@ async fn an_unknown_path_and_an_unknown_parameter_are_refused() {
 }
 
 #[tokio::test]
-async fn a_client_that_asks_before_it_sends_is_told_to_go_on() {
+async fn expect_100_continue_is_answered() {
     let service = Service::start().await;
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();
     let head = "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: test\r\nConnection: close\r\nExpect: 100-continue\r\n\
@@ -288,7 +288,7 @@ async fn a_client_that_asks_before_it_sends_is_told_to_go_on() {
 }
 
 #[tokio::test]
-async fn what_is_no_http_at_all_is_refused_with_a_status() {
+async fn garbage_is_refused_with_an_http_status() {
     let service = Service::start().await;
     for bytes in [
         "GET /v1/locks/a b HTTP/1.1\r\nHost: test\r\n\r\n",
@@ -304,7 +304,7 @@ async fn what_is_no_http_at_all_is_refused_with_a_status() {
 }
 
 #[tokio::test]
-async fn a_connection_is_used_again_after_a_refusal() {
+async fn keep_alive_survives_a_refusal() {
     let service = Service::start().await;
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();
     let refused = "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: test\r\nContent-Type: application/json\r\n\

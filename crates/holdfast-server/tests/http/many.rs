@@ -32,7 +32,7 @@ async fn waits(service: &Service, node: usize, path: &str, body: Value, queue: &
 }
 
 #[tokio::test]
-async fn all_are_granted_renewed_and_released_under_one_token() {
+async fn many_locks_are_granted_renewed_and_released_under_one_token() {
     let service = Service::start().await;
     let granted = acquire(&service, 'a', &["b/1", "a"], json!({"ttl_ms": 5_000})).await.ok();
     assert_eq!((&granted["token"], &granted["ttl_ms"]), (&json!(token('a')), &json!(5_000)));
@@ -81,7 +81,7 @@ async fn the_first_busy_lock_is_named_and_nothing_is_taken() {
 }
 
 #[tokio::test]
-async fn one_who_waits_for_many_at_any_node_is_told_when_he_has_them_all() {
+async fn a_waiter_for_many_locks_is_granted_all_at_any_node() {
     let service = Service::start_nodes(3).await;
     for lock in ["a", "b"] {
         service.post(&format!("/v1/locks/{lock}/acquire"), json!({"token": token('x')})).await.ok();
@@ -103,7 +103,7 @@ async fn one_who_waits_for_many_at_any_node_is_told_when_he_has_them_all() {
 }
 
 #[tokio::test]
-async fn a_wait_for_many_ends_in_all_queues_with_its_client_its_time_or_its_release() {
+async fn disconnect_timeout_and_release_leave_all_queues() {
     let service = Service::start().await;
     service.post("/v1/locks/b/acquire", json!({"token": token('x')})).await.ok();
     let over = acquire(&service, 'a', &["a", "b"], json!({"wait_ms": 50})).await.problem("wait_timeout");
@@ -125,7 +125,7 @@ async fn a_wait_for_many_ends_in_all_queues_with_its_client_its_time_or_its_rele
 }
 
 #[tokio::test]
-async fn a_wait_that_closes_a_cycle_is_refused_with_its_locks_whichever_node_it_comes_to() {
+async fn a_deadlock_is_refused_with_its_locks_at_any_node() {
     let service = Service::start_nodes(3).await;
     let single = |letter: char, wait_ms: u64| json!({"token": token(letter), "owner": letter.to_string(), "wait_ms": wait_ms});
     service.post("/v1/locks/a/acquire", single('a', 0)).await.ok();
@@ -144,7 +144,7 @@ async fn a_wait_that_closes_a_cycle_is_refused_with_its_locks_whichever_node_it_
 }
 
 #[tokio::test]
-async fn what_is_outside_the_limits_is_refused_by_field_and_limit() {
+async fn invalid_fields_of_many_locks_are_refused_with_their_limits() {
     let service = Service::start().await;
     let names = |count: usize| (0..count).map(|n| json!({"name": n.to_string()})).collect::<Vec<_>>();
     let long = "x".repeat(513);

@@ -100,7 +100,7 @@ async fn a_name_outside_its_limits_is_refused_with_the_rule() {
 }
 
 #[tokio::test]
-async fn a_bare_slash_in_a_name_is_answered_with_how_to_write_it() {
+async fn an_unencoded_slash_gets_a_hint_to_percent_encode() {
     let service = Service::start().await;
     for path in ["/v1/locks/a/b", "/v1/locks/a//acquire", "/v1/locks/../cluster/acquire", "/v1/locks/a/"] {
         let reply = service.call("POST", path, Some(json!({}))).await;
@@ -111,7 +111,7 @@ async fn a_bare_slash_in_a_name_is_answered_with_how_to_write_it() {
 }
 
 #[tokio::test]
-async fn no_lock_stands_in_the_way_of_another_whose_name_begins_like_it() {
+async fn names_with_a_common_prefix_do_not_block_each_other() {
     let service = Service::start().await;
     let names = ["a", "a/", "a/1", "a1", "ab", "a/b/c"];
     for name in names {
@@ -130,7 +130,7 @@ async fn no_lock_stands_in_the_way_of_another_whose_name_begins_like_it() {
 }
 
 #[tokio::test]
-async fn pages_of_a_list_fit_together() {
+async fn pagination_lists_every_lock_once() {
     let service = Service::start().await;
     for name in ["p/1", "p/2", "p/3", "q"] {
         service.post(&path_of(name, "/acquire"), json!({"token": token('a')})).await.ok();
@@ -143,7 +143,7 @@ async fn pages_of_a_list_fit_together() {
 }
 
 #[tokio::test]
-async fn every_route_with_a_name_takes_it_from_the_query_whatever_the_path_has() {
+async fn a_name_in_the_query_overrides_the_path_on_every_route() {
     let service = Service::start().await;
     assert_eq!(service.post("/v1/locks/-/acquire?name=..", json!({})).await.ok()["name"], "..");
     assert_eq!(service.get("/v1/locks/..").await.ok()["state"], "held");

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::client::{Service, token};
 
 #[tokio::test]
-async fn a_node_that_leads_is_alive_and_ready() {
+async fn a_leader_passes_livez_and_readyz() {
     let service = Service::start().await;
     assert_eq!(service.get("/livez").await.ok(), json!({"status": "alive"}));
     assert_eq!(service.get("/readyz").await.ok(), json!({"status": "ready"}));
@@ -13,7 +13,7 @@ async fn a_node_that_leads_is_alive_and_ready() {
 }
 
 #[tokio::test]
-async fn a_ready_node_tells_what_it_has_in_lines_or_as_json() {
+async fn readyz_lists_its_checks_as_text_or_json() {
     let service = Service::start().await;
     for path in ["/readyz?verbose", "/readyz?verbose=true&format=text", "/readyz?format=text"] {
         let reply = service.get(path).await;
@@ -61,7 +61,7 @@ async fn the_cluster_shows_its_one_member() {
 }
 
 #[tokio::test]
-async fn metrics_count_what_was_asked_and_name_no_lock() {
+async fn metrics_count_requests_and_name_no_lock() {
     let service = Service::start().await;
     service.post("/v1/locks/precious/acquire", json!({"token": token('a')})).await.ok();
     service.post("/v1/locks/precious/acquire", json!({"token": token('b')})).await.problem("held");
@@ -84,7 +84,7 @@ async fn metrics_count_what_was_asked_and_name_no_lock() {
 }
 
 #[tokio::test]
-async fn a_request_id_comes_back_or_is_made() {
+async fn a_request_id_is_echoed_or_generated() {
     let service = Service::start().await;
     let with_id =
         "GET /v1/nowhere HTTP/1.1\r\nHost: test\r\nConnection: close\r\nX-Request-Id: job 17\r\n\r\n";
@@ -97,7 +97,7 @@ async fn a_request_id_comes_back_or_is_made() {
 }
 
 #[tokio::test]
-async fn a_stale_answer_says_so() {
+async fn a_stale_read_is_marked() {
     let service = Service::start().await;
     service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
     for path in ["/v1/locks/x", "/v1/locks"] {
@@ -122,7 +122,7 @@ async fn the_digest_changes_with_the_state() {
 }
 
 #[tokio::test]
-async fn the_service_describes_itself() {
+async fn the_openapi_document_is_served() {
     let service = Service::start().await;
     let api = service.get("/openapi.json").await.ok();
     assert!(api["openapi"].as_str().unwrap().starts_with("3.1"));
@@ -131,7 +131,7 @@ async fn the_service_describes_itself() {
 }
 
 #[tokio::test]
-async fn a_body_that_is_too_large_is_told_so_over_http2_as_well() {
+async fn an_oversized_body_is_refused_over_http2() {
     let service = Service::start().await;
     let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
     let url = format!("http://{}/v1/locks/x/acquire", service.addr());
@@ -143,7 +143,7 @@ async fn a_body_that_is_too_large_is_told_so_over_http2_as_well() {
 }
 
 #[tokio::test]
-async fn http_2_is_spoken_without_negotiation() {
+async fn http2_works_with_prior_knowledge() {
     let service = Service::start().await;
     let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
     let url = format!("{}/v1/locks/x/acquire", service.cluster.urls()[0]);

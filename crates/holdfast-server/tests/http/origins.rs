@@ -30,7 +30,7 @@ async fn status(service: &Service, method: &str, path: &str, headers: &str) -> u
 }
 
 #[tokio::test]
-async fn every_route_serves_pages_of_the_node_itself_and_programs_and_no_other_page() {
+async fn every_route_refuses_a_foreign_origin_and_serves_programs() {
     let service = Service::start().await;
     let host = service.addr().to_owned();
     let operations = operations(&service.get("/openapi.json").await.ok());
@@ -53,7 +53,7 @@ async fn every_route_serves_pages_of_the_node_itself_and_programs_and_no_other_p
 }
 
 #[tokio::test]
-async fn a_refused_page_is_told_why_and_has_changed_nothing() {
+async fn a_foreign_origin_gets_the_reason_and_changes_nothing() {
     let service = Service::start().await;
     let request = "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: localhost\r\nOrigin: http://evil.example\r\n\
                    Connection: close\r\n\r\n";
@@ -65,7 +65,7 @@ async fn a_refused_page_is_told_why_and_has_changed_nothing() {
 }
 
 #[tokio::test]
-async fn curl_needs_no_content_type_and_a_form_of_a_page_is_none() {
+async fn curl_needs_no_content_type_but_a_browser_form_is_refused() {
     let service = Service::start().await;
     let host = service.addr().to_owned();
     let body = json!({"token": token('a')}).to_string();

@@ -12,7 +12,7 @@ async fn get(service: &Service, path: &str, headers: &str) -> Reply {
 }
 
 #[tokio::test]
-async fn only_browsers_are_sent_to_the_page_and_its_files_have_a_strict_policy() {
+async fn only_browsers_are_redirected_to_the_page_which_has_a_strict_csp() {
     let service = Service::start().await;
     let redirect = get(&service, "/", "Accept: text/html,*/*;q=0.8").await;
     assert_eq!((redirect.status, redirect.header("location")), (302, Some("/ui")));
@@ -41,7 +41,7 @@ async fn only_browsers_are_sent_to_the_page_and_its_files_have_a_strict_policy()
 }
 
 #[tokio::test]
-async fn a_ranking_has_current_entries_of_the_selected_locks_and_no_pages() {
+async fn a_ranking_is_current_filtered_and_not_paginated() {
     let service = Service::start().await;
     let mut tokens = Vec::new();
     for lock in ["a", "a1", "a2", "b"] {
@@ -66,7 +66,7 @@ async fn a_ranking_has_current_entries_of_the_selected_locks_and_no_pages() {
 }
 
 #[tokio::test]
-async fn events_of_the_cluster_have_no_id_and_come_only_on_request() {
+async fn cluster_events_have_no_id_and_are_opt_in() {
     let service = Service::start().await;
     let watch = async |path| {
         let mut stream = TcpStream::connect(service.addr()).await.unwrap();

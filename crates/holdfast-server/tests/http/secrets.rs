@@ -34,7 +34,7 @@ impl<'a> MakeWriter<'a> for Captured {
 }
 
 #[tokio::test]
-async fn a_token_shows_up_nowhere_but_in_its_own_grant() {
+async fn a_token_appears_only_in_its_own_grant() {
     let log = Captured::default();
     tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_writer(log.clone()).init();
     let service = Service::start().await;

@@ -68,7 +68,7 @@ async fn a_waiter_is_told_at_once_that_its_session_has_ended() {
 }
 
 #[tokio::test]
-async fn a_waiter_is_told_at_once_that_its_session_is_over() {
+async fn a_waiter_is_told_at_once_that_its_session_has_expired() {
     let service = Service::start().await;
     let id = id_of(&open(&service, 'a', 300).await);
     service.post("/v1/locks/x/acquire", json!({"token": token('b')})).await.ok();
@@ -78,7 +78,7 @@ async fn a_waiter_is_told_at_once_that_its_session_is_over() {
 }
 
 #[tokio::test]
-async fn a_hold_in_a_session_is_renewed_by_the_session_alone_and_released_by_its_own_token() {
+async fn a_session_renews_its_hold_and_the_holds_token_releases_it() {
     let service = Service::start().await;
     let id = id_of(&open(&service, 'a', 20_000).await);
     let grant =
@@ -96,7 +96,7 @@ async fn a_hold_in_a_session_is_renewed_by_the_session_alone_and_released_by_its
 }
 
 #[tokio::test]
-async fn a_session_is_used_with_its_own_token_only_and_unknown_ones_are_not_found() {
+async fn a_session_needs_its_token_and_an_unknown_one_is_not_found() {
     let service = Service::start().await;
     let id = id_of(&open(&service, 'a', 30_000).await);
     for action in ["renew", "end"] {
@@ -136,7 +136,7 @@ async fn sessions_are_listed_in_pages_without_their_tokens() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_about_a_session_is_named() {
+async fn invalid_session_fields_are_named() {
     let service = Service::start().await;
     for (body, words) in [
         (json!({"ttl_ms": 99}), ["`ttl_ms`", "between 100 and 86400000"]),
@@ -169,7 +169,7 @@ async fn what_is_wrong_about_a_session_is_named() {
 }
 
 #[tokio::test]
-async fn a_session_keeps_a_lead_and_its_end_is_the_end_of_the_lead() {
+async fn leadership_in_a_session_ends_with_the_session() {
     let service = Service::start().await;
     let id = id_of(&open(&service, 'a', 60_000).await);
     let campaign = "/v1/elections/x/campaign";
@@ -189,7 +189,7 @@ async fn a_session_keeps_a_lead_and_its_end_is_the_end_of_the_lead() {
 }
 
 #[tokio::test]
-async fn many_locks_at_once_are_kept_by_no_session() {
+async fn many_locks_refuse_a_session() {
     let service = Service::start().await;
     let id = id_of(&open(&service, 'a', 60_000).await);
     let many = in_session(&id, 'a', json!({"locks": [{"name": "x"}]}));
@@ -200,7 +200,7 @@ async fn many_locks_at_once_are_kept_by_no_session() {
 
 /// Labels do not matter: what a session holds and what it waits for belong together.
 #[tokio::test]
-async fn a_wait_that_closes_a_cycle_of_sessions_is_refused() {
+async fn a_deadlock_between_sessions_is_refused() {
     let service = Service::start().await;
     let (first, second) = (open(&service, 'a', 60_000).await, open(&service, 'b', 60_000).await);
     let (first, second) = (id_of(&first), id_of(&second));

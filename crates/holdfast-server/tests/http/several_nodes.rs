@@ -65,7 +65,7 @@ async fn with_lonely_node(look: impl AsyncFnOnce(&str)) {
 
 /// The method that HAProxy asks with unless it is told otherwise.
 #[tokio::test]
-async fn a_load_balancer_that_asks_with_options_is_told_whether_the_node_is_ready() {
+async fn an_options_health_check_reports_readiness() {
     with_lonely_node(async |addr| {
         assert_eq!(call(addr, "OPTIONS", "/readyz", None).await.status, 503);
         assert_eq!(call(addr, "OPTIONS", "/livez", None).await.status, 204);
@@ -91,7 +91,7 @@ async fn frames_until_the_end(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn an_idle_http2_client_is_told_before_its_connection_ends() {
+async fn an_idle_http2_connection_gets_goaway() {
     const SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
     const GOAWAY: u8 = 7;
     with_lonely_node(async |addr| {
@@ -106,7 +106,7 @@ async fn an_idle_http2_client_is_told_before_its_connection_ends() {
 
 /// An `EventSource` gives a stream up for good after 503.
 #[tokio::test]
-async fn a_browser_that_watches_a_node_without_a_leader_is_told_to_come_back() {
+async fn an_event_source_is_told_to_retry_without_a_leader() {
     with_lonely_node(async |addr| {
         call(addr, "GET", "/v1/events", None).await.problem("no_leader");
         let of_browser = format!(
@@ -121,7 +121,7 @@ async fn a_browser_that_watches_a_node_without_a_leader_is_told_to_come_back() {
 }
 
 #[tokio::test]
-async fn a_node_tells_what_it_lacks_and_goes_on_telling_it_with_503() {
+async fn readyz_names_the_failed_check_with_503() {
     with_lonely_node(async |addr| {
         let reply = call(addr, "GET", "/readyz?verbose", None).await;
         assert_eq!((reply.status, reply.header("retry-after")), (503, Some("1")));
@@ -163,7 +163,7 @@ fn number(text: &str, series: &str) -> f64 {
 }
 
 #[tokio::test]
-async fn each_node_measures_its_part_in_a_call() {
+async fn leader_and_follower_each_measure_their_part_of_a_call() {
     let service = Service::start_nodes(3).await;
     let leader = service.get("/v1/cluster").await.ok()["leader_id"].as_u64().unwrap();
     let (follower, third) = (leader % 3 + 1, (leader + 1) % 3 + 1);
@@ -198,7 +198,7 @@ async fn each_node_measures_its_part_in_a_call() {
 }
 
 #[tokio::test]
-async fn a_node_without_a_majority_is_alive_but_not_ready_and_grants_nothing() {
+async fn a_node_without_a_quorum_is_alive_but_not_ready() {
     with_lonely_node(async |addr| {
         call(addr, "GET", "/livez", None).await.ok();
         let not_ready = call(addr, "GET", "/readyz", None).await;

@@ -26,7 +26,7 @@ async fn readers_share_a_lock_and_a_writer_does_not() {
 }
 
 #[tokio::test]
-async fn permits_are_counted_and_everybody_has_to_name_the_same_limit() {
+async fn semaphore_holders_must_name_the_same_limit() {
     let service = Service::start().await;
     acquire(&service, "pool", 'a', json!({"limit": 3, "permits": 2})).await.ok();
     acquire(&service, "pool", 'b', json!({"limit": 3, "permits": 2})).await.detail("held");
@@ -46,7 +46,7 @@ async fn permits_are_counted_and_everybody_has_to_name_the_same_limit() {
 }
 
 #[tokio::test]
-async fn shares_outside_their_limits_are_refused_by_field_and_limit() {
+async fn invalid_modes_and_permits_are_refused_with_their_limits() {
     let service = Service::start().await;
     for (body, words) in [
         (json!({"mode": "both"}), ["`mode`", "exclusive, shared"]),

@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 use crate::client::{Reply, Service, request, token};
 
 #[tokio::test]
-async fn a_client_that_waits_gets_an_answer_when_the_node_stops() {
+async fn a_waiter_gets_an_answer_at_shutdown() {
     let service = Service::start().await;
     service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();
@@ -24,7 +24,7 @@ async fn a_client_that_waits_gets_an_answer_when_the_node_stops() {
 }
 
 #[tokio::test]
-async fn a_cluster_in_a_folder_keeps_its_locks_from_start_to_start() {
+async fn a_dev_cluster_with_a_data_directory_survives_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     // A cluster in a folder stays at its ports: this one is free now, and so most likely is the one for peers above it.
     let base_port = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().port();

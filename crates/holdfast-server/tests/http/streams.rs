@@ -26,7 +26,7 @@ async fn watch(service: &Service, headers: &str) -> TcpStream {
 
 /// A browser comes back with the id of the last message that had one.
 #[tokio::test]
-async fn a_stream_that_breaks_before_anything_has_happened_goes_on_where_it_was() {
+async fn an_event_stream_resumes_even_before_its_first_event() {
     let service = Service::start().await;
     service.post("/v1/locks/a/acquire", json!({"token": token('a')})).await.ok();
     let mut stream = watch(&service, "").await;

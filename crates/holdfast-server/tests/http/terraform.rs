@@ -35,7 +35,7 @@ const OLGA: &str = "9f0c2f1e-6a83-4c5f-b1a4-2d7c0b7a6b10";
 const PIET: &str = "0d1c9a55-2f6e-95a1-7f30-0d6a4c2bd0f9";
 
 #[tokio::test]
-async fn one_run_locks_the_next_one_is_told_who_has_it_and_gets_it_after_the_unlock() {
+async fn a_second_run_sees_the_lock_info_and_locks_after_the_unlock() {
     let service = Service::start().await;
     let (olga, piet) = (info(OLGA, "olga@laptop"), info(PIET, "piet@ci"));
     let fence = lock(&service, PROD, &olga).await.ok()["fence"].clone();
@@ -57,7 +57,7 @@ async fn one_run_locks_the_next_one_is_told_who_has_it_and_gets_it_after_the_unl
 }
 
 #[tokio::test]
-async fn an_operator_frees_a_state_with_force_unlock_in_all_its_forms() {
+async fn every_form_of_force_unlock_frees_the_state() {
     let service = Service::start().await;
     for by in [None, Some(json!({"ID": OLGA, "Who": "", "Created": "0001-01-01T00:00:00Z"}))] {
         let run = info(OLGA, "olga@laptop");
@@ -79,7 +79,7 @@ async fn an_operator_frees_a_state_with_force_unlock_in_all_its_forms() {
 }
 
 #[tokio::test]
-async fn the_address_names_the_lease_and_others_holds_are_told_in_the_same_form() {
+async fn the_url_sets_the_ttl_and_other_holders_appear_as_lock_info() {
     let service = Service::start().await;
     lock(&service, "/v1/terraform/prod?ttl_ms=3600000", &info(OLGA, "olga@laptop")).await.ok();
     assert_eq!(service.get("/v1/locks/prod").await.ok()["holders"][0]["ttl_ms"], 3_600_000);

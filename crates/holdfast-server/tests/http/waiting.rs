@@ -34,7 +34,7 @@ fn wait(letter: char) -> Value {
 }
 
 #[tokio::test]
-async fn a_release_grants_the_lock_to_the_first_who_waits() {
+async fn a_release_grants_the_lock_to_the_first_waiter() {
     let service = Service::start().await;
     let held = service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
     let mut second = join_queue(&service, wait('b'), 1).await;
@@ -51,7 +51,7 @@ async fn a_release_grants_the_lock_to_the_first_who_waits() {
 }
 
 #[tokio::test]
-async fn a_client_that_hangs_up_leaves_the_queue() {
+async fn a_disconnected_waiter_leaves_the_queue() {
     let service = Service::start().await;
     service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
     let gone = join_queue(&service, wait('b'), 1).await;
@@ -76,7 +76,7 @@ async fn a_waiter_that_is_released_is_told_so_and_leaves_the_queue() {
 }
 
 #[tokio::test]
-async fn clients_that_wait_take_no_thread_each() {
+async fn waiters_take_no_thread_each() {
     let service = Service::start().await;
     service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
     let before = std::fs::read_dir("/proc/self/task").unwrap().count();
@@ -120,7 +120,7 @@ async fn all_answers(mut stream: TcpStream) -> String {
 }
 
 #[tokio::test]
-async fn a_connection_goes_on_after_a_wait_with_whatever_was_sent_meanwhile() {
+async fn a_request_pipelined_behind_a_wait_is_served() {
     let head = "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: test\r\n";
     let (next, last) = ("GET /livez HTTP/1.1\r\nHost: test\r\n\r\n", request("GET", "/v1/locks/x", None));
     for (with, later) in
@@ -136,7 +136,7 @@ async fn a_connection_goes_on_after_a_wait_with_whatever_was_sent_meanwhile() {
 }
 
 #[tokio::test]
-async fn a_client_that_wants_no_other_answer_gets_its_connection_closed_after_a_wait() {
+async fn connection_close_is_honoured_after_a_wait() {
     for head in [
         "POST /v1/locks/x/acquire HTTP/1.0\r\n",
         "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: test\r\nConnection: TE, close\r\n",
@@ -147,7 +147,7 @@ async fn a_client_that_wants_no_other_answer_gets_its_connection_closed_after_a_
 }
 
 #[tokio::test]
-async fn a_request_that_says_the_length_of_its_body_in_two_ways_is_the_last_one_of_its_connection() {
+async fn content_length_with_transfer_encoding_closes_the_connection() {
     let service = Service::start().await;
     let chunked = |path: &str, body: &Value| {
         let (body, len) = (body.to_string(), body.to_string().len());
@@ -170,7 +170,7 @@ async fn a_request_that_says_the_length_of_its_body_in_two_ways_is_the_last_one_
 }
 
 #[tokio::test]
-async fn nothing_is_lost_of_much_that_was_sent_behind_two_requests_that_wait() {
+async fn a_long_pipeline_behind_two_waits_is_served_whole() {
     let service = Service::start().await;
     let mut sent = String::new();
     // White space at the end of a body is of no meaning, and makes the service read far ahead.

@@ -17,7 +17,7 @@ fn json(output: &Output) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_shell_sees_changes_and_refusals_by_exit_status_text_and_json() {
+async fn member_commands_report_by_exit_status_text_and_json() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let other = cluster.others(leader)[0].to_string();
@@ -45,7 +45,7 @@ async fn a_shell_sees_changes_and_refusals_by_exit_status_text_and_json() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_lacks_a_majority_ends_with_what_to_do() {
+async fn a_membership_change_without_a_quorum_says_what_to_do() {
     let cluster = Cluster::start(2).await;
     cluster.node(2).kill();
     for change in [&["remove", "2", "--force", "--timeout", "1s"][..], &["transfer", "--timeout", "1s"]] {
@@ -57,7 +57,7 @@ async fn a_change_that_lacks_a_majority_ends_with_what_to_do() {
 
 /// Only the old voters have a majority, so the change stays in joint consensus until another new voter returns.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removal_that_was_begun_is_not_said_to_be_undone_and_ends_once_enough_voters_are_back() {
+async fn an_unfinished_removal_completes_when_the_quorum_returns() {
     let cluster = Cluster::start(5).await;
     assert!(cluster_command(&cluster, &["transfer", "--to", "1"]).status.success());
     for id in [3, 4] {
@@ -83,7 +83,7 @@ async fn a_removal_that_was_begun_is_not_said_to_be_undone_and_ends_once_enough_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_adds_a_node_is_told_how_to_start_it_and_waits_until_it_votes() {
+async fn cluster_add_prints_the_start_command_and_waits_for_the_promotion() {
     let mut cluster = Cluster::start(1).await;
     let early = cluster_command(&cluster, &["add", "2", "--wait", "0s"]);
     let text = String::from_utf8_lossy(&early.stderr).into_owned();

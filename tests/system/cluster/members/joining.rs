@@ -12,7 +12,7 @@ use super::{reign, remove, sees, votes};
 const GAP_MAX: Duration = Duration::from_secs(1);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_grows_from_one_to_three_to_five_and_shrinks_to_three_and_no_holder_notices() {
+async fn growing_and_shrinking_a_cluster_disturbs_no_holder() {
     let mut cluster = Cluster::start(1).await;
     let fence = cluster.client(1).acquire(&Attempt::at("kept").ttl_ms(600_000)).await.unwrap().ok().fence();
     let load = Load::start("few", &[cluster.client(1).url().to_owned()], 4).await;
@@ -46,7 +46,7 @@ async fn a_cluster_grows_from_one_to_three_to_five_and_shrinks_to_three_and_no_h
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_learner_stays_one_if_it_is_told_to_and_gets_a_vote_once_it_is_not() {
+async fn a_learner_is_promoted_only_without_the_learner_flag() {
     let cluster = Cluster::start(1).await;
     let learner = cluster.joiner(2, &[1], &["--learner"]);
     learner.start();
@@ -71,7 +71,7 @@ async fn a_learner_stays_one_if_it_is_told_to_and_gets_a_vote_once_it_is_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_cannot_be_let_in_is_told_why_and_nobody_else_notices() {
+async fn a_refused_join_names_the_cause_and_disturbs_no_member() {
     let cluster = Cluster::start(3).await;
     let before = reign(&cluster).await;
 
@@ -124,11 +124,11 @@ async fn a_joiner_waits_for_a_cluster_that_has_no_leader_yet() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_joiner_goes_on_where_it_was_and_a_restarted_one_needs_no_flag() {
+async fn a_killed_joiner_resumes_and_restarts_without_the_join_flag() {
     let cluster = Cluster::start(1).await;
-    let roamer = cluster.roamer(0);
+    let retrying = cluster.retrying_client(0);
     for number in 0..50 {
-        roamer.acquire(&Attempt::at(format!("many-{number}")).ttl_ms(600_000)).await.ok();
+        retrying.acquire(&Attempt::at(format!("many-{number}")).ttl_ms(600_000)).await.ok();
     }
     let joiner = cluster.joiner(2, &[1], &[]);
     joiner.start();
@@ -144,7 +144,7 @@ async fn a_killed_joiner_goes_on_where_it_was_and_a_restarted_one_needs_no_flag(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_joiner_says_of_itself_is_checked() {
+async fn a_join_request_is_validated() {
     let cluster = Cluster::start(1).await;
     let storage = "0123456789abcdef0123456789abcdef";
     for (body, field) in [

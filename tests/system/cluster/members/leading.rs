@@ -12,7 +12,7 @@ use super::load::Load;
 use super::{reign, transfer};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leadership_goes_to_each_node_in_turn_and_the_answer_comes_once_it_serves() {
+async fn a_leader_transfer_is_answered_once_the_target_serves() {
     let cluster = Cluster::start(3).await;
     let urls: Vec<_> = cluster.nodes().iter().map(|node| node.client().url().to_owned()).collect();
     let load = Load::start("load", &urls, 3).await;
@@ -30,7 +30,7 @@ async fn leadership_goes_to_each_node_in_turn_and_the_answer_comes_once_it_serve
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_cannot_lead_is_refused_as_successor_and_the_leader_stays() {
+async fn a_leader_transfer_to_an_unfit_node_is_refused() {
     let cluster = Cluster::start(3).await;
     let learner = cluster.joiner(4, &[1], &["--learner"]);
     learner.start();
@@ -52,7 +52,7 @@ async fn a_node_that_cannot_lead_is_refused_as_successor_and_the_leader_stays() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_that_are_restarted_one_after_the_other_fail_no_call_of_the_client_library() {
+async fn a_rolling_restart_fails_no_call_of_the_rust_client() {
     let cluster = Cluster::start(3).await;
     let urls: Vec<_> = cluster.nodes().iter().map(|node| node.client().url().to_owned()).collect();
     let load = Load::start("load", &urls, 3).await;

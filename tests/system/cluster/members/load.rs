@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use holdfast_tests::{Attempt, Client, Roamer};
+use holdfast_tests::{Attempt, Client, RetryingClient};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 pub(super) struct Load {
     holders: JoinSet<(String, u64, Duration)>,
     stop: watch::Sender<bool>,
-    roamer: Roamer,
+    retrying: RetryingClient,
 }
 
 /// Leases are short enough to run out, were renewals to fail for a while.
@@ -23,15 +23,16 @@ impl Load {
     pub(super) async fn start(name: &str, urls: &[String], holders: usize) -> Self {
         let (stop, _) = watch::channel(false);
         let urls = Arc::new(urls.to_vec());
-        let roamer = |first| Roamer::new(urls.iter().map(Client::new).collect(), first);
+        let retrying = |first| RetryingClient::new(urls.iter().map(Client::new).collect(), first);
         let mut all = JoinSet::new();
         for number in 0..holders {
-            let (roamer, attempt) = (roamer(number), Attempt::at(format!("{name}-{number}")).ttl_ms(TTL_MS));
-            let fence = roamer.acquire(&attempt).await.ok().fence();
+            let (retrying, attempt) =
+                (retrying(number), Attempt::at(format!("{name}-{number}")).ttl_ms(TTL_MS));
+            let fence = retrying.acquire(&attempt).await.ok().fence();
             let stopped = stop.subscribe();
-            all.spawn(renew_until(stopped, roamer, attempt, fence));
+            all.spawn(renew_until(stopped, retrying, attempt, fence));
         }
-        Self { holders: all, stop, roamer: roamer(0) }
+        Self { holders: all, stop, retrying: retrying(0) }
     }
 
     /// Stops, checks that nobody has lost anything, and gives the longest time between two renewals.
@@ -39,7 +40,7 @@ impl Load {
         self.stop.send_replace(true);
         let mut longest = Duration::ZERO;
         for (lock, fence, gap) in self.holders.join_all().await {
-            assert_eq!(self.roamer.lock(&lock).await.held_fence(), Some(fence), "{lock}");
+            assert_eq!(self.retrying.lock(&lock).await.held_fence(), Some(fence), "{lock}");
             longest = longest.max(gap);
         }
         longest
@@ -48,13 +49,13 @@ impl Load {
 
 async fn renew_until(
     stopped: watch::Receiver<bool>,
-    roamer: Roamer,
+    retrying: RetryingClient,
     attempt: Attempt,
     fence: u64,
 ) -> (String, u64, Duration) {
     let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
     while !*stopped.borrow() {
-        assert_eq!(roamer.renew(&attempt).await.ok().fence(), fence, "{}", attempt.lock);
+        assert_eq!(retrying.renew(&attempt).await.ok().fence(), fence, "{}", attempt.lock);
         longest = longest.max(last.elapsed());
         last = Instant::now();
         holdfast_tests::let_pass(BETWEEN).await;

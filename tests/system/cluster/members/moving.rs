@@ -5,7 +5,7 @@ use holdfast_tests::{Addresses, Attempt, Cluster, LoopbackHost, PATIENCE};
 use super::sees;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_moves_tells_the_others_where_it_is_whether_it_leads_or_not() {
+async fn a_leader_or_follower_announces_its_new_address() {
     let mut cluster = Cluster::start(3).await;
     let first = cluster.leader().await;
     let fence = cluster.client(first).acquire(&Attempt::at("db").ttl_ms(600_000)).await.unwrap().ok().fence();

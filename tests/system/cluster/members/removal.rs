@@ -9,7 +9,7 @@ use super::load::Load;
 use super::{reign, remove, sees, votes};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dead_member_is_removed_within_five_seconds_and_replaced_under_a_new_id() {
+async fn a_dead_member_is_removed_within_five_seconds_and_replaced() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let dead = cluster.others(leader)[0];
@@ -39,7 +39,7 @@ async fn a_dead_member_is_removed_within_five_seconds_and_replaced_under_a_new_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_node_knows_it_serves_nobody_and_disturbs_nobody_also_after_a_restart() {
+async fn a_removed_node_stays_out_of_service_after_a_restart() {
     const WHILE: Duration = Duration::from_secs(3);
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
@@ -65,7 +65,7 @@ async fn a_removed_node_knows_it_serves_nobody_and_disturbs_nobody_also_after_a_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_removed_lets_another_one_lead_first() {
+async fn a_removed_leader_hands_over_first() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let urls: Vec<_> = cluster.nodes().iter().map(|node| node.client().url().to_owned()).collect();
@@ -78,7 +78,7 @@ async fn a_leader_that_is_removed_lets_another_one_lead_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_would_cost_the_majority_is_refused_unless_it_is_forced() {
+async fn a_removal_that_breaks_the_quorum_needs_force() {
     let cluster = Cluster::start(3).await;
     let (leader, term) = reign(&cluster).await;
     let [alive, away] = cluster.others(leader)[..] else { unreachable!("there are three") };
@@ -116,7 +116,7 @@ async fn what_would_cost_the_majority_is_refused_unless_it_is_forced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stranger_cannot_be_removed_and_a_malformed_id_is_refused() {
+async fn removing_an_unknown_or_malformed_id_is_refused() {
     let cluster = Cluster::start(1).await;
     let unknown = remove(&cluster, 1, 9).await.unwrap();
     assert_eq!((unknown.status, unknown.code()), (404, "not_found"));
@@ -125,7 +125,7 @@ async fn a_stranger_cannot_be_removed_and_a_malformed_id_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_of_the_members_survives_a_restart_of_all() {
+async fn a_membership_change_survives_a_full_restart() {
     let mut cluster = Cluster::start(1).await;
     let node = cluster.joiner(2, &[1], &[]);
     node.start();
@@ -146,7 +146,7 @@ async fn a_change_of_the_members_survives_a_restart_of_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_come_and_go_while_leaders_are_killed_and_the_list_is_what_the_answers_say() {
+async fn membership_changes_stay_consistent_while_leaders_are_killed() {
     const ROUNDS: u64 = 4;
     let mut cluster = Cluster::start(3).await;
     let fence = cluster.client(1).acquire(&Attempt::at("db").ttl_ms(600_000)).await.unwrap().ok().fence();

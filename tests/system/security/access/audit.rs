@@ -11,7 +11,7 @@ use tokio::io::AsyncWriteExt;
 use super::secured::{Secured, key, section};
 
 #[tokio::test]
-async fn refusals_privileged_calls_and_new_texts_are_audited_at_any_log_level() {
+async fn refusals_admin_calls_and_policies_are_audited_at_any_log_level() {
     let secured = Secured::start(Setup { log_level: "error".into(), ..Setup::nodes(1) }, &[]).await;
     secured.apply(&section("billing", "hold = ['a', 'ordinary']")).await;
     let billing = secured.key("billing");
@@ -76,7 +76,7 @@ fn contents(path: &Path) -> String {
 }
 
 #[tokio::test]
-async fn no_key_is_in_the_most_talkative_log_a_backup_a_data_folder_or_an_error() {
+async fn no_api_key_is_in_logs_backups_data_directories_or_errors() {
     let secured =
         Secured::start(Setup { log_level: "trace".into(), ..Setup::nodes(1) }, &["--audit", "all"]).await;
     secured.apply(&section("billing", "hold = ['a']")).await;

@@ -23,7 +23,7 @@ fn shell(script: &str, variables: &[(&str, &str)]) -> (String, String) {
 }
 
 #[test]
-fn the_five_minutes_of_the_page_print_what_it_shows() {
+fn the_security_quick_start_prints_what_the_page_shows() {
     let (section, host) = (PAGE.split("\n## ").nth(1).unwrap(), LoopbackHost::choose());
     let node = host.reserve(1).remove(0);
     let script = blocks(section, "sh").replace("10.0.0.1", &node.client.ip().to_string());
@@ -42,7 +42,7 @@ fn the_five_minutes_of_the_page_print_what_it_shows() {
 }
 
 #[tokio::test]
-async fn without_certificates_only_a_caller_that_stays_admin_can_apply_a_text() {
+async fn without_tls_a_policy_must_keep_its_author_admin() {
     let cluster = Cluster::start(1).await;
     let script = r#"
         holdfast access key ops > made
@@ -81,7 +81,7 @@ async fn without_certificates_only_a_caller_that_stays_admin_can_apply_a_text() 
 }
 
 #[test]
-fn a_wrong_file_is_explained_without_a_cluster() {
+fn an_invalid_policy_is_explained_without_a_cluster() {
     for (content, cause) in
         [(r"[a]\nhold = 1", "text: line 2: a.hold"), (r"\377\376[\0", "UTF-16"), (r"\n# \351", "line 2")]
     {

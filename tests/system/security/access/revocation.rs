@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::secured::{Secured, section};
 
 #[tokio::test]
-async fn waits_and_streams_that_lose_their_right_end_within_a_second_and_others_go_on() {
+async fn revocation_ends_waits_and_streams_within_a_second() {
     let secured = Secured::start(Setup::nodes(3), &["--election-timeout", "2s"]).await;
     let others = section("other", "hold = ['a']");
     secured.apply(&others).await;
@@ -48,7 +48,7 @@ async fn waits_and_streams_that_lose_their_right_end_within_a_second_and_others_
 }
 
 #[tokio::test]
-async fn a_hold_that_lost_its_right_cannot_be_extended_in_any_way_but_can_be_released() {
+async fn a_revoked_hold_can_be_released_but_not_extended() {
     let secured = Secured::with_text(&section("billing", "hold = ['*']")).await;
     let billing = secured.certificate("billing");
     let one = json!({"token": billing.acquire("one").await.ok()["token"]});
@@ -87,7 +87,7 @@ async fn a_hold_that_lost_its_right_cannot_be_extended_in_any_way_but_can_be_rel
 }
 
 #[tokio::test]
-async fn a_node_that_missed_a_text_never_answers_by_the_old_one() {
+async fn a_lagging_node_never_uses_an_outdated_policy() {
     let secured = Secured::start(Setup::nodes(3), &["--tls", "both"]).await;
     let cluster = &secured.cluster;
     secured.apply("enforce = false").await;
@@ -108,7 +108,7 @@ async fn a_node_that_missed_a_text_never_answers_by_the_old_one() {
 }
 
 #[tokio::test]
-async fn an_admin_cannot_undo_its_removal_with_a_request_that_it_began_before() {
+async fn a_revoked_admin_cannot_finish_a_request_in_flight() {
     let secured = Secured::start(Setup::nodes(1), &["--tls", "both"]).await;
     let text = "[anybody]\nadmin = true";
     secured.apply(text).await;

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::secured::{Secured, has, key, section};
 
 #[tokio::test]
-async fn the_proven_name_stands_in_holders_events_history_and_forced_ends() {
+async fn the_caller_appears_in_holders_events_history_and_forced_ends() {
     let secured = Secured::with_text(&section("billing", "hold = ['a']")).await;
     let (billing, olga) = (secured.key("billing"), &secured.olga);
     billing
@@ -38,7 +38,7 @@ async fn the_proven_name_stands_in_holders_events_history_and_forced_ends() {
 }
 
 #[tokio::test]
-async fn a_list_or_stream_beyond_the_rights_is_refused_with_what_is_readable() {
+async fn a_forbidden_list_or_stream_names_the_readable_prefixes() {
     let secured = Secured::with_text(&section("billing", "read = ['jobs/*']\nhold = ['one']")).await;
     let billing = secured.key("billing");
     for route in ["/v1/locks", "/v1/events"] {
@@ -55,7 +55,7 @@ async fn a_list_or_stream_beyond_the_rights_is_refused_with_what_is_readable() {
 }
 
 #[tokio::test]
-async fn deadlocks_and_sessions_leave_out_names_that_the_caller_may_not_read() {
+async fn deadlocks_and_sessions_hide_unreadable_names() {
     let secured = Secured::with_text(&section("billing", "hold = ['a', 'b']")).await;
     let (billing, olga) = (secured.key("billing"), &secured.olga);
     let mut waits = Vec::new();
@@ -81,7 +81,7 @@ async fn deadlocks_and_sessions_leave_out_names_that_the_caller_may_not_read() {
 }
 
 #[tokio::test]
-async fn terraform_sends_its_key_as_a_password_and_a_reader_cannot_use_its_public_id() {
+async fn terraform_uses_basic_auth_and_a_reader_cannot_unlock() {
     let reads = section("reader", "read = ['prod']") + &section("rival", "hold = ['prod']");
     let secured = Secured::with_text(&(section("ci", "hold = ['prod']") + &reads)).await;
     let basic = STANDARD.encode(format!("terraform:{}", key("ci").expose()));
@@ -100,7 +100,7 @@ async fn terraform_sends_its_key_as_a_password_and_a_reader_cannot_use_its_publi
 }
 
 #[tokio::test]
-async fn a_wrong_or_outdated_text_changes_nothing_and_the_longest_text_is_accepted() {
+async fn an_invalid_or_outdated_policy_is_refused_and_the_largest_accepted() {
     let secured = Secured::with_text("# The first.").await;
     let put = async |text: &str, replaces: u64| {
         secured.olga.call("PUT", "/v1/access", json!({"text": text, "replaces": replaces})).await

@@ -123,7 +123,7 @@ async fn check_strangers(secured: &Secured) {
 }
 
 #[tokio::test]
-async fn the_table_has_every_route_that_a_node_describes() {
+async fn the_rights_table_has_every_openapi_route() {
     let secured = Secured::start(Setup::nodes(1), &[]).await;
     let tested: BTreeSet<_> = ROUTES.iter().map(|(route, ..)| route.split('?').next().unwrap()).collect();
     for (path, item) in secured.olga.get("/openapi.json").await.ok()["paths"].as_object().unwrap() {
@@ -148,7 +148,7 @@ async fn each_right_opens_its_routes_and_no_others() {
 }
 
 #[tokio::test]
-async fn plain_callers_may_do_everything_until_a_text_is_enforced_and_then_what_anybody_may() {
+async fn anonymous_callers_are_unrestricted_until_a_policy_is_enforced() {
     let secured = Secured::start(Setup::nodes(1), &["--tls", "both"]).await;
     check("before a text", &secured.plain(), EVERYTHING, 401).await;
     check("a key before a text", &secured.key("early"), EVERYTHING, 401).await;
@@ -162,7 +162,7 @@ async fn plain_callers_may_do_everything_until_a_text_is_enforced_and_then_what_
 }
 
 #[tokio::test]
-async fn until_a_text_is_enforced_certificates_hold_and_read_and_strangers_do_nothing() {
+async fn without_an_enforced_policy_only_certificates_hold_and_read() {
     let secured = Secured::start(Setup::nodes(1), &[]).await;
     for who in ["before a text", "not enforced"] {
         check(who, &secured.certificate("billing"), &[LISTED, &[Read, ReadAny, Hold, HoldAny]].concat(), 403)

@@ -10,7 +10,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use super::{Certs, https, stdout_of};
 
 #[test]
-fn certs_overwrites_nothing_of_anybody_else_and_says_what_is_wrong() {
+fn certs_overwrites_no_foreign_file_and_explains_errors() {
     let certs = Certs::new();
     for key in ["ca.key", "node/tls.key", "olga/tls.key"] {
         assert_eq!(fs::metadata(certs.path(key)).unwrap().permissions().mode() & 0o777, 0o600, "{key}");
@@ -39,7 +39,7 @@ fn renew_replaces_what_expires_within_30_days_unless_it_is_revoked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_secure_development_cluster_prints_the_variables_that_a_client_needs() {
+async fn dev_secure_prints_the_clients_variables() {
     let certs = Certs::new();
     let mut dev = tokio::process::Command::from(certs.command("dev --secure --base-port 0 --data-dir dev"));
     let mut dev = dev.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
@@ -54,7 +54,7 @@ async fn a_secure_development_cluster_prints_the_variables_that_a_client_needs()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_joins_with_its_certificate_and_recover_without_one_finds_its_peer_alive() {
+async fn join_works_over_tls_and_recover_detects_a_tls_peer() {
     let certs = Certs::new();
     let cluster = certs.start(Setup::nodes(1)).await;
     let joiner =

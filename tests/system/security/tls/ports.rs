@@ -84,7 +84,7 @@ async fn the_client_port_speaks_tls_13_and_tells_plain_clients_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_waiter_over_tls_is_served_and_one_that_hangs_up_leaves_the_queue() {
+async fn tls_waiters_are_granted_and_leave_on_disconnect() {
     let certs = Certs::new();
     let cluster = certs.start(Setup::nodes(1)).await;
     let (client, holder) = (certs.client("billing", cluster.node(1)), Attempt::at("db").ttl_ms(600_000));
@@ -114,7 +114,7 @@ async fn exchange(address: SocketAddr, (first, rest): (&[u8], &[u8])) -> Vec<u8>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mutated_first_bytes_of_any_protocol_are_never_served_and_harm_neither_port() {
+async fn fuzzed_handshakes_are_refused_on_both_ports() {
     let certs = Certs::new();
     let cluster = certs.start(Setup::nodes(1)).await;
     let (node, mut random, mut hello) = (cluster.node(1), StdRng::seed_from_u64(1), Vec::new());

@@ -20,7 +20,7 @@ async fn reloaded(cluster: &Cluster, change: impl FnOnce()) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_ca_and_all_certificates_are_replaced_under_load_without_a_failed_call() {
+async fn ca_rotation_under_load_fails_no_call() {
     let certs = Certs::new();
     // An election on a busy machine would fail calls for another reason.
     let cluster = certs.start(Setup { args: vec!["--election-timeout=3s".into()], ..Setup::nodes(3) }).await;
@@ -67,7 +67,7 @@ async fn the_ca_and_all_certificates_are_replaced_under_load_without_a_failed_ca
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broken_file_and_a_near_expiry_are_reported_while_the_node_serves() {
+async fn broken_and_expiring_certificates_are_reported_while_serving() {
     let certs = Certs::new();
     let cluster = certs.start(Setup::nodes(1)).await;
     let (node, olga) = (cluster.node(1), certs.client("olga", cluster.node(1)));

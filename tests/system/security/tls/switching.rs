@@ -55,11 +55,11 @@ async fn roll(certs: &Certs, cluster: &mut Cluster, mode: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_switches_from_plain_to_tls_only_under_load_and_its_history_is_correct() {
+async fn switching_to_tls_under_load_keeps_the_history_correct() {
     let (certs, mut cluster) = (Certs::new(), Cluster::start(3).await);
     certs.cover(&cluster);
     let held = Attempt::at("held").ttl_ms(600_000);
-    let fence = cluster.roamer(0).acquire(&held).await.ok().fence();
+    let fence = cluster.retrying_client(0).acquire(&held).await.ok().fence();
     let plain = Load::start(&certs, &cluster, |node| node.client().url().to_owned(), "--history plain.jsonl");
     load_is_served(&cluster.client(1)).await;
     roll(&certs, &mut cluster, "both").await;

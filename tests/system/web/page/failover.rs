@@ -18,17 +18,17 @@ async fn members_know_each_other(cluster: &Cluster) {
 }
 
 #[tokio::test]
-async fn the_page_goes_on_at_another_node_and_says_when_it_is_not_current() {
+async fn the_page_fails_over_and_marks_stale_data() {
     let cluster = three_nodes().start().await;
     members_know_each_other(&cluster).await;
-    cluster.roamer(0).acquire(&attempt("before", "a")).await.ok();
+    cluster.retrying_client(0).acquire(&attempt("before", "a")).await.ok();
     let page = Browser::open("about:blank").await;
     let first = cluster.leader().await;
     page.visit(cluster.client(first).url()).await;
     page.shows("header", &["3 of 3 answer", "live"]).await;
 
     cluster.node(first).kill();
-    cluster.roamer(0).acquire(&attempt("after", "b")).await.ok();
+    cluster.retrying_client(0).acquire(&attempt("after", "b")).await.ok();
     let others = cluster.others(first);
     let leader = cluster.leader_among(&others).await;
     page.shows("header", &["degraded", "leads", "2 of 3 answer", "live"]).await;

@@ -31,7 +31,7 @@ fn arguments(shell: &str, command: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn hostile_texts_are_shown_whole_and_can_be_ended_and_nothing_runs() {
+async fn hostile_names_cause_no_xss_and_can_be_force_released() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     let page = Browser::open(client.url()).await;

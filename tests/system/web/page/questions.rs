@@ -7,7 +7,7 @@ use super::browser::{Browser, ENTER, ESCAPE, TAB};
 use super::{END_HOLD, END_WAIT, LONG_MS, attempt, hold, post, queue};
 
 #[tokio::test]
-async fn the_page_says_what_is_stuck_and_ends_a_hold_by_keyboard() {
+async fn the_page_explains_a_stuck_lock_and_ends_its_hold_by_keyboard() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     let holder = attempt("nightly", "worker-1").metadata(json!({"ticket": 9_007_199_254_740_993_u64}));

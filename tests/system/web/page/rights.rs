@@ -18,7 +18,7 @@ async fn sign_in(page: &Browser, name: &str) {
 }
 
 #[tokio::test]
-async fn a_caller_sees_what_it_may_read_and_has_buttons_where_it_may_operate() {
+async fn the_page_shows_locks_and_buttons_by_the_callers_rights() {
     let secured = Secured::start(three_nodes(), &[]).await;
     let billing = section("billing", "hold = ['*']");
     let reads = "read = ['jobs/*', 'single']";
@@ -69,7 +69,7 @@ async fn a_caller_sees_what_it_may_read_and_has_buttons_where_it_may_operate() {
 }
 
 #[tokio::test]
-async fn page_urls_replace_the_advertised_urls_in_the_policy_and_in_cors() {
+async fn page_urls_replace_the_advertised_urls_in_csp_and_cors() {
     let args = ["--page-urls", "http://localhost:1/, https://locks.example"].map(String::from).into();
     let cluster = Setup { args, ..Setup::nodes(1) }.start().await;
     let client = cluster.client(1);

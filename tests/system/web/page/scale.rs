@@ -9,7 +9,7 @@ use super::browser::Browser;
 use super::{LONG_MS, attempt, hold, post, queue};
 
 #[tokio::test]
-async fn the_page_stays_small_while_100_000_locks_are_taken_and_finds_the_stuck_one() {
+async fn the_page_stays_small_with_100_000_locks() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     let page = Browser::open(client.url()).await;
