@@ -8,7 +8,6 @@ mod handles;
 mod lane;
 mod memory;
 pub(crate) mod owner;
-mod polling;
 mod stats;
 
 use std::io;

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io;
-use std::num::NonZero;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -13,7 +12,6 @@ use bytes::Bytes;
 
 use super::folder_guard::FolderGuard;
 use super::handles::Handles;
-use super::polling::{Arrival, POLL_MAX, Polling};
 use super::stats::{DiskStats, Stuck};
 use crate::runtime::env::{DiskDone, DiskOp};
 
@@ -24,7 +22,6 @@ const RETRY_EVERY: Duration = Duration::from_millis(100);
 struct Job {
     ops: Vec<DiskOp>,
     done: DiskDone,
-    submitted: Instant,
 }
 
 /// The handle of a lane. Dropping it finishes the queued jobs, unless the disk is stuck.
@@ -41,15 +38,13 @@ impl Lane {
         let (queue, jobs) = channel();
         let (open, closed) = channel();
         let worker = Worker::new(guard, stats, closed);
-        let polling = Polling::new(thread::available_parallelism().map_or(1, NonZero::get));
-        let thread =
-            thread::Builder::new().name(name.to_owned()).spawn(move || worker.work(&jobs, polling))?;
+        let thread = thread::Builder::new().name(name.to_owned()).spawn(move || worker.work(&jobs))?;
         Ok(Self { open: Some(open), queue: Some(queue), thread: Some(thread) })
     }
 
     pub(super) fn submit(&self, ops: Vec<DiskOp>, done: DiskDone) {
         let queue = self.queue.as_ref().expect("the queue lives until the lane is dropped");
-        if let Err(unsent) = queue.send(Job { ops, done, submitted: Instant::now() }) {
+        if let Err(unsent) = queue.send(Job { ops, done }) {
             (unsent.0.done)(Err(io::Error::other("the thread of this disk lane is gone")));
         }
     }
@@ -83,8 +78,10 @@ impl Worker {
         Self { handles: Handles::new(guard.path()), guard, stats, failure: None, closed }
     }
 
-    fn work(mut self, jobs: &Receiver<Job>, mut polling: Polling) {
-        while let Some(taken) = next_jobs(jobs, &mut polling) {
+    fn work(mut self, jobs: &Receiver<Job>) {
+        while let Ok(first) = jobs.recv() {
+            let mut taken: Vec<Job> = vec![first];
+            taken.extend(jobs.try_iter().take(BATCH_LEN_MAX - 1));
             let mut taken = taken.into_iter().peekable();
             while let Some(job) = taken.next() {
                 match appended_file(&job.ops).map(str::to_owned) {
@@ -234,33 +231,6 @@ impl Worker {
     }
 }
 
-/// Waits for a job, and returns it with those behind it. Returns `None` once the lane is dropped and the queue is empty.
-fn next_jobs(jobs: &Receiver<Job>, polling: &mut Polling) -> Option<Vec<Job>> {
-    let idle_since = Instant::now();
-    let polled = if polling.should_poll() { poll(jobs, idle_since + POLL_MAX) } else { None };
-    let was_polled = polled.is_some();
-    let first = polled.or_else(|| jobs.recv().ok())?;
-    let arrived = first.submitted.max(idle_since);
-    let mut taken = vec![first];
-    taken.extend(jobs.try_iter().take(BATCH_LEN_MAX - 1));
-    let bytes = taken.iter().flat_map(|job| &job.ops).filter_map(appended_bytes).map(Bytes::len).sum();
-    polling.record(Arrival { gap: arrived - idle_since, delay: arrived.elapsed(), bytes, was_polled });
-    Some(taken)
-}
-
-/// Looks for a job without sleeping. Other threads get the core between two looks.
-fn poll(jobs: &Receiver<Job>, until: Instant) -> Option<Job> {
-    loop {
-        // The queue is read after the clock, so a job that came during a long yield counts as polled.
-        let is_over = Instant::now() >= until;
-        match jobs.try_recv() {
-            Ok(job) => return Some(job),
-            Err(_) if is_over => return None,
-            Err(_) => thread::yield_now(),
-        }
-    }
-}
-
 /// The file, if the job does nothing but append to it and then make it durable.
 fn appended_file(ops: &[DiskOp]) -> Option<&str> {
     let (last, appends) = ops.split_last()?;
@@ -360,28 +330,6 @@ mod tests {
         let (result, seen, left) = outcome_of_steps(&[libc::EROFS, libc::EIO]);
         assert_eq!(result.unwrap_err().raw_os_error(), Some(libc::EIO));
         assert_eq!((seen.len(), left), (2, None));
-    }
-
-    #[test]
-    fn a_poll_ends_at_its_deadline_but_takes_a_job_that_is_there() {
-        let (queue, jobs) = channel();
-        assert!(poll(&jobs, Instant::now() + POLL_MAX).is_none());
-        let submitted = Instant::now();
-        queue.send(Job { ops: Vec::new(), done: Box::new(drop), submitted }).unwrap();
-        assert!(poll(&jobs, submitted).is_some());
-    }
-
-    #[test]
-    fn queued_small_jobs_start_the_polling_and_a_polling_lane_ends_when_it_is_dropped() {
-        let (queue, jobs) = channel();
-        let mut polling = Polling::new(2);
-        for _ in 0..4 {
-            queue.send(Job { ops: Vec::new(), done: Box::new(drop), submitted: Instant::now() }).unwrap();
-            assert_eq!(next_jobs(&jobs, &mut polling).unwrap().len(), 1);
-        }
-        assert!(polling.should_poll());
-        drop(queue);
-        assert!(next_jobs(&jobs, &mut polling).is_none());
     }
 
     #[test]
