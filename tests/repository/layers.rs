@@ -6,8 +6,19 @@ use crate::files;
 use crate::imports::{self, Imports, ModulePath};
 
 /// The layers of `holdfast-replica`, from the top.
-const REPLICA: [&str; 9] =
-    ["start", "requests", "leader", "propose", "apply", "raft", "storage", "network", "runtime"];
+const REPLICA: [&str; 11] = [
+    "start",
+    "requests",
+    "maintenance",
+    "membership",
+    "leader",
+    "propose",
+    "apply",
+    "raft",
+    "storage",
+    "network",
+    "runtime",
+];
 
 fn crates() -> impl Iterator<Item = (String, Imports)> {
     let folders = std::fs::read_dir(files::root().join("crates")).unwrap();

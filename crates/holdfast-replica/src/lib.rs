@@ -3,11 +3,13 @@
 //! A server calls [`requests::Replica`]. [`start::open()`] starts one on tokio, a data folder and TCP. The simulation runs
 //! the same code with its own implementations of the traits in [`runtime::env`].
 //!
-//! Each layer imports only those after it: `start`, `requests`, `leader`, `propose`, `apply`, `raft`, `storage`,
-//! `network`, `runtime`.
+//! Each layer imports only those after it: `start`, `requests`, `maintenance`, `membership`, `leader`, `propose`,
+//! `apply`, `raft`, `storage`, `network`, `runtime`.
 
 pub mod apply;
 pub mod leader;
+mod maintenance;
+mod membership;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub mod network;
 mod propose;

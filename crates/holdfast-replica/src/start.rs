@@ -1,9 +1,9 @@
 //! Opens a node from its data folder, wires its parts together, and restores or recovers a cluster.
 
-pub(crate) mod directory;
 #[cfg(test)]
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
-pub(crate) mod format_1;
+pub(crate) mod compatibility_tests;
+pub(crate) mod directory;
 pub(crate) mod founding;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod node;

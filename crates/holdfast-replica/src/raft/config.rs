@@ -21,12 +21,12 @@ pub(crate) fn config(timing: Timing) -> Result<Arc<Config>, String> {
         max_append_entries: Some(1024),
         // A follower gets entries as long as the log has them.
         replication_lag_threshold: u64::MAX,
-        // `leader::background` triggers snapshots by log size.
+        // `maintenance::background` triggers snapshots by log size.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         backoff: "20ms 40ms 80ms ...500ms".into(),
         broadcast_submitted_on_append: Some(true),
-        // `leader::bootstrap` enables elections.
+        // `membership::bootstrap` enables elections.
         enable_elect: false,
         enable_pre_vote: Some(true),
         // A restarted leader must be elected again. In its old term it could serve stale reads.

@@ -4,7 +4,8 @@ use futures_util::future::join_all;
 use holdfast_core::{ClusterVersion, VersionRange};
 use openraft::rt::WatchReceiver;
 
-use crate::leader::versions::{self, Upgrade};
+use crate::leader::changes::Upgrade;
+use crate::membership::versions;
 use crate::network::PlainCaller;
 use crate::network::messages::{NodeReport, Stalled};
 use crate::raft::leadership::Leader;

@@ -5,7 +5,7 @@
 use holdfast_core::{ClusterId, StorageId};
 use openraft_rt::Instant as _;
 
-use crate::leader::member_requests::{ChangeFailure, Joiner};
+use crate::leader::changes::{ChangeFailure, Joiner};
 use crate::network::messages::{OperatorRequest, Safety};
 use crate::requests::replica::Replica;
 use crate::runtime::env::{NodeId, Runtime};

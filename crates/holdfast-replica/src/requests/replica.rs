@@ -14,7 +14,7 @@ use crate::propose::error::{CallFailure, Unanswered};
 use crate::requests::acquire::{self, Delivery};
 use crate::requests::calls::{Acquired, Attempt, Consistency, ManyAttempt, Released};
 use crate::requests::components::Components;
-use crate::requests::peer_service::SharedService;
+use crate::requests::inbound_rpc::SharedService;
 use crate::runtime::env::{NodeId, PeerService, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 use crate::storage::disk::blocking;

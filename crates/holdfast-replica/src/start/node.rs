@@ -10,7 +10,7 @@ use holdfast_tls::NodeTls;
 use openraft_rt_tokio::TokioRuntime;
 
 use crate::apply::metric_prefixes::MetricPrefixes;
-use crate::leader::own_membership::Promotion;
+use crate::leader::changes::Promotion;
 use crate::network::{self, AddressBook, Peering, TcpTransport};
 use crate::raft::poison::PoisonEntry;
 use crate::requests::replica::Replica;

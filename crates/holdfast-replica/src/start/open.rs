@@ -356,7 +356,7 @@ mod tests {
                 disk.stop_after(steps);
                 let was_interrupted = open_folder(&disk).await.is_err();
                 disk.crash(|unsynced| unsynced / 2);
-                let replica = crate::start::format_1::start(&disk, VersionRange::SUPPORTED).await;
+                let replica = crate::start::compatibility_tests::start(&disk, VersionRange::SUPPORTED).await;
                 let ready = async {
                     while replica.status().not_ready.is_some() {
                         TokioRuntime::sleep(Duration::from_millis(5)).await;

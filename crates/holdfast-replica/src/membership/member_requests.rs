@@ -5,7 +5,8 @@ use std::time::Duration;
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
-use crate::leader::members::{Members, UNFINISHED};
+use crate::leader::changes::ChangeFailure;
+use crate::membership::members::{Members, UNFINISHED};
 use crate::network::messages::{self, ChangeRefusal, OperateCall, OperateReply, OperatorRequest};
 use crate::propose::error::Unanswered;
 use crate::raft::leadership::Leader;
@@ -130,26 +131,4 @@ impl<R: Runtime> Members<R> {
         };
         R::timeout(timeout, comes_true).await.is_ok()
     }
-}
-
-/// Why a change was not made, as far as is known.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ChangeFailure {
-    /// The leader refused it.
-    #[error(transparent)]
-    Refused(#[from] ChangeRefusal),
-    /// No leader answered.
-    #[error(transparent)]
-    Unanswered(#[from] Unanswered),
-}
-
-/// A node that wants to be a member.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Joiner {
-    /// Its id.
-    pub node: NodeId,
-    /// `HOST:PORT` of its peer listener.
-    pub addr: String,
-    /// Its data folder.
-    pub storage: holdfast_core::StorageId,
 }

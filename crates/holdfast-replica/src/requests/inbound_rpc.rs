@@ -1,4 +1,4 @@
-//! Handles calls from peers.
+//! Handles calls from peers: Raft's RPCs, forwarded commands and reads, and status requests.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -281,7 +281,7 @@ mod tests {
 
     impl Follower {
         async fn start(disk: &Arc<MemoryDisk>) -> Self {
-            let replica = crate::start::format_1::start(disk, VersionRange::SUPPORTED).await;
+            let replica = crate::start::compatibility_tests::start(disk, VersionRange::SUPPORTED).await;
             let service = replica.service();
             Self { replica, service }
         }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use holdfast_core::{ClusterVersion, Op, VersionRange};
 
-use crate::leader::members::Members;
+use crate::leader::changes::Upgrade;
+use crate::membership::members::Members;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 
@@ -72,15 +73,6 @@ impl<R: Runtime> Members<R> {
             reports.iter().map(|report| report.as_ref().map(|report| report.supported_versions)).collect();
         raisable(self.effects.version.get(), &spoken)
     }
-}
-
-/// A pending raise of the cluster version.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Upgrade {
-    /// The newest version that any member supports.
-    pub to: ClusterVersion,
-    /// Messages that say what blocks it. Empty if it is imminent.
-    pub waits_for: Vec<String>,
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use holdfast_core::planted::{Bug, planted};
 use openraft_rt::Instant as _;
 
 use crate::apply::effects::Effects;
-use crate::leader::bootstrap::Bootstrap;
+use crate::membership::bootstrap::Bootstrap;
 use crate::network::ClusterAncestry;
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};

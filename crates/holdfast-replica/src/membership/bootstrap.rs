@@ -25,7 +25,7 @@ use openraft::storage::Snapshot;
 use serde::{Deserialize, Serialize};
 
 use crate::apply::effects::Effects;
-use crate::leader::boots::BootTracker;
+use crate::membership::boots::BootTracker;
 use crate::network::{ClusterAncestry, messages};
 use crate::propose::error::Unanswered;
 use crate::raft::codec;

@@ -16,8 +16,8 @@ use openraft_rt::{Instant as _, Select2};
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
-use crate::leader::bootstrap::Bootstrap;
 use crate::leader::reports::Reports;
+use crate::membership::bootstrap::Bootstrap;
 use crate::raft::consensus::Consensus;
 use crate::raft::types::VoteOf;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};

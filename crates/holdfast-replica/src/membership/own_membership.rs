@@ -7,7 +7,8 @@ use futures_util::future::join_all;
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
-use crate::leader::members::Members;
+use crate::leader::changes::Promotion;
+use crate::membership::members::Members;
 use crate::network::messages::{ChangeRefusal, OperateReply, OperatorRequest};
 use crate::raft::leadership::Leader;
 use crate::runtime::env::Runtime;
@@ -15,16 +16,6 @@ use crate::runtime::env::Runtime;
 const POLL_EVERY: Duration = Duration::from_millis(100);
 const LOG_EVERY: Duration = Duration::from_secs(1);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// When a learner asks to become a voter.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Promotion {
-    /// As soon as it has caught up.
-    #[default]
-    WhenCaughtUp,
-    /// Never.
-    Never,
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum OwnRole {
