@@ -19,6 +19,7 @@ use holdfast_replica::runtime::Timing;
 use holdfast_tls::NodeTls;
 
 pub use self::audit::{AuditConfig, AuditLevel};
+pub use self::duration::parse_duration;
 pub use self::options::ServeOptions;
 pub use self::traces::TraceConfig;
 

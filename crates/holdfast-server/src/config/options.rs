@@ -509,6 +509,18 @@ mod tests {
     }
 
     #[test]
+    fn durations_may_have_fractions_and_several_units() {
+        let options = ServeOptions {
+            backup_every: text("1h30m"),
+            backup_dir: Some("b".into()),
+            election_timeout: text("1.5s"),
+            ..Default::default()
+        };
+        let config = options.merge(required()).resolve().unwrap();
+        assert_eq!((config.backups.unwrap().every.as_secs(), config.timing.election_min_ms), (5_400, 1_500));
+    }
+
+    #[test]
     fn hosts_of_pages_are_a_list() {
         let options = ServeOptions { page_hosts: text("a.example, B.example,"), ..Default::default() };
         assert_eq!(options.merge(required()).resolve().unwrap().page_hosts, ["a.example", "B.example"]);

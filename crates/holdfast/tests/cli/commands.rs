@@ -111,6 +111,13 @@ async fn acquire_prints_token_and_fence_and_takes_its_options_from_the_environme
 }
 
 #[tokio::test]
+async fn a_duration_may_have_a_fraction() {
+    let fake = agreeing(30_000).await;
+    assert_eq!(ran(&fake, &["acquire", "db", "--ttl", "1.5s"]).await.0, 0);
+    assert_eq!(fake.seen("acquire")[0].body["ttl_ms"], 1_500);
+}
+
+#[tokio::test]
 async fn a_cluster_without_a_leader_gives_69_and_says_what_to_look_at() {
     let fake = Fake::start(|_| problem(503, "no_leader")).await;
     for arguments in
