@@ -39,12 +39,16 @@ impl Dev {
         self.urls.join(",")
     }
 
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.id().unwrap()
+    }
+
     pub(crate) fn client(&self) -> Client {
         Client::builder().endpoints(self.urls.clone()).build().unwrap()
     }
 
     pub(crate) async fn stop(self, number: i32) -> i32 {
-        signal(self.process.id().unwrap(), number);
+        signal(self.pid(), number);
         status(self.process).await
     }
 }

@@ -13,6 +13,7 @@ mod environment;
 mod fake;
 mod groups;
 mod hold_options;
+mod huge_pages;
 mod job_control;
 mod losses;
 mod nested;

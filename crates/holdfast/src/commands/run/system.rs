@@ -7,6 +7,8 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
+use crate::process::huge_pages;
+
 /// A process, or the group that it leads.
 pub(crate) type Pid = libc::pid_t;
 
@@ -50,6 +52,7 @@ where
             let _ = unsafe { libc::tcsetpgrp(terminal, libc::getpid()) };
         }
         before.mask.restore();
+        huge_pages::restore();
         if (before.may_run)() { Ok(()) } else { Err(io::Error::from_raw_os_error(MAY_NOT_RUN)) }
     };
     command.process_group(0);
