@@ -4,6 +4,7 @@ mod address;
 mod audit;
 mod duration;
 mod options;
+mod otel;
 mod tls;
 mod traces;
 
@@ -21,6 +22,7 @@ use holdfast_tls::NodeTls;
 pub use self::audit::{AuditConfig, AuditLevel};
 pub use self::duration::parse_duration;
 pub use self::options::ServeOptions;
+pub use self::otel::OtelVariables;
 pub use self::traces::TraceConfig;
 
 /// The default client address: loopback, over IPv4 and IPv6.

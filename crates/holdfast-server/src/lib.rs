@@ -22,7 +22,8 @@ mod traces;
 
 pub use config::{
     AuditConfig, AuditLevel, BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat,
-    PEER_LISTEN_DEFAULT, ServeConfig, ServeOptions, TraceConfig, first_members, parse_duration,
+    OtelVariables, PEER_LISTEN_DEFAULT, ServeConfig, ServeOptions, TraceConfig, first_members,
+    parse_duration,
 };
 pub use dev::{DevCluster, DevOptions, dev_cluster};
 pub use error::ServeError;

@@ -34,7 +34,8 @@ pub(crate) struct Traces(Arc<Inner>);
 struct Inner {
     provider: SdkTracerProvider,
     tracer: SdkTracer,
-    propagator: TraceContextPropagator,
+    /// None if `traceparent` is ignored.
+    propagator: Option<TraceContextPropagator>,
 }
 
 /// An answered request, for its trace and its log line.
@@ -64,20 +65,24 @@ impl Traces {
     ) -> Result<Self, String> {
         let resource = Resource::builder_empty()
             .with_attributes([
-                KeyValue::new("service.name", "holdfast"),
                 KeyValue::new("service.version", version.to_owned()),
                 KeyValue::new("service.instance.id", node_id.to_string()),
             ])
             .with_detector(Box::new(EnvResourceDetector::new()))
+            .with_service_name(config.service_name.clone())
             .build();
-        let sampler = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(config.sample_ratio())));
+        let mut sampler = Sampler::TraceIdRatioBased(config.sampling.ratio());
+        if config.sampling.is_parent_based {
+            sampler = Sampler::ParentBased(Box::new(sampler));
+        }
         let provider = SdkTracerProvider::builder()
             .with_batch_exporter(exporter(config, certificates)?)
             .with_sampler(sampler)
             .with_resource(resource)
             .build();
         let tracer = provider.tracer("holdfast");
-        Ok(Self(Arc::new(Inner { provider, tracer, propagator: TraceContextPropagator::new() })))
+        let propagator = config.reads_traceparent.then(TraceContextPropagator::new);
+        Ok(Self(Arc::new(Inner { provider, tracer, propagator })))
     }
 
     /// Flushes the remaining spans, with a timeout.
@@ -90,7 +95,10 @@ impl Traces {
 
     /// The trace that a request belongs to, if its headers name one.
     pub(crate) fn parent(&self, headers: &HeaderMap) -> Context {
-        self.0.propagator.extract_with_context(&Context::new(), &Headers(headers))
+        match &self.0.propagator {
+            Some(propagator) => propagator.extract_with_context(&Context::new(), &Headers(headers)),
+            None => Context::new(),
+        }
     }
 
     /// Records the spans of a request that was just answered.

@@ -14,8 +14,8 @@ use super::audit::AuditConfig;
 use super::duration::parse_duration;
 use super::tls::{self, list_or_text, upgrade_url};
 use super::{
-    BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat, PEER_LISTEN_DEFAULT, ServeConfig,
-    TraceConfig, given,
+    BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat, OtelVariables,
+    PEER_LISTEN_DEFAULT, ServeConfig, TraceConfig, given,
 };
 
 /// The default threshold for logging slow requests.
@@ -160,6 +160,14 @@ impl ServeOptions {
     /// # Errors
     /// The first option that cannot be used.
     pub fn resolve(self) -> Result<ServeConfig, ConfigError> {
+        self.resolve_with(&mut OtelVariables::default())
+    }
+
+    /// Like [`ServeOptions::resolve`], and takes the options for traces that are not given from these variables.
+    ///
+    /// # Errors
+    /// The first option that cannot be used. A variable causes at most a warning.
+    pub fn resolve_with(self, otel: &mut OtelVariables) -> Result<ServeConfig, ConfigError> {
         let join = join(self.join)?;
         if !join.is_empty() && self.initial_cluster.is_some() {
             let what = "cannot be used together with initial_cluster: a node forms a cluster or joins one";
@@ -192,7 +200,7 @@ impl ServeOptions {
             slow_request: duration_ms("slow_request", self.slow_request)?
                 .map_or(SLOW_REQUEST_DEFAULT, Duration::from_millis),
             audit: AuditConfig::resolve(given(self.audit), given_path(self.audit_file))?,
-            traces: TraceConfig::resolve(self.otlp_endpoint, self.trace_sample_ratio)?,
+            traces: TraceConfig::resolve(self.otlp_endpoint, self.trace_sample_ratio, otel)?,
             metric_prefixes: metric_prefixes(self.metrics_prefixes)?,
             backups: backups(self.backup_every, self.backup_dir, self.backup_keep)?,
             idle_timeout: idle_timeout(self.idle_timeout)?,
@@ -503,9 +511,9 @@ mod tests {
         };
         assert_eq!(config("", "0.5").traces, None);
         let traces = config("http://127.0.0.1:4318/", "").traces.unwrap();
-        assert_eq!((traces.endpoint.as_str(), traces.sample_ratio()), ("http://127.0.0.1:4318", 1.0));
-        assert_eq!(config("http://c:4318", "0.25").traces.unwrap().sample_ratio(), 0.25);
-        assert_eq!(config("http://c:4318/otlp/", "").traces.unwrap().endpoint, "http://c:4318/otlp");
+        assert_eq!((traces.url.as_str(), traces.sampling.ratio()), ("http://127.0.0.1:4318/v1/traces", 1.0));
+        assert_eq!(config("http://c:4318", "0.25").traces.unwrap().sampling.ratio(), 0.25);
+        assert_eq!(config("http://c:4318/otlp/", "").traces.unwrap().url, "http://c:4318/otlp/v1/traces");
     }
 
     #[test]

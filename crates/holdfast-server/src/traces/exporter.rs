@@ -22,12 +22,8 @@ use tokio::runtime::Handle;
 
 use crate::config::TraceConfig;
 
-/// The timeout for exporting one batch.
-const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest answer of a collector that is read, in bytes.
 const ANSWER_LEN_MAX: usize = 64 * 1024;
-/// Where collectors take traces, below their base URL.
-const PATH: &str = "/v1/traces";
 
 /// Sends batches to the collector that is configured.
 pub(super) fn exporter(
@@ -37,13 +33,13 @@ pub(super) fn exporter(
     let tls = service_client_config(certificates);
     let exporter = opentelemetry_otlp::SpanExporter::builder()
         .with_http()
-        .with_http_client(Sender::new(Handle::current(), tls))
-        .with_endpoint(format!("{}{PATH}", config.endpoint))
+        .with_http_client(Sender::new(Handle::current(), tls, config.timeout))
+        .with_endpoint(&config.url)
         .with_protocol(Protocol::HttpBinary)
-        .with_timeout(TIMEOUT)
+        .with_timeout(config.timeout)
         .build();
     let exporter = exporter.map_err(|error| error.to_string())?;
-    Ok(LoggingExporter { exporter, endpoint: config.endpoint.clone(), is_failing: AtomicBool::new(false) })
+    Ok(LoggingExporter { exporter, endpoint: config.url.clone(), is_failing: AtomicBool::new(false) })
 }
 
 /// Logs the first failure and the recovery, not every failed export.
@@ -82,29 +78,30 @@ impl<E: SpanExporter> SpanExporter for LoggingExporter<E> {
 struct Sender {
     http: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     runtime: Handle,
+    timeout: Duration,
 }
 
 impl Sender {
-    fn new(runtime: Handle, tls: ClientConfig) -> Self {
+    fn new(runtime: Handle, tls: ClientConfig, timeout: Duration) -> Self {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(TIMEOUT));
+        connector.set_connect_timeout(Some(timeout));
         connector.enforce_http(false);
         let connector = HttpsConnector::from((connector, tls));
-        Self { http: Client::builder(TokioExecutor::new()).build(connector), runtime }
+        Self { http: Client::builder(TokioExecutor::new()).build(connector), runtime, timeout }
     }
 }
 
 #[async_trait]
 impl HttpClient for Sender {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let http = self.http.clone();
+        let (http, timeout) = (self.http.clone(), self.timeout);
         let exchange = async move {
             let answer = http.request(request.map(Full::new)).await?;
             let (head, body) = answer.into_parts();
             let body = Limited::new(body, ANSWER_LEN_MAX).collect().await?.to_bytes();
             Ok(Response::from_parts(head, body))
         };
-        self.runtime.spawn(async { tokio::time::timeout(TIMEOUT, exchange).await? }).await?
+        self.runtime.spawn(async move { tokio::time::timeout(timeout, exchange).await? }).await?
     }
 }

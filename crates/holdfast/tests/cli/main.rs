@@ -17,6 +17,7 @@ mod huge_pages;
 mod job_control;
 mod losses;
 mod nested;
+mod otel;
 mod outcomes;
 mod privileges;
 mod processes;

@@ -4,7 +4,7 @@ mod args;
 
 use std::sync::Arc;
 
-use holdfast_server::{Listeners, Liveness, ServeConfig, ServeOptions, TraceConfig};
+use holdfast_server::{Listeners, Liveness, OtelVariables, ServeConfig, ServeOptions};
 
 pub(crate) use self::args::ServeArgs;
 use super::join;
@@ -14,18 +14,15 @@ use crate::process::runtime;
 use crate::process::signals::{self, StopSignals};
 use crate::process::systemd::ServiceManager;
 
-/// The standard variable for OpenTelemetry's collector.
-const OTEL_ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
-
 /// Runs a node until it is told to stop.
 pub(crate) fn run(args: ServeArgs, log: LogArgs) -> Result<(), Failure> {
-    let mut options = options(args, log)?;
-    let ignored = use_otel_endpoint(&mut options, std::env::var(OTEL_ENDPOINT).ok());
-    let config = options.resolve().map_err(|error| Failure::usage(error.to_string()))?;
+    let mut otel = OtelVariables::new(std::env::vars_os());
+    let config =
+        options(args, log)?.resolve_with(&mut otel).map_err(|error| Failure::usage(error.to_string()))?;
     let identity = Arc::new(Identity::of(config.node_id));
     let log = logging::start_for_node(&config.log_level, config.log_format, Some(identity.clone()))?;
-    if let Err(error) = ignored {
-        tracing::warn!(error, "{OTEL_ENDPOINT} is ignored, and traces are off");
+    for warning in otel.warnings() {
+        tracing::warn!("{warning}");
     }
     raise_descriptor_limit();
     serve(config, &identity).map_err(|failure| log.write_failure(failure))
@@ -58,20 +55,6 @@ pub(crate) fn raise_descriptor_limit() {
     if let Err(error) = holdfast_server::raise_descriptor_limit() {
         tracing::warn!(%error, "cannot raise the soft limit of open files");
     }
-}
-
-/// Uses the collector that all programs of the machine share, unless the node has an option of its own for it.
-///
-/// # Errors
-/// Why that collector cannot be used. The node starts all the same: the variable was not set for it.
-fn use_otel_endpoint(options: &mut ServeOptions, endpoint: Option<String>) -> Result<(), String> {
-    let is_given = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
-    if is_given(&options.otlp_endpoint) || !is_given(&endpoint) {
-        return Ok(());
-    }
-    let endpoint = TraceConfig::endpoint(&endpoint.unwrap_or_default()).map_err(|error| error.what)?;
-    options.otlp_endpoint = Some(endpoint);
-    Ok(())
 }
 
 /// Flags and environment first, then the file.
@@ -120,25 +103,4 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         health_listen: args.health_listen,
     };
     Ok(given.merge(file))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_collector_of_all_programs_is_used_if_it_can_be_and_no_other_is_given() {
-        let taken = |own: Option<&str>, general: &str| {
-            let mut options = ServeOptions { otlp_endpoint: own.map(Into::into), ..ServeOptions::default() };
-            let result = use_otel_endpoint(&mut options, Some(general.into()));
-            (options.otlp_endpoint, result.is_ok())
-        };
-        assert_eq!(taken(None, "http://c:4318/otlp/"), (Some("http://c:4318/otlp".into()), true));
-        assert_eq!(taken(Some(""), "http://c:4318"), (Some("http://c:4318".into()), true));
-        assert_eq!(taken(Some("http://mine:1"), "https://c"), (Some("http://mine:1".into()), true));
-        assert_eq!(taken(None, ""), (None, true));
-        for general in ["grpc://c:4318", "c:4318", "/", "http://", "%&!"] {
-            assert_eq!(taken(None, general), (None, false), "{general}");
-        }
-    }
 }
