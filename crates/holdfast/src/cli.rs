@@ -1,9 +1,12 @@
 //! The command line. Every flag has an environment variable `HOLDFAST_<FLAG>`.
 
+mod parse;
+
 use std::process::ExitCode;
 
 use clap::{ArgMatches, CommandFactory, Parser, Subcommand};
 
+pub(crate) use self::parse::parse;
 use crate::commands::admin::{access, certs, cluster};
 use crate::commands::locks::{election, force, hold, inspect, many, session, watch};
 use crate::commands::node::{dev, healthcheck, recover, restore, serve};
@@ -124,6 +127,11 @@ pub(crate) enum Command {
     Version,
 }
 
+/// All commands and options, for parsing, help, man pages and completions.
+fn definition() -> clap::Command {
+    Cli::command()
+}
+
 /// Runs the command that was given.
 pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
     let done = |()| ExitCode::SUCCESS;
@@ -166,9 +174,9 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::Chaos(args) => chaos::run(&args).map(done),
         Command::Check(args) => check::run(&args),
         Command::Healthcheck(args) => healthcheck::run(&args).map(done),
-        Command::Completions(args) => generated::completions(&args, Cli::command()).map(done),
-        Command::Man(args) => generated::man(&args, Cli::command()).map(done),
-        Command::ConfigReference => config_reference::run(Cli::command()).map(done),
+        Command::Completions(args) => generated::completions(&args, definition()).map(done),
+        Command::Man(args) => generated::man(&args, definition()).map(done),
+        Command::ConfigReference => config_reference::run(definition()).map(done),
         Command::Version => output::line(concat!("holdfast ", env!("CARGO_PKG_VERSION"))).map(done),
     }
 }

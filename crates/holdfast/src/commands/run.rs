@@ -25,7 +25,7 @@ use holdfast_client::{
 use serde_json::Value;
 
 use self::args::RunArgs;
-pub(crate) use self::args::{ElectArgs, LockArgs};
+pub(crate) use self::args::{ElectArgs, LockArgs, name_is_missing};
 use self::command::NotStarted;
 use self::lease::StopTimes;
 use self::signals::Signals;

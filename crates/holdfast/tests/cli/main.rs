@@ -16,6 +16,7 @@ mod hold_options;
 mod huge_pages;
 mod job_control;
 mod losses;
+mod missing_name;
 mod nested;
 mod otel;
 mod outcomes;

@@ -9,7 +9,7 @@ use clap::builder::FalseyValueParser;
 use crate::api::ClientArgs;
 use crate::commands::locks::options::{HoldOptionArgs, ShareArgs};
 use crate::output::duration;
-use crate::output::exit::BUSY;
+use crate::output::exit::{BUSY, Failure};
 
 const AFTER_HELP: &str = "\
 CMD gets HOLDFAST_LOCK, HOLDFAST_FENCE, HOLDFAST_TOKEN and HOLDFAST_OWNER in its environment, and HOLDFAST_LOCK_2,
@@ -95,4 +95,32 @@ pub(crate) struct RunArgs {
     /// The command and its arguments
     #[arg(required = true, trailing_var_arg = true, value_name = "CMD")]
     pub(crate) command: Vec<OsString>,
+}
+
+impl RunArgs {
+    /// Refuses a name behind `--`, unless it begins with a dash or a second `--` follows. `words` is the whole command line.
+    ///
+    /// With an unset variable, `lock $NAME -- nice ./job` would otherwise run the job under the lock `nice`.
+    pub(crate) fn check_separator(&mut self, words: &[OsString]) -> Result<(), Failure> {
+        let behind = words.iter().skip_while(|word| *word != "--").skip(1).count();
+        if behind <= self.command.len() {
+            return Ok(());
+        }
+        match self.command.as_slice() {
+            [only] if only == "--" => Err(Failure::usage("the command is missing: write NAME -- CMD")),
+            [first, ..] if first == "--" => {
+                self.command.remove(0);
+                Ok(())
+            }
+            _ if self.name.starts_with('-') => Ok(()),
+            _ => Err(name_is_missing(&self.name)),
+        }
+    }
+}
+
+/// The failure for a command line that has no name before `--`, and `first` behind it.
+pub(crate) fn name_is_missing(first: &str) -> Failure {
+    Failure::usage(format!(
+        "the name is missing before `--`, and {first:?} was not run. Is a variable unset? Write NAME -- CMD"
+    ))
 }
