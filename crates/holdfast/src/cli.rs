@@ -1,14 +1,16 @@
-//! The command line. Every flag has an environment variable `HOLDFAST_<FLAG>`.
+//! The command line. A flag has an environment variable `HOLDFAST_<FLAG>`, unless its help says otherwise.
 
+mod help;
 mod parse;
+mod shorthands;
 
 use std::process::ExitCode;
 
 use clap::{ArgMatches, CommandFactory, Parser, Subcommand};
 
 pub(crate) use self::parse::parse;
-use crate::commands::admin::{access, certs, cluster};
-use crate::commands::locks::{election, force, hold, inspect, many, session, watch};
+use crate::commands::admin::{access, certs, cluster, whoami};
+use crate::commands::locks::{election, force, hold, inspect, list, many, session, watch};
 use crate::commands::node::{dev, healthcheck, recover, restore, serve};
 use crate::commands::tools::{bench, chaos, check, config_reference, generated};
 use crate::commands::{run, top};
@@ -65,7 +67,7 @@ pub(crate) enum Command {
     Limit(force::LimitArgs),
     /// List the locks that somebody holds or waits for
     #[command(after_help = STATUSES_HELP)]
-    List(inspect::ListArgs),
+    List(list::ListArgs),
     /// Print the events of locks as they happen
     #[command(after_help = STATUSES_HELP)]
     Watch(watch::WatchArgs),
@@ -96,6 +98,9 @@ pub(crate) enum Command {
     /// Show or change who may do what, and make API keys
     #[command(subcommand, after_help = STATUSES_HELP)]
     Access(access::AccessCommand),
+    /// Show who the cluster takes this caller for, and its rights
+    #[command(after_help = STATUSES_HELP)]
+    Whoami(whoami::WhoamiArgs),
     /// Make, renew and revoke certificates
     #[command(subcommand)]
     Certs(certs::CertsCommand),
@@ -129,7 +134,7 @@ pub(crate) enum Command {
 
 /// All commands and options, for parsing, help, man pages and completions.
 fn definition() -> clap::Command {
-    Cli::command()
+    help::arrange(Cli::command())
 }
 
 /// Runs the command that was given.
@@ -162,9 +167,10 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::Why(args) => inspect::why(args).map(done),
         Command::Get(args) => inspect::get(args).map(done),
         Command::Limit(args) => force::limit(args).map(done),
-        Command::List(args) => inspect::list(args).map(done),
+        Command::List(args) => list::run(&args).map(done),
         Command::Session(command) => session::run(command).map(done),
         Command::Access(command) => access::run(command).map(done),
+        Command::Whoami(args) => whoami::run(&args).map(done),
         Command::Cluster(command) => cluster::run(command).map(done),
         Command::Certs(command) => certs::run(command).map(done),
         Command::Restore(args) => restore::restore(args).map(done),

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, FromArgMatches};
 
-use super::{Cli, Command, definition};
+use super::{Cli, Command, definition, shorthands};
 use crate::commands::run;
 use crate::output::exit::{Failure, USAGE};
 use crate::process::environment;
@@ -13,6 +13,7 @@ use crate::process::environment;
 /// Parses a command line. Returns `None` if it asked for help or the version, which is printed then.
 pub(crate) fn parse(words: Vec<OsString>) -> Result<Option<(Cli, ArgMatches)>, Failure> {
     let definition = environment::without_empty_variables(definition());
+    let words = shorthands::expand(&definition, words);
     let parsed = definition.try_get_matches_from(&words);
     let (mut cli, matches) = match parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)))
     {
@@ -28,7 +29,7 @@ pub(crate) fn parse(words: Vec<OsString>) -> Result<Option<(Cli, ArgMatches)>, F
 }
 
 /// Help and version are answers; everything else that clap stops at is a usage error.
-fn explain(error: clap::Error, words: &[OsString]) -> Result<(), Failure> {
+fn explain(mut error: clap::Error, words: &[OsString]) -> Result<(), Failure> {
     // clap has taken a command of one word for the name.
     if let (Some(ContextValue::Strings(missing)), [.., separator, last]) =
         (error.get(ContextKind::InvalidArg), words)
@@ -37,6 +38,12 @@ fn explain(error: clap::Error, words: &[OsString]) -> Result<(), Failure> {
         && !last.as_encoded_bytes().starts_with(b"-")
     {
         return Err(run::name_is_missing(&last.to_string_lossy()));
+    }
+    if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
+        && words.get(1).is_some_and(|first| first == word.as_str())
+        && let Some(meant) = shorthands::meant_by(word)
+    {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::String(meant.into()));
     }
     let _ = error.print(); // If nobody listens, the status must do.
     match error.kind() {

@@ -5,3 +5,4 @@ mod add_member;
 mod backup;
 pub(crate) mod certs;
 pub(crate) mod cluster;
+pub(crate) mod whoami;

@@ -4,6 +4,7 @@ pub(crate) mod election;
 pub(crate) mod force;
 pub(crate) mod hold;
 pub(crate) mod inspect;
+pub(crate) mod list;
 pub(crate) mod many;
 pub(crate) mod options;
 pub(crate) mod session;

@@ -17,7 +17,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use clap::parser::ValueSource;
 use holdfast_client::{
     AcquireError, AlreadyDone, Client, Guard, HoldOptions, Leadership, LossReason, Refusal, ReleaseError,
     Wait, WaitNotice,
@@ -34,7 +33,7 @@ use self::system::SignalMask;
 use self::terminal::Terminal;
 use self::watchdog::Watchdog;
 use super::locks::election;
-use super::locks::options::ShareArgs;
+use super::locks::options::{ShareArgs, resolve_wait};
 use crate::api;
 use crate::output::exit::{self, BUSY, CONFLICT, Failure, LOST, OTHER, SYSTEM, deadlock, note};
 use crate::output::{duration, print};
@@ -114,7 +113,7 @@ fn run_on_this_thread(
     args: &RunArgs,
     matches: Option<&ArgMatches>,
 ) -> Result<Outcome, Failure> {
-    let wait = resolve_wait(args, matches)?;
+    let wait = resolve_wait(args.wait, args.no_wait, matches)?;
     let mask = SignalMask::block(libc::SIGTTOU); // To handle the terminal from the background.
     runtime::calling()?.block_on(async {
         let mut signals = Signals::new()?;
@@ -155,20 +154,6 @@ impl WaitReporter {
 
     fn holder(&self) -> Option<(String, String)> {
         self.blocked_by.lock().expect("nothing panics while it holds this").take()
-    }
-}
-
-/// A flag overrides both its own variable and that of the other flag.
-fn resolve_wait(args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Wait, Failure> {
-    let is_flag =
-        |id| matches.is_some_and(|matches| matches.value_source(id) == Some(ValueSource::CommandLine));
-    match (args.wait, args.no_wait) {
-        (Some(_), true) if is_flag("wait") && is_flag("no_wait") => {
-            Err(Failure::usage("--wait and --no-wait exclude each other: give one of them"))
-        }
-        (Some(wait), no_wait) if !wait.is_zero() && (!no_wait || is_flag("wait")) => Ok(Wait::AtMost(wait)),
-        (None, false) => Ok(Wait::Forever),
-        (Some(_) | None, _) => Ok(Wait::No),
     }
 }
 

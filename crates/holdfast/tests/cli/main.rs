@@ -25,6 +25,7 @@ mod processes;
 mod pty;
 mod released;
 mod sessions;
+mod shorthands;
 mod signals;
 mod statuses;
 mod waiting;

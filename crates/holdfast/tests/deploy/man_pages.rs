@@ -13,10 +13,11 @@ fn pages() -> (tempfile::TempDir, BTreeSet<String>) {
     (folder, names)
 }
 
-/// The commands that a help text lists.
+/// The commands that a help text lists, under one heading or several.
 fn commands_in(help: &str) -> impl Iterator<Item = &str> {
-    let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let listed = listed.take_while(|line| !line.is_empty()).filter_map(|line| line.split_whitespace().next());
+    let sections = help.split("\n\n").filter_map(|section| section.split_once(":\n"));
+    let lists = sections.take_while(|(heading, _)| !["Arguments", "Options"].contains(heading));
+    let listed = lists.flat_map(|(_, list)| list.lines()).filter_map(|line| line.split_whitespace().next());
     listed.filter(|name| *name != "help")
 }
 

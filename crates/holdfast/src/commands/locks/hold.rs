@@ -6,10 +6,10 @@ use clap::builder::FalseyValueParser;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
 use holdfast_api::latest::{ErrorCode, HeldBy, Token};
-use holdfast_client::{Acquire, CallError, Refusal, Wait};
+use holdfast_client::{Acquire, CallError, Refusal};
 use serde_json::{Map, Value};
 
-use super::options::{HoldOptionArgs, ShareArgs};
+use super::options::{HoldOptionArgs, ShareArgs, WaitArgs};
 use super::session;
 use crate::api::{ClientArgs, OutputArgs, answer, call, client, given, required_token, token};
 use crate::output::exit::{Failure, already_done};
@@ -22,9 +22,8 @@ pub(crate) struct AcquireArgs {
     /// How long the lease lasts without renewal, 100ms to 24h; default 30s
     #[arg(long, env = "HOLDFAST_TTL", value_name = "DURATION", value_parser = duration::parse_ttl)]
     ttl: Option<Duration>,
-    /// How long to wait if the lock is busy; default: not at all
-    #[arg(long, env = "HOLDFAST_WAIT", value_name = "DURATION", value_parser = duration::parse)]
-    wait: Option<Duration>,
+    #[command(flatten)]
+    wait: WaitArgs,
     /// A public label, shown in listings; default `anonymous`
     #[arg(long, env = "HOLDFAST_OWNER", value_name = "LABEL")]
     owner: Option<String>,
@@ -89,7 +88,7 @@ pub(crate) fn acquire(args: AcquireArgs, matches: Option<&ArgMatches>) -> Result
         owner: given(args.owner),
         token: own_token(args.token, matches)?,
         ttl: args.ttl,
-        wait: args.wait.filter(|wait| !wait.is_zero()).map_or(Wait::No, Wait::AtMost),
+        wait: args.wait.wait(matches)?,
         metadata: given(args.metadata).map(metadata).transpose()?.unwrap_or_default(),
         share: args.share.share(),
         session: session::named(args.session, args.session_token)?,

@@ -1,13 +1,12 @@
-//! The commands that show locks: `get`, `list`, `attempt`, `check-fence`, `history` and `why`.
+//! The commands that show one lock: `get`, `attempt`, `check-fence`, `history` and `why`.
 
 use std::time::Duration;
 
 use clap::Args;
 use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
-use holdfast_client::Page;
 
 use crate::api::{
-    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, given, parse_list_limit, required_token,
+    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, parse_list_limit, required_token,
 };
 use crate::output::exit::{Failure, LOST};
 use crate::output::{duration, print};
@@ -28,25 +27,6 @@ pub(crate) struct GetArgs {
     pub(crate) output: OutputArgs,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ListArgs {
-    /// Only names with this prefix
-    #[arg(long, env = "HOLDFAST_PREFIX", value_name = "TEXT")]
-    prefix: Option<String>,
-    /// Only names that sort after this one
-    #[arg(long, env = "HOLDFAST_AFTER", value_name = "NAME")]
-    after: Option<String>,
-    /// The page size, 1 to 1000; default 100
-    #[arg(long, env = "HOLDFAST_LIMIT", value_name = "N", value_parser = parse_list_limit)]
-    limit: Option<usize>,
-    #[command(flatten)]
-    read: ReadArgs,
-    #[command(flatten)]
-    output: OutputArgs,
-    #[command(flatten)]
-    client: ClientArgs,
 }
 
 #[derive(Debug, Args)]
@@ -106,12 +86,6 @@ pub(crate) fn get(args: GetArgs) -> Result<(), Failure> {
         Some(wait) => answer(client.get_after(&args.name, args.since, wait), &args.output, print::lock),
         None => answer(client.get(&args.name, consistency(&args.read)), &args.output, print::lock),
     }
-}
-
-pub(crate) fn list(args: ListArgs) -> Result<(), Failure> {
-    let client = client(&args.client)?;
-    let page = Page { prefix: given(args.prefix), after: given(args.after), limit: args.limit };
-    answer(client.list(&page, consistency(&args.read)), &args.output, print::list)
 }
 
 pub(crate) fn attempt(args: AttemptArgs) -> Result<(), Failure> {

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use clap::builder::FalseyValueParser;
 use clap::{ArgMatches, Args};
-use holdfast_client::{Acquire, Share, Wait};
+use holdfast_client::{Acquire, Share};
 
 use super::hold::own_token;
+use super::options::WaitArgs;
 use crate::api::{ClientArgs, OutputArgs, answer, client, given, required_token};
 use crate::output::exit::Failure;
 use crate::output::{duration, print};
@@ -19,9 +20,8 @@ pub(crate) struct AcquireManyArgs {
     /// How long the leases last without renewal, 100ms to 24h; default 30s
     #[arg(long, env = "HOLDFAST_TTL", value_name = "DURATION", value_parser = duration::parse_ttl)]
     ttl: Option<Duration>,
-    /// How long to wait until all of them are free; default: not at all
-    #[arg(long, env = "HOLDFAST_WAIT", value_name = "DURATION", value_parser = duration::parse)]
-    wait: Option<Duration>,
+    #[command(flatten)]
+    wait: WaitArgs,
     /// A public label, shown in listings; default `anonymous`
     #[arg(long, env = "HOLDFAST_OWNER", value_name = "LABEL")]
     owner: Option<String>,
@@ -73,7 +73,7 @@ pub(crate) fn acquire(args: AcquireManyArgs, matches: Option<&ArgMatches>) -> Re
         owner: given(args.owner),
         token: own_token(args.token, matches)?,
         ttl: args.ttl,
-        wait: args.wait.filter(|wait| !wait.is_zero()).map_or(Wait::No, Wait::AtMost),
+        wait: args.wait.wait(matches)?,
         ..Acquire::default()
     };
     let share = if args.shared { Share::Shared } else { Share::Exclusive };

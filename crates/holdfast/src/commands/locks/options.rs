@@ -2,14 +2,52 @@
 
 use std::time::Duration;
 
-use clap::Args;
 use clap::builder::FalseyValueParser;
-use holdfast_client::{HoldOptions, Share, schedule_period};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args};
+use holdfast_client::{HoldOptions, Share, Wait, schedule_period};
 
 use crate::output::duration;
+use crate::output::exit::Failure;
 
 /// The service's limit.
 const MIN_HOLD_MAX: Duration = Duration::from_secs(24 * 3_600);
+
+/// How long a single call waits.
+#[derive(Debug, Args)]
+pub(super) struct WaitArgs {
+    /// How long to wait if a lock is busy; default: not at all
+    #[arg(long, env = "HOLDFAST_WAIT", value_name = "DURATION", value_parser = duration::parse)]
+    wait: Option<Duration>,
+    /// Do not wait, even if HOLDFAST_WAIT is set. It has no variable
+    #[arg(long)]
+    no_wait: bool,
+}
+
+impl WaitArgs {
+    pub(super) fn wait(&self, matches: Option<&ArgMatches>) -> Result<Wait, Failure> {
+        let wait = resolve_wait(self.wait, self.no_wait, matches)?;
+        Ok(if matches!(wait, Wait::Forever) { Wait::No } else { wait })
+    }
+}
+
+/// Combines `--wait` and `--no-wait`. A flag overrides both its own variable and that of the other flag.
+pub(crate) fn resolve_wait(
+    wait: Option<Duration>,
+    no_wait: bool,
+    matches: Option<&ArgMatches>,
+) -> Result<Wait, Failure> {
+    let is_flag =
+        |id| matches.is_some_and(|matches| matches.value_source(id) == Some(ValueSource::CommandLine));
+    match (wait, no_wait) {
+        (Some(_), true) if is_flag("wait") && is_flag("no_wait") => {
+            Err(Failure::usage("--wait and --no-wait exclude each other: give one of them"))
+        }
+        (Some(wait), no_wait) if !wait.is_zero() && (!no_wait || is_flag("wait")) => Ok(Wait::AtMost(wait)),
+        (None, false) => Ok(Wait::Forever),
+        (Some(_) | None, _) => Ok(Wait::No),
+    }
+}
 
 /// How much of a lock to take.
 #[derive(Clone, Debug, Args)]

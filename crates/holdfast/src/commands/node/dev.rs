@@ -1,6 +1,6 @@
 //! `holdfast dev`: a whole cluster in this process.
 
-use std::io::{ErrorKind, IsTerminal, Write};
+use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -69,9 +69,7 @@ fn serve_all(args: DevArgs) -> Result<(), Failure> {
             () = &mut stop => return cluster.shutdown().await.map_err(explain),
         }
         output::line("ready")?;
-        if std::io::stderr().is_terminal() {
-            say(&usage_hint(&cluster.urls()[0]));
-        }
+        say(&usage_hint(&cluster.urls()[0]));
         tokio::select! {
             error = cluster.failed() => Err(explain(error)),
             () = &mut stop => cluster.shutdown().await.map_err(explain),
@@ -93,13 +91,14 @@ async fn ready(cluster: &DevCluster) -> Result<(), ServeError> {
 
 /// The hint that is printed once the cluster is ready.
 fn usage_hint(url: &str) -> String {
-    match url {
-        "http://127.0.0.1:7101" => "Ctrl-C ends it; try: holdfast acquire db".into(),
-        _ if url.starts_with("https") => {
-            "Ctrl-C ends it; set the two variables, and try: holdfast acquire db".into()
-        }
-        _ => format!("Ctrl-C ends it; try: holdfast acquire db --endpoints {url}"),
-    }
+    let (first, endpoints) = match url {
+        "http://127.0.0.1:7101" => ("Try", String::new()),
+        _ if url.starts_with("https") => ("Set the two variables, and try", String::new()),
+        _ => ("Try", format!(" --endpoints {url}")),
+    };
+    format!(
+        "The web page is at {url}/ui\n{first}: holdfast lock demo{endpoints} -- sleep 30\nCtrl-C ends the cluster."
+    )
 }
 
 /// Quotes a text for a POSIX shell, if it needs that.
