@@ -77,7 +77,7 @@ groups:
         expr: avg_over_time(holdfast_warning{about="strangers"}[15m]) > 0.5
         labels: {severity: warning}
         annotations:
-          summary: "Strangers call {{ $labels.instance }} all the time"
+          summary: "Unauthenticated clients call {{ $labels.instance }} all the time"
           description: "For {{ $value | humanizePercentage }} of the last 15 minutes connections came in that speak no HTTP or are no peers. They are closed. Find who else reaches these ports, and close the way."
           runbook: docs/alerts.md#holdfaststrangers
 

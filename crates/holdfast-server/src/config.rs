@@ -79,11 +79,11 @@ pub struct ServeConfig {
     pub advertise: Option<String>,
     /// `HOST:PORT` that peers reach the node by; none: its entry in the initial cluster, or the listener.
     pub peer_advertise: Option<String>,
-    /// Its folder.
+    /// Its directory.
     pub data_dir: PathBuf,
     /// The first members, by id with `HOST:PORT` for peers; empty: a cluster of one.
     pub initial_cluster: Vec<(u64, String)>,
-    /// Base URLs of members of the cluster to join, if the folder is empty.
+    /// Base URLs of members of the cluster to join, if the directory is empty.
     pub join: Vec<String>,
     /// Whether it becomes a voter.
     pub promotion: Promotion,

@@ -104,10 +104,10 @@ pub(crate) enum Command {
     /// Make, renew and revoke certificates
     #[command(subcommand)]
     Certs(certs::CertsCommand),
-    /// Create the data folder for a node of a new cluster from a backup
+    /// Create the data directory for a node of a new cluster from a backup
     #[command(after_help = STATUSES_HELP)]
     Restore(restore::RestoreArgs),
-    /// Turn a stopped node's folder into a single-node cluster, after the quorum is lost for good
+    /// Turn a stopped node's data directory into a single-node cluster, after the quorum is lost for good
     #[command(after_help = STATUSES_HELP)]
     Recover(recover::RecoverArgs),
     /// Watch the cluster, its locks and its queues in the terminal
@@ -123,7 +123,7 @@ pub(crate) enum Command {
     Healthcheck(healthcheck::HealthcheckArgs),
     /// Print a shell completion script
     Completions(generated::CompletionsArgs),
-    /// Write man pages, one for each command, into a folder
+    /// Write man pages, one for each command, into a directory
     Man(generated::ManArgs),
     /// Print the table of a node's options that is part of docs/configuration.md
     #[command(hide = true)]

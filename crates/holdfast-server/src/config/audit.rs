@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::ConfigError;
 
-/// What is audited, and where to. A node without certificates and without an access text audits only if one of the two
+/// What is audited, and where to. A node without certificates and without an access policy audits only if one of the two
 /// options is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuditConfig {
@@ -17,7 +17,7 @@ pub struct AuditConfig {
 /// Which lines the audit log has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuditLevel {
-    /// Refusals, calls that need `operate` or `admin`, and new access texts.
+    /// Refusals, calls that need `operate` or `admin`, and new access policies.
     Security,
     /// Also grants and endings.
     All,

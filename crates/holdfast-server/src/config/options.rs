@@ -49,7 +49,7 @@ pub struct ServeOptions {
     pub advertise: Option<String>,
     /// `HOST:PORT` that peers reach the node by.
     pub peer_advertise: Option<String>,
-    /// The node's folder.
+    /// The node's data directory.
     pub data_dir: Option<PathBuf>,
     /// `ID=HOST:PORT,…`: the first members.
     pub initial_cluster: Option<String>,
@@ -81,7 +81,7 @@ pub struct ServeOptions {
     pub metrics_prefixes: Option<String>,
     /// Duration between two backups that the node takes by itself.
     pub backup_every: Option<String>,
-    /// The folder for scheduled backups.
+    /// The directory for scheduled backups.
     pub backup_dir: Option<PathBuf>,
     /// How many scheduled backups are kept.
     pub backup_keep: Option<u64>,
@@ -174,8 +174,9 @@ impl ServeOptions {
             return Err(ConfigError::new("join", what));
         }
         let node_id = node_id(self.node_id)?;
-        let data_dir = given_path(self.data_dir)
-            .ok_or_else(|| ConfigError::new("data_dir", "is missing: give the node a folder of its own"))?;
+        let data_dir = given_path(self.data_dir).ok_or_else(|| {
+            ConfigError::new("data_dir", "is missing: give the node a directory of its own")
+        })?;
         let tls = tls::resolve(
             given_path(self.certs),
             given(self.tls),
@@ -355,7 +356,7 @@ fn backups(
     let (ms, dir) = match (duration_ms("backup_every", every)?, given_path(dir)) {
         (None, None) => return Ok(None),
         (Some(_), None) => {
-            let what = "is missing, and backup_every is given: name the folder that backups are put into";
+            let what = "is missing, and backup_every is given: name the directory that backups are put into";
             return Err(ConfigError::new("backup_dir", what));
         }
         (None, Some(_)) => {

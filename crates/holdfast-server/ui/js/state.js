@@ -45,7 +45,7 @@ export const state = {
   heardAt: -Infinity,
   currentAt: null,
   failure: null,
-  /** The readable name or prefix that is shown, written as in the access text. */
+  /** The readable name or prefix that is shown, written as in the access policy. */
   scope: '*',
   find: '',
   list: 'held',

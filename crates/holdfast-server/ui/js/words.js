@@ -49,7 +49,7 @@ export function kindsOf(lock) {
   ]).map((kind) => [' ', tag('quiet', kind)]);
 }
 
-/** The longest hold cuts the lease short, so the lease does not show when it was renewed. */
+/** The maximum hold cuts the lease short, so the lease does not show when it was renewed. */
 const isCutShort = (holder) => holder.max_left_ms <= holder.expires_in_ms;
 
 /** Clients renew after a third of the TTL. After half of it, a renewal is overdue. */
@@ -59,8 +59,8 @@ export const isSilent = (holder) => !holder.releasing && !isCutShort(holder) && 
 export function liveness(holder, age) {
   const left = span(holder.expires_in_ms - age);
   const silence = holder.ttl_ms - holder.expires_in_ms;
-  if (holder.releasing) return { tone: 'quiet', fact: 'released', meaning: `its least hold ends in ${left}` };
-  if (isCutShort(holder)) return { tone: 'warn', fact: 'near its longest hold', meaning: `it ends in ${left}` };
+  if (holder.releasing) return { tone: 'quiet', fact: 'released', meaning: `its minimum hold ends in ${left}` };
+  if (isCutShort(holder)) return { tone: 'warn', fact: 'near its maximum hold', meaning: `it ends in ${left}` };
   if (isSilent(holder)) {
     const fact = `silent for ${span(Math.min(silence + age, holder.ttl_ms))} of ${exactSpan(holder.ttl_ms)}`;
     return { tone: 'bad', fact, meaning: `free in ${left} by itself` };
@@ -106,8 +106,8 @@ export function optionWords(attempt, age) {
     attempt.together_count && t`at once with ${otherLocks(attempt)}`,
     attempt.period_ms && `runs once per ${exactSpan(attempt.period_ms)}`,
     attempt.delay_ms && `delay of ${exactSpan(attempt.delay_ms)} after a loss`,
-    attempt.min_hold_ms && `least hold ${exactSpan(attempt.min_hold_ms)}`,
-    attempt.max_left_ms && `longest hold ends in ${span(attempt.max_left_ms - age)}`,
+    attempt.min_hold_ms && `minimum hold ${exactSpan(attempt.min_hold_ms)}`,
+    attempt.max_left_ms && `maximum hold ends in ${span(attempt.max_left_ms - age)}`,
   ];
 }
 

@@ -107,7 +107,7 @@ impl Failure {
             Some(ErrorCode::LeaseExpired) => ". Acquire it again with a new token; a longer --ttl may help",
             Some(ErrorCode::Deadlock) => return Self::new(BUSY, deadlock(&refusal.cycle)),
             Some(ErrorCode::TokenConflict) => {
-                ". Use a new token for another owner, TTL, session, metadata, delay, least or longest hold, or period"
+                ". Use a new token for another owner, TTL, session, metadata, delay, minimum or maximum hold, or period"
             }
             Some(ErrorCode::Unauthenticated) => ". Check --certs, --api-key-file and HOLDFAST_API_KEY",
             _ => "",

@@ -40,7 +40,7 @@ pub(crate) fn renewed(grant: &Grant) -> String {
 pub(crate) fn released(released: &Released) -> String {
     let Some(fence) = released.fence else { return format!("left the queue of {}", released.name) };
     let when = match released.effective_in_ms {
-        Some(ms) => format!("; others can have it in {}, when its least hold is over", text(ms)),
+        Some(ms) => format!("; others can have it in {}, when its minimum hold is over", text(ms)),
         None => String::new(),
     };
     format!("released {} (fence {fence}){when}", released.name)

@@ -77,7 +77,7 @@ async fn release_says_when_it_takes_effect_and_whether_it_counts() {
         (
             r#","effective_in_ms":4000"#,
             &[][..],
-            "released db (fence 7); others can have it in 4s, when its least hold is over",
+            "released db (fence 7); others can have it in 4s, when its minimum hold is over",
         ),
         (r#","done":true"#, &["--done"], "released db (fence 7); it is done for this period"),
         (
@@ -140,5 +140,5 @@ async fn a_command_is_stopped_before_the_longest_hold_is_over() {
     let output = run(lock(&fake, &["--max-hold", "1500ms"], "exec sleep 60")).await;
     assert_eq!(output.status.code(), Some(76));
     assert!(since.elapsed() < max, "{:?}", since.elapsed());
-    assert!(stderr(&output).contains("the longest hold is nearly over"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("the maximum hold is nearly over"), "{}", stderr(&output));
 }

@@ -93,7 +93,7 @@ async fn a_refused_join_names_the_cause_and_disturbs_no_member() {
     other.node(1).terminate().await;
     let urls = cluster.client(1).url().to_owned();
     let stranger = other.node(1).again(other.node(1).data_dir().into(), vec!["--join".into(), urls]);
-    is_refused(&stranger, "the data folder belongs to cluster").await;
+    is_refused(&stranger, "the data directory belongs to cluster").await;
 
     assert_eq!(reign(&cluster).await, before, "leader and term are as they were");
     let view = cluster.status(1).await.unwrap();

@@ -155,7 +155,7 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     page.shows("#detail", &["asked for a delay", "History", "a expired"]).await;
 
     hold(&client, &attempt("bounded", "a").max_hold_ms(LONG_MS / 3)).await;
-    page.shows_lock("bounded", &["near its longest hold"]).await;
+    page.shows_lock("bounded", &["near its maximum hold"]).await;
 
     let session = post(&client, "/v1/sessions", json!({"owner": "keeper", "ttl_ms": LONG_MS})).await;
     post(

@@ -1,4 +1,4 @@
-//! `holdfast access`: shows, compares, applies and tries access texts, and makes API keys.
+//! `holdfast access`: shows, compares, applies and tries access policies, and makes API keys.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -17,15 +17,15 @@ use crate::process::runtime;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AccessCommand {
-    /// Print the cluster's access text, and its revision on standard error
+    /// Print the cluster's access policy, and its revision on standard error
     Show(ShowAccessArgs),
     /// Print the rights that a file would add and remove
     Diff(DiffAccessArgs),
-    /// Make a file the cluster's access text
+    /// Make a file the cluster's access policy
     Apply(ApplyAccessArgs),
     /// Say whether a caller has a right, and by which line; the exit status is 1 if not
     Try(TryAccessArgs),
-    /// Make an API key; print the key, and below it the hash for the access text
+    /// Make an API key; print the key, and below it the hash for the access policy
     Key(KeyArgs),
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct ShowAccessArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct DiffAccessArgs {
-    /// The access text; - for standard input
+    /// The access policy; - for standard input
     file: PathBuf,
     /// Exit with status 1 if the rights differ
     #[arg(long, env = "HOLDFAST_CHECK", value_parser = FalseyValueParser::new())]
@@ -50,9 +50,9 @@ pub(crate) struct DiffAccessArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ApplyAccessArgs {
-    /// The access text; - for standard input
+    /// The access policy; - for standard input
     file: PathBuf,
-    /// Apply it only if the cluster's text has this revision, as `diff` printed it [default: the current one]
+    /// Apply it only if the cluster's policy has this revision, as `diff` printed it [default: the current one]
     #[arg(long, env = "HOLDFAST_REPLACES", value_name = "REVISION")]
     replaces: Option<u64>,
     #[command(flatten)]
@@ -70,7 +70,7 @@ pub(crate) struct TryAccessArgs {
     /// The lock, for read, hold and operate
     #[arg(required_if_eq_any = [("right", "read"), ("right", "hold"), ("right", "operate")])]
     lock: Option<String>,
-    /// Use this access text, and ask no cluster
+    /// Use this access policy, and ask no cluster
     #[arg(long, env = "HOLDFAST_FILE", value_name = "FILE")]
     file: Option<PathBuf>,
     #[command(flatten)]
@@ -108,7 +108,7 @@ fn show(args: &ShowAccessArgs) -> Result<(), Failure> {
         return output::bytes_and_newline(&current.json);
     }
     if current.revision == 0 {
-        return output::line_on_stderr("revision 0: no access text was applied yet");
+        return output::line_on_stderr("revision 0: no access policy was applied yet");
     }
     output::line_on_stderr(&format!("revision {}", current.revision))?;
     output::line(&current.text)
@@ -133,17 +133,18 @@ fn apply(args: &ApplyAccessArgs) -> Result<(), Failure> {
     let is_unchanged = current.revision > 0 && current.text == text;
     let replaces =
         if is_unchanged { current.revision - 1 } else { args.replaces.unwrap_or(current.revision) };
-    // A text that this program cannot read must stay replaceable.
+    // A policy that this program cannot read must stay replaceable.
     let changes = holdfast_access::diff(policy_of(&current).ok().flatten().as_ref(), &policy);
     let client = client(&args.client)?;
     answer(client.apply_access(&text, replaces), &args.output, |applied: &AccessApplied| {
         let mut report = match is_unchanged {
-            true => format!("revision {} has this text already", applied.revision),
+            true => format!("revision {} has this policy already", applied.revision),
             false => format!("{}revision {} replaces revision {replaces}", lines(&changes), applied.revision),
         };
         for node in &applied.not_confirmed {
-            report +=
-                &format!("\nnode {node} has not confirmed it, and uses the old text until it has caught up");
+            report += &format!(
+                "\nnode {node} has not confirmed it, and uses the old policy until it has caught up"
+            );
         }
         report
     })
@@ -155,7 +156,7 @@ fn try_right(args: &TryAccessArgs) -> Result<(), Failure> {
         Some(file) => read(file)?,
         None => {
             let current = fetch(&args.client)?.value;
-            let none = || Failure::usage("the cluster has no access text yet. Try one with --file");
+            let none = || Failure::usage("the cluster has no access policy yet. Try one with --file");
             let policy = policy_of(&current)?.ok_or_else(none)?;
             (current.text, policy)
         }
@@ -168,7 +169,7 @@ fn try_right(args: &TryAccessArgs) -> Result<(), Failure> {
         ));
     }
     let remark = if rules.enforces_text() { "" } else { ", but it has enforce = false" };
-    output::line(&format!("no: the text does not give this right to {:?}{remark}", args.caller))?;
+    output::line(&format!("no: the policy does not give this right to {:?}{remark}", args.caller))?;
     Err(Failure::already_written(OTHER))
 }
 
@@ -194,7 +195,7 @@ fn key(args: &KeyArgs) -> Result<(), Failure> {
     output::line(&format!("{}\n{}", key.expose(), key.hash()))?;
     output::line_on_stderr(&format!(
         "The first line is the key. It is shown only now: put it into a file for --api-key-file.\n\
-         The second line is its hash: add it to `keys` in the section [{}] of the access text.",
+         The second line is its hash: add it to `keys` in the section [{}] of the access policy.",
         args.name
     ))
 }
@@ -208,7 +209,7 @@ fn policy_of(current: &AccessText) -> Result<Option<Policy>, Failure> {
     let parsed = (current.revision > 0).then(|| holdfast_access::parse(&current.text)).transpose();
     parsed.map_err(|error| {
         Failure::other(format!(
-            "cannot read the cluster's access text: {error}. Use the nodes' version of this program"
+            "cannot read the cluster's access policy: {error}. Use the nodes' version of this program"
         ))
     })
 }
@@ -217,7 +218,7 @@ fn lines(changes: &[Change]) -> String {
     changes.iter().map(|change| format!("{change}\n")).collect()
 }
 
-/// Reads and checks an access text.
+/// Reads and checks an access policy.
 fn read(path: &Path) -> Result<(String, Policy), Failure> {
     let wrong = |problem: String| Failure::usage(format!("{}: {problem}", path.display()));
     let bytes = read_limited(path).map_err(|error| wrong(format!("cannot be read: {error}")))?;
@@ -226,7 +227,7 @@ fn read(path: &Path) -> Result<(String, Policy), Failure> {
     }
     // A failed step of a pipeline must not take all rights away.
     if bytes.is_empty() {
-        return Err(wrong("is empty. To allow nothing, write a text that has only [anybody]".into()));
+        return Err(wrong("is empty. To allow nothing, write a policy that has only [anybody]".into()));
     }
     if bytes.len() > TEXT_LEN_MAX {
         return Err(wrong(format!("is too long; at most {TEXT_LEN_MAX} bytes (64 KiB) are allowed")));
@@ -239,7 +240,7 @@ fn read(path: &Path) -> Result<(String, Policy), Failure> {
     Ok((text.into(), policy))
 }
 
-/// Reads at most one byte more than a text may have.
+/// Reads at most one byte more than a policy may have.
 fn read_limited(path: &Path) -> io::Result<Vec<u8>> {
     let source: Box<dyn Read> = if path == "-" { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
     let mut bytes = Vec::new();

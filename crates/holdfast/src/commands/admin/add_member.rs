@@ -62,7 +62,7 @@ impl Stage {
         };
         match self {
             Self::Unknown => format!(
-                "node {id} is no member yet. Start it, with an empty folder: holdfast serve --node-id {id} --join {endpoints} …"
+                "node {id} is no member yet. Start it, with an empty data directory: holdfast serve --node-id {id} --join {endpoints} …"
             ),
             Self::Behind { voter: false, lag: behind } => {
                 format!("node {id} is catching up: {}", lag(behind))

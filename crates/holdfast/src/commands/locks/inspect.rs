@@ -142,7 +142,7 @@ fn history_text(page: &PastHolds) -> String {
     if page.endings.is_empty() {
         return format!("no hold of {} is remembered", page.name);
     }
-    let mut rows = vec![print::row(["FENCE", "OWNER", "HELD FOR", "ENDED", "AT (FOR PEOPLE)"])];
+    let mut rows = vec![print::row(["FENCE", "OWNER", "HELD FOR", "ENDED", "ENDED AT"])];
     rows.extend(page.endings.iter().map(|hold: &PastHold| {
         let ended = format!("{}{}", hold.ended, print::by_whom(hold.by.as_deref(), hold.reason.as_deref()));
         let (fence, held) = (hold.fence.to_string(), duration::text(hold.held_ms));

@@ -31,7 +31,7 @@ pub(crate) struct DevArgs {
     /// Take only TLS, with a throw-away CA, and print the two variables that clients need
     #[arg(long, env = "HOLDFAST_SECURE", value_parser = FalseyValueParser::new())]
     secure: bool,
-    /// Where the nodes keep their data [default: a temporary folder, removed at the end]
+    /// Where the nodes keep their data [default: a temporary directory, removed at the end]
     #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// Prefixes of lock names, each of which is a group of its own in the metrics: jobs/,invoices/,…

@@ -8,7 +8,7 @@ use holdfast_server::Candidate;
 
 /// How long one round of asking all members may take.
 const ROUND: Duration = Duration::from_secs(10);
-/// The timeout for checking that a folder with data belongs to the cluster.
+/// The timeout for checking that a directory with data belongs to the cluster.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(300);
 
@@ -54,11 +54,11 @@ async fn check_cluster(client: &Client, own: &str) -> Result<(), String> {
     let Ok(answer) = client.cluster().await else { return Ok(()) }; // The peer handshake checks it too.
     match answer.value.cluster_id {
         Some(theirs) if !own.is_empty() && theirs != own => Err(format!(
-            "the data folder belongs to cluster {own}, but --join names cluster {theirs}. To let the node in there, give it \
-             an empty folder; to start it where it belongs, leave --join out"
+            "the data directory belongs to cluster {own}, but --join names cluster {theirs}. To let the node in there, give it \
+             an empty data directory; to start it where it belongs, leave --join out"
         )),
         _ => {
-            tracing::info!("--join is ignored: the folder belongs to a cluster already");
+            tracing::info!("--join is ignored: the data directory belongs to a cluster already");
             Ok(())
         }
     }

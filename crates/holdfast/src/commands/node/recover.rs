@@ -1,4 +1,4 @@
-//! `holdfast recover`: turns one node's folder into a single-node cluster.
+//! `holdfast recover`: turns one node's data directory into a single-node cluster.
 
 use std::path::PathBuf;
 
@@ -14,7 +14,7 @@ use crate::process::runtime;
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
-    /// The node's folder
+    /// The node's data directory
     #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIR")]
     data_dir: PathBuf,
     /// The node's number within its cluster
@@ -27,7 +27,7 @@ pub(crate) struct RecoverArgs {
     output: OutputArgs,
 }
 
-/// Inspects the folder, and recovers it if that is confirmed.
+/// Inspects the directory, and recovers it if that is confirmed.
 pub(crate) fn recover(args: &RecoverArgs) -> Result<(), Failure> {
     let runtime = runtime::single_threaded()?;
     let failed = |error: holdfast_server::backup::RecoverError| Failure::other(error.to_string());
@@ -59,10 +59,10 @@ fn next_step(findings: &Findings) -> String {
     match (findings.is_whole(), findings.voters == [findings.node_id]) {
         (true, _) => "Start the node as it is",
         (false, true) => {
-            "To go on without the entries that are missing, say --yes; a newer backup may have more than this folder"
+            "To go on without the entries that are missing, say --yes; a newer backup may have more than this data directory"
         }
         (false, false) => {
-            "If the other voters are lost for good and stopped for certain, say --yes; their folders, or a newer backup, may \
+            "If the other voters are lost for good and stopped for certain, say --yes; their data directories, or a newer backup, may \
              have more than this one"
         }
     }
@@ -134,7 +134,7 @@ fn what_is_missing(findings: &Findings) -> String {
         "grants, renewals, releases, places in queues. Whoever was granted a lock there is told not_holder.";
     if let Some(loss) = &findings.loss {
         sentences.push(format!(
-            "This folder is not whole: {}. What it has lost is missing: {missing}",
+            "This data directory is not whole: {}. What it has lost is missing: {missing}",
             loss.fact()
         ));
     }

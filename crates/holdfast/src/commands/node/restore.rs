@@ -19,7 +19,7 @@ use crate::process::runtime;
 pub(crate) struct RestoreArgs {
     /// The backup
     file: PathBuf,
-    /// The new node's folder, which must be empty or missing
+    /// The new node's data directory, which must be empty or missing
     #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIR")]
     data_dir: PathBuf,
     /// The new node's number within the new cluster, from 1
@@ -36,7 +36,7 @@ pub(crate) struct RestoreArgs {
     output: OutputArgs,
 }
 
-/// Makes the data folder of an initial member of a new cluster.
+/// Makes the data directory of an initial member of a new cluster.
 pub(crate) fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let members = first_members(args.node_id, args.initial_cluster.as_deref())
         .map_err(|error| Failure::usage(error.to_string()))?;

@@ -155,7 +155,7 @@ impl<'a> Supervision<'a> {
     fn stop_in_time(&mut self, deadline: Moment, kill_at: Moment) {
         let is_at_most = self.guard.latest().is_some_and(|latest| latest <= deadline);
         let why = match is_at_most {
-            true => "the longest hold is nearly over",
+            true => "the maximum hold is nearly over",
             false => "the lease could not be renewed in time",
         };
         if self.terminate(libc::SIGTERM, kill_at) == Delivery::Forbidden {

@@ -10,7 +10,7 @@ use crate::output::exit::Failure;
 
 #[derive(Debug, Args)]
 pub(crate) struct ManArgs {
-    /// The output folder; created if it is missing
+    /// The output directory; created if it is missing
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
@@ -22,7 +22,7 @@ pub(crate) struct CompletionsArgs {
     shell: Shell,
 }
 
-/// Writes `holdfast.1` and a page for each command, `holdfast-serve.1` and so on, into the folder.
+/// Writes `holdfast.1` and a page for each command, `holdfast-serve.1` and so on, into the directory.
 pub(crate) fn man(args: &ManArgs, cli: Command) -> Result<(), Failure> {
     let written =
         std::fs::create_dir_all(&args.folder).and_then(|()| clap_mangen::generate_to(cli, &args.folder));

@@ -13,7 +13,7 @@ pub(crate) struct ServeArgs {
     pub(crate) config: Option<PathBuf>,
     /// The node's id, from 1 [default: none, required]
     ///
-    /// Never reuse it for another data folder.
+    /// Never reuse it for another data directory.
     #[arg(long, env = "HOLDFAST_NODE_ID", value_name = "N")]
     pub(crate) node_id: Option<u64>,
     /// HOST:PORT for clients [default: localhost:7101]
@@ -32,7 +32,7 @@ pub(crate) struct ServeArgs {
     /// The node's address for peers [default: from --initial-cluster, or --peer-listen]
     #[arg(long, env = "HOLDFAST_PEER_ADVERTISE", value_name = "HOST:PORT")]
     pub(crate) peer_advertise: Option<String>,
-    /// The data folder [default: none, required]
+    /// The data directory [default: none, required]
     ///
     /// The node creates and locks it.
     #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIR")]
@@ -62,8 +62,8 @@ pub(crate) struct ServeArgs {
     /// Log requests that take this long, not counting waits; 0s turns it off [default: 1s]
     #[arg(long, env = "HOLDFAST_SLOW_REQUEST", value_name = "DURATION")]
     pub(crate) slow_request: Option<String>,
-    /// What is audited: security (refusals, calls that need operate or admin, new access texts), or all (also grants and
-    /// endings) [default: security, once the node has certificates, an access text or an audit file]
+    /// What is audited: security (refusals, calls that need operate or admin, new access policies), or all (also grants and
+    /// endings) [default: security, once the node has certificates, an access policy or an audit file]
     #[arg(long, env = "HOLDFAST_AUDIT", value_name = "WHAT")]
     pub(crate) audit: Option<String>,
     /// Append the audit lines to this file [default: standard error]
@@ -86,7 +86,7 @@ pub(crate) struct ServeArgs {
     /// It needs --backup-dir.
     #[arg(long, env = "HOLDFAST_BACKUP_EVERY", value_name = "DURATION")]
     pub(crate) backup_every: Option<String>,
-    /// The folder for scheduled backups
+    /// The directory for scheduled backups
     ///
     /// The node creates it. Nodes may share it.
     #[arg(long, env = "HOLDFAST_BACKUP_DIR", value_name = "DIR")]
