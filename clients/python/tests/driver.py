@@ -97,7 +97,7 @@ class Driver:
         else:
             self.held = result
             self.report_loss(result.lost)
-            emit("acquired", fence=result.fence)
+            emit("acquired", fence=result.fence, slots=result.slots)
 
 
 class SyncDriver(Driver):

@@ -80,7 +80,7 @@ def test_a_waiter_leaves_a_frozen_node_and_keeps_its_token():
     serve(client, 5, lambda request: request.node and agree(request))
     first, second = requests(client, "campaign")
     assert first.body == second.body
-    assert client.outputs == [{"event": "acquired", "fence": 7}]
+    assert client.outputs == [{"event": "acquired", "fence": 7, "slots": []}]
 
 
 def test_a_wait_outlives_the_limit_of_one_request_with_one_token_and_two_connections():

@@ -72,7 +72,7 @@ class VirtualClient:
         self.hold = Hold(self.core, target, self.session)
         self.hold.on_loss = lambda: self.emit("lost")
         yield from self.hold.acquire()
-        self.emit("acquired", fence=self.hold.grant.fences[names[0]])
+        self.emit("acquired", fence=self.hold.grant.fences[names[0]], slots=self.hold.grant.slots[names[0]])
 
     def campaign(self, command):
         return self.acquire(command, "election")

@@ -1,6 +1,6 @@
 """Answers of the service. Fields have the names and units of the HTTP API."""
 
-from dataclasses import MISSING, dataclass, fields, is_dataclass
+from dataclasses import MISSING, dataclass, field, fields, is_dataclass
 from types import UnionType
 from typing import Any, TypeVar, cast, get_args, get_origin
 
@@ -13,6 +13,14 @@ class Fenced:
 
     name: str
     fence: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class LockGrant(Fenced):
+    """One lock of a grant."""
+
+    owner: str = ""
+    slots: list[int] = field(default_factory=list, hash=False)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,6 +42,7 @@ class Holder(HeldBy):
     caller: str | None = None
     metadata: Any = None
     permits: int | None = None
+    slots: list[int] = field(default_factory=list, hash=False)
     session: str | None = None
     max_left_ms: int | None = None
     releasing: bool = False
@@ -177,6 +186,7 @@ class Event:
     cause: str | None = None
     mode: str | None = None
     permits: int | None = None
+    slots: list[int] = field(default_factory=list, hash=False)
     ttl_ms: int | None = None
     waited_ms: int | None = None
     held_ms: int | None = None
@@ -198,6 +208,6 @@ def _convert(model: Any, value: Any) -> Any:
     if get_origin(model) is list and isinstance(value, list):
         return [_convert(get_args(model)[0], item) for item in value]
     if isinstance(model, type) and is_dataclass(model) and isinstance(value, dict):
-        wanted = [field for field in fields(model) if field.name in value or field.default is MISSING]
-        return model(**{field.name: _convert(field.type, value.get(field.name)) for field in wanted})
+        wanted = [it for it in fields(model) if it.name in value or it.default is it.default_factory is MISSING]
+        return model(**{it.name: _convert(it.type, value.get(it.name)) for it in wanted})
     raise ValueError(f"expected {model.__name__}, found {type(value).__name__}")

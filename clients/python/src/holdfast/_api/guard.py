@@ -130,6 +130,15 @@ class LockGuard(Guard):
         """The fencing token of each lock."""
         return dict(self._hold.grant.fences)
 
+    @property
+    def slots(self) -> list[int]:
+        """The numbers of the permits, from 0. Empty without permits, and before cluster version 3."""
+        return self.slots_of(self.name)
+
+    def slots_of(self, name: str) -> list[int]:
+        """The numbers of the permits of one lock among many."""
+        return list(self._hold.grant.slots[name])
+
 
 class SessionGuard(Guard):
     """The guard of a session."""

@@ -19,6 +19,7 @@ TIMEOUT_MAX = 6.0
 PAUSE_MAX = 0.5
 PROBE_EVERY = 2.0
 _FIRST_PAUSE = 0.02
+_OPEN_TRIES_MAX = 4
 
 
 @dataclass(frozen=True)
@@ -54,6 +55,38 @@ class Core(Scheduler):
                 return (yield from self.ask(node, request, read, retries.next_timeout()))
             except Failure as failure:
                 yield from retries.after(node, failure)
+
+    def call_hedged(self, request: Request, read: Callable[[Json], T], retries: Retries) -> Operation[tuple[float, T]]:
+        """As `call`, where time is short: a try gets a third of the rest at most, and then the next endpoint is asked.
+
+        The older tries stay open and the first answer counts, because the cluster may be merely slow.
+        """
+        tries: dict[Task[tuple[float, T]], int] = {}
+        patience = retries.next_timeout()
+        try:
+            while True:
+                node, left = self.node, retries.until - self.now
+                newest, timeout = self.spawn(self.ask(node, request, read, left)), min(patience, max(left / 3, 0.01))
+                tries[newest] = node
+                due = self.now + timeout
+                while not newest.done and self.now < due:
+                    yield Wait(*tries, until=due)
+                    for ended in [it for it in tries if it.done]:
+                        asked = tries.pop(ended)
+                        if not isinstance(ended.error, Failure):
+                            self.node = self.node if ended is newest else asked
+                            return ended.result()
+                if isinstance(failure := newest.error, Failure):
+                    yield from retries.after(node, failure)
+                    continue
+                yield from retries.after(node, Failure(f"no answer within {timeout:.3g} s"))
+                patience = retries.next_timeout()
+                if len(tries) >= _OPEN_TRIES_MAX:
+                    surplus = list(tries)[1]  # The oldest try is the first that a slow cluster answers.
+                    del tries[surplus]
+                    self.cancel(surplus)
+        finally:
+            self.cancel(*tries)
 
     def ask(self, node: int, request: Request, read: Callable[[Json], T], timeout: float) -> Operation[tuple[float, T]]:
         """One try of a call. Raises `Refused` or `Failure`."""

@@ -248,7 +248,7 @@ class Hold:
         earlier = self._renewal_trouble()
         self._renewal_trouble = lambda: earlier or retries.summary()
         request = self.target.renew(self.token, self.grant.session_id)
-        granted = yield from self._core.call(request, partial(self.target.read_grant, self.token), retries)
+        granted = yield from self._core.call_hedged(request, partial(self.target.read_grant, self.token), retries)
         self._renewal_trouble = str
         return granted
 

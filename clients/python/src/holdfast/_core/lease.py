@@ -37,11 +37,12 @@ _EXPLANATIONS: dict[LossReason, str] = {
 
 @dataclass(frozen=True)
 class Grant:
-    """The answer to an acquire or a renewal. `fences` is empty for a session."""
+    """The answer to an acquire or a renewal. `fences` and `slots` are empty for a session."""
 
     ttl: float
     max_left: float
     fences: dict[str, int]
+    slots: dict[str, list[int]]
     session_id: str
     forced_fences: frozenset[int]
 

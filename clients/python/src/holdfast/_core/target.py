@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from ..models import Fenced, parse
+from ..models import Fenced, LockGrant, parse
 from .lease import Grant
 from .values import Duration, checked_name, schedule_period, seconds, whole_ms
 from .wire import Json, Request, named_path, post
@@ -87,7 +87,8 @@ class Target:
         if answer.get("token") != token:
             raise ValueError("a grant of another token")
         is_session = self.kind == "session"
-        fences = {it.name: it.fence for it in parse(list[Fenced], [] if is_session else answer.get("grants", [answer]))}
+        grants = parse(list[LockGrant], [] if is_session else answer.get("grants", [answer]))
+        fences = {it.name: it.fence for it in grants}
         if fences.keys() != self.shares.keys() or not all(fences.values()):
             raise ValueError("a grant of other locks")
         max_left_ms = answer.get("max_left_ms")
@@ -95,6 +96,7 @@ class Target:
             ttl=min(parse(int, answer.get("ttl_ms")), self.fields.get("ttl_ms", math.inf)) / 1000,
             max_left=math.inf if max_left_ms is None else parse(int, max_left_ms) / 1000,
             fences=fences,
+            slots={it.name: it.slots for it in grants},
             session_id=parse(str, answer.get("id")) if is_session else "",
             forced_fences=frozenset(it.fence for it in parse(list[Fenced], answer.get("forced", []))),
         )
