@@ -64,6 +64,20 @@ def test_each_address_of_a_name_is_tried_and_slow_dns_blocks_nothing(endpoints, 
     over.set()
 
 
+@pytest.mark.parametrize(("api_key", "sent"), [(None, "Basic bWU6cEBzLzo="), ("hfk_1", "Bearer hfk_1")])
+def test_the_password_of_an_endpoint_goes_to_the_proxy_and_into_no_message(api_key, sent):
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        address = f"127.0.0.1:{proxy.getsockname()[1]}"
+        with holdfast.Client(f"http://me:p@s%2F:@{address}", api_key=api_key, timeout=2) as locks:
+            with pytest.raises(holdfast.Unreachable) as error:
+                locks.get("db")
+            assert "me:" not in f"{error.value} {locks}"
+        with proxy.accept()[0] as connection:
+            request = connection.recv(4096).decode()
+    assert f"host: {address}\r\n" in request
+    assert f"authorization: {sent}\r\n" in request
+
+
 def test_connections_are_reused_and_renewals_have_their_own(locks, name, clock, monkeypatch):
     begin, actions = Connection.begin, {}
 

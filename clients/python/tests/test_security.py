@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -78,6 +79,61 @@ def test_a_refused_certificate_is_explained_and_replaced_without_a_restart(node)
             locks.get("db")
         shutil.copytree("billing", "stranger", dirs_exist_ok=True)
         assert locks.get("db").state == "free"
+
+
+def test_a_holder_keeps_its_lock_when_its_certificate_is_renewed_and_the_old_one_expires(node, clock):
+    command("certs operator brief --valid-for 8s")
+    shutil.copytree("brief", "unrenewed")
+
+    def has_expired():
+        try:
+            holdfast.Client(node, certs="unrenewed").get("db")
+        except holdfast.HoldfastError as error:
+            return "expired" in str(error)
+
+    def renew():
+        clock.jump(20)
+        eventually(lambda: held.time_left > 40)
+
+    with holdfast.Client(node, certs="brief", clock=clock) as locks, locks.lock("db", ttl=60) as held:
+        renew()
+        command("certs operator brief")
+        eventually(has_expired)
+        renew()
+
+
+def test_a_change_of_the_ca_after_a_revocation_locks_no_client_out(node):
+    def node_has_new_certificate():
+        with pytest.raises(holdfast.HoldfastError) as error:
+            holdfast.Client(node, certs="trust").get("db")
+        return error.type is holdfast.AccessDenied
+
+    command("certs client left")
+    command("certs revoke left")
+    shutil.rmtree("left")
+    command("certs ca --ca new")
+    shutil.copy("new/ca.crt", "trust")
+    both = Path("new/ca.crt").read_text() + Path("ca.crt").read_text()
+    for folder in ("new", "n1", "billing"):
+        Path(folder, "ca.crt").write_text(both)
+    shutil.copy("revoked.crl", "new")
+    with holdfast.Client(node, certs="billing") as running:
+        running.get("db")
+        command("certs renew . --all --ca new")
+        eventually(node_has_new_certificate)
+        assert running.get("db").state == holdfast.Client(node, certs="billing").get("db").state == "free"
+
+
+def test_a_refusal_says_that_the_changed_files_are_unusable(node):
+    shutil.copytree("billing", "copy")
+    command("certs ca --ca other")
+    shutil.copy("other/ca.crt", "copy")
+    with holdfast.Client(node, certs="copy") as locks:
+        with pytest.raises(holdfast.Unreachable, match="not trusted"):
+            locks.get("db")
+        Path("copy/ca.crt").write_text(Path("ca.crt").read_text(), "utf-16")
+        with pytest.raises(holdfast.Unreachable, match=r"earlier files are still in use: .*UTF-16"):
+            locks.get("db")
 
 
 @pytest.mark.parametrize("variable", ["HOLDFAST_API_KEY", "HOLDFAST_API_KEY_FILE"])

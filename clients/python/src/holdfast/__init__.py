@@ -7,8 +7,6 @@ Example:
         store(invoice, fence=held.fence)
 """
 
-from ._core.target import Share
-from ._core.values import Duration
 from ._api.async_client import AsyncClient
 from ._api.async_guards import AsyncHeld, AsyncLeadership, AsyncLock, AsyncSession
 from ._api.client import Client
@@ -16,6 +14,8 @@ from ._api.jobs import current
 from ._api.request import LockOptions
 from ._api.sync_guards import Held, Leadership, Lock, Session
 from ._api.watch import AsyncWatch, Watch
+from ._core.target import Share
+from ._core.values import Duration
 from .errors import (
     AccessDenied,
     AlreadyDone,

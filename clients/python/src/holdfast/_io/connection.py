@@ -12,6 +12,7 @@ import h11
 from .._core.wire import Exchange, Failure
 from .resolver import Address
 from .settings import Endpoint
+from .tls import Tls
 
 # More than a TLS record, so that no decrypted bytes stay behind where the selector does not see them.
 _READ_BYTES = 65_536
@@ -20,14 +21,14 @@ _READ_BYTES = 65_536
 class Connection:
     """Carries one exchange at a time."""
 
-    def __init__(self, endpoint: Endpoint, address: Address, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, endpoint: Endpoint, address: Address, tls: Tls | None) -> None:
         self.address = address
+        self.tls = tls
         self.exchange: Exchange | None = None
         self.socket = socket.socket(address[0], socket.SOCK_STREAM)
         self.fd = self.socket.fileno()
         self.is_connected = False
         self._endpoint = endpoint
-        self._tls = tls
         self._needs_handshake = tls is not None
         self._http = h11.Connection(h11.CLIENT)
         self._unsent = b""
@@ -52,6 +53,8 @@ class Connection:
             headers += [("content-type", "application/json"), ("content-length", str(len(request.body)))]
         if api_key:
             headers.append(("authorization", f"Bearer {api_key}"))
+        elif self._endpoint.basic_credentials:
+            headers.append(("authorization", f"Basic {self._endpoint.basic_credentials}"))
         head = h11.Request(method=request.method, target=self._endpoint.base_path + request.path, headers=headers)
         self._unsent = b"".join(self._http.send(it) or b"" for it in (head, h11.Data(request.body), h11.EndOfMessage()))
 
@@ -73,22 +76,37 @@ class Connection:
             return EVENT_WRITE
         except BlockingIOError:
             pass
+        except Failure as failure:
+            exchange.fail(failure)
         except (OSError, h11.ProtocolError) as error:
-            exchange.fail(_tls_refusal(error) or Failure(str(error), may_have_happened=self._has_sent))
+            why = self.tls.explain(self._alert() or error, self._endpoint.host) if self.tls else None
+            exchange.fail(_refusal(why) if why else Failure(str(error), may_have_happened=self._has_sent))
         return EVENT_WRITE if self._unsent else EVENT_READ
+
+    def _alert(self) -> ssl.SSLError | None:
+        """A node that refuses our certificate may close before we send. Its alert is then still to be read."""
+        try:
+            if self._unsent and not self._needs_handshake:
+                self.socket.recv(1)
+        except OSError as error:
+            if isinstance(error, ssl.SSLError) and "ALERT" in str(error):
+                return error
+        return None
 
     def _establish(self) -> None:
         if not self.is_connected:
             if code := self.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                 raise OSError(code, os.strerror(code))
             self.is_connected = True
-            if self._tls:
-                self.socket = self._tls.wrap_socket(
+            if self.tls:
+                self.socket = self.tls.context.wrap_socket(
                     self.socket, server_hostname=self._endpoint.host, do_handshake_on_connect=False
                 )
-        if self._needs_handshake:
+        if self.tls and self._needs_handshake:
             assert isinstance(self.socket, ssl.SSLSocket)
             self.socket.do_handshake()
+            if revoked := self.tls.revocation(self.socket):
+                raise _refusal(revoked)
             self._needs_handshake = False
 
     def _receive(self, exchange: Exchange) -> None:
@@ -110,14 +128,5 @@ class Connection:
                     return
 
 
-def _tls_refusal(error: Exception) -> Failure | None:
-    reason = getattr(error, "reason", None) or ""
-    if isinstance(error, ssl.SSLCertVerificationError):
-        why = f"its certificate is not trusted ({error.verify_message}); check ca.crt in certs or HOLDFAST_CERTS"
-    elif "ALERT" in reason and any(word in reason for word in ("CERTIFICATE", "UNKNOWN_CA", "DENIED", "DECRYPT_ERROR")):
-        why = f"it refused this client's certificate ({reason}); check tls.crt in certs or HOLDFAST_CERTS"
-    elif reason == "WRONG_VERSION_NUMBER":
-        why = "it does not speak TLS; use http://"
-    else:
-        return None
+def _refusal(why: str) -> Failure:
     return Failure(why, may_have_happened=False, permanent=True)

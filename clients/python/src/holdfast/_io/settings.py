@@ -2,26 +2,38 @@
 
 from __future__ import annotations
 
+import base64
 import os
 import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import unquote_to_bytes, urlsplit
 
 from .._core.calls import Config
 from .._core.values import Duration, seconds
 from ..models import Fenced
-from .credentials import checked_key, key_from_file, tls_context
+from .credentials import checked_key, key_from_file
+from .tls import Tls
 
 StrPath = str | os.PathLike[str]
 
+_UNENCODED_CREDENTIALS = (
+    "an endpoint with credentials should look like http://user:password@127.0.0.1:7101; "
+    "percent-encode spaces and the characters , / ? # in the password"
+)
+
 
 class Endpoint:
-    """The base URL of a node, or of a proxy in front of nodes."""
+    """The base URL of a node, or of a proxy in front of nodes. `url` is without the user and the password."""
 
     def __init__(self, text: str, default_scheme: str) -> None:
+        self.basic_credentials = ""
+        if found := re.fullmatch(r"(\w+://)?([^/?#]*)@(.*)", text):
+            user, _, password = found[2].partition(":")
+            self.basic_credentials = base64.b64encode(unquote_to_bytes(f"{user}:{password}")).decode()
+            text = (found[1] or "") + found[3]
         if "@" in text:
-            raise ValueError("an endpoint must not contain credentials; use api_key or HOLDFAST_API_KEY")
+            raise ValueError(_UNENCODED_CREDENTIALS)
         try:
             parts = urlsplit(text if "://" in text else f"{default_scheme}://{text}")
             if parts.scheme not in ("http", "https"):
@@ -59,10 +71,14 @@ class Settings:
         texts = (endpoints if isinstance(endpoints, str) else ",".join(endpoints)).replace(",", " ").split()
         if not texts:
             raise ValueError("endpoints must name at least one node, such as http://127.0.0.1:7101")
-        self.endpoints = [Endpoint(text, "https" if certs else "http") for text in texts]
+        try:
+            self.endpoints = [Endpoint(text, "https" if certs else "http") for text in texts]
+        except ValueError as error:
+            # A comma in a password has split it, and the message would show the first part.
+            raise (ValueError(_UNENCODED_CREDENTIALS) if "@" in "".join(texts) else error) from None
         self.certs = Path(certs).expanduser().absolute() if certs else None
         if self.certs:
-            tls_context(self.certs)
+            Tls(self.certs)
         if api_key or api_key_file:
             self.api_key = _api_key(api_key_file, api_key, "api_key")
         else:

@@ -15,9 +15,9 @@ import h11
 from .._core.wire import Exchange, Failure, Pool
 from . import clock
 from .connection import Connection
-from .credentials import tls_context
 from .resolver import Resolver
 from .settings import Settings
+from .tls import Tls, reloading_tls
 
 # A wait keeps its connection until it ends, so a limit there would block later waits.
 _BUSY_MAX: dict[Pool, float] = {"calls": 32, "renewals": 32, "waits": math.inf, "streams": math.inf}
@@ -40,7 +40,7 @@ class Transport:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         # Made here and not with the settings: gevent may have patched `ssl` in between.
-        self._tls = tls_context(settings.certs) if any(it.is_tls for it in settings.endpoints) else None
+        self._tls = reloading_tls(settings.certs) if any(it.is_tls for it in settings.endpoints) else None
         self._resolvers = [Resolver(endpoint, self.wake) for endpoint in settings.endpoints]
         self._pools: dict[tuple[int, Pool], _Pool] = {}
         self._connections: dict[Connection, _Pool] = {}
@@ -70,8 +70,9 @@ class Transport:
         for (node, _), pool in self._pools.items():
             while pool.queue and pool.busy < pool.busy_max:
                 exchange = next(iter(pool.queue))
+                tls = self._tls() if self._tls and self._settings.endpoints[node].is_tls else None
                 try:
-                    connection = self._reuse(pool) or self._connect(node, pool)
+                    connection = self._reuse(pool, tls) or self._connect(node, pool, tls)
                     if not connection:
                         break
                     self._begin(connection, exchange, pool)
@@ -95,20 +96,21 @@ class Transport:
             with suppress(OSError):
                 it.close()
 
-    def _reuse(self, pool: _Pool) -> Connection | None:
+    def _reuse(self, pool: _Pool, tls: Tls | None) -> Connection | None:
+        """A connection from before a change of the certificates would show the old one, which may have expired."""
         while pool.idle_since:
             connection, since = pool.idle_since.popitem()
-            if clock.now() - since < _IDLE_SECONDS_MAX:
+            if clock.now() - since < _IDLE_SECONDS_MAX and connection.tls is tls:
                 return connection
             self._discard(connection)
         return None
 
-    def _connect(self, node: int, pool: _Pool) -> Connection | None:
+    def _connect(self, node: int, pool: _Pool, tls: Tls | None) -> Connection | None:
         endpoint, resolver = self._settings.endpoints[node], self._resolvers[node]
         if not (address := resolver.address()):
             return None
         try:
-            connection = Connection(endpoint, address, self._tls() if self._tls and endpoint.is_tls else None)
+            connection = Connection(endpoint, address, tls)
         except OSError:
             resolver.note_failure(address)
             raise
@@ -135,6 +137,8 @@ class Transport:
     def _end(self, connection: Connection, exchange: Exchange, pool: _Pool) -> None:
         pool.busy -= 1
         connection.exchange = None
+        if (failure := exchange.failure) and failure.permanent and self._tls and self._tls.problem:
+            failure.args = (f"{failure} (the earlier files are still in use: {self._tls.problem})",)
         # One name may stand for several nodes, so the next try should reach another address.
         has_failed = not 0 < exchange.status < 500
         if has_failed:

@@ -1,0 +1,167 @@
+"""A folder of certificates: its TLS context, its revocations, and the words for a refused handshake."""
+
+from __future__ import annotations
+
+import os
+import ssl
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import datetime, timezone
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from . import pem
+from .credentials import Reloading
+from .x509 import Certificate, Revocations
+
+_RENEW = "renew it with `holdfast certs renew`"
+# By OpenSSL's X509_V_ERR codes.
+_NODE_PROBLEMS = {
+    9: "or a CA of its chain is not valid yet; check the clocks",
+    10: f"or a CA of its chain has expired; {_RENEW}",
+    26: "is not made for a node: it lacks the extended key usage serverAuth",
+    62: "is not valid for the host {host}; use a name that `holdfast certs node --host` has listed",
+    64: "is not valid for the host {host}; use a name that `holdfast certs node --host` has listed",
+}
+_UNKNOWN_CA = "it is not issued by a CA that the node trusts; use a folder of the node's CA"
+# By a part of the name of the node's alert.
+_OWN_PROBLEMS = {
+    "CERTIFICATE_EXPIRED": "it has expired or is not valid yet by the node's clock; check the clocks",
+    "CERTIFICATE_REVOKED": "it is revoked; make a new one with `holdfast certs`",
+    "CERTIFICATE_REQUIRED": "it is missing; clients use the client port, not the peer port",
+    "ACCESS_DENIED": "it is not a node's; clients use the client port, not the peer port",
+    "UNKNOWN_CA": _UNKNOWN_CA,
+    "DECRYPT_ERROR": _UNKNOWN_CA,
+    "CERTIFICATE": "it is not valid for a client; see the node's log",
+}
+
+
+def reloading_tls(folder: Path | None) -> Reloading[Tls]:
+    files = [folder / name for name in ("ca.crt", "tls.crt", "tls.key", "revoked.crl")] if folder else []
+    return Reloading(files, partial(Tls, folder))
+
+
+class Tls:
+    """Trusts only the folder's `ca.crt`, or without a folder the system's authorities."""
+
+    def __init__(self, folder: Path | None) -> None:
+        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if folder else ssl.create_default_context()
+        self._folder = folder
+        self._authorities: list[Certificate] = []
+        self._own_chain: list[Certificate] = []
+        self._revoked = Revocations()
+        if folder:
+            self._trust(folder / "ca.crt")
+            if (folder / "tls.crt").exists() or (folder / "tls.key").exists():
+                self._identify(folder / "tls.crt", folder / "tls.key")
+            if (folder / "revoked.crl").exists():
+                with _reading(folder / "revoked.crl") as data:
+                    is_der = data.startswith(b"0") and b"-----BEGIN" not in data
+                    self._revoked = Revocations([data] if is_der else [it.der for it in pem.blocks(data, "X509 CRL")])
+
+    def revocation(self, socket: ssl.SSLSocket) -> str | None:
+        """Says which certificate of the node's chain is revoked. Call it after the handshake."""
+        try:
+            chain = [Certificate.parse(der) for der in _chain_of_peer(socket)] if self._folder else []
+        except ValueError:
+            return "the node shows a damaged certificate (its tls.crt)"
+        if revoked := next((it for it in chain if it in self._revoked), None):
+            return f"the certificate {revoked.name!r} in the node's tls.crt is revoked by {self._folder}/revoked.crl"
+        return None
+
+    def explain(self, error: Exception, host: str) -> str | None:
+        """Names the certificate and the cause, if the error is a refused handshake."""
+        reason = getattr(error, "reason", None) or ""
+        if isinstance(error, ssl.SSLCertVerificationError):
+            return self._explain_node(error, host)
+        if reason == "WRONG_VERSION_NUMBER":
+            return "it does not speak TLS; use http://"
+        problem = next((text for part, text in _OWN_PROBLEMS.items() if "ALERT" in reason and part in reason), None)
+        if not problem:
+            return None
+        if "EXPIRED" in reason and (dates := _date_problem(self._own_chain)):
+            problem = f"{dates}; {_RENEW}"
+        own = f"{self._own_chain[0].name!r} in {self._folder}/tls.crt" if self._own_chain else "tls.crt"
+        return f"it refused this client's certificate ({own}): {problem}"
+
+    def _explain_node(self, error: ssl.SSLCertVerificationError, host: str) -> str:
+        trusted = f"{self._folder}/ca.crt" if self._folder else "the system's CAs"
+        if problem := _NODE_PROBLEMS.get(error.verify_code):
+            dates = _date_problem(self._authorities) if error.verify_code in (9, 10) else None
+            note = f" (in {trusted}, {dates})" if dates else ""
+            return f"the node's certificate (its tls.crt) {problem.format(host=host)}{note}"
+        return (
+            f"the node's certificate (its tls.crt) is not trusted by {trusted} ({error.verify_message}); "
+            "set certs or HOLDFAST_CERTS to a folder with the node's CA"
+        )
+
+    def _trust(self, file: Path) -> None:
+        with _reading(file) as data:
+            blocks = pem.blocks(data, "CERTIFICATE")
+            self._authorities = [Certificate.parse(it.der) for it in blocks]
+            self.context.load_verify_locations(cadata=b"".join(it.der for it in blocks))
+        self.context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # An issuing CA needs no root beside it.
+
+    def _identify(self, certificate_file: Path, key_file: Path) -> None:
+        with _reading(certificate_file) as data:
+            chain = pem.blocks(data, "CERTIFICATE")
+            self._own_chain = [Certificate.parse(it.der) for it in chain]
+        with _reading(key_file) as data:
+            key = pem.blocks(data, "PRIVATE KEY")[0]
+            if self._load_if_matching(key, chain):
+                return
+            if not any(self._load_if_matching(key, [later]) for later in chain[1:]):
+                raise ValueError("does not match tls.crt; copy both files again")
+        raise ValueError(
+            f"certs: {certificate_file} is in the wrong order; put the client's certificate before its CAs"
+        )
+
+    def _load_if_matching(self, key: pem.Block, chain: list[pem.Block]) -> bool:
+        try:
+            with _as_file("".join(it.text() for it in (key, *chain))) as file:
+                self.context.load_cert_chain(file)
+        except ssl.SSLError as error:
+            if error.reason in ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
+                return False
+            raise
+        return True
+
+
+@contextmanager
+def _reading(file: Path) -> Iterator[bytes]:
+    """Puts the file's name before the errors of the block."""
+    try:
+        yield file.read_bytes()
+    except OSError as error:
+        raise ValueError(
+            f"certs: cannot use {file}: {error}. Name a folder of PEM files, as `holdfast certs client` makes it"
+        ) from None
+    except ValueError as error:
+        raise ValueError(f"certs: {file} {error}") from None
+
+
+@contextmanager
+def _as_file(text: str) -> Iterator[str]:
+    """`ssl` takes a key only by path. On Linux the key stays in memory, which also suits a read-only container."""
+    if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
+        with open(os.memfd_create("holdfast-key"), "w") as file:
+            print(text, file=file, flush=True)
+            yield f"/proc/self/fd/{file.fileno()}"
+    else:
+        with tempfile.TemporaryDirectory() as private:
+            Path(private, "key").write_text(text)
+            yield os.path.join(private, "key")
+
+
+def _chain_of_peer(socket: Any) -> list[bytes]:
+    """The method is public only from Python 3.13 on, and not at all on gevent's sockets."""
+    if chain := getattr(socket._sslobj, "get_unverified_chain", None):
+        return [ssl.PEM_cert_to_DER_cert(it.public_bytes()) for it in chain()]
+    return [socket.getpeercert(binary_form=True)]
+
+
+def _date_problem(certificates: list[Certificate]) -> str | None:
+    now = datetime.now(timezone.utc)
+    return next(filter(None, (it.date_problem(now) for it in certificates)), None)
