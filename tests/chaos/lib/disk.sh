@@ -39,7 +39,7 @@ fill_disk() { dd if=/dev/zero of="$(folder "$1")/filler" bs=64K status=none 2>/d
 cut_power() {
   local node
   for node in "$@"; do
-    # EXT4_IOC_SHUTDOWN, without even a flush of the journal: see tests/chaos/power-cuts.
+    # EXT4_IOC_SHUTDOWN with flag 2, which does not even flush the journal.
     python3 -c '
 import fcntl, os, struct, sys
 folder = os.open(sys.argv[1], os.O_RDONLY | os.O_DIRECTORY)

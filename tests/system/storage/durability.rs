@@ -124,13 +124,12 @@ fn votes_after_their_sync(events: &[Event]) -> usize {
     given
 }
 
-/// The script prints its own findings. It exits with 77 if this machine cannot run it.
+/// The default seed cuts the power of one node, then of all. The script exits with 77 if this machine cannot run it.
 #[test]
 fn acknowledged_changes_survive_power_cuts() {
-    const ROUNDS: &str = "4";
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("chaos/power-cuts");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/chaos");
     let output = Command::new(script)
-        .args(["--rounds", ROUNDS, "--binary"])
+        .args(["power-cuts", "--seconds", "15", "--clients", "4", "--binary"])
         .arg(holdfast_tests::holdfast())
         .output()
         .expect("the script can be started");
