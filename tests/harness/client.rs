@@ -95,6 +95,13 @@ impl Client {
         self.get(&path_of(name, "")).await
     }
 
+    /// The value of one series of `/metrics`, with its labels as the node writes them. `None` if the node does not
+    /// answer or lacks the series.
+    pub async fn metric(&self, series: &str) -> Option<f64> {
+        let metrics = self.get("/metrics").await.ok()?.body;
+        metrics.as_str()?.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
+    }
+
     async fn on_hold(&self, attempt: &Attempt, action: &str) -> Reply {
         let body = json!({ "token": attempt.token });
         self.post(&path_of(&attempt.lock, action), &body, Duration::ZERO).await

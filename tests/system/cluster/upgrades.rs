@@ -1,6 +1,7 @@
-//! Upgrades from the released program, which speaks cluster version 1 only.
+//! Upgrades from the released programs.
 //!
-//! `tests/fixtures/version-1` has files that it wrote. The rolling upgrade needs the program itself, in `HOLDFAST_RELEASED`.
+//! `tests/fixtures/version-1` has files that the first one wrote. The rolling upgrades need the programs themselves, which
+//! `scripts/build-released` makes.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -67,6 +68,12 @@ async fn all_are_at(cluster: &Cluster, wanted: u64) {
     }
 }
 
+/// The newest cluster version that a node's program supports.
+async fn newest_version(cluster: &Cluster, id: u64) -> u64 {
+    let newest = async || cluster.status(id).await?.member(id)?["speaks"]["newest"].as_u64();
+    eventually(PATIENCE, &format!("node {id} reports its versions"), newest).await
+}
+
 fn shown(cluster: &Cluster, id: u64) -> String {
     let mut command = Command::new(holdfast());
     command.args(["cluster", "status", "--endpoints", cluster.client(id).url()]);
@@ -74,16 +81,29 @@ fn shown(cluster: &Cluster, id: u64) -> String {
 }
 
 /// The process ends, and says why.
-async fn ends_saying(node: &Node, why: &[&str]) {
+async fn exits_with(node: &Node, why: &[&str]) {
     let status = node.exited(PATIENCE).await;
     let log = node.log();
     assert!(!status.success() && why.iter().all(|why| log.contains(why)), "{status} {why:?}:\n{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program in HOLDFAST_RELEASED"]
-async fn a_cluster_is_upgraded_node_by_node_under_load_and_an_old_node_is_refused_afterwards() {
-    let released = PathBuf::from(std::env::var_os("HOLDFAST_RELEASED").expect("HOLDFAST_RELEASED is set"));
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_version_1_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-224809f", 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_version_2_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-3edb4ab", 2).await;
+}
+
+/// Upgrades a cluster of the released `program`, which is at version `from`. Afterwards that program is refused.
+async fn rolling_upgrade(program: &str, from: u64) {
+    let released =
+        std::env::current_exe().unwrap().ancestors().nth(3).unwrap().join("released").join(program);
+    assert!(released.is_file(), "there is no {}: run scripts/build-released", released.display());
     let (next, cluster) = (holdfast(), Setup::nodes(3).make());
     cluster.nodes().iter().for_each(|node| node.start_with(&released));
     cluster.ready().await;
@@ -92,42 +112,41 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_an_old_node_is_refuse
     for id in [1, 2] {
         restart(cluster.node(id), &next).await;
     }
+    let to = newest_version(&cluster, 1).await;
+    assert!(to > from, "the program under test supports no version above {from}");
     for id in cluster.ids() {
-        assert_eq!(version(&cluster, id).await, Some(1));
+        assert_eq!(version(&cluster, id).await, Some(from));
     }
     let text = shown(&cluster, 1);
-    assert!(
-        text.contains("version      1, to be raised to 2; node 3 speaks version 1 only: upgrade it"),
-        "{text}"
-    );
+    assert!(text.contains(&format!("{from}, to be raised to {to}; node 3 ")), "{text}");
+    assert!(text.contains("upgrade it"), "{text}");
     eventually(PATIENCE, "a mixed cluster is healthy", async || {
         (cluster.status(1).await?.0["health"]["status"] == "ok").then_some(())
     })
     .await;
 
-    // Back again, while that is possible.
+    // A downgrade is possible until the last node is upgraded.
     restart(cluster.node(2), &released).await;
     restart(cluster.node(2), &next).await;
 
     restart(cluster.node(3), &next).await;
-    all_are_at(&cluster, 2).await;
+    all_are_at(&cluster, to).await;
     let view = cluster.status(1).await.unwrap();
     assert_eq!(view.0["upgrade"], Value::Null);
-    assert_eq!(view.member(3).unwrap()["speaks"], json!({ "oldest": 1, "newest": 2 }));
-    let metrics = cluster.client(2).get("/metrics").await.unwrap();
-    assert!(metrics.body.to_string().contains("holdfast_cluster_version 2"), "{}", metrics.body);
+    assert_eq!(view.member(3).unwrap()["speaks"], json!({ "oldest": 1, "newest": to }));
+    assert_eq!(cluster.client(2).metric("holdfast_cluster_version").await, Some(to as f64));
     load.stop().await;
     cluster.equal_digests(&cluster.ids()).await;
 
-    // There is no way back: neither with a node's own folder nor with an empty one.
+    // The old program is refused, with the node's own data directory and with an empty one.
     let old = cluster.node(3);
     assert!(old.terminate().await.success());
     old.start_with(&released);
-    let why = "the data folder is of a cluster at version 2, but this program speaks version 1";
-    ends_saying(old, &[why, "Start the program that this node ran before, or a newer one"]).await;
+    let why = format!("the data folder is of a cluster at version {to}, but this program speaks version");
+    exits_with(old, &[&why, "Start the program that this node ran before, or a newer one"]).await;
     let joiner = cluster.joiner(4, &[1, 2], &[]);
     joiner.start_with(&released);
-    ends_saying(&joiner, &["does not let this node in", "the cluster is at version 2"]).await;
+    exits_with(&joiner, &["does not let this node in", &format!("the cluster is at version {to}")]).await;
 
     old.start_with(&next);
     old.ready(PATIENCE).await;
@@ -143,7 +162,7 @@ async fn serves_the_released_state(cluster: &Cluster) {
     let (node, client) = (cluster.node(1), cluster.client(1));
     node.start();
     node.ready(PATIENCE).await;
-    all_are_at(cluster, 2).await;
+    all_are_at(cluster, newest_version(cluster, 1).await).await;
     // The second start reads files that have both versions in them.
     restart(node, &holdfast()).await;
     let held = client.renew(&Attempt::at("invoices").with_token("token-of-the-holder")).await.unwrap().ok();
