@@ -7,15 +7,12 @@ mod rust_client;
 mod terminal;
 
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
 use holdfast_tests::holdfast;
 
-/// How many nodes `holdfast dev` starts.
-const NODES: u16 = 3;
 /// The client port of the first node in the README.
 const BASE_PORT: u16 = 7101;
 
@@ -43,36 +40,30 @@ fn block_of(path: &str, language: &str, containing: &str) -> String {
 /// A development cluster that ends with the test.
 struct Dev {
     process: Child,
-    base_port: u16,
+    /// `HOST:PORT` of each node.
+    addresses: Vec<String>,
 }
 
 impl Dev {
-    /// A port that was free may be taken a moment later: then another one is chosen.
     fn start() -> Self {
-        (0..20).find_map(|_| Self::try_start(free_port())).expect("some ports stay free for a moment")
-    }
-
-    fn try_start(base_port: u16) -> Option<Self> {
         let mut command = Command::new(holdfast());
-        command.args(["dev", "--base-port", &base_port.to_string()]);
-        let mut process = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let said: Vec<_> = BufReader::new(process.stdout.take().unwrap())
-            .lines()
-            .map_while(Result::ok)
-            .take(usize::from(NODES) + 1)
-            .collect();
-        let dev = Self { process, base_port };
-        (said.last().map(String::as_str) == Some("ready")).then_some(dev)
+        command.args(["dev", "--base-port", "0"]).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut process = command.spawn().unwrap();
+        let lines = BufReader::new(process.stdout.take().unwrap()).lines().map_while(Result::ok);
+        let addresses =
+            lines.take_while(|line| line != "ready").map(|url| url.replace("http://", "")).collect();
+        let dev = Self { process, addresses };
+        assert_eq!(dev.addresses.len(), 3, "holdfast dev has not started");
+        dev
     }
 
     /// Runs lines of the README as a shell does, against this cluster.
     fn run(&self, lines: &str) -> Output {
-        let lines = (0..NODES).fold(lines.to_owned(), |lines, at| {
-            let (theirs, ours) = (BASE_PORT + at, self.base_port + at);
-            lines.replace(&format!("localhost:{theirs}"), &format!("localhost:{ours}"))
+        let lines = (BASE_PORT..).zip(&self.addresses).fold(lines.to_owned(), |lines, (port, address)| {
+            lines.replace(&format!("localhost:{port}"), address)
         });
         terminal::shell(&lines)
-            .env("HOLDFAST_ENDPOINTS", format!("http://127.0.0.1:{}", self.base_port))
+            .env("HOLDFAST_ENDPOINTS", format!("http://{}", self.addresses[0]))
             .output()
             .unwrap()
     }
@@ -83,10 +74,6 @@ impl Drop for Dev {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
-}
-
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
 fn stdout(output: &Output) -> String {

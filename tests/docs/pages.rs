@@ -11,9 +11,9 @@ const DATA_DIR: &str = "/var/lib/holdfast";
 fn the_examples_for_a_development_cluster_print_what_the_pages_show() {
     for page in ["locks", "watching", "elections", "cli", "http-api", "certificates"] {
         let dev = Dev::start();
-        let address = format!("127.0.0.1:{}", dev.base_port);
+        let address = &dev.addresses[0];
         let mut terminal = Terminal::new(format!("http://{address}"));
-        terminal.replace(&format!("localhost:{BASE_PORT}"), &address);
+        terminal.replace(&format!("localhost:{BASE_PORT}"), address);
         assert_eq!(terminal.play(&text(&format!("docs/{page}.md"))), Ok(()), "{page}");
     }
 }

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
+use test_support::{PATIENCE, eventually, let_pass};
 
 use crate::answer::Answer;
 use crate::client::Client;
-use crate::eventually::{PATIENCE, eventually, let_pass};
 use crate::node::Node;
 use crate::ports::LoopbackHost;
-use crate::retrying::RetryingClient;
+use crate::retrying_client::RetryingClient;
 
 /// How a cluster is to be made.
 #[derive(Clone, Debug)]

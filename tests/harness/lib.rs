@@ -8,18 +8,18 @@ mod attempt;
 mod binary;
 mod client;
 mod cluster;
-mod eventually;
 mod node;
 mod ports;
 mod retrying_client;
 mod signal;
+
+pub use test_support::{PATIENCE, eventually, let_pass, median};
 
 pub use crate::answer::{Answer, NoAnswer, Reply};
 pub use crate::attempt::{Attempt, new_token};
 pub use crate::binary::holdfast;
 pub use crate::client::{Client, encode_segment};
 pub use crate::cluster::{Cluster, ClusterView, Setup};
-pub use crate::eventually::{PATIENCE, eventually, let_pass, median};
 pub use crate::node::Node;
 pub use crate::ports::{Addresses, LoopbackHost};
 pub use crate::retrying_client::RetryingClient;

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
+use test_support::{PATIENCE, eventually};
 
 use crate::binary::holdfast;
 use crate::client::Client;
-use crate::eventually::{PATIENCE, eventually};
 use crate::ports::Addresses;
 use crate::signal::{self, Signal};
 

@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use serde_json::Value;
+use test_support::PATIENCE;
 use tokio::time::{Instant, sleep};
 
 use crate::answer::{Answer, Reply};
 use crate::attempt::Attempt;
 use crate::client::{Client, encode_segment};
-use crate::eventually::PATIENCE;
 
 /// Between two tries.
 const PAUSE: Duration = Duration::from_millis(10);

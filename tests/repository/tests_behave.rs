@@ -4,8 +4,20 @@ use std::path::{Path, PathBuf};
 
 use crate::files;
 
-/// Where waiting is done for everybody, by looking again until a deadline, or where time itself is under test.
-const MAY_SLEEP: [&str; 1] = ["tests/harness/eventually.rs"];
+/// The helpers that may sleep. Tests call them, or `eventually` and `let_pass`.
+const MAY_SLEEP: [&str; 8] = [
+    // These poll until a deadline.
+    "tests/support/src/eventually.rs",
+    "tests/harness/retrying_client.rs",
+    "tests/databases/src/server.rs",
+    "crates/holdfast/tests/cli/processes.rs",
+    "crates/holdfast-replica/tests/clusters/machines.rs",
+    // This one plays a slow server.
+    "crates/holdfast-client/tests/client/fake.rs",
+    // These have no real clock.
+    "crates/holdfast-replica/tests/clusters/in_memory.rs",
+    "tests/simulation",
+];
 
 fn is_test(path: &Path) -> bool {
     let path = path.to_string_lossy();
@@ -25,18 +37,40 @@ fn lines_of_tests() -> Vec<(PathBuf, usize, String)> {
     lines
 }
 
+/// Whether a line calls a function `sleep` or `sleep_until`, however it was imported. Methods belong to fake clocks.
+fn sleeps(line: &str) -> bool {
+    let code = line.split("//").next().unwrap();
+    let mut calls = code.match_indices("sleep(").chain(code.match_indices("sleep_until("));
+    calls.any(|(at, _)| !code[..at].ends_with(['.', '_']) && !code[..at].ends_with("fn "))
+}
+
 #[test]
 fn no_test_sleeps_to_wait() {
     let mut findings = Vec::new();
     for (path, number, line) in lines_of_tests() {
-        // A sleep that a comment in its line explains is no waiting: it looks again until a deadline, or time is under
-        // test. A `sleep` in a shell line is a child under test.
-        let sleeps = line.contains("thread::sleep(") || line.contains("tokio::time::sleep(");
-        if sleeps && !line.contains("// ") && !MAY_SLEEP.iter().any(|allowed| path == Path::new(allowed)) {
+        let is_allowed = || {
+            MAY_SLEEP.iter().any(|allowed| path.starts_with(allowed))
+                || files::text(&path).contains("start_paused = true")
+        };
+        if sleeps(&line) && !is_allowed() {
             findings.push(format!("{}:{number}: {}", path.display(), line.trim()));
         }
     }
-    files::none(&findings, "tests that sleep instead of waiting for a condition");
+    files::none(&findings, "tests that sleep: use `eventually`, or `let_pass` where time itself is tested");
+}
+
+#[test]
+fn an_imported_or_commented_sleep_is_found() {
+    assert!(sleeps("sleep(PAUSE).await;") && sleeps("std::thread::sleep(PAUSE); // It is needed."));
+    assert!(!sleeps("clock.sleep_until(end).await;") && !sleeps(r#"script("sleep 5"); // sleep(5)"#));
+}
+
+#[test]
+fn no_test_skips_itself_without_require() {
+    let lines = lines_of_tests().into_iter().filter(|(path, ..)| !path.starts_with("tests/support"));
+    let skips = lines.filter(|(.., line)| line.contains("*** SKIPPED") || line.contains(r#"var("CI")"#));
+    let findings: Vec<_> = skips.map(|(path, number, _)| format!("{}:{number}", path.display())).collect();
+    files::none(&findings, "tests with a skip of their own: use `test_support::require`");
 }
 
 #[test]

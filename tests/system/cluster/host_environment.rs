@@ -31,11 +31,6 @@ async fn lone_node(setup: Setup, before: &str, redirected: &str) -> Cluster {
     cluster
 }
 
-async fn metric(client: &Client, name: &str) -> Option<f64> {
-    let text = client.get("/metrics").await.ok()?.ok().body.as_str()?.to_owned();
-    text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn the_soft_limit_of_open_files_is_raised_to_the_hard_one() {
     let cluster = lone_node(Setup::nodes(1), "ulimit -Sn 200; ulimit -Hn 1000", "").await;
@@ -62,13 +57,13 @@ async fn short_calls_are_answered_however_many_clients_wait() {
                 .await
                 .is_ok_and(|answer| !answer.is_ok())
             {
-                tokio::time::sleep(Duration::from_secs(1)).await; // As `Retry-After` says.
+                holdfast_tests::let_pass(Duration::from_secs(1)).await; // As `Retry-After` says.
             }
         });
     }
     // Health checks and most commands come with a connection of their own.
     let other = || Client::new(client.url());
-    let waiters = async || metric(&other(), "holdfast_local_waiters ").await;
+    let waiters = async || other().metric("holdfast_local_waiters").await;
     eventually(PATIENCE, "as many wait as may", async || waiters().await.filter(|count| *count >= 168.0))
         .await;
     let refused = other().acquire(&Attempt::at("db").wait_ms(60_000)).await.unwrap();
@@ -107,7 +102,7 @@ async fn serves_without_its_log(cluster: &Cluster) {
     let (node, client) = (cluster.node(1), cluster.client(1));
     eventually(PATIENCE, "lost lines are counted", async || {
         client.acquire(&Attempt::at("db").ttl_ms(100).wait_ms(1_000)).await.unwrap().ok();
-        metric(&client, "holdfast_log_lines_dropped_total ").await.filter(|lost| *lost > 0.0)
+        client.metric("holdfast_log_lines_dropped_total").await.filter(|lost| *lost > 0.0)
     })
     .await;
     let checks = client.get("/readyz?verbose").await.unwrap().ok().body;

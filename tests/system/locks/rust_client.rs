@@ -78,9 +78,7 @@ async fn a_release_costs_a_few_commands_however_many_wait() {
 async fn commands(cluster: &Cluster) -> u64 {
     let mut sum = 0;
     for node in cluster.nodes() {
-        let text = node.client().get("/metrics").await.unwrap().ok().body.as_str().unwrap().to_owned();
-        let line = text.lines().find_map(|line| line.strip_prefix("holdfast_commands_proposed_total "));
-        sum += line.unwrap().parse::<u64>().unwrap();
+        sum += node.client().metric("holdfast_commands_proposed_total").await.unwrap() as u64;
     }
     sum
 }

@@ -7,8 +7,6 @@ use holdfast_tests::{Attempt, Cluster, PATIENCE, eventually};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::storage::backups::metric;
-
 /// A foreign connection is closed within this time. The handshake timeout is two seconds.
 const CLOSED_WITHIN: Duration = Duration::from_secs(5);
 
@@ -47,7 +45,7 @@ async fn sent_and_closed(address: SocketAddr, bytes: Vec<u8>) {
 }
 
 async fn files_open(cluster: &Cluster, node: u64) -> usize {
-    metric(cluster, node, "process_open_fds").await.unwrap() as usize
+    cluster.client(node).metric("process_open_fds").await.unwrap() as usize
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -345,12 +345,6 @@ fn files_of(folder: &Path, node: u64) -> Vec<String> {
     own
 }
 
-pub(crate) async fn metric(cluster: &Cluster, node: u64, name: &str) -> Option<f64> {
-    let body = cluster.client(node).get("/metrics").await.ok()?.body;
-    let text = body.as_str()?;
-    text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn scheduled_backups_run_on_each_node_and_keep_the_newest() {
     let place = TempDir::with_prefix("holdfast-test-").unwrap();
@@ -372,10 +366,10 @@ async fn scheduled_backups_run_on_each_node_and_keep_the_newest() {
             (!files.contains(&first) && whole == 2).then_some(())
         })
         .await;
-        let last = metric(&cluster, node, "holdfast_backup_last_success_timestamp_seconds").await;
+        let last = cluster.client(node).metric("holdfast_backup_last_success_timestamp_seconds").await;
         assert!(last.unwrap() > 1.7e9);
-        assert!(metric(&cluster, node, "holdfast_backup_last_bytes").await.unwrap() > 100.0);
-        assert_eq!(metric(&cluster, node, "holdfast_backup_failures_total").await, Some(0.0));
+        assert!(cluster.client(node).metric("holdfast_backup_last_bytes").await.unwrap() > 100.0);
+        assert_eq!(cluster.client(node).metric("holdfast_backup_failures_total").await, Some(0.0));
     }
     cluster.kill_all();
     assert!(folder.join("of-somebody-else").exists());
@@ -393,7 +387,7 @@ async fn a_failed_scheduled_backup_is_logged_and_counted() {
     let args = ["--backup-every", "1s", "--backup-dir", folder.to_str().unwrap()].map(str::to_owned).to_vec();
     let cluster = Setup { args, ..Setup::nodes(1) }.start().await;
     eventually(PATIENCE, "failures are counted", async || {
-        metric(&cluster, 1, "holdfast_backup_failures_total").await.filter(|failures| *failures >= 2.0)
+        cluster.client(1).metric("holdfast_backup_failures_total").await.filter(|failures| *failures >= 2.0)
     })
     .await;
     assert!(cluster.node(1).log().contains("a backup has failed"));
@@ -450,7 +444,7 @@ async fn a_slow_reader_gets_its_backup_and_a_stalled_one_is_cut() {
     fill(&cluster).await;
     // A first backup fills the allocator's pools before memory is measured.
     told(&back_up(cluster.client(1).url(), &cluster.folder().join("first")));
-    let memory = async || metric(&cluster, 1, "process_resident_memory_bytes").await.unwrap();
+    let memory = async || cluster.client(1).metric("process_resident_memory_bytes").await.unwrap();
     let memory_before = memory().await;
     let mut silent = ask_for_a_backup(&cluster).await;
     let slow = tokio::spawn(read_slowly(ask_for_a_backup(&cluster).await));

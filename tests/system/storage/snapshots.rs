@@ -92,12 +92,10 @@ async fn cluster_with_purged_log() -> (Cluster, u64, u64) {
 
 /// Sums the nodes' counters for one kind of snapshot work.
 async fn snapshots_measured(cluster: &Cluster, work: &str) -> u64 {
-    let series = format!("holdfast_snapshot_duration_seconds_count{{work=\"{work}\"}} ");
+    let series = format!("holdfast_snapshot_duration_seconds_count{{work=\"{work}\"}}");
     let mut count = 0;
     for node in cluster.nodes() {
-        let text = node.client().get("/metrics").await.unwrap().ok().body;
-        let value = text.as_str().unwrap().lines().find_map(|line| line.strip_prefix(&series));
-        count += value.expect("the node exports the metric").parse::<u64>().unwrap();
+        count += node.client().metric(&series).await.expect("the node exports the metric") as u64;
     }
     count
 }

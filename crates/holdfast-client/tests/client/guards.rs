@@ -60,7 +60,7 @@ async fn a_dropped_guard_renews_no_more_and_those_who_watch_it_are_told() {
     drop(guard);
     assert_eq!(lost.await, Some(LossReason::Dropped));
     let renewals = fake.seen("renew").len();
-    tokio::time::sleep(SHORT).await; // Nothing is to happen in this time: there is no condition to wait for.
+    test_support::let_pass(SHORT).await;
     assert!(fake.seen("renew").len() <= renewals + 1, "one may have been on its way");
 }
 
@@ -103,7 +103,7 @@ async fn tasks_left() -> usize {
     let deadline = Instant::now() + Duration::from_secs(5);
     while alive() > 0 && Instant::now() < deadline {
         tokio::task::yield_now().await;
-        tokio::time::sleep(Duration::from_millis(5)).await; // Looks again, until a deadline.
+        test_support::let_pass(Duration::from_millis(5)).await;
     }
     alive()
 }

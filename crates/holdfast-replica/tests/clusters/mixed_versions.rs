@@ -48,7 +48,7 @@ async fn a_cluster_rises_once_its_last_member_speaks_the_newer_version_and_each_
     let fence = hold(&nodes[0], "db").await;
     machines.restart(&mut nodes, 0, NEW).await;
     machines.restart(&mut nodes, 1, NEW).await;
-    tokio::time::sleep(A_WHILE).await; // Nothing is to happen meanwhile.
+    test_support::let_pass(A_WHILE).await;
     assert_eq!(nodes.iter().map(version).collect::<Vec<_>>(), [1, 1, 1]);
     for node in &nodes[..2] {
         assert_eq!(waits_for(node).await, ["node 3 speaks version 1 only: upgrade it"]);
@@ -83,7 +83,7 @@ async fn a_member_that_is_away_holds_the_cluster_back_until_it_is_removed() {
     for at in 0..2 {
         machines.restart(&mut nodes, at, NEW).await;
     }
-    tokio::time::sleep(A_WHILE).await; // Nothing is to happen meanwhile.
+    test_support::let_pass(A_WHILE).await;
     assert_eq!(nodes.iter().map(version).collect::<Vec<_>>(), [1, 1]);
     let why = waits_for(&nodes[0]).await;
     assert_eq!(why, ["node 3 does not answer: bring it back, or remove it (holdfast cluster remove 3)"]);
@@ -107,7 +107,7 @@ async fn a_node_without_a_vote_counts_and_one_that_is_too_old_is_not_let_in() {
     end(first).await;
     first = machines.start(1, NEW).await.unwrap();
     is_ready(&first).await;
-    tokio::time::sleep(A_WHILE).await; // Nothing is to happen meanwhile.
+    test_support::let_pass(A_WHILE).await;
     assert_eq!(version(&first), 1);
     assert_eq!(waits_for(&first).await, ["node 2 speaks version 1 only: upgrade it"]);
 

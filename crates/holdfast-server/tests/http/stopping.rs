@@ -1,6 +1,7 @@
 //! A node that is told to stop.
 
 use serde_json::json;
+use test_support::{PATIENCE, eventually};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
@@ -13,9 +14,8 @@ async fn a_waiter_gets_an_answer_at_shutdown() {
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();
     let body = Some(json!({"token": token('b'), "wait_ms": 60_000}));
     stream.write_all(request("POST", "/v1/locks/x/acquire", body).as_bytes()).await.unwrap();
-    while service.get("/v1/locks/x").await.ok()["queue_length"] != 1 {
-        tokio::task::yield_now().await;
-    }
+    let is_queued = async || (service.get("/v1/locks/x").await.ok()["queue_length"] == 1).then_some(());
+    eventually(PATIENCE, "the client waits", is_queued).await;
     let addr = service.addr().to_owned();
     service.cluster.shutdown().await.unwrap();
     // The attempt keeps its place for a while: the client can go on with it at another node.
@@ -26,20 +26,24 @@ async fn a_waiter_gets_an_answer_at_shutdown() {
 #[tokio::test]
 async fn a_dev_cluster_with_a_data_directory_survives_a_restart() {
     let folder = tempfile::tempdir().unwrap();
-    // A cluster in a folder stays at its ports: this one is free now, and so most likely is the one for peers above it.
-    let base_port = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().port();
-    let options = || holdfast_server::DevOptions {
+    let options = |base_port| holdfast_server::DevOptions {
         nodes: 1,
         base_port,
         data_dir: Some(folder.path().into()),
         ..Default::default()
     };
-    let cluster = holdfast_server::dev_cluster(options()).await.unwrap();
+    // The cluster must get its ports again. The system gives no port below 32768 to a connection or to a bind of port 0.
+    let mut base_ports = (10_000 + (std::process::id() % 20_000) as u16..32_000).step_by(7);
+    let (base_port, cluster) = eventually(PATIENCE, "a pair of ports is free", async || {
+        let base_port = base_ports.next()?;
+        Some((base_port, holdfast_server::dev_cluster(options(base_port)).await.ok()?))
+    })
+    .await;
     cluster.ready().await.unwrap();
     let service = Service { cluster };
     let grant = service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
     service.cluster.shutdown().await.unwrap();
-    let cluster = holdfast_server::dev_cluster(options()).await.unwrap();
+    let cluster = holdfast_server::dev_cluster(options(base_port)).await.unwrap();
     cluster.ready().await.unwrap();
     let service = Service { cluster };
     let lock = service.get("/v1/locks/x").await.ok();

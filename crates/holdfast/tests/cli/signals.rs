@@ -120,6 +120,16 @@ async fn a_renewal_in_flight_does_not_keep_the_lock_from_being_released() {
     assert_eq!(fake.seen("release").len(), 1);
 }
 
+fn children_of(parent: u32) -> Vec<u32> {
+    let has_parent = |pid: &u32| {
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status"));
+        status.is_ok_and(|status| status.contains(&format!("\nPPid:\t{parent}\n")))
+    };
+    let entries = std::fs::read_dir("/proc").unwrap().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(has_parent).collect()
+}
+
+/// No process is left that could renew.
 #[tokio::test]
 async fn a_hard_kill_takes_the_command_along_and_nobody_renews_any_more() {
     let fake = agreeing(1_500).await;
@@ -128,11 +138,12 @@ async fn a_hard_kill_takes_the_command_along_and_nobody_renews_any_more() {
         lock(&fake, &["--ttl", "1500ms"], &notes.script("echo $$ > @pid; exec sleep 300")).spawn().unwrap();
     let pid = notes.pid("pid").await;
     fake.until_seen("renew", 1).await;
+    let children = children_of(child.id().unwrap());
+    assert!(children.len() >= 2, "the command and the watchdog: {children:?}");
     child.kill().await.unwrap();
-    until_gone(pid).await;
-    let renewals = fake.seen("renew").len();
-    tokio::time::sleep(Duration::from_millis(1_000)).await; // Nothing is to happen in this time.
-    assert_eq!(fake.seen("renew").len(), renewals);
+    for pid in children.into_iter().chain([pid]) {
+        until_gone(pid).await;
+    }
 }
 
 #[tokio::test]

@@ -30,9 +30,7 @@ impl Load {
 async fn load_is_served(client: &Client) {
     let mut first = None;
     eventually(PATIENCE, "the load gets locks", async || {
-        let metrics = client.get("/metrics").await.ok()?.body;
-        let fence = metrics.as_str()?.lines().find_map(|line| line.strip_prefix("holdfast_last_fence "))?;
-        let fence: u64 = fence.parse().unwrap();
+        let fence = client.metric("holdfast_last_fence").await? as u64;
         (fence >= *first.get_or_insert(fence) + 5).then_some(())
     })
     .await;
