@@ -161,7 +161,7 @@ impl Client {
         RetryPolicy::until(self.now().after(self.shared.timeout))
     }
 
-    /// Retries a request until it gets a definite answer or times out. All requests of the API are idempotent.
+    /// Retries a request until it gets a definite answer or times out. All requests but a transfer are idempotent.
     pub(crate) async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<Answer<T>, CallError> {
         self.call_with(request, self.policy()).await
     }
@@ -199,6 +199,9 @@ impl Client {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => retries.record(at, failure, time_left())?,
             };
+            if retries.may_have_happened && !policy.is_idempotent {
+                break;
+            }
             timeout = (timeout * 2).min(policy.timeout_max);
             tokio::time::sleep(pause).await;
         }

@@ -1,5 +1,5 @@
 //! What every node does in the background: snapshots, log purges, disk checks, and replacing a dead leader.
 
 pub(crate) mod background;
-pub(crate) mod fast_election;
+pub(crate) mod elections;
 pub(crate) mod missing_files;

@@ -20,6 +20,7 @@ mod codes;
 mod dial;
 mod driver;
 mod extensions;
+mod greeting;
 mod identity;
 mod link;
 mod listener;
@@ -37,6 +38,7 @@ mod transport;
 
 pub use address_book::AddressBook;
 pub use admission::{Side, admit};
+pub(crate) use greeting::greet;
 pub use identity::{BootRecord, ClusterAncestry, Hello, OtherClusterFormed, PeerIdentity};
 pub use listener::serve;
 pub use peering::Peering;

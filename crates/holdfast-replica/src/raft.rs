@@ -17,6 +17,7 @@ pub(crate) mod state_machine;
 #[cfg(test)]
 pub(crate) mod suite;
 pub(crate) mod types;
+pub(crate) mod voting;
 pub(crate) mod wire;
 
 pub use listener::{OnApplied, StateChange};

@@ -1,6 +1,7 @@
 //! Clock, tasks, randomness and measurements.
 
 pub mod env;
+pub(crate) mod fsync_times;
 pub mod histogram;
 pub(crate) mod local_node;
 pub mod metrics;

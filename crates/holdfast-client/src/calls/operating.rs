@@ -11,6 +11,7 @@ use reqwest::{Method, Response};
 
 use crate::client::Client;
 use crate::http::request::{Request, lock_name, lock_path};
+use crate::http::retry::RetryPolicy;
 use crate::http::transport::next_chunk;
 use crate::model::answer::Answer;
 use crate::model::error::CallError;
@@ -70,9 +71,11 @@ impl Client {
     }
 
     /// Transfers leadership to this node, or to the best one, and returns when it serves. `unsafe` means that no
-    /// reachable node can take over.
+    /// reachable node can take over. A request whose outcome is unknown is not repeated.
     pub async fn transfer(&self, to: Option<u64>) -> Result<Answer<Transferred>, CallError> {
-        self.call(Request::post("/v1/cluster/transfer", &TransferRequest { to })).await
+        let once =
+            RetryPolicy { first_timeout: RetryPolicy::TIMEOUT_MAX, is_idempotent: false, ..self.policy() };
+        self.call_with(Request::post("/v1/cluster/transfer", &TransferRequest { to }), once).await
     }
 
     /// Starts a backup. It contains every write that was answered before this call.

@@ -17,6 +17,8 @@ pub(crate) struct RetryPolicy {
     pub(crate) first_timeout: Duration,
     pub(crate) timeout_max: Duration,
     pub(crate) pause_max: Duration,
+    /// Whether a request is sent again although it may have had its effect.
+    pub(crate) is_idempotent: bool,
 }
 
 impl RetryPolicy {
@@ -26,7 +28,7 @@ impl RetryPolicy {
 
     pub(crate) fn until(until: Moment) -> Self {
         let (first_timeout, timeout_max) = (Self::FIRST_TIMEOUT, Self::TIMEOUT_MAX);
-        Self { until, first_timeout, timeout_max, pause_max: backoff::PAUSE_MAX }
+        Self { until, first_timeout, timeout_max, pause_max: backoff::PAUSE_MAX, is_idempotent: true }
     }
 
     /// Shorter timeouts and pauses, so that several requests fit into the rest of a lease.
@@ -46,7 +48,7 @@ pub(crate) struct Retries<'a> {
     /// The last failure of each endpoint, in the order of the first try.
     failures: Vec<(usize, Failure)>,
     protocol_errors: usize,
-    may_have_happened: bool,
+    pub(crate) may_have_happened: bool,
 }
 
 impl<'a> Retries<'a> {

@@ -78,7 +78,7 @@ impl<R: Runtime> LeaderTransfer<R> {
             Verdict::Stay => {}
             Verdict::Transfer => {
                 tracing::warn!("the leader cannot write to its disk: requesting a leader transfer");
-                self.to_best().await;
+                self.step_down().await;
             }
             Verdict::TransferToFaster => {
                 if let Some(faster) = self.faster_than(own).await {
@@ -87,7 +87,7 @@ impl<R: Runtime> LeaderTransfer<R> {
                         sync_ms,
                         "the leader's fsync is slow: requesting a transfer to a node with a faster disk"
                     );
-                    self.to(faster).await;
+                    self.transfer_to(faster, self.consensus.leadership.lease()).await;
                 }
             }
         }

@@ -1,9 +1,14 @@
 //! Leader transfer.
+//!
+//! openraft cannot take a transfer back: from then on the leader takes no commands and sends no heartbeats. So the
+//! successor must first store a fresh entry in time, and a second transfer in the same term would only disturb the first.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::rt::WatchReceiver;
+use openraft_rt::Instant as _;
 
 use crate::apply::effects::Effects;
 use crate::leader::reports::Reports;
@@ -13,10 +18,32 @@ use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 
 /// Limits the wait for the last tick, which never commits without a quorum.
 const LAST_TICK_TIMEOUT: Duration = Duration::from_millis(200);
-/// The time that each successor gets to take over.
-const TRY_TIMEOUT: Duration = Duration::from_millis(400);
 /// A follower that reports more slowly is skipped.
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
+/// A follower that has more entries left to apply would not serve at once.
+const APPLY_LAG_MAX: u64 = 1_000;
+
+/// Why a voter should not lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Unfit {
+    #[error("does not answer")]
+    Silent,
+    #[error("is shutting down")]
+    Draining,
+    #[error("cannot write to its disk")]
+    Stuck,
+    #[error("lags by {0} log entries")]
+    Lagging(u64),
+    #[error("is slow: it did not store a new log entry within {} ms. Check its disk and its network", .0.as_millis())]
+    Slow(Duration),
+}
+
+impl Unfit {
+    /// Whether the node could still lead, if no better one can.
+    pub(crate) fn is_behind(self) -> bool {
+        matches!(self, Self::Lagging(_) | Self::Slow(_))
+    }
+}
 
 /// Transfers leadership to another voter.
 pub(crate) struct LeaderTransfer<R: Runtime> {
@@ -24,51 +51,101 @@ pub(crate) struct LeaderTransfer<R: Runtime> {
     pub(crate) effects: Arc<Effects>,
     pub(crate) proposals: Proposals<R>,
     pub(crate) reports: Arc<Reports<R>>,
+    /// The last term in which this node began a transfer.
+    pub(crate) begun_in: AtomicU64,
 }
 
 impl<R: Runtime> LeaderTransfer<R> {
-    /// Transfers leadership to the follower with the longest log that is reachable, not draining and able to write.
-    /// Returns whether a transfer was requested.
-    pub(crate) async fn to_best(&self) -> bool {
-        let mut is_asked = false;
-        for successor in self.successors() {
-            if !self.consensus.raft.is_leader() {
-                return is_asked;
-            }
-            let report = R::timeout(REPORT_TIMEOUT, self.reports.of(&successor)).await.ok().flatten();
-            let is_willing = report.is_some_and(|report| {
-                !report.is_draining && !report.disk_health.is_some_and(|disk_health| disk_health.is_stuck)
-            });
-            if is_willing {
-                is_asked = true;
-                if self.to(successor.node).await {
-                    break;
-                }
-            }
-        }
-        is_asked
+    /// For a leader that has to go: transfers leadership to a fit follower, or else to one that is merely behind.
+    /// Returns whether a transfer was begun.
+    pub(crate) async fn step_down(&self) -> bool {
+        let successor = match self.first_fit(&self.successors()).await {
+            Ok(successor) => Some(successor),
+            Err(unfit) => unfit.into_iter().find(|(_, why)| why.is_behind()).map(|(node, _)| node),
+        };
+        let Some(successor) = successor else { return false };
+        self.transfer_to(successor, self.consensus.leadership.lease()).await;
+        true
     }
 
-    /// True once another node leads.
-    pub(crate) async fn to(&self, successor: NodeId) -> bool {
-        tracing::info!(to = successor, "transferring leadership");
-        self.commit_time().await;
-        let mut metrics = self.consensus.raft.server_metrics();
-        if self.consensus.raft.trigger().transfer_leader(successor).await.is_err() {
-            return true; // The Raft core has stopped: nothing leads here.
+    /// The first candidate that can take over at once, or why each one cannot.
+    pub(crate) async fn first_fit(&self, candidates: &[PeerAddress]) -> Result<NodeId, Vec<(NodeId, Unfit)>> {
+        let mut unfit = Vec::new();
+        for candidate in candidates {
+            match self.check(candidate).await {
+                Ok(()) => return Ok(candidate.node),
+                Err(why) => unfit.push((candidate.node, why)),
+            }
         }
-        let led_elsewhere = async {
+        Err(unfit)
+    }
+
+    async fn check(&self, candidate: &PeerAddress) -> Result<(), Unfit> {
+        let applied = self.effects.progress.get().position.index;
+        let report = R::timeout(REPORT_TIMEOUT, self.reports.of(candidate)).await.ok().flatten();
+        match report.ok_or(Unfit::Silent)? {
+            report if report.is_draining => Err(Unfit::Draining),
+            report if report.disk_health.is_some_and(|disk| disk.is_stuck) => Err(Unfit::Stuck),
+            report if report.applied_index + APPLY_LAG_MAX < applied => {
+                Err(Unfit::Lagging(applied - report.applied_index))
+            }
+            _ => self.check_speed(candidate.node).await,
+        }
+    }
+
+    /// Measures the candidate with a new entry. Its report would miss a disk that became slow since the last one.
+    async fn check_speed(&self, candidate: NodeId) -> Result<(), Unfit> {
+        let mut metrics = self.consensus.raft.metrics();
+        let last = metrics.borrow_watched().last_log_index;
+        let timeout = self.consensus.leadership.election_timeout();
+        let deadline = R::Instant::now() + timeout;
+        self.proposals.tick();
+        loop {
+            let stored = {
+                let now = metrics.borrow_watched();
+                now.replication.as_ref().and_then(|all| *all.get(&candidate)?).map(|log_id| log_id.index)
+            };
+            if stored > last {
+                return Ok(());
+            }
+            if !matches!(R::timeout_at(deadline, metrics.changed()).await, Ok(Ok(()))) {
+                return Err(Unfit::Slow(timeout));
+            }
+        }
+    }
+
+    /// Whether this node leads and has begun a transfer.
+    pub(crate) fn is_under_way(&self) -> bool {
+        let leading = self.consensus.leadership.leading();
+        leading.is_some_and(|leading| leading.term == self.begun_in.load(Ordering::Relaxed))
+    }
+
+    /// Begins the transfer unless one is under way. Returns the next leader, if there is one within `timeout`.
+    pub(crate) async fn transfer_to(&self, successor: NodeId, timeout: Duration) -> Option<NodeId> {
+        if self.consensus.raft.is_leader() && !self.is_under_way() {
+            self.commit_time().await;
+        }
+        let term = self.consensus.raft.metrics().borrow_watched().current_term;
+        if self.consensus.raft.is_leader() && self.begun_in.swap(term, Ordering::Relaxed) != term {
+            tracing::info!(to = successor, "transferring leadership");
+            self.consensus.raft.trigger().transfer_leader(successor).await.ok()?;
+        }
+        self.next_leader(timeout).await
+    }
+
+    /// Waits until another node leads.
+    pub(crate) async fn next_leader(&self, timeout: Duration) -> Option<NodeId> {
+        let mut metrics = self.consensus.raft.server_metrics();
+        let elected = async {
             loop {
                 let leader = metrics.borrow_watched().current_leader;
                 if leader.is_some_and(|leader| leader != self.consensus.id) {
-                    return;
+                    return leader;
                 }
-                if metrics.changed().await.is_err() {
-                    return;
-                }
+                metrics.changed().await.ok()?;
             }
         };
-        R::timeout(TRY_TIMEOUT, led_elsewhere).await.is_ok()
+        R::timeout(timeout, elected).await.ok().flatten()
     }
 
     /// Commits the current cluster time for the successor. Otherwise repeated transfers would add up to late expiries.

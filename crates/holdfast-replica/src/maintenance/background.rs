@@ -105,7 +105,7 @@ impl<R: Runtime> Housekeeper<R> {
         if is_short && !was_short {
             tracing::error!(free, needed = SPACE_BYTES_MIN, "short of disk space: no new acquires are taken");
             // Only once: the other nodes may be short of space, too.
-            self.transfer.to_best().await;
+            self.transfer.step_down().await;
         } else if was_short && !is_short {
             tracing::info!(free, "there is disk space again");
         }

@@ -69,6 +69,15 @@ impl<R: Runtime> BootTracker<R> {
         }
     }
 
+    /// Whether another copy of that data directory was started since this one was made.
+    pub(crate) fn is_older_copy(&self, hello: &Hello) -> bool {
+        let known = Lineage { peers: self.last_boots(), ..Lineage::default() };
+        matches!(
+            known.compare_boot(hello.node, hello.storage, hello.boot, &hello.boots),
+            BootOrder::OlderCopy(_)
+        )
+    }
+
     /// The last known boot of each member, including this node.
     pub(crate) fn last_boots(&self) -> BTreeMap<NodeId, KnownPeer> {
         let lineage = self.storage.lineage.get();

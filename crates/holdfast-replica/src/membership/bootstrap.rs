@@ -19,7 +19,6 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{ClusterId, ClusterVersion, LockTable, StorageId};
-use openraft::raft::TransferLeaderRequest;
 use openraft::rt::WatchReceiver;
 use openraft::storage::Snapshot;
 use serde::{Deserialize, Serialize};
@@ -30,7 +29,7 @@ use crate::network::{ClusterAncestry, messages};
 use crate::propose::error::Unanswered;
 use crate::raft::codec;
 use crate::raft::consensus::Consensus;
-use crate::raft::founding::{FIRST_POINT, FOUNDER, meta_of, vote_of_founder};
+use crate::raft::founding::{FIRST_POINT, meta_of, vote_of_founder};
 use crate::raft::leadership::Leader;
 use crate::raft::listener::Progress;
 use crate::raft::network::{ChunkCall, ChunkReply};
@@ -198,20 +197,16 @@ impl<R: Runtime> Bootstrap<R> {
         let _ = self.state.had_stored.set(had_stored.unwrap_or(0));
     }
 
-    /// Runs the bootstrap, then enables elections.
-    pub(crate) async fn run(self: Arc<Self>) {
+    /// Returns whether this node may take part in elections. Otherwise it has failed.
+    pub(crate) async fn run(&self) -> bool {
         if let Err(error) = self.begin_cluster().await {
             self.node.fail(format!("the cluster cannot be founded: {error}"));
         }
+        self.node.failure.get().is_none()
     }
 
     async fn begin_cluster(&self) -> io::Result<()> {
         let (mut pause, mut rounds) = (PAUSE_MIN, 0);
-        if self.stage() == Stage::Over {
-            self.fetch_stored_index().await;
-            self.consensus.raft.runtime_config().elect(true);
-            return Ok(());
-        }
         loop {
             let obstacles = match self.stage() {
                 Stage::Over => break,
@@ -227,7 +222,6 @@ impl<R: Runtime> Bootstrap<R> {
         }
         self.report_obstacles(&[], 0);
         self.fetch_stored_index().await;
-        self.consensus.raft.runtime_config().elect(true);
         if self.state.may_start_election.load(Ordering::Relaxed) {
             self.elect_first_leader().await;
         }
@@ -409,15 +403,13 @@ impl<R: Runtime> Bootstrap<R> {
         let is_founders = vote == vote_of_founder::<R>();
         let voters: Vec<_> = self.consensus.membership().voters().into_iter().collect();
         if is_founders {
-            // A leader transfer request ends the leader's lease on this node.
-            let lease_over = TransferLeaderRequest::new(vote, FOUNDER, None);
-            let _ = self.consensus.raft.handle_transfer_leader(lease_over).await;
+            self.consensus.end_lease(vote).await;
         }
         if voters.first() != Some(&self.node.id) {
             return;
         }
         let mut pause = PAUSE_MIN;
-        while self.consensus.raft.server_metrics().borrow_watched().vote == vote && pause < PAUSE_MAX {
+        while self.consensus.ballot().await.is_ok_and(|now| now.vote == vote) && pause < PAUSE_MAX {
             let _ = self.consensus.raft.trigger().elect(voters.len() > 1).await;
             R::sleep(pause).await;
             pause *= 2;

@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const ROUND_TRIP: Duration = Duration::from_millis(200);
 
 impl<R: Runtime> Members<R> {
-    /// Retries the request until the leader decides it. Returns the leader afterwards.
+    /// Retries the request until the leader decides it, but begins a transfer only once. Returns the leader afterwards.
     pub(crate) async fn operate(&self, request: &OperatorRequest) -> Result<NodeId, ChangeFailure> {
         let deadline = R::Instant::now() + CALL_TIMEOUT;
         let mut lost = None;
@@ -32,6 +32,10 @@ impl<R: Runtime> Members<R> {
                 }
                 OperateReply::Refused(refusal) => return Err(refusal.into()),
                 OperateReply::NotLeader(why) => why,
+                // A second transfer would disturb the first, or move the leadership again.
+                OperateReply::Unknown(why) if matches!(request, OperatorRequest::Transfer { .. }) => {
+                    return Err(Unanswered::UnknownOutcome(why).into());
+                }
                 OperateReply::Unknown(why) => lost.insert(why).clone(),
             };
             if R::Instant::now() + PAUSE >= deadline {

@@ -11,7 +11,7 @@ use holdfast_core::{Op, StorageId};
 use openraft::ChangeMembers;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::impls::BasicNode;
-use openraft::rt::WatchReceiver;
+use openraft_rt::Instant as _;
 use tokio::sync::oneshot;
 
 use crate::apply::effects::Effects;
@@ -81,7 +81,7 @@ pub(crate) struct Members<R: Runtime> {
 impl<R: Runtime> Members<R> {
     pub(crate) async fn lead_change(&self, request: &OperatorRequest, timeout: Duration) -> OperateReply {
         let changed = match request {
-            OperatorRequest::Transfer { to } => self.lead_transfer(*to).await,
+            OperatorRequest::Transfer { to } => self.lead_transfer(*to, timeout).await,
             OperatorRequest::Removed => return OperateReply::NotLeader("it is not for the leader".into()),
             _ => match R::timeout(LOCK_TIMEOUT, self.lock()).await {
                 Ok(guard) => self.lead_change_in(guard, request, timeout).await,
@@ -311,7 +311,7 @@ impl<R: Runtime> Members<R> {
 
     /// Transfers leadership, so that the next leader can remove this node.
     async fn step_down(&self) -> Result<OperateReply, ChangeRefusal> {
-        let is_asked = self.transfer.to_best().await;
+        let is_asked = self.transfer.step_down().await;
         match self.consensus.raft.is_leader() {
             true if is_asked => Ok(OperateReply::Unknown(ASKED_TO_LEAD.into())),
             true => Err(ChangeRefusal::Unsafe(
@@ -338,43 +338,57 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    async fn lead_transfer(&self, to: Option<NodeId>) -> Result<OperateReply, ChangeRefusal> {
-        let membership = self.consensus.membership();
-        let Some(to) = to else {
-            if membership.voters().len() < 2 {
-                let why = format!("node {} is the only voter", self.node.id);
-                return Err(ChangeRefusal::Unsafe(why));
-            }
-            let is_asked = self.transfer.to_best().await;
-            // The transfer waited on the server metrics. The other metrics may lag.
-            let leader = self.consensus.raft.server_metrics().borrow_watched().current_leader;
-            return match leader.filter(|leader| *leader != self.node.id) {
-                Some(leader) => Ok(OperateReply::Done { leader }),
-                None if is_asked => Ok(OperateReply::Unknown(ASKED_TO_LEAD.into())),
-                None => Err(ChangeRefusal::Unsafe("no other voter answers that could take over".into())),
-            };
+    async fn lead_transfer(
+        &self,
+        to: Option<NodeId>,
+        timeout: Duration,
+    ) -> Result<OperateReply, ChangeRefusal> {
+        let deadline = R::Instant::now() + timeout;
+        let left = || deadline.saturating_duration_since(R::Instant::now());
+        let leader = match to {
+            _ if self.transfer.is_under_way() => self.transfer.next_leader(left()).await,
+            Some(to) if to == self.node.id => Some(to),
+            _ => match self.choose_successor(to).await {
+                _ if !self.consensus.raft.is_leader() => {
+                    return Ok(OperateReply::NotLeader("the leader has changed meanwhile".into()));
+                }
+                successor => self.transfer.transfer_to(successor?, left()).await,
+            },
         };
-        if to == self.node.id {
-            return Ok(OperateReply::Done { leader: to });
-        }
-        let addr = membership.addr(to).ok_or_else(|| no_such_member(to))?;
-        if !membership.voters().contains(&to) {
-            return Err(ChangeRefusal::Invalid(format!(
-                "node {to} is a learner: it has no vote and cannot lead"
-            )));
-        }
-        let report = self.reports.of(&PeerAddress { node: to, addr: addr.into() }).await;
-        match report {
-            None => Err(ChangeRefusal::Unsafe(format!("node {to} does not answer"))),
-            Some(report) if report.is_draining => {
-                Err(ChangeRefusal::Unsafe(format!("node {to} is shutting down")))
+        match (leader, to) {
+            (None, _) => Ok(OperateReply::Unknown(ASKED_TO_LEAD.into())),
+            (Some(leader), Some(to)) if leader != to => {
+                Err(ChangeRefusal::Unsafe(format!("node {to} did not take over: node {leader} leads now")))
             }
-            Some(_) if self.transfer.to(to).await => Ok(OperateReply::Done { leader: to }),
-            // The transfer may still succeed.
-            Some(_) => {
-                Ok(OperateReply::Unknown(format!("node {to} was asked to lead, but does not do so yet")))
-            }
+            (Some(leader), _) => Ok(OperateReply::Done { leader }),
         }
+    }
+
+    /// Checks the node that an operator has named, or else finds the best one.
+    async fn choose_successor(&self, named: Option<NodeId>) -> Result<NodeId, ChangeRefusal> {
+        let mut candidates = self.transfer.successors();
+        if let Some(to) = named {
+            self.consensus.membership().addr(to).ok_or_else(|| no_such_member(to))?;
+            candidates.retain(|candidate| candidate.node == to);
+        }
+        let mut found = self.transfer.first_fit(&candidates).await;
+        // A single stall is no reason to refuse.
+        if found.as_ref().is_err_and(|unfit| unfit.iter().any(|(_, why)| why.is_behind())) {
+            found = self.transfer.first_fit(&candidates).await;
+        }
+        found.map_err(|unfit| {
+            let reasons: Vec<_> = unfit.iter().map(|(node, why)| format!("node {node} {why}")).collect();
+            match (named, reasons.join("; ")) {
+                (Some(to), why) if why.is_empty() => {
+                    ChangeRefusal::Invalid(format!("node {to} is a learner: it has no vote and cannot lead"))
+                }
+                (None, why) if why.is_empty() => {
+                    ChangeRefusal::Unsafe(format!("node {} is the only voter", self.node.id))
+                }
+                (Some(_), why) => ChangeRefusal::Unsafe(why),
+                (None, why) => ChangeRefusal::Unsafe(format!("no other voter could take over: {why}")),
+            }
+        })
     }
 
     /// Completes a joint configuration that a previous leader has left.

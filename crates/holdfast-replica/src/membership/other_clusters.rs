@@ -1,6 +1,7 @@
-//! Detects related clusters, such as an old cluster that still runs after a restore.
+//! Detects split brain: another cluster that grants the same locks, such as an old one that still runs after a restore.
 //!
-//! Both clusters would grant the same locks. Only an operator can choose between them, so the node just reports it.
+//! Only an operator can choose between the two, so the node reports it. A cluster of one also stops granting while a
+//! node of its `--initial-cluster` belongs to another cluster: its clients were most likely given all these nodes.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,13 +13,19 @@ use openraft_rt::Instant as _;
 
 use crate::apply::effects::Effects;
 use crate::membership::bootstrap::Bootstrap;
-use crate::network::ClusterAncestry;
+use crate::network::{ClusterAncestry, Hello};
+use crate::propose::error::Unanswered;
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
+use crate::runtime::watch::Watched;
 use crate::storage::stores::Storage;
 
 /// How often former members and listed non-members are probed.
 const POLL_EVERY: Duration = Duration::from_secs(5);
+/// The same for a cluster of one.
+const POLL_ALONE_EVERY: Duration = Duration::from_millis(500);
+/// A cluster of one grants again after this long without an answer, so that one lost reply changes nothing.
+const REFUSES_FOR: Duration = Duration::from_secs(2);
 /// A node that was not seen for this long counts as stopped.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
 
@@ -67,10 +74,10 @@ impl Relation {
     }
 }
 
-pub(crate) struct Sighting<R: Runtime> {
-    cluster: u128,
-    relation: Relation,
-    at: R::Instant,
+/// A node that runs outside of this cluster.
+pub(crate) struct ForeignNode<R: Runtime> {
+    warning: String,
+    seen: R::Instant,
 }
 
 /// The recently seen nodes of other clusters.
@@ -79,7 +86,11 @@ pub(crate) struct OtherClusters<R: Runtime> {
     pub(crate) effects: Arc<Effects>,
     pub(crate) storage: Arc<Storage>,
     pub(crate) bootstrap: Arc<Bootstrap<R>>,
-    pub(crate) seen: Mutex<BTreeMap<NodeId, Sighting<R>>>,
+    pub(crate) seen: Mutex<BTreeMap<NodeId, ForeignNode<R>>>,
+    /// The listed node that keeps this cluster of one from granting, and when it last answered.
+    pub(crate) rival: Mutex<Option<(NodeId, R::Instant)>>,
+    /// Counts the inquiries of listed nodes of other clusters. Each one starts a probe at once.
+    pub(crate) inquiries: Watched<u64>,
 }
 
 impl<R: Runtime> OtherClusters<R> {
@@ -87,15 +98,34 @@ impl<R: Runtime> OtherClusters<R> {
     pub(crate) fn reasons(&self) -> Vec<String> {
         let now = R::Instant::now();
         let mut seen = self.seen.lock().expect("no holder panics");
-        seen.retain(|_, seen| seen.at + FORGOTTEN_AFTER > now && !planted(Bug::OtherClusterUnreported));
-        seen.iter().map(|(node, seen)| seen.relation.describe(*node, seen.cluster)).collect()
+        seen.retain(|_, node| node.seen + FORGOTTEN_AFTER > now && !planted(Bug::OtherClusterUnreported));
+        let mut reasons: Vec<_> = seen.values().map(|node| node.warning.clone()).collect();
+        reasons.extend(self.refusal());
+        reasons
     }
 
-    /// Returns whether the sighting is new.
-    fn note(&self, node: NodeId, cluster: u128, relation: Relation) -> bool {
-        let seen = Sighting { cluster, relation, at: R::Instant::now() };
+    /// Refuses new holds in a cluster of one while a listed node answers for another cluster.
+    pub(crate) fn check_grants(&self) -> Result<(), Unanswered> {
+        self.refusal().map_or(Ok(()), |why| Err(Unanswered::NoLeader(why)))
+    }
+
+    fn refusal(&self) -> Option<String> {
+        let (node, answered) = (*self.rival.lock().expect("no holder panics"))?;
+        (answered + REFUSES_FOR > R::Instant::now()).then(|| {
+            format!(
+                "split brain: this cluster of one grants nothing new while node {node} of its --initial-cluster answers \
+                 for another cluster; stop one of the two, or correct the list"
+            )
+        })
+    }
+
+    /// Logs the warning if it is new.
+    fn note(&self, node: NodeId, warning: String) {
         let mut all = self.seen.lock().expect("no holder panics");
-        all.insert(node, seen).is_none_or(|before| before.cluster != cluster)
+        if all.get(&node).is_none_or(|before| before.warning != warning) {
+            tracing::error!("{warning}");
+        }
+        all.insert(node, ForeignNode { warning, seen: R::Instant::now() });
     }
 
     pub(crate) fn ancestry(&self) -> Option<ClusterAncestry> {
@@ -109,23 +139,66 @@ impl<R: Runtime> OtherClusters<R> {
         let Some(ours) = self.ancestry().filter(|ours| ours.cluster != theirs.cluster) else { return };
         let relation = Relation::between(&ours, theirs);
         let is_listed = self.bootstrap.first_members.contains_key(&node);
-        if (relation != Relation::Unrelated || is_listed) && self.note(node, theirs.cluster, relation) {
-            tracing::error!("{}", relation.describe(node, theirs.cluster));
+        if relation != Relation::Unrelated || is_listed {
+            self.note(node, relation.describe(node, theirs.cluster));
+        }
+    }
+
+    /// Records what answers where a member used to be: the member itself, a copy of it, or a node of any other cluster.
+    pub(super) fn note_at_former_address(&self, addr: String, hello: &Hello) {
+        let (Some(ours), Some(theirs)) = (self.ancestry(), hello.ancestry()) else { return };
+        if ours.cluster == theirs.cluster {
+            if self.bootstrap.boots.is_older_copy(hello) {
+                self.note(hello.node, describe_copy(hello.node, &format!("at its former address {addr}")));
+            }
+        } else if Relation::between(&ours, &theirs) != Relation::Unrelated {
+            self.note_other_cluster(hello.node, &theirs);
+        }
+    }
+
+    /// Records a node that asks who this one is. A copy of this very node asks at its former address.
+    pub(crate) fn note_inquiry(&self, hello: &Hello) {
+        let (Some(ours), Some(theirs)) = (self.ancestry(), hello.cluster) else { return };
+        if ours.cluster != theirs && self.bootstrap.first_members.contains_key(&hello.node) {
+            self.inquiries.set(self.inquiries.get() + 1);
+        }
+        let is_other_boot = || self.storage.lineage.get().boots.last() != hello.boots.last();
+        if ours.cluster == theirs && hello.node == self.consensus.id && is_other_boot() {
+            self.note(hello.node, describe_copy(hello.node, "at another address"));
         }
     }
 
     /// Periodically asks the outsiders for their cluster.
     pub(crate) async fn run(self: Arc<Self>) {
+        let mut inquiries = self.inquiries.watch();
         loop {
-            R::sleep(POLL_EVERY).await;
-            let asked = self.outsiders();
-            join_all(asked.iter().map(async |peer| {
-                let intro = self.bootstrap.introduction_of(peer).await;
-                if let Some(theirs) = intro.ok().and_then(|intro| intro.ancestry()) {
-                    self.note_other_cluster(peer.node, &theirs);
-                }
-            }))
-            .await;
+            let is_urgent = self.is_alone() && !self.outsiders().is_empty();
+            let pause = if is_urgent { POLL_ALONE_EVERY } else { POLL_EVERY };
+            R::select2(inquiries.changed(), R::sleep(pause)).await;
+            inquiries.take();
+            self.ask_outsiders().await;
+        }
+    }
+
+    /// Whether the cluster has one voter.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.consensus.membership().voters().len() == 1
+    }
+
+    /// Takes half a second at most.
+    pub(crate) async fn ask_outsiders(&self) {
+        let asked = self.outsiders();
+        join_all(asked.iter().map(|peer| self.ask(peer))).await;
+    }
+
+    async fn ask(&self, peer: &PeerAddress) {
+        let intro = self.bootstrap.introduction_of(peer).await;
+        let Some(theirs) = intro.ok().and_then(|intro| intro.ancestry()) else { return };
+        self.note_other_cluster(peer.node, &theirs);
+        let is_other = self.ancestry().is_some_and(|ours| ours.cluster != theirs.cluster);
+        let is_listed = self.bootstrap.first_members.get(&peer.node) == Some(&peer.addr);
+        if is_other && is_listed && self.is_alone() {
+            *self.rival.lock().expect("no holder panics") = Some((peer.node, R::Instant::now()));
         }
     }
 
@@ -141,6 +214,13 @@ impl<R: Runtime> OtherClusters<R> {
             listed.filter(|(node, _)| **node != self.consensus.id && membership.addr(**node).is_none());
         outside.map(|(node, addr)| PeerAddress { node: *node, addr: addr.clone() }).collect()
     }
+}
+
+fn describe_copy(node: NodeId, place: &str) -> String {
+    format!(
+        "split brain: a copy of node {node}'s data directory runs {place}, so a copy of this cluster may grant the same \
+         locks. Decide which cluster stays, stop all nodes of the other one, and delete their data directories"
+    )
 }
 
 #[cfg(test)]

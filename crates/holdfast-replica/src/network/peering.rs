@@ -76,6 +76,7 @@ impl Peering {
     ) -> Result<ClusterVersion, Refusal> {
         if lane == PeerLane::Inquiry || planted(Bug::OtherClusterLetIn) {
             // Nodes of any cluster may inquire.
+            self.directory.on_inquiry(theirs);
             return Ok(ours.supported_versions.common(theirs.supported_versions).unwrap_or(ours.version));
         }
         let version = self.admit(ours, theirs, Side::Listener)?;

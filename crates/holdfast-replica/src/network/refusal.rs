@@ -132,6 +132,11 @@ pub trait PeerDirectory: Send + Sync + 'static {
         let _ = (node, ancestry);
     }
 
+    /// Some node, of any cluster, asks who this one is. Must not block.
+    fn on_inquiry(&self, hello: &Hello) {
+        let _ = hello;
+    }
+
     /// A peer refused this node. Must not block.
     fn on_refused(&self, reason: Option<RefusalReason>, text: &str) {
         let _ = (reason, text);

@@ -57,7 +57,7 @@ impl<R: Runtime> Dispatcher<R> {
                 true => Some(reply.await), // A tick has no deadline, but holds its slot.
                 false => within_deadlines(&mut batch, reply).await,
             };
-            self.slow_disk.record(self.metrics.last_append(), R::Instant::now() - begun);
+            self.slow_disk.record(self.metrics.fsyncs.latest(), R::Instant::now() - begun);
             drop(slot);
             if let Some(result) = result {
                 self.complete(batch, result).await;

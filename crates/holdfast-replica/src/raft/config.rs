@@ -6,14 +6,21 @@ use openraft::{Config, SnapshotPolicy};
 
 use crate::runtime::settings::Timing;
 
+/// How long a candidate waits for a vote, which follows the voter's fsync.
+const VOTE_TIMEOUT_MS: u64 = 5_000;
+
 /// Each deviation from openraft's defaults has its reason beside it.
 pub(crate) fn config(timing: Timing) -> Result<Arc<Config>, String> {
+    let vote_timeout_ms = timing.election_max_ms.max(VOTE_TIMEOUT_MS);
     let config = Config {
         cluster_name: "holdfast".into(),
         // `leader::heartbeats` triggers heartbeats. openraft uses this only as their timeout.
         heartbeat_interval: timing.election_min_ms * 4 / 5,
-        election_timeout_min: timing.election_min_ms,
-        election_timeout_max: timing.election_max_ms,
+        // `maintenance::elections` starts elections, and `raft::voting` ends leases. These two cannot change while the
+        // node runs, so they are only the limits of a vote request and of a lease.
+        enable_tick: false,
+        election_timeout_min: vote_timeout_ms,
+        election_timeout_max: vote_timeout_ms + 1,
         // The whole transfer of a snapshot, which may be large.
         install_snapshot_timeout: 600_000,
         // Entries are batches of up to 256 KiB.
@@ -26,9 +33,6 @@ pub(crate) fn config(timing: Timing) -> Result<Arc<Config>, String> {
         max_in_snapshot_log_to_keep: u64::MAX,
         backoff: "20ms 40ms 80ms ...500ms".into(),
         broadcast_submitted_on_append: Some(true),
-        // `membership::bootstrap` enables elections.
-        enable_elect: false,
-        enable_pre_vote: Some(true),
         // A restarted leader must be elected again. In its old term it could serve stale reads.
         enable_leader_restore: Some(false),
         // A follower whose disk ignores fsync can lose acknowledged entries. The leader resends them instead of

@@ -1,6 +1,6 @@
 //! Tracks the current leader, its quorum and its cluster time.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use holdfast_core::ClusterTime;
@@ -15,6 +15,7 @@ use crate::raft::read_quorum::ReadQuorum;
 use crate::raft::state_machine::Raft;
 use crate::raft::types::Types;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
+use crate::runtime::metrics::Metrics;
 use crate::runtime::settings::Timing;
 use crate::runtime::watch::{Watch, Watched};
 
@@ -70,6 +71,7 @@ pub(crate) fn elected(leader: Option<NodeId>) -> Option<NodeId> {
 pub(crate) struct Leadership<R: Runtime> {
     node: NodeId,
     timing: Timing,
+    metrics: Arc<Metrics>,
     raft: Raft<R>,
     pub(crate) read_quorum: ReadQuorum,
     leading: Watched<Option<Leading<R>>>,
@@ -81,15 +83,21 @@ pub(crate) struct Leadership<R: Runtime> {
     led: Mutex<Option<R::Instant>>,
     /// The latest term and cluster time received from a leader.
     leader_time: Mutex<(u64, ClusterTime)>,
-
     wall_clock: fn() -> u64,
 }
 
 impl<R: Runtime> Leadership<R> {
-    pub(crate) fn new(node: NodeId, timing: Timing, raft: Raft<R>, wall_clock: fn() -> u64) -> Self {
+    pub(crate) fn new(
+        node: NodeId,
+        timing: Timing,
+        metrics: Arc<Metrics>,
+        raft: Raft<R>,
+        wall_clock: fn() -> u64,
+    ) -> Self {
         Self {
             node,
             timing,
+            metrics,
             raft,
             read_quorum: ReadQuorum::default(),
             leading: Watched::new(None),
@@ -97,13 +105,32 @@ impl<R: Runtime> Leadership<R> {
             last_message: Mutex::new(None),
             led: Mutex::new(None),
             leader_time: Mutex::default(),
-
             wall_clock,
         }
     }
 
     pub(crate) fn node(&self) -> NodeId {
         self.node
+    }
+
+    /// A timeout for something that waits for an fsync: longer than `usual` while this node's disk is slow.
+    pub(crate) fn stretch(&self, usual: Duration) -> Duration {
+        self.metrics.fsyncs.stretch(usual)
+    }
+
+    /// How long a leader may be silent before this node campaigns.
+    pub(crate) fn election_timeout(&self) -> Duration {
+        self.stretch(Duration::from_millis(self.timing.election_min_ms))
+    }
+
+    /// How long this node refuses its vote after it has heard its leader.
+    pub(crate) fn lease(&self) -> Duration {
+        self.stretch(Duration::from_millis(self.timing.election_max_ms))
+    }
+
+    /// How long the fsyncs of an election take.
+    pub(crate) fn election_time(&self) -> Duration {
+        self.metrics.fsyncs.election_time()
     }
 
     /// Whether this node already follows the leader of `term`.
@@ -231,7 +258,7 @@ impl<R: Runtime> Leadership<R> {
     }
 
     fn is_fresh(&self, at: Option<R::Instant>) -> bool {
-        let timeout = Duration::from_millis(self.timing.election_max_ms + self.timing.heartbeat_ms);
+        let timeout = self.lease() + Duration::from_millis(self.timing.heartbeat_ms);
         at.is_some_and(|at| R::Instant::now() < at + timeout)
     }
 

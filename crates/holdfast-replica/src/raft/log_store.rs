@@ -126,7 +126,10 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
             self.log.set_vote(codec::encode_vote::<R>(vote), Box::new(|_| {}));
             return Ok(());
         }
-        durable(|done| self.log.set_vote(codec::encode_vote::<R>(vote), done)).await
+        let begun = R::Instant::now();
+        durable(|done| self.log.set_vote(codec::encode_vote::<R>(vote), done)).await?;
+        self.metrics.fsyncs.record(R::Instant::now() - begun);
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId<R>>) -> Result<(), io::Error> {

@@ -29,6 +29,9 @@ impl<R: Runtime> Components<R> {
     /// Confirms or refuses a grant from the queue. See [`crate::apply::claims`].
     pub(crate) async fn answer_claim(&self, call: &ClaimCall) -> ClaimReply {
         let Some(leading) = self.consensus.leadership.leading() else { return ClaimReply::NotLeader };
+        if self.other_clusters.check_grants().is_err() {
+            return ClaimReply::NotLeader; // The waiter asks again.
+        }
         if !self.effects.wait_until_applied::<R>(call.index, APPLY_TIMEOUT).await {
             return ClaimReply::NotLeader;
         }

@@ -11,7 +11,7 @@ use crate::leader::clock::LeaderClock;
 use crate::leader::leader_transfer::LeaderTransfer;
 use crate::leader::reports::Reports;
 use crate::maintenance::background::Housekeeper;
-use crate::maintenance::fast_election::FastElection;
+use crate::maintenance::elections::Elections;
 use crate::membership::boots::BootTracker;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::members::Members;
@@ -47,7 +47,7 @@ pub(crate) struct Components<R: Runtime> {
     pub(crate) members: Arc<Members<R>>,
     pub(crate) boots: Arc<BootTracker<R>>,
     pub(crate) bootstrap: Arc<Bootstrap<R>>,
-    pub(crate) election: Arc<FastElection<R>>,
+    pub(crate) election: Arc<Elections<R>>,
     pub(crate) other_clusters: Arc<OtherClusters<R>>,
     pub(crate) housekeeper: Arc<Housekeeper<R>>,
     pub(crate) peer_stats: Arc<PeerStats>,
@@ -71,8 +71,9 @@ impl<R: Runtime> Components<R> {
         })
     }
 
-    /// Refuses new holds and sessions while disk space is short.
+    /// Refuses new holds and sessions in a split brain, and while disk space is short.
     pub(crate) fn check_space(&self) -> Result<(), Unanswered> {
+        self.other_clusters.check_grants()?;
         match self.storage.space.is_short() {
             true => Err(Unanswered::NoSpace(format!("node {} has nearly none left", self.node.id))),
             false => Ok(()),

@@ -1,6 +1,6 @@
 //! Membership changes and leader transfers.
 //!
-//! The leader runs them one at a time, and other nodes forward them. They are idempotent. A node id is never reused.
+//! The leader runs them one at a time, and other nodes forward them. Membership changes are idempotent. A node id is never reused.
 
 use holdfast_core::{ClusterId, StorageId};
 use openraft_rt::Instant as _;
@@ -67,7 +67,7 @@ impl<R: Runtime> Replica<R> {
     /// Transfers leadership to `to`, or to the best follower. Returns the new leader once it serves.
     ///
     /// # Errors
-    /// [`ChangeFailure::Refused`] where the node does not answer or does not take over.
+    /// [`ChangeFailure::Refused`] where the node does not answer, lags, is slow, or does not take over.
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, ChangeFailure> {
         self.0.check_open()?;
         let begun = R::Instant::now();

@@ -20,7 +20,7 @@ use crate::runtime::metrics::Metrics;
 
 /// Reads that may wait for the next round.
 const QUEUE_LEN_MAX: usize = 65_536;
-/// One round is given up after this time.
+/// One round is given up after this time. A follower's reply waits for its running fsync.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
 const NO_LEADER_TIMEOUT: Duration = Duration::from_millis(2_000);
 const POLL_EVERY: Duration = Duration::from_millis(20);
@@ -140,7 +140,7 @@ impl<R: Runtime> Rounds<R> {
             let leading = self.leadership.leading().filter(|leading| leading.term == term)?;
             Some(ReadPoint { index: read_log_id.index(), now: leading.now() })
         };
-        R::timeout(ROUND_TIMEOUT, confirmed).await.ok()?
+        R::timeout(self.leadership.stretch(ROUND_TIMEOUT), confirmed).await.ok()?
     }
 
     async fn remote_round(&self, leader: &PeerAddress) -> Option<ReadPoint> {
@@ -148,7 +148,8 @@ impl<R: Runtime> Rounds<R> {
         // Reads the vote from the Raft core, because the metrics may lag.
         let vote = self.raft.with_raft_state(|state| *state.vote_ref()).await.ok()?;
         let body = codec::encode_vote::<R>(&vote);
-        let call = self.transport.call(leader, lane, CallKind::ReadIndex, body, ROUND_TIMEOUT).await;
+        let timeout = self.leadership.stretch(ROUND_TIMEOUT);
+        let call = self.transport.call(leader, lane, CallKind::ReadIndex, body, timeout).await;
         match messages::decode(&call.ok()?)? {
             ReadIndexReply::Index { index, now } => Some(ReadPoint { index, now }),
             ReadIndexReply::NotLeader => None,

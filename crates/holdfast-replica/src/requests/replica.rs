@@ -319,7 +319,7 @@ impl<R: Runtime> Replica<R> {
     /// Refuses new calls, ends waiting ones and transfers leadership. Calls in flight still complete. Idempotent.
     pub async fn drain(&self) {
         self.0.node.is_draining.set(true);
-        self.0.transfer.to_best().await;
+        self.0.transfer.step_down().await;
     }
 
     /// Drains, then stops everything. Idempotent.

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::runtime::fsync_times::FsyncTimes;
 use crate::runtime::histogram::{Distribution, Histogram, LatencyHistogram, Scale};
 
 const BATCH_BOUNDS: [u64; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
@@ -15,7 +16,7 @@ const SNAPSHOT_BOUNDS_MS: [u64; 11] =
 pub(crate) struct Metrics {
     /// The time until appended entries are durable.
     append: LatencyHistogram,
-    last_append_us: AtomicU64,
+    pub(crate) fsyncs: FsyncTimes,
     /// The time to apply an entry.
     pub(crate) apply: Histogram<{ APPLY_BOUNDS_US.len() }>,
     /// The latency of commands that this node wrote as leader.
@@ -34,7 +35,7 @@ impl Default for Metrics {
     fn default() -> Self {
         Self {
             append: LatencyHistogram::default(),
-            last_append_us: AtomicU64::default(),
+            fsyncs: FsyncTimes::default(),
             apply: Histogram::new(Scale::Millionths, &APPLY_BOUNDS_US),
             logged: LatencyHistogram::default(),
             forwarded: LatencyHistogram::default(),
@@ -155,11 +156,7 @@ pub struct MetricsSnapshot {
 impl Metrics {
     pub(crate) fn appended(&self, took: Duration) {
         self.append.count_span(took);
-        self.last_append_us.store(u64::try_from(took.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
-    }
-
-    pub(crate) fn last_append(&self) -> Duration {
-        Duration::from_micros(self.last_append_us.load(Ordering::Relaxed))
+        self.fsyncs.record(took);
     }
 
     pub(crate) fn count_forwarded(&self, outcome: ForwardOutcome, commands: usize) {

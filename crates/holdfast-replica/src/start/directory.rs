@@ -79,6 +79,12 @@ impl<R: Runtime> PeerDirectory for Directory<R> {
         }
     }
 
+    fn on_inquiry(&self, hello: &Hello) {
+        if let Some(inner) = self.inner() {
+            inner.other_clusters.note_inquiry(hello);
+        }
+    }
+
     fn on_refused(&self, reason: Option<RefusalReason>, text: &str) {
         let Some(inner) = self.inner() else { return };
         let has_cluster =

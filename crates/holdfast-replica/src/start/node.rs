@@ -112,6 +112,9 @@ pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
     .await?;
     directory.follow(&replica);
     let tasks = &replica.0.tasks;
+    let other_clusters = &replica.0.other_clusters;
+    other_clusters.remember_addresses(); // Before this node announces a new one.
+    tasks.start_finite("former addresses", other_clusters.clone().watch_addresses(peering.clone()));
     let (service, closing) = (replica.service(), tasks.closing());
     tasks.start_graceful("peers", async move {
         network::serve(peering, listener, service, closing.closed()).await
@@ -124,6 +127,10 @@ pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
     tasks.start("removal check", members.clone().detect_removal());
     let followed = replica.clone();
     tasks.start("identity", async move { followed.update_identity(&identity).await });
+    // Last, because the listed nodes may be asking this one at the same time.
+    if other_clusters.is_alone() {
+        other_clusters.ask_outsiders().await;
+    }
     Ok(replica)
 }
 

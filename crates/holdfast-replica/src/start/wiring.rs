@@ -18,7 +18,7 @@ use crate::leader::reports::Reports;
 use crate::leader::stalled_followers::FollowerProgress;
 use crate::leader::{heartbeats, waiter_liveness};
 use crate::maintenance::background::Housekeeper;
-use crate::maintenance::fast_election::FastElection;
+use crate::maintenance::elections::Elections;
 use crate::membership::boots::{BootTracker, LeadersLogs};
 use crate::membership::bootstrap::{Bootstrap, BootstrapState};
 use crate::membership::members::{ChangeLock, Members};
@@ -152,7 +152,8 @@ async fn start_raft<R: Runtime>(
     // The Raft core publishes the membership before it answers its first call. Until then the node would see no other
     // members, and would vote without asking any of them whether its folder is current.
     raft.with_raft_state(|_| ()).await.map_err(damaged)?;
-    let leadership = Arc::new(Leadership::new(node.id, node.timing, raft.clone(), node.wall_clock));
+    let leadership =
+        Arc::new(Leadership::new(node.id, node.timing, metrics.clone(), raft.clone(), node.wall_clock));
     slot.get_or_init(|| Arc::downgrade(&leadership));
     Ok(Consensus { id: node.id, raft, machine, snapshots, leadership })
 }
@@ -211,6 +212,7 @@ async fn assemble<R: Runtime>(
         effects: effects.clone(),
         proposals: proposals.clone(),
         reports: reports.clone(),
+        begun_in: 0.into(),
     });
     let members = Arc::new(Members {
         node: node.clone(),
@@ -238,7 +240,7 @@ async fn assemble<R: Runtime>(
         first_members: parts.initial_cluster.clone(),
         state: BootstrapState::default(),
     });
-    let election = Arc::new(FastElection {
+    let election = Arc::new(Elections {
         node: node.clone(),
         consensus: consensus.clone(),
         reports: reports.clone(),
@@ -251,6 +253,8 @@ async fn assemble<R: Runtime>(
         storage: storage.clone(),
         bootstrap: bootstrap.clone(),
         seen: Mutex::default(),
+        rival: Mutex::default(),
+        inquiries: Watched::default(),
     });
     let housekeeper = Arc::new(Housekeeper {
         node: node.clone(),
@@ -315,10 +319,9 @@ fn start_tasks<R: Runtime>(
     tasks.start_graceful("housekeeping", components.housekeeper.clone().run(tasks.closing()));
     tasks.start("read ahead", components.read_ahead.clone().run());
     tasks.start_finite("registration", components.clone().complete_start(parts.folder.identity));
-    tasks.start_finite("bootstrap", bootstrap.clone().run());
     tasks.start_finite("lineage", storage.clone().save_lineage());
     tasks.start("other clusters", components.other_clusters.clone().run());
     tasks.start("boots", bootstrap.clone().sync_boots());
     tasks.start_finite("version", components.members.clone().raise_version());
-    tasks.start("fast election", components.election.clone().run(parts.lost_peers));
+    tasks.start_finite("elections", components.election.clone().run(parts.lost_peers));
 }

@@ -1,4 +1,4 @@
-//! The lineage file: a data folder's ancestor clusters, its own boots and those of its peers.
+//! The lineage file: a data folder's ancestor clusters, its own boots, and its peers' boots and addresses.
 //!
 //! Cloning or rolling back a machine copies its folder, and only one copy may continue. So each boot records a random
 //! mark, and the members remember each node's last boot. A boot that does not descend from it comes from an older copy.
@@ -8,6 +8,7 @@
 //! holdfast lineage 1
 //! ancestor 538e50c0b2a69add2a9bf6d6720870c5
 //! former 2 10.0.0.2:7201
+//! address 3 10.0.0.3:7201
 //! opened 7 1f00ab4207c29a4f
 //! peer 3 9a4f…07c2 12 07c29a4f1f00ab42
 //! crc32c 1f00ab42
@@ -21,13 +22,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::network::BootRecord;
 use crate::network::limits::{ANCESTORS_MAX, BOOTS_MAX};
-use crate::runtime::env::{Disk, NodeId};
+use crate::runtime::env::{Disk, NodeId, PeerAddress};
 use crate::storage::disk::replace_file;
 use crate::storage::identity::StorageId;
 
 const FILE: &str = "lineage.hf";
 const TITLE: &str = "holdfast lineage 1";
 const LEN_MAX: usize = 256 << 10;
+/// Addresses that are remembered for each member.
+const ADDRESSES_MAX: usize = 8;
 
 /// The last known boot of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +48,8 @@ pub struct Lineage {
     pub ancestors: Vec<u128>,
     /// Members of the nearest ancestor that were left out, with their peer addresses.
     pub former_members: BTreeMap<NodeId, String>,
+    /// The addresses that each member has had, the current one last.
+    pub addresses: BTreeMap<NodeId, Vec<String>>,
     /// Recent boots, the current one last.
     pub boots: Vec<BootRecord>,
     /// The last known boot of each other member.
@@ -98,6 +103,19 @@ impl Lineage {
         true
     }
 
+    /// Records the members' current addresses, and forgets nodes that have left. Returns whether anything has changed.
+    pub fn note_addresses(&mut self, members: &[PeerAddress]) -> bool {
+        let before = std::mem::take(&mut self.addresses);
+        for PeerAddress { node, addr } in members {
+            let mut known = before.get(node).cloned().unwrap_or_default();
+            known.retain(|known| known != addr);
+            known.push(addr.clone());
+            known.drain(..known.len().saturating_sub(ADDRESSES_MAX));
+            self.addresses.insert(*node, known);
+        }
+        self.addresses != before
+    }
+
     /// Compares a node's boot with the known one. `boots` ends with the current boot.
     pub fn compare_boot(
         &self,
@@ -137,6 +155,11 @@ impl Lineage {
         for (node, addr) in &self.former_members {
             let _ = writeln!(text, "former {node} {addr}");
         }
+        for (node, addresses) in &self.addresses {
+            for addr in addresses {
+                let _ = writeln!(text, "address {node} {addr}");
+            }
+        }
         for BootRecord { boot, mark } in &self.boots {
             let _ = writeln!(text, "opened {boot} {mark:016x}");
         }
@@ -165,6 +188,9 @@ impl Lineage {
                 ["ancestor", id] => lineage.ancestors.push(u128::from_str_radix(id, 16).ok()?),
                 ["former", node, addr] => {
                     lineage.former_members.insert(node.parse().ok()?, addr.to_owned());
+                }
+                ["address", node, addr] => {
+                    lineage.addresses.entry(node.parse().ok()?).or_default().push(addr.to_owned());
                 }
                 ["opened", boot, mark] => lineage.boots.push(record(boot, mark)?),
                 ["peer", node, storage, boot, mark] => {
@@ -214,6 +240,10 @@ mod tests {
         let mut lineage =
             Lineage { ancestors: vec![3, 1], boots: last_boots(&[(1, 5), (2, 6)]), ..Lineage::default() };
         lineage.former_members.insert(2, "10.0.0.2:7201".into());
+        for addr in ["old:1", "new:1", "old:1"] {
+            assert!(lineage.note_addresses(&[PeerAddress { node: 3, addr: addr.into() }]));
+        }
+        assert_eq!(lineage.addresses[&3], ["new:1", "old:1"]);
         lineage.note_peer(3, STORAGE, 9, &last_boots(&[(9, u64::MAX)]));
         lineage.save(&disk).now_or_never().unwrap().unwrap();
         assert_eq!(Lineage::load(&disk), lineage);

@@ -21,14 +21,16 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// Saves the lineage whenever it changes.
-    pub(crate) async fn save_lineage(self: Arc<Self>) {
+    /// Saves the lineage whenever it changes after this call.
+    pub(crate) fn save_lineage(self: Arc<Self>) -> impl Future<Output = ()> {
         let mut lineage = self.lineage.watch();
-        loop {
-            lineage.changed().await;
-            if let Err(error) = lineage.take().save(&*self.disk).await {
-                tracing::warn!(%error, "the lineage file cannot be saved");
-                return;
+        async move {
+            loop {
+                lineage.changed().await;
+                if let Err(error) = lineage.take().save(&*self.disk).await {
+                    tracing::warn!(%error, "the lineage file cannot be saved");
+                    return;
+                }
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Three replicas on memory disks, with a network that the test controls. For tests with paused time.
+//! Replicas on memory disks, with a network that the test controls. For tests with paused time.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -20,12 +20,16 @@ use holdfast_replica::start::{NodeReplica, OpenFolder, ReplicaParts};
 use holdfast_replica::storage::disk::MemoryDisk;
 use holdfast_replica::storage::log::LogLimits;
 use holdfast_replica::storage::node_store::MemoryNodeStore;
-use tokio::sync::{broadcast, watch};
+use tokio::sync::{broadcast, mpsc, watch};
 
 #[derive(Default)]
 pub(crate) struct Port {
     service: OnceLock<Arc<dyn PeerService>>,
     pub(crate) drops_requests: watch::Sender<bool>,
+    /// Drops the requests that this node sends, too.
+    pub(crate) is_cut_off: watch::Sender<bool>,
+    /// Cuts the node off when a leader transfer is sent to it.
+    pub(crate) dies_at_transfer: watch::Sender<bool>,
     pub(crate) delays_replies: watch::Sender<bool>,
     /// Added to every reply.
     pub(crate) round_trip: watch::Sender<Duration>,
@@ -37,16 +41,23 @@ pub(crate) struct Node {
     pub(crate) replica: NodeReplica,
     pub(crate) disk: Arc<MemoryDisk>,
     pub(crate) port: Arc<Port>,
+    /// How long a write to the log takes. It cannot go back to zero.
+    pub(crate) fsync: watch::Sender<Duration>,
 }
 
 /// Starts a cluster with tiny log segments. The leader comes first.
 pub(crate) async fn cluster() -> Vec<Node> {
-    let ports: BTreeMap<NodeId, Arc<Port>> = (1..=3).map(|id| (id, Arc::default())).collect();
+    cluster_of(3, LogLimits { segment_bytes: 1_000, cache_bytes: 300 }).await
+}
+
+pub(crate) async fn cluster_of(count: u64, limits: LogLimits) -> Vec<Node> {
+    let ports: BTreeMap<NodeId, Arc<Port>> = (1..=count).map(|id| (id, Arc::default())).collect();
     let mut nodes = Vec::new();
     for (&id, port) in &ports {
         let disk = Arc::new(MemoryDisk::new());
-        let (strict, store) = (Arc::new(StrictDisk(disk.clone())), Arc::new(MemoryNodeStore::new()));
-        let limits = LogLimits { segment_bytes: 1_000, cache_bytes: 300 };
+        let fsync = watch::Sender::default();
+        let (strict, store) =
+            (Arc::new(StrictDisk::new(disk.clone(), fsync.subscribe())), Arc::new(MemoryNodeStore::new()));
         MAY_BLOCK.set(true); // A real node opens its folder on a blocking thread.
         let folder =
             OpenFolder::open_with::<TokioRuntime>(strict, store, id, VersionRange::SUPPORTED, limits).await;
@@ -73,7 +84,7 @@ pub(crate) async fn cluster() -> Vec<Node> {
         };
         let replica = NodeReplica::start(parts).await.unwrap();
         port.service.get_or_init(|| replica.service());
-        nodes.push(Node { replica, disk, port: port.clone() });
+        nodes.push(Node { replica, disk, port: port.clone(), fsync });
     }
     advance(5_000).await;
     nodes.sort_by_key(|node| !node.replica.status().is_leader);
@@ -102,20 +113,26 @@ impl Transport for Network {
         if kind == CallKind::Append {
             port.append_bytes.fetch_add(body.len(), Ordering::Relaxed);
         }
-        let timeout = timeout.min(unacknowledged_max(lane)); // TCP would give up by then.
+        if kind == CallKind::TransferLeader && *port.dies_at_transfer.borrow() {
+            port.is_cut_off.send_replace(true);
+        }
+        let is_cut_off = *self.ports[&from].is_cut_off.borrow() || *port.is_cut_off.borrow();
         let call = tokio::spawn(tokio::time::timeout(timeout, async move {
-            let Some(service) = port.service.get().filter(|_| !*port.drops_requests.borrow()) else {
-                return std::future::pending().await;
+            let Some(service) = port.service.get().filter(|_| !is_cut_off && !*port.drops_requests.borrow())
+            else {
+                tokio::time::sleep(unacknowledged_max(lane)).await; // TCP gives up by then.
+                return None;
             };
             let reply = service.serve(from, kind, body).await;
             let round_trip = *port.round_trip.borrow();
             if !round_trip.is_zero() {
                 tokio::time::sleep(round_trip).await; // The clock is paused.
             }
-            port.delays_replies.subscribe().wait_for(|delays| !delays).await.unwrap();
-            reply
+            let mut delays = port.delays_replies.subscribe();
+            let passes = tokio::time::timeout(unacknowledged_max(lane), delays.wait_for(|delays| !delays));
+            passes.await.is_ok().then_some(reply)
         }));
-        Box::pin(async { call.await.unwrap().map_err(|_| CallError::NoAnswer("timed out".into())) })
+        Box::pin(async { call.await.unwrap().ok().flatten().ok_or(CallError::NoAnswer("timed out".into())) })
     }
 }
 
@@ -124,18 +141,40 @@ thread_local! {
 }
 
 /// Panics if async code reads it without [`Disk::offload`].
-struct StrictDisk(Arc<MemoryDisk>);
+struct StrictDisk {
+    memory: Arc<MemoryDisk>,
+    fsync: watch::Receiver<Duration>,
+    slow_jobs: mpsc::UnboundedSender<(Vec<DiskOp>, DiskDone)>,
+}
 
 impl StrictDisk {
+    fn new(memory: Arc<MemoryDisk>, fsync: watch::Receiver<Duration>) -> Self {
+        let (slow_jobs, mut queued) = mpsc::unbounded_channel();
+        let disk = Self { memory: memory.clone(), fsync: fsync.clone(), slow_jobs };
+        tokio::spawn(async move {
+            // The jobs that have queued up share one fsync.
+            let mut jobs = Vec::new();
+            while queued.recv_many(&mut jobs, 256).await > 0 {
+                let fsync = *fsync.borrow();
+                tokio::time::sleep(fsync).await; // The clock is paused.
+                jobs.drain(..).for_each(|(ops, done)| memory.submit(DiskLane::Log, ops, done));
+            }
+        });
+        disk
+    }
+
     fn blocking(&self) -> &MemoryDisk {
         assert!(MAY_BLOCK.get(), "a blocking file call in async code");
-        &self.0
+        &self.memory
     }
 }
 
 impl Disk for StrictDisk {
     fn submit(&self, lane: DiskLane, ops: Vec<DiskOp>, done: DiskDone) {
-        self.0.submit(lane, ops, done);
+        match lane == DiskLane::Log && !self.fsync.borrow().is_zero() {
+            true => drop(self.slow_jobs.send((ops, done))),
+            false => self.memory.submit(lane, ops, done),
+        }
     }
     fn offload(&self, job: Box<dyn FnOnce() + Send>) {
         let before = MAY_BLOCK.replace(true);

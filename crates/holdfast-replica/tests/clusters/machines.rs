@@ -13,6 +13,8 @@ use holdfast_replica::start::{self, NodeOptions, NodeReplica, OpenError, StartMo
 pub(crate) struct Machines {
     pub(crate) folder: tempfile::TempDir,
     pub(crate) members: Vec<(u64, SocketAddr)>,
+    /// Whether a node's address replaces a different one in the membership.
+    pub(crate) announces: bool,
 }
 
 impl Machines {
@@ -20,7 +22,7 @@ impl Machines {
         // All at once, so that no two get the same port.
         let listeners: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let members = (1..).zip(&listeners).map(|(id, at)| (id, at.local_addr().unwrap())).collect();
-        Self { folder: tempfile::tempdir().unwrap(), members }
+        Self { folder: tempfile::tempdir().unwrap(), members, announces: false }
     }
 
     pub(crate) fn data_dir(&self, id: u64) -> PathBuf {
@@ -33,6 +35,18 @@ impl Machines {
         supported_versions: VersionRange,
     ) -> Result<NodeReplica, OpenError> {
         self.start_as(id, supported_versions, StartMode::Form).await
+    }
+
+    /// Starts all members, and waits until they are ready.
+    pub(crate) async fn start_all(&self) -> Vec<NodeReplica> {
+        let mut nodes = Vec::new();
+        for (id, _) in &self.members {
+            nodes.push(self.start(*id, VersionRange::SUPPORTED).await.unwrap());
+        }
+        for node in &nodes {
+            is_ready(node).await;
+        }
+        nodes
     }
 
     /// Retries while the stopped node still holds its folder's lock.
@@ -69,7 +83,7 @@ impl Machines {
             client_url: format!("http://node-{id}"),
             mode,
             promotion,
-            announced: None,
+            announced: self.announces.then(|| at.to_string()),
             initial_cluster,
             timing: Timing::default(),
             version: format!("speaks {supported_versions}"),

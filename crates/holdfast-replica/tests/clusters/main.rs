@@ -15,4 +15,6 @@ mod machines;
 mod mixed_versions;
 mod reads;
 mod recovered;
+mod slow_disks;
+mod split_brain;
 mod unfinished_change;

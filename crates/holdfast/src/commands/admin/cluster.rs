@@ -186,7 +186,14 @@ fn unfinished(id: u64, unanswered: &Unanswered) -> Failure {
 fn transfer(args: TransferArgs) -> Result<(), Failure> {
     let client = api::client(&args.client)?;
     let call = with_progress(client.transfer(args.to), "waiting until another node leads".into());
-    api::answer(call, &args.output, print::transferred).map_err(with_quorum_advice)
+    api::call(call, &args.output, print::transferred)?.map_err(|error| match &error {
+        // Only a leader with a majority begins a transfer.
+        CallError::Unanswered(why) if why.said.iter().any(|(_, said)| said.contains("unknown_outcome")) => {
+            let advice = "The transfer was begun: holdfast cluster status says who leads";
+            Failure::new(UNREACHABLE, format!("{why}. {advice}"))
+        }
+        _ => with_quorum_advice(Failure::of_call(&error)),
+    })
 }
 
 /// Adds advice for a lost quorum to a failure without an answer.

@@ -1,18 +1,19 @@
-//! Starts an election before openraft's timeout when the leader appears to be down.
+//! Starts elections, in place of openraft's timer.
 //!
-//! openraft waits for the leader's lease and then for a random timeout. Two signs come earlier: the leader's
-//! connections close and cannot be reopened, or no heartbeat arrives within the minimum election timeout.
+//! Two signs show that the leader is down: its connections close and cannot be reopened, or no heartbeat arrives within
+//! the election timeout. On either sign a follower ends the lease and requests pre-votes. Followers that still hear the
+//! leader refuse. Candidates are staggered by id to avoid split votes.
 //!
-//! On either sign a follower ends the lease and requests pre-votes. Followers that still hear the leader refuse.
-//! Candidates are staggered by id to avoid split votes. openraft's timeouts remain the fallback.
+//! A node that knows no leader tries again after a random time, and on a slow disk only once the election before has had
+//! the time for its fsyncs.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ServerState;
-use openraft::raft::TransferLeaderRequest;
 use openraft::rt::WatchReceiver;
-use openraft_rt::{Instant as _, Select2};
+use openraft_rt::Select2;
+use rand::Rng as _;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -20,8 +21,10 @@ use crate::leader::reports::Reports;
 use crate::membership::bootstrap::Bootstrap;
 use crate::raft::consensus::Consensus;
 use crate::raft::types::VoteOf;
+use crate::raft::voting::Ballot;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 use crate::runtime::local_node::LocalNode;
+use crate::runtime::settings::Timing;
 use crate::runtime::watch::Watched;
 
 /// Time for all followers to notice that the leader's connections have closed.
@@ -29,7 +32,7 @@ const HEAD_START: Duration = Duration::from_millis(3);
 /// The delay between two candidates, long enough for one election.
 const STAGGER: Duration = Duration::from_millis(50);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// Pre-vote attempts before openraft's timeouts take over.
+/// Pre-vote attempts in a row.
 const ATTEMPTS: usize = 10;
 /// A leader that has only lost a connection answers over a new one within this time.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -43,7 +46,7 @@ struct Followed<R: Runtime> {
 }
 
 /// Starts an election as soon as the leader appears to be down.
-pub(crate) struct FastElection<R: Runtime> {
+pub(crate) struct Elections<R: Runtime> {
     pub(crate) node: Arc<LocalNode>,
     pub(crate) consensus: Arc<Consensus<R>>,
     pub(crate) reports: Arc<Reports<R>>,
@@ -52,28 +55,65 @@ pub(crate) struct FastElection<R: Runtime> {
     pub(crate) outdated_candidates: Watched<u64>,
 }
 
-impl<R: Runtime> FastElection<R> {
-    /// Watches the leader. `lost` receives the peers whose connections have closed.
-    pub(crate) async fn run(self: Arc<Self>, mut lost: broadcast::Receiver<NodeId>) {
-        let timeout = Duration::from_millis(self.node.timing.election_min_ms);
-        loop {
-            let silence =
-                self.consensus.leadership.last_message().map_or(Duration::ZERO, |at| R::Instant::now() - at);
-            let wait = match self.followed() {
-                Some(followed) if silence >= timeout => {
-                    self.campaign(followed).await;
-                    timeout
-                }
-                Some(_) => timeout - silence,
-                None => timeout,
-            };
+impl<R: Runtime> Elections<R> {
+    /// Runs the bootstrap, then watches the leader. `lost` receives the peers whose connections have closed.
+    pub(crate) async fn run(self: Arc<Self>, lost: broadcast::Receiver<NodeId>) {
+        if !self.bootstrap.run().await {
+            return;
+        }
+        let mut lost = lost.resubscribe();
+        // The ballot is an error once the Raft core has stopped.
+        while let Ok(ballot) = self.consensus.ballot().await {
+            let wait = self.campaign_if_due(&ballot).await;
             if let Select2::First(node) = R::select2(next_lost(&mut lost), R::sleep(wait)).await
                 && let Some(followed) = self.followed().filter(|followed| followed.leader.node == node)
                 && !self.is_alive(&followed.leader).await
+                && let Ok(ballot) = self.consensus.ballot().await
             {
-                self.campaign(followed).await;
+                self.campaign(followed, &ballot).await;
             }
         }
+    }
+
+    /// Returns the time until the next check.
+    async fn campaign_if_due(&self, ballot: &Ballot<R>) -> Duration {
+        let leadership = &self.consensus.leadership;
+        if ballot.leads {
+            return self.random_timeout();
+        }
+        // A node that has just started may not have heard its leader yet.
+        let followed = self.followed().filter(|_| leadership.last_message().is_some());
+        let timeout = match &followed {
+            Some(_) => leadership.election_timeout(),
+            None => leadership.election_time() + self.random_timeout(),
+        };
+        let is_only_voter = self.consensus.membership().voters() == [self.node.id].into();
+        let left = timeout.saturating_sub(ballot.age());
+        match followed {
+            _ if !left.is_zero() && !is_only_voter => return left,
+            Some(followed) => self.campaign(followed, ballot).await,
+            None => self.request_pre_votes().await,
+        }
+        timeout
+    }
+
+    fn random_timeout(&self) -> Duration {
+        let Timing { election_min_ms, election_max_ms, .. } = self.node.timing;
+        let spread_ms = election_max_ms.saturating_sub(election_min_ms).max(1);
+        Duration::from_millis(election_min_ms + R::thread_rng().next_u64() % spread_ms)
+    }
+
+    /// The election follows if a majority would vote for this node. A learner does nothing.
+    async fn request_pre_votes(&self) {
+        let _ = self.consensus.raft.trigger().elect(true).await; // It fails only if the core has stopped.
+    }
+
+    /// Whether this node has neither voted nor heard a leader since `ballot`.
+    async fn is_unchanged(&self, ballot: &Ballot<R>) -> bool {
+        self.consensus
+            .ballot()
+            .await
+            .is_ok_and(|now| (now.vote, now.touched) == (ballot.vote, ballot.touched))
     }
 
     async fn is_alive(&self, leader: &PeerAddress) -> bool {
@@ -101,21 +141,16 @@ impl<R: Runtime> FastElection<R> {
     }
 
     /// Requests pre-votes until the vote changes or the leader is heard again.
-    async fn campaign(&self, followed: Followed<R>) {
+    async fn campaign(&self, followed: Followed<R>, ballot: &Ballot<R>) {
         let Followed { leader, vote, rank } = followed;
-        let heard = self.consensus.leadership.last_message();
         let outdated_candidates = self.outdated_candidates.watch();
         // If this process was paused, heartbeats may be waiting in its sockets.
         R::sleep(HEAD_START).await;
-        if self.consensus.leadership.last_message() != heard {
+        if vote != ballot.vote || !self.is_unchanged(ballot).await {
             return;
         }
         tracing::info!(leader = leader.node, "the leader appears to be down: starting an election");
-        // A leader transfer request ends the leader's lease on this node.
-        let lease_over = TransferLeaderRequest::new(vote, leader.node, None);
-        if self.consensus.raft.handle_transfer_leader(lease_over).await.is_err() {
-            return; // The Raft core has stopped.
-        }
+        self.consensus.end_lease(vote).await;
         // A candidate with a shorter log cannot win, so this node skips its delay.
         let is_better_candidate = async {
             outdated_candidates.changed().await;
@@ -123,11 +158,10 @@ impl<R: Runtime> FastElection<R> {
         };
         R::select2(is_better_candidate, R::sleep(HEAD_START + STAGGER * rank)).await;
         for _ in 0..ATTEMPTS {
-            let is_settled = self.consensus.raft.server_metrics().borrow_watched().vote != vote;
-            if is_settled || self.consensus.leadership.last_message() != heard {
+            if !self.is_unchanged(ballot).await {
                 return;
             }
-            let _ = self.consensus.raft.trigger().elect(true).await;
+            self.request_pre_votes().await;
             R::sleep(RETRY_DELAY).await;
         }
     }

@@ -1,0 +1,72 @@
+//! Answers requests for votes, with timeouts that follow the disk.
+//!
+//! openraft refuses votes during a leader's lease, whose length is fixed and set to the longest that can be needed. The
+//! lease that counts is judged here. No promise rests on it: it only keeps a working leader in office.
+
+use std::time::Duration;
+
+use openraft::errors::RaftError;
+use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft_rt::Instant as _;
+
+use crate::raft::consensus::Consensus;
+use crate::raft::founding::FOUNDER;
+use crate::raft::types::{Types, VoteOf};
+use crate::runtime::env::Runtime;
+
+type Answer<R> = Result<VoteResponse<Types<R>>, RaftError<Types<R>>>;
+
+/// This node's vote, as the Raft core has it.
+pub(crate) struct Ballot<R: Runtime> {
+    pub(crate) vote: VoteOf<R>,
+    /// When the vote was cast, or its leader was last heard.
+    pub(crate) touched: Option<R::Instant>,
+    pub(crate) leads: bool,
+}
+
+impl<R: Runtime> Ballot<R> {
+    pub(crate) fn age(&self) -> Duration {
+        self.touched.map_or(Duration::MAX, |at| R::Instant::now().saturating_duration_since(at))
+    }
+}
+
+impl<R: Runtime> Consensus<R> {
+    /// Waits until the core has saved its vote. Its metrics show the vote before until then.
+    pub(crate) async fn ballot(&self) -> Result<Ballot<R>, RaftError<Types<R>>> {
+        let ballot = self.raft.with_raft_state(|state| Ballot {
+            vote: *state.vote_ref(),
+            touched: state.vote_last_modified(),
+            leads: state.server_state.is_leader(),
+        });
+        Ok(ballot.await?)
+    }
+
+    pub(crate) async fn answer_vote(&self, mut request: VoteRequest<Types<R>>) -> Answer<R> {
+        // This flag makes openraft ignore its own lease, and changes nothing else.
+        request.leadership_transfer |= self.is_lease_over(&self.ballot().await?);
+        self.raft.vote(request).await
+    }
+
+    /// Refuses while an election is under way: on slow disks, each new one would overtake the one before.
+    pub(crate) async fn answer_pre_vote(&self, request: VoteRequest<Types<R>>) -> Answer<R> {
+        let ballot = self.ballot().await?;
+        let (term, last_log_id) = (request.vote.leader_id().term, request.last_log_id);
+        let mut answer = self.raft.pre_vote(request).await?;
+        if !ballot.vote.committed {
+            answer.vote_granted &= ballot.age() >= self.leadership.election_time();
+        } else if self.is_lease_over(&ballot) {
+            answer.vote_granted |= term > answer.vote.leader_id().term && last_log_id >= answer.last_log_id;
+        }
+        Ok(answer)
+    }
+
+    /// Lets this node vote and campaign at once, if `vote` is still its vote.
+    pub(crate) async fn end_lease(&self, vote: VoteOf<R>) {
+        // A transfer to a node that does not exist does just that. It fails only if the core has stopped.
+        let _ = self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, FOUNDER, None)).await;
+    }
+
+    fn is_lease_over(&self, ballot: &Ballot<R>) -> bool {
+        ballot.age() >= self.leadership.lease() && !(ballot.leads && self.leadership.has_majority())
+    }
+}
