@@ -13,8 +13,9 @@ const ALIASES: [(&str, &str, &[&str]); 4] = [
 ];
 
 /// The options with a value that may precede their command. `--json` may too.
-const LEADING: [&str; 7] =
-    ["--endpoints", "--certs", "--api-key-file", "--timeout", "--long-poll", "--log-format", "--log-level"];
+const LEADING: [&str; 5] = ["--endpoints", "--certs", "--api-key-file", "--timeout", "--long-poll"];
+/// The options that clap takes at every level. They stay in place, because a later one overrides an earlier one.
+const GLOBAL: [&str; 2] = ["--log-format", "--log-level"];
 
 /// Replaces aliases, and moves leading options behind their command. Words behind the command stay as they are.
 pub(super) fn expand(program: &Command, words: Vec<OsString>) -> Vec<OsString> {
@@ -25,11 +26,12 @@ pub(super) fn expand(program: &Command, words: Vec<OsString>) -> Vec<OsString> {
     while command.has_subcommands()
         && let Some(word) = rest.peek().map(|word| word.to_string_lossy().into_owned())
     {
-        let (option, value) =
-            word.split_once('=').map_or((&*word, None), |(option, value)| (option, Some(value)));
-        if LEADING.contains(&option) || word == "--json" {
-            let has_next_as_value = value.is_none() && word != "--json";
-            options.extend(rest.by_ref().take(if has_next_as_value { 2 } else { 1 }));
+        let option = word.split_once('=').map_or(&*word, |(option, _)| option);
+        let is_global = GLOBAL.contains(&option);
+        if is_global || LEADING.contains(&option) || word == "--json" {
+            let len = if option == word && word != "--json" { 2 } else { 1 };
+            let destination = if is_global { &mut path } else { &mut options };
+            destination.extend(rest.by_ref().take(len));
             continue;
         }
         let alias = ALIASES.iter().find(|(parent, alias, _)| *parent == command.get_name() && *alias == word);
@@ -68,7 +70,7 @@ mod tests {
             ("--endpoints status members", "cluster status --endpoints status"),
             ("--json cluster --timeout=1s members", "cluster status --json --timeout=1s"),
             ("--certs c lock status -- backup --json", "lock --certs c status -- backup --json"),
-            ("--log-level debug backup -", "cluster backup --log-level debug -"),
+            ("--log-level debug backup -", "--log-level debug cluster backup -"),
             ("--endpoints e --help", "--help"),
             ("--endpoints e unlock db", "unlock db"),
             ("session status", "session status"),

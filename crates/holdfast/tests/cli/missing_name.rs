@@ -1,5 +1,6 @@
 //! An unset variable in `holdfast lock $NAME -- CMD` never runs a command under another name.
 
+use crate::dev::Dev;
 use crate::processes::{agreeing, holdfast, run, stderr};
 
 #[tokio::test]
@@ -20,7 +21,7 @@ async fn a_missing_name_is_refused_before_anything_is_acquired() {
 
 #[tokio::test]
 async fn a_name_may_follow_the_separator_with_a_dash_or_a_second_separator() {
-    let fake = agreeing(60_000).await;
+    let dev = Dev::start().await;
     for command in ["lock", "elect"] {
         for (words, status, printed) in [
             ("-- -db printenv HOLDFAST_LOCK", 0, "-db\n"),
@@ -31,11 +32,12 @@ async fn a_name_may_follow_the_separator_with_a_dash_or_a_second_separator() {
             ("db echo -- x y", 0, "-- x y\n"),
             ("-- db --", 64, ""),
         ] {
-            let mut line = holdfast(&fake.url());
+            let mut line = holdfast(&dev.urls[0]);
             line.arg(command).args(words.split(' '));
             let output = run(line).await;
             let outcome = (output.status.code(), String::from_utf8_lossy(&output.stdout));
             assert_eq!(outcome, (Some(status), printed.into()), "{command} {words}: {}", stderr(&output));
         }
     }
+    assert_eq!(dev.stop(libc::SIGTERM).await, 0);
 }
