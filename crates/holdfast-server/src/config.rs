@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_advertised_follows_the_bound_listener() {
+    fn the_advertised_address_follows_the_bound_listener() {
         let config = config(ServeOptions::default());
         assert_eq!(config.peer_addr(bound("127.0.0.1:4000")), "127.0.0.1:4000");
         assert_eq!(config.peer_addr(bound("0.0.0.0:4000")), "127.0.0.1:4000");

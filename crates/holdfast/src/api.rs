@@ -32,7 +32,7 @@ pub(crate) fn call<T, U: DeserializeOwned>(
     how: &OutputArgs,
     text: impl Fn(&U) -> String,
 ) -> Result<Result<(), CallError>, Failure> {
-    match runtime::calling()?.block_on(future) {
+    match runtime::for_client()?.block_on(future) {
         Ok(answer) if how.json => output::bytes_and_newline(&answer.json)?,
         Ok(answer) => output::line(&text(&answer.parse().map_err(|error| Failure::of_call(&error))?))?,
         Err(error) => {
@@ -65,7 +65,7 @@ pub(crate) fn credentials(args: &CredentialArgs) -> Result<Credentials, Failure>
 pub(crate) fn checked_credentials(args: &ConnectionArgs, lock: &str) -> Result<Credentials, Failure> {
     let credentials = credentials(&args.credentials)?;
     let client = build(Client::builder().timeout(ACCESS_CHECK_TIMEOUT), args, credentials.clone())?;
-    match runtime::calling()?.block_on(client.look_up(lock, &fresh_token())) {
+    match runtime::for_client()?.block_on(client.look_up(lock, &fresh_token())) {
         Err(CallError::Refused(refusal)) if refusal.is_access_denied() => Err(Failure::of_refusal(&refusal)),
         _ => Ok(credentials),
     }

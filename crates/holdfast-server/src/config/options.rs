@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_required_is_asked_for_by_name() {
+    fn a_missing_required_option_is_named() {
         assert_eq!(ServeOptions::default().resolve().unwrap_err().key, "node_id");
         let options = ServeOptions { node_id: Some(1), ..Default::default() };
         assert_eq!(options.resolve().unwrap_err().key, "data_dir");
@@ -501,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn traces_are_sent_where_they_are_wanted_and_all_of_them_unless_told_otherwise() {
+    fn traces_need_an_endpoint_and_the_sample_ratio_defaults_to_one() {
         let config = |endpoint, ratio| {
             let options = ServeOptions {
                 otlp_endpoint: text(endpoint),

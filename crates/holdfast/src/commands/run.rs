@@ -115,7 +115,7 @@ fn run_on_this_thread(
 ) -> Result<Outcome, Failure> {
     let wait = resolve_wait(args.wait, args.no_wait, matches)?;
     let mask = SignalMask::block(libc::SIGTTOU); // To handle the terminal from the background.
-    runtime::calling()?.block_on(async {
+    runtime::for_client()?.block_on(async {
         let mut signals = Signals::new()?;
         let client = api::client(&args.client)?;
         let mut stopped_by = None;

@@ -63,7 +63,7 @@ pub(crate) fn run(mut args: TopArgs) -> Result<ExitCode, Failure> {
     args.client.timeout = args.client.timeout.min(CALL_TIMEOUT);
     let client = api::client(&args.client)?;
     let is_terminal = std::io::stdout().is_terminal() && std::io::stdin().is_terminal();
-    runtime::calling()?.block_on(async {
+    runtime::for_client()?.block_on(async {
         // Without the right to read all locks, the view would look like that of an idle cluster.
         let one_lock = Page { limit: Some(1), ..Page::default() };
         let mut sampler = Sampler::new(client.clone());

@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upgrade_under_way_is_shown_with_what_it_waits_for() {
+    fn a_pending_upgrade_is_shown_with_its_obstacles() {
         let json = r#"{"cluster_id":null,"node_id":1,"leader_id":1,"term":1,"cluster_version":1,"members":[],
             "upgrade":{"to":2,"waits_for":["node 3 speaks version 1 only: upgrade it"]}}"#;
         let mut cluster: Cluster = serde_json::from_str(json).unwrap();

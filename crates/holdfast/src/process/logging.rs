@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn libraries_that_see_what_clients_send_stay_discreet_whatever_is_asked_for() {
+    fn http_libraries_log_only_warnings_at_any_log_level() {
         let filter = filter("trace,h2=trace").unwrap().to_string();
         for directive in CAPPED_TARGETS {
             assert!(filter.contains(directive), "{filter}");

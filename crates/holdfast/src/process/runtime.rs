@@ -16,13 +16,13 @@ pub(crate) fn single_threaded() -> Result<Runtime, Failure> {
 /// For one call of the API, or one command under a lock.
 ///
 /// Dropping it does not wait for blocking tasks, such as a DNS lookup that hangs.
-pub(crate) struct Calling(Option<Runtime>);
+pub(crate) struct ClientRuntime(Option<Runtime>);
 
-pub(crate) fn calling() -> Result<Calling, Failure> {
-    single_threaded().map(|runtime| Calling(Some(runtime)))
+pub(crate) fn for_client() -> Result<ClientRuntime, Failure> {
+    single_threaded().map(|runtime| ClientRuntime(Some(runtime)))
 }
 
-impl Deref for Calling {
+impl Deref for ClientRuntime {
     type Target = Runtime;
 
     fn deref(&self) -> &Runtime {
@@ -30,7 +30,7 @@ impl Deref for Calling {
     }
 }
 
-impl Drop for Calling {
+impl Drop for ClientRuntime {
     fn drop(&mut self) {
         self.0.take().into_iter().for_each(Runtime::shutdown_background);
     }
@@ -66,10 +66,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_server_that_is_silent_does_not_keep_the_program_from_ending() {
+    fn a_hung_dns_lookup_does_not_delay_the_exit() {
         let (ended, end) = mpsc::channel();
         std::thread::spawn(move || {
-            let runtime = calling().unwrap();
+            let runtime = for_client().unwrap();
             runtime.block_on(async { drop(tokio::task::spawn_blocking(std::thread::park)) });
             drop(runtime);
             ended.send(()).unwrap();

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_that_shows_life_is_told_of_three_times_within_the_watchdogs_span() {
+    async fn a_live_node_pings_the_watchdog_three_times_per_timeout() {
         let (manager, receiver) = manager(Some(WATCHDOG));
         run_reporting(&manager, WATCHDOG * 2 - Duration::from_millis(1), || "serving".into(), async || {})
             .await;
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_that_shows_no_life_is_not_told_of_until_it_does() {
+    async fn a_hung_node_does_not_ping_the_watchdog() {
         let (manager, receiver) = manager(Some(WATCHDOG));
         let is_stuck = Cell::new(true);
         let is_alive = async || {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_standing_is_told_when_it_changes_also_of_a_node_that_shows_no_life() {
+    async fn a_changed_status_is_sent_even_while_the_node_hangs() {
         let (manager, receiver) = manager(Some(WATCHDOG));
         let standings = RefCell::new(["c", "b", "b", "b", "a", "a"].to_vec());
         let status = || {

@@ -41,7 +41,7 @@ async fn a_violation_is_shown_on_a_time_line_and_drawn() {
 }
 
 #[tokio::test]
-async fn a_grant_that_was_told_and_taken_back_is_found_after_its_place_was_granted_anew() {
+async fn check_finds_an_answered_grant_that_was_taken_back() {
     let (status, stdout, _) = checked(&history("told-and-taken-back.jsonl"), &[]).await;
     assert_eq!(status, 1);
     assert!(stdout.contains("one attempt was granted twice, with fences 34 and 40"), "{stdout}");
@@ -64,7 +64,7 @@ async fn the_verdict_in_json_has_the_operations_in_it() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_read_gives_64_and_names_file_line_and_field() {
+async fn an_unreadable_history_gives_64_and_names_file_line_and_field() {
     let notes = Notes::new();
     let header = r#"{"holdfast_history":1,"clock":null}"#;
     for (text, words) in [
@@ -111,7 +111,7 @@ async fn chaos(endpoints: &str, path: &Path) -> (i32, String) {
 }
 
 #[tokio::test]
-async fn a_service_that_grants_a_lock_to_everybody_is_convicted() {
+async fn check_fails_a_service_without_mutual_exclusion() {
     let notes = Notes::new();
     let fake = agreeing(3_000).await;
     let (status, stdout) = chaos(&fake.url(), &notes.path("history")).await;

@@ -18,7 +18,7 @@ async fn json_is_printed_as_the_service_sent_it() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_told_on_stderr_and_with_json_printed_as_the_service_sent_it() {
+async fn a_refusal_goes_to_stderr_and_with_json_unchanged_to_stdout() {
     for (code, http, status) in [
         ("held", 409, 75),
         ("wait_timeout", 409, 75),
@@ -41,7 +41,7 @@ async fn a_refusal_is_told_on_stderr_and_with_json_printed_as_the_service_sent_i
 }
 
 #[tokio::test]
-async fn an_acquire_that_finds_the_lock_held_says_by_whom_and_for_how_long() {
+async fn a_busy_acquire_names_the_holder_and_its_remaining_lease() {
     let held = r#"{"code":"held","detail":"The lock is held.","holder":{"owner":"nightly","fence":4,"expires_in_ms":10000}}"#;
     let fake = Fake::start(move |_| Reply::Body(409, held.into())).await;
     let (exit, _, stderr) = ran(&fake, &["acquire", "db"]).await;
@@ -51,7 +51,7 @@ async fn an_acquire_that_finds_the_lock_held_says_by_whom_and_for_how_long() {
 }
 
 #[tokio::test]
-async fn a_used_up_token_out_of_the_environment_is_told_as_such() {
+async fn the_refusal_of_a_used_token_names_its_variable() {
     let fake = Fake::start(|_| problem(409, "lease_released")).await;
     let (exit, _, stderr) = ran(&fake, &["acquire", "db"]).await;
     assert_eq!(exit, 76);
@@ -74,7 +74,7 @@ async fn an_acquire_under_a_lock_does_not_take_that_locks_token_for_its_own() {
 }
 
 #[tokio::test]
-async fn what_the_command_line_alone_shows_to_be_wrong_needs_no_cluster() {
+async fn an_option_out_of_range_gives_64_without_a_cluster() {
     for arguments in [
         &["list", "--limit", "0"][..],
         &["list", "--limit", "1001"],
@@ -99,7 +99,7 @@ async fn a_renewal_without_a_token_says_where_it_may_come_from() {
 }
 
 #[tokio::test]
-async fn acquire_prints_token_and_fence_and_takes_its_options_from_the_environment_too() {
+async fn acquire_prints_token_and_fence_and_reads_the_environment() {
     let fake = agreeing(30_000).await;
     let (exit, stdout, stderr) =
         ran(&fake, &["acquire", "db", "--ttl", "90s", "--metadata", r#"{"a":1}"#]).await;
@@ -118,7 +118,7 @@ async fn a_duration_may_have_a_fraction() {
 }
 
 #[tokio::test]
-async fn a_cluster_without_a_leader_gives_69_and_says_what_to_look_at() {
+async fn a_cluster_without_a_leader_gives_69_and_a_hint() {
     let fake = Fake::start(|_| problem(503, "no_leader")).await;
     for arguments in
         [&["get", "db"][..], &["list"], &["cluster", "status"], &["acquire", "db"], &["release", "db"]]
@@ -186,7 +186,7 @@ async fn many_locks_are_acquired_renewed_and_released_in_one_call_each() {
 }
 
 #[tokio::test]
-async fn a_deadlock_is_told_with_its_locks_and_gives_75() {
+async fn a_deadlock_gives_75_and_names_its_locks() {
     let body = r#"{"code":"deadlock","detail":"The wait.","status":409,"cycle":["a","b"]}"#;
     let fake = Fake::start(move |_| Reply::Body(409, body.into())).await;
     for arguments in [&["acquire", "a", "--wait", "5s"][..], &["lock", "a", "--", "true"]] {

@@ -36,7 +36,7 @@ fn assert_all_had_credentials(fake: &Fake) {
 }
 
 #[tokio::test]
-async fn every_command_exits_with_77_when_its_right_or_the_nodes_certificate_is_refused() {
+async fn every_command_gives_77_for_a_missing_right_or_a_bad_certificate() {
     let (ours, theirs) = (Pki::new(), Pki::new());
     let fake = Fake::start_tls(&ours, |_| problem(403, "forbidden")).await;
     for line in COMMANDS {

@@ -63,7 +63,7 @@ async fn a_development_cluster_ends_cleanly_by_either_signal() {
 }
 
 #[tokio::test]
-async fn free_ports_are_refused_for_a_folder_that_has_a_cluster_in_it() {
+async fn dev_refuses_free_ports_for_an_existing_data_directory() {
     let notes = Notes::new();
     let start = || {
         let mut command = holdfast("");
@@ -81,7 +81,7 @@ async fn free_ports_are_refused_for_a_folder_that_has_a_cluster_in_it() {
 }
 
 #[tokio::test]
-async fn a_taken_port_is_told_with_a_way_out() {
+async fn dev_suggests_free_ports_when_its_port_is_in_use() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();
     let mut command = holdfast("");
@@ -197,7 +197,7 @@ async fn an_interrupted_waiter_leaves_the_queue_as_it_ends() {
 }
 
 #[tokio::test]
-async fn a_node_serves_until_it_is_told_to_stop() {
+async fn a_node_serves_until_sigterm() {
     let notes = Notes::new();
     let mut command = holdfast("");
     command.args(["serve", "--node-id", "1", "--listen", "127.0.0.1:0", "--peer-listen", "127.0.0.1:0"]);
@@ -221,7 +221,7 @@ async fn a_node_serves_until_it_is_told_to_stop() {
 }
 
 #[tokio::test]
-async fn what_the_clients_of_chaos_are_told_by_a_healthy_cluster_is_clean() {
+async fn the_chaos_history_of_a_healthy_cluster_is_clean() {
     let dev = Dev::start().await;
     let notes = Notes::new();
     let history = notes.path("history");
@@ -268,7 +268,7 @@ async fn names_that_urls_treat_specially_are_locks_of_their_own() {
 }
 
 #[tokio::test]
-async fn a_command_that_takes_the_lock_it_runs_under_is_told_so_by_a_real_cluster() {
+async fn a_real_cluster_reports_the_deadlock_of_a_nested_lock() {
     let dev = Dev::start().await;
     let mut command = holdfast(&dev.endpoints());
     let program = env!("CARGO_BIN_EXE_holdfast");
@@ -279,7 +279,7 @@ async fn a_command_that_takes_the_lock_it_runs_under_is_told_so_by_a_real_cluste
 }
 
 #[tokio::test]
-async fn a_wait_on_nodes_that_are_frozen_ends_when_it_was_told_to() {
+async fn a_wait_on_frozen_nodes_ends_in_time() {
     let dev = Dev::start().await;
     signal(dev.process.id().unwrap(), libc::SIGSTOP);
     for wait in [1, 3] {

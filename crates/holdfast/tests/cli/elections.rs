@@ -132,7 +132,7 @@ async fn a_leader_proclaims_hands_over_and_resigns_from_a_shell() {
 }
 
 #[tokio::test]
-async fn a_candidate_that_is_not_there_and_a_value_that_is_no_json_are_told() {
+async fn a_missing_candidate_and_an_invalid_value_are_reported() {
     let fake = Fake::start(|_| problem(409, "no_such_candidate")).await;
     let (exit, stdout, stderr) = ran(&fake, &["hand-over", "db", "--to", "b"]).await;
     assert_eq!((exit, stdout.as_str()), (1, ""));

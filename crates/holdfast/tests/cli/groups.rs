@@ -20,7 +20,7 @@ async fn releasing_after_the_end_of(pids: Vec<PathBuf>) -> Fake {
 }
 
 #[tokio::test]
-async fn what_a_command_leaves_behind_in_its_group_is_stopped_before_the_lock_is_released() {
+async fn leftover_processes_of_the_group_are_stopped_before_the_release() {
     let notes = Notes::new();
     let fake = releasing_after_the_end_of(vec![notes.path("worker"), notes.path("orphan")]).await;
     let script = "sleep 300 & echo $! > @worker; ( ( sleep 300 & echo $! > @orphan ) & ); while [ ! -s @orphan ]; do sleep 0.02; done; exit 6";
@@ -44,7 +44,7 @@ async fn a_worker_behind_a_shell_is_ended_with_it_by_every_signal_that_ends() {
 }
 
 #[tokio::test]
-async fn a_group_that_ignores_the_signal_is_killed_after_its_grace_and_only_then_the_lock_is_released() {
+async fn a_group_that_ignores_sigterm_is_killed_before_the_release() {
     let notes = Notes::new();
     let fake = releasing_after_the_end_of(vec![notes.path("stubborn"), notes.path("worker")]).await;
     let script = "trap '' TERM; sleep 300 & echo $! > @worker; echo $$ > @stubborn; wait; sleep 300";

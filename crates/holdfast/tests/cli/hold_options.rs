@@ -18,7 +18,7 @@ async fn done_already() -> Fake {
 }
 
 #[tokio::test]
-async fn a_run_that_was_made_already_is_told_and_not_made_again() {
+async fn once_reports_a_completed_run_and_does_not_repeat_it() {
     let told = "\"db\" was done already by \"host-2:17\" (fence 12), 5m3s ago. The command was not run; next in 54m57s";
     for (flags, status) in [(&["--once", "1h"][..], 0), (&["--once", "1h", "--once-exit", "9"], 9)] {
         let (fake, notes) = (done_already().await, Notes::new());
@@ -97,7 +97,7 @@ async fn release_says_when_it_takes_effect_and_whether_it_counts() {
 }
 
 #[tokio::test]
-async fn get_shows_a_delay_and_what_is_left_of_the_longest_hold() {
+async fn get_shows_a_delay_and_the_rest_of_the_maximum_hold() {
     let lock = json!({
         "name": "db", "state": "held", "queue": [], "queue_length": 0, "seq": 4, "delay_ms": 2_500,
         "holders": [{
@@ -128,7 +128,7 @@ async fn a_lock_in_a_delay_is_busy_and_says_why() {
 
 /// The command is told to stop in time, as when the lease cannot be renewed.
 #[tokio::test]
-async fn a_command_is_stopped_before_the_longest_hold_is_over() {
+async fn a_command_is_stopped_before_the_maximum_hold_is_over() {
     let (since, max) = (Instant::now(), Duration::from_millis(1_500));
     let fake = Fake::start(move |seen| {
         let Reply::Body(status, body) = agree(seen, 60_000) else { panic!("it agrees") };

@@ -81,7 +81,7 @@ async fn ctrl_z_does_not_freeze_a_session_without_a_shell() {
 }
 
 #[tokio::test]
-async fn a_command_that_somebody_has_stopped_without_a_shell_is_his_to_continue() {
+async fn sigstop_of_the_command_does_not_stop_its_supervisor() {
     let (fake, notes, mut pty) = (agreeing(60_000).await, Notes::new(), Pty::open());
     let child = pty.spawn(lock(
         &fake,

@@ -8,7 +8,7 @@ use crate::processes::{Notes, agreeing, lock, signal, status, until_gone};
 const TTL: Duration = Duration::from_secs(3);
 
 #[tokio::test]
-async fn at_the_deadline_the_whole_group_was_told_to_stop_and_is_killed_before_the_lease_is_over() {
+async fn the_group_gets_sigterm_and_sigkill_before_the_lease_ends() {
     let answers = [Reply::Hang, problem(503, "no_leader"), Reply::HangUp, Reply::Body(502, "<html>".into())];
     let mut tests = tokio::task::JoinSet::new();
     for answer in answers {

@@ -58,7 +58,7 @@ async fn a_command_that_waits_for_the_lock_it_runs_under_is_refused_at_once() {
 }
 
 #[tokio::test]
-async fn what_is_held_further_out_counts_too() {
+async fn a_deadlock_is_found_through_two_levels_of_nesting() {
     let fake = held_by_the_first(json!({})).await;
     let holdfast = env!("CARGO_BIN_EXE_holdfast");
     let inner = format!("lock middle --no-wait -- {holdfast} lock db -- echo inner");
@@ -84,7 +84,7 @@ async fn what_is_held_further_out_counts_too() {
 }
 
 #[tokio::test]
-async fn who_fits_beside_the_hold_that_he_runs_under_may_wait_for_it() {
+async fn a_nested_lock_that_is_compatible_with_the_outer_one_may_wait() {
     let fake = held_by_the_first(json!({"mode": "shared"})).await;
     let output =
         run(nested(&fake, "lock db --shared", "lock db --shared --wait 1s --timeout 1s -- echo inner")).await;

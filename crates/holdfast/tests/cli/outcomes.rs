@@ -33,7 +33,7 @@ async fn held() -> Fake {
 }
 
 #[tokio::test]
-async fn a_wait_says_for_whom_when_it_begins_and_when_it_ends_in_vain() {
+async fn a_wait_names_the_holder_at_its_start_and_at_its_timeout() {
     let fake = held().await;
     let output = run(lock(&fake, &["--wait", "1500ms"], "echo ran")).await;
     assert_eq!(output.status.code(), Some(75));

@@ -36,7 +36,7 @@ fn lock_with_sudo(fake: &Fake, notes: &Notes, ttl: &str, script: &str) -> Option
 }
 
 #[tokio::test]
-async fn a_signal_that_is_not_allowed_is_told_truly_and_the_lock_is_held_as_long_as_the_command_lives() {
+async fn a_forbidden_signal_is_reported_and_the_lock_stays_held_under_sudo() {
     let (fake, notes) = (agreeing(1_500).await, Notes::new());
     let script = "echo $$ > @pid; while [ ! -e @end ]; do sleep 0.02; done; exit 5";
     let Some(child) = lock_with_sudo(&fake, &notes, "1500ms", script) else { return };

@@ -16,7 +16,7 @@ async fn typed(endpoints: &str, line: &str) -> (i32, String) {
 }
 
 #[tokio::test]
-async fn status_members_backup_whoami_and_list_work_with_endpoints_before_the_command() {
+async fn short_forms_and_leading_endpoints_work_on_a_real_cluster() {
     let (dev, notes) = (Dev::start().await, Notes::new());
     for (line, expected) in [
         ("status", "leader"),

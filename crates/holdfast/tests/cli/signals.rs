@@ -14,7 +14,7 @@ const NOTING: &str = "
     while :; do sleep 0.05; done";
 
 #[tokio::test]
-async fn a_signal_that_ends_is_passed_on_and_the_lock_is_released_after_the_commands_last_line() {
+async fn a_fatal_signal_is_forwarded_and_the_release_follows_the_exit() {
     for (number, name) in
         [(libc::SIGTERM, "TERM"), (libc::SIGINT, "INT"), (libc::SIGHUP, "HUP"), (libc::SIGQUIT, "QUIT")]
     {
@@ -81,7 +81,7 @@ async fn a_command_without_handlers_ends_with_128_and_the_signal() {
 }
 
 #[tokio::test]
-async fn a_signal_that_stops_the_command_does_not_stop_the_program_that_watches_its_lease() {
+async fn a_stop_signal_for_the_command_does_not_stop_the_renewals() {
     let fake = agreeing(60_000).await;
     let notes = Notes::new();
     let child = lock(&fake, &[], &notes.script("echo $$ > @pid; exec sleep 300")).spawn().unwrap();
@@ -131,7 +131,7 @@ fn children_of(parent: u32) -> Vec<u32> {
 
 /// No process is left that could renew.
 #[tokio::test]
-async fn a_hard_kill_takes_the_command_along_and_nobody_renews_any_more() {
+async fn sigkill_ends_the_command_and_the_renewals() {
     let fake = agreeing(1_500).await;
     let notes = Notes::new();
     let mut child =
@@ -147,7 +147,7 @@ async fn a_hard_kill_takes_the_command_along_and_nobody_renews_any_more() {
 }
 
 #[tokio::test]
-async fn a_hard_kill_takes_along_what_the_command_has_started() {
+async fn sigkill_ends_the_children_of_the_command() {
     let fake = agreeing(60_000).await;
     let notes = Notes::new();
     let script = notes.script("sleep 300 & echo $! > @pid; wait");
@@ -198,7 +198,7 @@ async fn a_command_may_read_from_the_terminal() {
 }
 
 #[tokio::test]
-async fn a_command_whose_output_goes_elsewhere_gets_the_terminal_when_it_asks_for_it() {
+async fn a_command_with_piped_output_gets_the_terminal_on_demand() {
     let fake = agreeing(60_000).await;
     let notes = Notes::new();
     let mut pty = Pty::open();

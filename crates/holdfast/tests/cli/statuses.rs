@@ -27,7 +27,7 @@ async fn a_command_ended_by_a_signal_gives_128_and_the_signal() {
 }
 
 #[tokio::test]
-async fn a_command_that_is_not_there_or_cannot_be_run_gives_127_or_126_and_the_lock_is_released() {
+async fn a_missing_or_unrunnable_command_gives_127_or_126_and_releases() {
     let fake = agreeing(60_000).await;
     let notes = Notes::new();
     std::fs::write(notes.path("plain"), "no program").unwrap();
@@ -158,7 +158,7 @@ async fn a_grant_that_comes_after_its_lease_gives_76_and_the_command_is_not_run(
 }
 
 #[tokio::test]
-async fn what_cannot_be_used_gives_64_and_a_hint() {
+async fn a_usage_error_gives_64_and_a_hint() {
     let fake = agreeing(60_000).await;
     for (arguments, hint) in [
         (&["lock", "db"][..], "CMD"),

@@ -6,7 +6,7 @@ use crate::fake::{Fake, Reply, released};
 use crate::processes::{Notes, agreeing, holdfast, lock, run, signal, status};
 
 #[tokio::test]
-async fn a_signal_ends_the_wait_within_a_second_and_gives_the_place_in_the_queue_back() {
+async fn a_signal_ends_the_wait_within_a_second_and_leaves_the_queue() {
     for (number, code) in
         [(libc::SIGINT, 130), (libc::SIGTERM, 143), (libc::SIGHUP, 129), (libc::SIGQUIT, 131)]
     {
@@ -28,7 +28,7 @@ async fn a_signal_ends_the_wait_within_a_second_and_gives_the_place_in_the_queue
 }
 
 #[tokio::test]
-async fn a_signal_ends_the_wait_within_a_second_also_when_nobody_answers() {
+async fn a_signal_ends_the_wait_within_a_second_when_no_node_answers() {
     let fake = Fake::start(|_| Reply::Hang).await;
     let child = lock(&fake, &[], "true").spawn().unwrap();
     fake.until_seen("acquire", 1).await;
@@ -39,7 +39,7 @@ async fn a_signal_ends_the_wait_within_a_second_also_when_nobody_answers() {
 }
 
 #[tokio::test]
-async fn it_waits_as_long_as_it_is_told_to_and_a_flag_goes_before_the_environment() {
+async fn wait_limits_the_wait_and_a_flag_overrides_the_environment() {
     type Case = (&'static [&'static str], &'static [(&'static str, &'static str)], u64);
     let cases: [Case; 8] = [
         (&[], &[], 600_000),

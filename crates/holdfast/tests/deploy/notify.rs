@@ -102,7 +102,7 @@ fn livez(addr: &str) -> String {
 }
 
 #[test]
-fn a_node_tells_when_it_serves_how_it_stands_that_it_lives_and_that_it_stops() {
+fn a_node_notifies_systemd_of_ready_status_watchdog_and_stopping() {
     for is_abstract in [false, true] {
         let mut node = NotifyingNode::start(Some(Duration::from_millis(300)), is_abstract, &[]);
         assert!(node.next().starts_with("STATUS=opening "));
@@ -124,7 +124,7 @@ fn a_node_tells_when_it_serves_how_it_stands_that_it_lives_and_that_it_stops() {
 }
 
 #[test]
-fn a_node_without_a_majority_is_ready_for_the_service_manager_and_says_that_it_does_not_serve() {
+fn a_node_without_a_quorum_is_ready_for_systemd_but_not_serving() {
     let alone = "1=127.0.0.1:1,2=127.0.0.1:2,3=127.0.0.1:3";
     let node = NotifyingNode::start(Some(Duration::from_millis(300)), false, &["--initial-cluster", alone]);
     let ready = node.until(|message| message.starts_with("READY=1"));
@@ -162,7 +162,7 @@ long CALL(const char *path, unsigned mode) {
 "#;
 
 #[test]
-fn a_hung_backup_folder_blocks_neither_clients_nor_the_watchdog_nor_the_shutdown() {
+fn a_hung_backup_directory_blocks_no_client_watchdog_or_shutdown() {
     // The first call looks for the last backup, and the second one begins a new backup.
     for call in ["-DCALL=opendir", "-DCALL=mkdir"] {
         let place = tempfile::tempdir().unwrap();

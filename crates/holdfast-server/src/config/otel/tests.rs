@@ -100,7 +100,7 @@ fn service_name_timeout_and_propagators_are_read() {
 }
 
 #[test]
-fn an_unsupported_option_of_the_exporter_is_warned_of_only_while_traces_are_on() {
+fn an_unsupported_exporter_option_warns_only_while_traces_are_on() {
     for option in ["PROTOCOL=grpc", "TRACES_COMPRESSION=gzip", "CERTIFICATE=ca.pem", "TIMEOUT=soon"] {
         let variable = format!("OTEL_EXPORTER_OTLP_{option}");
         let (config, warnings) = with_collector(&variable);

@@ -201,7 +201,7 @@ fn key(args: &KeyArgs) -> Result<(), Failure> {
 }
 
 fn fetch(args: &ClientArgs) -> Result<Answer<AccessText>, Failure> {
-    runtime::calling()?.block_on(client(args)?.access_text()).map_err(|error| Failure::of_call(&error))
+    runtime::for_client()?.block_on(client(args)?.access_text()).map_err(|error| Failure::of_call(&error))
 }
 
 /// None before the first text.

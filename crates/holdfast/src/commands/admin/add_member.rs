@@ -78,7 +78,7 @@ impl Stage {
 
 pub(crate) fn run(args: AddMemberArgs) -> Result<(), Failure> {
     let client = api::client(&args.client)?;
-    let member = runtime::calling()?.block_on(wait(&client, &args))?;
+    let member = runtime::for_client()?.block_on(wait(&client, &args))?;
     if args.output.json {
         let json = serde_json::to_vec(&member).map_err(|error| Failure::other(error.to_string()))?;
         return output::bytes_and_newline(&json);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn each_stage_says_what_is_missing() {
+    fn each_stage_of_a_join_names_its_obstacle() {
         let text = |stage: Stage| stage.text(4, "http://a:1");
         assert!(text(Stage::Unknown).contains("serve --node-id 4 --join http://a:1"));
         assert_eq!(

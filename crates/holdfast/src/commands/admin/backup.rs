@@ -33,7 +33,7 @@ pub(crate) fn backup(args: &BackupArgs) -> Result<(), Failure> {
     let client = api::client(&args.client)?;
     let mut destination = open(args)?;
     let is_stdout = destination.is_stdout();
-    let summary = runtime::calling()?.block_on(async {
+    let summary = runtime::for_client()?.block_on(async {
         for _ in 1..TRIES {
             let is_stream = matches!(destination, Destination::Stream { .. });
             match download(&client, destination).await? {

@@ -102,7 +102,7 @@ fn status(args: StatusArgs) -> Result<(), Failure> {
         Ok(answer)
     };
     match args.check && !args.output.json {
-        true => drop(runtime::calling()?.block_on(asked).map_err(|error| Failure::of_call(&error))?),
+        true => drop(runtime::for_client()?.block_on(asked).map_err(|error| Failure::of_call(&error))?),
         false => api::answer(asked, &args.output, print::cluster)?,
     }
     let cluster = seen.expect("an answer was printed");

@@ -34,7 +34,7 @@ pub(crate) fn watch(args: WatchArgs) -> Result<(), Failure> {
     } else {
         client.watch(args.prefix, args.since)
     };
-    runtime::calling()?.block_on(follow(watch, args.output.json))
+    runtime::for_client()?.block_on(follow(watch, args.output.json))
 }
 
 async fn follow(mut watch: Watch, is_json: bool) -> Result<(), Failure> {

@@ -28,7 +28,7 @@ pub(crate) fn run(args: &HealthcheckArgs) -> Result<(), Failure> {
         Err(_) if args.url.starts_with("http://") => Credentials::default(),
         Err(failure) => return Err(Failure::other(failure.message)),
     };
-    match runtime::calling()?.block_on(credentials.probe(&args.url, TIMEOUT)).map_err(Failure::other)? {
+    match runtime::for_client()?.block_on(credentials.probe(&args.url, TIMEOUT)).map_err(Failure::other)? {
         200 => Ok(()),
         status => Err(Failure::other(format!("{} is answered with status {status}", args.url))),
     }

@@ -35,7 +35,7 @@ mod tests {
     use holdfast_client::{Clock, safety_margin};
 
     #[test]
-    fn a_renewal_may_fail_for_more_than_a_third_of_the_lease_before_the_command_notices() {
+    fn the_command_survives_failed_renewals_for_over_a_third_of_the_lease() {
         for ttl in [100, 500, 1_000, 3_000, 10_000, 60_000, 3_600_000].map(Duration::from_millis) {
             let sent = Clock::system().now();
             let deadline = sent.after(ttl - safety_margin(ttl));

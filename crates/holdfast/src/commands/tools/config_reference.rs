@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_default_that_is_told_is_what_leaving_the_option_out_comes_to() {
+    fn documented_defaults_are_the_real_defaults() {
         let left_out = config(&REQUIRED, &[]).unwrap();
         let mut count = 0;
         for option in options(Cli::command()) {
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_to_be_required_is_asked_for() {
+    fn options_documented_as_required_are_required() {
         let mut required = Vec::new();
         for option in options(Cli::command()).iter().filter(|option| is_required(option)) {
             let flag = flag(option);

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_mean_what_the_last_line_says() {
+    fn keys_act_as_the_footer_says() {
         let plain = |code| action(&Event::Key(KeyEvent::new(code, KeyModifiers::NONE)));
         let control =
             |letter| action(&Event::Key(KeyEvent::new(KeyCode::Char(letter), KeyModifiers::CONTROL)));

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_series_is_left_out() {
+    fn lines_that_are_no_series_are_skipped() {
         for line in ["", "x", "x{", "x{a=\"b", "x{a} 1", "x nothing", "x{a=\"b\"}"] {
             assert_eq!(series(line), None, "{line}");
         }

@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn rates_are_what_two_looks_say_together() {
+    fn rates_are_the_difference_of_two_samples() {
         let mut model = Model::default();
         model.take_sample(sample(10, &[(1, metrics(100.0, 4.0))]));
         assert_eq!(model.totals(), Totals { held: 7, ..Totals::default() });

@@ -213,7 +213,7 @@ mod tests {
     const NOW: Duration = Duration::from_secs(10);
 
     #[test]
-    fn what_is_not_on_its_page_any_more_is_gone_and_other_pages_stay() {
+    fn a_lock_missing_from_its_page_is_dropped_and_other_pages_stay() {
         let mut ranking = Ranking::default();
         ranking.take_page(None, &page(vec![lock("a", 1, 10, 0), lock("c", 2, 90, 0)], Some("c")), NOW);
         ranking.take_page(Some("c"), &page(vec![lock("d", 3, 50, 0)], None), NOW);

@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_nobody_takes_hold_nobody_up_and_are_counted() {
+    fn unread_log_lines_never_block_and_are_counted() {
         static LOST: AtomicU64 = AtomicU64::new(0);
         fn count(lines: u64) {
             LOST.fetch_add(lines, Ordering::Relaxed);

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_renews_each_hold_that_nobody_has_forced() {
+    fn a_session_renews_all_holds_but_the_forced_ones() {
         let session = Session { id: "1".into(), token: String::new(), ttl_ms: 900 };
         let holds = [("a", 7), ("b", FORCED)]
             .map(|(lock, fence)| (attempt(Kind::InSession(session.clone()), &[lock]), fence));

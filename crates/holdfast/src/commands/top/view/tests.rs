@@ -148,7 +148,7 @@ fn no_answer_at_all_is_shown_as_such() {
 }
 
 #[test]
-fn the_chosen_lock_is_shown_in_full_and_a_pause_is_told() {
+fn the_selected_lock_and_a_pause_are_shown() {
     let mut model = busy();
     model.select(isize::MAX);
     model.select(isize::MAX);
