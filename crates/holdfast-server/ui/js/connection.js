@@ -79,7 +79,9 @@ async function streamEvents(controller) {
     if (done) throw new Error('The node ended the stream.');
     const lines = (rest + value).split('\n');
     rest = lines.pop();
-    lines.filter((line) => line.startsWith('data:')).forEach((line) => noteEvent(readJson(line.slice(5))));
+    for (const line of lines) {
+      if (line.startsWith('data:')) noteEvent(readJson(line.slice(5)));
+    }
     state.heardAt = now();
     // A node that cannot serve sends a stream without an id.
     if (!state.isStreaming && lines.some((line) => line.startsWith('id:'))) {

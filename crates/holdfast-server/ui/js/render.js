@@ -54,7 +54,7 @@ export function render() {
   byId('board').hidden = !mayRead();
   byId('board').classList.toggle('stale', !isLive() && state.failure !== null);
   if (mayRead()) renderBoard();
-  else ['scopes', 'attention', 'detail', 'activity', 'members', 'list', 'events'].forEach((id) => show(id));
+  else for (const id of ['scopes', 'attention', 'detail', 'activity', 'members', 'list', 'events']) show(id);
   if (state.ending) renderEnding();
   // A row that moves loses the focus.
   if (focused?.isConnected && focused !== document.activeElement) focused.focus({ preventScroll: true });
