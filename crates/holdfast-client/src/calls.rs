@@ -3,11 +3,12 @@
 mod access;
 pub(crate) mod acquire;
 pub(crate) mod attempt;
+pub(crate) mod cluster;
 pub(crate) mod elections;
 pub(crate) mod events;
+mod force;
 pub(crate) mod grant;
 pub(crate) mod locks;
-pub(crate) mod operating;
 pub(crate) mod probe;
 pub(crate) mod sessions;
 pub(crate) mod target;

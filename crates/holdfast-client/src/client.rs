@@ -3,17 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use holdfast_api::Fenced;
 use holdfast_tls::Certificates;
-use reqwest::Response;
+use reqwest::{Response, Url};
 use serde::de::DeserializeOwned;
 
 use crate::http::classify::Failure;
 use crate::http::credentials::{ApiKey, Credentials};
-use crate::http::endpoint::{EndpointError, Endpoints};
+use crate::http::endpoint::{EndpointError, Endpoints, parse_endpoint};
 use crate::http::request::Request;
 use crate::http::retry::{Retries, RetryPolicy};
-use crate::http::transport::{Transport, number_header, read_body, within};
+use crate::http::transport::{Tls, Transport, number_header, read_body, within};
 use crate::model::answer::Answer;
 use crate::model::error::{CallError, Unanswered};
 use crate::model::outer_holds::outer_holds;
@@ -48,7 +50,7 @@ pub(crate) struct Shared {
 /// Builds a [`Client`].
 #[derive(Clone, Debug)]
 pub struct ClientBuilder {
-    endpoints: Vec<String>,
+    endpoints: Result<Vec<Url>, EndpointError>,
     credentials: Credentials,
     clock: Clock,
     timeout: Duration,
@@ -58,9 +60,10 @@ pub struct ClientBuilder {
 
 impl ClientBuilder {
     /// The base URLs of the nodes, such as `https://n1:7101`. Any node serves any call, so name several.
+    /// A user name and a password in a URL are ignored.
     #[must_use]
     pub fn endpoints<S: Into<String>>(self, endpoints: impl IntoIterator<Item = S>) -> Self {
-        Self { endpoints: endpoints.into_iter().map(Into::into).collect(), ..self }
+        Self { endpoints: endpoints.into_iter().map(|text| parse_endpoint(&text.into())).collect(), ..self }
     }
 
     /// Sets both the certificates and the API key, usually from [`Credentials::from_env`].
@@ -69,7 +72,7 @@ impl ClientBuilder {
         Self { credentials, ..self }
     }
 
-    /// The certificates for `https://` endpoints. New connections use renewed files without a restart.
+    /// The certificates for `https://` endpoints. Renewed files are used without a restart.
     #[must_use]
     pub fn certificates(mut self, certificates: Certificates) -> Self {
         self.credentials.certificates = Some(certificates);
@@ -112,15 +115,16 @@ impl ClientBuilder {
     /// Checks the endpoints. It does not connect yet.
     pub fn build(self) -> Result<Client, EndpointError> {
         let Self { credentials, clock, timeout, long_poll, .. } = self;
-        let endpoints = Endpoints::parse(&self.endpoints)?;
-        let tls = match endpoints.first_https() {
-            Some(url) => Some(credentials.tls_config().map_err(|error| {
+        let endpoints = Endpoints::new(self.endpoints?)?;
+        let tls = match (&credentials.certificates, endpoints.first_https()) {
+            // Also without an https:// endpoint: members may advertise such URLs, which `member_metrics` reads.
+            (Some(certificates), _) => Tls::Folder(certificates.clone()),
+            (None, Some(url)) => Tls::Fixed(Box::new(credentials.tls_config().map_err(|error| {
                 let why =
                     format!("no CA is known ({error}): name a folder with ca.crt (--certs, HOLDFAST_CERTS)");
                 EndpointError::malformed(url, why)
-            })?),
-            // Members may advertise https:// URLs, which `member_metrics` reads.
-            None => credentials.certificates.as_ref().map(Certificates::client_config),
+            })?)),
+            (None, None) => Tls::None,
         };
         let (transport, api_key) = (Transport::new(tls, endpoints.connect_timeout()), credentials.api_key);
         let outer_holds = self.outer_holds.unwrap_or_else(|| outer_holds(|name| std::env::var(name).ok()));
@@ -133,7 +137,7 @@ impl Client {
     /// Starts to build a client.
     pub fn builder() -> ClientBuilder {
         ClientBuilder {
-            endpoints: Vec::new(),
+            endpoints: Ok(Vec::new()),
             credentials: Credentials::default(),
             clock: Clock::system(),
             timeout: DEFAULT_TIMEOUT,
@@ -190,22 +194,54 @@ impl Client {
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        let time_left = || policy.until.since(self.now());
-        let mut retries = Retries::new(&self.shared.endpoints, policy.pause_max);
-        let mut timeout = policy.first_timeout;
+        let (endpoints, time_left) = (&self.shared.endpoints, || policy.until.since(self.now()));
+        let mut retries = Retries::new(endpoints, policy.pause_max);
+        let (mut timeout, mut overdue) = (policy.first_timeout, FuturesUnordered::new());
         while !time_left().is_zero() {
-            let at = self.shared.endpoints.current();
-            let pause = match within(timeout.min(time_left()), try_at(at)).await {
-                Ok(answer) => return Ok(answer),
-                Err(failure) => retries.record(at, failure, time_left())?,
+            let (at, patience) = (endpoints.current(), policy.patience(timeout, time_left()));
+            let mut request =
+                Box::pin(within(policy.timeout_max, try_at(at)).map(move |result| (at, result)));
+            let failure = tokio::select! {
+                biased;
+                (_, result) = &mut request => match result {
+                    Ok(answer) => return Ok(answer),
+                    Err(failure) => failure,
+                },
+                result = self.late_answer(&mut overdue) => return result,
+                () = tokio::time::sleep(patience) => {
+                    timeout = (timeout * 2).min(policy.timeout_max);
+                    overdue.extend(policy.is_renewal.then_some(request));
+                    Failure::timed_out(patience)
+                }
             };
+            let pause = retries.record(at, failure, time_left())?;
             if retries.may_have_happened && !policy.is_idempotent {
                 break;
             }
-            timeout = (timeout * 2).min(policy.timeout_max);
-            tokio::time::sleep(pause).await;
+            tokio::select! {
+                result = self.late_answer(&mut overdue) => return result,
+                () = tokio::time::sleep(pause) => {}
+            }
         }
         Err(retries.unanswered())
+    }
+
+    /// Waits for a definite answer to one of the requests that a call has stopped waiting for.
+    async fn late_answer<T>(
+        &self,
+        overdue: &mut FuturesUnordered<impl Future<Output = (usize, Result<T, Failure>)>>,
+    ) -> Result<T, CallError> {
+        while let Some((at, result)) = overdue.next().await {
+            match result {
+                Ok(answer) => {
+                    self.shared.endpoints.return_to(at);
+                    return Ok(answer);
+                }
+                Err(Failure::Refused(refusal)) => return Err(CallError::Refused(refusal)),
+                Err(_) => {}
+            }
+        }
+        std::future::pending().await
     }
 
     /// Sends one request to one endpoint, and parses the answer. Unknown fields are ignored.

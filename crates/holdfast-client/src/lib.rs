@@ -20,8 +20,8 @@ mod http;
 mod model;
 mod time;
 
+pub use calls::cluster::BackupStream;
 pub use calls::events::{Watch, WatchItem};
-pub use calls::operating::BackupStream;
 pub use calls::probe::{status_of, text_of};
 pub use client::{Client, ClientBuilder};
 pub use guards::election::{Election, OBSERVE_EVERY, Observer};
@@ -34,7 +34,7 @@ pub use guards::session::{Session, SessionRequest};
 pub use holdfast_api as api;
 pub use holdfast_tls::Certificates;
 pub use http::credentials::{ApiKey, Credentials, CredentialsError};
-pub use http::endpoint::EndpointError;
+pub use http::endpoint::{EndpointError, redact_endpoint};
 pub use model::answer::Answer;
 pub use model::error::{AlreadyDone, CallError, Refusal, Unanswered};
 pub use model::options::{

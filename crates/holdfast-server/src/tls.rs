@@ -1,21 +1,21 @@
 //! How a node's ports are secured: its certificates, their reloading, and the warnings about them.
 
 use std::convert::Infallible;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use holdfast_replica::requests::Warning;
-use holdfast_tls::{CA_CRT, Certificates, EXPIRY_WARNING, Expiry, NodeTls, TlsMode, explain};
+use holdfast_tls::{CHECK_INTERVAL, Certificates, NodeTls, TlsMode};
 
 use crate::metrics::TlsMetrics;
 
 /// The subjects of the warnings that this module reports.
 pub(crate) const ABOUT: [&str; 2] = ["certificates", "plain"];
-const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
-/// At most one refused handshake is logged within this time. All are counted.
+/// How many different refusals are logged within [`LOG_INTERVAL`]. All are counted.
+const LOGGED_REFUSALS_MAX: usize = 20;
+/// The same refusal is logged once within this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The TLS state of a node, with or without certificates.
@@ -25,7 +25,7 @@ pub(crate) struct Transport {
     pub(crate) metrics: Arc<TlsMetrics>,
     /// An address of the node that other machines can reach.
     exposed: Option<SocketAddr>,
-    refusal_logged_at: Mutex<Option<Instant>>,
+    logged_refusals: Mutex<Vec<(Instant, String)>>,
 }
 
 impl Transport {
@@ -34,7 +34,7 @@ impl Transport {
             metrics: Arc::new(TlsMetrics::new(tls.as_ref().map(|tls| tls.certificates().clone()))),
             tls,
             exposed: bound.iter().copied().find(|address| !address.ip().to_canonical().is_loopback()),
-            refusal_logged_at: Mutex::default(),
+            logged_refusals: Mutex::default(),
         }
     }
 
@@ -50,18 +50,20 @@ impl Transport {
     /// Reloads the certificates regularly.
     pub(crate) async fn watch_certificates(self: Arc<Self>) -> Infallible {
         let Some(certificates) = self.certificates() else { return std::future::pending().await };
+        tracing::info!(folder = %certificates.folder().display(), revoked = certificates.revoked_count(), "certificates loaded");
         loop {
-            tokio::time::sleep(RELOAD_INTERVAL).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
             reload_certificates(certificates).await;
         }
     }
 
-    pub(crate) fn handshake_failed(&self, client: Option<SocketAddr>, error: &io::Error) {
+    pub(crate) fn handshake_failed(&self, client: Option<SocketAddr>, reason: Option<String>) {
         self.metrics.failed.fetch_add(1, Relaxed);
-        let Some(reason) = explain(error) else { return };
-        let mut logged_at = self.refusal_logged_at.lock().unwrap_or_else(PoisonError::into_inner);
-        if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
-            *logged_at = Some(Instant::now());
+        let Some(reason) = reason else { return };
+        let mut logged = self.logged_refusals.lock().unwrap_or_else(PoisonError::into_inner);
+        logged.retain(|(at, _)| at.elapsed() < LOG_INTERVAL);
+        if logged.len() < LOGGED_REFUSALS_MAX && logged.iter().all(|(_, known)| *known != reason) {
+            logged.push((Instant::now(), reason.clone()));
             tracing::warn!(client = client.map(|address| address.to_string()), "client connection: {reason}");
         }
     }
@@ -92,56 +94,30 @@ impl Transport {
 
 /// Reads a node's certificate folder again, and logs what has changed.
 pub async fn reload_certificates(certificates: &Certificates) {
-    let (known_error, shared) = (certificates.reload_error(), certificates.clone());
-    match tokio::task::spawn_blocking(move || shared.reload()).await {
-        Ok(Ok(true)) => tracing::info!(folder = %certificates.folder().display(), "certificates reloaded"),
-        Ok(Err(error)) if known_error.as_ref() != Some(&error) => {
-            tracing::warn!("the previous certificates stay in use: {error}");
-        }
-        _ => {}
+    let (known_error, generation) = (certificates.reload_error(), certificates.generation());
+    let shared = certificates.clone();
+    let reloaded = tokio::task::spawn_blocking(move || shared.reload()).await;
+    // A part of the folder may have changed although another is not valid.
+    if certificates.generation() != generation {
+        let revoked = certificates.revoked_count();
+        tracing::info!(folder = %certificates.folder().display(), revoked, "certificates reloaded");
+    }
+    if let Ok(Err(error)) = reloaded
+        && known_error.as_ref() != Some(&error)
+    {
+        tracing::warn!("the previous certificates stay in use: {error}");
     }
 }
 
 fn certificate_warning(certificates: &Certificates) -> Option<String> {
-    let broken = certificates.reload_error().map(|error| format!("the previous files stay in use: {error}"));
-    let expiring =
-        certificates.expiries().into_iter().filter_map(|expiry| expiry_warning(expiry, SystemTime::now()));
-    let all: Vec<_> = expiring.chain(broken).collect();
+    let mut all = certificates.expiry_warnings(SystemTime::now());
+    all.extend(certificates.reload_error().map(|error| format!("the previous files stay in use: {error}")));
     (!all.is_empty()).then(|| all.join("; "))
-}
-
-fn expiry_warning(Expiry { file, at }: Expiry, now: SystemTime) -> Option<String> {
-    let when = match at.duration_since(now) {
-        Ok(left) if left > EXPIRY_WARNING => return None,
-        Ok(left) => match left.as_secs().div_ceil(86_400) {
-            0 | 1 => "ends within a day".to_owned(),
-            days => format!("ends in {days} days"),
-        },
-        Err(_) => "has expired".to_owned(),
-    };
-    let remedy = if file == CA_CRT {
-        "Replace the CA"
-    } else {
-        "Run `holdfast certs renew`, and copy the folder here"
-    };
-    Some(format!("{file} {when}, at {}. {remedy}", humantime::format_rfc3339_seconds(at)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_certificate_is_warned_of_from_30_days_before_it_expires() {
-        let day = |number: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(number * 86_400);
-        let warning = |today| expiry_warning(Expiry { file: "tls.crt", at: day(31) }, day(today));
-        assert_eq!(warning(0), None);
-        for (today, start) in
-            [(1, "tls.crt ends in 30 days"), (30, "tls.crt ends within"), (32, "tls.crt has expired")]
-        {
-            assert!(warning(today).unwrap().starts_with(start), "{today}");
-        }
-    }
 
     #[test]
     fn a_node_without_certificates_warns_if_either_port_is_not_on_loopback() {

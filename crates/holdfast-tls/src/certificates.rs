@@ -1,16 +1,23 @@
 //! Keeps the last valid state of a certificate folder.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::files::{CA_CRT, Files, FolderError, TLS_CRT};
-use crate::identity::{Identity, RoleNames};
-use crate::material::Material;
+use rustls::CertificateError;
 
-/// A client reads its folder again at a handshake if the last reading is older than this.
-const CLIENT_RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+use crate::chain::Certificate;
+use crate::expiry::Expiry;
+use crate::explain::Rejection;
+use crate::files::{CA_CRT, Files, FolderError, PemFile, REVOKED_CRL, TLS_CRT};
+use crate::identity::{Identity, RoleNames, dns_names};
+use crate::material::Material;
+use crate::revocation::{RevocationList, Revocations};
+
+/// A client reads its folder again before a request or a handshake, if the last reading is older than this.
+const CLIENT_RELOAD_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The certificates of one folder. Clones share them.
 #[derive(Clone)]
@@ -18,24 +25,29 @@ pub struct Certificates(Arc<Shared>);
 
 struct Shared {
     folder: PathBuf,
-    /// Set if this is a node's folder.
-    node: Option<RoleNames>,
-    state: Mutex<State>,
+    is_node: bool,
+    roles: RoleNames,
+    current: Mutex<Snapshot>,
+    /// Held during a reload, so that an older reading never replaces a newer one.
+    reloading: Mutex<Reloading>,
+    error: Mutex<Option<FolderError>>,
 }
 
-struct State {
-    material: Arc<Material>,
+/// What is in use at one time.
+#[derive(Clone)]
+pub(crate) struct Snapshot {
+    /// Rises with each change.
+    pub(crate) generation: u64,
+    pub(crate) material: Arc<Material>,
+    revocations: Arc<Revocations>,
+}
+
+struct Reloading {
     read_at: Instant,
-    error: Option<FolderError>,
-}
-
-/// When a certificate in use expires.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Expiry {
-    /// `ca.crt` or `tls.crt`.
-    pub file: &'static str,
-    /// The end of its validity.
-    pub at: SystemTime,
+    /// The last usable state of `revoked.crl`.
+    revoked: Option<PemFile>,
+    /// The names of the CAs that have left `ca.crt`. Their lists may go too.
+    removed_cas: BTreeSet<Vec<u8>>,
 }
 
 impl Certificates {
@@ -47,44 +59,110 @@ impl Certificates {
         Self::open_for(folder, None)
     }
 
+    /// `node` is set if this is a node's folder.
     pub(crate) fn open_for(folder: &Path, node: Option<RoleNames>) -> Result<Self, FolderError> {
+        let (is_node, roles) = (node.is_some(), node.clone().unwrap_or_default());
         let material = validate(Files::read(folder)?, node.as_ref())?;
-        let state = Mutex::new(State { material, read_at: Instant::now(), error: None });
-        Ok(Self(Arc::new(Shared { folder: folder.to_owned(), node, state })))
+        let current = Mutex::new(Snapshot { generation: 0, material, revocations: Arc::default() });
+        let reloading =
+            Mutex::new(Reloading { read_at: Instant::now(), revoked: None, removed_cas: BTreeSet::new() });
+        let folder = folder.to_owned();
+        let certificates =
+            Self(Arc::new(Shared { folder, is_node, roles, current, reloading, error: Mutex::default() }));
+        certificates.reload()?;
+        Ok(certificates)
     }
 
     /// Reads the folder again, and returns whether it has changed. Later handshakes use the new files.
     ///
+    /// `revoked.crl` is read apart from the other files, so that no problem of theirs delays a revocation.
+    ///
     /// # Errors
-    /// The new files are not valid. The previous ones stay in use.
+    /// A new file is not valid, or `revoked.crl` has lost entries. What it would have replaced stays in use.
     pub fn reload(&self) -> Result<bool, FolderError> {
-        let changed = self.read_if_changed();
-        let mut state = self.state();
-        state.read_at = Instant::now();
-        state.error = changed.as_ref().err().cloned();
-        let Some(material) = changed? else { return Ok(false) };
-        state.material = material;
-        Ok(true)
+        let mut reloading = lock(&self.0.reloading);
+        let mut next = self.snapshot();
+        let before = next.generation;
+        let material = self.reload_material(&mut next, &mut reloading);
+        let revocations = self.reload_revocations(&mut next, &mut reloading);
+        let result = material.and(revocations).and_then(|()| self.check_own(&next));
+        let has_changed = next.generation != before;
+        (*lock(&self.0.current), *lock(&self.0.error)) = (next, result.clone().err());
+        reloading.read_at = Instant::now();
+        result.map(|()| has_changed)
     }
 
-    fn read_if_changed(&self) -> Result<Option<Arc<Material>>, FolderError> {
-        let (files, current) = (Files::read(&self.0.folder)?, self.current());
-        if files == current.files {
-            return Ok(None);
+    fn reload_material(&self, next: &mut Snapshot, reloading: &mut Reloading) -> Result<(), FolderError> {
+        let files = Files::read(&self.0.folder)?;
+        if files == next.material.files {
+            return Ok(());
         }
-        if files.own.is_none() && current.own.is_some() {
-            return Err(FolderError::new(
-                self.0.folder.join(TLS_CRT),
-                "does not exist any more",
-                "Copy it again",
-            ));
+        if files.own.is_none() && next.material.own.is_some() {
+            return Err(self.error(TLS_CRT, "does not exist any more", "Copy it again"));
         }
-        validate(files, self.0.node.as_ref()).map(Some)
+        let material = validate(files, self.0.is_node.then_some(&self.0.roles))?;
+        reloading.removed_cas.extend(next.material.cas.iter().map(|ca| ca.subject.clone()));
+        reloading.removed_cas.retain(|name| material.cas.iter().all(|ca| ca.subject != *name));
+        (next.material, next.generation) = (material, next.generation + 1);
+        Ok(())
+    }
+
+    fn reload_revocations(&self, next: &mut Snapshot, reloading: &mut Reloading) -> Result<(), FolderError> {
+        let file = PemFile::read(&self.0.folder, REVOKED_CRL)?;
+        if file != reloading.revoked {
+            let lists = file.as_ref().map(RevocationList::all_in).transpose()?.unwrap_or_default();
+            let cas = &next.material.cas;
+            let is_forged = |list: &RevocationList| {
+                cas.iter().any(|ca| ca.subject == list.issuer) && !cas.iter().any(|ca| list.is_of(ca))
+            };
+            if lists.iter().any(is_forged) {
+                return Err(self.error(
+                    REVOKED_CRL,
+                    "is not signed by the CA that it names",
+                    "Copy it again",
+                ));
+            }
+            next.revocations = Arc::new(next.revocations.followed_by(lists));
+            (reloading.revoked, next.generation) = (file, next.generation + 1);
+        }
+        let state = if reloading.revoked.is_some() { "is older than the list in use" } else { "is missing" };
+        match next.revocations.missing(&reloading.removed_cas) {
+            0 => Ok(()),
+            count => Err(self.error(
+                REVOKED_CRL,
+                format!("{state}: it lacks {count} of the revoked certificates, which are still refused"),
+                "Copy the list from the CA's folder. Only a restart accepts them again",
+            )),
+        }
+    }
+
+    fn check_own(&self, next: &Snapshot) -> Result<(), FolderError> {
+        let Some(own) = next.material.own.as_ref().filter(|_| self.0.is_node) else { return Ok(()) };
+        next.check_not_revoked(&own.chain)
+            .map_err(|rejection| self.error(TLS_CRT, rejection.problem, rejection.remedy))
+    }
+
+    fn error(&self, file: &str, problem: impl Into<String>, remedy: &'static str) -> FolderError {
+        FolderError::new(self.0.folder.join(file), problem, remedy)
+    }
+
+    /// Reloads a client's folder if that is due. A node has a task for it, so that no handshake waits for a disk.
+    pub fn reload_if_due(&self) {
+        let is_due =
+            |reloading: MutexGuard<'_, Reloading>| reloading.read_at.elapsed() >= CLIENT_RELOAD_INTERVAL;
+        if !self.0.is_node && self.0.reloading.try_lock().is_ok_and(is_due) {
+            let _ = self.reload(); // `reload_error` keeps the error.
+        }
     }
 
     /// Why the last [`Self::reload`] failed, if it did.
     pub fn reload_error(&self) -> Option<FolderError> {
-        self.state().error.clone()
+        lock(&self.0.error).clone()
+    }
+
+    /// A number that rises whenever other files come into use.
+    pub fn generation(&self) -> u64 {
+        lock(&self.0.current).generation
     }
 
     /// The folder, as it was named.
@@ -94,45 +172,66 @@ impl Certificates {
 
     /// Whose certificate `tls.crt` is, if there is one.
     pub fn identity(&self) -> Option<Identity> {
-        self.current().own.as_ref().map(|own| own.identity.clone())
+        self.material().own.as_ref().map(|own| own.identity.clone())
     }
 
     /// The DNS names in `tls.crt`.
     pub fn dns_names(&self) -> Vec<String> {
-        self.current().own.as_ref().map(|own| own.dns_names.clone()).unwrap_or_default()
+        self.material().own.as_ref().map(|own| dns_names(&own.chain[0].x509())).unwrap_or_default()
     }
 
-    /// When the certificate in use and its CA expire.
+    /// For `tls.crt` and for `ca.crt`: the certificate of the chain in use that expires first.
     pub fn expiries(&self) -> Vec<Expiry> {
-        let material = self.current();
-        let own = material.own.iter().map(|own| Expiry { file: TLS_CRT, at: own.identity.expires });
-        own.chain([Expiry { file: CA_CRT, at: material.ca_expires }]).collect()
+        let material = self.material();
+        let first = |file| {
+            material.expiries.iter().filter(|expiry| expiry.file == file).min_by_key(|expiry| expiry.at)
+        };
+        [TLS_CRT, CA_CRT].into_iter().filter_map(first).copied().collect()
     }
 
-    pub(crate) fn current(&self) -> Arc<Material> {
-        self.state().material.clone()
+    /// A sentence for each certificate of the chain in use that expires soon, measured by its lifetime.
+    pub fn expiry_warnings(&self, now: SystemTime) -> Vec<String> {
+        self.material().expiries.iter().filter_map(|expiry| expiry.warning(now)).collect()
     }
 
-    /// Reloads a client's folder if that is due. A node has a task for it, so that no handshake waits for a disk.
-    pub(crate) fn reload_if_due(&self) {
-        let is_due = self.0.node.is_none() && self.state().read_at.elapsed() >= CLIENT_RELOAD_INTERVAL;
-        if is_due {
-            let _ = self.reload(); // `reload_error` keeps the error.
-        }
+    /// How many certificates are refused as revoked.
+    pub fn revoked_count(&self) -> usize {
+        self.snapshot().revocations.count()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().expect("nothing panics with this lock held")
+    pub(crate) fn roles(&self) -> &RoleNames {
+        &self.0.roles
+    }
+
+    pub(crate) fn material(&self) -> Arc<Material> {
+        lock(&self.0.current).material.clone()
+    }
+
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        lock(&self.0.current).clone()
     }
 }
 
+impl Snapshot {
+    pub(crate) fn check_not_revoked(&self, chain: &[Certificate]) -> Result<(), Rejection> {
+        match chain.iter().position(|certificate| self.revocations.revokes(certificate)) {
+            Some(at) => Err(Rejection::about(CertificateError::Revoked, (at > 0).then(|| &chain[at]))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A client's chain is not checked here: its CA need not be that of the nodes.
 fn validate(files: Files, node: Option<&RoleNames>) -> Result<Arc<Material>, FolderError> {
     let material = Material::parse(files, node.unwrap_or(&RoleNames::default()))?;
-    // A client's chain is not checked here: its CA need not be that of the nodes.
     if node.is_some() {
         material.check_node()?;
     }
     Ok(Arc::new(material))
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("nothing panics with this lock held")
 }
 
 impl fmt::Debug for Certificates {

@@ -5,16 +5,22 @@ use std::io;
 use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::UnixTime;
-use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
+use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError};
 
-pub(crate) const RENEW: &str = "Renew it with `holdfast certs renew`, and copy the folder again";
-pub(crate) const CHECK_CLOCKS: &str = "Check the clocks of the machines";
+use crate::chain::Certificate;
+
+const RENEW: &str = "Renew it with `holdfast certs renew`, and copy the folder again";
+const CHECK_CLOCKS: &str = "Check the clocks of the machines";
 pub(crate) const MAKE_NODE: &str =
     "Use a folder from `holdfast certs node`, or list the name from your own CA in `peer_names`";
+pub(crate) const REFUSED_OURS: &str = "the other side has refused this side's certificate";
+const REPLACE_CA: &str = "Replace that CA, and the certificates that it has issued";
 const SAME_CA: &str = "Use folders (--certs) that were made with the same CA, or add the other CA to ca.crt";
 const MAKE_NEW: &str = "Make a new one with `holdfast certs`";
 
 /// Explains a refused TLS handshake, if that is the cause of `error`. The other side has then processed no request.
+///
+/// [`Handshake::explain`](crate::Handshake::explain) also names the certificate.
 pub fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
     match tls_cause(error)? {
         Error::InvalidCertificate(error) => {
@@ -30,9 +36,7 @@ pub fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
         ),
         Error::AlertReceived(alert) => {
             let (problem, remedy) = alert_problem(*alert)?;
-            Some(format!(
-                "the other side has refused this side's certificate (tls.crt): it {problem}. {remedy}"
-            ))
+            Some(format!("{REFUSED_OURS} (tls.crt): it {problem}. {remedy}"))
         }
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
             Some("the other side does not speak TLS. Use http://, or start the node with --certs".to_owned())
@@ -41,7 +45,53 @@ pub fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
     }
 }
 
-fn tls_cause<'a>(mut error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
+/// A certificate that is not accepted.
+#[derive(Clone, Debug)]
+pub(crate) struct Rejection {
+    /// Decides the alert that the other side gets.
+    pub(crate) error: CertificateError,
+    /// The predicate of a sentence about the first certificate of the chain.
+    pub(crate) problem: String,
+    pub(crate) remedy: &'static str,
+}
+
+impl Rejection {
+    /// Finds the certificate of the chain that an error of rustls is about.
+    pub(crate) fn new(error: Error, chain: &[Certificate]) -> Self {
+        let Error::InvalidCertificate(error) = error else {
+            return Self::about(CertificateError::BadEncoding, None);
+        };
+        let culprit = chain.iter().position(|certificate| match &error {
+            CertificateError::ExpiredContext { not_after, .. } => {
+                certificate.until == system_time(*not_after)
+            }
+            CertificateError::NotValidYetContext { not_before, .. } => {
+                certificate.from == system_time(*not_before)
+            }
+            _ => false,
+        });
+        let mut rejection = Self::about(error, culprit.filter(|at| *at > 0).map(|at| &chain[at]));
+        if let (CertificateError::UnknownIssuer, Some(last)) = (&rejection.error, chain.last()) {
+            rejection.problem += &format!(", but by {:?}", last.issuer_name());
+        }
+        rejection
+    }
+
+    /// An error of a CA in the chain, or else of the first certificate.
+    pub(crate) fn about(error: CertificateError, ca: Option<&Certificate>) -> Self {
+        let (problem, remedy) = certificate_problem(&error);
+        let Some(ca) = ca else { return Self { error, problem, remedy } };
+        let remedy = if remedy == CHECK_CLOCKS { remedy } else { REPLACE_CA };
+        Self { error, problem: format!("depends on the CA {:?}, which {problem}", ca.name()), remedy }
+    }
+}
+
+/// The sentence about a certificate that this side has refused.
+pub(crate) fn other_side(leaf: &Certificate, Rejection { problem, remedy, .. }: &Rejection) -> String {
+    format!("the other side's certificate (its tls.crt: {leaf}) {problem}. {remedy}")
+}
+
+pub(crate) fn tls_cause<'a>(mut error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
     loop {
         if let Some(cause) = error.downcast_ref() {
             return Some(cause);
@@ -55,7 +105,7 @@ fn tls_cause<'a>(mut error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
 }
 
 /// What is wrong with a certificate, as the predicate of a sentence, and what to do.
-pub(crate) fn certificate_problem(error: &CertificateError) -> (String, &'static str) {
+fn certificate_problem(error: &CertificateError) -> (String, &'static str) {
     match error {
         CertificateError::ExpiredContext { not_after, .. } => {
             (format!("expired at {}", date(*not_after)), RENEW)
@@ -80,11 +130,46 @@ pub(crate) fn certificate_problem(error: &CertificateError) -> (String, &'static
             "A client's needs the extended key usage clientAuth, a node's also serverAuth",
         ),
         CertificateError::ApplicationVerificationFailure => ("is not a node's".to_owned(), MAKE_NODE),
-        other => (format!("is not valid: {other}"), MAKE_NEW),
+        other => (malformation(other).to_owned(), MAKE_NEW),
     }
 }
 
-fn alert_problem(alert: AlertDescription) -> Option<(&'static str, &'static str)> {
+/// The problems that only a certificate of another tool can have.
+fn malformation(error: &CertificateError) -> &'static str {
+    use webpki::Error as Pki;
+
+    let cause = match error {
+        CertificateError::Other(OtherError(cause)) => cause.downcast_ref::<Pki>(),
+        _ => None,
+    };
+    match (error, cause) {
+        (CertificateError::BadEncoding, _) => "is damaged, or is no X.509 certificate",
+        (CertificateError::NotValidForName, _) => "is not valid for this host",
+        (CertificateError::NotValidYet, _) => "is not valid yet",
+        (
+            CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+            _,
+        ) => "is signed with an algorithm that is not supported, such as SHA-1",
+        (CertificateError::UnhandledCriticalExtension, _) | (_, Some(Pki::UnsupportedCriticalExtension)) => {
+            "has a critical extension that is not supported"
+        }
+        (_, Some(Pki::CaUsedAsEndEntity)) => {
+            "is a CA's (CA:TRUE): it is self-signed, or its chain is in the wrong order"
+        }
+        (_, Some(Pki::EndEntityUsedAsCa)) => "is issued by a certificate that is no CA (it lacks CA:TRUE)",
+        (_, Some(Pki::UnsupportedCertVersion)) => "is not of X.509 version 3: it needs extensions",
+        (_, Some(Pki::PathLenConstraintViolated)) => "has more intermediate CAs than a CA above them allows",
+        (_, Some(Pki::NameConstraintViolation)) => "has a name that its CA's name constraints do not allow",
+        (_, Some(Pki::MaximumPathDepthExceeded | Pki::MaximumSignatureChecksExceeded)) => {
+            "has a chain that is too long"
+        }
+        (_, Some(Pki::EmptyEkuExtension)) => "has an empty list of extended key usages",
+        _ => "has a field or an extension that breaks the rules of X.509",
+    }
+}
+
+pub(crate) fn alert_problem(alert: AlertDescription) -> Option<(&'static str, &'static str)> {
     Some(match alert {
         AlertDescription::CertificateExpired => ("has expired or is not valid yet", RENEW),
         AlertDescription::CertificateRevoked => ("is revoked", MAKE_NEW),
@@ -100,7 +185,7 @@ fn alert_problem(alert: AlertDescription) -> Option<(&'static str, &'static str)
         AlertDescription::BadCertificate
         | AlertDescription::UnsupportedCertificate
         | AlertDescription::CertificateUnknown => {
-            ("is not valid for this host or use", "See the other side's log")
+            ("is not valid for this host or use, or is not trusted", "See the other side's log")
         }
         _ => return None,
     })
@@ -113,5 +198,9 @@ fn host_in(name: &str) -> Option<&str> {
 }
 
 fn date(time: UnixTime) -> humantime::Rfc3339Timestamp {
-    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + Duration::from_secs(time.as_secs()))
+    humantime::format_rfc3339_seconds(system_time(time))
+}
+
+fn system_time(time: UnixTime) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_secs(time.as_secs())
 }

@@ -4,9 +4,10 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
-use x509_parser::certificate::X509Certificate;
+use rustls::pki_types::PrivateKeyDer;
+
+use crate::chain::Certificate;
+use crate::pem::{self, PemError};
 
 /// The certificates of the trusted CAs.
 pub const CA_CRT: &str = "ca.crt";
@@ -16,13 +17,11 @@ pub const CA_KEY: &str = "ca.key";
 pub const TLS_CRT: &str = "tls.crt";
 /// The private key of [`TLS_CRT`].
 pub const TLS_KEY: &str = "tls.key";
-/// The optional lists of revoked certificates.
+/// The lists of revoked certificates, one for each CA. The file is optional.
 pub const REVOKED_CRL: &str = "revoked.crl";
 
 const FILE_MIB_MAX: u64 = 4;
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
-/// The first byte of a file in the binary format DER.
-const DER_SEQUENCE: u8 = 0x30;
+const CONVERT: &str = "Copy it again, or convert it to PEM, the text that starts with a BEGIN line";
 
 /// What is wrong with a file of a certificate folder, and what to do. It never quotes the file's content.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -61,9 +60,7 @@ impl PemFile {
                 format!("is larger than {FILE_MIB_MAX} MiB"),
                 "Is it the right file?",
             )),
-            Ok(_) => {
-                Ok(Some(Self { path, bytes: bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&bytes).to_vec() }))
-            }
+            Ok(_) => Ok(Some(Self { path, bytes })),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
                 Err(FolderError::new(folder, "is not a folder", "Name the folder that has ca.crt in it"))
@@ -84,53 +81,50 @@ impl PemFile {
     }
 
     /// The certificates in the file: at least one.
-    pub(crate) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, FolderError> {
-        self.sections("certificate")
+    pub(crate) fn certificates(&self) -> Result<Vec<Certificate>, FolderError> {
+        let labels = ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"];
+        let blocks = self.blocks(&self.bytes, "certificate", &labels)?;
+        blocks.iter().map(|(_, der)| Certificate::parse(der).ok_or_else(|| self.damaged())).collect()
     }
 
-    /// Parses one of [`Self::certificates`].
-    pub(crate) fn parse<'a>(&self, der: &'a [u8]) -> Result<X509Certificate<'a>, FolderError> {
-        x509_parser::parse_x509_certificate(der).map(|(_, parsed)| parsed).map_err(|_| self.damaged())
-    }
-
+    /// The first private key in the file.
     pub(crate) fn private_key(&self) -> Result<PrivateKeyDer<'static>, FolderError> {
         let text = String::from_utf8_lossy(&self.bytes);
         if text.contains("BEGIN ENCRYPTED") || text.contains(",ENCRYPTED") {
             return Err(self.error("is encrypted", "Remove its passphrase with `openssl pkey`"));
         }
-        Ok(self.sections("private key")?.swap_remove(0))
+        let labels = ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
+        Ok(match self.blocks(&self.bytes, "private key", &labels)?.swap_remove(0) {
+            ("EC PRIVATE KEY", der) => PrivateKeyDer::Sec1(der.into()),
+            ("RSA PRIVATE KEY", der) => PrivateKeyDer::Pkcs1(der.into()),
+            (_, der) => PrivateKeyDer::Pkcs8(der.into()),
+        })
     }
 
-    /// The revocation lists in the file. CAs publish them as PEM or as DER.
-    pub(crate) fn revocation_lists(&self) -> Result<Vec<CertificateRevocationListDer<'static>>, FolderError> {
-        match self.bytes.first() {
-            Some(&DER_SEQUENCE) => Ok(vec![self.bytes.clone().into()]),
-            _ => self.sections("revocation list"),
-        }
-    }
-
-    fn sections<T: PemObject>(&self, what: &str) -> Result<Vec<T>, FolderError> {
-        let sections: Vec<T> =
-            T::pem_slice_iter(&self.bytes).collect::<Result<_, _>>().map_err(|_| self.damaged())?;
-        match self.bytes[..] {
-            _ if !sections.is_empty() => Ok(sections),
-            [] => Err(self.error("is empty", "Copy it again")),
-            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err(self.error("is saved as UTF-16", "Save it as UTF-8")),
-            _ => Err(self.error(
-                format!("has no {what} in PEM format"),
-                "Copy it again, or convert it to PEM, the text that starts with a BEGIN line",
-            )),
+    /// The blocks with these labels in `bytes`, which are the file or its end: at least one.
+    pub(crate) fn blocks(
+        &self,
+        bytes: &[u8],
+        what: &str,
+        labels: &[&'static str],
+    ) -> Result<Vec<(&'static str, Vec<u8>)>, FolderError> {
+        match pem::blocks(bytes, labels) {
+            Ok(blocks) if !blocks.is_empty() => Ok(blocks),
+            Ok(_) if bytes.is_empty() => Err(self.error("is empty", "Copy it again")),
+            Ok(_) => Err(self.error(format!("has no {what} in PEM format"), CONVERT)),
+            Err(PemError::Der) => Err(self.error("has binary data (DER) where PEM is expected", CONVERT)),
+            Err(PemError::Utf16) => Err(self.error("is saved as UTF-16", "Save it as UTF-8")),
+            Err(PemError::Damaged) => Err(self.damaged()),
         }
     }
 }
 
-/// The files of a folder, as they were read at one time.
+/// The certificates and the key of a folder, as they were read at one time.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Files {
     pub(crate) ca: PemFile,
     /// The certificate and its key.
     pub(crate) own: Option<(PemFile, PemFile)>,
-    pub(crate) revoked: Option<PemFile>,
 }
 
 impl Files {
@@ -144,6 +138,6 @@ impl Files {
             (Some(_), None) => return Err(missing(TLS_KEY)),
             (None, Some(_)) => return Err(missing(TLS_CRT)),
         };
-        Ok(Self { ca, own, revoked: PemFile::read(folder, REVOKED_CRL)? })
+        Ok(Self { ca, own })
     }
 }

@@ -71,10 +71,6 @@ impl RoleNames {
 
 impl Identity {
     /// Reads a certificate, without verifying it.
-    pub(crate) fn from_der(der: &[u8], roles: &RoleNames) -> Option<Self> {
-        x509_parser::parse_x509_certificate(der).ok().map(|(_, certificate)| Self::of(&certificate, roles))
-    }
-
     pub(crate) fn of(certificate: &X509Certificate<'_>, roles: &RoleNames) -> Self {
         let expires = system_time(certificate.validity().not_after);
         let common = certificate.subject().iter_common_name().find_map(|name| name.as_str().ok());

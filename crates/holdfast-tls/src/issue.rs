@@ -1,6 +1,7 @@
 //! A small certificate authority that writes certificate folders.
 
 mod authority;
+mod lists;
 mod subject;
 mod write;
 

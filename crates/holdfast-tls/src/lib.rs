@@ -1,26 +1,35 @@
 //! Certificates and TLS 1.3 for nodes and clients.
 //!
 //! A certificate folder has `ca.crt`, `tls.crt`, `tls.key` and optionally `revoked.crl`. A client opens its folder as
-//! [`Certificates`], a node as [`NodeTls`]. Both give rustls configurations that follow changes of the files. An
+//! [`Certificates`], a node as [`NodeTls`]. Both give a [`Handshake`], whose rustls configurations follow changes
+//! of the files. A node keeps the [`AcceptedCertificate`] of each connection, and checks it again while that is open. An
 //! [`Authority`] writes such folders. This crate opens no sockets and starts no tasks.
 
+mod accepted;
 mod certificates;
+mod chain;
 mod client;
+mod expiry;
 mod explain;
 mod files;
+mod handshake;
 mod identity;
 mod issue;
 mod material;
 mod node;
+mod pem;
+mod revocation;
 #[cfg(test)]
 mod tests;
-mod verify;
 
-pub use certificates::{Certificates, Expiry};
+pub use accepted::{AcceptedCertificate, CHECK_INTERVAL};
+pub use certificates::Certificates;
 pub use client::{probe_client_config, service_client_config, system_client_config};
+pub use expiry::{EXPIRY_WARNING, Expiry};
 pub use explain::explain;
 pub use files::{CA_CRT, CA_KEY, FolderError, REVOKED_CRL, TLS_CRT, TLS_KEY};
+pub use handshake::Handshake;
 pub use identity::{Identity, NamePattern, Role, RoleNames};
 pub use issue::{Authority, InvalidSubject, Issued, Subject, Validity};
-pub use node::{EXPIRY_WARNING, NodeTls, TlsMode, starts_handshake};
+pub use node::{NodeTls, TlsMode, starts_handshake};
 pub use rustls;

@@ -1,80 +1,57 @@
-//! Parses and validates the files of a folder.
+//! Parses the certificates and the key of a folder, and verifies chains against its CAs.
 
 use std::sync::{Arc, LazyLock};
 use std::time::SystemTime;
 
-use humantime::format_rfc3339_seconds;
-use rustls::client::{WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::CertificateDer;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::{Error, RootCertStore};
 
-use crate::explain::{CHECK_CLOCKS, MAKE_NODE, RENEW, certificate_problem};
+use crate::chain::{Certificate, issuers, unix_time};
+use crate::expiry::Expiry;
+use crate::explain::{MAKE_NODE, Rejection};
 use crate::files::{Files, FolderError, PemFile};
-use crate::identity::{Identity, Role, RoleNames, dns_names, system_time};
+use crate::identity::{Identity, Role, RoleNames};
 
 /// The cryptography of every configuration. The process-wide default of rustls is left to the application.
 pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> =
     LazyLock::new(|| Arc::new(aws_lc_rs::default_provider()));
 
-/// One valid state of a folder.
+/// One valid state of `ca.crt`, `tls.crt` and `tls.key`.
 pub(crate) struct Material {
     pub(crate) files: Files,
     pub(crate) own: Option<OwnCertificate>,
-    /// When the CA that issued `own` expires. If there is none: when the last CA does.
-    pub(crate) ca_expires: SystemTime,
-    /// Verifies a server's chain and host name.
-    pub(crate) servers: Arc<WebPkiServerVerifier>,
-    /// Verifies a client's chain. It also accepts a client without a certificate.
+    pub(crate) cas: Vec<Certificate>,
+    pub(crate) expiries: Vec<Expiry>,
     pub(crate) clients: Arc<dyn ClientCertVerifier>,
+    /// One trust anchor for each of `cas`, in their order.
     roots: Arc<RootCertStore>,
 }
 
 /// `tls.crt` with its key.
 pub(crate) struct OwnCertificate {
     pub(crate) key: Arc<CertifiedKey>,
+    pub(crate) chain: Vec<Certificate>,
     pub(crate) identity: Identity,
-    pub(crate) dns_names: Vec<String>,
-    /// The issuer of the chain's last certificate, as DER.
-    root_name: Vec<u8>,
 }
 
 impl Material {
     pub(crate) fn parse(files: Files, roles: &RoleNames) -> Result<Self, FolderError> {
         let own = files.own.as_ref().map(|(crt, key)| OwnCertificate::parse(crt, key, roles)).transpose()?;
-        let mut roots = RootCertStore::empty();
-        let mut relevant = (false, SystemTime::UNIX_EPOCH);
-        for der in files.ca.certificates()? {
-            let ca = files.ca.parse(&der)?;
-            let is_issuer = own.as_ref().is_some_and(|own| own.root_name == ca.subject().as_raw());
-            relevant = relevant.max((is_issuer, system_time(ca.validity().not_after)));
-            roots.add(der.clone()).map_err(|_| files.ca.damaged())?;
+        let (cas, mut roots) = (files.ca.certificates()?, RootCertStore::empty());
+        for ca in &cas {
+            roots.add(ca.der.clone()).map_err(|_| files.ca.damaged())?;
         }
         let roots = Arc::new(roots);
-        let lists = files.revoked.as_ref().map(PemFile::revocation_lists).transpose()?.unwrap_or_default();
-        let unusable = |error| {
-            let file = files.revoked.as_ref().unwrap_or(&files.ca);
-            file.error(
-                format!("cannot be used: {error}"),
-                "Copy it again. A revocation list must be of version 2",
-            )
-        };
-        // A CA that has revoked nothing needs no list.
-        let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), PROVIDER.clone())
-            .with_crls(lists.clone())
-            .allow_unknown_revocation_status()
-            .build()
-            .map_err(unusable)?;
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), PROVIDER.clone())
-            .with_crls(lists)
-            .allow_unknown_revocation_status()
-            .allow_unauthenticated()
             .build()
-            .map_err(unusable)?;
-        Ok(Self { files, own, ca_expires: relevant.1, servers, clients, roots })
+            .expect("there is a CA");
+        let expiries = Expiry::of_chain(own.as_ref().map_or(&[], |own| &own.chain), &cas);
+        Ok(Self { files, own, cas, expiries, clients, roots })
     }
 
     /// Checks that peers and clients with the same `ca.crt` would accept this certificate as a node's.
@@ -88,57 +65,74 @@ impl Material {
                 file.error(format!("is the certificate of the {role} {name:?}, not of a node"), MAKE_NODE)
             );
         }
-        self.verify_both_purposes(&own.key).map_err(|error| match (error, &self.files.revoked) {
-            (Error::InvalidCertificate(error), _) => {
-                let (problem, remedy) = certificate_problem(&error);
-                file.error(problem, remedy)
-            }
-            (Error::InvalidCertRevocationList(_), Some(list)) => {
-                list.error("is not signed by the CA that it names", "Copy it again")
-            }
-            _ => file.damaged(),
-        })
+        let now = SystemTime::now();
+        self.verify_client(&own.chain, now)
+            .and_then(|()| verify_server_against(&self.roots, &own.chain, now))
+            .map_err(|rejection| file.error(rejection.problem, rejection.remedy))
     }
 
-    fn verify_both_purposes(&self, own: &CertifiedKey) -> Result<(), Error> {
-        let (leaf, intermediates, now) = (own.end_entity_cert()?, &own.cert[1..], UnixTime::now());
-        self.clients.verify_client_cert(leaf, intermediates, now)?;
-        let (leaf, algorithms) =
-            (ParsedCertificate::try_from(leaf)?, PROVIDER.signature_verification_algorithms.all);
-        verify_server_cert_signed_by_trust_anchor(&leaf, &self.roots, intermediates, now, algorithms)
+    /// Verifies the signatures, the dates and the purpose of a client's chain, which is not empty.
+    pub(crate) fn verify_client(&self, chain: &[Certificate], now: SystemTime) -> Result<(), Rejection> {
+        let verified = self.clients.verify_client_cert(&chain[0].der, &ders(&chain[1..]), unix_time(now));
+        verified.map(drop).map_err(|error| Rejection::new(error, chain))
+    }
+
+    /// The same for a server's chain. As OpenSSL and Go do, it trusts a CA only while that is valid.
+    pub(crate) fn verify_server(&self, chain: &[Certificate], now: SystemTime) -> Result<(), Rejection> {
+        let valid = self.cas.iter().zip(&self.roots.roots).filter(|(ca, _)| ca.date_error(now).is_none());
+        let roots = valid.map(|(_, root)| root.clone()).collect();
+        verify_server_against(&roots, chain, now).map_err(|rejection| {
+            let above = issuers(chain, &self.cas).into_iter().filter(|ca| self.cas.contains(ca));
+            let mut outdated = above.filter_map(|ca| Some(Rejection::about(ca.date_error(now)?, Some(ca))));
+            outdated.next().unwrap_or(rejection)
+        })
     }
 }
 
 impl OwnCertificate {
     fn parse(crt: &PemFile, key: &PemFile, roles: &RoleNames) -> Result<Self, FolderError> {
         let chain = crt.certificates()?;
-        let leaf = crt.parse(&chain[0])?;
-        let identity = Identity::of(&leaf, roles);
-        let (now, starts) = (SystemTime::now(), system_time(leaf.validity().not_before));
-        if identity.expires < now {
-            return Err(crt.error(format!("expired at {}", format_rfc3339_seconds(identity.expires)), RENEW));
+        let refuse = |error| {
+            let Rejection { problem, remedy, .. } = Rejection::about(error, None);
+            crt.error(problem, remedy)
+        };
+        let signer = PROVIDER.key_provider.load_private_key(key.private_key()?).map_err(|_| {
+            key.error("is not a usable key", "Use ECDSA, Ed25519, or RSA with at least 2048 bits")
+        })?;
+        let pair = |chain: &[Certificate]| CertifiedKey::new(ders(chain), signer.clone());
+        if let Some(at) =
+            (0..chain.len()).find(|at| pair(&chain[*at..]).keys_match().is_ok()).filter(|at| *at > 0)
+        {
+            let (first, own) = (chain[0].name(), chain[at].name());
+            return Err(crt.error(
+                format!("has its chain in the wrong order: it begins with {first:?}, but the key is that of {own:?}"),
+                "Put the key's certificate first, followed by its intermediate CAs",
+            ));
         }
-        if now < starts {
-            return Err(
-                crt.error(format!("is not valid before {}", format_rfc3339_seconds(starts)), CHECK_CLOCKS)
-            );
+        if let Some(error) = chain[0].date_error(SystemTime::now()) {
+            return Err(refuse(error));
         }
-        let root_name = crt.parse(&chain[chain.len() - 1])?.issuer().as_raw().to_vec();
-        let pair =
-            CertifiedKey::from_der(chain.clone(), key.private_key()?, &PROVIDER).map_err(
-                |error| match error {
-                    Error::InconsistentKeys(_) => {
-                        key.error("does not match tls.crt", "Copy both files from the same folder")
-                    }
-                    Error::InvalidCertificate(error) => {
-                        let (problem, remedy) = certificate_problem(&error);
-                        crt.error(problem, remedy)
-                    }
-                    _ => {
-                        key.error("is not a usable key", "Use ECDSA, Ed25519, or RSA with at least 2048 bits")
-                    }
-                },
-            )?;
-        Ok(Self { key: Arc::new(pair), identity, dns_names: dns_names(&leaf), root_name })
+        let pair = pair(&chain);
+        match pair.keys_match() {
+            Ok(()) => Ok(Self { key: Arc::new(pair), identity: chain[0].identity(roles), chain }),
+            Err(Error::InvalidCertificate(error)) => Err(refuse(error)),
+            Err(_) => Err(key.error("does not match tls.crt", "Copy both files from the same folder")),
+        }
     }
+}
+
+fn verify_server_against(
+    roots: &RootCertStore,
+    chain: &[Certificate],
+    now: SystemTime,
+) -> Result<(), Rejection> {
+    let (intermediates, algorithms) = (ders(&chain[1..]), PROVIDER.signature_verification_algorithms.all);
+    let verified = ParsedCertificate::try_from(&chain[0].der).and_then(|leaf| {
+        verify_server_cert_signed_by_trust_anchor(&leaf, roots, &intermediates, unix_time(now), algorithms)
+    });
+    verified.map_err(|error| Rejection::new(error, chain))
+}
+
+fn ders(chain: &[Certificate]) -> Vec<CertificateDer<'static>> {
+    chain.iter().map(|certificate| certificate.der.clone()).collect()
 }

@@ -3,28 +3,21 @@
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use rustls::server::NoServerSessionStorage;
-use rustls::server::danger::ClientCertVerifier;
-use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, CommonState, ServerConfig};
 
 use crate::certificates::Certificates;
+use crate::chain::Certificate;
 use crate::files::FolderError;
+use crate::handshake::{Handshake, Port};
 use crate::identity::{Identity, RoleNames};
-use crate::material::{Material, PROVIDER};
-use crate::verify::{NodeVerifier, ServerVerifier};
-
-/// From this long before a certificate expires, a node warns and `holdfast certs renew` renews it.
-pub const EXPIRY_WARNING: Duration = Duration::from_secs(30 * 86_400);
 
 /// A node's certificates and how it uses them. Clones share the certificates.
 ///
-/// Ask for a configuration for each connection: it has the files that are current then.
+/// Make a [`Handshake`] for each connection: it has the files that are current then.
 #[derive(Clone, Debug)]
 pub struct NodeTls {
-    nodes: Arc<NodeVerifier>,
+    certificates: Certificates,
     mode: TlsMode,
 }
 
@@ -60,8 +53,7 @@ impl NodeTls {
     /// # Errors
     /// Those of [`Certificates::open`], or `tls.crt` is not a node's certificate of a CA in `ca.crt`.
     pub fn open(folder: &Path, mode: TlsMode, roles: RoleNames) -> Result<Self, FolderError> {
-        let certificates = Certificates::open_for(folder, Some(roles.clone()))?;
-        Ok(Self { nodes: Arc::new(NodeVerifier { certificates, roles }), mode })
+        Ok(Self { certificates: Certificates::open_for(folder, Some(roles))?, mode })
     }
 
     /// Whether plain connections are taken too.
@@ -71,30 +63,39 @@ impl NodeTls {
 
     /// The certificates. The node must call [`Certificates::reload`] regularly.
     pub fn certificates(&self) -> &Certificates {
-        &self.nodes.certificates
+        &self.certificates
     }
 
     /// For the client port: HTTP/2 or HTTP/1. A client's certificate is optional, but one that is shown must be valid.
+    pub fn client_handshake(&self) -> Handshake {
+        Handshake::new(self.certificates.clone(), Port::Client)
+    }
+
+    /// For either side of a peer connection: the other side must be a node, under any host name.
+    pub fn peer_handshake(&self) -> Handshake {
+        Handshake::new(self.certificates.clone(), Port::Peer)
+    }
+
+    /// The listening side of [`Self::client_handshake`].
     pub fn server_config(&self) -> Arc<ServerConfig> {
-        let material = self.certificates().current();
-        let mut config = server_config(&material, material.clients.clone());
-        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec(), b"http/1.0".to_vec()];
-        Arc::new(config)
+        Arc::new(self.client_handshake().server_config())
     }
 
-    /// For the peer port: the other side must be a node.
+    /// The listening side of [`Self::peer_handshake`].
     pub fn peer_server_config(&self) -> Arc<ServerConfig> {
-        Arc::new(server_config(&self.certificates().current(), self.nodes.clone()))
+        Arc::new(self.peer_handshake().server_config())
     }
 
-    /// For dialling a peer: it must be a node, under any host name.
+    /// The dialling side of [`Self::peer_handshake`].
     pub fn peer_client_config(&self) -> Arc<ClientConfig> {
-        Arc::new(self.certificates().client_config_with(ServerVerifier::Node(self.nodes.clone())))
+        Arc::new(self.peer_handshake().client_config())
     }
 
     /// Who the other side of a completed handshake has proved to be, if it has shown a certificate.
     pub fn identity_of(&self, connection: &CommonState) -> Option<Identity> {
-        Identity::from_der(connection.peer_certificates()?.first()?, &self.nodes.roles)
+        Some(
+            Certificate::parse(connection.peer_certificates()?.first()?)?.identity(self.certificates.roles()),
+        )
     }
 }
 
@@ -102,22 +103,9 @@ impl NodeTls {
 impl PartialEq for NodeTls {
     fn eq(&self, other: &Self) -> bool {
         self.mode == other.mode
-            && self.nodes.roles == other.nodes.roles
+            && self.certificates.roles() == other.certificates.roles()
             && self.certificates().folder() == other.certificates().folder()
     }
 }
 
 impl Eq for NodeTls {}
-
-fn server_config(material: &Material, clients: Arc<dyn ClientCertVerifier>) -> ServerConfig {
-    let own = material.own.as_ref().expect("a node's folder is valid only with a certificate");
-    let mut config = ServerConfig::builder_with_provider(PROVIDER.clone())
-        .with_protocol_versions(&[&rustls::version::TLS13])
-        .expect("the provider supports TLS 1.3")
-        .with_client_cert_verifier(clients)
-        .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.key.clone())));
-    // A resumed session would skip the checks of expiry and revocation.
-    config.session_storage = Arc::new(NoServerSessionStorage {});
-    config.send_tls13_tickets = 0;
-    config
-}

@@ -1,5 +1,8 @@
 //! Real folders, and handshakes in memory.
 
+mod chains;
+mod revocation;
+
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -71,7 +74,8 @@ fn client(folder: &Path) -> ClientConfig {
 
 /// Shows a certificate and signs with a key, without any check.
 fn unchecked(certificate: &Path, key: &Path) -> Arc<SingleCertAndKey> {
-    let chain = vec![CertificateDer::from_pem_file(certificate.join(TLS_CRT)).unwrap()];
+    let chain =
+        CertificateDer::pem_file_iter(certificate.join(TLS_CRT)).unwrap().map(Result::unwrap).collect();
     let key =
         PROVIDER.key_provider.load_private_key(PrivateKeyDer::from_pem_file(key.join(TLS_KEY)).unwrap());
     Arc::new(CertifiedKey::new(chain, key.unwrap()).into())
@@ -83,6 +87,15 @@ fn handshake(
     host: &'static str,
     server: Arc<ServerConfig>,
 ) -> Result<Connection, String> {
+    raw_handshake(client, host, server)
+        .map_err(|error| explain(&io::Error::other(io::Error::other(error))).unwrap())
+}
+
+fn raw_handshake(
+    client: impl Into<Arc<ClientConfig>>,
+    host: &'static str,
+    server: Arc<ServerConfig>,
+) -> Result<Connection, rustls::Error> {
     let mut client =
         Connection::from(ClientConnection::new(client.into(), host.try_into().unwrap()).unwrap());
     let mut server = Connection::from(ServerConnection::new(server).unwrap());
@@ -93,16 +106,28 @@ fn handshake(
     Ok(server)
 }
 
-fn transfer(from: &mut Connection, to: &mut Connection) -> Result<(), String> {
+fn transfer(from: &mut Connection, to: &mut Connection) -> Result<(), rustls::Error> {
     let mut bytes = Vec::new();
     from.write_tls(&mut bytes).unwrap();
     let mut rest = &bytes[..];
     while !rest.is_empty() {
         to.read_tls(&mut rest).unwrap();
-        to.process_new_packets()
-            .map_err(|error| explain(&io::Error::other(io::Error::other(error))).unwrap())?;
+        to.process_new_packets()?;
     }
     Ok(())
+}
+
+/// Connects a client's folder to a node. Returns what the node has accepted, or its sentence about the refusal.
+fn connect(folder: &Path, node: &NodeTls) -> Result<AcceptedCertificate, String> {
+    connect_with(client(folder), node)
+}
+
+fn connect_with(client: ClientConfig, node: &NodeTls) -> Result<AcceptedCertificate, String> {
+    let listener = node.client_handshake();
+    match raw_handshake(client, "localhost", Arc::new(listener.server_config())) {
+        Ok(_) => Ok(listener.take_accepted().unwrap()),
+        Err(error) => Err(listener.explain(&error).unwrap()),
+    }
 }
 
 #[track_caller]
@@ -212,11 +237,14 @@ fn a_broken_file_is_named_and_changes_nothing() {
         (TLS_CRT, read(&n2, TLS_CRT)[..200].to_vec(), "tls.crt is damaged"),
         (TLS_CRT, read(&n2, TLS_KEY), "tls.crt has no certificate"),
         (TLS_CRT, b"\xff\xfe-\0".to_vec(), "UTF-16"),
+        (CA_CRT, [&read(&n2, CA_CRT)[..], b"\xff\xfe-\0-\0-\0"].concat(), "ca.crt is saved as UTF-16"),
+        (CA_CRT, [&read(&n2, CA_CRT)[..], b"\x30\x82\x01"].concat(), "ca.crt has binary data"),
+        (CA_CRT, [&read(&n2, CA_CRT)[40..], &read(&n2, CA_CRT)].concat(), "ca.crt is damaged"),
         (TLS_CRT, read(&ca.expired_node(), TLS_CRT), "tls.crt expired at"),
         (TLS_KEY, read(&n2, TLS_KEY), "tls.key does not match tls.crt"),
         (TLS_KEY, b"-----BEGIN ENCRYPTED PRIVATE KEY-----".to_vec(), "tls.key is encrypted"),
         (CA_CRT, read(other.0.path(), CA_CRT), "tls.crt is not issued by a trusted CA"),
-        (REVOKED_CRL, b"0000".to_vec(), "revoked.crl cannot be used"),
+        (REVOKED_CRL, b"0000".to_vec(), "revoked.crl has no revocation list"),
     ] {
         ca.node("n1");
         assert_eq!((n1.certificates().reload(), n1.certificates().reload_error()), (Ok(true), None));
@@ -267,7 +295,7 @@ fn a_client_shows_a_replaced_certificate_without_being_told() {
 }
 
 #[test]
-fn a_ca_reads_back_only_what_it_has_issued_and_is_never_overwritten() {
+fn a_ca_inspects_only_its_own_certificates_and_is_never_overwritten() {
     let ca = Ca::new();
     let subject = Subject::node("n1", &["*.Example.org", "[fd00::1]", " 10.0.0.1"]);
     assert_eq!(Ok(ca.1.inspect(&ca.issue(subject.clone())).unwrap().subject), subject);
@@ -296,5 +324,34 @@ fn mutated_files_never_panic_and_never_change_the_identity() {
         let _ = certificates.reload();
         assert_eq!(certificates.identity(), identity);
         fs::write(folder.join(name), original).unwrap();
+    }
+}
+
+#[test]
+fn pem_blocks_survive_any_joining_and_a_cut_never_drops_one_silently() {
+    let mut random = StdRng::seed_from_u64(1);
+    let glues = ["", "\n", "\r\n", "\r", " ", "\u{feff}", "\n# a note\n"];
+    for _ in 0..500 {
+        let ders: Vec<Vec<u8>> = (0..random.random_range(1..4))
+            .map(|_| (0..random.random_range(1..99)).map(|_| random.random()).collect())
+            .collect();
+        let mut glue = || glues[random.random_range(0..glues.len())];
+        let text: String = ders
+            .iter()
+            .map(|der| {
+                crate::pem::encode("X", der)
+                    .trim()
+                    .replace('\n', &glue().replace(|c: char| !c.is_whitespace(), ""))
+                    + glue()
+            })
+            .collect();
+        let read = |bytes| {
+            crate::pem::blocks(bytes, &["X"])
+                .map(|all| all.into_iter().map(|(_, der)| der).collect::<Vec<_>>())
+        };
+        assert_eq!(read(text.as_bytes()), Ok(ders.clone()), "{text}");
+        let cut = &text.as_bytes()[..random.random_range(0..text.len())];
+        let begun = String::from_utf8_lossy(cut).matches("-----BEGIN").count();
+        assert!(read(cut).is_err() || read(cut).unwrap() == ders[..begun], "{cut:?}");
     }
 }

@@ -33,12 +33,9 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Parses `http://HOST[:PORT]` or `https://HOST[:PORT]`. A path is ignored.
+    /// Parses `http://HOST[:PORT]` or `https://HOST[:PORT]`. A path, a user name and a password are ignored.
     pub fn parse(url: &str, credentials: &Credentials) -> Result<Self, TargetError> {
-        if url.contains('@') {
-            return Err(TargetError::Refused("a URL with credentials is no endpoint".into()));
-        }
-        let url = url.trim().trim_end_matches('/');
+        let url = holdfast_client::redact_endpoint(url);
         let malformed = || {
             TargetError::Refused(format!("`{url}` is no endpoint: it should look like http://127.0.0.1:7101"))
         };
@@ -91,11 +88,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_endpoint_is_an_http_url_without_credentials() {
+    fn an_endpoint_is_an_http_url_whose_password_is_never_shown() {
         let address = |url| Endpoint::parse(url, &Credentials::default()).map(|endpoint| endpoint.address);
         assert_eq!(&*address("http://[::1]:7101/").unwrap(), "[::1]:7101");
-        assert_eq!(&*address("http://n1").unwrap(), "n1:80");
-        for url in ["127.0.0.1:7101", "ftp://n1", "http://me:secret@n1", "n1", ""] {
+        assert_eq!(&*address("http://me:secret@n1").unwrap(), "n1:80");
+        for url in ["127.0.0.1:7101", "ftp://n1", "ftp://me:secret@n1", "n1", ""] {
             let error = address(url).unwrap_err().to_string();
             assert!(error.contains("no endpoint") && !error.contains("secret"), "{error}");
         }

@@ -1,4 +1,4 @@
-//! The access text, and the rights of this client.
+//! The access policy, and the rights of this client.
 
 use holdfast_api::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
 use reqwest::Method;
@@ -14,12 +14,12 @@ impl Client {
         self.call(Request::get("/v1/whoami")).await
     }
 
-    /// Reads the access text and its revision. It needs the right `admin`.
+    /// Reads the access policy and its revision. It needs the right `admin`.
     pub async fn access_text(&self) -> Result<Answer<AccessText>, CallError> {
         self.call(Request::get("/v1/access")).await
     }
 
-    /// Replaces the access text. `revision_conflict` means that its revision is no longer `replaces`.
+    /// Replaces the access policy. `revision_conflict` means that its revision is no longer `replaces`.
     pub async fn apply_access(&self, text: &str, replaces: u64) -> Result<Answer<AccessApplied>, CallError> {
         let body = ApplyAccessRequest { text: text.into(), replaces };
         self.call(Request::new(Method::PUT, "/v1/access", &body)).await

@@ -1,8 +1,9 @@
 //! One attempt: one token, and as many requests and endpoints as it takes.
 //!
-//! A waiting request is replaced when its node fails a readiness probe, or when the long poll is over. The old request
-//! stays open for a while, because closing it before the new one has arrived would give up the place in the queue. Only
-//! the answer to the newest request counts, because closing that request would give the grant back.
+//! A waiting request is replaced when its node fails a readiness probe, when the long poll is over, or when the client's
+//! certificate was renewed. The old request stays open for a while, because closing it before the new one has arrived
+//! would give up the place in the queue. Only the answer to the newest request counts, because closing that request would
+//! give the grant back.
 
 use std::time::Duration;
 
@@ -53,6 +54,8 @@ struct InFlight<'a, T> {
     at: usize,
     sent: Moment,
     wait: Duration,
+    /// The state of the certificate folder when it was sent.
+    generation: u64,
     answer: BoxFuture<'a, Result<Answer<T>, Failure>>,
 }
 
@@ -144,16 +147,22 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
         if self.requests.len() > 1 {
             self.requests.remove(0);
         }
-        self.requests.push(InFlight { at, sent: now, wait, answer });
+        self.requests.push(InFlight {
+            at,
+            sent: now,
+            wait,
+            generation: client.shared.transport.generation(),
+            answer,
+        });
         at
     }
 
-    /// Waits for the result of the newest request. Returns `None` when its long poll is over.
+    /// Waits for the result of the newest request. Returns `None` when it is to be replaced.
     async fn newest_answer(&mut self) -> Option<Result<Answer<T>, Failure>> {
         let (client, clock, long_poll) = (self.client, self.client.clock(), self.client.shared.long_poll);
         loop {
             let newest = self.requests.len() - 1;
-            let InFlight { at, sent, wait, .. } = self.requests[newest];
+            let InFlight { at, sent, wait, generation, .. } = self.requests[newest];
             let any_answer = async {
                 let answers = self.requests.iter_mut().map(|request| &mut request.answer);
                 let (result, index, _) = select_all(answers.collect::<Vec<_>>()).await;
@@ -170,6 +179,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
                 () = clock.sleep_until(sent.after(long_poll)), if wait > long_poll => return None,
                 () = clock.sleep_until(sent.after(OVERLAP)), if newest > 0 => drop(self.requests.remove(0)),
                 is_ready = next_probe(client, at), if wait > PROBE_EVERY => match is_ready {
+                    true if client.shared.transport.generation() != generation => return None,
                     true => (self.failing_since, self.had_contact) = (None, true),
                     false => return Some(Err(Failure::unknown_outcome("the node is not ready"))),
                 },

@@ -7,9 +7,9 @@ use holdfast_api::Member;
 
 use crate::client::Client;
 use crate::http::credentials::{ApiKey, Credentials};
-use crate::http::endpoint::parse_url;
+use crate::http::endpoint::{parse_url, redact_endpoint};
 use crate::http::request::Request;
-use crate::http::transport::{Transport, read_body, within};
+use crate::http::transport::{Tls, Transport, read_body, within};
 
 /// The HTTP status of a `GET` without credentials, or why there is none: see [`Credentials::probe`].
 pub async fn status_of(url: &str, within: Duration) -> Result<u16, String> {
@@ -18,7 +18,7 @@ pub async fn status_of(url: &str, within: Duration) -> Result<u16, String> {
 
 /// The body of a `GET` of an `http://` URL, or why there is none. Any status but 200 is an error.
 pub async fn text_of(url: &str, within: Duration) -> Result<String, String> {
-    text(url, get(&Transport::new(None, within), url, None, within).await?)
+    text(url, get(&Transport::new(Tls::None, within), url, None, within).await?)
 }
 
 impl Credentials {
@@ -27,9 +27,10 @@ impl Credentials {
     /// Without any credentials the server's certificate is not verified, as in the probes of Kubernetes.
     pub async fn probe(&self, url: &str, timeout: Duration) -> Result<u16, String> {
         let tls = match self {
-            _ if !is_https(url) => None,
-            Self { certificates: None, api_key: None } => Some(holdfast_tls::probe_client_config()),
-            _ => Some(self.tls_config().map_err(|error| error.to_string())?),
+            _ if !is_https(url) => Tls::None,
+            Self { certificates: Some(certificates), .. } => Tls::Folder(certificates.clone()),
+            Self { api_key: None, .. } => Tls::Fixed(Box::new(holdfast_tls::probe_client_config())),
+            _ => Tls::Fixed(Box::new(self.tls_config().map_err(|error| error.to_string())?)),
         };
         Ok(get(&Transport::new(tls, timeout), url, self.api_key.as_ref(), timeout).await?.0)
     }
@@ -62,9 +63,9 @@ async fn get(
     key: Option<&ApiKey>,
     timeout: Duration,
 ) -> Result<(u16, Bytes), String> {
-    parse_url(url).map_err(|error| error.to_string())?;
+    let url = parse_url(url).map_err(|error| error.to_string())?;
     let exchange = async {
-        let response = transport.send(url, &Request::get(""), key).await?;
+        let response = transport.send(url.as_str(), &Request::get(""), key).await?;
         Ok((response.status().as_u16(), read_body(response).await?))
     };
     within(timeout, exchange).await.map_err(|failure| format!("{url} is not answered: {failure}"))
@@ -73,6 +74,6 @@ async fn get(
 fn text(url: &str, (status, body): (u16, Bytes)) -> Result<String, String> {
     match status {
         200 => Ok(String::from_utf8_lossy(&body).into_owned()),
-        _ => Err(format!("{url} is answered with status {status}")),
+        _ => Err(format!("{} is answered with status {status}", redact_endpoint(url))),
     }
 }

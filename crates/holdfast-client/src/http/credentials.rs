@@ -4,12 +4,15 @@ use std::fmt;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use holdfast_tls::Certificates;
 use holdfast_tls::rustls::{self, ClientConfig};
 
 /// Longer text is no key. The limit also ends the read of a file that was named by mistake.
 const KEY_LEN_MAX: usize = 1024;
+const KEY_RELOAD_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What a client needs for a secured cluster. The default has nothing.
 #[derive(Clone, Debug, Default)]
@@ -62,7 +65,16 @@ impl Credentials {
 
 /// An API key, as `holdfast access key` prints it. `Debug` does not show it.
 #[derive(Clone)]
-pub struct ApiKey(String);
+pub struct ApiKey {
+    text: String,
+    file: Option<Arc<KeyFile>>,
+}
+
+struct KeyFile {
+    path: PathBuf,
+    /// When it was last read, and the last valid key in it.
+    latest: Mutex<(Instant, String)>,
+}
 
 impl ApiKey {
     /// Checks the form of a key. Surrounding white space and a byte order mark are ignored.
@@ -70,8 +82,17 @@ impl ApiKey {
         Self::parse(text.as_ref(), "the text")
     }
 
-    /// Reads a file that contains only the key.
+    /// Reads a file that contains only the key. When the file gets another valid key, a client sends that one.
     pub fn from_file(path: &Path) -> Result<Self, CredentialsError> {
+        let Self { text, .. } = Self::read(path)?;
+        // A pipe can be read only once.
+        let file = path
+            .is_file()
+            .then(|| KeyFile { path: path.to_owned(), latest: Mutex::new((Instant::now(), text.clone())) });
+        Ok(Self { text, file: file.map(Arc::new) })
+    }
+
+    fn read(path: &Path) -> Result<Self, CredentialsError> {
         let mut bytes = Vec::new();
         let name = path.to_string_lossy();
         match File::open(path).and_then(|file| file.take(2 * KEY_LEN_MAX as u64).read_to_end(&mut bytes)) {
@@ -85,7 +106,20 @@ impl ApiKey {
 
     /// The secret text.
     pub fn expose(&self) -> &str {
-        &self.0
+        &self.text
+    }
+
+    /// The key to send now.
+    pub(crate) fn latest(&self) -> String {
+        let Some(file) = &self.file else { return self.text.clone() };
+        let (read_at, text) = &mut *file.latest.lock().expect("no holder panics");
+        if read_at.elapsed() >= KEY_RELOAD_INTERVAL {
+            *read_at = Instant::now();
+            if let Ok(key) = Self::read(&file.path) {
+                *text = key.text;
+            }
+        }
+        text.clone()
     }
 
     fn parse(text: &str, source: &str) -> Result<Self, CredentialsError> {
@@ -93,12 +127,12 @@ impl ApiKey {
         let problem = match key {
             "" => "it is empty",
             _ if key.contains('\0') => "it is binary or UTF-16, not UTF-8",
-            _ if key.starts_with("sha256:") => "it is the hash of a key, which belongs in the access text",
+            _ if key.starts_with("sha256:") => "it is the hash of a key, which belongs in the access policy",
             _ if !key.starts_with("hfk_") => "it does not begin with hfk_",
             _ if key.len() > KEY_LEN_MAX || !key.bytes().all(|byte| byte.is_ascii_graphic()) => {
                 "it has more text than the key"
             }
-            _ => return Ok(Self(key.into())),
+            _ => return Ok(Self { text: key.into(), file: None }),
         };
         Err(CredentialsError(format!(
             "{source} is no API key: {problem}. Use only the key that `holdfast access key NAME` printed"

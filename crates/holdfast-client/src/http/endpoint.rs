@@ -32,16 +32,35 @@ impl EndpointError {
     }
 }
 
-/// Parses an `http://` or `https://` URL without credentials.
+/// Parses an `http://` or `https://` URL. A user name and a password in it are dropped: they are never sent or shown.
 pub(crate) fn parse_url(text: &str) -> Result<Url, EndpointError> {
     let has_scheme = ["http://", "https://"].iter().any(|scheme| text.to_lowercase().starts_with(scheme));
     let why = match Url::parse(text) {
         _ if !has_scheme => "it must begin with http:// or https://".into(),
-        Ok(url) if url.username().is_empty() && url.password().is_none() => return Ok(url),
-        Ok(_) => "a URL must not contain credentials (put an API key into a file or HOLDFAST_API_KEY)".into(),
+        Ok(mut url) => {
+            // Both fail only for a URL without a host, which these schemes do not allow.
+            let _ = (url.set_username(""), url.set_password(None));
+            return Ok(url);
+        }
         Err(error) => error.to_string(),
     };
     Err(EndpointError::malformed(text, why))
+}
+
+/// Parses the base URL of a node or a proxy.
+pub(crate) fn parse_endpoint(text: &str) -> Result<Url, EndpointError> {
+    match parse_url(text.trim())? {
+        url if url.query().is_none() && url.fragment().is_none() => Ok(url),
+        _ => Err(EndpointError::malformed(text.trim(), "it must have no query")),
+    }
+}
+
+/// An endpoint for a message: without the user name and the password that it may have.
+pub fn redact_endpoint(text: &str) -> String {
+    match parse_url(text.trim()) {
+        Ok(url) => url.as_str().trim_end_matches('/').to_owned(),
+        Err(_) => text.rsplit('@').next().unwrap_or_default().to_owned(),
+    }
 }
 
 /// The base URLs of nodes or proxies. All calls use the current one until it fails.
@@ -53,12 +72,7 @@ pub(crate) struct Endpoints {
 }
 
 impl Endpoints {
-    pub(crate) fn parse(texts: &[impl AsRef<str>]) -> Result<Self, EndpointError> {
-        let parse = |text: &str| match parse_url(text)? {
-            url if url.query().is_none() && url.fragment().is_none() => Ok(url),
-            _ => Err(EndpointError::malformed(text, "it must have no query")),
-        };
-        let urls = texts.iter().map(|text| parse(text.as_ref().trim())).collect::<Result<Vec<_>, _>>()?;
+    pub(crate) fn new(urls: Vec<Url>) -> Result<Self, EndpointError> {
         if urls.is_empty() {
             return Err(EndpointError::None);
         }
@@ -95,6 +109,11 @@ impl Endpoints {
             self.current.compare_exchange(at, (at + 1) % self.len(), Ordering::Relaxed, Ordering::Relaxed);
     }
 
+    /// Stays with an endpoint that has answered after the call had moved on.
+    pub(crate) fn return_to(&self, at: usize) {
+        self.current.store(at, Ordering::Relaxed);
+    }
+
     pub(crate) fn record_answer(&self, at: usize, now: Moment) {
         self.last_answers.lock().expect("no holder panics")[at] = Some(now);
     }
@@ -108,25 +127,29 @@ impl Endpoints {
 mod tests {
     use super::*;
 
+    fn parse(texts: &[&str]) -> Result<Endpoints, EndpointError> {
+        Endpoints::new(texts.iter().map(|text| parse_endpoint(text)).collect::<Result<_, _>>()?)
+    }
+
     #[test]
     fn a_bad_endpoint_is_refused_with_an_example_and_without_its_secrets() {
         for text in
-            ["", "a:7101", "ftp://a", "http://", "http://a/?key=secret", "https://u:secret@a", "secret@a"]
+            ["", "a:7101", "ftp://a", "http://", "http://a/?key=secret", "https://u:secret@a:x", "secret@a"]
         {
-            let error = Endpoints::parse(&[text]).unwrap_err().to_string();
+            let error = parse(&[text]).unwrap_err().to_string();
             assert!(error.contains("http://127.0.0.1:7101") && !error.contains("secret"), "{text}: {error}");
         }
-        assert_eq!(Endpoints::parse(&[""; 0]).unwrap_err(), EndpointError::None);
+        assert_eq!(parse(&[""; 0]).unwrap_err(), EndpointError::None);
     }
 
     #[test]
     fn a_path_before_the_api_is_kept() {
-        assert_eq!(Endpoints::parse(&["http://proxy:81/locks/"]).unwrap().url(0), "http://proxy:81/locks");
+        assert_eq!(parse(&["http://proxy:81/locks/"]).unwrap().url(0), "http://proxy:81/locks");
     }
 
     #[test]
     fn two_calls_that_fail_at_one_endpoint_fail_over_once() {
-        let endpoints = Endpoints::parse(&["http://a", "http://b", "http://c"]).unwrap();
+        let endpoints = parse(&["http://a", "http://b", "http://c"]).unwrap();
         endpoints.fail_over(0);
         endpoints.fail_over(0);
         assert_eq!(endpoints.current(), 1);

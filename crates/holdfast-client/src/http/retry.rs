@@ -13,31 +13,49 @@ use crate::time::clock::Moment;
 pub(crate) struct RetryPolicy {
     /// The deadline of the call.
     pub(crate) until: Moment,
-    /// The timeout of the first request. It doubles with each retry, up to `timeout_max`.
+    /// The timeout of the first request. It doubles after each one that times out, up to `timeout_max`.
     pub(crate) first_timeout: Duration,
     pub(crate) timeout_max: Duration,
     pub(crate) pause_max: Duration,
     /// Whether a request is sent again although it may have had its effect.
     pub(crate) is_idempotent: bool,
+    /// The deadline is the end of a lease. One request then gets only a part of the time that is left. It stays open
+    /// while the next node is asked, because the cluster may be merely slow.
+    pub(crate) is_renewal: bool,
 }
 
 impl RetryPolicy {
+    const TIMEOUT_MIN: Duration = Duration::from_millis(30);
     pub(crate) const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
     /// A running node answers within 5 s, whatever happens to the cluster.
     pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(6);
 
     pub(crate) fn until(until: Moment) -> Self {
         let (first_timeout, timeout_max) = (Self::FIRST_TIMEOUT, Self::TIMEOUT_MAX);
-        Self { until, first_timeout, timeout_max, pause_max: backoff::PAUSE_MAX, is_idempotent: true }
+        Self {
+            until,
+            first_timeout,
+            timeout_max,
+            pause_max: backoff::PAUSE_MAX,
+            is_idempotent: true,
+            is_renewal: false,
+        }
     }
 
     /// Shorter timeouts and pauses, so that several requests fit into the rest of a lease.
     pub(crate) fn renewal(until: Moment, ttl: Duration) -> Self {
         Self {
-            first_timeout: (ttl / 10).clamp(Duration::from_millis(30), Self::FIRST_TIMEOUT),
+            first_timeout: (ttl / 10).clamp(Self::TIMEOUT_MIN, Self::FIRST_TIMEOUT),
             pause_max: (ttl / 10).clamp(Duration::from_millis(10), backoff::PAUSE_MAX),
+            is_renewal: true,
             ..Self::until(until)
         }
+    }
+
+    /// How long to wait for one request before the next node is asked.
+    pub(crate) fn patience(&self, timeout: Duration, time_left: Duration) -> Duration {
+        let share = if self.is_renewal { (time_left / 3).max(Self::TIMEOUT_MIN) } else { time_left };
+        timeout.min(share).min(time_left)
     }
 }
 

@@ -1,10 +1,12 @@
 //! Sends one HTTP request, without retries.
 
 use std::error::Error;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_tls::rustls::ClientConfig;
+use holdfast_tls::{Certificates, Handshake};
 use reqwest::Response;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 
@@ -21,11 +23,39 @@ const DEAD_PEER_AFTER: Duration = Duration::from_secs(5);
 
 /// A connection pool. Dropping a request closes its connection, which makes the service cancel a wait.
 #[derive(Debug)]
-pub(crate) struct Transport(reqwest::Client);
+pub(crate) struct Transport {
+    tls: Tls,
+    connect_timeout: Duration,
+    pool: Mutex<Pool>,
+}
 
-impl Transport {
-    /// Without `tls` no CA is trusted, so plain HTTP needs no CA files.
-    pub(crate) fn new(tls: Option<ClientConfig>, connect_timeout: Duration) -> Self {
+/// How `https://` connections are secured.
+#[derive(Debug)]
+pub(crate) enum Tls {
+    /// No CA is trusted, so plain HTTP needs no CA files.
+    None,
+    Fixed(Box<ClientConfig>),
+    Folder(Certificates),
+}
+
+/// The connections that were made with one state of the certificate folder.
+#[derive(Clone, Debug)]
+struct Pool {
+    client: reqwest::Client,
+    handshake: Option<Handshake>,
+    generation: u64,
+}
+
+impl Tls {
+    fn generation(&self) -> u64 {
+        let Self::Folder(certificates) = self else { return 0 };
+        certificates.reload_if_due();
+        certificates.generation()
+    }
+}
+
+impl Pool {
+    fn new(tls: &Tls, generation: u64, connect_timeout: Duration) -> Self {
         let builder = reqwest::Client::builder()
             .user_agent(concat!("holdfast-client/", env!("CARGO_PKG_VERSION")))
             // Tokens and keys go to the endpoints only, and the caller must know of every request that was sent.
@@ -42,11 +72,44 @@ impl Transport {
             .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
         #[cfg(any(target_os = "android", target_os = "fuchsia", target_os = "linux"))]
         let builder = builder.tcp_user_timeout(DEAD_PEER_AFTER);
-        let builder = match tls {
+        let (config, handshake) = match tls {
+            Tls::None => (None, None),
+            Tls::Fixed(config) => (Some(ClientConfig::clone(config)), None),
+            Tls::Folder(certificates) => {
+                let handshake = certificates.handshake();
+                (Some(handshake.client_config()), Some(handshake))
+            }
+        };
+        let builder = match config {
             Some(config) => builder.tls_backend_preconfigured(config),
             None => builder.tls_certs_only([]),
         };
-        Self(builder.build().expect("these settings are valid and read no files"))
+        Self {
+            client: builder.build().expect("these settings are valid and read no files"),
+            handshake,
+            generation,
+        }
+    }
+}
+
+impl Transport {
+    pub(crate) fn new(tls: Tls, connect_timeout: Duration) -> Self {
+        Self { pool: Mutex::new(Pool::new(&tls, tls.generation(), connect_timeout)), tls, connect_timeout }
+    }
+
+    /// Rises when the certificate folder changes.
+    pub(crate) fn generation(&self) -> u64 {
+        self.tls.generation()
+    }
+
+    /// After a change of the folder no request uses an old connection, whose certificate may soon expire.
+    fn pool(&self) -> Pool {
+        let generation = self.generation();
+        let mut pool = self.pool.lock().expect("no holder panics");
+        if pool.generation < generation {
+            *pool = Pool::new(&self.tls, generation, self.connect_timeout);
+        }
+        pool.clone()
     }
 
     /// Returns when the head of the response has arrived.
@@ -57,14 +120,19 @@ impl Transport {
         key: Option<&ApiKey>,
     ) -> Result<Response, Failure> {
         let url = format!("{base}{}", request.path);
-        let mut builder = self.0.request(request.method.clone(), url).header(ACCEPT, "application/json");
+        let Pool { client, handshake, .. } = self.pool();
+        let mut builder = client.request(request.method.clone(), url).header(ACCEPT, "application/json");
         if let Some(key) = key {
-            builder = builder.bearer_auth(key.expose());
+            builder = builder.bearer_auth(key.latest());
         }
         if let Some(json) = &request.json {
             builder = builder.header(CONTENT_TYPE, "application/json").body(json.clone());
         }
-        builder.send().await.map_err(|error| match holdfast_tls::explain(&error) {
+        let explain = |error: &reqwest::Error| match &handshake {
+            Some(handshake) => handshake.explain(error),
+            None => holdfast_tls::explain(error),
+        };
+        builder.send().await.map_err(|error| match explain(&error) {
             Some(why) => Failure::Tls(why),
             None if error.is_connect() || error.is_builder() => Failure::NotConnected(causes(&error)),
             None => Failure::unknown_outcome(causes(&error)),

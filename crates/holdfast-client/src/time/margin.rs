@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_margin_is_a_twentieth_within_limits_and_grows_with_the_drift_of_clocks() {
+    fn the_safety_margin_is_a_twentieth_and_grows_with_clock_drift() {
         let ms = Duration::from_millis;
         assert_eq!(safety_margin(ms(100)), Duration::from_micros(20_100));
         assert_eq!(safety_margin(ms(2_000)), ms(102));

@@ -32,7 +32,7 @@ async fn a_node_with_a_bad_certificate_is_skipped() {
 }
 
 #[tokio::test]
-async fn a_refused_handshake_ends_every_kind_of_call_at_once_and_names_the_certificate() {
+async fn a_refused_tls_handshake_ends_any_call_and_names_the_certificate() {
     let (ours, theirs, trusting) = (Pki::new(), Pki::new(), Pki::new());
     let ca = |pki: &Pki| std::fs::read_to_string(pki.client_folder().join("ca.crt")).unwrap();
     std::fs::write(trusting.client_folder().join("ca.crt"), ca(&trusting) + &ca(&ours)).unwrap();
@@ -65,6 +65,30 @@ async fn a_key_is_sent_in_the_header_and_never_printed_or_redirected() {
     assert!(matches!(error, CallError::Protocol(_)) && elsewhere.all().is_empty(), "{error}");
     assert_eq!(fake.all()[0].authorization.as_deref(), Some("Bearer hfk_secret"));
     assert!(!format!("{builder:?} {client:?} {error:?}").contains("secret"));
+}
+
+#[tokio::test]
+async fn a_password_in_an_endpoint_is_accepted_and_never_sent_or_printed() {
+    let fake = Fake::replying([problem(409, "held"), Reply::HangUp]).await;
+    let builder = Client::builder().endpoints([fake.url().replace("://", "://me:secret@")]);
+    let client = builder.clone().timeout(Duration::from_secs(2)).build().unwrap();
+    assert!(matches!(client.cluster().await, Err(CallError::Refused(_))));
+    let error = client.cluster().await.unwrap_err();
+    assert_eq!(fake.all()[0].authorization, None);
+    assert!(error.to_string().contains(&fake.url()), "{error}");
+    assert!(!format!("{builder:?} {client:?} {error:?}").contains("secret"));
+}
+
+#[tokio::test]
+async fn a_holder_renews_with_a_replaced_key_file() {
+    let (fake, file) =
+        (Fake::start(|seen| agree(seen, 3_000)).await, tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&file, "hfk_old").unwrap();
+    let client = Client::builder().endpoints([fake.url()]).api_key(ApiKey::from_file(file.path()).unwrap());
+    let _guard = hold(&client.build().unwrap(), Duration::from_secs(3)).await;
+    std::fs::write(&file, "hfk_new").unwrap();
+    fake.until_seen("renew", 2).await;
+    assert_eq!(fake.seen("renew")[1].authorization.as_deref(), Some("Bearer hfk_new"));
 }
 
 #[test]
@@ -105,7 +129,7 @@ async fn a_pause_beyond_the_deadline_is_a_refusal_unless_the_outcome_is_unknown(
 }
 
 #[tokio::test]
-async fn a_guard_whose_renewals_are_denied_lasts_until_its_deadline_and_retries_rarely() {
+async fn a_forbidden_renewal_is_retried_rarely_until_the_deadline() {
     let fake =
         Fake::start(|seen| if seen.action == "renew" { problem(403, "forbidden") } else { agree(seen, 0) })
             .await;

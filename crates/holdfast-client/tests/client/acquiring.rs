@@ -8,7 +8,7 @@ use crate::fake::{Fake, grant, problem, released};
 use crate::{LONG, SHORT, client, request};
 
 #[tokio::test]
-async fn a_grant_that_arrives_after_its_lease_is_reported_as_lost_and_given_back() {
+async fn a_grant_that_arrives_after_its_lease_is_lost_and_released() {
     let fake = Fake::start(|seen| match seen.action.as_str() {
         "acquire" => grant(seen, 7).later(SHORT * 2),
         _ => released(7),
@@ -30,7 +30,7 @@ async fn a_token_of_the_callers_own_is_never_replaced() {
 }
 
 #[tokio::test]
-async fn a_busy_lock_and_an_ended_wait_are_errors_of_their_own_and_give_no_guard() {
+async fn busy_and_wait_timeout_are_distinct_errors() {
     let fake = Fake::start(|_| problem(409, "held")).await;
     let error = request(&client(&[&fake]), LONG).acquire().await.unwrap_err();
     assert!(matches!(error, AcquireError::Busy { .. }), "{error}");

@@ -10,7 +10,7 @@ use crate::fake::{Fake, Reply, problem};
 use crate::{agreeing, client};
 
 #[tokio::test]
-async fn a_call_goes_on_to_the_next_endpoint_when_a_node_is_gone_and_stays_there() {
+async fn a_call_fails_over_to_the_next_endpoint_and_stays_there() {
     let gone = Fake::start(|_| Reply::Hang).await.url();
     let fake = agreeing(crate::LONG).await;
     let client = Client::builder().endpoints([gone, fake.url()]).build().unwrap();
@@ -31,9 +31,9 @@ async fn a_frozen_node_holds_a_call_up_for_about_a_second() {
 }
 
 #[tokio::test]
-async fn a_stranger_that_answers_garbage_is_left_for_a_node() {
+async fn an_endpoint_that_answers_garbage_causes_a_failover() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let stranger = format!("http://{}", listener.local_addr().unwrap());
+    let garbage_url = format!("http://{}", listener.local_addr().unwrap());
     let garbage = tokio::spawn(async move {
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();
@@ -42,7 +42,7 @@ async fn a_stranger_that_answers_garbage_is_left_for_a_node() {
         }
     });
     let fake = agreeing(crate::LONG).await;
-    let client = Client::builder().endpoints([stranger, fake.url()]).build().unwrap();
+    let client = Client::builder().endpoints([garbage_url, fake.url()]).build().unwrap();
     client.acquire("db", &Acquire::default()).await.unwrap();
     garbage.abort();
 }
@@ -57,7 +57,7 @@ async fn a_web_site_in_place_of_a_node_is_named_instead_of_asked_for_ever() {
 }
 
 #[tokio::test]
-async fn an_unreachable_cluster_ends_a_call_in_time_and_tells_that_nothing_was_done() {
+async fn a_call_to_an_unreachable_cluster_times_out_without_effect() {
     let gone = Fake::start(|_| Reply::Hang).await.url();
     let client = Client::builder().endpoints([gone]).timeout(Duration::from_millis(300)).build().unwrap();
     let began = Instant::now();
@@ -68,7 +68,7 @@ async fn an_unreachable_cluster_ends_a_call_in_time_and_tells_that_nothing_was_d
 }
 
 #[tokio::test]
-async fn an_unanswered_call_names_every_endpoint_and_says_once_what_became_of_it() {
+async fn an_unanswered_call_names_each_endpoint_and_its_outcome_once() {
     let detail = "no leader is elected. Nothing was done; it is safe to repeat.";
     let problem = format!(r#"{{"code":"no_leader","detail":"{detail}"}}"#);
     let leaderless = Fake::start(move |_| Reply::Body(503, problem.clone())).await;

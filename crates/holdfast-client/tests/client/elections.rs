@@ -34,7 +34,7 @@ async fn a_campaign_waits_says_its_value_and_keeps_the_lead() {
 }
 
 #[tokio::test]
-async fn a_campaign_without_a_wait_is_told_that_somebody_leads() {
+async fn a_campaign_without_a_wait_fails_while_there_is_a_leader() {
     let fake = answering("campaign", problem(409, "held")).await;
     let election = client(&[&fake]).election("db").wait(Duration::ZERO);
     assert!(matches!(election.campaign(Value::Null).await, Err(AcquireError::Busy { .. })));
@@ -90,7 +90,7 @@ async fn renewals_rest_while_a_hand_over_is_under_way() {
 }
 
 #[tokio::test]
-async fn a_hand_over_that_nobody_answers_ends_with_the_lead() {
+async fn an_unanswered_hand_over_ends_when_the_lead_is_lost() {
     let ttl = Duration::from_secs(1);
     let fake = answering("hand-over", Reply::Hang).await;
     let mut lead = leads(&fake, ttl).await;

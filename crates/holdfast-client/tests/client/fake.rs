@@ -156,6 +156,12 @@ impl Pki {
         Self(folder)
     }
 
+    /// Replaces the client's certificate by one with another name.
+    pub(crate) fn renew_client_as(&self, name: &str) {
+        let ca = Authority::open(self.0.path()).unwrap();
+        ca.issue(&Subject::client(name).unwrap(), Validity::days(1), &self.client_folder()).unwrap();
+    }
+
     pub(crate) fn client_folder(&self) -> PathBuf {
         self.0.path().join("billing")
     }

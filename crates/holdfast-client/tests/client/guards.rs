@@ -36,7 +36,7 @@ async fn a_node_that_dies_under_a_holder_is_not_noticed_by_it() {
 }
 
 #[tokio::test]
-async fn two_guards_of_one_client_have_secrets_of_their_own_and_travel_between_tasks() {
+async fn guards_have_distinct_tokens_and_move_between_tasks() {
     fn travels<T: Send + Sync + 'static>() {}
     travels::<Guard>();
     let fake = agreeing(LONG).await;
@@ -51,7 +51,7 @@ async fn two_guards_of_one_client_have_secrets_of_their_own_and_travel_between_t
 }
 
 #[tokio::test]
-async fn a_dropped_guard_renews_no_more_and_those_who_watch_it_are_told() {
+async fn a_dropped_guard_stops_renewing_and_notifies_its_watchers() {
     let fake = agreeing(SHORT).await;
     let client = client(&[&fake]);
     let guard = hold(&client, SHORT).await;
@@ -66,7 +66,7 @@ async fn a_dropped_guard_renews_no_more_and_those_who_watch_it_are_told() {
 
 /// Attempts and holds that are cancelled around the moment of the grant leave neither tasks nor renewals behind.
 #[test]
-fn nothing_renews_a_hold_whose_attempt_was_cancelled_or_whose_guard_was_released() {
+fn a_cancelled_or_released_hold_is_not_renewed() {
     let server = tokio::runtime::Runtime::new().unwrap();
     let fake = server.block_on(Fake::start(|seen| {
         let delay = Duration::from_micros(500 * (seen.at.elapsed().subsec_nanos() as u64 % 6));

@@ -10,7 +10,7 @@ use crate::fake::{Fake, Reply, agree, problem};
 use crate::{SHORT, agreeing, client, hold};
 
 #[tokio::test]
-async fn whatever_keeps_renewals_from_being_confirmed_the_loss_is_told_before_the_lease_is_over() {
+async fn any_failure_of_renewals_reports_the_loss_before_the_lease_ends() {
     let kinds = [
         problem(503, "no_leader"),
         problem(504, "unknown_outcome"),
@@ -41,7 +41,7 @@ async fn whatever_keeps_renewals_from_being_confirmed_the_loss_is_told_before_th
 }
 
 #[tokio::test]
-async fn the_loss_is_told_in_time_when_nobody_answers_any_more() {
+async fn the_loss_is_reported_in_time_when_no_node_answers() {
     let fake = agreeing(SHORT).await;
     let client = client(&[&fake]);
     let guard = hold(&client, SHORT).await;

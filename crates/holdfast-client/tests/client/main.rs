@@ -5,6 +5,8 @@
 mod access;
 mod acquiring;
 mod calls;
+mod certificate_cases;
+mod certificates;
 mod conformance;
 mod elections;
 mod fake;

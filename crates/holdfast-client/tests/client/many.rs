@@ -35,7 +35,7 @@ async fn one_guard_acquires_renews_and_releases_all_of_them() {
 }
 
 #[tokio::test]
-async fn the_loss_of_one_lock_is_the_loss_of_the_guard_and_the_others_are_given_back() {
+async fn losing_one_of_many_locks_loses_the_guard_and_releases_the_rest() {
     let fake = Fake::start(|seen| match seen.path.as_str() {
         "/v1/renew" => problem(409, "lease_forced"),
         _ => agree(seen, 400),
@@ -63,7 +63,7 @@ async fn an_attempt_that_is_stopped_gives_back_all_of_them() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_right_is_refused_before_anything_is_sent() {
+async fn invalid_arguments_are_refused_before_a_request_is_sent() {
     let fake = agreeing(LONG).await;
     let client = client(&[&fake]);
     let too_many: Vec<_> = (0..65).map(|n| n.to_string()).collect();

@@ -24,7 +24,7 @@ async fn a_release_after_the_lease_is_over_takes_one_request_and_says_so() {
 }
 
 #[tokio::test]
-async fn a_release_that_failed_can_be_repeated_and_stops_the_renewals_all_the_same() {
+async fn a_failed_release_stops_the_renewals_and_can_be_repeated() {
     let ttl = Duration::from_secs(2);
     let fake = Fake::start(|seen| match seen.action.as_str() {
         "release" => problem(503, "no_leader"),

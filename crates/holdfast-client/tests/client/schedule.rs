@@ -88,7 +88,7 @@ fn runs(interval_ms: u64, jitter_ms: u64, machines: u64, seed: u64, terms: HoldO
 }
 
 #[test]
-fn each_interval_has_one_run_on_any_number_of_machines_whose_ticks_jitter() {
+fn each_interval_has_one_run_despite_jitter_on_many_machines() {
     let schedules = [
         (5 * SECOND, SECOND),
         (60 * SECOND, 15 * SECOND),

@@ -81,7 +81,7 @@ async fn an_end_that_is_not_confirmed_may_be_asked_for_again() {
 }
 
 #[tokio::test]
-async fn an_acquire_in_a_session_that_is_over_says_so_and_the_session_learns_of_it() {
+async fn an_acquire_in_an_ended_session_fails_and_marks_the_session_lost() {
     let fake = keeping(LONG).await;
     let client = client(&[&fake]);
     let session = open(&client, LONG).await;
@@ -111,7 +111,7 @@ async fn a_grant_that_comes_when_the_session_is_lost_is_given_back() {
 }
 
 #[tokio::test]
-async fn a_lead_in_a_session_is_renewed_by_the_session_alone_also_after_a_hand_over_that_failed() {
+async fn only_the_session_renews_its_lead_also_after_a_failed_hand_over() {
     let ttl = Duration::from_secs(2);
     let fake = Fake::start(move |seen| match seen.action.as_str() {
         "hand-over" => problem(409, "no_such_candidate"),
@@ -147,7 +147,7 @@ async fn many_locks_at_once_are_kept_by_no_session() {
 }
 
 #[tokio::test]
-async fn a_renewal_of_the_session_ends_only_the_guard_whose_hold_was_forced() {
+async fn a_session_renewal_ends_only_the_force_released_guard() {
     let ttl = Duration::from_secs(6);
     let fake = Fake::start(move |seen| {
         let Reply::Body(status, body) = keep(seen, ttl) else { panic!("every call is answered") };

@@ -12,7 +12,7 @@ use crate::fake::{Fake, Reply, agree, grant};
 use crate::{LONG, client, request};
 
 #[tokio::test]
-async fn a_wait_of_two_hours_outlives_the_longest_wait_of_one_request_and_keeps_its_token() {
+async fn a_wait_of_two_hours_spans_many_requests_with_one_token() {
     let ahead_s = Arc::new(AtomicU64::new(0));
     let (began, added) = (Instant::now(), ahead_s.clone());
     let clock =
@@ -78,7 +78,7 @@ async fn an_endless_wait_for_a_cluster_that_is_not_there_comes_to_an_end() {
 }
 
 #[tokio::test]
-async fn a_quiet_request_is_asked_again_with_the_same_token_and_the_older_one_is_let_go() {
+async fn a_long_poll_repeats_with_the_same_token_and_closes_the_old_request() {
     let mut acquires = 0;
     let fake = Fake::start(move |seen| match seen.action.as_str() {
         "acquire" => {
@@ -98,7 +98,7 @@ async fn a_quiet_request_is_asked_again_with_the_same_token_and_the_older_one_is
 }
 
 #[tokio::test]
-async fn a_clients_own_limit_holds_whatever_the_nodes_do() {
+async fn the_clients_deadline_holds_against_any_answer_of_the_nodes() {
     const LIMIT: Duration = Duration::from_secs(1);
     let frozen = [Fake::start(|_| Reply::Hang).await, Fake::start(|_| Reply::Hang).await];
     let client = Client::builder().endpoints(frozen.iter().map(Fake::url)).timeout(LIMIT).build().unwrap();

@@ -65,11 +65,12 @@ async fn connect(link: &Link) -> Result<TcpStream, DialError> {
 /// Starts TLS if this node has certificates. A peer without any hangs up, and `tls = "both"` then dials it in plain.
 async fn secure(link: &Link, stream: TcpStream) -> Result<PeerStream, DialError> {
     let Some(tls) = &link.peering.tls else { return Ok(PeerStream::Plain(stream)) };
-    let error = match PeerStream::connect(tls, stream).await {
+    let handshake = tls.peer_handshake();
+    let error = match PeerStream::connect(handshake.clone(), stream).await {
         Ok(stream) => return Ok(stream),
         Err(error) => error,
     };
-    match (certificate_refusal(&error), tls.mode()) {
+    match (certificate_refusal(&handshake, &error), tls.mode()) {
         // A fallback would hide the wrong certificate until `tls = "only"`.
         (Some(refusal), _) => Err(DialError::Rejected(refusal)),
         (None, TlsMode::Both) => connect(link).await.map(PeerStream::Plain),

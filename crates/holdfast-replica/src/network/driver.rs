@@ -9,7 +9,7 @@ use super::dial::{Connection, DialError, dial};
 use super::frame::{Frame, FrameError, FrameRole};
 use super::limits::BATCH_BYTES;
 use super::link::Link;
-use super::refusal::RefusalReason;
+use super::refusal::{Refusal, RefusalReason};
 use super::stream::{FrameReader, ReadError};
 use super::tls::{WriteHalf, send};
 use crate::runtime::env::{CallError, PeerAddress};
@@ -46,6 +46,8 @@ enum End {
     Closed,
     #[error("this node has joined a cluster and needs a new handshake")]
     JoinedCluster,
+    #[error("{}", .0.text)]
+    Certificate(Refusal),
 }
 
 async fn run_connection(link: &Link, connection: Connection) -> End {
@@ -53,12 +55,14 @@ async fn run_connection(link: &Link, connection: Connection) -> End {
     link.peering.lane_stats(link.lane).connects.add(1);
     link.counters.connects.add(1);
     let _connected = link.counters.connected();
+    let certificate_invalid = stream.certificate_invalid();
     let (read, write) = stream.into_split();
     let reader = FrameReader::new(read, link.lane, link.peering.stats());
     tokio::select! {
         end = read_answers(link, reader) => end,
         end = write_requests(link, write) => end,
         () = link.peering.identity.needs_new_handshake(ours.cluster, theirs.cluster) => End::JoinedCluster,
+        refusal = certificate_invalid => End::Certificate(refusal),
     }
 }
 
@@ -113,6 +117,7 @@ fn ended(link: &Link, end: &End) {
             link.peering.warn_throttled(format!("node {node}"), "frame", error)
         }
         End::Read(ReadError::Closed | ReadError::Io(_)) | End::Write(_) => link.peering.lost(node),
+        End::Certificate(refusal) => link.peering.on_certificate_invalid(node, refusal),
         End::Closed | End::JoinedCluster => {}
     }
 }

@@ -162,6 +162,11 @@ impl Peering {
         self.warn_throttled(source, refusal.reason.name(), &refusal.text);
     }
 
+    /// Logs that a connection was closed for the peer's certificate. A peer with a renewed one connects again at once.
+    pub(super) fn on_certificate_invalid(&self, node: NodeId, refusal: &Refusal) {
+        self.warn_throttled(format!("node {node}"), "certificate", format!("closed: {}", refusal.text));
+    }
+
     /// Logs a warning at most once a minute for each source and reason.
     pub(super) fn warn_throttled(&self, source: impl Display, reason: &'static str, text: impl Display) {
         let source = source.to_string();

@@ -22,6 +22,7 @@ use super::driver::recycle;
 use super::frame::{self, Frame, FrameError, FrameRole};
 use super::limits::{BATCH_BYTES, DRAIN_TIMEOUT, IN_FLIGHT_MAX, IN_FLIGHT_PIECE, body_len_max};
 use super::peering::Peering;
+use super::refusal::Refusal;
 use super::stats::LaneStats;
 use super::stream::{FrameReader, ReadError};
 use super::tls::{WriteHalf, send};
@@ -48,6 +49,8 @@ enum End {
     Replaced,
     #[error("this node has joined a cluster and needs a new handshake")]
     JoinedCluster,
+    #[error("{}", .0.text)]
+    Certificate(Refusal),
 }
 
 impl Session {
@@ -68,6 +71,7 @@ impl Session {
         stats.accepts.add(1);
         let counters = peering.stats().peer(theirs.node);
         let connected = counters.connected();
+        let certificate_invalid = stream.certificate_invalid();
         let (read, write) = stream.into_split();
         let (answers, written) = unbounded_channel();
         let mut dispatcher = Dispatcher {
@@ -84,6 +88,7 @@ impl Session {
             error = &mut writer => End::from_writer(error),
             () = registration.evicted() => End::Replaced,
             () = peering.identity.needs_new_handshake(ours.cluster, theirs.cluster) => End::JoinedCluster,
+            refusal = certificate_invalid => End::Certificate(refusal),
             _ = stopping.changed() => End::Stopping,
         };
         if matches!(end, End::Stopping) {
@@ -108,6 +113,7 @@ fn ended(peering: &Peering, node: NodeId, from: IpAddr, end: &End) {
     match end {
         End::Read(ReadError::Frame(error)) => peering.warn_throttled(from, "frame", error),
         End::Read(ReadError::Closed | ReadError::Io(_)) | End::Write(_) => peering.lost(node),
+        End::Certificate(refusal) => peering.on_certificate_invalid(node, refusal),
         End::Panic => tracing::error!(node, "peer connection: {end}"),
         End::Stopping | End::Replaced | End::JoinedCluster => {}
     }

@@ -1,8 +1,10 @@
 //! TLS under the peer protocol. Both sides must show a node's certificate.
 
 use std::io;
+use std::sync::Arc;
+use std::time::SystemTime;
 
-use holdfast_tls::{NodeTls, TlsMode, explain, starts_handshake};
+use holdfast_tls::{AcceptedCertificate, CHECK_INTERVAL, Handshake, NodeTls, TlsMode, starts_handshake};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
@@ -16,16 +18,16 @@ pub(super) type WriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
 /// A connection between two nodes.
 pub(super) enum PeerStream {
     Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
+    Tls(Box<TlsStream<TcpStream>>, Handshake),
 }
 
 impl PeerStream {
     /// Makes the TLS handshake as the side that dials.
-    pub(super) async fn connect(tls: &NodeTls, stream: TcpStream) -> io::Result<Self> {
+    pub(super) async fn connect(handshake: Handshake, stream: TcpStream) -> io::Result<Self> {
         // The name is not verified: the role is.
         let name = stream.peer_addr()?.ip().into();
-        let stream = TlsConnector::from(tls.peer_client_config()).connect(name, stream).await?;
-        Ok(Self::Tls(Box::new(stream.into())))
+        let stream = TlsConnector::from(Arc::new(handshake.client_config())).connect(name, stream).await?;
+        Ok(Self::Tls(Box::new(stream.into()), handshake))
     }
 
     /// Makes the TLS handshake as the side that listens, if the other side starts one.
@@ -39,9 +41,10 @@ impl PeerStream {
             return Err(Refusal::new(RefusalReason::Tls, text));
         };
         let _ = stream.set_nodelay(true); // A broken socket fails the handshake.
-        match TlsAcceptor::from(tls.peer_server_config()).accept(stream).await {
-            Ok(stream) => Ok(Self::Tls(Box::new(stream.into()))),
-            Err(error) => Err(certificate_refusal(&error).unwrap_or_else(|| {
+        let handshake = tls.peer_handshake();
+        match TlsAcceptor::from(Arc::new(handshake.server_config())).accept(stream).await {
+            Ok(stream) => Ok(Self::Tls(Box::new(stream.into()), handshake)),
+            Err(error) => Err(certificate_refusal(&handshake, &error).unwrap_or_else(|| {
                 Refusal::new(RefusalReason::Garbage, format!("no TLS handshake: {error}"))
             })),
         }
@@ -58,8 +61,22 @@ impl PeerStream {
 
     /// Waits for the listener's first bytes. In TLS 1.3 only these tell whether it has accepted this node's certificate.
     pub(super) async fn certificate_accepted(&mut self) -> Result<(), Refusal> {
-        let Self::Tls(stream) = self else { return Ok(()) };
-        stream.fill_buf().await.err().as_ref().and_then(certificate_refusal).map_or(Ok(()), Err)
+        let Self::Tls(stream, handshake) = self else { return Ok(()) };
+        stream
+            .fill_buf()
+            .await
+            .err()
+            .and_then(|error| certificate_refusal(handshake, &error))
+            .map_or(Ok(()), Err)
+    }
+
+    /// Completes when the peer's certificate is revoked, has expired or has lost its CA. Call it once.
+    pub(super) fn certificate_invalid(&self) -> impl Future<Output = Refusal> + use<> {
+        let certificate = match self {
+            Self::Plain(_) => None,
+            Self::Tls(_, handshake) => handshake.take_accepted(),
+        };
+        watch_certificate(certificate)
     }
 
     pub(super) fn is_plain(&self) -> bool {
@@ -69,21 +86,21 @@ impl PeerStream {
     pub(super) fn socket(&self) -> &TcpStream {
         match self {
             Self::Plain(stream) => stream,
-            Self::Tls(stream) => stream.get_ref().0,
+            Self::Tls(stream, _) => stream.get_ref().0,
         }
     }
 
     pub(super) async fn read_handshake(&mut self) -> Result<Vec<u8>, HandshakeError> {
         match self {
             Self::Plain(stream) => read_handshake(stream).await,
-            Self::Tls(stream) => read_handshake(stream).await,
+            Self::Tls(stream, _) => read_handshake(stream).await,
         }
     }
 
     pub(super) async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
             Self::Plain(stream) => send(stream, bytes).await,
-            Self::Tls(stream) => send(stream, bytes).await,
+            Self::Tls(stream, _) => send(stream, bytes).await,
         }
     }
 
@@ -93,11 +110,21 @@ impl PeerStream {
                 let (read, write) = stream.into_split();
                 (Box::new(read), Box::new(write))
             }
-            Self::Tls(stream) => {
+            Self::Tls(stream, _) => {
                 let (read, write) = tokio::io::split(stream);
                 (Box::new(read), Box::new(write))
             }
         }
+    }
+}
+
+async fn watch_certificate(certificate: Option<AcceptedCertificate>) -> Refusal {
+    let Some(certificate) = certificate else { return std::future::pending().await };
+    loop {
+        if let Err(text) = certificate.check(SystemTime::now()) {
+            return Refusal::new(RefusalReason::Tls, text);
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -108,6 +135,6 @@ pub(super) async fn send(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -
 }
 
 /// The refusal, if one side has refused the other's TLS handshake.
-pub(super) fn certificate_refusal(error: &io::Error) -> Option<Refusal> {
-    explain(error).map(|text| Refusal::new(RefusalReason::Tls, text))
+pub(super) fn certificate_refusal(handshake: &Handshake, error: &io::Error) -> Option<Refusal> {
+    handshake.explain(error).map(|text| Refusal::new(RefusalReason::Tls, text))
 }

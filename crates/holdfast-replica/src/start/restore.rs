@@ -75,6 +75,8 @@ pub struct Restored {
     pub waiters: u64,
     /// Live sessions.
     pub sessions: u64,
+    /// The revision of the access policy that is in force again; 0 if the backup has none.
+    pub access_revision: u64,
 }
 
 /// Why nothing was restored.
@@ -162,6 +164,7 @@ pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> 
         locks_held,
         waiters,
         sessions: table.sessions_len(),
+        access_revision: table.access().revision,
     })
 }
 

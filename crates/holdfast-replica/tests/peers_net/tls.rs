@@ -6,8 +6,9 @@ use holdfast_replica::network::TcpTransport;
 use holdfast_tls::TlsMode::{Both, Only};
 use holdfast_tls::{Authority, NodeTls, RoleNames, Subject, TlsMode, Validity};
 use tempfile::TempDir;
+use test_support::PATIENCE;
 
-use crate::support::{Listening, call, echo, peering};
+use crate::support::{Listening, call, echo, peering, silent};
 
 /// A node's folder with a CA of its own.
 fn folder() -> TempDir {
@@ -66,4 +67,28 @@ async fn bodies_larger_than_the_socket_buffers_arrive_whole() {
     let bodies = [1, 2, 3].map(|byte| Bytes::from(vec![byte; 3 << 20]));
     let answers = join_all(bodies.clone().map(|body| call(&transport, &node.address, body))).await;
     assert!(answers.into_iter().map(Result::unwrap).eq(bodies));
+}
+
+#[tokio::test]
+async fn either_side_closes_an_open_connection_when_the_other_is_revoked() {
+    for revoked in ["dials", "listens"] {
+        let root = TempDir::new().unwrap();
+        let ca = Authority::create(root.path(), Validity::days(1)).unwrap();
+        let [dials, listens] = ["dials", "listens"].map(|name| {
+            ca.issue(&Subject::node(name, &[]).unwrap(), Validity::days(1), &root.path().join(name)).unwrap();
+            NodeTls::open(&root.path().join(name), Only, RoleNames::default()).unwrap()
+        });
+        let informed = if revoked == "dials" { &listens } else { &dials }.certificates().clone();
+        let (service, mut requests) = silent();
+        let node = Listening::start_as(1, peering(1).with_tls(Some(listens)), service).await;
+        let transport = TcpTransport::new(peering(2).with_tls(Some(dials)));
+        let pending = call(&transport, &node.address, "hello");
+        requests.recv().await.unwrap();
+
+        ca.revoke(&root.path().join(revoked)).unwrap();
+        ca.update_lists(&[informed.folder().to_owned()]).unwrap();
+        informed.reload().unwrap();
+        let error = tokio::time::timeout(PATIENCE, pending).await.unwrap().unwrap_err().to_string();
+        assert!(error.contains("connection to node 1"), "{revoked}: {error}");
+    }
 }

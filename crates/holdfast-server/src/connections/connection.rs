@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use holdfast_tls::Identity;
+use holdfast_tls::{AcceptedCertificate, Identity};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
@@ -22,7 +22,7 @@ pub(crate) struct Connection {
     /// It came in at the port of `health_listen`, which needs neither TLS nor credentials.
     pub(crate) is_health_port: bool,
     /// Set by a TLS handshake, with the client's certificate if it has shown one.
-    pub(super) tls: OnceLock<Option<Arc<Identity>>>,
+    pub(super) tls: OnceLock<Option<Box<AcceptedCertificate>>>,
     /// The last request was answered before its body was read.
     pub(crate) has_unread_body: Flag,
     /// The current request waits in a lock's queue, so an HTTP/1 connection can be parked.
@@ -55,7 +55,7 @@ impl Connection {
 
     /// The certificate that the client has proved in the handshake.
     pub(crate) fn certificate(&self) -> Option<&Arc<Identity>> {
-        self.tls.get()?.as_ref()
+        Some(self.tls.get()?.as_ref()?.identity())
     }
 
     pub(crate) fn is_loopback(&self) -> bool {

@@ -1,7 +1,6 @@
 //! Tells TLS from plain HTTP on the client port, and makes the handshake.
 
 use std::future::poll_fn;
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -36,20 +35,21 @@ pub(super) async fn accept(
     connection: &Connection,
 ) -> Option<Box<TlsStream<TcpStream>>> {
     let tls = transport.tls.as_ref()?;
-    let handshake = TlsAcceptor::from(tls.server_config()).accept(stream).into_fallible();
+    let checks = tls.client_handshake();
+    let handshake = TlsAcceptor::from(Arc::new(checks.server_config())).accept(stream).into_fallible();
     match timeout(HANDSHAKE_TIMEOUT, handshake_threads::run(handshake)).await {
         Ok(Ok(stream)) => {
             transport.metrics.completed.fetch_add(1, Relaxed);
-            connection.tls.get_or_init(|| tls.identity_of(stream.get_ref().1).map(Arc::new));
+            connection.tls.get_or_init(|| checks.take_accepted().map(Box::new));
             return Some(Box::new(stream));
         }
         Ok(Err((error, mut stream))) => {
-            transport.handshake_failed(connection.peer, &error);
+            transport.handshake_failed(connection.peer, checks.explain(&error));
             // A TLS 1.3 client already sends its request. Closing now would reset the connection and hide the alert.
             let _ = stream.shutdown().await;
             let _ = timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
         }
-        Err(_) => transport.handshake_failed(connection.peer, &io::ErrorKind::TimedOut.into()),
+        Err(_) => transport.handshake_failed(connection.peer, None),
     }
     None
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -83,6 +83,23 @@ impl ConnectionRegistry {
             closed += table.search(wanted - closed, (Bound::Unbounded, Bound::Included(start)));
         }
         closed
+    }
+
+    /// Closes the connections whose certificate is revoked, has expired or has lost its CA, also during a request.
+    pub(super) fn close_invalid(&self) {
+        let now = SystemTime::now();
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).open.retain(
+            |_, Tracked { connection, task, .. }| {
+                let Some(Some(certificate)) = connection.tls.get() else { return true };
+                let Err(reason) = certificate.check(now) else { return true };
+                task.abort();
+                tracing::warn!(
+                    client = connection.peer.map(|address| address.to_string()),
+                    "client connection closed: {reason}"
+                );
+                false
+            },
+        );
     }
 
     /// Checks the next few connections and closes those that have timed out. Returns how many it closed.

@@ -15,7 +15,7 @@ use crate::identity::{Identity, Role, RoleNames, URN_PREFIX, alternative_names, 
 /// The limit of a common name in X.509.
 const NAME_LEN_MAX: usize = 64;
 /// A new certificate is valid since this long, for machines whose clocks are behind.
-const BACKDATING: Duration = Duration::from_secs(3_600);
+pub(super) const BACKDATING: Duration = Duration::from_secs(3_600);
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// The owner of a new certificate.

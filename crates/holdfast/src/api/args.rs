@@ -30,6 +30,7 @@ pub(crate) struct ConnectionArgs {
     #[arg(
         long,
         env = "HOLDFAST_ENDPOINTS",
+        hide_env_values = true,
         value_name = "URL,URL,…",
         value_delimiter = ',',
         default_value = "http://127.0.0.1:7101",

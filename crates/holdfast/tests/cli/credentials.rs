@@ -2,6 +2,7 @@
 
 use std::process::Output;
 
+use crate::certificate_cases::check_all;
 use crate::fake::{Fake, Pki, Reply, agree, problem};
 use crate::processes::{Notes, agreeing, holdfast, run, stderr, until};
 
@@ -132,5 +133,32 @@ async fn the_proven_caller_is_printed_beside_the_owner() {
     for line in ["get db", "list", "session list", "acquire db", "lock db --no-wait -- true", "top --once"] {
         let output = output_of(line).await;
         assert!(output.contains(" (caller "), "{line}: {output}");
+    }
+}
+
+#[tokio::test]
+async fn the_program_accepts_and_refuses_the_shared_certificate_folders() {
+    check_all(async |case| {
+        let mut command = holdfast(&case.endpoint);
+        command.args(["list", "--timeout", "60s", "--certs"]).arg(&case.certs);
+        let output = run(command).await;
+        match output.status.code() {
+            Some(0) => Ok(()),
+            Some(64 | 77) => Err(stderr(&output)),
+            _ => panic!("{}: {output:?}", case.name),
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_password_in_an_endpoint_is_accepted_by_every_command_and_never_printed() {
+    let fake = Fake::start(|_| problem(403, "forbidden")).await;
+    for line in COMMANDS.into_iter().chain(["cluster add 4", "list --help"]) {
+        let (notes, mut command) = (Notes::new(), holdfast(&fake.url().replace("://", "://me:s3cret@")));
+        command.args(notes.script(line).split(' ')).env("HOLDFAST_LOG_LEVEL", "trace");
+        let output = run(command).await;
+        assert_eq!(output.status.code(), Some(if line.ends_with("--help") { 0 } else { 77 }), "{output:?}");
+        assert!(!format!("{output:?}").contains("s3cret"), "{line}: {output:?}");
     }
 }

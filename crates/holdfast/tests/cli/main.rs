@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may")]
 
+#[path = "../../../holdfast-client/tests/client/certificate_cases.rs"]
+mod certificate_cases;
 mod check;
 mod commands;
 mod credentials;

@@ -88,7 +88,8 @@ pub(crate) fn run(args: AddMemberArgs) -> Result<(), Failure> {
 
 /// Waits until the node is a voter and has caught up.
 async fn wait(client: &Client, args: &AddMemberArgs) -> Result<Member, Failure> {
-    let endpoints = args.client.connection.endpoints.join(",");
+    let endpoints = args.client.connection.endpoints.iter().map(|url| holdfast_client::redact_endpoint(url));
+    let endpoints = endpoints.collect::<Vec<_>>().join(",");
     let begun = Instant::now();
     let (mut reported_at, mut reported, mut learner_since) = (begun, String::new(), None);
     loop {

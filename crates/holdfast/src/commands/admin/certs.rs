@@ -19,7 +19,7 @@ const LIFETIME_MAX: Duration = Duration::from_secs(36_500 * 86_400);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertsCommand {
-    /// Make a certificate authority (CA): ca.crt for everybody, ca.key for the operator alone
+    /// Make a certificate authority (CA): ca.crt and revoked.crl for everybody, ca.key for the operator alone
     Ca(SigningArgs),
     /// Make the certificate folder of a node
     Node {
@@ -33,7 +33,7 @@ pub(crate) enum CertsCommand {
     Client(FolderArgs),
     /// Make the certificate folder of a person who may do everything, for 7 days
     Operator(FolderArgs),
-    /// Replace the certificates that expire within 30 days, with the same names and in the same folders
+    /// Replace the certificates that expire within 30 days, with the same names, and update each folder's revoked.crl
     Renew {
         /// A certificate folder, or the folder that has them in it
         #[arg(value_name = "DIR", default_value = ".")]
@@ -59,7 +59,7 @@ pub(crate) enum CertsCommand {
 pub(crate) struct FolderArgs {
     /// The name in the certificate
     name: String,
-    /// The folder to write ca.crt, tls.crt and tls.key to [default: NAME]
+    /// The folder to write ca.crt, revoked.crl, tls.crt and tls.key to [default: NAME]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -131,7 +131,8 @@ fn create_folder(subject: Result<Subject, InvalidSubject>, args: &FolderArgs) ->
             folder.display()
         )));
     }
-    issue(&ca, &subject, folder, &args.signing)
+    issue(&ca, &subject, folder, &args.signing)?;
+    note_missing_lists(&ca)
 }
 
 fn issue(ca: &Authority, subject: &Subject, folder: &Path, args: &SigningArgs) -> Result<(), Failure> {
@@ -159,18 +160,23 @@ fn renew(parent: &Path, within: Duration, args: &SigningArgs) -> Result<(), Fail
     let has_the_ca = args.ca.is_none() && parent.join(CA_KEY).exists();
     let ca = Authority::open(if has_the_ca { parent } else { args.ca() }).map_err(failed)?;
     let folders = certificate_folders(parent)?;
+    // Folders that are not renewed are copied again too, so all get the newest lists.
+    let lists = ca.update_lists(&folders).map_err(failed);
     let failures = folders.iter().filter_map(|folder| renew_folder(&ca, folder, within, args).err());
-    match failures.inspect(Failure::print).count() {
-        0 => Ok(()),
+    let failed_count = failures.inspect(Failure::print).count();
+    note_missing_lists(&ca)?;
+    match failed_count {
+        0 => lists,
         count => Err(Failure::other(format!("{count} of {} folders could not be renewed", folders.len()))),
     }
 }
 
 fn renew_folder(ca: &Authority, folder: &Path, within: Duration, args: &SigningArgs) -> Result<(), Failure> {
+    if ca.is_revoked(folder).map_err(failed)? {
+        return output::line(&format!("{}: unchanged, revoked", folder.display()));
+    }
     let old = ca.inspect(folder).map_err(failed)?;
-    if old.is_revoked {
-        output::line(&format!("{}: unchanged, revoked", folder.display()))
-    } else if old.expires > SystemTime::now() + within {
+    if old.expires > SystemTime::now() + within {
         output::line(&format!(
             "{}: unchanged, valid until {}",
             folder.display(),
@@ -195,14 +201,27 @@ fn certificate_folders(parent: &Path) -> Result<Vec<PathBuf>, Failure> {
     }
 }
 
-fn revoke(folder: &Path, ca: &Path) -> Result<(), Failure> {
-    let subject = Authority::open(ca).and_then(|ca| ca.revoke(folder)).map_err(failed)?;
+fn revoke(folder: &Path, ca_folder: &Path) -> Result<(), Failure> {
+    let ca = Authority::open(ca_folder).map_err(failed)?;
+    let subject = ca.revoke(folder).map_err(failed)?;
     output::line(&format!(
-        "{}: revokes the {} {}. Copy it into the certificate folder of each node",
-        ca.join(REVOKED_CRL).display(),
+        "{}: revokes the {} {}. Copy it into the certificate folder of each node. Revoked certificates: {}",
+        ca_folder.join(REVOKED_CRL).display(),
         subject.role(),
-        subject.name()
-    ))
+        subject.name(),
+        ca.revoked_count().map_err(failed)?,
+    ))?;
+    note_missing_lists(&ca)
+}
+
+fn note_missing_lists(ca: &Authority) -> Result<(), Failure> {
+    for name in ca.cas_without_list().map_err(failed)? {
+        note(&format!(
+            "{CA_CRT} also trusts {name:?}, whose revocations are not known here. If that CA has a {REVOKED_CRL}, append \
+             it to the one of this CA"
+        ));
+    }
+    Ok(())
 }
 
 fn failed(error: FolderError) -> Failure {

@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Args)]
 pub(crate) struct HealthcheckArgs {
     /// The URL to probe, such as http://127.0.0.1:7101/readyz
-    #[arg(long, env = "HOLDFAST_URL", value_name = "URL")]
+    #[arg(long, env = "HOLDFAST_URL", value_name = "URL", hide_env_values = true)]
     url: String,
     #[command(flatten)]
     credentials: CredentialArgs,

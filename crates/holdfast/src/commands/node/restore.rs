@@ -49,6 +49,12 @@ pub(crate) fn restore(args: RestoreArgs) -> Result<(), Failure> {
         holds: if args.drop_holds { RestoredHolds::Dropped } else { RestoredHolds::Kept },
     };
     let restored = runtime::single_threaded()?.block_on(restore_folder(options)).map_err(not_restored)?;
+    if restored.access_revision > 0 {
+        note(
+            "the backup's access policy is in force again, with its API keys. A key or a right that was removed after the \
+             backup works again: apply the current policy with `holdfast access apply` before clients connect",
+        );
+    }
     if args.output.json {
         return output::line(&restored_json(&args.data_dir, &restored).to_string());
     }
@@ -77,10 +83,15 @@ fn restored_json(folder: &std::path::Path, restored: &Restored) -> serde_json::V
         "locks_held": restored.locks_held,
         "waiters": restored.waiters,
         "sessions": restored.sessions,
+        "access_revision": restored.access_revision,
     })
 }
 
 fn restored_text(folder: &std::path::Path, restored: &Restored) -> String {
+    let access = match restored.access_revision {
+        0 => "none: the backup is from before the first one".to_owned(),
+        revision => format!("revision {revision}, with the API keys that it had then"),
+    };
     print::pairs(&[
         ("made", folder.display().to_string()),
         ("new cluster", restored.cluster.to_string()),
@@ -90,5 +101,6 @@ fn restored_text(folder: &std::path::Path, restored: &Restored) -> String {
         ("locks held", restored.locks_held.to_string()),
         ("waiters", restored.waiters.to_string()),
         ("sessions", restored.sessions.to_string()),
+        ("access policy", access),
     ])
 }

@@ -112,7 +112,7 @@ pub(crate) struct ServeArgs {
     pub(crate) page_urls: Option<String>,
     /// The node's certificate folder: ca.crt, tls.crt, tls.key, optionally revoked.crl [default: no TLS]
     ///
-    /// `holdfast certs node` makes it. The node reads it again every 2 s and on SIGHUP.
+    /// `holdfast certs node` makes it. The node reads it again every 0.4 s and on SIGHUP.
     #[arg(long, env = "HOLDFAST_CERTS", value_name = "DIR")]
     pub(crate) certs: Option<PathBuf>,
     /// `only` refuses plain connections; `both` takes them too, while a cluster switches [default: only, with --certs]

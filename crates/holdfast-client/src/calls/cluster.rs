@@ -1,16 +1,15 @@
-//! The calls of operators: forced ends, limits, members and backups.
+//! The state of the cluster, its members, and backups.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_api::{
-    Cluster, ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased, JoinRequest, Joined, LimitSet,
-    MemberRemoved, RemoveMemberRequest, SetLimitRequest, TransferRequest, Transferred,
+    Cluster, JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, TransferRequest, Transferred,
 };
 use reqwest::{Method, Response};
 
 use crate::client::Client;
-use crate::http::request::{Request, lock_name, lock_path};
+use crate::http::request::Request;
 use crate::http::retry::RetryPolicy;
 use crate::http::transport::next_chunk;
 use crate::model::answer::Answer;
@@ -20,36 +19,6 @@ use crate::model::error::CallError;
 const BACKUP_READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Client {
-    /// Ends the hold with this fence, or is refused with `not_holder`. Events and the history show `by` and `reason`.
-    pub async fn force_release(
-        &self,
-        name: &str,
-        fence: u64,
-        by: Option<&str>,
-        reason: &str,
-    ) -> Result<Answer<ForceReleased>, CallError> {
-        let body = ForceReleaseRequest { fence, reason: reason.into(), by: by.map(Into::into) };
-        self.call(Request::post(lock_path(&lock_name(name)?, "/force-release"), &body)).await
-    }
-
-    /// Removes all waiters of an owner from a queue. `not_holder` means that there are none.
-    pub async fn force_leave(
-        &self,
-        name: &str,
-        owner: &str,
-        by: Option<&str>,
-        reason: &str,
-    ) -> Result<Answer<ForceLeft>, CallError> {
-        let body = ForceLeaveRequest { owner: owner.into(), reason: reason.into(), by: by.map(Into::into) };
-        self.call(Request::post(lock_path(&lock_name(name)?, "/force-leave"), &body)).await
-    }
-
-    /// Changes a lock's number of permits. `no_limit` means that nobody holds or waits for any.
-    pub async fn set_limit(&self, name: &str, limit: u32) -> Result<Answer<LimitSet>, CallError> {
-        let body = SetLimitRequest { limit: limit.into() };
-        self.call(Request::post(lock_path(&lock_name(name)?, "/limit"), &body)).await
-    }
-
     /// Reads the state of the cluster, as the answering node sees it.
     pub async fn cluster(&self) -> Result<Answer<Cluster>, CallError> {
         self.call(Request::get("/v1/cluster")).await

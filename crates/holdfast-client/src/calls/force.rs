@@ -1,0 +1,42 @@
+//! An operator's changes of a lock: forced ends and limits.
+
+use holdfast_api::{
+    ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased, LimitSet, SetLimitRequest,
+};
+
+use crate::client::Client;
+use crate::http::request::{Request, lock_name, lock_path};
+use crate::model::answer::Answer;
+use crate::model::error::CallError;
+
+impl Client {
+    /// Ends the hold with this fence, or is refused with `not_holder`. Events and the history show `by` and `reason`.
+    pub async fn force_release(
+        &self,
+        name: &str,
+        fence: u64,
+        by: Option<&str>,
+        reason: &str,
+    ) -> Result<Answer<ForceReleased>, CallError> {
+        let body = ForceReleaseRequest { fence, reason: reason.into(), by: by.map(Into::into) };
+        self.call(Request::post(lock_path(&lock_name(name)?, "/force-release"), &body)).await
+    }
+
+    /// Removes all waiters of an owner from a queue. `not_holder` means that there are none.
+    pub async fn force_leave(
+        &self,
+        name: &str,
+        owner: &str,
+        by: Option<&str>,
+        reason: &str,
+    ) -> Result<Answer<ForceLeft>, CallError> {
+        let body = ForceLeaveRequest { owner: owner.into(), reason: reason.into(), by: by.map(Into::into) };
+        self.call(Request::post(lock_path(&lock_name(name)?, "/force-leave"), &body)).await
+    }
+
+    /// Changes a lock's number of permits. `no_limit` means that nobody holds or waits for any.
+    pub async fn set_limit(&self, name: &str, limit: u32) -> Result<Answer<LimitSet>, CallError> {
+        let body = SetLimitRequest { limit: limit.into() };
+        self.call(Request::post(lock_path(&lock_name(name)?, "/limit"), &body)).await
+    }
+}

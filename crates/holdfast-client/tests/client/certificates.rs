@@ -1,0 +1,56 @@
+//! The certificate folders that all clients share, and folders that change while a client runs.
+
+use std::time::Duration;
+
+use holdfast_client::{CallError, Certificates, Client, Consistency, Page};
+
+use crate::certificate_cases::check_all;
+use crate::fake::{Fake, Pki, Reply, agree};
+use crate::hold;
+
+fn secured(fake: &Fake, pki: &Pki) -> Client {
+    let certificates = Certificates::open(&pki.client_folder()).unwrap();
+    Client::builder().endpoints([fake.url()]).certificates(certificates).build().unwrap()
+}
+
+#[tokio::test]
+async fn the_client_accepts_and_refuses_the_shared_certificate_folders() {
+    check_all(async |case| {
+        let certificates = Certificates::open(&case.certs).map_err(|error| error.to_string())?;
+        let client = Client::builder().endpoints([&case.endpoint]).certificates(certificates);
+        let client = client.timeout(Duration::from_secs(60)).build().unwrap();
+        match client.list(&Page::default(), Consistency::Linearizable).await {
+            Ok(_) => Ok(()),
+            Err(CallError::Refused(refusal)) => Err(refusal.to_string()),
+            Err(error) => panic!("{}: {error}", case.name),
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_holder_leaves_its_open_connection_for_a_renewed_certificate() {
+    let pki = Pki::new();
+    let fake = Fake::start_tls(&pki, |seen| agree(seen, 3_000)).await;
+    let _guard = hold(&secured(&fake, &pki), Duration::from_secs(3)).await;
+    pki.renew_client_as("renewed");
+    let count = fake.seen("renew").len() + 2;
+    fake.until_seen("renew", count).await;
+    assert_eq!(fake.seen("renew")[count - 1].certificate.as_deref(), Some("renewed"));
+}
+
+#[tokio::test]
+async fn a_waiter_repeats_its_request_with_a_renewed_certificate() {
+    let pki = Pki::new();
+    let fake =
+        Fake::start_tls(&pki, |seen| if seen.action == "acquire" { Reply::Hang } else { agree(seen, 0) })
+            .await;
+    let client = secured(&fake, &pki);
+    let _waiter = tokio::spawn(async move { client.lock("db").wait_forever().acquire().await });
+    fake.until_seen("acquire", 1).await;
+    pki.renew_client_as("renewed");
+    // Waiting ends after 20 s, before the long poll would replace the request.
+    fake.until_seen("acquire", 2).await;
+    let seen = fake.seen("acquire");
+    assert_eq!((seen[1].token(), seen[1].certificate.as_deref()), (seen[0].token(), Some("renewed")));
+}
