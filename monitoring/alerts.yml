@@ -84,19 +84,19 @@ groups:
   - name: holdfast-certificates
     rules:
       - alert: HoldfastCertificateExpiring
-        expr: holdfast_certificate_expires_timestamp_seconds - time() < 30 * 86400 >= 7 * 86400
+        expr: holdfast_certificate_expires_timestamp_seconds - time() < (clamp_max(holdfast_certificate_lifetime_seconds / 4, 30 * 86400) or 0 * holdfast_certificate_expires_timestamp_seconds + 30 * 86400) >= (clamp_max(holdfast_certificate_lifetime_seconds / 10, 7 * 86400) or 0 * holdfast_certificate_expires_timestamp_seconds + 7 * 86400)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.file }} of {{ $labels.instance }} expires within 30 days"
+          summary: "{{ $labels.file }} of {{ $labels.instance }} expires soon"
           description: "It has {{ $value | humanizeDuration }} left. Run holdfast certs renew and copy the folder to the node, or replace the CA."
           runbook: docs/alerts.md#holdfastcertificateexpiring
       - alert: HoldfastCertificateNearlyExpired
-        expr: holdfast_certificate_expires_timestamp_seconds - time() < 7 * 86400
+        expr: holdfast_certificate_expires_timestamp_seconds - time() < (clamp_max(holdfast_certificate_lifetime_seconds / 10, 7 * 86400) or 0 * holdfast_certificate_expires_timestamp_seconds + 7 * 86400)
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.file }} of {{ $labels.instance }} expires within 7 days, or has expired"
+          summary: "{{ $labels.file }} of {{ $labels.instance }} is about to expire, or has expired"
           description: "Clients and peers cannot connect to a node whose certificate has expired. Renew it now; the node needs no restart."
           runbook: docs/alerts.md#holdfastcertificatenearlyexpired
       - alert: HoldfastCertificateReloadFails
