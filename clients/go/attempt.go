@@ -1,0 +1,220 @@
+package holdfast
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+)
+
+const (
+	requestWaitMax = 10 * time.Minute
+	// overlap is how long a waiting request stays open beside its successor.
+	overlap = 5 * time.Second
+	// waitGrace is how long after its end a wait may take, for the answer that it is over.
+	waitGrace = time.Second
+	// An endless wait outlasts an outage of this many timeouts, once it has seen the cluster serve.
+	timeoutsAfterContact = 6
+)
+
+var errSuccessorDue = errors.New("the waiting request needs a successor")
+
+// An attempt asks for a grant, over as many requests, nodes and tokens as it takes.
+//
+// A waiting request gets a successor with the same token before a load balancer cuts it, or when its node stops
+// serving. The older request stays open for a moment, because hanging up would give up the place in the queue. Only
+// the newest request's answer counts.
+type attempt struct {
+	client         *Client
+	spec           *spec
+	token          string
+	waitEnd, limit time.Duration
+	inDoubt        bool // Whether the cluster may have a hold or a wait under the token.
+	hadContact     bool
+	failing        bool
+}
+
+type granted = outcome[grantAnswer]
+
+// acquire returns a lease in force. After an error, the cluster keeps nothing of the attempt.
+func (c *Client) acquire(ctx context.Context, s *spec) (*lease, error) {
+	values := ctx
+	ctx, leave := c.enter(ctx)
+	defer leave()
+	if s.session != nil {
+		var cancel func()
+		ctx, cancel = endWith(ctx, s.session.context())
+		defer cancel()
+	}
+	a := &attempt{client: c, spec: s, waitEnd: c.now() + s.wait}
+	a.limit = max(a.waitEnd+waitGrace, c.now()+c.timeout)
+	result := a.run(ctx)
+	l := newLease(values, c, s, a.token)
+	if result.err == nil {
+		if result.err = l.begin(ctx, result.answer, result.sent); result.err == nil {
+			return l, nil
+		}
+	}
+	l.end(ErrReleased)
+	if a.inDoubt && s.kind != session {
+		awaitBriefly(l.startRelease(abandoned))
+	}
+	return nil, a.explain(ctx, result.err)
+}
+
+func (a *attempt) run(ctx context.Context) granted {
+	if ctx.Err() != nil {
+		return granted{err: contextError(ctx)}
+	}
+	pauses := a.client.retries()
+	pauses.until = a.limit
+	for {
+		a.token = rand.Text()
+		result := a.askWithToken(ctx)
+		code := refusalCode(result.err)
+		var unreachable *UnreachableError
+		a.inDoubt = code == "" && (!errors.As(result.err, &unreachable) || unreachable.MayHaveHappened || a.hadContact)
+		if !a.startsOver(code) {
+			return result
+		}
+		if err := pauses.sleep(ctx, 0); err != nil {
+			return granted{err: err}
+		}
+	}
+}
+
+func (a *attempt) startsOver(code string) bool {
+	switch now := a.client.now(); code {
+	case "lease_expired", "lease_released": // The answer with the grant was lost, and the hold has ended since.
+		return now+pauseMax < a.limit
+	case "wait_timeout", "queue_full":
+		return now < a.waitEnd
+	default:
+		return false
+	}
+}
+
+func (a *attempt) askWithToken(ctx context.Context) granted {
+	c, r := a.client, a.client.retries()
+	r.until = a.limit
+	hangUpOlder := func() {}
+	defer func() { hangUpOlder() }()
+	for {
+		index, sent := c.current.Load(), c.now()
+		wait := min(max(a.waitEnd-sent, 0), requestWaitMax)
+		timeout := tryTimeoutMax // The probes find a frozen node.
+		if wait <= probeEvery {
+			timeout = r.patience()
+		}
+		req, usable, deadline := a.spec.acquire(a.token, wait), a.spec.ownGrant(a.token), min(sent+wait+timeout, a.limit)
+		open, hangUp := context.WithCancel(ctx)
+		answered := make(chan granted, 1)
+		c.spawn(func() {
+			defer hangUp()
+			answer, err := try(open, c, index, req, deadline, usable)
+			answered <- granted{answer, sent, err}
+		})
+		result := a.supervise(open, answered, index, sent, wait, hangUpOlder)
+		if open.Err() == nil {
+			hangUpOlder()
+			hangUpOlder = hangUp
+		}
+		if f := asFailure(result.err); f != nil && ctx.Err() == nil {
+			if result.err = a.afterFailure(ctx, r, index, f); result.err == nil {
+				continue
+			}
+		}
+		if !errors.Is(result.err, errSuccessorDue) {
+			return result
+		}
+	}
+}
+
+// supervise returns when the request has ended or needs a successor. The context open ends with the request.
+func (a *attempt) supervise(
+	open context.Context, answered <-chan granted, index int64, sent, wait time.Duration, hangUpOlder func(),
+) granted {
+	c, successorDue := a.client, forever
+	if wait > c.longPoll {
+		successorDue = sent + c.longPoll
+	}
+	for wait > 0 && c.now.sleep(open, min(c.now()+probeEvery, successorDue)) == nil {
+		if c.now() >= sent+overlap {
+			hangUpOlder()
+		}
+		serves := c.probe(open, index)
+		if open.Err() != nil {
+			break
+		}
+		if !serves {
+			return granted{err: &failure{error: errors.New("the node is not ready")}}
+		}
+		a.hadContact, a.failing = true, false
+		if c.now() >= successorDue {
+			return granted{err: errSuccessorDue}
+		}
+	}
+	return <-answered
+}
+
+func (a *attempt) afterFailure(ctx context.Context, r *retries, index int64, f *failure) error {
+	now, patience := a.client.now(), a.client.timeout
+	if a.hadContact {
+		patience *= timeoutsAfterContact
+	}
+	if !a.failing && a.hadContact && now >= a.limit { // The node serves, but did not end the wait in time.
+		return &BusyError{Name: a.spec.name(), TimedOut: true}
+	}
+	if !a.failing && a.spec.wait == forever {
+		r.until = now + patience
+	}
+	a.failing = true
+	return r.after(ctx, index, f)
+}
+
+// explain gives the error of an attempt its type.
+func (a *attempt) explain(ctx context.Context, err error) error {
+	s, code := a.spec, refusalCode(err)
+	if lossByCode[code] == LostSession && s.session != nil {
+		s.session.lose(LostExpired, nil)
+	}
+	var refusal *RefusedError
+	switch {
+	case a.client.calls.Err() != nil:
+		return ErrClosed
+	case s.session != nil && s.session.err() != nil:
+		return &LostError{Name: s.name(), Reason: LostSession}
+	case errors.Is(ctx.Err(), context.DeadlineExceeded) && a.inDoubt && s.kind != session && s.wait > 0:
+		return a.nameHolder(ctx)
+	case lossByCode[code] != "":
+		return &LostError{Name: s.name(), Reason: lossByCode[code]}
+	case code == "" || !errors.As(err, &refusal):
+		return err
+	}
+	p := refusal.problem
+	switch code {
+	case "held", "wait_timeout", "queue_full":
+		return &BusyError{cmp.Or(p.Name, s.name()), p.Holder, p.QueueLength, p.Delay.duration(), s.wait > 0}
+	case "deadlock":
+		return &DeadlockError{p.Cycle, "release these locks, and take them together with LockMany"}
+	case "already_done":
+		return &AlreadyDoneError{s.name(), p.Owner, p.Fence, p.NextIn.duration()}
+	default:
+		return err
+	}
+}
+
+// nameHolder adds the holder to the error of a wait that the context's deadline has ended.
+func (a *attempt) nameHolder(ctx context.Context) error {
+	brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), briefly/4)
+	defer cancel()
+	for _, name := range a.spec.names {
+		if lock, err := a.client.Get(brief, name); err == nil && len(lock.Holders) > 0 {
+			busy := &BusyError{Name: name, Holder: lock.Holders[0], QueueLength: lock.QueueLength, TimedOut: true}
+			return fmt.Errorf("%w: %w", busy, contextError(ctx))
+		}
+	}
+	return contextError(ctx)
+}

@@ -1,0 +1,203 @@
+package holdfast
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+const answerBytesMax = 256 << 20
+
+var errNoAnswer = errors.New("no answer in time")
+
+// A request is a GET, or with a body a POST. Every request of the API is safe to repeat.
+type request struct {
+	path string
+	body map[string]any
+}
+
+// A failure is a try without a usable answer. Another try may succeed.
+type failure struct {
+	error
+	noEffect   bool
+	retryAfter time.Duration
+}
+
+func (f *failure) Unwrap() error { return f.error }
+
+func asFailure(err error) (f *failure) {
+	errors.As(err, &f)
+	return f
+}
+
+// problem is the body of an error answer.
+type problem struct {
+	Code        string   `json:"code"`
+	Detail      string   `json:"detail"`
+	Name        string   `json:"name"`
+	Holder      Holder   `json:"holder"`
+	QueueLength int      `json:"queue_length"`
+	Delay       millis   `json:"delay_ms"`
+	Cycle       []string `json:"cycle"`
+	Owner       string   `json:"owner"`
+	Fence       int64    `json:"fence"`
+	NextIn      millis   `json:"next_in_ms"`
+	RetryAfter  millis   `json:"retry_after_ms"`
+}
+
+// millis is a duration as the API writes it.
+type millis int64
+
+// inMillis rounds up, so that no span becomes shorter.
+func inMillis(d time.Duration) millis { return millis((d + time.Millisecond - 1) / time.Millisecond) }
+
+func (m millis) duration() time.Duration {
+	return time.Duration(min(max(m, 0), inMillis(forever))) * time.Millisecond
+}
+
+// An outcome is the result of a request, and when that request was sent.
+type outcome[T any] struct {
+	answer *T
+	sent   time.Duration
+	err    error
+}
+
+// call repeats a request until usable accepts an answer, the cluster refuses, or the time of r is over. A silent node
+// may be frozen or merely slow, so its request stays open while the next node is asked, and the first answer counts.
+func call[T any](ctx context.Context, r *retries, req request, usable func(*T) bool) outcome[T] {
+	c, first := r.client, make(chan outcome[T], 1)
+	open, hangUp := context.WithCancel(ctx)
+	defer hangUp()
+	for {
+		index, sent := c.current.Load(), c.now()
+		turn, endTurn := context.WithCancelCause(open)
+		c.spawn(func() {
+			answer, err := try(open, c, index, req, min(sent+tryTimeoutMax, r.until), usable)
+			if asFailure(err) != nil {
+				endTurn(err)
+				return
+			}
+			select {
+			case first <- outcome[T]{answer, sent, err}:
+				if open.Err() == nil {
+					c.current.Store(index)
+				}
+				hangUp()
+			default:
+			}
+		})
+		_ = c.now.sleep(turn, sent+r.patience())
+		endTurn(&failure{error: errNoAnswer})
+		var err error
+		if f := asFailure(context.Cause(turn)); open.Err() == nil && f != nil {
+			err = r.after(open, index, f)
+		}
+		switch {
+		case len(first) > 0:
+			return <-first
+		case ctx.Err() != nil:
+			return outcome[T]{err: contextError(ctx)}
+		case err != nil:
+			return outcome[T]{err: err}
+		}
+	}
+}
+
+// try sends one request. Its error is a *failure, a *RefusedError, or that of the context.
+func try[T any](
+	ctx context.Context, c *Client, index int64, req request, deadline time.Duration, usable func(*T) bool,
+) (*T, error) {
+	limited, cancel := c.now.limit(ctx, deadline, errNoAnswer)
+	defer cancel()
+	answer := new(T)
+	response, err := c.send(limited, index, req)
+	if err == nil {
+		err = decode(response, answer)
+	}
+	switch {
+	case err == nil && usable(answer):
+		return answer, nil
+	case err == nil:
+		return nil, &failure{error: errors.New("the answer is not for this request")}
+	case ctx.Err() != nil:
+		return nil, contextError(ctx)
+	case limited.Err() != nil:
+		return nil, &failure{error: errNoAnswer}
+	}
+	return nil, err
+}
+
+func (c *Client) send(ctx context.Context, index int64, req request) (*http.Response, error) {
+	method, body := http.MethodGet, new(bytes.Buffer)
+	if req.body != nil {
+		method = http.MethodPost
+		if err := writeJSON(body, req.body); err != nil {
+			return nil, invalid("%w", err)
+		}
+	}
+	message, err := http.NewRequestWithContext(ctx, method, c.nodes[index].url+req.path, body)
+	if err != nil {
+		return nil, invalid("%w", err)
+	}
+	if req.body != nil {
+		message.Header.Set("Content-Type", "application/json")
+	}
+	if user := c.nodes[index].user; user != nil {
+		password, _ := user.Password()
+		message.SetBasicAuth(user.Username(), password)
+	}
+	response, err := c.connections.roundTrip(message)
+	if err != nil {
+		var op *net.OpError
+		return nil, &failure{error: err, noEffect: errors.As(err, &op) && op.Op == "dial" || errors.Is(err, ErrAccessDenied)}
+	}
+	return response, nil
+}
+
+// writeJSON leaves <, > and & as they are, because the cluster limits the size of the text.
+func writeJSON(to io.Writer, value any) error {
+	encoder := json.NewEncoder(to)
+	encoder.SetEscapeHTML(false)
+	return encoder.Encode(value)
+}
+
+// decode reads a successful answer into the target, and turns any other into an error.
+func decode(response *http.Response, target any) error {
+	defer response.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax))
+	if err != nil {
+		return &failure{error: err}
+	}
+	status := response.StatusCode
+	if status == http.StatusOK && json.Unmarshal(body, target) == nil {
+		return nil
+	}
+	var p problem
+	if status < http.StatusBadRequest || json.Unmarshal(body, &p) != nil || p.Code == "" {
+		return &failure{error: fmt.Errorf("the answer with status %d is not from a Holdfast node", status)}
+	}
+	refusal := &RefusedError{Code: p.Code, Detail: p.Detail, problem: p}
+	switch status {
+	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusServiceUnavailable:
+		return &failure{error: refusal, noEffect: true, retryAfter: p.RetryAfter.duration()}
+	}
+	if status >= http.StatusInternalServerError {
+		return &failure{error: refusal}
+	}
+	return refusal
+}
+
+// namedPath puts "." and ".." into the query, because proxies remove them from a path.
+func namedPath(collection, name, action string) string {
+	if name == "." || name == ".." {
+		return "/v1/" + collection + "/-" + action + "?name=" + name
+	}
+	return "/v1/" + collection + "/" + url.PathEscape(name) + action
+}

@@ -1,0 +1,164 @@
+package holdfast
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// connections sends requests with the current credentials. It uses HTTP/1.1, so that each request has a connection to
+// itself and no renewal waits behind another request.
+type connections struct {
+	custom http.RoundTripper
+	pool   *reloading[*pool]
+	apiKey *reloading[string]
+}
+
+// A pool has the connections that were made with one state of the certificate folder.
+type pool struct {
+	*http.Transport
+	certs *certificates
+}
+
+func newConnections(s *settings) (*connections, error) {
+	c := &connections{custom: s.transport}
+	var folder string
+	var certFiles, keyFiles []string
+	// The paths are absolute, because the program may change its directory.
+	if s.certs != "" {
+		folder, _ = filepath.Abs(s.certs)
+		for _, name := range []string{"ca.crt", "tls.crt", "tls.key", "revoked.crl"} {
+			certFiles = append(certFiles, filepath.Join(folder, name))
+		}
+	}
+	loadKey := func() (string, error) { return parseAPIKey(s.apiKey, "the API key") }
+	if s.apiKeyFile != "" {
+		file, _ := filepath.Abs(s.apiKeyFile)
+		keyFiles, loadKey = []string{file}, func() (string, error) { return readAPIKey(file) }
+	}
+	c.pool = &reloading[*pool]{
+		files: certFiles, load: func() (*pool, error) { return newPool(folder) }, retire: (*pool).CloseIdleConnections,
+	}
+	c.apiKey = &reloading[string]{files: keyFiles, load: loadKey, retire: func(string) {}}
+	_, certsErr := c.pool.get()
+	_, keyErr := c.apiKey.get()
+	if err := errors.Join(certsErr, keyErr); err != nil {
+		return nil, invalid("%w", err)
+	}
+	return c, nil
+}
+
+func newPool(folder string) (*pool, error) {
+	certs, err := readCertificates(folder)
+	if err != nil {
+		return nil, err
+	}
+	return &pool{certs: certs, Transport: &http.Transport{
+		DialContext:         (&net.Dialer{Timeout: tryTimeoutMax}).DialContext,
+		TLSClientConfig:     certs.config(),
+		TLSHandshakeTimeout: tryTimeoutMax,
+		MaxIdleConnsPerHost: 64,
+		IdleConnTimeout:     30 * time.Second,
+		DisableCompression:  true,
+	}}, nil
+}
+
+func (c *connections) roundTrip(request *http.Request) (*http.Response, error) {
+	if key, _ := c.apiKey.get(); key != "" {
+		request.Header.Set("Authorization", "Bearer "+key)
+	}
+	if c.custom != nil {
+		return c.custom.RoundTrip(request)
+	}
+	pool, reloadErr := c.pool.get()
+	response, err := pool.RoundTrip(request)
+	if err == nil {
+		return response, nil
+	}
+	if err = pool.certs.explain(err); reloadErr != nil {
+		err = fmt.Errorf("%w (the changed files are not in use: %w)", err, reloadErr)
+	}
+	return nil, err
+}
+
+func (c *connections) close() {
+	pool, _ := c.pool.get()
+	pool.CloseIdleConnections()
+}
+
+func readAPIKey(file string) (string, error) {
+	text, err := os.ReadFile(file)
+	switch {
+	case err != nil && strings.HasPrefix(filepath.Base(file), "hfk_"):
+		return "", errors.New("the API key file must be a path, not the key itself")
+	case err != nil:
+		return "", fmt.Errorf("cannot read the API key file: %w", err)
+	case isUTF16(text):
+		return "", fmt.Errorf("%s is saved as UTF-16; save it as UTF-8", file)
+	case len(text) == 0:
+		return "", fmt.Errorf("the API key file %s is empty", file)
+	}
+	return parseAPIKey(string(text), file)
+}
+
+func parseAPIKey(text, source string) (string, error) {
+	key := strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
+	if text != "" && (!strings.HasPrefix(key, "hfk_") || strings.ContainsFunc(key, func(r rune) bool { return r < '!' || r > '~' })) {
+		return "", fmt.Errorf("%s must be one key that begins with hfk_; `holdfast access key` makes one", source)
+	}
+	return key, nil
+}
+
+func isUTF16(text []byte) bool {
+	return bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff})
+}
+
+// reloading is a value that is made anew when its files change.
+type reloading[T any] struct {
+	files  []string
+	load   func() (T, error)
+	retire func(T)
+
+	mu       sync.Mutex
+	loaded   bool
+	versions []fs.FileInfo // Nil for a missing file.
+	value    T
+}
+
+// get returns the last good value. With it comes an error while the files are unusable, as in the middle of a copy.
+func (r *reloading[T]) get() (T, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	versions := make([]fs.FileInfo, len(r.files))
+	for i, file := range r.files {
+		versions[i], _ = os.Stat(file)
+	}
+	if r.loaded && slices.EqualFunc(versions, r.versions, sameVersion) {
+		return r.value, nil
+	}
+	value, err := r.load()
+	if err != nil {
+		return r.value, err
+	}
+	if r.loaded {
+		r.retire(r.value)
+	}
+	r.loaded, r.versions, r.value = true, versions, value
+	return value, nil
+}
+
+func sameVersion(a, b fs.FileInfo) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size()
+}

@@ -1,0 +1,45 @@
+package holdfast
+
+import "context"
+
+// leaseKey finds the innermost lease that a context runs under.
+type leaseKey struct{}
+
+// leaseContext reads the clock when it is asked, so that a paused process does not depend on a timer to see its loss.
+type leaseContext struct {
+	context.Context
+	cancel context.CancelCauseFunc
+	lease  *lease
+}
+
+func (l *lease) newContext() *leaseContext {
+	ctx, cancel := context.WithCancelCause(l.values)
+	return &leaseContext{ctx, cancel, l}
+}
+
+func (l *lease) context() context.Context {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.work
+}
+
+func (c *leaseContext) Done() <-chan struct{} {
+	c.check()
+	return c.Context.Done()
+}
+
+func (c *leaseContext) Err() error {
+	c.check()
+	return c.Context.Err()
+}
+
+func (c *leaseContext) String() string { return "holdfast.Context(" + c.lease.spec.name() + ")" }
+
+func (c *leaseContext) check() {
+	if c.Context.Err() != nil {
+		return
+	}
+	if err := c.lease.err(); err != nil {
+		c.cancel(err)
+	}
+}

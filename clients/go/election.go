@@ -1,0 +1,129 @@
+package holdfast
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"iter"
+	"slices"
+)
+
+// Leadership is the lead of an election. Its context ends with the lead, and [Held.Release] resigns.
+type Leadership struct{ *Held }
+
+// Leader is the leader of an election, as others see it. Its Fence is 0 if nobody leads.
+type Leader struct {
+	Owner string          `json:"owner"`
+	Fence int64           `json:"fence"`
+	Value json.RawMessage `json:"value"`
+}
+
+// Campaign waits like [Client.Lock] until this candidate leads. The value is public: any JSON of at most 1024 bytes.
+func (c *Client) Campaign(ctx context.Context, name string, value any, options ...Option) (*Leadership, error) {
+	withValue := func(s *spec) (err error) {
+		s.fields["value"], err = frozenJSON("the value", value)
+		return err
+	}
+	held, err := c.lock(ctx, election, []string{name}, slices.Concat(options, []Option{withValue}))
+	if err != nil {
+		return nil, err
+	}
+	return &Leadership{held}, nil
+}
+
+// Proclaim changes the leader's value.
+func (l *Leadership) Proclaim(ctx context.Context, value any) error {
+	text, err := frozenJSON("the value", value)
+	if err != nil {
+		return err
+	}
+	return l.send(ctx, "/proclaim", "value", text)
+}
+
+// HandOver passes the lead to the candidate with this [Owner]. It first ends the leadership's context, because the
+// next leader may begin before the answer arrives.
+//
+// After a [*RefusedError] such as "no_such_candidate" you still lead, and [Held.Context] returns a new context.
+// Without an answer, the lead is released.
+func (l *Leadership) HandOver(ctx context.Context, owner string) error {
+	if err := checkText("the next leader", owner, ownerBytesMax); err != nil {
+		return err
+	}
+	if err := l.Err(); err != nil {
+		return err
+	}
+	lease := l.lease
+	lease.mu.Lock()
+	lease.handingOver = true
+	lease.work.cancel(ErrReleased)
+	lease.mu.Unlock()
+
+	err := l.send(ctx, "/hand-over", "to", owner)
+	switch {
+	case err == nil:
+		_ = lease.end(ErrReleased)
+		lease.releaseOnce.Do(func() { close(lease.released) })
+	case refusalCode(err) != "":
+		lease.mu.Lock()
+		defer lease.mu.Unlock()
+		if lease.handingOver = false; lease.ending == nil {
+			lease.work = lease.newContext()
+		}
+	default:
+		awaitBriefly(lease.startRelease(unfinished))
+	}
+	return err
+}
+
+func (l *Leadership) send(ctx context.Context, action, field string, value any) error {
+	if err := l.Err(); err != nil {
+		return err
+	}
+	c := l.lease.client
+	ctx, leave := c.enter(ctx)
+	defer leave()
+	req := request{namedPath("elections", l.Name(), action), map[string]any{"token": l.lease.token, field: value}}
+	result := call(ctx, c.retries(), req, func(answer *Grant) bool { return answer.Fence == l.Fence() })
+	return l.lease.loseIfRefused(result.err)
+}
+
+// Leader returns the current leader of an election.
+func (c *Client) Leader(ctx context.Context, name string) (Leader, error) {
+	if err := checkName(name); err != nil {
+		return Leader{}, err
+	}
+	type election struct {
+		Name   string
+		Leader Leader
+	}
+	answer, err := read(ctx, c, namedPath("elections", name, ""), func(e *election) bool { return e.Name == name })
+	if err != nil {
+		return Leader{}, err
+	}
+	return answer.Leader, nil
+}
+
+// Observe yields the current leader, and then each change of leader or value. It may skip a leader that was replaced
+// at once. The last item is an error, at the latest when ctx ends.
+func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Leader, error] {
+	return func(yield func(Leader, error) bool) {
+		watcher, err := c.Watch(ctx, name, Exact())
+		if err != nil {
+			yield(Leader{}, err)
+			return
+		}
+		defer watcher.Close()
+		for last := (Leader{Fence: -1}); err == nil; {
+			var leader Leader
+			if leader, err = c.Leader(ctx, name); err != nil {
+				break
+			}
+			if (leader.Fence != last.Fence || !bytes.Equal(leader.Value, last.Value)) && !yield(leader, nil) {
+				return
+			}
+			last = leader
+			_, err = watcher.Next()
+		}
+		yield(Leader{}, err)
+	}
+}

@@ -1,0 +1,127 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+const (
+	// A node answers within 5 s whatever happens to the cluster. A frozen one does not, so the first try is shorter.
+	firstTryTimeout = time.Second
+	tryTimeoutMax   = 6 * time.Second
+	firstPause      = 20 * time.Millisecond
+	pauseMax        = 500 * time.Millisecond
+	probeEvery      = 2 * time.Second
+)
+
+type node struct {
+	url         string
+	user        *url.Userinfo
+	probing     chan struct{} // A mutex that a context can interrupt. It guards the fields below.
+	probeExpiry time.Duration
+	serves      bool
+}
+
+// retries has the timeouts, pauses and failures of one call.
+type retries struct {
+	client          *Client
+	until           time.Duration
+	timeout         time.Duration
+	pause, pauseMax time.Duration
+	failures        []error // By node.
+	mayHaveHappened bool
+	renewing        *lease // The lease whose deadline is until, if any.
+}
+
+// retries returns the plan of an ordinary call.
+func (c *Client) retries() *retries {
+	return &retries{
+		client: c, until: c.now() + c.timeout, timeout: firstTryTimeout, pause: firstPause, pauseMax: pauseMax,
+		failures: make([]error, len(c.nodes)),
+	}
+}
+
+// patience is how long to wait for a node before the next one is asked. A renewal gives it only a part of the
+// remaining lease, so that a frozen node does not cost the lock.
+func (r *retries) patience() time.Duration {
+	left := r.until - r.client.now()
+	if r.renewing != nil {
+		return min(r.timeout, max(left/3, firstPause), left)
+	}
+	return min(r.timeout, left)
+}
+
+// after moves to the next node and pauses. It returns an error if no further try makes sense.
+func (r *retries) after(ctx context.Context, index int64, f *failure) error {
+	c := r.client
+	r.failures[index] = fmt.Errorf("%s: %w", c.nodes[index].url, f.error)
+	r.mayHaveHappened = r.mayHaveHappened || !f.noEffect
+	if errors.Is(f, errNoAnswer) {
+		r.timeout = min(2*r.timeout, tryTimeoutMax) // The cluster may be slow.
+	}
+	if f.retryAfter == 0 {
+		c.current.CompareAndSwap(index, (index+1)%int64(len(c.nodes)))
+	}
+	unreachable, hopeless := &UnreachableError{MayHaveHappened: r.mayHaveHappened}, true
+	for _, err := range r.failures {
+		hopeless = hopeless && errors.Is(err, ErrAccessDenied)
+		if err != nil {
+			unreachable.Failures = append(unreachable.Failures, err)
+		}
+	}
+	if r.renewing != nil {
+		r.renewing.noteTrouble(unreachable)
+	}
+	if hopeless {
+		return unreachable
+	}
+	if err := r.sleep(ctx, f.retryAfter); err != nil || c.now() < r.until {
+		return err
+	}
+	return unreachable
+}
+
+// sleep pauses longer each time and with jitter, so that clients that failed together do not return together.
+func (r *retries) sleep(ctx context.Context, atLeast time.Duration) error {
+	pause := atLeast + r.pause/2 + rand.N(r.pause/2)
+	r.pause = min(2*r.pause, r.pauseMax)
+	return r.client.now.sleep(ctx, min(r.client.now()+pause, r.until))
+}
+
+// probe finds out whether a node serves. All waiters at that node share the result.
+func (c *Client) probe(ctx context.Context, index int64) bool {
+	n := c.nodes[index]
+	select {
+	case n.probing <- struct{}{}:
+		defer func() { <-n.probing }()
+	case <-ctx.Done():
+		return false
+	}
+	if c.now() >= n.probeExpiry {
+		serves := c.isReady(ctx, index) || c.isReady(ctx, index)
+		if ctx.Err() != nil {
+			return false
+		}
+		n.serves, n.probeExpiry = serves, c.now()+probeEvery/2
+	}
+	return n.serves
+}
+
+func (c *Client) isReady(ctx context.Context, index int64) bool {
+	ctx, cancel := context.WithTimeout(ctx, firstTryTimeout)
+	defer cancel()
+	response, err := c.send(ctx, index, request{path: "/readyz"})
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	_, _ = io.Copy(io.Discard, response.Body) // Lets the connection be used again.
+	// A proxy that does not pass this path on says nothing about the node.
+	return response.StatusCode < http.StatusInternalServerError
+}

@@ -1,0 +1,198 @@
+// The driver lets the conformance kit in clients/conformance play its cases against the client.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log"
+	"log/slog"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast.example/holdfast"
+)
+
+type command struct {
+	Command, Name, Prefix, To string
+	Names                     []string
+	Shared, Session, Done     bool
+	Permits, Limit            int
+	Value                     any
+	Ms                        int64
+	TTL                       int64 `json:"ttl_ms"`
+	Wait                      int64 `json:"wait_ms"`
+	MaxHold                   int64 `json:"max_hold_ms"`
+	Once                      int64 `json:"once_ms"`
+}
+
+type event map[string]any
+
+type driver struct {
+	locks   *holdfast.Client
+	held    atomic.Pointer[holdfast.Held]
+	lead    atomic.Pointer[holdfast.Leadership]
+	session atomic.Pointer[holdfast.Session]
+	output  sync.Mutex
+}
+
+func main() {
+	var offset atomic.Int64
+	start := time.Now()
+	locks, err := holdfast.New(
+		holdfast.WithClock(func() time.Duration { return time.Since(start) + ms(offset.Load()) }),
+		holdfast.WithLogger(slog.New(slog.DiscardHandler)),
+	)
+	if err != nil {
+		log.Fatal(err)
+	}
+	d, input := &driver{locks: locks}, json.NewDecoder(os.Stdin)
+	var pending []context.CancelFunc
+	for {
+		var c command
+		if input.Decode(&c) != nil {
+			return
+		}
+		switch c.Command {
+		case "advance":
+			offset.Add(c.Ms)
+			d.emit(event{"event": "advanced"})
+		case "status":
+			d.emit(status(d.held.Load()))
+		case "cancel":
+			pending[len(pending)-1]()
+		default:
+			ctx, cancel := context.WithCancel(context.Background())
+			pending = append(pending, cancel)
+			go func() {
+				result, err := d.call(ctx, c)
+				if err != nil {
+					result = failure(err)
+					result["event"] = "failed"
+				}
+				d.emit(result)
+			}()
+		}
+	}
+}
+
+func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+
+func (d *driver) emit(e event) {
+	d.output.Lock()
+	defer d.output.Unlock()
+	if err := json.NewEncoder(os.Stdout).Encode(e); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func (d *driver) call(ctx context.Context, c command) (event, error) {
+	switch {
+	case c.Command == "acquire" && c.Names != nil:
+		return d.acquired(d.locks.LockMany(ctx, c.Names, d.options(c)...))
+	case c.Command == "acquire":
+		return d.acquired(d.locks.Lock(ctx, c.Name, d.options(c)...))
+	case c.Command == "campaign":
+		lead, err := d.locks.Campaign(ctx, c.Name, c.Value, holdfast.TTL(ms(c.TTL)))
+		if err != nil {
+			return nil, err
+		}
+		d.lead.Store(lead)
+		return d.acquired(lead.Held, nil)
+	case c.Command == "open_session":
+		session, err := d.locks.OpenSession(ctx, holdfast.TTL(ms(c.TTL)))
+		d.session.Store(session)
+		return event{"event": "opened"}, err
+	case c.Command == "release" && c.Done:
+		return event{"event": "released"}, d.held.Load().Complete(ctx)
+	case c.Command == "release":
+		return event{"event": "released"}, d.held.Load().Release(ctx)
+	case c.Command == "hand_over":
+		return event{"event": "released"}, d.lead.Load().HandOver(ctx, c.To)
+	case c.Command == "watch":
+		return nil, d.watch(ctx, c.Prefix)
+	}
+	return nil, errors.New("unknown command " + c.Command)
+}
+
+func (d *driver) options(c command) []holdfast.Option {
+	options := []holdfast.Option{holdfast.Wait(ms(c.Wait))}
+	add := func(given bool, option holdfast.Option) {
+		if given {
+			options = append(options, option)
+		}
+	}
+	add(c.TTL > 0, holdfast.TTL(ms(c.TTL)))
+	add(c.Shared, holdfast.Shared())
+	add(c.Permits > 0, holdfast.Permits(c.Permits, c.Limit))
+	add(c.MaxHold > 0, holdfast.MaxHold(ms(c.MaxHold)))
+	add(c.Once > 0, holdfast.Every(ms(c.Once)))
+	add(c.Session, holdfast.InSession(d.session.Load()))
+	return options
+}
+
+func (d *driver) acquired(held *holdfast.Held, err error) (event, error) {
+	if err != nil {
+		return nil, err
+	}
+	d.held.Store(held)
+	ctx := held.Context()
+	context.AfterFunc(ctx, func() {
+		if errors.Is(context.Cause(ctx), holdfast.ErrLost) {
+			d.emit(event{"event": "lost"})
+		}
+	})
+	return event{"event": "acquired", "fence": held.Fence(), "slots": append([]int{}, held.Slots()...)}, nil
+}
+
+func (d *driver) watch(ctx context.Context, prefix string) error {
+	watcher, err := d.locks.Watch(ctx, prefix)
+	for err == nil {
+		var e holdfast.Event
+		if e, err = watcher.Next(); err == nil {
+			d.emit(event{"event": "watched", "kind": e.Kind, "seq": e.Seq})
+		}
+	}
+	return err
+}
+
+func status(held *holdfast.Held) event {
+	var lost *holdfast.LostError
+	switch err := held.Err(); {
+	case err == nil:
+		return event{"event": "status", "state": "held", "time_left_ms": held.TimeLeft().Milliseconds()}
+	case errors.As(err, &lost):
+		return event{"event": "status", "state": "lost", "reason": lost.Reason}
+	default:
+		return event{"event": "status", "state": "released"}
+	}
+}
+
+func failure(err error) event {
+	var (
+		busy     *holdfast.BusyError
+		deadlock *holdfast.DeadlockError
+		refused  *holdfast.RefusedError
+	)
+	switch {
+	case errors.Is(err, holdfast.ErrWaitTimeout):
+		return event{"error": "wait_timeout"}
+	case errors.As(err, &busy):
+		return event{"error": "busy", "holder": busy.Holder.Owner}
+	case errors.As(err, &deadlock):
+		return event{"error": "deadlock", "cycle": deadlock.Cycle}
+	case errors.Is(err, holdfast.ErrAlreadyDone):
+		return event{"error": "already_done"}
+	case errors.Is(err, holdfast.ErrLost):
+		return event{"error": "lost"}
+	case errors.Is(err, context.Canceled):
+		return event{"error": "cancelled"}
+	case errors.Is(err, holdfast.ErrUnreachable):
+		return event{"error": "unreachable"}
+	case errors.As(err, &refused):
+		return event{"error": "refused", "code": refused.Code}
+	}
+	return event{"error": err.Error()}
+}

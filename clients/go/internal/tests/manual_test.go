@@ -1,0 +1,73 @@
+package tests
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Debian's golang-github-robfig-cron-dev puts the real scheduler here.
+const cronSource = "/usr/share/gocode/src/github.com/robfig/cron/v3"
+
+// A block that is no file or test of its own becomes the body of a function.
+const fragments = `package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/robfig/cron/v3"
+	"holdfast.example/holdfast"
+	"holdfast.example/holdfast/holdfasttest"
+)
+
+func runBlock(t *testing.T, block func(context.Context, *holdfast.Client) error) {
+	locks, err := holdfast.New(holdfast.WithTimeout(time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer locks.Close()
+	if err := block(t.Context(), locks); err != nil {
+		t.Fatal(err)
+	}
+}
+`
+
+// It follows the page's steps to add the client to a module outside the repository, and runs every block of Go there.
+func TestManualWorksFromAnotherModule(t *testing.T) {
+	if _, err := os.Stat(cronSource); err != nil && os.Getenv("CI") != "true" {
+		t.Skip("golang-github-robfig-cron-dev is not installed")
+	}
+	t.Setenv("HOLDFAST_ENDPOINTS", strings.Join(endpoints, ","))
+	t.Setenv("GOPROXY", "off")
+	t.Setenv("CLONE", must(filepath.Abs("../../../..")))
+	page, module := string(must(os.ReadFile("../../../../docs/go.md"))), t.TempDir()
+	blocks := func(language string) (found []string) {
+		for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(page, -1) {
+			found = append(found, match[1])
+		}
+		return found
+	}
+	program, tests := blocks("go")[0], fragments
+	for i, block := range blocks("go")[1:] {
+		if !strings.HasPrefix(block, "func Test") {
+			block = fmt.Sprintf("func TestBlock%d(t *testing.T) { runBlock(t, func(ctx context.Context, locks *holdfast.Client) error {\n%sreturn nil }) }\n", i, block)
+		}
+		tests += block
+	}
+	ok(t, os.WriteFile(filepath.Join(module, "main.go"), []byte(program), 0o600))
+	run(t, module, "sh", "-ec", "go mod init shop\n"+blocks("sh")[0]+"go mod tidy")
+	contains(t, run(t, module, "go", "run", "-race", "."), "storing 3 with fence")
+
+	ok(t, os.WriteFile(filepath.Join(module, "main_test.go"), []byte(tests), 0o600))
+	run(t, module, "go", "mod", "edit", "-require=github.com/robfig/cron/v3@v3.0.1", "-replace=github.com/robfig/cron/v3="+cronSource)
+	output := run(t, module, "go", "test", "-race", "-v", ".")
+	same(t, strings.Count(output, "--- PASS"), len(blocks("go"))-1)
+	contains(t, output, "report with fence")
+}

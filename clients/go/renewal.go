@@ -1,0 +1,46 @@
+package holdfast
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+func (l *lease) keepRenewing() {
+	c, ttl := l.client, l.grant.TTL.duration()
+	for {
+		l.mu.Lock()
+		due := l.renewed + ttl/3
+		l.mu.Unlock()
+		if c.now.sleep(l.life, due) != nil || l.err() != nil {
+			return
+		}
+		if l.renew(l.life, l.deadline()) != nil {
+			// Rights and certificates may be mended within the lease.
+			_ = c.now.sleep(l.life, c.now()+min(ttl/10, time.Second))
+		}
+	}
+}
+
+func (l *lease) renew(ctx context.Context, until time.Duration) error {
+	r := l.client.retries()
+	r.until, r.renewing, r.pauseMax = until, l, min(l.grant.TTL.duration()/10, r.pauseMax)
+	result := call(ctx, r, l.spec.action("renew", l.token, l.grant.SessionID), l.spec.ownGrant(l.token))
+	if result.err != nil {
+		l.noteTrouble(result.err)
+		return l.loseIfRefused(result.err)
+	}
+	l.extend(result.answer, result.sent)
+	for _, member := range l.currentMembers() {
+		if slices.ContainsFunc(result.answer.Forced, func(g Grant) bool { return g.Fence == member.grant.Fence }) {
+			_ = member.lose(LostForced, nil)
+		}
+	}
+	return nil
+}
+
+func (l *lease) noteTrouble(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.trouble = err
+}

@@ -1,0 +1,120 @@
+package holdfast
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+)
+
+// A ClientOption is a setting for [New]. It overrides the environment.
+type ClientOption func(*settings)
+
+type settings struct {
+	endpoints  []string
+	certs      string
+	apiKey     string
+	apiKeyFile string
+	timeout    time.Duration
+	longPoll   time.Duration
+	logger     *slog.Logger
+	clock      clock
+	transport  http.RoundTripper
+	getenv     func(string) string
+}
+
+// WithEndpoints names the nodes, such as "https://n1:7101". Name all of them. Without a scheme, an endpoint is https
+// if there are certificates, and otherwise http. The default is HOLDFAST_ENDPOINTS, or 127.0.0.1:7101.
+func WithEndpoints(urls ...string) ClientOption {
+	return func(s *settings) { s.endpoints = append([]string{}, urls...) }
+}
+
+// WithCerts names a folder with ca.crt, and optionally tls.crt, tls.key and revoked.crl. The files are read again
+// when they change. The default is HOLDFAST_CERTS, or the system's CAs.
+func WithCerts(folder string) ClientOption { return func(s *settings) { s.certs = folder } }
+
+// WithAPIKey sets the API key. The default is HOLDFAST_API_KEY.
+func WithAPIKey(key string) ClientOption { return func(s *settings) { s.apiKey = key } }
+
+// WithAPIKeyFile names a file with the API key, which is read again when it changes. A file overrides a key. The
+// default is HOLDFAST_API_KEY_FILE.
+func WithAPIKeyFile(path string) ClientOption { return func(s *settings) { s.apiKeyFile = path } }
+
+// WithTimeout sets how long a call is repeated without a usable answer. The default is 10 s.
+func WithTimeout(d time.Duration) ClientOption { return func(s *settings) { s.timeout = d } }
+
+// WithLongPoll sets how often a waiting request is sent again. Set it below the idle timeout of your load balancer.
+// The default is 25 s.
+func WithLongPoll(d time.Duration) ClientOption { return func(s *settings) { s.longPoll = d } }
+
+// WithLogger sets where losses and failed releases are logged. The default is [slog.Default].
+func WithLogger(logger *slog.Logger) ClientOption { return func(s *settings) { s.logger = logger } }
+
+// WithClock replaces the monotonic clock that the deadlines are counted on. Let it jump in a test to cause a loss.
+func WithClock(now func() time.Duration) ClientOption { return func(s *settings) { s.clock = now } }
+
+// WithTransport replaces the client's connections, including their TLS settings.
+func WithTransport(transport http.RoundTripper) ClientOption {
+	return func(s *settings) { s.transport = transport }
+}
+
+// WithoutEnvironment ignores all HOLDFAST_ variables.
+func WithoutEnvironment() ClientOption {
+	return func(s *settings) { s.getenv = func(string) string { return "" } }
+}
+
+func newSettings(options []ClientOption) (settings, error) {
+	s := settings{timeout: 10 * time.Second, longPoll: 25 * time.Second, getenv: os.Getenv}
+	for _, option := range options {
+		option(&s)
+	}
+	if s.clock == nil {
+		s.clock = systemClock()
+	}
+	if s.endpoints == nil {
+		s.endpoints = []string{cmp.Or(s.getenv("HOLDFAST_ENDPOINTS"), "127.0.0.1:7101")}
+	}
+	if s.apiKey == "" && s.apiKeyFile == "" {
+		s.apiKey, s.apiKeyFile = s.getenv("HOLDFAST_API_KEY"), s.getenv("HOLDFAST_API_KEY_FILE")
+	}
+	s.certs = cmp.Or(s.certs, s.getenv("HOLDFAST_CERTS"))
+	return s, cmp.Or(
+		checkRange("WithTimeout", s.timeout, time.Millisecond, day),
+		checkRange("WithLongPoll", s.longPoll, time.Second, 570*time.Second),
+	)
+}
+
+func (s *settings) nodes() ([]*node, error) {
+	var nodes []*node
+	for _, text := range strings.Fields(strings.ReplaceAll(strings.Join(s.endpoints, " "), ",", " ")) {
+		if !strings.Contains(text, "://") && s.certs != "" {
+			text = "https://" + text
+		} else if !strings.Contains(text, "://") {
+			text = "http://" + text
+		}
+		u, err := url.Parse(text)
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(text, "?#") {
+			shown := text[strings.LastIndex(text, "@")+1:] // Without a password.
+			return nil, invalid("the endpoint %q must look like http://127.0.0.1:7101", shown)
+		}
+		user := u.User
+		u.User = nil
+		nodes = append(nodes, &node{url: strings.TrimRight(u.String(), "/"), user: user, probing: make(chan struct{}, 1)})
+	}
+	if len(nodes) == 0 {
+		return nil, invalid("the endpoints must name at least one node, such as http://127.0.0.1:7101")
+	}
+	return nodes, nil
+}
+
+// label is the first part of each default owner.
+func (s *settings) label() string {
+	const bytesMax = ownerBytesMax - 21 // Leaves room for a slash and a number.
+	host, _ := os.Hostname()
+	label := cmp.Or(s.getenv("HOLDFAST_OWNER"), fmt.Sprintf("%s:%d", host, os.Getpid()))
+	return strings.ToValidUTF8(label[:min(len(label), bytesMax)], "")
+}

@@ -1,0 +1,165 @@
+package holdfast
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"time"
+)
+
+type kind int
+
+const (
+	oneLock kind = iota
+	manyLocks
+	election
+	session
+)
+
+// A spec is what the user asks for. It makes the requests for that, and recognises their answers.
+type spec struct {
+	kind    kind
+	names   []string
+	shares  map[string]share
+	share   share // For the locks without one of their own.
+	wait    time.Duration
+	owner   string
+	session *lease
+	fields  map[string]any // The rest of the acquire's body.
+}
+
+// A share is how much of a lock to take. The zero value is all of it.
+type share struct {
+	shared         bool
+	permits, limit int
+}
+
+func newSpec(kind kind, names []string, options []Option) (*spec, error) {
+	s := &spec{kind: kind, names: slices.Clone(names), shares: map[string]share{}, wait: forever, fields: map[string]any{}}
+	for _, name := range names {
+		if err := checkName(name); err != nil {
+			return nil, err
+		}
+		s.shares[name] = share{}
+	}
+	if err := s.apply(options); err != nil {
+		return nil, err
+	}
+	if err := s.checkCombination(); err != nil {
+		return nil, err
+	}
+	if s.session == nil && s.fields["ttl_ms"] == nil {
+		s.fields["ttl_ms"] = inMillis(ttlDefault)
+	}
+	return s, nil
+}
+
+func (s *spec) checkCombination() error {
+	onlyTTL := len(s.fields) == 0 || len(s.fields) == 1 && s.fields["ttl_ms"] != nil
+	switch {
+	case s.share.shared && s.share.permits > 0:
+		return invalid("give either Shared or Permits, not both")
+	case s.session != nil && s.fields["ttl_ms"] != nil:
+		return invalid("a lock in a session lives as long as the session; leave TTL out")
+	case s.kind == election && s.shares[s.name()] != share{}:
+		return invalid("an election has one leader; leave Shared and Permits out")
+	case s.kind == session && (!onlyTTL || s.share != share{}):
+		return invalid("OpenSession takes only TTL and Owner")
+	case s.kind == manyLocks && !onlyTTL:
+		return invalid("LockMany takes only TTL, Wait, Owner, Shared, Permits and For")
+	case s.kind == manyLocks && (len(s.names) == 0 || len(s.names) > manyMax || len(s.shares) < len(s.names)):
+		return invalid("LockMany takes 1 to %d different names, not %d of which %d differ", manyMax, len(s.names), len(s.shares))
+	}
+	return nil
+}
+
+// name returns the first lock, or "" for a session.
+func (s *spec) name() string {
+	if s.kind == session {
+		return ""
+	}
+	return s.names[0]
+}
+
+func (s *spec) takesPermits() bool {
+	return slices.ContainsFunc(s.names, func(name string) bool { return s.shares[name].permits > 0 })
+}
+
+func (s *spec) acquire(token string, wait time.Duration) request {
+	body := maps.Clone(s.fields)
+	body["token"], body["owner"] = token, s.owner
+	if s.kind == session {
+		return request{"/v1/sessions", body}
+	}
+	body["wait_ms"] = inMillis(wait)
+	switch s.kind {
+	case manyLocks:
+		var locks []map[string]any
+		for _, name := range s.names {
+			locks = append(locks, s.shares[name].addTo(map[string]any{"name": name}))
+		}
+		body["locks"] = locks
+		return request{"/v1/acquire", body}
+	case election:
+		return request{namedPath("elections", s.name(), "/campaign"), body}
+	default:
+		return request{namedPath("locks", s.name(), "/acquire"), s.shares[s.name()].addTo(body)}
+	}
+}
+
+func (s share) addTo(body map[string]any) map[string]any {
+	if s.shared {
+		body["mode"] = "shared"
+	} else if s.permits > 0 {
+		body["permits"], body["limit"] = s.permits, s.limit
+	}
+	return body
+}
+
+// action returns the request to "renew" or "release".
+func (s *spec) action(verb, token, sessionID string) request {
+	body := map[string]any{"token": token}
+	switch s.kind {
+	case session:
+		if verb == "release" {
+			verb = "end"
+		}
+		return request{"/v1/sessions/" + url.PathEscape(sessionID) + "/" + verb, body}
+	case manyLocks:
+		body["names"] = s.names
+		return request{"/v1/" + verb, body}
+	default:
+		return request{namedPath("locks", s.name(), "/"+verb), body}
+	}
+}
+
+// grantAnswer is the answer to an acquire or a renewal of any kind.
+type grantAnswer struct {
+	Grant
+	Grants    []Grant `json:"grants"`
+	Token     string  `json:"token"`
+	TTL       millis  `json:"ttl_ms"`
+	MaxLeft   *millis `json:"max_left_ms"`
+	SessionID string  `json:"id"`
+	Forced    []Grant `json:"forced"`
+}
+
+// ownGrant refuses what only looks like this token's grant, such as a cached answer to another client. It puts the
+// grants of an accepted answer into the order of the names.
+func (s *spec) ownGrant(token string) func(*grantAnswer) bool {
+	return func(answer *grantAnswer) bool {
+		found := append(answer.Grants, answer.Grant)
+		answer.Grants = nil
+		for _, name := range s.names {
+			i := slices.IndexFunc(found, func(g Grant) bool { return g.Name == name && g.Fence > 0 })
+			if i < 0 {
+				return false
+			}
+			answer.Grants = append(answer.Grants, found[i])
+		}
+		if asked, ok := s.fields["ttl_ms"].(millis); ok {
+			answer.TTL = min(answer.TTL, asked)
+		}
+		return answer.Token == token && answer.TTL >= inMillis(ttlMin) && (s.kind != session || answer.SessionID != "")
+	}
+}
