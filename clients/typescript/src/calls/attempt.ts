@@ -1,0 +1,144 @@
+/**
+ * Asks for a grant, over as many requests, nodes and tokens as it takes.
+ *
+ * A waiting request gets a successor with the same token before a load balancer cuts it, or when its node stops
+ * serving. The older request stays open for a moment, because hanging up would give up the place in the queue. Only
+ * the newest request's answer counts: hanging up on that one could give up the grant.
+ */
+
+import { Failure, lossOf, refusal } from "../http/wire.js";
+import { AlreadyDoneError, LockBusyError, LockLostError, RefusedError } from "../model/errors.js";
+import { wait } from "../time/wait.js";
+import {
+  type Answered,
+  type Cluster,
+  PAUSE_MAX_MS,
+  Retries,
+  SILENCE_MAX_MS,
+  TIMEOUTS_AFTER_CONTACT,
+  TRY_MS,
+  type Try,
+} from "./cluster.js";
+import { type Granted, Requests } from "./requests.js";
+import { labelOf, type Target } from "./target.js";
+
+const REQUEST_WAIT_MAX_MS = 600_000;
+const OVERLAP_MS = 5000;
+/** How long after its end a wait may take, for the answer that it is over. */
+const GRACE_MS = 1000;
+
+export class Attempt {
+  requests: Requests;
+  /** Whether the service may have a hold or a wait under the token. */
+  inDoubt = false;
+  readonly #cluster: Cluster;
+  readonly #signal: AbortSignal;
+  readonly #waitEnd: number;
+  readonly #limit: number;
+  #open: Try<Granted>[] = [];
+  #tryMs = TRY_MS;
+  #hadContact = false;
+  #failingSince: number | undefined;
+
+  constructor(cluster: Cluster, target: Target, signal: AbortSignal) {
+    this.requests = new Requests(target);
+    this.#cluster = cluster;
+    this.#signal = signal;
+    this.#waitEnd = cluster.clock() + target.waitMs;
+    this.#limit = Math.max(target.waitMs ? this.#waitEnd + GRACE_MS : 0, new Retries(cluster).until);
+  }
+
+  async run(): Promise<Answered<Granted>> {
+    const { target } = this.requests;
+    const pauses = new Retries(this.#cluster, Infinity);
+    for (;;) {
+      this.#signal.throwIfAborted();
+      this.inDoubt = true;
+      try {
+        return await this.#ask();
+      } catch (error) {
+        if (!(error instanceof RefusedError)) throw error;
+        this.inDoubt = false;
+        if (!this.#mayRestart(error)) throw explain(error, target);
+      } finally {
+        for (const it of this.#open.splice(0)) it.hangUp();
+      }
+      this.requests = new Requests(target);
+      await wait(this.#cluster.clock, { until: pauses.pauseEnd(), signal: this.#signal });
+    }
+  }
+
+  #mayRestart({ code }: RefusedError): boolean {
+    const now = this.#cluster.clock();
+    if (now + PAUSE_MAX_MS >= this.#limit) return false;
+    if (code === "wait_timeout" || code === "queue_full") return now < this.#waitEnd;
+    // The answer with the grant was lost, and the hold has ended since.
+    return code === "lease_expired" || code === "lease_released";
+  }
+
+  async #ask(): Promise<Answered<Granted>> {
+    const cluster = this.#cluster;
+    const retries = new Retries(cluster, this.#limit);
+    for (;;) {
+      const waitMs = Math.ceil(Math.min(Math.max(this.#waitEnd - cluster.clock(), 0), REQUEST_WAIT_MAX_MS));
+      const newest = cluster.send(cluster.node, this.requests.acquire(waitMs));
+      this.#open.push(newest);
+      this.#keepOpen(2);
+      try {
+        if (await this.#supervise(newest, waitMs)) return { sent: newest.sent, value: await newest.answer };
+      } catch (error) {
+        if (error instanceof Failure) retries.until = this.#patience();
+        await retries.after(newest.node, error, this.#signal);
+      }
+    }
+  }
+
+  /** Returns true when the request has ended, and false when it needs a successor. */
+  async #supervise({ node, sent, answer }: Try<Granted>, waitMs: number): Promise<boolean> {
+    const { clock, settings } = this.#cluster;
+    const signal = this.#signal;
+    const successorDue = waitMs > settings.longPollMs ? sent + settings.longPollMs : Infinity;
+    while (clock() < sent + waitMs) {
+      if (await this.#cluster.awaitOrProbe(node, answer, Math.min(successorDue, sent + waitMs), signal)) return true;
+      this.#hadContact = true;
+      this.#failingSince = undefined;
+      if (clock() >= sent + OVERLAP_MS) this.#keepOpen(1);
+      if (clock() >= successorDue) return false;
+    }
+    if (await wait(clock, { until: Math.min(clock() + this.#tryMs, this.#limit), or: answer, signal })) return true;
+    // The cluster may be merely slow.
+    this.#tryMs = Math.min(this.#tryMs * 2, SILENCE_MAX_MS);
+    throw new Failure("no answer in time");
+  }
+
+  #keepOpen(count: number): void {
+    for (const it of this.#open.splice(0, Math.max(this.#open.length - count, 0))) it.hangUp();
+  }
+
+  /** Until when to keep trying after a failure. */
+  #patience(): number {
+    const { clock, settings } = this.#cluster;
+    this.#failingSince ??= clock();
+    if (this.#limit < Infinity) return this.#limit;
+    return this.#failingSince + settings.timeoutMs * (this.#hadContact ? TIMEOUTS_AFTER_CONTACT : 1);
+  }
+}
+
+/** Gives a refusal the message that names the lock and its holder. */
+function explain(error: RefusedError, target: Target): Error {
+  const { problem } = error;
+  const label = typeof problem.name === "string" ? `lock ${JSON.stringify(problem.name)}` : labelOf(target);
+  const loss = lossOf(error);
+  if (loss) return new LockLostError(label, loss);
+  if (error instanceof AlreadyDoneError) {
+    const next = `the next run is in ${Math.ceil(error.nextInMs / 1000)} s`;
+    return refusal(`the run of ${label} was already done by ${JSON.stringify(error.owner)}; ${next}`, problem);
+  }
+  if (!(error instanceof LockBusyError)) return refusal(`${label}: ${error.message}`, problem);
+  const { holder } = error;
+  let obstacle = holder ? `held by ${JSON.stringify(holder.owner)} (fence ${holder.fence})` : "busy";
+  if (problem.delayMs) obstacle = `blocked for another ${problem.delayMs} ms, because its holder was lost`;
+  if (!target.waitMs) return refusal(`${label} is ${obstacle}`, problem);
+  // The last request of a wait can be a plain try.
+  return refusal(`${label} is ${obstacle} after a wait of ${target.waitMs} ms`, { ...problem, code: "wait_timeout" });
+}

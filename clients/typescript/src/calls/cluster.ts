@@ -1,0 +1,193 @@
+/** Repeats a request at node after node until it is answered. Every request of the API is safe to repeat. */
+
+import { type Call, Failure, readReply, type Transport } from "../http/wire.js";
+import { AccessDeniedError, UnreachableError } from "../model/errors.js";
+import type { Clock } from "../time/clock.js";
+import { wait, whenSettled } from "../time/wait.js";
+
+/** How long a node may be silent before the next one is asked. */
+export const TRY_MS = 1000;
+/** A running node answers within 5 s, whatever happens to the cluster. */
+export const SILENCE_MAX_MS = 6000;
+const PROBE_EVERY_MS = 2000;
+export const PAUSE_MAX_MS = 500;
+/** A wait or a watch without an end outlasts an outage of this many timeouts, once it has seen the cluster serve. */
+export const TIMEOUTS_AFTER_CONTACT = 6;
+const PAUSE_MIN_MS = 20;
+
+export interface Settings {
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  readonly longPollMs: number;
+  warn(message: string): void;
+}
+
+/** An answer, with the time when its request was sent. */
+export interface Answered<T> {
+  readonly sent: number;
+  readonly value: T;
+}
+
+/** One request at one node. */
+export interface Try<T> {
+  readonly node: number;
+  readonly sent: number;
+  /** Rejects with `RefusedError` or `Failure`. */
+  readonly answer: Promise<T>;
+  hangUp(): void;
+}
+
+export class Cluster {
+  /** The node that gets the next request. */
+  node = 0;
+  readonly clock: Clock;
+  readonly #probes = new Map<number, { began: number; serves: Promise<boolean> }>();
+
+  constructor(
+    readonly transport: Transport,
+    readonly settings: Settings,
+  ) {
+    this.clock = settings.clock;
+  }
+
+  /**
+   * A silent node gets only a part of the remaining time before the next one is asked. Its request stays open, and the
+   * first answer counts, so that a slow cluster still answers. Throws `RefusedError` or `UnreachableError`.
+   */
+  async call<T>(call: Call<T>, signal?: AbortSignal, retries = new Retries(this)): Promise<Answered<T>> {
+    const open = new Set<Try<T>>();
+    const finish = (it: Try<T>) => {
+      it.hangUp();
+      open.delete(it);
+    };
+    try {
+      for (;;) {
+        signal?.throwIfAborted();
+        const newest = this.send(this.node, call);
+        open.add(newest);
+        let until = this.clock() + retries.share(TRY_MS);
+        while (open.size > 0) {
+          const first = Promise.race([...open].map((it) => whenSettled(it.answer, it)));
+          if (!(await wait(this.clock, { until, or: first, signal }))) break;
+          const ended = await first;
+          try {
+            const value = await ended.answer;
+            this.node = ended.node;
+            return { sent: ended.sent, value };
+          } catch (error) {
+            if (!(error instanceof Failure)) throw error;
+            finish(ended);
+            retries.note(ended.node, error);
+            if (ended === newest) until = retries.pauseEnd(error);
+          }
+        }
+        if (open.has(newest)) retries.note(newest.node, new Failure("no answer in time"));
+        if (open.size === 0) await wait(this.clock, { until, signal });
+        retries.throwIfOver();
+        for (const it of open) if (this.clock() >= it.sent + SILENCE_MAX_MS) finish(it);
+      }
+    } finally {
+      open.forEach(finish);
+    }
+  }
+
+  send<T>(node: number, call: Call<T>): Try<T> {
+    const request = new AbortController();
+    const sent = this.clock();
+    const answer = this.transport.send(node, call, request.signal).then((reply) => readReply(reply, call.read));
+    answer.catch(() => {});
+    return { node, sent, answer, hangUp: () => request.abort() };
+  }
+
+  /** Does nothing if another call has left this node already. */
+  leave(node: number): void {
+    if (this.node === node) this.node = (node + 1) % this.transport.endpoints.length;
+  }
+
+  /**
+   * Waits a moment for an answer that may rightly take long, and returns whether it came. If not, it asks whether the
+   * node still serves, and throws `Failure` otherwise.
+   */
+  async awaitOrProbe(node: number, answer: Promise<unknown>, until: number, signal: AbortSignal): Promise<boolean> {
+    const { clock } = this;
+    if (await wait(clock, { until: Math.min(clock() + PROBE_EVERY_MS, until), or: answer, signal })) return true;
+    const first = Promise.race([whenSettled(answer, "answer"), this.#probe(node)]);
+    await wait(clock, { until: Infinity, or: first, signal });
+    if (!(await first)) throw new Failure("it does not serve");
+    return (await first) === "answer";
+  }
+
+  /** All waiters at a node share one request. */
+  #probe(node: number): Promise<boolean> {
+    let probe = this.#probes.get(node);
+    if (!probe || this.clock() >= probe.began + PROBE_EVERY_MS) {
+      probe = { began: this.clock(), serves: this.#serves(node).then((serves) => serves || this.#serves(node)) };
+      this.#probes.set(node, probe);
+    }
+    return probe.serves;
+  }
+
+  async #serves(node: number): Promise<boolean> {
+    const request = new AbortController();
+    // A proxy that does not pass this path on says nothing about the node.
+    const serves = this.transport.send(node, { path: "/readyz" }, request.signal).then(({ status }) => status < 500);
+    const isAnswered = await wait(this.clock, { until: this.clock() + TRY_MS, or: serves });
+    request.abort();
+    return isAnswered && serves.catch(() => false);
+  }
+}
+
+/** The failures and pauses of one call. */
+export class Retries {
+  readonly #cluster: Cluster;
+  readonly #failures = new Map<number, Failure>();
+  #pauseMs = PAUSE_MIN_MS;
+
+  constructor(
+    cluster: Cluster,
+    public until = cluster.clock() + cluster.settings.timeoutMs,
+  ) {
+    this.#cluster = cluster;
+  }
+
+  /** Shortens a span, so that several more tries fit into the remaining time. */
+  share(spanMs: number): number {
+    return Math.min(spanMs, Math.max((this.until - this.#cluster.clock()) / 4, PAUSE_MIN_MS));
+  }
+
+  note(node: number, failure: Failure): void {
+    this.#failures.set(node, failure);
+    if (!failure.retryAfterMs) this.#cluster.leave(node);
+  }
+
+  /** Pauses grow and have jitter, so that clients which failed together do not return together. */
+  pauseEnd(failure?: Failure): number {
+    const pauseMs = this.share(this.#pauseMs) * (0.5 + Math.random() / 2);
+    this.#pauseMs = Math.min(this.#pauseMs * 2, PAUSE_MAX_MS);
+    return Math.min(this.#cluster.clock() + (failure?.retryAfterMs ?? 0) + pauseMs, this.until);
+  }
+
+  /** Moves on to the next node after a pause, or throws if no further try makes sense. */
+  async after(node: number, error: unknown, signal: AbortSignal): Promise<void> {
+    if (!(error instanceof Failure)) throw error;
+    this.note(node, error);
+    await wait(this.#cluster.clock, { until: this.pauseEnd(error), signal });
+    this.throwIfOver();
+  }
+
+  throwIfOver(): void {
+    const kinds = [...this.#failures.values()].map((it) => it.kind);
+    const isHopeless = kinds.length === this.#cluster.transport.endpoints.length && !kinds.includes("temporary");
+    if (!isHopeless && this.#cluster.clock() < this.until) return;
+    if (isHopeless && kinds.includes("tls")) {
+      throw new AccessDeniedError(`TLS failed. ${this.summary()}`, { code: "tls_failed" });
+    }
+    throw new UnreachableError(`no node gave a usable answer. ${this.summary()}`);
+  }
+
+  /** The last failure of each node. */
+  summary(): string {
+    const { endpoints } = this.#cluster.transport;
+    return [...this.#failures].map(([node, failure]) => `${endpoints[node]}: ${failure.message}`).join("; ");
+  }
+}

@@ -1,0 +1,85 @@
+/** What a caller asks for, checked: one lock, several locks, a lead or a session. */
+
+import type { Fields } from "../http/wire.js";
+import { checkKeys, checkName, copyJson, DAY_MS, inRange } from "../model/arguments.js";
+import type { CampaignOptions, LockOptions, Names, Share } from "../model/options.js";
+import { schedulePeriod } from "../time/clock.js";
+
+const LOCKS_MAX = 64;
+const PERMITS_MAX = 1_000_000;
+const TTL_DEFAULT_MS = 30_000;
+const SHARE = ["shared", "limit", "permits"];
+const LEASE = ["ttlMs", "owner", "signal"];
+const HOLD = [...LEASE, "waitMs", "session", "delayMs", "minHoldMs", "maxHoldMs", "everyMs"];
+const OPTIONS = {
+  lock: [...HOLD, ...SHARE, "metadata"],
+  many: [...LEASE, ...SHARE, "waitMs"],
+  election: [...HOLD, "value"],
+  session: LEASE,
+};
+
+/** One lock of a request, as the service takes it. */
+export interface Claim {
+  readonly name: string;
+  readonly mode?: "shared";
+  readonly limit?: number;
+  readonly permits?: number;
+}
+
+export interface Target {
+  readonly kind: keyof typeof OPTIONS;
+  readonly claims: readonly Claim[];
+  /** The rest of the request's body. */
+  readonly fields: Fields;
+  readonly waitMs: number;
+}
+
+export function lockTarget(names: Names, options: LockOptions): Target {
+  return Array.isArray(names) ? parseTarget("many", names, options) : parseTarget("lock", [checkName(names)], options);
+}
+
+export function parseTarget(
+  kind: Target["kind"],
+  names: Exclude<Names, string>,
+  options: LockOptions & CampaignOptions,
+): Target {
+  checkKeys(options, OPTIONS[kind]);
+  const claims = names.map((it) => {
+    if (typeof it !== "object" || it === null) return parseClaim(it, options);
+    checkKeys(it, ["name", ...SHARE]);
+    return parseClaim(it.name, SHARE.some((key) => key in it) ? it : options);
+  });
+  if (kind === "many") inRange("the number of locks", claims.length, 1, LOCKS_MAX);
+  if (new Set(claims.map((it) => it.name)).size < claims.length) throw new TypeError("name each lock only once");
+  if (options.session && options.ttlMs !== undefined) {
+    throw new TypeError("a lock in a session lives as long as the session; leave ttlMs out");
+  }
+  const span = (field: keyof LockOptions, least: number, most: number) =>
+    options[field] === undefined ? undefined : inRange(field, options[field], least, most);
+  const everyMs = span("everyMs", 1, 366 * DAY_MS);
+  const fields = {
+    ttl_ms: options.session ? undefined : (span("ttlMs", 100, DAY_MS) ?? TTL_DEFAULT_MS),
+    delay_ms: span("delayMs", 0, 300_000),
+    min_hold_ms: span("minHoldMs", 0, DAY_MS),
+    max_hold_ms: span("maxHoldMs", 100, 366 * DAY_MS),
+    once: everyMs && { period_ms: schedulePeriod(everyMs) },
+    metadata: copyJson("metadata", options.metadata),
+    value: copyJson("value", options.value),
+  };
+  return { kind, claims, fields, waitMs: span("waitMs", 0, Infinity) ?? (kind === "election" ? Infinity : 0) };
+}
+
+function parseClaim(given: unknown, { shared, limit, permits }: Share): Claim {
+  const name = checkName(given);
+  if (limit === undefined && permits === undefined) return shared ? { name, mode: "shared" } : { name };
+  if (shared) throw new TypeError("give either shared or permits, not both");
+  const most = inRange("limit", limit, 1, PERMITS_MAX);
+  const taken = inRange("permits", permits ?? 1, 1, most);
+  if (most !== limit || taken !== (permits ?? 1)) throw new RangeError("limit and permits must be whole numbers");
+  return { name, limit, permits: taken };
+}
+
+/** How messages call the target. */
+export function labelOf({ kind, claims }: Target): string {
+  return kind === "session" ? "the session" : `lock ${claims.map((it) => JSON.stringify(it.name)).join(", ")}`;
+}

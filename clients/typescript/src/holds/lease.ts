@@ -1,0 +1,158 @@
+/** Until when a holder may rely on its grant, and the renewals that move that deadline. */
+
+import { type Answered, type Cluster, Retries } from "../calls/cluster.js";
+import type { Granted, Requests } from "../calls/requests.js";
+import { labelOf } from "../calls/target.js";
+import { lossOf } from "../http/wire.js";
+import { LockLostError, type LossReason } from "../model/errors.js";
+import { localDeadline } from "../time/clock.js";
+import { wait } from "../time/wait.js";
+
+export class Lease {
+  readonly signal: AbortSignal;
+  /** The leases of a session's holds. */
+  readonly members = new Set<Lease>();
+  loss: LockLostError | undefined;
+  granted: Granted;
+  /** Called when it begins and ceases to be in force. */
+  onChange: (isInForce: boolean) => void = () => {};
+  readonly #lost = new AbortController();
+  /** Set while the lease is in force. It stops the timers and the renewals. */
+  #running: AbortController | undefined;
+  #renewedAt: number;
+  #trouble = () => "";
+
+  constructor(
+    readonly cluster: Cluster,
+    readonly requests: Requests,
+    { sent, value }: Answered<Granted>,
+    readonly session?: Lease,
+  ) {
+    this.#renewedAt = sent;
+    this.granted = value;
+    this.signal = checkingFirst(this.#lost.signal, () => this.isHeld());
+  }
+
+  get label(): string {
+    return labelOf(this.requests.target);
+  }
+
+  deadline(): number {
+    return Math.min(this.session?.deadline() ?? localDeadline(this.#renewedAt, this.granted.ttlMs), this.#maxHoldEnd());
+  }
+
+  /** Reads the clock, because a blocked event loop delays every timer. */
+  isHeld(): boolean {
+    if (!this.#running) return false;
+    if (this.session && !this.session.isHeld()) this.lose("session");
+    else if (this.cluster.clock() >= this.deadline()) {
+      this.lose(this.deadline() === this.#maxHoldEnd() ? "max_hold" : "deadline");
+    }
+    return !this.loss;
+  }
+
+  start(): void {
+    const running = new AbortController();
+    this.#running = running;
+    this.session?.members.add(this);
+    this.onChange(true);
+    const ignoreStop = (error: unknown) => {
+      if (!running.signal.aborted) throw error;
+    };
+    if (!this.session) this.#keepRenewing(running.signal).catch(ignoreStop);
+    if (!this.session || this.#maxHoldEnd() < Infinity) this.#watchDeadline(running.signal).catch(ignoreStop);
+  }
+
+  /** Ends the use without a loss. Somebody else can have the lock before the answer to a release arrives. */
+  stop(): void {
+    if (!this.#running) return;
+    this.#running.abort();
+    this.#running = undefined;
+    this.session?.members.delete(this);
+    this.onChange(false);
+    for (const member of this.members) member.lose("session");
+  }
+
+  /** A loss is final. */
+  lose(reason: LossReason): LockLostError {
+    if (this.loss) return this.loss;
+    const loss = new LockLostError(this.label, reason, reason === "deadline" ? this.#trouble() : "");
+    this.loss = loss;
+    // A session reports for all its locks.
+    const isNews = this.#running && reason !== "closed" && !(this.session && reason === "session");
+    this.stop();
+    this.#lost.abort(loss);
+    if (isNews) this.cluster.settings.warn(loss.message);
+    return loss;
+  }
+
+  /** A grant from the queue comes long after its request, so it needs a renewal to count the deadline from. */
+  async confirmIfLate(signal: AbortSignal): Promise<void> {
+    const { clock, settings } = this.cluster;
+    const spanMs = Math.min(this.session ? Infinity : this.granted.ttlMs, this.granted.maxLeftMs);
+    const hasWaited = this.granted.maxLeftMs < Infinity && this.requests.target.waitMs > 0;
+    if (!hasWaited && localDeadline(this.#renewedAt, spanMs) - clock() >= spanMs / 2) return;
+    await this.#renew(clock() + Math.min(spanMs, settings.timeoutMs), signal);
+  }
+
+  #maxHoldEnd(): number {
+    return localDeadline(this.#renewedAt, this.granted.maxLeftMs);
+  }
+
+  /** Runs apart from the renewals, so that the loss is reported in time whatever they do. */
+  async #watchDeadline(signal: AbortSignal): Promise<void> {
+    do await wait(this.cluster.clock, { until: this.deadline(), signal, background: true });
+    while (this.isHeld());
+  }
+
+  async #keepRenewing(signal: AbortSignal): Promise<void> {
+    const { clock } = this.cluster;
+    let until = this.#renewedAt + this.granted.ttlMs / 3;
+    for (;;) {
+      await wait(clock, { until, signal, background: true });
+      if (!this.isHeld()) return;
+      const isRenewed = await this.#renew(this.deadline(), signal);
+      // Refusals are repeated rarely, because the node audits each.
+      const pauseMs = Math.min(this.granted.ttlMs / 10, Math.max((this.deadline() - clock()) / 4, 20));
+      until = isRenewed ? this.#renewedAt + this.granted.ttlMs / 3 : clock() + pauseMs;
+    }
+  }
+
+  async #renew(until: number, signal: AbortSignal): Promise<boolean> {
+    const retries = new Retries(this.cluster, until);
+    const earlier = this.#trouble();
+    this.#trouble = () => earlier || retries.summary();
+    try {
+      const { sent, value } = await this.cluster.call(this.requests.renew(), signal, retries);
+      if (this.#running && !this.isHeld()) return false;
+      this.#renewedAt = sent;
+      this.granted = value;
+      this.#trouble = () => "";
+      for (const member of value.forced.length > 0 ? this.members : []) {
+        if (member.granted.grants.some((it) => value.forced.includes(it.fence))) member.lose("forced");
+      }
+      return true;
+    } catch (error) {
+      signal.throwIfAborted();
+      this.#trouble = () => (error as Error).message;
+      const loss = lossOf(error);
+      if (loss) this.lose(loss === "session" && !this.session ? "expired" : loss);
+      // This node's access policy may be out of date.
+      else this.cluster.leave(this.cluster.node);
+      return false;
+    }
+  }
+}
+
+/** Makes the signal call `check` before it tells its state. */
+function checkingFirst(signal: AbortSignal, check: () => void): AbortSignal {
+  const read = (key: string) => {
+    check();
+    return Reflect.get(AbortSignal.prototype, key, signal);
+  };
+  return Object.defineProperties(signal, {
+    aborted: { get: () => read("aborted") },
+    reason: { get: () => read("reason") },
+    throwIfAborted: { value: () => read("throwIfAborted").call(signal) },
+  });
+}

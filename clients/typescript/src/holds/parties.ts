@@ -1,0 +1,101 @@
+/**
+ * Who holds what within this process.
+ *
+ * One client serves many unrelated requests, which may wait for each other. So a party is not the client, but a scope:
+ * the callback of `withLock` or the block of `await using`, with all that it starts.
+ */
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import { hostname } from "node:os";
+import { threadId } from "node:worker_threads";
+import type { Cluster } from "../calls/cluster.js";
+import { getLock } from "../calls/queries.js";
+import type { Claim, Target } from "../calls/target.js";
+import { DeadlockError } from "../model/errors.js";
+import type { Lease } from "./lease.js";
+
+const scopes = new AsyncLocalStorage<readonly Lease[]>();
+const scoped = new WeakSet<Lease>();
+/** The holds whose owner an inner attempt uses. */
+const lent = new WeakSet<Lease>();
+let ownerCount = 0;
+
+export function runInScope<T>(lease: Lease, work: () => T): T {
+  return scopes.run(extended(lease), work);
+}
+
+export function enterScope(lease: Lease): void {
+  scopes.enterWith(extended(lease));
+}
+
+function extended(lease: Lease): Lease[] {
+  scoped.add(lease);
+  return [...new Set([...(scopes.getStore() ?? []), lease])].filter((it) => it.isHeld());
+}
+
+function enclosing(cluster: Cluster): Lease[] {
+  const { endpoints } = cluster.transport;
+  const isSameCluster = (it: Lease) => it.cluster.transport.endpoints.some((url) => endpoints.includes(url));
+  return (scopes.getStore() ?? []).filter((it) => isSameCluster(it) && it.isHeld() && it.granted.grants.length > 0);
+}
+
+/**
+ * An inner lock takes the owner of the enclosing one, so that the service can find deadlocks. Inner locks that exist
+ * side by side are different parties, so only one at a time gets it. Call `giveBack` when the attempt or hold is over.
+ */
+export function defaultOwner(cluster: Cluster): { owner: string; giveBack(): void } {
+  const outer = enclosing(cluster).at(-1);
+  if (outer && !lent.has(outer)) {
+    lent.add(outer);
+    return { owner: String(outer.requests.target.fields.owner), giveBack: () => lent.delete(outer) };
+  }
+  const label = process.env.HOLDFAST_OWNER || `${hostname()}:${process.pid}`;
+  return { owner: `${label}${threadId ? `.${threadId}` : ""}#${++ownerCount}`, giveBack() {} };
+}
+
+/** Throws if only the caller's own release could end the wait. A given `owner` is the party, instead of the scope. */
+export function refuseWaitForItself(cluster: Cluster, target: Target, owner: string | undefined, all: Iterable<Lease>) {
+  const isOwn = (it: Lease) => it.requests.target.fields.owner === owner;
+  const own = owner === undefined ? enclosing(cluster) : [...new Set([...enclosing(cluster), ...all])].filter(isOwn);
+  const name = blockedBy(target, own);
+  if (name !== undefined) throw waitsForItself(name, "the caller already holds");
+}
+
+/** The lock that blocks the target and was taken without a scope, so that its holder may be the waiter itself. */
+export function blockedByUnscoped(target: Target, all: Iterable<Lease>): string | undefined {
+  const unscoped = [...all].filter((it) => !scoped.has(it));
+  return blockedBy(target, unscoped);
+}
+
+function blockedBy(target: Target, leases: readonly Lease[]): string | undefined {
+  const held = leases.filter((it) => it.isHeld()).flatMap((it) => it.requests.target.claims);
+  return target.claims.find((claim) => blocks(held, claim))?.name;
+}
+
+/** An enclosing `holdfast lock` renews its hold until this process ends. It names the hold in the environment. */
+export async function refuseWaitForCommand(cluster: Cluster, target: Target, signal: AbortSignal): Promise<void> {
+  const { HOLDFAST_HOLDS, HOLDFAST_FENCE, HOLDFAST_LOCK } = process.env;
+  const lines = [...(HOLDFAST_HOLDS?.split("\n") ?? []), `${HOLDFAST_FENCE} ${HOLDFAST_LOCK}`];
+  for (const claim of target.claims) {
+    const { name } = claim;
+    const fences = lines.filter((it) => it.replace(/^\d+/, "") === ` ${name}`).map((it) => Number.parseInt(it, 10));
+    if (fences.length === 0) continue;
+    const lock = await cluster.call(getLock(name), signal).catch(() => undefined);
+    const held = (lock?.value.holders ?? [])
+      .filter((it) => fences.includes(it.fence) && !it.releasing)
+      .map(({ mode, permits }) => ({ name, permits, mode: mode === "shared" ? mode : undefined }));
+    if (blocks(held, claim)) throw waitsForItself(name, "this program already runs under");
+  }
+}
+
+function blocks(held: readonly Claim[], wanted: Claim): boolean {
+  const same = held.filter((it) => it.name === wanted.name);
+  if (wanted.limit === undefined) return same.some((it) => !it.mode || !wanted.mode);
+  return same.reduce((sum, it) => sum + (it.permits ?? Infinity), wanted.permits ?? 1) > wanted.limit;
+}
+
+function waitsForItself(name: string, subject: string): DeadlockError {
+  const advice = "Locks are not reentrant: leave the inner lock out, or give it another name";
+  const message = `${subject} lock ${JSON.stringify(name)}, and would wait for itself. ${advice}`;
+  return new DeadlockError(message, { code: "deadlock", cycle: [name] });
+}

@@ -1,0 +1,196 @@
+/** All that one client holds or asks for. It leaves nothing behind when an attempt, the client or the process ends. */
+
+import { getEventListeners } from "node:events";
+import { Attempt } from "../calls/attempt.js";
+import { type Cluster, Retries } from "../calls/cluster.js";
+import { Requests } from "../calls/requests.js";
+import { labelOf, type Target } from "../calls/target.js";
+import { lossOf } from "../http/wire.js";
+import { HoldfastError, LockLostError, RefusedError, UnreachableError } from "../model/errors.js";
+import type { HoldOptions } from "../model/options.js";
+import { childController, wait } from "../time/wait.js";
+import { type CleanUp, leaseOf, SessionHandle } from "./handles.js";
+import { Lease } from "./lease.js";
+import { blockedByUnscoped, defaultOwner, refuseWaitForCommand, refuseWaitForItself } from "./parties.js";
+
+/** How long a caller waits for a release whose outcome changes nothing for it, and how long that release is tried. */
+const CLEAN_UP_WAIT_MS = 500;
+const CLEAN_UP_MS = 3000;
+const SUSPICIOUS_WAIT_MS = 5000;
+
+export class Registry {
+  readonly leases = new Set<Lease>();
+  readonly #closing = new AbortController();
+  readonly #pending = new Set<Promise<unknown>>();
+  #keepAlive: NodeJS.Timeout | undefined;
+
+  constructor(readonly cluster: Cluster) {}
+
+  get closed(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  /** Runs a call that the caller's signals and `close` cancel. */
+  async run<T>(signals: (AbortSignal | undefined)[], work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const call = childController(...signals, this.closed);
+    try {
+      call.signal.throwIfAborted();
+      return await this.#track(work(call.signal));
+    } finally {
+      call.abort();
+    }
+  }
+
+  async acquire(wanted: Target, options: HoldOptions): Promise<Lease> {
+    const { cluster } = this;
+    const session = options.session && leaseOf(options.session);
+    if (session && (!(options.session instanceof SessionHandle) || session.cluster !== cluster)) {
+      throw new TypeError("session must be a session of the same client");
+    }
+    options.session?.check();
+    if (wanted.waitMs) refuseWaitForItself(cluster, wanted, options.owner, this.leases);
+    const { owner, giveBack } = options.owner === undefined ? defaultOwner(cluster) : { owner: options.owner };
+    const proof = session && { session: session.granted.sessionId, session_token: session.requests.token };
+    const target = { ...wanted, fields: { ...wanted.fields, ...proof, owner } };
+    try {
+      return await this.run([options.signal, session?.signal], async (signal) => {
+        if (target.kind === "session") return this.#openSession(target, signal, giveBack);
+        const attempt = new Attempt(cluster, target, signal);
+        try {
+          if (target.waitMs) {
+            await refuseWaitForCommand(cluster, target, signal);
+            this.#warnOfSuspiciousWait(target, signal);
+          }
+          const answered = await attempt.run();
+          return await this.#start(new Lease(cluster, attempt.requests, answered, session), signal, giveBack);
+        } catch (error) {
+          if (attempt.inDoubt) await this.cleanUp(attempt.requests, session);
+          throw error;
+        }
+      });
+    } catch (error) {
+      giveBack?.();
+      throw error;
+    }
+  }
+
+  adopt(requests: Requests, cancel: AbortSignal | undefined): Promise<Lease> {
+    return this.run([cancel], async (signal) => {
+      const answered = await this.cluster.call(requests.renew(), signal).catch((error: unknown) => {
+        const loss = lossOf(error);
+        throw loss ? new LockLostError(labelOf(requests.target), loss) : error;
+      });
+      return this.#start(new Lease(this.cluster, requests, answered), signal);
+    });
+  }
+
+  readonly cleanUp: CleanUp = async (requests, session, done = false) => {
+    const { clock } = this.cluster;
+    const releasing = this.#track(this.#releaseRest(requests, session, done));
+    await wait(clock, { until: clock() + CLEAN_UP_WAIT_MS, or: releasing });
+  };
+
+  async close(): Promise<void> {
+    this.#closing.abort(new HoldfastError("the client is closed"));
+    this.#releaseAll();
+    while (this.#pending.size > 0) await Promise.allSettled(this.#pending);
+    this.cluster.transport.close();
+  }
+
+  async #openSession(target: Target, signal: AbortSignal, onEnd?: () => void): Promise<Lease> {
+    const requests = new Requests(target);
+    const answered = await this.cluster.call(requests.acquire(0), signal);
+    requests.sessionId = answered.value.sessionId;
+    return this.#start(new Lease(this.cluster, requests, answered), signal, onEnd);
+  }
+
+  async #start(lease: Lease, signal: AbortSignal, onEnd?: () => void): Promise<Lease> {
+    await lease.confirmIfLate(signal);
+    signal.throwIfAborted();
+    if (lease.loss) throw lease.loss;
+    lease.onChange = (isInForce) => {
+      if (isInForce) this.#add(lease);
+      else this.#remove(lease);
+      if (!isInForce) onEnd?.();
+    };
+    lease.start();
+    if (!lease.isHeld()) throw lease.loss;
+    return lease;
+  }
+
+  #add(lease: Lease): void {
+    if (this.leases.size === 0) holding.add(this.#beforeExit);
+    if (!process.listeners("beforeExit").includes(beforeExit)) process.on("beforeExit", beforeExit);
+    this.leases.add(lease);
+  }
+
+  #remove(lease: Lease): void {
+    this.leases.delete(lease);
+    if (this.leases.size === 0) holding.delete(this.#beforeExit);
+    if (holding.size === 0) process.off("beforeExit", beforeExit);
+    clearInterval(this.#keepAlive);
+  }
+
+  /** The program has nothing left to do. Unless it waits for a loss, nobody would ever release its locks. */
+  readonly #beforeExit = () => {
+    if ([...this.leases].some((it) => getEventListeners(it.signal, "abort").length > 0)) {
+      this.#keepAlive = setInterval(() => {}, 60_000);
+      return;
+    }
+    this.#releaseAll();
+  };
+
+  /** The end of a session frees its locks. */
+  #releaseAll(): void {
+    for (const lease of [...this.leases].reverse()) {
+      lease.lose("closed");
+      if (!lease.session) void this.cleanUp(lease.requests, undefined);
+    }
+  }
+
+  #warnOfSuspiciousWait(target: Target, signal: AbortSignal): void {
+    const { clock, settings } = this.cluster;
+    const warn = () => {
+      const name = blockedByUnscoped(target, this.leases);
+      if (name === undefined) return;
+      settings.warn(
+        `a call waits for lock ${JSON.stringify(name)}, which the same client holds. Is a release missing?`,
+      );
+    };
+    wait(clock, { until: clock() + SUSPICIOUS_WAIT_MS, signal }).then(warn, () => {});
+  }
+
+  /** A lock in a session never expires, so there the release is repeated as long as the session lives. */
+  async #releaseRest(requests: Requests, session: Lease | undefined, done: boolean): Promise<void> {
+    const { cluster } = this;
+    const { clock } = cluster;
+    for (let mayBeEarly = true; ; ) {
+      try {
+        await cluster.call(requests.releaseRest(done), undefined, new Retries(cluster, clock() + CLEAN_UP_MS));
+        return;
+      } catch (error) {
+        if (error instanceof UnreachableError) {
+          if (!session?.isHeld()) return;
+        } else if (mayBeEarly && error instanceof RefusedError && error.code === "not_holder") {
+          // The release can overtake the acquire that it undoes.
+          mayBeEarly = false;
+        } else return;
+      }
+      await wait(clock, { until: clock() + CLEAN_UP_WAIT_MS });
+    }
+  }
+
+  #track<T>(work: Promise<T>): Promise<T> {
+    const forget = () => this.#pending.delete(work);
+    this.#pending.add(work);
+    work.then(forget, forget);
+    return work;
+  }
+}
+
+/** All clients that hold something share one listener. */
+const holding = new Set<() => void>();
+
+function beforeExit(): void {
+  for (const handle of [...holding]) handle();
+}

@@ -1,0 +1,69 @@
+/** API keys, and files that are read again when they change, so that they can be replaced without a restart. */
+
+import { readFileSync, statSync } from "node:fs";
+import { resolve } from "node:path";
+import { HoldfastError } from "../model/errors.js";
+import type { ClientOptions } from "../model/options.js";
+
+export type Reloading<T> = () => T;
+
+/** While changed files are unusable, such as in the middle of a copy, the last good value stays. */
+export function reloading<T>(files: readonly string[], load: () => T, warn: (message: string) => void): Reloading<T> {
+  let loaded = files.map(version).join();
+  let value = load();
+  return () => {
+    const current = files.map(version).join();
+    if (current !== loaded) {
+      loaded = current;
+      try {
+        value = load();
+      } catch (error) {
+        warn(`the previous credentials stay in use: ${(error as Error).message}`);
+      }
+    }
+    return value;
+  };
+}
+
+function version(file: string): string {
+  try {
+    const status = statSync(file, { throwIfNoEntry: false });
+    return status ? `${status.ino} ${status.size} ${status.mtimeMs} ${status.ctimeMs}` : "";
+  } catch {
+    return "";
+  }
+}
+
+/** Also reads what Windows saves: UTF-16, and byte order marks. */
+export function readText(file: string): string {
+  const bytes = readBytes(file);
+  if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes.length % 2 === 0) bytes.swap16();
+  return bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8").replaceAll("\ufeff", "");
+}
+
+export function readBytes(file: string): Buffer {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    throw new HoldfastError(`cannot read ${file}: ${(error as Error).message.split(",")[0]}`);
+  }
+}
+
+/** Options go before the environment, and a file before a key. */
+export function apiKeySource(options: ClientOptions, warn: (message: string) => void): () => string | undefined {
+  const { HOLDFAST_API_KEY, HOLDFAST_API_KEY_FILE } = process.env;
+  const { apiKey, apiKeyFile } =
+    options.apiKey || options.apiKeyFile ? options : { apiKey: HOLDFAST_API_KEY, apiKeyFile: HOLDFAST_API_KEY_FILE };
+  if (apiKeyFile?.startsWith("hfk_")) throw new HoldfastError("the name of the API key file is a key, not a path");
+  if (apiKeyFile) {
+    const file = resolve(apiKeyFile);
+    return reloading([file], () => checkKey(readText(file), file), warn);
+  }
+  const key = apiKey ? checkKey(apiKey, options.apiKey ? "apiKey" : "HOLDFAST_API_KEY") : undefined;
+  return () => key;
+}
+
+function checkKey(text: string, source: string): string {
+  if (/^hfk_[!-~]+$/.test(text.trim())) return text.trim();
+  throw new HoldfastError(`${source} must be one API key, which begins with hfk_; \`holdfast access key\` makes one`);
+}

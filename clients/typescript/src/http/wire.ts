@@ -1,0 +1,140 @@
+/** Requests, and what their answers mean. */
+
+import { checkName } from "../model/arguments.js";
+import {
+  AccessDeniedError,
+  AlreadyDoneError,
+  DeadlockError,
+  LockBusyError,
+  type LossReason,
+  type Problem,
+  RefusedError,
+  WaitTimeoutError,
+} from "../model/errors.js";
+
+export type Fields = Record<string, unknown>;
+
+/** A POST if it has a body, else a GET. */
+export interface Request {
+  readonly path: string;
+  readonly body?: Fields;
+}
+
+/** A request whose success `read` understands. It returns undefined for an answer that is not the expected one. */
+export interface Call<T> extends Request {
+  read(answer: Fields): T | undefined;
+}
+
+export interface Reply {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, unknown>>;
+  readonly text: AsyncIterable<string> | Iterable<string>;
+}
+
+/** The way to the nodes: HTTP, or the memory of the stand-in. It throws `Failure`, and hangs up at the signal. */
+export interface Transport {
+  readonly endpoints: readonly string[];
+  send(node: number, request: Request, signal: AbortSignal): Promise<Reply>;
+  close(): void;
+}
+
+/** One request got no usable answer. With `tls` and `foreign`, asking the same endpoint again will not help. */
+export class Failure extends Error {
+  constructor(
+    message: string,
+    readonly kind: "temporary" | "tls" | "foreign" = "temporary",
+    readonly retryAfterMs = 0,
+  ) {
+    super(message);
+  }
+}
+
+export const ANSWER_LENGTH_MAX = 64 << 20;
+
+const REFUSALS = new Map<string, typeof RefusedError>([
+  ["held", LockBusyError],
+  ["queue_full", LockBusyError],
+  ["wait_timeout", WaitTimeoutError],
+  ["deadlock", DeadlockError],
+  ["already_done", AlreadyDoneError],
+  ["unauthenticated", AccessDeniedError],
+  ["forbidden", AccessDeniedError],
+]);
+
+const LOSSES = new Map<string, LossReason>([
+  ["lease_expired", "expired"],
+  ["lease_released", "released"],
+  ["lease_forced", "forced"],
+  ["not_holder", "not_holder"],
+  ["session_expired", "session"],
+  ["session_not_found", "session"],
+  ["session_not_yours", "session"],
+]);
+
+/** The loss that an error proves, if any. */
+export function lossOf(error: unknown): LossReason | undefined {
+  return error instanceof RefusedError ? LOSSES.get(error.code) : undefined;
+}
+
+export function refusal(message: string, problem: Problem): RefusedError {
+  return new (REFUSALS.get(problem.code) ?? RefusedError)(message, problem);
+}
+
+/** Returns the success, or throws `RefusedError` or `Failure`. */
+export async function readReply<T>({ status, text }: Reply, read: Call<T>["read"]): Promise<T> {
+  let body = "";
+  for await (const chunk of text) {
+    body += chunk;
+    if (body.length > ANSWER_LENGTH_MAX) throw new Failure("an answer that is too long");
+  }
+  const answer = parseObject(body);
+  const success = status === 200 && answer ? read(answer) : undefined;
+  if (success !== undefined) return success;
+  const isTemporary = status >= 500 || status === 408 || status === 429;
+  if (status === 200 || typeof answer?.code !== "string") {
+    throw new Failure(`status ${status} with an answer that is not Holdfast's`, isTemporary ? "temporary" : "foreign");
+  }
+  const message = `${answer.detail ?? "Refused."} (${answer.code})`;
+  if (isTemporary) throw new Failure(message, "temporary", Number(answer.retryAfterMs) || 0);
+  throw refusal(message, answer as Problem);
+}
+
+/** Parses a JSON object, with its keys in camel case. */
+export function parseObject(text: string): Fields | undefined {
+  try {
+    const value = camelCase(JSON.parse(text));
+    return isObject(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export function isObject(value: unknown): value is Fields {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** `metadata` and `value` belong to users, and stay as they are. */
+function camelCase(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(camelCase);
+  if (!isObject(value)) return value;
+  return Object.fromEntries(
+    Object.entries(value).map(([key, item]) => [
+      key.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase()),
+      key === "metadata" || key === "value" ? item : camelCase(item),
+    ]),
+  );
+}
+
+export function withQuery(path: string, parameters: Record<string, string | number | undefined>): string {
+  const query = new URLSearchParams();
+  for (const [key, value] of Object.entries(parameters)) {
+    if (value !== undefined && value !== "") query.set(key, String(value));
+  }
+  return String(query) ? `${path}?${query}` : path;
+}
+
+/** Proxies remove the path segments `.` and `..`, so these names go in the query. */
+export function namedPath(collection: "locks" | "elections", name: string, action = ""): string {
+  if (/^\.\.?$/.test(checkName(name))) return withQuery(`/v1/${collection}/-${action}`, { name });
+  return `/v1/${collection}/${encodeURIComponent(name)}${action}`;
+}

@@ -1,0 +1,8 @@
+/** The client of Holdfast, a replicated lock service. Begin with {@link Client}. */
+
+export { Client } from "./client.js";
+export type * from "./model/answers.js";
+export * from "./model/errors.js";
+export type * from "./model/held.js";
+export type * from "./model/options.js";
+export { nodeCronCoordinator, type RunCoordinator } from "./node-cron.js";

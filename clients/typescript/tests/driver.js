@@ -1,0 +1,65 @@
+// The driver of the conformance kit. Its README describes the commands and events.
+
+import { createInterface } from "node:readline";
+import * as holdfast from "holdfast-client";
+
+let offset = 0;
+const locks = new holdfast.Client({ clock: () => performance.now() + offset, logger: { warn() {} } });
+const cancel = new AbortController();
+let held;
+let session;
+
+const emit = (event, fields) => console.log(JSON.stringify({ event, ...fields }));
+
+function store(granted) {
+  held = granted;
+  held.signal.addEventListener("abort", () => emit("lost"));
+  emit("acquired", { fence: held.fence, slots: held.slots });
+}
+
+const commands = {
+  advance({ ms }) {
+    offset += ms;
+    emit("advanced");
+  },
+  async acquire({ name, names, shared, permits, limit, ...given }) {
+    const times = { ttlMs: given.ttl_ms, waitMs: given.wait_ms, maxHoldMs: given.max_hold_ms, everyMs: given.once_ms };
+    store(await locks.lock(names ?? name, { ...times, shared, permits, limit, session, signal: cancel.signal }));
+  },
+  campaign: async ({ name, ttl_ms, value }) => store(await locks.campaign(name, { ttlMs: ttl_ms, value })),
+  cancel: () => cancel.abort(),
+  async open_session({ ttl_ms }) {
+    session = await locks.session({ ttlMs: ttl_ms });
+    emit("opened");
+  },
+  release: ({ done }) => held.release({ done }).then(() => emit("released")),
+  hand_over: ({ to }) => held.handOver(to).then(() => emit("released")),
+  status() {
+    const state = held.isHeld ? "held" : held.signal.aborted ? "lost" : "released";
+    emit("status", { state, time_left_ms: held.timeLeftMs, reason: held.signal.reason?.reason });
+  },
+  async watch({ prefix }) {
+    for await (const { kind, seq } of locks.watch(prefix)) emit("watched", { kind, seq });
+  },
+};
+
+function failure(error) {
+  if (error === cancel.signal.reason) return { error: "cancelled" };
+  if (error instanceof holdfast.WaitTimeoutError) return { error: "wait_timeout" };
+  if (error instanceof holdfast.LockBusyError) return { error: "busy", holder: error.holder?.owner };
+  if (error instanceof holdfast.DeadlockError) return { error: "deadlock", cycle: error.cycle };
+  if (error instanceof holdfast.AlreadyDoneError) return { error: "already_done" };
+  if (error instanceof holdfast.RefusedError) return { error: "refused", code: error.code };
+  if (error instanceof holdfast.LockLostError) return { error: "lost" };
+  if (error instanceof holdfast.UnreachableError) return { error: "unreachable" };
+  throw error;
+}
+
+createInterface({ input: process.stdin }).on("line", async (line) => {
+  const command = JSON.parse(line);
+  try {
+    await commands[command.command](command);
+  } catch (error) {
+    emit("failed", failure(error));
+  }
+});

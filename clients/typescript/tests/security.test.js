@@ -1,0 +1,107 @@
+import assert from "node:assert/strict";
+import { copyFileSync, cpSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { AccessDeniedError, Client, UnreachableError } from "holdfast-client";
+import { BINARY, connect, loopbackHost, outlive, ROOT, run, start, startCluster, temporaryFolder } from "./support.js";
+
+test("the shared certificate cases", async (t) => {
+  const nodes = start("python3", ["-B", join(ROOT, "clients/conformance/certificates/serve.py")]);
+  t.after(() => nodes.stdin.end() && nodes.status);
+  for (const { name, certs, endpoint, refusal } of JSON.parse(await nodes.line())) {
+    await t.test(name, async (t) => {
+      const list = async () => (await connect(t, { endpoints: endpoint, certs }).list()).locks;
+      if (refusal === null) assert.deepEqual(await list(), []);
+      else
+        await assert.rejects(
+          list,
+          (it) => !(it instanceof UnreachableError) && new RegExp(refusal, "i").test(it.message),
+        );
+    });
+  }
+});
+
+test("a secured node", async (t) => {
+  const cwd = temporaryFolder();
+  const at = (...names) => join(cwd, ...names);
+  const holdfast = async (line) => (await run(BINARY, line.split(" "), { cwd })).stdout;
+  const host = loopbackHost();
+  for (const line of ["ca", `node n1 --host ${host}`, "operator olga", "client billing"])
+    await holdfast(`certs ${line}`);
+  const { endpoints, cli, stop } = await startCluster({ size: 1, host, nodeCerts: at("n1"), certs: at("olga") });
+  t.after(stop);
+  const operator = connect(t, { endpoints, certs: at("olga") });
+  mkdirSync(at("trust"));
+  copyFileSync(at("ca.crt"), at("trust/ca.crt"));
+  const newKey = async () => (await holdfast("access key billing")).trim().split("\n");
+  const allow = (hash) => {
+    writeFileSync(
+      at("access.toml"),
+      `[billing]\ncertificates = ["billing"]\nkeys = ["${hash}"]\nhold = ["invoices/*"]\n`,
+    );
+    return cli("access apply", at("access.toml"));
+  };
+  const [key, hash] = await newKey();
+  await allow(hash);
+
+  await t.test("takes a certificate from the environment, and refuses what its rights lack", async (t) => {
+    Object.assign(process.env, { HOLDFAST_CERTS: at("billing"), HOLDFAST_ENDPOINTS: new URL(endpoints[0]).host });
+    const locks = connect(t, {});
+    delete process.env.HOLDFAST_CERTS;
+    delete process.env.HOLDFAST_ENDPOINTS;
+    await locks.withLock("invoices/1", () => {});
+    await assert.rejects(locks.lock("payroll"), { name: "AccessDeniedError", code: "forbidden" });
+    await assert.rejects(locks.watch("payroll").next(), AccessDeniedError);
+  });
+
+  await t.test("names the cause of a failed connection", async (t) => {
+    await assert.rejects(connect(t, { endpoints }).list(), { code: "tls_failed", message: /HOLDFAST_CERTS/ });
+    await assert.rejects(connect(t, { endpoints: endpoints[0].replace("https", "http") }).list(), /tls_required/);
+    await assert.rejects(connect(t, { endpoints, certs: at("trust") }).list(), { code: "unauthenticated" });
+  });
+
+  await t.test("a replaced key file is used at once, and a broken one is not", async (t) => {
+    writeFileSync(at("key"), `\ufeff${key}\r\n`);
+    const locks = connect(t, { endpoints, certs: at("trust"), apiKeyFile: at("key") });
+    const held = await locks.lock("invoices/2");
+    writeFileSync(at("key"), "");
+    await locks.get(held.name);
+    assert.match(locks.warnings[0], /previous credentials/);
+    const [nextKey, nextHash] = await newKey();
+    writeFileSync(at("key"), `\ufeff${nextKey}`, "utf16le");
+    await allow(nextHash);
+    await held.release();
+    await assert.rejects(connect(t, { endpoints, certs: at("trust"), apiKey: key }).get(held.name), AccessDeniedError);
+  });
+
+  await t.test("a holder whose certificate was renewed keeps its lock", async (t) => {
+    await holdfast("certs operator oscar --out next");
+    await holdfast("certs operator oscar --valid-for 6s");
+    cpSync(at("oscar"), at("expired"), { recursive: true });
+    const locks = connect(t, { endpoints, certs: at("oscar") });
+    const held = await locks.lock("renewed", { ttlMs: 4000 });
+    cpSync(at("next"), at("oscar"), { recursive: true });
+    await outlive(operator, held, 10_000);
+    await held.release();
+    const refusal = { name: "AccessDeniedError", message: /tls\.crt.*oscar.*expired on/ };
+    await assert.rejects(connect(t, { endpoints, certs: at("expired") }).list(), refusal);
+  });
+
+  await t.test("a running client refuses a node once its list revokes it", async (t) => {
+    const locks = connect(t, { endpoints, certs: at("billing") });
+    await locks.get("invoices/1");
+    cpSync(at("n1"), at("copy"), { recursive: true });
+    await holdfast("certs revoke copy");
+    copyFileSync(at("revoked.crl"), at("billing/revoked.crl"));
+    await assert.rejects(locks.get("invoices/1"), { code: "tls_failed", message: /"n1".*is revoked/ });
+  });
+});
+
+test("a key never shows in a message", () => {
+  for (const options of [{ apiKey: "secret" }, { apiKeyFile: "hfk_secret" }, { endpoints: "http://me:secret@n1" }]) {
+    assert.throws(
+      () => new Client(options),
+      (error) => !error.stack.includes("secret"),
+    );
+  }
+});
