@@ -12,5 +12,6 @@ mod queue_order;
 mod rust_client;
 mod sessions;
 mod sharing;
+mod slots;
 mod waiting;
 mod watching;

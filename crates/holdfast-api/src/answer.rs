@@ -30,6 +30,9 @@ pub struct Grant {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub max_left_ms: Option<u64>,
+    /// The numbers of its permits, ascending from 0. Left out without permits, or with more than 10000.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<u32>,
 }
 
 /// The answer to a release.
@@ -72,7 +75,20 @@ pub struct GrantMany {
     /// What is left of the lease that is over first, as the leader counts.
     pub expires_in_ms: u64,
     /// The locks, in the order of the request.
-    pub grants: Vec<Fenced>,
+    pub grants: Vec<GrantedLock>,
+}
+
+/// One of many granted locks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct GrantedLock {
+    /// The lock.
+    pub name: String,
+    /// The fencing token of the hold.
+    #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
+    pub fence: u64,
+    /// The numbers of its permits, ascending from 0. Left out without permits, or with more than 10000.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<u32>,
 }
 
 /// One released lock.
@@ -148,6 +164,9 @@ pub struct Holder {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub permits: Option<u32>,
+    /// The numbers of its permits, ascending from 0. Left out without permits, or with more than 1000.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<u32>,
     /// The id of the session that keeps it, where one does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -238,13 +238,14 @@ impl From<Leadership> for Grant {
     fn from(leadership: Leadership) -> Self {
         let Leadership { name, owner, token, fence, ttl_ms, expires_in_ms, value: metadata, max_left_ms } =
             leadership;
-        Self { name, owner, token, fence, ttl_ms, expires_in_ms, metadata, max_left_ms }
+        Self { name, owner, token, fence, ttl_ms, expires_in_ms, metadata, max_left_ms, slots: Vec::new() }
     }
 }
 
 impl From<Grant> for Leadership {
     fn from(grant: Grant) -> Self {
-        let Grant { name, owner, token, fence, ttl_ms, expires_in_ms, metadata: value, max_left_ms } = grant;
+        let Grant { name, owner, token, fence, ttl_ms, expires_in_ms, metadata: value, max_left_ms, .. } =
+            grant;
         Self { name, owner, token, fence, ttl_ms, expires_in_ms, value, max_left_ms }
     }
 }

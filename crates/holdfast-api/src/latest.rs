@@ -4,8 +4,8 @@
 
 pub use crate::access::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
 pub use crate::answer::{
-    Cluster, ClusterHealth, Digest, Fenced, Grant, GrantMany, Health, HeldBy, Holder, LimitSet, Lock,
-    LockList, LockState, Member, Mode, PlainCaller, ReadyCheck, ReadyWarning, Released, ReleasedLock,
+    Cluster, ClusterHealth, Digest, Fenced, Grant, GrantMany, GrantedLock, Health, HeldBy, Holder, LimitSet,
+    Lock, LockList, LockState, Member, Mode, PlainCaller, ReadyCheck, ReadyWarning, Released, ReleasedLock,
     ReleasedMany, Upgrade, VersionRange, Waiter,
 };
 pub use crate::body::{BYTE_ORDER_MARK, Field, FieldKind, Presence, RequestBody, read_body};
@@ -16,7 +16,9 @@ pub use crate::election::{
 };
 pub use crate::force::{ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased};
 pub use crate::inspect::{AttemptRequest, AttemptState, AttemptStatus, CheckRequest, FenceCheck};
-pub use crate::limits::{BODY_LEN_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX};
+pub use crate::limits::{
+    BODY_LEN_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, SLOTS_GRANTED_MAX, SLOTS_LISTED_MAX,
+};
 pub use crate::many::{AcquireManyRequest, LockItem, ReleaseManyRequest, RenewManyRequest, parse_lock_name};
 pub use crate::membership::{
     JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, TransferRequest, Transferred,

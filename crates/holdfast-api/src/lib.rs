@@ -24,6 +24,6 @@ mod watching;
 
 pub use latest::*;
 pub use v0_1::{
-    Cluster, Election, ErrorCode, HeldBy, Holder, Leader, Lock, LockEvent, LockList, PastHold, PastHolds,
-    Problem, SessionInfo, SessionList, SessionSummary, Waiter, Why,
+    AttemptStatus, Cluster, Election, ErrorCode, Grant, GrantMany, HeldBy, Holder, Leader, Lock, LockEvent,
+    LockList, PastHold, PastHolds, Problem, SessionInfo, SessionList, SessionSummary, Waiter, Why,
 };

@@ -9,7 +9,8 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::latest::{
-    self, ClusterHealth, DoneRun, LockState, Member, Mode, ReadyCheck, ReadyWarning, Upgrade,
+    self, AttemptState, ClusterHealth, DoneRun, Fenced, Leadership, LockState, Member, Mode, ReadyCheck,
+    ReadyWarning, Token, Upgrade,
 };
 
 macro_rules! error_codes {
@@ -68,6 +69,62 @@ impl Problem {
         let json = serde_json::json!(latest::Problem::new(code.latest(), detail));
         serde_json::from_value(json).expect("the latest problem has all fields of this one")
     }
+}
+
+/// The fields of [`latest::Grant`] that version 0.1 had.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Grant {
+    pub name: String,
+    pub owner: String,
+    #[schema(value_type = String)]
+    pub token: Token,
+    pub fence: u64,
+    pub ttl_ms: u64,
+    pub expires_in_ms: u64,
+    pub metadata: Value,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_left_ms: Option<u64>,
+}
+
+impl From<Leadership> for Grant {
+    fn from(leadership: Leadership) -> Self {
+        let Leadership { name, owner, token, fence, ttl_ms, expires_in_ms, value, max_left_ms } = leadership;
+        Self { name, owner, token, fence, ttl_ms, expires_in_ms, metadata: value, max_left_ms }
+    }
+}
+
+impl From<Grant> for Leadership {
+    fn from(grant: Grant) -> Self {
+        let Grant { name, owner, token, fence, ttl_ms, expires_in_ms, metadata, max_left_ms } = grant;
+        Self { name, owner, token, fence, ttl_ms, expires_in_ms, value: metadata, max_left_ms }
+    }
+}
+
+/// The fields of [`latest::GrantMany`] that version 0.1 had.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct GrantMany {
+    #[schema(value_type = String)]
+    pub token: Token,
+    pub ttl_ms: u64,
+    pub expires_in_ms: u64,
+    pub grants: Vec<Fenced>,
+}
+
+/// The fields of [`latest::AttemptStatus`] that version 0.1 had.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AttemptStatus {
+    pub name: String,
+    pub state: AttemptState,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub place: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_in_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ending: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_ms_ago: Option<u64>,
 }
 
 /// The fields of [`latest::Holder`] that version 0.1 had.

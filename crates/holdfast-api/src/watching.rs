@@ -39,6 +39,9 @@ pub struct LockEvent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub permits: Option<u32>,
+    /// The numbers of its permits, ascending from 0. Left out without permits, or with more than 1000.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<u32>,
     /// Of a new hold: its TTL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -95,6 +98,9 @@ pub struct PastHold {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub permits: Option<u32>,
+    /// The numbers of its permits, ascending from 0. Left out without permits, or with more than 1000.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<u32>,
     /// How long it lasted.
     pub held_ms: u64,
     /// How it ended.

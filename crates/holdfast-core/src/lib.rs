@@ -49,6 +49,7 @@ pub use values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, S
 pub use values::lock_list::{Item, LockList, LockListError, MANY_MAX, OfLock, Place};
 pub use values::owner::Owner;
 pub use values::share::{LIMIT_MAX, Limit, Permits, PermitsError, Share};
+pub use values::slots::Slots;
 pub use values::text::{LockName, Metadata, NameError, Reason};
 pub use values::version::{ClusterVersion, VersionRange};
 pub use views::activity::ActivityView;

@@ -7,6 +7,7 @@ pub(crate) mod holders;
 pub(crate) mod lock;
 pub(crate) mod many;
 pub(crate) mod origins;
+pub(crate) mod pools;
 pub(crate) mod presence;
 pub(crate) mod tombstone;
 pub(crate) mod wait_index;

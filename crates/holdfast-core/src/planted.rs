@@ -82,6 +82,8 @@ bugs! {
     OtherClusterUnreported,
     RecoveryIgnoresLiveVoters,
     RestoredClusterSkipsClock,
+    SlotsFreedBySnapshot,
+    ExistingHoldsGetNoSlots,
 }
 
 /// Whether bugs can be planted in this build.

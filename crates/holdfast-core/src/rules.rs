@@ -17,4 +17,5 @@ pub(crate) mod release;
 pub(crate) mod release_many;
 pub(crate) mod reseed;
 pub(crate) mod sessions;
+pub(crate) mod slots;
 pub(crate) mod transitions;

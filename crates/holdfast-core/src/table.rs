@@ -13,6 +13,7 @@ use crate::locks::cooldown::CooldownTimers;
 use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
 use crate::locks::many::ManyIndex;
+use crate::locks::pools::Pools;
 use crate::locks::presence::Nodes;
 use crate::locks::tombstone::Tombstones;
 use crate::locks::wait_index::Waits;
@@ -72,6 +73,8 @@ pub struct LockTable {
     pub(crate) cooldown: CooldownTimers,
     /// Locks that have only a cooldown. Derived.
     pub(crate) cooling_down: BTreeSet<LockName>,
+    /// The slots in use. Derived.
+    pub(crate) pools: Pools,
     /// Not part of a snapshot.
     pub(crate) owners: OwnerPool,
     /// Locks whose queues must be served before the current command ends.

@@ -7,5 +7,6 @@ pub(crate) mod lock_list;
 pub(crate) mod owner;
 pub(crate) mod owner_pool;
 pub(crate) mod share;
+pub(crate) mod slots;
 pub(crate) mod text;
 pub(crate) mod version;

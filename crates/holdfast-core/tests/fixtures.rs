@@ -3,7 +3,7 @@
 //! `fixtures/format-1.log` is a sequence of batches, each behind its length (u32, little endian).
 //! `fixtures/format-1.snapshot` is the stream of a snapshot. `fixtures/format-1.txt` tells what both mean.
 //! `fixtures/format-2.log` continues that log at version 2. `format-2.outcomes` has its outcomes as a leader sends them to
-//! a follower, and `format-2.snapshot` the resulting table.
+//! a follower, and `format-2.snapshot` the resulting table. The files `format-3.*` continue in the same way.
 
 #![allow(clippy::unwrap_used, reason = "what a test cannot go on without has to be there")]
 
@@ -12,8 +12,9 @@ use std::fmt::Write;
 use holdfast_core::{
     AccessText, Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, AttemptState, Batch,
     BatchEncoder, Caller, CallerName, ClusterId, ClusterTime, ClusterVersion, EncodedOp, Fence, HoldOptions,
-    Intervention, Item, LockList, LockName, LockTable, Metadata, Op, Origin, Owner, Place, Quota, Reason,
-    SessionId, SessionKey, SessionRef, Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage, Wait,
+    Intervention, Item, LockList, LockName, LockTable, Metadata, Op, Origin, Owner, Permits, Place, Quota,
+    Reason, SessionId, SessionKey, SessionRef, Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage,
+    Wait,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-1.log");
@@ -21,6 +22,9 @@ const SNAPSHOT: &[u8] = include_bytes!("fixtures/format-1.snapshot");
 const LOG_2: &[u8] = include_bytes!("fixtures/format-2.log");
 const OUTCOMES_2: &[u8] = include_bytes!("fixtures/format-2.outcomes");
 const SNAPSHOT_2: &[u8] = include_bytes!("fixtures/format-2.snapshot");
+const LOG_3: &[u8] = include_bytes!("fixtures/format-3.log");
+const OUTCOMES_3: &[u8] = include_bytes!("fixtures/format-3.outcomes");
+const SNAPSHOT_3: &[u8] = include_bytes!("fixtures/format-3.snapshot");
 const MEANING: &str = include_str!("fixtures/format-1.txt");
 /// Over the snapshot in format 1.
 const DIGEST: u64 = 0x5b07_d542_c0f6_a2b2;
@@ -418,5 +422,79 @@ fn a_snapshot_of_the_second_format_without_its_last_records_is_refused() {
         let mut reader = SnapshotReader::default();
         reader.push(&SNAPSHOT_2[..SNAPSHOT_2.len() - missing]).unwrap();
         assert_eq!(reader.finish().err(), Some(SnapshotError::Incomplete));
+    }
+}
+
+/// Slots: of a hold from before version 3, with a gap, and of an attempt at several locks.
+fn history_3() -> Batch {
+    let (lock, owner) = (LockName::new("gpus").unwrap(), Owner::new("walt").unwrap());
+    let (ttl, wait) = (Ttl::default(), Wait::from_ms(0).unwrap());
+    let key = |n: u8| AttemptKey([n; 16]);
+    let origin = |n: u8| Origin { node: 2, boot: 1, call: n.into() };
+    let share = |taken| Share::Permits(Permits::new(8, taken).unwrap());
+    let acquire = |n, taken| {
+        let (lock, owner, metadata) = (lock.clone(), owner.clone(), Metadata::NONE);
+        Op::AcquireShare(
+            Acquire { lock, key: key(n), owner, ttl, wait, metadata, origin: origin(n) },
+            share(taken),
+        )
+    };
+    let items = vec![Item { place: Place { lock: lock.clone(), key: key(85) }, share: share(1) }];
+    let items = LockList::new(items).unwrap();
+    let ops = vec![
+        acquire(81, 1),
+        acquire(82, 1),
+        Op::RaiseVersion { to: ClusterVersion::THIRD },
+        Op::Release { lock: lock.clone(), key: key(81) },
+        acquire(83, 3),
+        Op::AcquireMany(AcquireMany {
+            key: key(84),
+            items,
+            owner: owner.clone(),
+            ttl,
+            wait,
+            origin: origin(84),
+        }),
+    ];
+    Batch { now: ClusterTime(5_200), ops }
+}
+
+#[test]
+fn the_third_format_is_written_as_it_always_was() {
+    let mut table = table_of(&read(&[LOG, LOG_2].concat()));
+    let outcomes = table.apply(&history_3()).outcomes;
+    let slots: Vec<_> = outcomes.iter().flatten().map(Answer::slots).collect();
+    assert_eq!(written(&[history_3()]), LOG_3);
+    assert_eq!(postcard::to_stdvec(&(outcomes, slots)).unwrap(), OUTCOMES_3);
+    assert_eq!(snapshot_of(&table), SNAPSHOT_3);
+}
+
+#[test]
+fn a_log_and_a_snapshot_of_the_third_format_keep_their_slots() {
+    let mut reader = SnapshotReader::default();
+    reader.push(SNAPSHOT_3).unwrap();
+    let gpus = LockName::new("gpus").unwrap();
+    for table in [reader.finish().unwrap(), table_of(&read(&[LOG, LOG_2, LOG_3].concat()))] {
+        assert_eq!(snapshot_of(&table), SNAPSHOT_3);
+        let holders = table.view(&gpus, table.now()).holders;
+        let held: Vec<_> = holders.iter().map(|holder| holder.slots.listed(8)).collect();
+        assert_eq!(held, [&[1][..], &[0, 2, 3], &[4]]);
+        let events: Vec<_> =
+            table.event_history().of_lock(&gpus).map(|event| event.slots.listed(8)).collect();
+        assert_eq!(events, [&[4][..], &[0, 2, 3], &[0], &[], &[]]);
+    }
+}
+
+#[test]
+fn a_snapshot_with_a_shared_or_missing_slot_is_refused() {
+    // The three holds of `gpus`, each as a list of (start, end).
+    let slots = [3, 1, 1, 2, 2, 0, 1, 2, 4, 1, 4, 5];
+    let at = SNAPSHOT_3.windows(slots.len()).position(|window| window == slots).unwrap();
+    for last_hold in [[3, 4], [4, 6]] {
+        let mut snapshot = SNAPSHOT_3.to_vec();
+        snapshot[at + 10..at + 12].copy_from_slice(&last_hold);
+        let mut reader = SnapshotReader::default();
+        reader.push(&snapshot).unwrap();
+        assert_eq!(reader.finish().err(), Some(SnapshotError::Malformed));
     }
 }

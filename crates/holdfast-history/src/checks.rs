@@ -14,6 +14,7 @@ mod nothing_lost;
 mod one_effect;
 mod one_holder;
 mod queue_order;
+mod slots;
 #[cfg(test)]
 pub(crate) mod story;
 
@@ -37,6 +38,7 @@ pub fn check(history: &History) -> Verdict {
             violations.extend(linearizable::check(lock));
             violations.extend(no_late_expiry::check(lock, history, clock));
             violations.extend(hold_options::check(lock, history, clock));
+            violations.extend(slots::check(lock));
             violations.extend(queue_order::check(lock, history, clock));
             violations.extend(one_effect::check_times(lock, clock));
         }

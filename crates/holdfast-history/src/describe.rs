@@ -37,7 +37,9 @@ fn requested_share(acquire: &Request) -> String {
 /// Describes the outcome.
 pub(crate) fn outcome(operation: &Operation) -> String {
     match &operation.outcome {
-        Outcome::Ok(Answer::Granted { fence, ttl_ms, .. }) => format!("granted, fence {fence}, {ttl_ms} ms"),
+        Outcome::Ok(Answer::Granted { fence, ttl_ms, slots, .. }) => {
+            format!("granted, fence {fence}, {ttl_ms} ms{}", in_slots(slots))
+        }
         Outcome::Ok(Answer::Released { fence: Some(fence) }) => format!("released, fence {fence}"),
         Outcome::Ok(Answer::Released { fence: None }) => "left the queue".into(),
         Outcome::Ok(Answer::Seen { holders, queue }) => seen(holders, queue.len()),
@@ -55,6 +57,10 @@ pub(crate) fn outcome(operation: &Operation) -> String {
     }
 }
 
+fn in_slots(slots: &[u32]) -> String {
+    if slots.is_empty() { String::new() } else { format!(", slots {slots:?}") }
+}
+
 fn seen(holders: &[Holder], waiting: usize) -> String {
     let mut text = String::new();
     match holders {
@@ -64,7 +70,7 @@ fn seen(holders: &[Holder], waiting: usize) -> String {
                 let share = match holder.share() {
                     Share::All => String::new(),
                     Share::Shared => ", shared".into(),
-                    Share::Permits(taken) => format!(", {taken} permits"),
+                    Share::Permits(taken) => format!(", {taken} permits{}", in_slots(&holder.slots)),
                 };
                 let _ = write!(text, "held by {}, fence {}{share}; ", holder.owner, holder.fence); // A string takes everything.
             }

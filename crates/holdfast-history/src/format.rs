@@ -8,7 +8,7 @@ use crate::outcome::Outcome;
 use crate::request::Request;
 
 /// The format version that this crate writes. It also reads all earlier ones.
-pub const VERSION: u32 = 4;
+pub const VERSION: u32 = 5;
 
 /// The first line of a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -148,11 +148,19 @@ mod tests {
         };
         let (process, node): (Arc<str>, Arc<str>) = ("c1".into(), "http://10.0.0.1:7101".into());
         let complete = |outcome| Entry::Complete(Complete { id: 1, at_ns: 2_100_000, outcome });
-        let granted = Answer::Granted { fence: 42, ttl_ms: 1_000, expires_in_ms: 1_000 };
+        let granted = Answer::Granted { fence: 42, ttl_ms: 1_000, expires_in_ms: 1_000, slots: vec![] };
+        let in_slots = Answer::Granted { fence: 42, ttl_ms: 1_000, expires_in_ms: 1_000, slots: vec![0, 2] };
         let (mode, permits_of_one) = (Mode::Exclusive, Some(2));
-        let holder = Holder { owner: "c2-3".into(), fence: 41, expires_in_ms: 310, mode, permits: None };
+        let holder = Holder {
+            owner: "c2-3".into(),
+            fence: 41,
+            expires_in_ms: 310,
+            mode,
+            permits: None,
+            slots: vec![],
+        };
         let reader = Holder { mode: Mode::Shared, ..holder.clone() };
-        let worker = Holder { permits: permits_of_one, ..holder.clone() };
+        let worker = Holder { permits: permits_of_one, slots: vec![1, 3], ..holder.clone() };
         let held = Refusal { holder: Some(holder.clone()), ..Code::Held.into() };
         let conflict = Refusal { limit: Some(8), ..Code::LimitConflict.into() };
         let seen = |holder, queue: &[&str]| {
@@ -170,6 +178,7 @@ mod tests {
             invoke(Request::Limit { lock: "imports".into(), limit: 8 }),
             invoke(Request::Force { lock: "db".into(), fence: 41 }),
             complete(Outcome::Ok(granted)),
+            complete(Outcome::Ok(in_slots)),
             seen(holder, &["c3-1"]),
             seen(reader, &[]),
             seen(worker, &[]),

@@ -41,6 +41,9 @@ pub enum Answer {
         ttl_ms: u64,
         /// What is left of the lease.
         expires_in_ms: u64,
+        /// The numbers of its permits, if the answer has them.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        slots: Vec<u32>,
     },
     /// The answer to a release.
     Released {
@@ -83,6 +86,9 @@ pub struct Holder {
     /// How many permits it has; only reads tell, and only where the lock counts them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permits: Option<u32>,
+    /// The numbers of its permits, which only reads show.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<u32>,
 }
 
 impl Holder {

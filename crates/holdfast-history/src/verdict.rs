@@ -28,6 +28,8 @@ pub enum Check {
     NoStaleWaiter,
     /// Delays, minimum holds and maximum holds last as long as requested.
     HoldOptions,
+    /// A hold keeps its slots, and shares none of them.
+    Slots,
     /// First come, first served.
     QueueOrder,
     /// For each lock there is one order of all that happened that explains every answer.
@@ -36,7 +38,7 @@ pub enum Check {
 
 impl Check {
     /// All of them, in the order in which they are made.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::OneHolder,
         Self::FenceOrder,
         Self::OneEffect,
@@ -46,6 +48,7 @@ impl Check {
         Self::NoRevival,
         Self::NoStaleWaiter,
         Self::HoldOptions,
+        Self::Slots,
         Self::QueueOrder,
         Self::Linearizable,
     ];
@@ -62,6 +65,7 @@ impl Check {
             Self::NoRevival => "no_revival",
             Self::NoStaleWaiter => "no_stale_waiter",
             Self::HoldOptions => "hold_options",
+            Self::Slots => "slots",
             Self::QueueOrder => "queue_order",
             Self::Linearizable => "linearizable",
         }
@@ -79,6 +83,7 @@ impl Check {
             Self::NoRevival => "a hold that has ended does not come back",
             Self::NoStaleWaiter => "who was told that the wait is over is in no queue",
             Self::HoldOptions => "delays, least holds and longest holds last as long as asked",
+            Self::Slots => "a hold keeps its slots, and shares none of them",
             Self::QueueOrder => "who waits is served in the order of the queue",
             Self::Linearizable => "one order of all that happened explains every answer",
         }

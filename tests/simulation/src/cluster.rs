@@ -293,9 +293,15 @@ impl World {
 
     /// The cluster versions that a newly started node supports.
     fn supported_versions(&self) -> VersionRange {
-        let is_new = self.upgrade.is_none_or(|at| at <= executor::now());
-        let newest = ClusterVersion(if is_new { 2 } else { 1 });
-        VersionRange { oldest: ClusterVersion::FIRST, newest }
+        match self.upgrade.filter(|at| executor::now() < *at) {
+            // The time of the upgrade also chooses the released program that runs until then.
+            Some(at) => {
+                let newest =
+                    if (at / MS).is_multiple_of(2) { ClusterVersion::FIRST } else { ClusterVersion::SECOND };
+                VersionRange { newest, ..VersionRange::SUPPORTED }
+            }
+            None => VersionRange::SUPPORTED,
+        }
     }
 
     /// Ends a node between two steps; with `power` its disk loses what it had not synced. False if it does not run.

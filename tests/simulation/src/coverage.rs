@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The situations that the mixed profile must reach.
-pub const ALL: [&str; 56] = [
+pub const ALL: [&str; 58] = [
     "a grant from the queue after a failover",
     "a retry answered from memory",
     "a snapshot installed under load",
@@ -59,6 +59,8 @@ pub const ALL: [&str; 56] = [
     "a run was done already",
     "a longest hold cut a lease",
     "the cluster rose to a newer version",
+    "a hold from before the upgrade got slots",
+    "a grant filled a gap between slots",
     "a least hold outlasted its release",
     "an early release was said again",
 ];

@@ -2,7 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
-use holdfast_core::{AttemptKey, HoldOptions, HolderSummary, LockName, Owner, Rejection, SessionRef, Share};
+use holdfast_core::{
+    AttemptKey, Grant, HoldOptions, HolderSummary, LockName, Owner, Rejection, SessionRef, Share, Slots,
+};
 use holdfast_replica::runtime::env::NodeId;
 
 use super::executor::Nanos;
@@ -34,13 +36,13 @@ pub(crate) enum Action {
 /// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CallResult {
-    /// The attempt holds the lock with this fence, for so many more milliseconds.
-    Granted(u64, u64),
+    /// The attempt holds the lock with this fence, for so many more milliseconds, in these slots.
+    Granted(u64, u64, Slots),
     Released(Option<u64>),
     /// The hold with this fence ends once its least hold is over.
     Releasing(Option<u64>),
     /// Who holds the lock with how much of it, and the owners of those who wait.
-    Seen(Vec<(HolderSummary, Share)>, Vec<Owner>),
+    Seen(Vec<(HolderSummary, Share, Slots)>, Vec<Owner>),
     LimitSet,
     Forced,
     Refused(Rejection),
@@ -49,6 +51,12 @@ pub(crate) enum CallResult {
     NotDone,
     /// It may or may not have been done.
     Unknown,
+}
+
+impl CallResult {
+    pub(crate) fn granted(grant: Grant) -> Self {
+        Self::Granted(grant.fence.0, grant.expires_in_ms, grant.slots)
+    }
 }
 
 /// One line of the history; times are true ones. A call for many locks has a line for each of them.

@@ -22,6 +22,7 @@ mod sample;
 mod session_leases;
 mod sessions;
 pub(super) mod shares;
+mod slots;
 
 use std::fmt;
 
@@ -64,6 +65,7 @@ pub(crate) fn check(
     violations.extend(events::check(journal, watchers, last));
     violations.extend(outcomes::check(journal, lines, doubled));
     violations.extend(grants::check(journal));
+    violations.extend(slots::check(journal, lines));
     violations.extend(expiry_bound::check(journal));
     violations.extend(queue_order::check(journal));
     violations.extend(sessions::check(journal));

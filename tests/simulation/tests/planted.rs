@@ -89,6 +89,8 @@ found! {
     another_cluster_that_is_not_reported: OtherClusterUnreported in Recovery;
     a_recovery_that_ignores_live_voters: RecoveryIgnoresLiveVoters in Recovery;
     a_restored_cluster_whose_fences_ignore_the_clock: RestoredClusterSkipsClock in Recovery;
+    slots_that_a_snapshot_frees: SlotsFreedBySnapshot in Storage;
+    existing_holds_that_get_no_slots_in_an_upgrade: ExistingHoldsGetNoSlots in Mixed;
 }
 
 fn find(bug: Bug, profile: Profile) {

@@ -1,6 +1,6 @@
 //! The common form of the grants of a lock, of several locks and of an election.
 
-use holdfast_api::{Fenced, Grant, GrantMany, Leadership, Token};
+use holdfast_api::{Fenced, Grant, GrantMany, Leadership, Token, latest};
 use serde::de::DeserializeOwned;
 
 use crate::model::answer::Answer;
@@ -17,6 +17,8 @@ pub(crate) struct Granted {
     /// The rest of the maximum hold, if there is one.
     pub(crate) max_left_ms: Option<u64>,
     pub(crate) grants: Vec<Fenced>,
+    /// The slots of each grant. Empty if the body was read as a type without slots.
+    pub(crate) slots: Vec<Vec<u32>>,
 }
 
 /// The body of the answer to an acquire or a renewal.
@@ -24,23 +26,39 @@ pub(crate) trait GrantBody: Clone + DeserializeOwned + Send + 'static {
     fn into_granted(self, sent: Moment) -> Granted;
 }
 
+impl GrantBody for latest::Grant {
+    fn into_granted(self, sent: Moment) -> Granted {
+        let Self { name, owner, token, fence, ttl_ms, max_left_ms, slots, .. } = self;
+        let (grants, slots) = (vec![Fenced { name, fence }], vec![slots]);
+        Granted { sent, owner: Some(owner), token, ttl_ms, max_left_ms, grants, slots }
+    }
+}
+
+impl GrantBody for latest::GrantMany {
+    fn into_granted(self, sent: Moment) -> Granted {
+        let Self { token, ttl_ms, grants, .. } = self;
+        let split = |latest::GrantedLock { name, fence, slots }| (Fenced { name, fence }, slots);
+        let (grants, slots) = grants.into_iter().map(split).unzip();
+        Granted { sent, owner: None, token, ttl_ms, max_left_ms: None, grants, slots }
+    }
+}
+
 impl GrantBody for Grant {
     fn into_granted(self, sent: Moment) -> Granted {
-        let Self { name, owner, token, fence, ttl_ms, max_left_ms, .. } = self;
-        Granted { sent, owner: Some(owner), token, ttl_ms, max_left_ms, grants: vec![Fenced { name, fence }] }
+        Leadership::from(self).into_granted(sent)
     }
 }
 
 impl GrantBody for Leadership {
     fn into_granted(self, sent: Moment) -> Granted {
-        Grant::from(self).into_granted(sent)
+        latest::Grant::from(self).into_granted(sent)
     }
 }
 
 impl GrantBody for GrantMany {
     fn into_granted(self, sent: Moment) -> Granted {
         let Self { token, ttl_ms, grants, .. } = self;
-        Granted { sent, owner: None, token, ttl_ms, max_left_ms: None, grants }
+        Granted { sent, owner: None, token, ttl_ms, max_left_ms: None, grants, slots: Vec::new() }
     }
 }
 

@@ -29,6 +29,8 @@ pub struct Guard {
     token: Token,
     /// Never empty.
     grants: Vec<Fenced>,
+    /// One list for each grant.
+    slots: Vec<Vec<u32>>,
     pub(super) lease: Arc<Lease>,
     pub(super) renewing: Task,
     pub(super) watching: Task,
@@ -36,11 +38,11 @@ pub struct Guard {
 
 impl Guard {
     pub(super) fn new(target: Target, granted: Granted, lease: Arc<Lease>) -> Self {
-        let Granted { sent, owner, token, grants, max_left_ms, .. } = granted;
+        let Granted { sent, owner, token, grants, slots, max_left_ms, .. } = granted;
         lease.set_max_hold(sent, max_left_ms);
         lease.fence.get_or_init(|| grants[0].fence);
         let (renewing, watching) = (Task::default(), Task::spawn(watch_deadline(lease.clone())));
-        let mut guard = Self { target, owner, token, grants, lease, renewing, watching };
+        let mut guard = Self { target, owner, token, grants, slots, lease, renewing, watching };
         guard.start_renewing(sent.after(guard.ttl() / 3));
         guard
     }
@@ -75,6 +77,20 @@ impl Guard {
     /// The fencing token of the (first) lock. It is higher than that of every earlier grant. Send it with every protected write.
     pub fn fence(&self) -> u64 {
         self.grants[0].fence
+    }
+
+    /// The numbers of the (first) lock's permits, ascending from 0. No other holder has one of them.
+    ///
+    /// Empty without [permits](crate::LockRequest::permits), with more than 10,000, and if the cluster was below
+    /// version 3 at the grant.
+    pub fn slots(&self) -> &[u32] {
+        self.slots_of(self.name())
+    }
+
+    /// The [slots](Guard::slots) of one of several locks.
+    pub fn slots_of(&self, name: &str) -> &[u32] {
+        let mut all = self.grants.iter().zip(&self.slots);
+        all.find(|(grant, _)| grant.name == name).map_or(&[], |(_, slots)| slots)
     }
 
     /// The granted TTL, or the maximum hold if that is shorter.

@@ -4,8 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::latest::{HeldBy, Holder, Lock};
-use holdfast_api::{ErrorCode, Grant, GrantMany, Leadership, Token};
+use holdfast_api::latest::{Grant, GrantMany, HeldBy, Holder, Lock};
+use holdfast_api::{ErrorCode, Leadership, Token};
 use serde_json::{Map, Value};
 
 use super::error::{AcquireError, LossReason};

@@ -6,6 +6,7 @@ use crate::time::units::Ttl;
 use crate::values::caller::QuotaKind;
 use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;
+use crate::values::slots::Slots;
 use crate::values::text::{LockName, Metadata};
 
 /// Accepted or rejected: both are decided by the rules, the same on every replica.
@@ -26,6 +27,9 @@ pub struct Grant {
     pub metadata: Metadata,
     /// Milliseconds until the maximum hold ends; none if there is no maximum.
     pub max_left_ms: Option<u64>,
+    /// The numbers of its permits. Not part of the encoding: see [`Answer::slots`].
+    #[serde(skip)]
+    pub slots: Slots,
 }
 
 /// A session, as reported to its owner.
@@ -95,6 +99,27 @@ impl Answer {
     pub fn is_duplicate(&self) -> bool {
         *self == Self::Left { count: 0 }
     }
+
+    /// The slots of the granted holds that have some. An answer is encoded as it was before version 3, so whoever sends
+    /// one also sends these, and the receiver calls [`Answer::with_slots`].
+    pub fn slots(&self) -> Vec<(Fence, Slots)> {
+        match self {
+            Self::Granted(grant) if !grant.slots.is_empty() => vec![(grant.fence, grant.slots.clone())],
+            Self::GrantedMany(grant) => grant.slots.clone(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Completes a decoded answer with the result of [`Answer::slots`].
+    #[must_use]
+    pub fn with_slots(mut self, mut slots: Vec<(Fence, Slots)>) -> Self {
+        match &mut self {
+            Self::Granted(grant) => grant.slots = slots.pop().map(|(_, slots)| slots).unwrap_or_default(),
+            Self::GrantedMany(grant) => grant.slots = slots,
+            _ => {}
+        }
+        self
+    }
 }
 
 /// The holds of an attempt at several locks, as reported to their holder.
@@ -106,6 +131,16 @@ pub struct ManyGrant {
     pub ttl: Ttl,
     /// What is left of the lease that is over first, in milliseconds.
     pub expires_in_ms: u64,
+    /// The slots of the holds that have some. Not part of the encoding: see [`Answer::slots`].
+    #[serde(skip)]
+    pub slots: Vec<(Fence, Slots)>,
+}
+
+impl ManyGrant {
+    /// The slots of the hold with this fence.
+    pub fn slots_of(&self, fence: Fence) -> Slots {
+        self.slots.iter().find(|(of, _)| *of == fence).map(|(_, slots)| slots.clone()).unwrap_or_default()
+    }
 }
 
 /// The holder that blocks an attempt.

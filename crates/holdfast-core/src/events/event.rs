@@ -9,6 +9,7 @@ use crate::time::units::{ClusterTime, Ttl};
 use crate::values::ids::{AttemptKey, Fence, Origin};
 use crate::values::owner::Owner;
 use crate::values::share::Share;
+use crate::values::slots::Slots;
 use crate::values::text::{LockName, Metadata, Reason};
 
 /// One change of one lock, numbered by one replicated counter.
@@ -32,6 +33,9 @@ pub struct Event {
     pub what: EventKind,
     /// Set if an operator caused the event.
     pub by: Option<Arc<Intervention>>,
+    /// The slots of the hold. A snapshot has them beside the event.
+    #[serde(skip)]
+    pub slots: Slots,
 }
 
 impl Event {

@@ -30,6 +30,7 @@ use crate::values::access::AccessPolicy;
 use crate::values::caller::CallerName;
 use crate::values::ids::{AttemptKey, ClusterId, SessionId};
 use crate::values::owner_pool::OwnerPool;
+use crate::values::slots::Slots;
 use crate::values::text::LockName;
 use crate::values::version::{ClusterVersion, VersionRange};
 
@@ -56,6 +57,27 @@ enum Record {
     HoldLimit(CallerName, u64),
     /// From version 2 on, always the last record. It shows that the records which the header does not count are complete.
     Access(AccessPolicy),
+    /// From version 3 on, in place of `Lock` if its holds have slots: theirs, in order.
+    LockWithSlots(LockName, Arc<Lock>, Vec<Slots>),
+    /// From version 3 on, in place of `Event` if it has slots.
+    EventWithSlots(Event, Slots),
+}
+
+impl Record {
+    fn of_lock(name: LockName, lock: Arc<Lock>) -> Self {
+        if lock.holders.iter().all(|hold| hold.extras.slots.is_empty()) {
+            return Self::Lock(name, lock);
+        }
+        let slots = lock.holders.iter().map(|hold| hold.extras.slots.clone()).collect();
+        Self::LockWithSlots(name, lock, slots)
+    }
+
+    fn of_event(event: &Event) -> Self {
+        match event.slots.is_empty() {
+            true => Self::Event(event.clone()),
+            false => Self::EventWithSlots(event.clone(), event.slots.clone()),
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -96,7 +118,7 @@ struct Body {
 /// Why a snapshot cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// This program does not speak the snapshot's cluster version.
+    /// This program does not support the snapshot's cluster version.
     #[error("the snapshot is of a cluster at version {found}, this program speaks {supported_versions}")]
     Version {
         /// The snapshot's version.
@@ -168,7 +190,7 @@ impl SnapshotView {
                 write_record(piece, &Record::Header(self.header.clone()));
                 Position::LocksAfter(None)
             }
-            Position::LocksAfter(last) => write_after(piece, &body.locks, last, Record::Lock)
+            Position::LocksAfter(last) => write_after(piece, &body.locks, last, Record::of_lock)
                 .map_or(Position::TombstonesAfter(None), |last| Position::LocksAfter(Some(last))),
             Position::TombstonesAfter(last) => write_after(piece, &body.tombstones, last, Record::Tombstone)
                 .map_or(Position::ManyAfter(None), |last| Position::TombstonesAfter(Some(last))),
@@ -182,7 +204,7 @@ impl SnapshotView {
             }
             Position::EventsFrom(at) => match body.events.get(*at) {
                 Some(event) => {
-                    write_record(piece, &Record::Event(event.clone()));
+                    write_record(piece, &Record::of_event(event));
                     Position::EventsFrom(at + 1)
                 }
                 None => Position::ForcedAfter(None),
@@ -280,23 +302,37 @@ impl SnapshotReader {
         let body = &mut self.body;
         match decode(record)? {
             Record::Header(_) => return Err(SnapshotError::Malformed),
-            Record::Lock(_, lock) if !lock.is_in_order() => return Err(SnapshotError::Malformed),
-            Record::Lock(name, mut lock) => {
-                for hold in Arc::make_mut(&mut lock).holders.iter_mut() {
-                    self.owners.intern(&mut hold.owner);
-                }
-                body.locks.insert(name, lock);
-            }
+            Record::Lock(name, lock) => self.take_lock(name, lock, Vec::new())?,
+            Record::LockWithSlots(name, lock, slots) => self.take_lock(name, lock, slots)?,
             Record::Tombstone(key, tombstone) => drop(body.tombstones.insert(key, tombstone)),
             Record::Many(key, many) => drop(body.many.insert(key, many)),
             Record::Session(id, session) => drop(body.sessions.insert(id, session)),
             Record::EndedSession(id, ended) => drop(body.ended_sessions.insert(id, ended)),
             Record::Event(event) => body.events.push_back(event),
+            Record::EventWithSlots(event, slots) => body.events.push_back(Event { slots, ..event }),
             Record::ReopensSince(unix_ms) => body.reopens_since = Some(unix_ms),
             Record::Forced(id, holds) => drop(body.forced.insert(id, holds)),
             Record::HoldLimit(caller, limit) => drop(body.hold_limits.insert(caller, limit)),
             Record::Access(access) => body.access = Some(access),
         }
+        Ok(())
+    }
+
+    fn take_lock(
+        &mut self,
+        name: LockName,
+        mut lock: Arc<Lock>,
+        slots: Vec<Slots>,
+    ) -> Result<(), SnapshotError> {
+        if !lock.is_in_order() {
+            return Err(SnapshotError::Malformed);
+        }
+        let mut slots = slots.into_iter();
+        for hold in Arc::make_mut(&mut lock).holders.iter_mut() {
+            self.owners.intern(&mut hold.owner);
+            hold.set_slots(slots.next().unwrap_or_default());
+        }
+        self.body.locks.insert(name, lock);
         Ok(())
     }
 
@@ -324,6 +360,9 @@ impl SnapshotReader {
         let history = EventHistory::restore(body.events, header.seq).ok_or(SnapshotError::Malformed)?;
         sessions.forced = body.forced;
         let mut table = LockTable::restore(header, body.locks, tombstones, many, sessions);
+        if !table.restore_pools() {
+            return Err(SnapshotError::Malformed);
+        }
         table.callers.hold_limits = body.hold_limits;
         let access = body.access.unwrap_or_default();
         Ok(LockTable { history, access, reopens_since: body.reopens_since, ..table })

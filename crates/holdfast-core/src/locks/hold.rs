@@ -13,6 +13,7 @@ use crate::time::units::{ClusterTime, Ttl};
 use crate::values::ids::{AttemptKey, Fence, Origin, Ticket};
 use crate::values::owner::Owner;
 use crate::values::share::Share;
+use crate::values::slots::Slots;
 use crate::values::text::Metadata;
 
 /// An attempt that holds a lock.
@@ -45,11 +46,18 @@ pub(crate) struct HoldExtras {
     pub(crate) requested_metadata: Option<Metadata>,
     /// The options of the acquire, if it had any.
     pub(crate) options: Option<Box<OptionsState>>,
+    /// The numbers of its permits. A snapshot has them beside the lock.
+    pub(crate) slots: Slots,
 }
 
 impl Extras for HoldExtras {
-    const NONE: &'static Self =
-        &Self { unclaimed: None, metadata: Metadata::NONE, requested_metadata: None, options: None };
+    const NONE: &'static Self = &Self {
+        unclaimed: None,
+        metadata: Metadata::NONE,
+        requested_metadata: None,
+        options: None,
+        slots: Slots::NONE,
+    };
 }
 
 /// The options of a hold, and their state.
@@ -124,6 +132,13 @@ impl Hold {
             expires_in_ms: span.left_ms(now),
             metadata: self.extras.metadata.clone(),
             max_left_ms: self.max_left_ms(now),
+            slots: self.extras.slots.clone(),
+        }
+    }
+
+    pub(crate) fn set_slots(&mut self, slots: Slots) {
+        if !slots.is_empty() {
+            self.extras.change(|extras| extras.slots = slots);
         }
     }
 
@@ -223,7 +238,7 @@ impl From<Hold> for HoldFormat {
     fn from(hold: Hold) -> Self {
         let Hold { ticket, key, owner, fence, lease, requested_ttl, granted_at, share, delivered_to, extras } =
             hold;
-        let HoldExtras { unclaimed, metadata, requested_metadata, options } = extras.take();
+        let HoldExtras { unclaimed, metadata, requested_metadata, options, slots: _ } = extras.take();
         let delivered_to = delivered_to.get();
         Self {
             ticket,
@@ -247,7 +262,8 @@ impl From<HoldFormat> for Hold {
     fn from(format: HoldFormat) -> Self {
         let HoldFormat { ticket, key, owner, fence, lease, requested_ttl, granted_at, share, .. } = format;
         let HoldFormat { unclaimed, delivered_to, metadata, requested_metadata, options, .. } = format;
-        let extras = HoldExtras { unclaimed, metadata, requested_metadata, options }.into();
+        let extras =
+            HoldExtras { unclaimed, metadata, requested_metadata, options, slots: Slots::NONE }.into();
         Self {
             ticket,
             key,

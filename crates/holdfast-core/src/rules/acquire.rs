@@ -1,7 +1,7 @@
 //! Acquire and renew.
 
 use crate::commands::op::Acquire;
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{Answer, Grant, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::{Hold, HoldExtras};
 use crate::locks::lock::{Lock, QUEUE_LEN_MAX};
@@ -145,8 +145,8 @@ impl LockTable {
             .into(),
         };
         let grant = self.grant_of(&hold);
-        self.begin_hold(&attempt.lock, hold, false, None);
-        Ok(Answer::Granted(grant))
+        let slots = self.begin_hold(&attempt.lock, hold, false, None);
+        Ok(Answer::Granted(Grant { slots, ..grant }))
     }
 
     fn acquire_busy(

@@ -15,6 +15,7 @@ use crate::time::units::ClusterTime;
 use crate::values::ids::{NodeId, StorageId, Ticket};
 use crate::values::share::Share;
 use crate::values::text::LockName;
+use crate::values::version::ClusterVersion;
 
 /// The result of one log entry.
 #[derive(Debug, Default)]
@@ -100,12 +101,19 @@ impl LockTable {
             Op::ReleaseDone { lock, key } => self.release(lock, key, Run::Done),
             Op::Reopen { .. } => Ok(Answer::Done),
             Op::RaiseVersion { to } => {
-                self.version = self.version.max(*to);
+                self.raise_version(*to);
                 Ok(Answer::Done)
             }
             Op::SetAccess { replaces, text } => self.set_access(*replaces, text),
             Op::AsCaller { caller, op } => self.run_as(caller, op),
         }
+    }
+
+    fn raise_version(&mut self, to: ClusterVersion) {
+        if self.version < ClusterVersion::THIRD && to >= ClusterVersion::THIRD {
+            self.assign_slots_to_existing_holds();
+        }
+        self.version = self.version.max(to);
     }
 
     fn register(&mut self, node: NodeId, storage: StorageId) -> Outcome {

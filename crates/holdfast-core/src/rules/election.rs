@@ -33,7 +33,7 @@ impl LockTable {
         let grant = self.grant_of(&hold);
         if is_news {
             let what = EventKind::Changed { fence: grant.fence, metadata: metadata.clone() };
-            self.emit(name, (hold.owner, *key, hold.share), None, what);
+            self.emit_of_hold(name, &hold, None, what);
         }
         Ok(Answer::Granted(grant))
     }

@@ -20,11 +20,13 @@ impl LockTable {
     /// The answer for an attempt that holds all these places.
     pub(crate) fn granted_many(&self, places: &[Place]) -> Outcome {
         let hold = |place| self.hold(place).expect("all of them are held");
-        let options = places.iter().map(|place| self.span_of(hold(place)));
+        let spans = places.iter().map(|place| self.span_of(hold(place)));
+        let with_slots = places.iter().map(hold).filter(|hold| !hold.extras.slots.is_empty());
         Ok(Answer::GrantedMany(ManyGrant {
             fences: places.iter().map(|place| (place.lock.clone(), hold(place).fence)).collect(),
-            ttl: options.clone().map(|span| span.ttl).min().expect("there is one at least"),
-            expires_in_ms: options.map(|span| span.left_ms(self.now)).min().unwrap_or(0),
+            ttl: spans.clone().map(|span| span.ttl).min().expect("there is one at least"),
+            expires_in_ms: spans.map(|span| span.left_ms(self.now)).min().unwrap_or(0),
+            slots: with_slots.map(|hold| (hold.fence, hold.extras.slots.clone())).collect(),
         }))
     }
 

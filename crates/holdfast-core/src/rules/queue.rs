@@ -104,8 +104,8 @@ impl LockTable {
                 unclaimed: needs_claim
                     .then_some(Unclaimed { waiting: waiter.waiting, origins: waiter.origins }),
                 metadata: waiter.metadata,
-                requested_metadata: None,
                 options: Hold::options_state(waiter.options.as_deref().copied()),
+                ..HoldExtras::default()
             }
             .into(),
         };

@@ -13,22 +13,24 @@ use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Origin, Ticket};
 use crate::values::owner::Owner;
 use crate::values::share::Share;
+use crate::values::slots::Slots;
 use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
 
 impl LockTable {
-    /// Adds a hold to a lock that has room. For `waited_ms`, see [`EventKind::Acquired`].
+    /// Adds a hold to a lock that has room, and returns its slots. For `waited_ms`, see [`EventKind::Acquired`].
     pub(crate) fn begin_hold(
         &mut self,
         name: &LockName,
         mut hold: Hold,
         from_queue: bool,
         waited_ms: Option<u64>,
-    ) {
+    ) -> Slots {
         if let Some(own) = hold.lease.own() {
             hold.lease = hold.within_max(own).into();
         }
         self.owners.intern(&mut hold.owner);
+        self.assign_slots(name, &mut hold);
         self.set_deadline(hold.own_deadline(), hold.ticket, name);
         self.sessions.add_hold(hold.lease.session(), hold.ticket, name);
         let span = self.span_of(&hold);
@@ -41,16 +43,19 @@ impl LockTable {
             max_left_ms: hold.max_left_ms(self.now),
             waited_ms,
         };
-        self.emit(name, (hold.owner.clone(), hold.key, hold.share), hold.origin(), what);
+        self.emit_of_hold(name, &hold, hold.origin(), what);
+        let slots = hold.extras.slots.clone();
         let lock = self.lock_entry(name);
         lock.adopt_limit(hold.share);
         lock.holders.push(hold);
         self.reindex(name);
+        slots
     }
 
     /// Finishes a hold that was already removed from its lock.
     pub(crate) fn end_hold(&mut self, name: &LockName, mut hold: Hold, cause: Cause) {
         self.clear_deadline(hold.own_deadline(), hold.ticket);
+        self.pools.free(name, &hold.extras.slots);
         self.start_delay(name, &hold, cause);
         self.sessions.remove(hold.lease.session(), hold.ticket);
         if let (Cause::Forced, Some(session)) = (cause, hold.lease.session())
@@ -66,7 +71,7 @@ impl LockTable {
             self.drop_place(&mut hold, tombstone);
         }
         let what = EventKind::Ended { fence: hold.fence, cause, held_ms };
-        self.emit(name, (hold.owner, hold.key, hold.share), None, what);
+        self.emit_of_hold(name, &hold, None, what);
     }
 
     pub(crate) fn enqueue(&mut self, name: &LockName, waiter: Waiter) {
@@ -82,7 +87,7 @@ impl LockTable {
 
     pub(crate) fn emit_queued(&mut self, name: &LockName, waiter: &Waiter) {
         let origin = waiter.origins.sole();
-        let who = (waiter.owner.clone(), waiter.key, waiter.share);
+        let who = (waiter.owner.clone(), waiter.key, waiter.share, Slots::NONE);
         self.emit(name, who, origin, EventKind::Queued);
     }
 
@@ -101,7 +106,7 @@ impl LockTable {
             let tombstone = Tombstone::new(cause, None, self.now);
             self.tombstones.insert(waiter.key, tombstone);
         }
-        let who = (waiter.owner, waiter.key, waiter.share);
+        let who = (waiter.owner, waiter.key, waiter.share, Slots::NONE);
         self.emit(name, who, None, EventKind::Left(cause));
         self.leave_with(&waiter.key, cause);
     }
@@ -113,11 +118,21 @@ impl LockTable {
         self.sessions.remove(waiter.requested.session(), waiter.ticket);
     }
 
+    pub(crate) fn emit_of_hold(
+        &mut self,
+        name: &LockName,
+        hold: &Hold,
+        origin: Option<Origin>,
+        what: EventKind,
+    ) {
+        self.emit(name, (hold.owner.clone(), hold.key, hold.share, hold.extras.slots.clone()), origin, what);
+    }
+
     /// Emits an event, and counts it towards the usage of the attempt's caller.
-    pub(crate) fn emit(
+    fn emit(
         &mut self,
         lock: &LockName,
-        (owner, key, share): (Owner, AttemptKey, Share),
+        (owner, key, share, slots): (Owner, AttemptKey, Share, Slots),
         origin: Option<Origin>,
         what: EventKind,
     ) {
@@ -128,7 +143,7 @@ impl LockTable {
         });
         self.seq += 1;
         let (seq, at, lock) = (self.seq, self.now, lock.clone());
-        self.events.push(Event { seq, at, lock, owner, key, origin, share, what, by: None });
+        self.events.push(Event { seq, at, lock, owner, key, origin, share, what, by: None, slots });
     }
 
     /// Updates the indexes after a change of a lock.

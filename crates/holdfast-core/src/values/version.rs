@@ -1,7 +1,7 @@
 //! Cluster versions, which let old and new programs work in one cluster.
 //!
-//! A program speaks a [`VersionRange`]. The cluster is at one replicated [`ClusterVersion`], which rises once every
-//! member speaks the next one and never goes back. A new command, record or rule is used only from its version on.
+//! A program supports a [`VersionRange`]. The cluster is at one replicated [`ClusterVersion`], which is raised once every
+//! member supports the next one and never goes back. A new command, record or rule is used only from its version on.
 //! Until then each member can return to its previous program.
 
 use std::fmt;
@@ -19,6 +19,8 @@ impl ClusterVersion {
     /// Adds the access policy, callers and their quotas, forced ends in a session's renewal, and a new start for an
     /// attempt whose grant was abandoned.
     pub const SECOND: Self = Self(2);
+    /// Adds the slots of permits.
+    pub const THIRD: Self = Self(3);
 }
 
 impl Default for ClusterVersion {
@@ -33,7 +35,7 @@ impl fmt::Display for ClusterVersion {
     }
 }
 
-/// The cluster versions that a program speaks: all from the oldest to the newest.
+/// The cluster versions that a program supports: all from the oldest to the newest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionRange {
     /// The lowest.
@@ -43,8 +45,8 @@ pub struct VersionRange {
 }
 
 impl VersionRange {
-    /// What this program speaks.
-    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::SECOND };
+    /// The versions that this program supports.
+    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::THIRD };
 
     /// Whether it has this version.
     pub fn contains(self, version: ClusterVersion) -> bool {

@@ -6,10 +6,11 @@ use crate::events::event::EventKind;
 use crate::table::LockTable;
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Fence};
+use crate::values::slots::Slots;
 use crate::values::text::LockName;
 
 /// The state of an attempt, as reported to its client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lookup {
     /// It waits; `place` 1 is the next in turn.
     Queued {
@@ -22,6 +23,8 @@ pub enum Lookup {
         fence: Fence,
         /// What is left of the lease, in milliseconds.
         expires_in_ms: u64,
+        /// The numbers of its permits.
+        slots: Slots,
     },
     /// It has ended.
     Ended {
@@ -60,7 +63,7 @@ impl LockTable {
                 return Lookup::Ended { cause: Cause::Released, fence: Some(hold.fence), ago_ms: 0 };
             }
             let expires_in_ms = self.span_of(hold).left_ms(now);
-            return Lookup::Held { fence: hold.fence, expires_in_ms };
+            return Lookup::Held { fence: hold.fence, expires_in_ms, slots: hold.extras.slots.clone() };
         }
         let ticket = self.waits.ticket(key);
         if let Some(ahead) = ticket.and_then(|ticket| lock?.place_of(ticket)) {

@@ -11,6 +11,7 @@ use crate::values::ids::{Fence, SessionId};
 use crate::values::lock_list::Place;
 use crate::values::owner::Owner;
 use crate::values::share::Share;
+use crate::values::slots::Slots;
 use crate::values::text::{LockName, Metadata};
 
 /// Most waiters that a view lists by name.
@@ -31,6 +32,8 @@ pub struct HolderView {
     pub held_ms: u64,
     /// How much of the lock it holds.
     pub share: Share,
+    /// The numbers of its permits.
+    pub slots: Slots,
     /// The session that keeps it; none if it has a lease of its own.
     pub session: Option<SessionId>,
     /// The holder's metadata.
@@ -197,6 +200,7 @@ impl LockTable {
                     expires_in_ms: span.left_ms(now),
                     held_ms: now.since(hold.granted_at),
                     share: hold.share,
+                    slots: hold.extras.slots.clone(),
                     session: hold.lease.session(),
                     metadata: hold.extras.metadata.clone(),
                     max_left_ms: hold.max_left_ms(now),

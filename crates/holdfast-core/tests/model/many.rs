@@ -208,6 +208,11 @@ impl Naive {
         });
         Answer::GrantedMany(ManyGrant {
             fences: holds.clone().map(|(lock, hold)| (lock, Fence(hold.fence))).collect(),
+            slots: holds
+                .clone()
+                .map(|(_, hold)| (Fence(hold.fence), hold.slots.clone()))
+                .filter(|(_, slots)| !slots.is_empty())
+                .collect(),
             ttl: holds.clone().map(|(_, hold)| hold.ttl).min().unwrap(),
             expires_in_ms: holds.map(|(_, hold)| hold.deadline - self.now).min().unwrap(),
         })

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use holdfast_core::{
     AccessPolicy, Acquire, Answer, AttemptKey, Batch, Caller, Cause, ClusterId, ClusterTime, ClusterVersion,
     Event, EventKind, Fence, Grant, HoldOptions, Intervention, LockName, Metadata, NodeId, Op, Origin,
-    Outcome, Owner, Rejection, SessionId, Share, StorageId, Ttl,
+    Outcome, Owner, Rejection, SessionId, Share, Slots, StorageId, Ttl,
 };
 
 use crate::options::{Delay, Done};
@@ -35,6 +35,7 @@ pub(crate) struct Hold {
     pub(crate) unclaimed_wait: Option<(u64, u64)>,
     /// Released before its minimum hold.
     pub(crate) is_releasing: bool,
+    pub(crate) slots: Slots,
 }
 
 #[derive(Clone)]
@@ -142,6 +143,7 @@ impl Naive {
             Op::RaiseVersion { to } => {
                 if *to > self.version {
                     self.version = *to;
+                    self.number_permits();
                 }
                 Ok(Answer::Done)
             }
@@ -211,6 +213,10 @@ impl Naive {
             _ => None,
         };
         let (at_ms, share) = (ClusterTime(self.now), self.attempts[at].share);
+        let slots = match &self.attempts[at].state {
+            State::Holds(hold) if !matches!(what, EventKind::Left(_)) => hold.slots.clone(),
+            _ => Slots::NONE,
+        };
         let event = Event {
             seq: self.seq,
             at: at_ms,
@@ -221,6 +227,7 @@ impl Naive {
             share,
             what,
             by: self.operator.clone(),
+            slots,
         };
         self.events.push(event.clone());
         self.history.push(Event { origin: None, ..event });
@@ -346,6 +353,7 @@ impl Attempt {
             expires_in_ms: hold.deadline - now,
             metadata: hold.metadata.clone(),
             max_left_ms: self.max_left_ms(now),
+            slots: hold.slots.clone(),
         }
     }
 }

@@ -130,7 +130,7 @@ fn lookup(naive: &Naive, lock: &LockName, key: &holdfast_core::AttemptKey) -> Lo
         },
         State::Holds(hold) => {
             let expires_in_ms = hold.deadline - naive.now;
-            Lookup::Held { fence: holdfast_core::Fence(hold.fence), expires_in_ms }
+            Lookup::Held { fence: holdfast_core::Fence(hold.fence), expires_in_ms, slots: hold.slots.clone() }
         }
         State::Ended { cause, fence, at, .. } => {
             Lookup::Ended { cause: *cause, fence: *fence, ago_ms: naive.now - at }
@@ -157,6 +157,7 @@ fn view(naive: &Naive, name: &LockName, now: u64) -> LockView {
         expires_in_ms: hold.deadline.saturating_sub(now),
         held_ms: now - hold.granted_at,
         share: holder.share,
+        slots: hold.slots.clone(),
         session: holder.session,
         metadata: hold.metadata.clone(),
         max_left_ms: holder.max_left_ms(now),

@@ -25,6 +25,7 @@ mod reseed;
 mod sessions;
 mod sessions_combined;
 mod sharing;
+mod slots;
 mod snapshot;
 mod story;
 mod token_search;

@@ -53,6 +53,10 @@ impl Story {
         Self { table: LockTable::default().at_version(ClusterVersion::SECOND), ..Self::default() }
     }
 
+    pub(crate) fn at_version_3() -> Self {
+        Self { table: LockTable::default().at_version(ClusterVersion::THIRD), ..Self::default() }
+    }
+
     /// Applies a client's command and returns its outcome.
     pub(crate) fn does(&mut self, at_ms: u64, action: &Action) -> Outcome {
         self.pass_until(at_ms);

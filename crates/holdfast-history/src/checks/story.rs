@@ -216,6 +216,10 @@ impl<'s> CallBuilder<'s> {
 impl PendingCall<'_> {
     /// Completes the call with a grant.
     pub(crate) fn granted(self, grant: impl IntoGrant) {
+        self.granted_slots(grant, &[]);
+    }
+
+    pub(crate) fn granted_slots(self, grant: impl IntoGrant, slots: &[u32]) {
         let asked = self.story.entries.iter().find_map(|entry| match entry {
             Entry::Invoke(Invoke { request: Request::Acquire { attempt, ttl_ms, .. }, .. }) => {
                 (*attempt == self.attempt).then_some(*ttl_ms)
@@ -223,7 +227,12 @@ impl PendingCall<'_> {
             _ => None,
         });
         let (fence, ttl_ms) = grant.with_ttl(asked.unwrap_or(1_000));
-        self.answers(Outcome::Ok(Answer::Granted { fence, ttl_ms, expires_in_ms: ttl_ms }));
+        self.answers(Outcome::Ok(Answer::Granted {
+            fence,
+            ttl_ms,
+            expires_in_ms: ttl_ms,
+            slots: slots.into(),
+        }));
     }
 
     pub(crate) fn released(self, fence: u64) {
@@ -256,6 +265,15 @@ impl PendingCall<'_> {
         });
         let queue = queue.iter().map(|owner| (*owner).into()).collect();
         self.answers(Outcome::Ok(Answer::Seen { holders: holders.collect(), queue }));
+    }
+
+    pub(crate) fn sees_slots(self, holders: &[(u64, &[u32])]) {
+        let holders = holders.iter().map(|(fence, slots)| Holder {
+            permits: u32::try_from(slots.len()).ok(),
+            slots: slots.to_vec(),
+            ..holder("worker", *fence)
+        });
+        self.answers(Outcome::Ok(Answer::Seen { holders: holders.collect(), queue: vec![] }));
     }
 
     pub(crate) fn limited(self, limit: u32) {
@@ -300,7 +318,14 @@ impl IntoGrant for (u64, u64) {
 }
 
 fn holder(owner: &str, fence: u64) -> Holder {
-    Holder { owner: owner.into(), fence, expires_in_ms: 1, mode: Mode::Exclusive, permits: None }
+    Holder {
+        owner: owner.into(),
+        fence,
+        expires_in_ms: 1,
+        mode: Mode::Exclusive,
+        permits: None,
+        slots: vec![],
+    }
 }
 
 fn mark(at_ms: u64) -> Mark {

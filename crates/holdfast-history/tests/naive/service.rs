@@ -384,7 +384,12 @@ fn lease(bug: Bug, ttl_ms: u64, fence: u64) -> u64 {
 }
 
 fn granted(hold: &Hold) -> Outcome {
-    Outcome::Ok(Answer::Granted { fence: hold.fence, ttl_ms: hold.ttl_ms, expires_in_ms: hold.ttl_ms })
+    Outcome::Ok(Answer::Granted {
+        fence: hold.fence,
+        ttl_ms: hold.ttl_ms,
+        expires_in_ms: hold.ttl_ms,
+        slots: vec![],
+    })
 }
 
 fn released(fence: Option<u64>) -> Outcome {
@@ -402,7 +407,7 @@ fn held(lock: &Lock) -> Outcome {
 /// The holder as reported to a blocked attempt.
 fn holder(hold: &Hold) -> Holder {
     let (owner, mode) = (hold.owner.as_str().into(), Mode::Exclusive);
-    Holder { owner, fence: hold.fence, expires_in_ms: hold.ttl_ms, mode, permits: None }
+    Holder { owner, fence: hold.fence, expires_in_ms: hold.ttl_ms, mode, permits: None, slots: vec![] }
 }
 
 fn holder_seen(hold: &Hold) -> Holder {

@@ -122,6 +122,7 @@ mod tests {
             at: ClusterTime(0),
             share: Share::Exclusive,
             by: None,
+            slots: holdfast_core::Slots::NONE,
             lock: LockName::new("db").unwrap(),
             owner: Owner::default(),
             key: AttemptKey([1; 16]),

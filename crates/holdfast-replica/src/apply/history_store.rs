@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::{Cause, ClusterTime, Event, EventKind, Fence, Intervention, LockName, Owner, Share};
+use holdfast_core::{
+    Cause, ClusterTime, Event, EventKind, Fence, Intervention, LockName, Owner, Share, Slots,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::raft::state_machine::{MachineState, StateMachine};
@@ -17,6 +19,8 @@ use crate::storage::stores::Storage;
 
 const KEEP_EVERY: Duration = Duration::from_secs(1);
 const FORMAT: u8 = 1;
+/// From cluster version 3 on: each hold is followed by its slots.
+const FORMAT_WITH_SLOTS: u8 = 2;
 /// About 32 MiB, or 250,000 holds with typical names.
 const BLOCKS_MAX: u64 = 8 * 1024;
 /// Retention, by this node's wall clock.
@@ -35,6 +39,9 @@ pub struct PastHold {
     pub owner: Owner,
     /// Exclusive, shared or a number of permits.
     pub share: Share,
+    /// The numbers of its permits.
+    #[serde(skip)]
+    pub slots: Slots,
     /// How long it lasted, in milliseconds.
     pub held_ms: u64,
     /// How it ended.
@@ -55,6 +62,7 @@ impl PastHold {
             fence: *fence,
             owner: event.owner.clone(),
             share: event.share,
+            slots: event.slots.clone(),
             held_ms: *held_ms,
             cause: *cause,
             by: event.by.as_deref().cloned(),
@@ -117,15 +125,22 @@ fn are_old(holds: &[PastHold], begun: Option<u64>, now: u64) -> bool {
 /// Packs holds into blocks, each keyed by its last sequence number.
 fn blocks_of(holds: impl Iterator<Item = PastHold>) -> Vec<(u64, Bytes)> {
     let mut blocks: Vec<(u64, Vec<u8>)> = Vec::new();
+    let holds: Vec<_> = holds.collect();
+    let format = if holds.iter().all(|hold| hold.slots.is_empty()) { FORMAT } else { FORMAT_WITH_SLOTS };
     for hold in holds {
-        let record = postcard::to_stdvec(&hold).expect("numbers and texts can always be written");
+        let mut record = encode(&hold);
+        if format == FORMAT_WITH_SLOTS {
+            // Slots with so many gaps that they would overflow a block are left out.
+            let slots = Some(encode(&hold.slots)).filter(|slots| record.len() + slots.len() < BLOCK_LEN_MAX);
+            record.extend(slots.unwrap_or_else(|| encode(&Slots::NONE)));
+        }
         match blocks.last_mut() {
             Some((number, block)) if block.len() + record.len() <= BLOCK_LEN_MAX => {
                 block.extend_from_slice(&record);
                 *number = hold.seq;
             }
             _ => {
-                let mut block = vec![FORMAT];
+                let mut block = vec![format];
                 block.extend_from_slice(&record);
                 blocks.push((hold.seq, block));
             }
@@ -134,11 +149,23 @@ fn blocks_of(holds: impl Iterator<Item = PastHold>) -> Vec<(u64, Bytes)> {
     blocks.into_iter().map(|(number, block)| (number, block.into())).collect()
 }
 
+fn encode(value: &impl Serialize) -> Vec<u8> {
+    postcard::to_stdvec(value).expect("numbers and texts can always be written")
+}
+
 /// Decodes a block, oldest hold first. Skips unreadable data.
 pub(crate) fn read_block(block: &[u8]) -> Vec<PastHold> {
-    let Some((&FORMAT, mut rest)) = block.split_first() else { return Vec::new() };
+    let Some((&format, mut rest)) = block.split_first() else { return Vec::new() };
+    let take = |bytes| match format {
+        FORMAT => postcard::take_from_bytes(bytes).ok(),
+        FORMAT_WITH_SLOTS => {
+            let ((hold, slots), tail) = postcard::take_from_bytes::<(PastHold, Slots)>(bytes).ok()?;
+            Some((PastHold { slots, ..hold }, tail))
+        }
+        _ => None,
+    };
     let mut holds = Vec::new();
-    while let Ok((hold, tail)) = postcard::take_from_bytes(rest) {
+    while let Some((hold, tail)) = take(rest) {
         holds.push(hold);
         rest = tail;
     }
@@ -156,6 +183,7 @@ mod tests {
             fence: Fence(seq),
             owner: Owner::default(),
             share: Share::Exclusive,
+            slots: Slots::NONE,
             held_ms: 5,
             cause: Cause::Expired,
             by: None,
@@ -168,6 +196,15 @@ mod tests {
         let owner = Owner::default().with_caller(&holdfast_core::CallerName::new("billing").unwrap());
         let blocks = blocks_of([PastHold { owner, ..hold(1, 9) }].into_iter());
         assert_eq!(read_block(&blocks[0].1)[0].owner.caller(), Some("billing"));
+    }
+
+    #[test]
+    fn a_block_keeps_the_slots_that_fit_and_has_the_first_format_without_any() {
+        let with = |slots| PastHold { slots, ..hold(2, 9) };
+        let holds = [hold(1, 9), with([0, 2].into_iter().collect()), with((0..9_000).step_by(2).collect())];
+        let blocks = blocks_of(holds.iter().cloned());
+        assert_eq!(read_block(&blocks[0].1), [hold(1, 9), holds[1].clone(), hold(2, 9)]);
+        assert_eq!(blocks_of([hold(1, 9)].into_iter())[0].1[0], FORMAT);
     }
 
     #[test]

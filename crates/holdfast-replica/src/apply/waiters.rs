@@ -214,6 +214,7 @@ fn notice_of(at: Position, event: &Event) -> Option<Notice> {
                     expires_in_ms: *expires_in_ms,
                     metadata: metadata.clone(),
                     max_left_ms: *max_left_ms,
+                    slots: event.slots.clone(),
                 },
                 at,
                 from_queue: *from_queue,

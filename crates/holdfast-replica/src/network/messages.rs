@@ -1,7 +1,9 @@
 //! Bodies of the calls between nodes that are not openraft's own.
 
 use bytes::Bytes;
-use holdfast_core::{ClusterTime, EncodedOp, Fence, LockName, Outcome, StorageId, VersionRange};
+use holdfast_core::{
+    Answer, ClusterTime, EncodedOp, Fence, LockName, Outcome, Slots, StorageId, VersionRange,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +24,8 @@ pub(crate) enum Forwarded {
     NoEffect,
     /// It may or may not have been done.
     Unknown,
+    /// From version 3 on, in place of `Done` for a grant that has slots.
+    DoneWithSlots(Answer, Vec<(Fence, Slots)>),
 }
 
 /// One result for each command of the call.

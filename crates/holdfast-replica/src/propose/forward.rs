@@ -73,11 +73,13 @@ impl<R: Runtime> Dispatcher<R> {
         let (all, now) = (batch.len(), R::Instant::now());
         let (mut untouched, mut unknown) = (Vec::new(), Vec::new());
         for (pending, answer) in batch.into_iter().zip(answers) {
+            let done = |pending: Pending<R>, outcome| {
+                self.metrics.forwarded.count_span(now - pending.since);
+                pending.answer(outcome);
+            };
             match answer {
-                Forwarded::Done(outcome) => {
-                    self.metrics.forwarded.count_span(now - pending.since);
-                    pending.answer(outcome);
-                }
+                Forwarded::Done(outcome) => done(pending, outcome),
+                Forwarded::DoneWithSlots(answer, slots) => done(pending, Ok(answer.with_slots(slots))),
                 Forwarded::NoEffect => untouched.push(pending),
                 Forwarded::Unknown => unknown.push(pending),
             }
@@ -128,16 +130,22 @@ pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCal
 
 /// Reports an outcome that does not fit as unknown. The follower then repeats the command.
 fn reply_within(left: &mut usize, outcome: Outcome) -> Forwarded {
-    let is_long = matches!(
-        outcome,
-        Ok(Answer::GrantedMany(_) | Answer::ReleasedMany { .. } | Answer::SessionWithForced(..))
-            | Err(Rejection::Deadlock { .. })
-    );
-    let len = if is_long { messages::encode(&outcome).len() } else { 0 };
+    let slots = outcome.as_ref().map(Answer::slots).unwrap_or_default();
+    let is_long = !slots.is_empty()
+        || matches!(
+            outcome,
+            Ok(Answer::GrantedMany(_) | Answer::ReleasedMany { .. } | Answer::SessionWithForced(..))
+                | Err(Rejection::Deadlock { .. })
+        );
+    let reply = match outcome {
+        Ok(answer) if !slots.is_empty() => Forwarded::DoneWithSlots(answer, slots),
+        outcome => Forwarded::Done(outcome),
+    };
+    let len = if is_long { messages::encode(&reply).len() } else { 0 };
     match left.checked_sub(len) {
         Some(rest) => {
             *left = rest;
-            Forwarded::Done(outcome)
+            reply
         }
         None => Forwarded::Unknown,
     }
@@ -150,9 +158,24 @@ fn depends_on_repetition(answer: &Answer) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::LockName;
+    use holdfast_core::{Fence, Grant, LockName, Metadata, Owner, Slots, Ttl};
 
     use super::*;
+
+    #[test]
+    fn a_forwarded_grant_has_the_encoding_of_version_3_only_if_it_has_slots() {
+        let encoded = |slots| {
+            let (owner, ttl, metadata) = (Owner::default(), Ttl::default(), Metadata::NONE);
+            let grant =
+                Grant { fence: Fence(7), owner, ttl, expires_in_ms: 1, metadata, max_left_ms: None, slots };
+            messages::encode(&reply_within(&mut { LONG_ANSWERS_BYTES_MAX }, Ok(Answer::Granted(grant))))
+        };
+        let plain = encoded(Slots::NONE);
+        let (done_and_ok, answer) = plain.split_at(2);
+        assert_eq!(done_and_ok, [0, 0]);
+        // One hold, with fence 7 and the range from 2 to 4.
+        assert_eq!(encoded([2, 3].into_iter().collect()), [&[3], answer, &[1, 7, 1, 2, 4]].concat());
+    }
 
     #[test]
     fn answers_that_do_not_fit_together_are_asked_for_again() {

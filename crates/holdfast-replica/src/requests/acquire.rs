@@ -227,10 +227,13 @@ pub(crate) async fn acquire_many<R: Runtime>(
 
 /// Builds a multi-lock grant from the notice for its first lock. Fails if one of the holds has ended.
 fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> Acquired<ManyGrant> {
-    let mut fences = Vec::new();
+    let (mut fences, mut slots) = (Vec::new(), Vec::new());
     for Item { place, .. } in items.iter() {
         match table.attempt_state(&place.lock, &place.key) {
-            AttemptState::Held(grant) => fences.push((place.lock.clone(), grant.fence)),
+            AttemptState::Held(grant) => {
+                fences.push((place.lock.clone(), grant.fence));
+                slots.extend((!grant.slots.is_empty()).then_some((grant.fence, grant.slots)));
+            }
             AttemptState::Ended(Cause::Expired) => return Acquired::Ended(Rejection::LeaseExpired),
             AttemptState::Ended(Cause::Forced) => return Acquired::Ended(Rejection::LeaseForced),
             AttemptState::Ended(_) | AttemptState::Queued | AttemptState::Unknown => {
@@ -238,7 +241,7 @@ fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> Acquired<
             }
         }
     }
-    Acquired::Granted(ManyGrant { fences, ttl: first.ttl, expires_in_ms: first.expires_in_ms })
+    Acquired::Granted(ManyGrant { fences, ttl: first.ttl, expires_in_ms: first.expires_in_ms, slots })
 }
 
 /// Finds the lock whose permit limit changed during the wait.

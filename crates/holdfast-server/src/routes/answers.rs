@@ -1,7 +1,8 @@
 //! Converts the views of the lock table into the answers of `holdfast_api`.
 
 use holdfast_api::latest::{
-    AttemptState, AttemptStatus, DoneRun, Grant, Holder, Lock, LockState, Mode, Released, Token, Waiter,
+    AttemptState, AttemptStatus, DoneRun, Grant, Holder, Lock, LockState, Mode, Released, SLOTS_GRANTED_MAX,
+    SLOTS_LISTED_MAX, Token, Waiter,
 };
 use holdfast_core::{DoneView, HolderView, LockName, LockView, Lookup, Metadata, Share, WaiterView};
 use holdfast_replica::requests::Consistency;
@@ -17,6 +18,7 @@ pub(super) fn grant(lock: &LockName, token: Token, grant: &holdfast_core::Grant)
         expires_in_ms: grant.expires_in_ms,
         metadata: metadata(&grant.metadata),
         max_left_ms: grant.max_left_ms,
+        slots: grant.slots.listed(SLOTS_GRANTED_MAX),
     }
 }
 
@@ -55,6 +57,7 @@ fn holder(holder: &HolderView) -> Holder {
         held_ms: holder.held_ms,
         mode: mode(holder.share),
         permits: permits(holder.share),
+        slots: holder.slots.listed(SLOTS_LISTED_MAX),
         session: holder.session.map(|session| session.to_string()),
         metadata: metadata(&holder.metadata),
         max_left_ms: holder.max_left_ms,
@@ -86,13 +89,14 @@ pub(super) fn attempt_status(lock: &LockName, found: Lookup) -> AttemptStatus {
         place: None,
         fence: None,
         expires_in_ms: None,
+        slots: Vec::new(),
         ending: None,
         ended_ms_ago: None,
     };
     match found {
         Lookup::Queued { place } => (status.state, status.place) = (AttemptState::Queued, Some(place)),
-        Lookup::Held { fence, expires_in_ms } => {
-            status.state = AttemptState::Held;
+        Lookup::Held { fence, expires_in_ms, slots } => {
+            (status.state, status.slots) = (AttemptState::Held, slots.listed(SLOTS_GRANTED_MAX));
             (status.fence, status.expires_in_ms) = (Some(fence.0), Some(expires_in_ms));
         }
         Lookup::Ended { cause, fence, ago_ms } => {

@@ -11,7 +11,7 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
-use holdfast_api::latest::{EventReset, InvalidArgument, LockEvent, PastHold, PastHolds};
+use holdfast_api::latest::{EventReset, InvalidArgument, LockEvent, PastHold, PastHolds, SLOTS_LISTED_MAX};
 use holdfast_core::{ClusterTime, Event, EventKind, Fence};
 use holdfast_replica::requests::{Consistency, WatchUpdate};
 use holdfast_replica::start::NodeEventStream;
@@ -143,6 +143,7 @@ fn lock_event(event: &Event, begun: Option<ClusterTime>) -> LockEvent {
         cause: event.cause().map(|cause| cause.as_str().into()),
         mode: answers::mode(event.share),
         permits: answers::permits(event.share),
+        slots: event.slots.listed(SLOTS_LISTED_MAX),
         ttl_ms,
         waited_ms: event.waited_ms(),
         held_ms,
@@ -177,6 +178,7 @@ fn past_hold(hold: holdfast_replica::apply::PastHold) -> PastHold {
         owner: hold.owner.to_string(),
         mode: answers::mode(hold.share),
         permits: answers::permits(hold.share),
+        slots: hold.slots.listed(SLOTS_LISTED_MAX),
         caller: hold.owner.caller().map(Into::into),
         held_ms: hold.held_ms,
         ended: hold.cause.as_str().into(),

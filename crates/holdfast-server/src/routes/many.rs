@@ -6,8 +6,8 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
 use holdfast_api::latest::{
-    AcquireManyRequest, ErrorCode, Fenced, GrantMany, InvalidArgument, ReleaseManyRequest, ReleasedLock,
-    ReleasedMany, RenewManyRequest, Token,
+    AcquireManyRequest, ErrorCode, GrantMany, GrantedLock, InvalidArgument, ReleaseManyRequest, ReleasedLock,
+    ReleasedMany, RenewManyRequest, SLOTS_GRANTED_MAX, Token,
 };
 use holdfast_core::{
     Item, LockList, LockListError, LockName, MANY_MAX, ManyGrant, Place, Rejection, TokenPlaces, Ttl, Wait,
@@ -136,7 +136,11 @@ pub(super) async fn release_many(
 }
 
 fn grant_many(token: Token, grant: &ManyGrant) -> GrantMany {
-    let grants = grant.fences.iter().map(|(lock, fence)| Fenced { name: lock.to_string(), fence: fence.0 });
+    let grants = grant.fences.iter().map(|(lock, fence)| GrantedLock {
+        name: lock.to_string(),
+        fence: fence.0,
+        slots: grant.slots_of(*fence).listed(SLOTS_GRANTED_MAX),
+    });
     GrantMany { token, ttl_ms: grant.ttl.ms(), expires_in_ms: grant.expires_in_ms, grants: grants.collect() }
 }
 

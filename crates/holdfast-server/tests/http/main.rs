@@ -18,6 +18,7 @@ mod secrets;
 mod sessions;
 mod several_nodes;
 mod sharing;
+mod slots;
 mod stopping;
 mod streams;
 mod terraform;

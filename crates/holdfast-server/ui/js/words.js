@@ -98,10 +98,20 @@ export function otherLocks({ together_with: names = [], together_count: total })
   return joined([...names.map(lockLink), total > names.length && count(total - names.length, 'other lock')], ', ');
 }
 
+/** The slots of a hold, as `slot 2` or `slots 0-2, 5`. */
+export function slotWords({ slots }) {
+  if (!slots) return null;
+  const firsts = slots.filter((slot, at) => slots[at - 1] !== slot - 1);
+  const lasts = slots.filter((slot, at) => slots[at + 1] !== slot + 1);
+  const ranges = firsts.map((first, at) => (first === lasts[at] ? first : `${first}-${lasts[at]}`));
+  return `${slots.length === 1 ? 'slot' : 'slots'} ${ranges.join(', ')}`;
+}
+
 export function optionWords(attempt, age) {
   return [
     attempt.mode === 'shared' && 'shared',
     attempt.permits && count(attempt.permits, 'permit'),
+    slotWords(attempt),
     attempt.session && t`in ${sessionLink(attempt.session)}`,
     attempt.together_count && t`at once with ${otherLocks(attempt)}`,
     attempt.period_ms && `runs once per ${exactSpan(attempt.period_ms)}`,
@@ -143,6 +153,7 @@ export function eventWords(event) {
     joined([
       lockLink(event.name),
       foreign(event.owner),
+      slotWords(event),
       event.waited_ms && h('span.quiet', `waited ${exactSpan(event.waited_ms)}`),
       event.held_ms && h('span.quiet', `held ${exactSpan(event.held_ms)}`),
       isExplained && endingWords(event.cause, event),

@@ -1,9 +1,9 @@
 //! Formats answers as text.
 
 use holdfast_api::latest::{
-    Cluster, Election, Fenced, Grant, GrantMany, HandedOver, HeldBy, Holder, Leader, Leadership, LimitSet,
-    Lock, LockList, LockState, Member, MemberRemoved, Mode, Released, ReleasedLock, ReleasedMany, Session,
-    SessionEnded, SessionInfo, SessionList, Transferred, Waiter,
+    Cluster, Election, Grant, GrantMany, GrantedLock, HandedOver, HeldBy, Holder, Leader, Leadership,
+    LimitSet, Lock, LockList, LockState, Member, MemberRemoved, Mode, Released, ReleasedLock, ReleasedMany,
+    Session, SessionEnded, SessionInfo, SessionList, Transferred, Waiter,
 };
 use serde_json::{Map, Value};
 
@@ -14,6 +14,7 @@ pub(crate) fn grant(grant: &Grant) -> String {
         ("lock", grant.name.clone()),
         ("owner", grant.owner.clone()),
         ("fence", grant.fence.to_string()),
+        ("slots", ranges(&grant.slots)),
         ("token", grant.token.expose().into()),
         ("ttl", text(grant.ttl_ms)),
         ("expires in", text(grant.expires_in_ms)),
@@ -31,6 +32,7 @@ pub(crate) fn renewed(grant: &Grant) -> String {
     pairs(&[
         ("lock", grant.name.clone()),
         ("fence", grant.fence.to_string()),
+        ("slots", ranges(&grant.slots)),
         ("ttl", text(grant.ttl_ms)),
         ("expires in", text(grant.expires_in_ms)),
         ("at most", max_left(grant)),
@@ -108,7 +110,9 @@ pub(crate) fn renewed_many(grant: &GrantMany) -> String {
 
 fn grants(grant: &GrantMany) -> Vec<(&'static str, String)> {
     let mut rows = vec![("ttl", text(grant.ttl_ms)), ("expires in", text(grant.expires_in_ms))];
-    let lock = |Fenced { name, fence }: &Fenced| ("lock", format!("{name}, fence {fence}"));
+    let lock = |GrantedLock { name, fence, slots }: &GrantedLock| {
+        ("lock", format!("{name}, fence {fence}{}", in_slots(slots)))
+    };
     rows.extend(grant.grants.iter().map(lock));
     rows
 }
@@ -150,6 +154,24 @@ pub(crate) fn lock(lock: &Lock) -> String {
     table(&rows)
 }
 
+/// The slots of a hold as the end of a sentence, or an empty text.
+pub(crate) fn in_slots(slots: &[u32]) -> String {
+    match slots {
+        [] => String::new(),
+        [slot] => format!(", slot {slot}"),
+        _ => format!(", slots {}", ranges(slots)),
+    }
+}
+
+/// Ascending numbers as `0-2,5`.
+fn ranges(numbers: &[u32]) -> String {
+    let range = |run: &[u32]| match run {
+        [first, .., last] => format!("{first}-{last}"),
+        _ => run[0].to_string(),
+    };
+    numbers.chunk_by(|one, next| one + 1 == *next).map(range).collect::<Vec<_>>().join(",")
+}
+
 /// The operator who ended a hold, and the reason.
 pub(crate) fn by_whom(by: Option<&str>, reason: Option<&str>) -> String {
     match (by, reason) {
@@ -173,13 +195,14 @@ fn holder_line(holder: &Holder) -> String {
         (Mode::Exclusive, Some(permits)) => format!(", {permits} permits"),
         (Mode::Exclusive, None) => String::new(),
     };
+    let slots = in_slots(&holder.slots);
     let session = session.as_ref().map(|id| format!(", in session {id}")).unwrap_or_default();
     let (left, ttl, held) = (text(*expires_in_ms), text(*ttl_ms), text(*held_ms));
     let metadata = metadata_text(metadata);
     let at_most = holder.max_left_ms.map(|ms| format!(", {} at most", text(ms))).unwrap_or_default();
     let releasing = if holder.releasing { ", released" } else { "" };
     format!(
-        "{owner}, fence {fence}{share}{session}, held for {held}, {left} of {ttl} left{at_most}{releasing}{metadata}"
+        "{owner}, fence {fence}{share}{slots}{session}, held for {held}, {left} of {ttl} left{at_most}{releasing}{metadata}"
     )
 }
 

@@ -29,5 +29,6 @@ mod released;
 mod sessions;
 mod shorthands;
 mod signals;
+mod slots;
 mod statuses;
 mod waiting;

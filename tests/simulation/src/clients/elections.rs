@@ -41,7 +41,7 @@ impl Client {
                 replica.proclaim(spec.name(), spec.attempt, value(Some(said))).await
             })
             .await;
-        let result = result_of(answer, |grant| CallResult::Granted(grant.fence.0, grant.expires_in_ms));
+        let result = result_of(answer, CallResult::granted);
         self.complete(&call, &result);
         matches!(result, CallResult::Granted(..))
     }

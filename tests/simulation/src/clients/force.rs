@@ -18,7 +18,7 @@ impl Client {
         }
         let any = |len: usize| usize::try_from(below(len as u64)).expect("few");
         if !holders.is_empty() {
-            let (holder, _) = &holders[any(holders.len())];
+            let (holder, ..) = &holders[any(holders.len())];
             self.force_release(lock, holder.fence).await;
         } else if !queue.is_empty() {
             self.force_leave(lock, queue[any(queue.len())].clone()).await;

@@ -232,7 +232,7 @@ fn told_of(granted: &Option<ManyGrant>, otherwise: &CallResult, line: &CallRecor
     let Some(granted) = granted else { return otherwise.clone() };
     let lock = name(line.lock);
     match granted.fences.iter().find(|(other, _)| *other == lock) {
-        Some((_, fence)) => CallResult::Granted(fence.0, granted.expires_in_ms),
+        Some((_, fence)) => CallResult::Granted(fence.0, granted.expires_in_ms, granted.slots_of(*fence)),
         // A lock that the grant omits is not held.
         None => CallResult::Refused(Rejection::Of { lock, why: Box::new(Rejection::NotHolder) }),
     }

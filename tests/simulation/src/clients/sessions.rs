@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use holdfast_core::{Rejection, SessionKey, SessionRef, Ttl};
+use holdfast_core::{Rejection, SessionKey, SessionRef, Slots, Ttl};
 
 use super::{AttemptSpec, CALL_TIMEOUT, Client, any_lock, pause_ms, result_of, session_key};
 use crate::executor::{Nanos, below, now, one_in};
@@ -120,7 +120,7 @@ impl Client {
         let result = self.acquire_meanwhile(session, spec, meanwhile).await;
         self.old.push(spec);
         match &result {
-            CallResult::Granted(fence, _) => session.note(spec, Some(*fence)),
+            CallResult::Granted(fence, ..) => session.note(spec, Some(*fence)),
             result => self.learn(lock, result),
         }
         let is_over = matches!(meanwhile, WhileWaiting::Ends)
@@ -202,7 +202,7 @@ impl Client {
         self.complete_each(&call, |line| {
             let fence = held.iter().find(|(spec, _)| spec.attempt == line.attempt).map(|(_, fence)| *fence);
             match (fence, expires_in_ms) {
-                (Some(fence), Some(expires_in_ms)) => CallResult::Granted(fence, expires_in_ms),
+                (Some(fence), Some(expires_in_ms)) => CallResult::Granted(fence, expires_in_ms, Slots::NONE),
                 _ => result.clone(),
             }
         });

@@ -77,8 +77,7 @@ impl Client {
                 }
             })
             .await;
-        let result =
-            result_of_acquire(answer, |grant| CallResult::Granted(grant.fence.0, grant.expires_in_ms));
+        let result = result_of_acquire(answer, CallResult::granted);
         self.complete(&call, &result);
         result
     }
@@ -90,7 +89,7 @@ impl Client {
                 replica.renew(spec.name(), spec.attempt, None).await
             })
             .await;
-        let result = result_of(answer, |grant| CallResult::Granted(grant.fence.0, grant.expires_in_ms));
+        let result = result_of(answer, CallResult::granted);
         self.complete(&call, &result);
         matches!(result, CallResult::Granted(..))
     }
@@ -132,8 +131,8 @@ impl Client {
                 let look = move |table: &holdfast_core::LockTable, now| {
                     let view = table.view(&name(lock), now);
                     let holders = view.holders.into_iter().map(|holder| {
-                        let HolderView { owner, fence, expires_in_ms, share, .. } = holder;
-                        (HolderSummary { owner, fence, expires_in_ms }, share)
+                        let HolderView { owner, fence, expires_in_ms, share, slots, .. } = holder;
+                        (HolderSummary { owner, fence, expires_in_ms }, share, slots)
                     });
                     let queue = view.queue.into_iter().map(|waiter| waiter.owner);
                     (holders.collect(), queue.collect())

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use holdfast_core::{HolderSummary, Rejection, Share};
+use holdfast_core::{HolderSummary, Rejection, Share, Slots};
 use holdfast_history::format::{Complete, Entry, Header, Invoke, Mark};
 use holdfast_history::{Answer, Code, History, Holder, Mode, Outcome, Refusal, Request};
 
@@ -58,7 +58,7 @@ fn entries(lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Entry> {
 
 /// A session that is renewed or ended says nothing of a hold that an operator may have ended before.
 fn is_kept_unseen(line: &CallRecord, lines: &[CallRecord]) -> bool {
-    let ((Action::RenewSession, CallResult::Granted(fence, _))
+    let ((Action::RenewSession, CallResult::Granted(fence, ..))
     | (Action::EndSession, CallResult::Released(Some(fence)))) = (&line.action, &line.result)
     else {
         return false;
@@ -132,16 +132,24 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
         return Outcome::unknown("a copy may be on its way".into());
     }
     match &line.result {
-        CallResult::Granted(fence, expires_in_ms) => {
+        CallResult::Granted(fence, expires_in_ms, slots) => {
             // A longest hold cuts leases.
             let is_cut = line.options.max_hold_ms().is_some();
             let is_anew = line.session.is_none() && line.action != Action::Proclaim && !is_cut;
             let ttl_ms = if is_anew { line.ttl_ms } else { *expires_in_ms };
-            Outcome::Ok(Answer::Granted { fence: *fence, ttl_ms, expires_in_ms: *expires_in_ms })
+            Outcome::Ok(Answer::Granted {
+                fence: *fence,
+                ttl_ms,
+                expires_in_ms: *expires_in_ms,
+                slots: slots.iter().collect(),
+            })
         }
         CallResult::Released(fence) => Outcome::Ok(Answer::Released { fence: *fence }),
         CallResult::Seen(holders, queue) => Outcome::Ok(Answer::Seen {
-            holders: holders.iter().map(|(summary, share)| holder_seen(summary, *share)).collect(),
+            holders: holders
+                .iter()
+                .map(|(summary, share, slots)| holder_seen(summary, *share, slots))
+                .collect(),
             queue: queue.iter().map(|owner| owner.as_str().into()).collect(),
         }),
         CallResult::LimitSet | CallResult::Forced => done(line),
@@ -166,12 +174,12 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
 fn holder(summary: &HolderSummary) -> Holder {
     let HolderSummary { owner, fence, expires_in_ms } = summary;
     let (owner, mode) = (owner.as_str().into(), Mode::Exclusive);
-    Holder { owner, fence: fence.0, expires_in_ms: *expires_in_ms, mode, permits: None }
+    Holder { owner, fence: fence.0, expires_in_ms: *expires_in_ms, mode, permits: None, slots: Vec::new() }
 }
 
-fn holder_seen(summary: &HolderSummary, share: Share) -> Holder {
+fn holder_seen(summary: &HolderSummary, share: Share, slots: &Slots) -> Holder {
     let (mode, _, permits) = spec(share);
-    Holder { mode, permits, ..holder(summary) }
+    Holder { mode, permits, slots: slots.iter().collect(), ..holder(summary) }
 }
 
 fn done(line: &CallRecord) -> Outcome {
@@ -238,7 +246,7 @@ mod tests {
             options: holdfast_core::HoldOptions::default(),
             invoked: at_ms * MS,
             returned: (at_ms + 1) * MS,
-            result: CallResult::Granted(fence, 1_000),
+            result: CallResult::Granted(fence, 1_000, Slots::NONE),
         }
     }
 
@@ -266,7 +274,7 @@ mod tests {
         let lines = |result| {
             let released = at(20, Action::Release, result);
             let refused = at(30, Action::Renew, CallResult::Refused(Rejection::LeaseReleased));
-            let seen = CallResult::Seen(vec![(summary.clone(), Share::Exclusive)], vec![]);
+            let seen = CallResult::Seen(vec![(summary.clone(), Share::Exclusive, Slots::NONE)], vec![]);
             let read = at(100, Action::Read, seen);
             [held.clone(), released, refused, read, granted(2, Share::Exclusive, 8, 620)]
         };

@@ -176,6 +176,7 @@ mod tests {
             expires_in_ms: 1_000,
             metadata: holdfast_core::Metadata::default(),
             max_left_ms: None,
+            slots: holdfast_core::Slots::NONE,
         };
         (at_ms, vec![(Op::Renew { lock, key: key(1), ttl: None }, Ok(Answer::Granted(grant)))], vec![])
     }

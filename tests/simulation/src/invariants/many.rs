@@ -234,7 +234,8 @@ mod tests {
             let (op, _) = renew_many(9);
             let lock = |number: &u8| super::super::sample::lock_of(*number);
             let fences = told.iter().map(|number| (lock(number), Fence(u64::from(*number)))).collect();
-            let grant = ManyGrant { fences, ttl: Ttl::from_ms(1_000).unwrap(), expires_in_ms: 1_000 };
+            let grant =
+                ManyGrant { fences, ttl: Ttl::from_ms(1_000).unwrap(), expires_in_ms: 1_000, slots: vec![] };
             (20, vec![(op, Ok(Answer::GrantedMany(grant)))], vec![])
         };
         assert_eq!(found(vec![waits(), holds(), renewed(&[1, 2])]), "");

@@ -47,7 +47,7 @@ pub(crate) fn check(journal: &Journal, lines: &[CallRecord], doubled: &[Nanos]) 
         }
         for line in lines {
             match line.result {
-                CallResult::Granted(fence, _) if !applied.fences.contains(&fence) => {
+                CallResult::Granted(fence, ..) if !applied.fences.contains(&fence) => {
                     let what = format!("fence {fence} was told to {key:?} and is not in the log: {line:?}");
                     violations.push(Violation::new(NAME, what));
                 }
@@ -205,8 +205,19 @@ mod tests {
 
     #[test]
     fn a_grant_that_is_in_no_log_is_found() {
-        assert_eq!(check(&one_grant(), &[line(1, ACQUIRE, CallResult::Granted(5, 1_000))], &[]), []);
-        let found = check(&one_grant(), &[line(1, ACQUIRE, CallResult::Granted(6, 1_000))], &[]);
+        assert_eq!(
+            check(
+                &one_grant(),
+                &[line(1, ACQUIRE, CallResult::Granted(5, 1_000, holdfast_core::Slots::NONE))],
+                &[]
+            ),
+            []
+        );
+        let found = check(
+            &one_grant(),
+            &[line(1, ACQUIRE, CallResult::Granted(6, 1_000, holdfast_core::Slots::NONE))],
+            &[],
+        );
         assert!(found[0].what.contains("is not in the log"), "{found:?}");
     }
 

@@ -3,7 +3,7 @@
 use holdfast_core::{
     Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, Cause, ClusterTime, Event, EventKind,
     Fence, Grant, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, Op, Origin, Outcome,
-    Owner, Place, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Share, Ttl, Wait,
+    Owner, Place, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Share, Slots, Ttl, Wait,
 };
 
 use crate::executor::MS;
@@ -95,6 +95,7 @@ fn event(number: u8, what: EventKind) -> Event {
         share: Share::Exclusive,
         what,
         by: None,
+        slots: Slots::NONE,
     }
 }
 
@@ -240,6 +241,7 @@ pub(super) fn proclaim(number: u8, said: &str, told: &str) -> Asked {
         expires_in_ms: 1_000,
         metadata: Metadata::new(told).unwrap(),
         max_left_ms: None,
+        slots: Slots::NONE,
     };
     (Op::Proclaim { lock: lock(), key: key(number), metadata }, Ok(Answer::Granted(grant)))
 }

@@ -1,7 +1,9 @@
 //! Grants from the queue in the model, and the presence and limits that they depend on.
 
+use std::collections::BTreeSet;
+
 use holdfast_core::{
-    Answer, Cause, EventKind, Fence, LockName, NodeId, Outcome, QuotaKind, Rejection, Share,
+    Answer, Cause, EventKind, Fence, LockName, NodeId, Outcome, QuotaKind, Rejection, Share, Slots,
 };
 
 use super::{Attempt, Hold, Naive, Node, PRESENT_MS, State};
@@ -80,13 +82,31 @@ impl Naive {
             metadata: metadata.clone(),
             unclaimed_wait,
             is_releasing: false,
+            slots: Slots::NONE,
         });
+        self.number_permits();
         let (fence, expires_in_ms) = (Fence(number), deadline - self.now);
         let max_left_ms = options.max_hold_ms();
         self.emit(
             at,
             EventKind::Acquired { fence, ttl, expires_in_ms, metadata, from_queue, max_left_ms, waited_ms },
         );
+    }
+
+    /// From version 3 on, gives each hold without slots the lowest free ones, the oldest hold first.
+    pub(super) fn number_permits(&mut self) {
+        let holds = self.attempts.iter().enumerate().filter_map(|(at, attempt)| match &attempt.state {
+            State::Holds(hold) if hold.slots.is_empty() && self.version.0 >= 3 => Some((hold.fence, at)),
+            _ => None,
+        });
+        for (_, at) in holds.collect::<BTreeSet<_>>() {
+            let holders = self.holders(&self.attempts[at].asked.lock);
+            let used: Vec<_> = holders.iter().flat_map(|(_, hold)| hold.slots.iter()).collect();
+            let slots =
+                (0..).filter(|slot| !used.contains(slot)).take(self.attempts[at].share.permits() as usize);
+            let State::Holds(hold) = &mut self.attempts[at].state else { panic!("it is a hold") };
+            hold.slots = slots.collect();
+        }
     }
 
     pub(crate) fn is_free(&self, lock: &LockName, share: Share) -> bool {

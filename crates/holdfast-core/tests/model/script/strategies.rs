@@ -66,7 +66,7 @@ fn actions() -> impl Strategy<Value = Action> {
         2 => (targets(), 0..2_usize).prop_map(|(who, reason)| Action::ForceLeave { who, reason }),
         1 => any::<u32>().prop_map(|ms| Action::RecordWallClock { unix_ms: ms.into() }),
         2 => (0..3_u64, 0..2_usize).prop_map(|(replaces, text)| Action::SetAccess { replaces, text }),
-        1 => (0..4_u16).prop_map(|to| Action::RaiseVersion { to }),
+        2 => prop_oneof![Just(3), 0..5_u16].prop_map(|to| Action::RaiseVersion { to }),
     ]
 }
 

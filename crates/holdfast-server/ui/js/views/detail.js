@@ -6,7 +6,7 @@ import { foreign, h, INVISIBLE, joined, markOf, quiet, row, t, tag } from '../do
 import { lockLink } from '../links.js';
 import { elapsed, mayOperate, state } from '../state.js';
 import { count, exactSpan, moment, span } from '../text.js';
-import { endingWords, isElection, isSilent, kindsOf, livenessLine, optionWords, who, whyWords } from '../words.js';
+import { endingWords, isElection, isSilent, kindsOf, livenessLine, optionWords, slotWords, who, whyWords } from '../words.js';
 import { button, copyButton, limited } from './controls.js';
 
 function endButton(lock, kind, value, owner) {
@@ -39,7 +39,7 @@ function waiterRow(lock, waiter, at, age) {
 function pastRow(hold) {
   return row(hold.fence,
     h('p', who(hold), ' ', endingWords(hold.ended, hold)),
-    quiet(joined([`after ${exactSpan(hold.held_ms)}`, hold.at && moment(hold.at), `fence ${hold.fence}`])));
+    quiet(joined([`after ${exactSpan(hold.held_ms)}`, hold.at && moment(hold.at), `fence ${hold.fence}`, slotWords(hold)])));
 }
 
 function lockView({ lock, history }, age) {

@@ -94,8 +94,8 @@ pub(crate) fn attempt(args: AttemptArgs) -> Result<(), Failure> {
 }
 
 fn attempt_text(status: &AttemptStatus) -> String {
-    let AttemptStatus { name, state, place, fence, expires_in_ms, ending, ended_ms_ago } = status;
-    let fence = fence.map(|fence| format!(", fence {fence}")).unwrap_or_default();
+    let AttemptStatus { name, state, place, fence, expires_in_ms, slots, ending, ended_ms_ago } = status;
+    let fence = fence.map(|fence| format!(", fence {fence}{}", print::in_slots(slots))).unwrap_or_default();
     let span = |ms: &Option<u64>| duration::text(ms.unwrap_or_default());
     match state {
         AttemptState::Queued => format!("waits for {name}, place {}", place.unwrap_or_default()),
@@ -148,7 +148,7 @@ fn history_text(page: &PastHolds) -> String {
         let (fence, held) = (hold.fence.to_string(), duration::text(hold.held_ms));
         print::row([
             &fence,
-            &print::with_caller(&hold.owner, hold.caller.as_deref()),
+            &(print::with_caller(&hold.owner, hold.caller.as_deref()) + &print::in_slots(&hold.slots)),
             &held,
             &ended,
             hold.at.as_deref().unwrap_or("-"),

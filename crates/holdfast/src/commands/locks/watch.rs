@@ -63,7 +63,8 @@ async fn follow(mut watch: Watch, is_json: bool) -> Result<(), Failure> {
 fn event_line(kind: &str, event: &LockEvent) -> String {
     let LockEvent { seq, name, owner, fence, cause, held_ms, by, reason, .. } = event;
     let owner = print::with_caller(owner, event.caller.as_deref());
-    let fence = fence.map(|fence| format!(", fence {fence}")).unwrap_or_default();
+    let fence =
+        fence.map(|fence| format!(", fence {fence}{}", print::in_slots(&event.slots))).unwrap_or_default();
     let held = held_ms.map(|ms| format!(", held for {}", duration::text(ms))).unwrap_or_default();
     let cause = cause.as_deref().filter(|cause| *cause != kind);
     let cause = cause.map(|cause| format!(", {cause}")).unwrap_or_default();

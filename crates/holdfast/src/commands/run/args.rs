@@ -13,8 +13,8 @@ use crate::output::exit::{BUSY, Failure};
 
 const AFTER_HELP: &str = "\
 CMD gets HOLDFAST_LOCK, HOLDFAST_FENCE, HOLDFAST_TOKEN and HOLDFAST_OWNER in its environment, and HOLDFAST_LOCK_2,
-HOLDFAST_FENCE_2 and so on for the locks that --also names. If CMD waits for a lock that it runs under, that is
-refused at once. It is run as given,
+HOLDFAST_FENCE_2 and so on for the locks that --also names. With --limit, HOLDFAST_SLOT has the number of its permit,
+from 0, or several as 0,2. If CMD waits for a lock that it runs under, that is refused at once. It is run as given,
 without a shell, in a process group of its own. If the lock is lost, the group is told to stop and killed before
 anybody else can hold the lock.
 

@@ -45,6 +45,12 @@ pub(crate) fn start(
         .env("HOLDFAST_TOKEN", guard.token().expose())
         .env("HOLDFAST_OWNER", guard.owner())
         .env(HOLDS_VARIABLE, holds_text(guard.grants(), client.running_under()));
+    match guard.slots() {
+        [] => prepared.env_remove("HOLDFAST_SLOT"),
+        slots => {
+            prepared.env("HOLDFAST_SLOT", slots.iter().map(u32::to_string).collect::<Vec<_>>().join(","))
+        }
+    };
     for (number, grant) in (2..).zip(&guard.grants()[1..]) {
         prepared.env(format!("HOLDFAST_LOCK_{number}"), &grant.name);
         prepared.env(format!("HOLDFAST_FENCE_{number}"), grant.fence.to_string());

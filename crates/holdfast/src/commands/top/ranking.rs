@@ -179,6 +179,7 @@ mod tests {
             held_ms,
             mode: Mode::Exclusive,
             permits: None,
+            slots: Vec::new(),
             session: None,
             metadata: serde_json::Value::Null,
             max_left_ms: None,

@@ -35,14 +35,21 @@ impl Response {
 
 fn success(call: Call<'_>, lock: &str, body: &Value, may_be_forced: impl Fn(u64) -> bool) -> Option<Answer> {
     let number = |field: &str| body[field].as_u64();
-    let granted = |fence, ttl_field| {
-        Some(Answer::Granted { fence, ttl_ms: number(ttl_field)?, expires_in_ms: number("expires_in_ms")? })
+    let in_slots = |fence, ttl_field, slots| {
+        Some(Answer::Granted {
+            fence,
+            ttl_ms: number(ttl_field)?,
+            expires_in_ms: number("expires_in_ms")?,
+            slots,
+        })
     };
+    let granted = |fence, ttl_field| in_slots(fence, ttl_field, slots(body));
     match call {
         Call::Acquire(attempt) | Call::Renew(attempt, _) => match &attempt.kind {
             Kind::Many => {
                 let grants = GrantMany::deserialize(body).ok()?.grants;
-                granted(grants.iter().find(|grant| grant.name == lock)?.fence, "ttl_ms")
+                let grant = grants.into_iter().find(|grant| grant.name == lock)?;
+                in_slots(grant.fence, "ttl_ms", grant.slots)
             }
             // These leases may be shorter than their TTL.
             Kind::InSession(_) => granted(number("fence")?, "expires_in_ms"),
@@ -92,7 +99,12 @@ fn holder(json: &Value) -> Option<Holder> {
         expires_in_ms: json["expires_in_ms"].as_u64()?,
         mode: Mode::deserialize(&json["mode"]).unwrap_or_default(),
         permits: u32::deserialize(&json["permits"]).ok(),
+        slots: slots(json),
     })
+}
+
+fn slots(json: &Value) -> Vec<u32> {
+    Vec::deserialize(&json["slots"]).unwrap_or_default()
 }
 
 fn refusal(call: Call<'_>, lock: &str, body: &Value) -> Option<Refusal> {
@@ -176,7 +188,8 @@ mod tests {
         let session = Session { id: "1".into(), token: String::new(), ttl_ms: 900 };
         let holds = [("a", 7), ("b", FORCED)]
             .map(|(lock, fence)| (attempt(Kind::InSession(session.clone()), &[lock]), fence));
-        let renewed = Outcome::Ok(Answer::Granted { fence: 7, ttl_ms: 900, expires_in_ms: 900 });
+        let renewed =
+            Outcome::Ok(Answer::Granted { fence: 7, ttl_ms: 900, expires_in_ms: 900, slots: vec![] });
         assert_eq!(
             outcomes(Call::RenewSession(&session, &holds), 200, json!({"expires_in_ms": 900})),
             [Some(renewed), None]
