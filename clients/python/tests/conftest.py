@@ -5,11 +5,13 @@ import sys
 import sysconfig
 import textwrap
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
 
 import holdfast
+from holdfast.testing import FakeClient
 from support import BINARY, PATIENCE, PROGRAMS, Clock, Process
 
 
@@ -36,9 +38,31 @@ def clock():
 
 
 @pytest.fixture
-def locks(endpoints, clock):
+def real_locks(endpoints, clock):
     with holdfast.Client(endpoints, timeout=PATIENCE, clock=clock) as client:
         yield client
+
+
+@pytest.fixture
+def locks(real_locks):
+    return real_locks
+
+
+@pytest.fixture(params=["cluster", "memory"])
+def contract_locks(request, clock):
+    """A module makes this its `locks`. `holdfast.testing` then has to pass its tests as a cluster does."""
+    if request.param == "cluster":
+        yield request.getfixturevalue("real_locks")
+    else:
+        with FakeClient(clock=clock) as fake:
+            yield fake
+
+
+@pytest.fixture
+def threads():
+    pool = ThreadPoolExecutor(4)
+    yield pool
+    pool.shutdown(wait=False)
 
 
 @pytest.fixture

@@ -1,5 +1,7 @@
 """Processes, a clock and waiting, for the tests."""
 
+import asyncio
+import functools
 import os
 import queue
 import random
@@ -30,6 +32,10 @@ def eventually(condition):
         assert time.monotonic() < deadline, "the condition never held"
         time.sleep(0.02)
     return result
+
+
+def in_loop(test):
+    return functools.wraps(test)(lambda **fixtures: asyncio.run(test(**fixtures)))
 
 
 def is_free(locks, name):

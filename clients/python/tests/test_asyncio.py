@@ -1,18 +1,18 @@
-"""The async client against a real cluster."""
+"""The async client against a real cluster, and in memory."""
 
 import asyncio
-import functools
 import gc
 import sys
 
 import pytest
 
 import holdfast
-from support import HOUR, PATIENCE, SHORT, ending, eventually, has_outlived_its_ttl, is_free
+from support import HOUR, PATIENCE, SHORT, ending, eventually, has_outlived_its_ttl, in_loop, is_free
 
 
-def in_loop(test):
-    return functools.wraps(test)(lambda **fixtures: asyncio.run(test(**fixtures)))
+@pytest.fixture
+def locks(contract_locks):
+    return contract_locks
 
 
 async def forever():
@@ -180,11 +180,39 @@ async def test_a_cancelled_watch_loses_no_event(locks, name):
 
 @in_loop
 async def test_an_observer_sees_a_proclamation(endpoints, name):
-    async with holdfast.Client(endpoints, timeout=PATIENCE).aio as locks, locks.elect(name, 1) as lead:
+    async with holdfast.AsyncClient(endpoints, timeout=PATIENCE) as locks, locks.elect(name, 1) as lead:
         leaders = locks.observe(name)
         assert (await anext(leaders)).value == 1
         await lead.proclaim(2)
         assert (await anext(leaders)).value == 2
+
+
+@in_loop
+async def test_a_guard_reports_its_loss_in_another_event_loop(locks, name, clock):
+    async def work(held):
+        with pytest.raises(holdfast.LockLost):
+            async with held:
+                clock.jump(HOUR)
+                await forever()
+        await held.lost.wait()
+
+    held = await locks.aio.lock(name, ttl=HOUR).acquire()
+    await asyncio.gather(held.lost.wait(), asyncio.to_thread(asyncio.run, work(held)))
+
+
+def test_a_call_without_asyncio_names_the_cause(locks, name):
+    for call in (locks.aio.lock(name).acquire(), locks.aio.get(name)):
+        with pytest.raises(RuntimeError, match="asyncio event loop"):
+            call.send(None)
+
+
+@in_loop
+async def test_the_wrong_kind_of_with_names_the_right_one(locks, name):
+    with pytest.raises(TypeError, match="needs `async with`"), locks.aio.lock(name):
+        pass
+    with pytest.raises(TypeError, match=r"locks\.aio"):
+        async with locks.lock(name):
+            pass
 
 
 @in_loop

@@ -1,18 +1,28 @@
 """Settings, management commands and system checks in Django."""
 
 import socket
+import warnings
 
 import django
 import pytest
 from django.conf import settings
 from django.core.management import BaseCommand, CommandError, call_command
-from django.test import override_settings
+from django.db import connection, transaction
+from django.http import HttpResponse
+from django.test import Client, TestCase, override_settings
+from django.urls import path
 
 import holdfast
 from holdfast.django import LockedCommandMixin, locks
 from support import PATIENCE
 
-settings.configure(INSTALLED_APPS=["holdfast.django"], LOGGING_CONFIG=None)
+settings.configure(
+    INSTALLED_APPS=["holdfast.django"],
+    LOGGING_CONFIG=None,
+    ROOT_URLCONF=__name__,
+    ALLOWED_HOSTS=["testserver"],
+    DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:", "ATOMIC_REQUESTS": True}},
+)
 django.setup()
 
 
@@ -20,6 +30,28 @@ django.setup()
 def _configured(endpoints):
     with override_settings(HOLDFAST={"ENDPOINTS": endpoints.split(","), "OWNER": "site", "TIMEOUT": PATIENCE}):
         yield
+
+
+@locks.singleton("django/job")
+def job():
+    return holdfast.current().owner
+
+
+LOCK = locks.lock("django/lock")
+
+
+def early_release(request):
+    with holdfast.Client(settings.HOLDFAST["ENDPOINTS"]).lock(request.GET["name"]):
+        return HttpResponse()
+
+
+@transaction.non_atomic_requests
+def late_release(request):
+    with locks.lock(request.GET["name"]), transaction.atomic():
+        return HttpResponse()
+
+
+urlpatterns = [path("early", early_release), path("late", late_release)]
 
 
 class Command(LockedCommandMixin, BaseCommand):
@@ -68,3 +100,45 @@ def test_only_the_deployment_check_asks_the_cluster():
             call_command("check")
             with pytest.raises(CommandError, match=r"holdfast\.E002"):
                 call_command("check", "--deploy", "--tag=holdfast")
+
+
+def test_jobs_and_lock_objects_follow_override_settings(endpoints):
+    assert job() == "site"
+    with override_settings(HOLDFAST={"ENDPOINTS": endpoints, "OWNER": "other"}), LOCK as held:
+        assert job() == held.owner == "other"
+    assert job() == "site"
+
+
+def test_jobs_and_commands_use_the_fake_whatever_the_settings_say(fake_locks):
+    with override_settings(HOLDFAST={"CERTS": "missing"}):
+        fake_locks.make_busy("django/job")
+        assert job() is None
+        assert call_command(Command())
+
+
+def test_a_release_before_the_commit_of_atomic_requests_warns(name, caplog):
+    with pytest.warns(RuntimeWarning, match="before the transaction.*non_atomic_requests") as caught:
+        Client().get("/early", {"name": name})
+    assert caught[0].filename == __file__
+    assert "before the transaction" in caplog.text
+
+
+def test_a_release_after_the_commit_does_not_warn_even_in_a_test_case(name):
+    class Case(TestCase):
+        def runTest(self):
+            assert connection.in_atomic_block
+            self.client.get("/late", {"name": name})
+
+    Case.setUpClass()
+    try:
+        with warnings.catch_warnings():
+            warnings.simplefilter("error", RuntimeWarning)
+            Case().debug()
+    finally:
+        Case.tearDownClass()
+        Case.doClassCleanups()
+
+
+def test_the_check_warns_of_atomic_requests():
+    with pytest.raises(CommandError, match=r"holdfast\.W002.*ATOMIC_REQUESTS"):
+        call_command("check", "--fail-level=WARNING")

@@ -1,6 +1,8 @@
 """Arguments, the environment and files, as users write them."""
 
+import inspect
 import pickle
+import typing
 from contextlib import suppress
 from datetime import timedelta
 from random import Random
@@ -40,7 +42,7 @@ def test_random_text_is_a_duration_or_a_value_error():
         ({"permits": (1, 2), "shared": True}, "not both"),
         ({"metadata": {"a": object()}}, "metadata must be JSON"),
         ({"session": "17"}, "open session"),
-        ({"timeout": 5}, "unexpected option 'timeout'.*ttl, wait"),
+        ({"timeout": 5}, "unexpected option 'timeout'; use ttl.*ttl, wait"),
     ],
 )
 def test_a_bad_option_is_named_before_anything_is_sent(locks, arguments, message):
@@ -84,6 +86,19 @@ def test_a_key_file_is_read_as_editors_save_it_and_again_when_it_changes(tmp_pat
     assert key() == "hfk_1"
     file.write_text("hfk_22", encoding)
     assert key() == "hfk_22"
+
+
+@pytest.mark.parametrize("kind", [holdfast.Client, holdfast.AsyncClient, holdfast.Session, holdfast.AsyncSession])
+def test_signatures_show_the_real_parameters(kind):
+    for name, method in inspect.getmembers(kind, inspect.isfunction):
+        parameters = inspect.signature(method).parameters
+        if not name.startswith("_"):
+            assert next(iter(parameters)) == "self"
+            assert all(it.kind not in (it.VAR_KEYWORD, it.VAR_POSITIONAL) for it in parameters.values()), name
+            assert "Operation" not in str(inspect.signature(method))
+            assert typing.get_type_hints(method).keys() == parameters.keys() - {"self"} | {"return"}
+        if name in ("lock", "try_lock", "locked", "singleton"):
+            assert parameters.keys() == {"self", "name", *holdfast.LockOptions.__optional_keys__}
 
 
 def test_errors_survive_pickling():

@@ -1,10 +1,9 @@
-"""The sync client against a real cluster."""
+"""The sync client against a real cluster, and in memory."""
 
 import gc
 import secrets
 import sys
 import threading
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
@@ -15,10 +14,8 @@ from support import HOUR, PATIENCE, SHORT, ending, eventually, is_free
 
 
 @pytest.fixture
-def threads():
-    pool = ThreadPoolExecutor(4)
-    yield pool
-    pool.shutdown(wait=False)
+def locks(contract_locks):
+    return contract_locks
 
 
 def test_a_busy_lock_names_its_holder(locks, name):
@@ -108,6 +105,50 @@ def test_permits_are_counted_under_the_limit_in_force(locks, name):
             assert locks.get(name).permits_out == 4
 
 
+def test_permits_have_the_lowest_free_slots(locks, name, clock):
+    eventually(lambda: locks.cluster().get("cluster_version", 3) >= 3)
+    with locks.watch_lock(name) as events:
+        first = locks.lock(name, permits=(2, 4), ttl=HOUR).acquire()
+        with locks.lock_many({f"{name}/plain": "exclusive", name: (1, 4)}, ttl=HOUR) as second:
+            assert (first.slots, second.slots, second.slots_of(name)) == ([0, 1], [], [2])
+            assert [it.slots for it in locks.get(name).holders] == [next(events).slots, next(events).slots]
+            first.release()
+            clock.jump(HOUR / 2)
+            eventually(lambda: second.time_left > HOUR / 2)
+            with locks.lock(name, permits=(3, 4)) as third:
+                assert (second.slots_of(name), third.slots) == ([2], [0, 1, 3])
+
+
+def test_a_minimum_hold_outlasts_the_release_and_a_maximum_hold_ends_the_work(locks, name):
+    locks.lock(name, min_hold=HOUR).acquire().release()
+    assert locks.get(name).holders[0].releasing
+    assert locks.try_lock(name) is None
+    with pytest.raises(holdfast.LockLost, match="max_hold"), locks.lock(f"{name}/2", max_hold=SHORT) as held:
+        assert locks.lock(f"{name}/2", wait=None).acquire().release() is None
+    assert held.lost.is_set()
+
+
+def test_listings_have_pages(locks, name):
+    with locks.lock_many([name + suffix for suffix in "abc"]):
+        first = locks.list_locks(name, limit=2)
+        rest = locks.list_locks(name, after=first.next)
+    assert ([it.name[-1] for it in first.locks + rest.locks], rest.next) == (["a", "b", "c"], None)
+
+
+@pytest.mark.parametrize("option", [{"token": "short"}, {"metadata": {"a": "x" * 1024}}])
+def test_the_service_refuses_a_short_token_and_large_metadata(locks, name, option):
+    with pytest.raises(holdfast.Refused, match="invalid_argument"):
+        locks.lock(name, **option).acquire()
+
+
+def test_a_loss_is_logged_although_nobody_checks(locks, name, clock, caplog):
+    held = locks.lock(name, ttl=HOUR).acquire()
+    locks.force_release(name, held.fence, reason="test")
+    clock.jump(HOUR / 3)
+    eventually(lambda: f"{name!r} is not held: an operator ended it" in caplog.text)
+    assert held.token not in caplog.text
+
+
 def test_many_locks_are_taken_all_or_none(locks, name):
     a, b, c = (name + suffix for suffix in "abc")
     with locks.lock_many({b: "exclusive", a: "shared"}) as held, locks.lock(a, shared=True):
@@ -181,6 +222,7 @@ def test_a_loss_that_the_body_did_not_notice_is_raised_at_its_end(locks, name):
         locks.force_release(name, held.fence, reason="test")
     with pytest.raises(holdfast.LockBusy, match="delay"):
         locks.lock(name).acquire()
+    assert locks.get(name).delay_ms > 0
 
 
 def test_the_first_check_after_a_suspension_fails(locks, name, clock):
@@ -218,7 +260,8 @@ def test_a_collected_guard_warns_and_its_lease_runs_out(locks, name):
     assert ending(locks, name) == "expired"
 
 
-def test_closing_a_client_ends_its_holds_and_waits(endpoints, locks, name, threads):
+def test_closing_a_client_ends_its_holds_and_waits(endpoints, real_locks, name, threads):
+    locks = real_locks
     with locks.lock(f"{name}/busy"), holdfast.Client(endpoints) as client:
         held = client.lock(name, ttl=HOUR).acquire()
         waiting = threads.submit(client.lock(f"{name}/busy", wait=None).acquire)
@@ -264,8 +307,3 @@ def test_a_decorator_skips_only_for_its_own_lock(locks, name):
         assert outer(account=8) == 8
         with pytest.raises(holdfast.LockBusy):
             outer(7)
-
-
-def test_a_decorator_refuses_a_generator(locks, name):
-    with pytest.raises(TypeError, match="generator"):
-        locks.locked(name)(lambda: (yield))

@@ -8,6 +8,12 @@ from support import ROOT
 
 def test_the_examples_run_as_they_are_written(start):
     examples = re.findall(r"```python\n(.*?)```", (ROOT / "docs/python.md").read_text(), re.DOTALL)
+    examples.append("""
+from holdfast.testing import FakeClient
+with FakeClient() as fake, fake.installed():
+    test_the_report_is_skipped_while_another_machine_runs_it(fake)
+assert sync.max_retries is None
+""")
     program = start(sys.executable, "-c", "\n".join(examples))
     assert program.line().startswith("storing 1 with fence")
     assert program.wait() == 0

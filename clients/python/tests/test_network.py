@@ -1,5 +1,6 @@
 """Nodes that die or freeze, names, and connections."""
 
+import logging
 import signal
 import socket
 import threading
@@ -47,6 +48,25 @@ def test_an_unreachable_cluster_is_not_mistaken_for_a_busy_lock(closed_port):
                 call()
 
 
+def test_the_error_names_a_proxy_that_the_client_ignores(closed_port, monkeypatch):
+    monkeypatch.setenv("http_proxy", closed_port)
+    with pytest.raises(holdfast.Unreachable, match=r"(?i)_proxy is set, but this client connects directly"):
+        holdfast.Client(closed_port, timeout=0.1).get("db")
+
+
+def test_retries_are_logged_at_debug_level_and_a_stuck_handler_delays_no_call(closed_port, endpoints, caplog):
+    go_on = threading.Event()
+    caplog.set_level(logging.DEBUG, "holdfast")
+    caplog.handler.addFilter(stuck := lambda _: go_on.wait())
+    try:
+        assert holdfast.Client([closed_port, endpoints], timeout=PATIENCE).get("db").state == "free"
+    finally:
+        go_on.set()
+        caplog.handler.removeFilter(stuck)
+    record = eventually(lambda: [it for it in caplog.records if closed_port in it.getMessage()])[0]
+    assert record.levelname == "DEBUG"
+
+
 def test_each_address_of_a_name_is_tried_and_slow_dns_blocks_nothing(endpoints, closed_port, name, monkeypatch):
     ports = [int(url.rpartition(":")[2]) for url in (closed_port, endpoints)]
     over = threading.Event()
@@ -64,18 +84,17 @@ def test_each_address_of_a_name_is_tried_and_slow_dns_blocks_nothing(endpoints, 
     over.set()
 
 
-@pytest.mark.parametrize(("api_key", "sent"), [(None, "Basic bWU6cEBzLzo="), ("hfk_1", "Bearer hfk_1")])
-def test_the_password_of_an_endpoint_goes_to_the_proxy_and_into_no_message(api_key, sent):
+def test_the_password_of_an_endpoint_is_neither_sent_nor_shown():
     with socket.create_server(("127.0.0.1", 0)) as proxy:
         address = f"127.0.0.1:{proxy.getsockname()[1]}"
-        with holdfast.Client(f"http://me:p@s%2F:@{address}", api_key=api_key, timeout=2) as locks:
+        with holdfast.Client(f"http://me:p@s%2F:@{address}", timeout=2) as locks:
             with pytest.raises(holdfast.Unreachable) as error:
                 locks.get("db")
             assert "me:" not in f"{error.value} {locks}"
         with proxy.accept()[0] as connection:
             request = connection.recv(4096).decode()
     assert f"host: {address}\r\n" in request
-    assert f"authorization: {sent}\r\n" in request
+    assert "authorization" not in request
 
 
 def test_connections_are_reused_and_renewals_have_their_own(locks, name, clock, monkeypatch):

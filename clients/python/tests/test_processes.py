@@ -126,6 +126,65 @@ def test_gevents_greenlets_exclude_each_other_and_renew(python):
     assert python(code, first=GEVENT).wait() == 0
 
 
+@pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
+def test_gevents_thread_pool_may_make_the_first_call(python, endpoints, host):
+    code = f"""
+        pool = gevent.get_hub().threadpool
+        held = pool.apply(locks.lock(name, ttl={SHORT}).acquire)
+        assert not held.lost.wait({SHORT})
+        assert locks.check_fence(name, held.fence)
+        pool.apply(held.release)
+    """
+    assert python(code, first=GEVENT, env={"HOLDFAST_ENDPOINTS": endpoints.replace("127.0.0.1", host)}).wait() == 0
+
+
+@pytest.mark.parametrize(
+    "patch",
+    [
+        "import gevent",
+        *(f"import gevent.monkey; gevent.monkey.patch_all({it}=False)" for it in ("thread", "select", "socket")),
+        "import gevent.monkey; gevent.monkey.patch_thread()",
+    ],
+    ids=["gevent_unpatched", "gevent_but_thread", "gevent_but_select", "gevent_but_socket", "gevent_only_thread"],
+)
+def test_greenlets_take_turns_under_a_partial_monkey_patch(python, endpoints, patch):
+    code = """
+        lock, owners = locks.lock(name, wait=None), set()
+        def work():
+            with lock as held:
+                owners.add(held.owner)
+                gevent.sleep(0.05)
+                assert locks.check_fence(name, held.fence)
+        gevent.joinall([gevent.spawn(work) for _ in range(3)], raise_error=True)
+        assert len(owners) == 3
+    """
+    by_name = {"HOLDFAST_ENDPOINTS": endpoints.replace("127.0.0.1", "localhost")}
+    assert python(code, first=patch, env=by_name).wait() == 0
+
+
+def test_gevent_may_patch_after_the_first_call(python):
+    code = f"""
+        with locks.lock(name, ttl={SHORT}) as held:
+            {GEVENT}
+            gevent.sleep({SHORT})
+            assert gevent.spawn(locks.check_fence, name, held.fence).get()
+    """
+    assert python(code).wait() == 0
+
+
+def test_a_second_process_takes_over_a_detached_lock_after_the_first_has_exited(python, locks, name):
+    first = python(f"""
+        with locks.lock(name, ttl={HOUR}) as held:
+            print(held.fence, held.detach())
+    """)
+    fence, token = first.line().split()
+    assert first.wait() == 0
+    with locks.take_over(name, token) as held:
+        assert (held.fence, held.ttl) == (int(fence), HOUR)
+        assert str(first.pid) in held.owner
+    assert ending(locks, name) == "released"
+
+
 def test_a_body_that_blocks_gevent_beyond_the_lease_is_told(python, locks, name):
     code = f"""
         try:

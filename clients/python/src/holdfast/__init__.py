@@ -11,7 +11,7 @@ from ._api.async_client import AsyncClient
 from ._api.async_guards import AsyncHeld, AsyncLeadership, AsyncLock, AsyncSession
 from ._api.client import Client
 from ._api.jobs import current
-from ._api.request import LockOptions
+from ._api.options import LockOptions
 from ._api.sync_guards import Held, Leadership, Lock, Session
 from ._api.watch import AsyncWatch, Watch
 from ._core.target import Share

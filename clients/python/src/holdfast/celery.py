@@ -85,15 +85,29 @@ class LeaderScheduler(Scheduler):
         inner = self._inner_class(app=self.app, lazy=False, **self._arguments)
         self._cleanup.callback(inner.close)
         inner.sync_every_tasks = inner.sync_every_tasks or 1
-        apply_entry = inner.apply_entry
-
-        def apply_while_leading(*args: Any, **kwargs: Any) -> None:
-            lead.check()  # A tick can block on the broker or the database for longer than the lease.
-            apply_entry(*args, **kwargs)
-
-        inner.apply_entry = apply_while_leading
+        _send_only_while_leading(inner, lead)
         self._term = lead, inner
         return self._term
+
+
+def _send_only_while_leading(scheduler: Any, lead: Leadership) -> None:
+    """Checks the lead before Celery marks an entry as run. A marked entry is sent, or no leader would ever send it."""
+    reserve, apply_entry = scheduler.reserve, scheduler.apply_entry
+    marked: set[str] = set()
+
+    def reserve_while_leading(entry: Any) -> Any:
+        _ = scheduler.producer  # Celery connects to the broker after the mark, which can outlast the lease.
+        lead.check()
+        marked.add(entry.name)
+        return reserve(entry)
+
+    def apply_while_leading(entry: Any, *args: Any, **kwargs: Any) -> None:
+        if entry.name not in marked:
+            lead.check()
+        marked.clear()
+        apply_entry(entry, *args, **kwargs)
+
+    scheduler.reserve, scheduler.apply_entry = reserve_while_leading, apply_while_leading
 
 
 def _configured_scheduler(app: Any) -> Any:

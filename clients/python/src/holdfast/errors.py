@@ -7,7 +7,17 @@ from typing import Any, Literal
 from .models import HeldBy, parse
 
 LossReason = Literal[
-    "deadline", "expired", "released", "forced", "not_holder", "max_hold", "session", "dropped", "forked", "closed"
+    "deadline",
+    "expired",
+    "released",
+    "forced",
+    "not_holder",
+    "max_hold",
+    "session",
+    "dropped",
+    "forked",
+    "closed",
+    "detached",
 ]
 
 
@@ -75,6 +85,10 @@ class Deadlock(Refused):
     def __init__(self, message: str, problem: dict[str, Any] | None = None) -> None:
         super().__init__(message, problem)
         self.cycle: list[str] = self.problem.get("cycle", [])
+
+
+class NestedWait(Deadlock, WaitTimeout):
+    """A wait with a limit for a lock of an enclosing block. It could only time out, so it is a `WaitTimeout` too."""
 
 
 class AccessDenied(Refused):

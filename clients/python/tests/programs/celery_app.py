@@ -41,7 +41,7 @@ def record(line):
         runs.write(f"{line}\n")
 
 
-@app.task(bind=True, autoretry_for=(holdfast.LockBusy,), max_retries=None, default_retry_delay=1)
+@app.task(bind=True, autoretry_for=(holdfast.LockBusy,), max_retries=None, retry_backoff=True, retry_backoff_max=1)
 @locks.locked(lambda self, seconds: NAME, ttl=4)
 def exclusive(self, seconds):
     record("begin")

@@ -1,5 +1,7 @@
 """What users' type checkers see. mypy --strict checks this file, and reports an ignore that is not needed."""
 
+from typing import Literal
+
 from typing_extensions import assert_type
 
 import holdfast
@@ -25,4 +27,9 @@ async def use() -> None:
     assert_type(locks.leader("db"), holdfast.Leader | None)
     job("1")  # type: ignore[arg-type]
     locks.get(7)  # type: ignore[arg-type]
+    assert_type(locks.lock("db").acquire(), holdfast.Held)
+    assert_type(locks.lock("db").acquire(blocking=False), holdfast.Held | Literal[False])
+    assert_type(await holdfast.AsyncClient().elect("db").acquire(), holdfast.AsyncLeadership)
+    options: holdfast.LockOptions = {"ttl": 5}
+    assert_type(locks.lock("db", **options), holdfast.Lock[holdfast.Held])
     locks.lock("db", timeout=5)  # type: ignore[call-arg]

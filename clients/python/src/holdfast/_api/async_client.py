@@ -2,25 +2,26 @@
 
 from __future__ import annotations
 
-import functools
 import threading
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 
 from .._core import queries
 from .._core.calls import Core
-from .._core.target import Share
+from .._core.target import Target
 from .._core.tasks import Operation, T
+from .._core.values import Duration
 from ..errors import LockBusy
-from ..models import Leader
+from ..models import Holder, Leader
 from .async_guards import AsyncHeld, AsyncLeadership, AsyncLock, AsyncSession
-from .jobs import Decorators
-from .request import ElectionOptions, LockOptions, ManyOptions, SessionOptions
+from .base_client import BaseClient, present_as_method
+from .guard import SessionGuard
+from .options import options_in
 from .waiting import run
 from .watch import AsyncWatch
 
 if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
+    from typing_extensions import Self
 
 P = ParamSpec("P")
 
@@ -28,41 +29,52 @@ P = ParamSpec("P")
 def _method(
     query: Callable[Concatenate[Core, P], Operation[T]],
 ) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]]:
-    @functools.wraps(query)
     async def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        engine = self._runtime.engine()
+        engine = self._source().engine()
         return await run(engine, query(engine.core, *args, **kwargs))
 
+    present_as_method(method, query, "AsyncClient")
     return method
 
 
-class AsyncClient(Decorators):
-    """What `Client.aio` is: the same calls for asyncio. It belongs to no particular event loop."""
+class AsyncClient(BaseClient[AsyncLock[AsyncHeld], AsyncLock[AsyncSession], AsyncLock[AsyncLeadership]]):
+    """The calls of `Client` for asyncio, and what `Client.aio` is. It takes the same arguments.
 
-    def lock(self, name: str, **options: Unpack[LockOptions]) -> AsyncLock[AsyncHeld]:
-        """A lock for `async with`. A loss cancels the body and raises `LockLost`."""
-        return AsyncLock(self._runtime, AsyncHeld, "lock", [name], options)
+    It belongs to no particular event loop. A loss cancels the body of `async with`, which then raises `LockLost`.
+    """
 
-    async def try_lock(self, name: str, **options: Unpack[LockOptions]) -> AsyncHeld | None:
+    async def try_lock(
+        self,
+        name: str,
+        *,
+        ttl: Duration | None = None,
+        wait: Duration | None = 0,
+        reentrant: bool = False,
+        on_wait: Callable[[Holder], object] | None = None,
+        owner: str | None = None,
+        metadata: dict[str, Any] | None = None,
+        shared: bool = False,
+        permits: tuple[int, int] | None = None,
+        any_limit: bool = False,
+        delay: Duration | None = None,
+        min_hold: Duration | None = None,
+        max_hold: Duration | None = None,
+        once: Duration | None = None,
+        session: SessionGuard | None = None,
+        token: str | None = None,
+    ) -> AsyncHeld | None:
         """Acquires a lock, or returns None if it is busy. Use the guard in `async with`, or release it."""
         try:
-            return await self.lock(name, **options).acquire()
+            return await self._lock(name, options_in(locals())).acquire()
         except LockBusy:
             return None
 
-    def lock_many(
-        self, names: Iterable[str] | Mapping[str, Share], **options: Unpack[ManyOptions]
-    ) -> AsyncLock[AsyncHeld]:
-        """All of these locks or none, under one guard. A mapping gives each lock its own share."""
-        return AsyncLock(self._runtime, AsyncHeld, "many", names, options)
+    async def take_over(self, name: str | Iterable[str], token: str, *, once: bool = False) -> AsyncHeld:
+        """Continues a hold that another process has detached, with its fence. Raises `LockLost` if it has ended.
 
-    def session(self, **options: Unpack[SessionOptions]) -> AsyncLock[AsyncSession]:
-        """A session for `async with`: one renewal keeps all of its locks."""
-        return AsyncLock(self._runtime, AsyncSession, "session", [], options)
-
-    def elect(self, name: str, value: object = None, **options: Unpack[ElectionOptions]) -> AsyncLock[AsyncLeadership]:
-        """A campaign for `async with`. Without `wait` it waits until it leads."""
-        return AsyncLock(self._runtime, AsyncLeadership, "election", [name], {**options, "value": value})
+        Give a list for the locks of `lock_many`. With `once`, the guard can complete the run of a lock with `once`.
+        """
+        return await AsyncLock(self._source, AsyncHeld, Target.of_take_over(name, token, once=once), {}).acquire()
 
     async def observe(self, name: str) -> AsyncIterator[Leader | None]:
         """Yields the leader, and again whenever it or its value has changed."""
@@ -73,15 +85,15 @@ class AsyncClient(Decorators):
 
     def watch(self, prefix: str = "", *, since: int | None = None) -> AsyncWatch:
         """The events of the locks with this prefix, from its connection on or after the event number `since`."""
-        return AsyncWatch(self._runtime, {"prefix": prefix}, since)
+        return AsyncWatch(self._source(), {"prefix": prefix}, since)
 
     def watch_lock(self, name: str, *, since: int | None = None) -> AsyncWatch:
         """As `watch`, for exactly one lock. It needs only the right to read that name."""
-        return AsyncWatch(self._runtime, {"name": name}, since)
+        return AsyncWatch(self._source(), {"name": name}, since)
 
     async def aclose(self) -> None:
         """As `Client.close`. It closes the sync side too."""
-        if engine := self._runtime.close():
+        if engine := self._source.own().close():
             try:
                 await run(engine, engine.abandon_holds(threading.current_thread()))
             finally:
@@ -92,6 +104,10 @@ class AsyncClient(Decorators):
 
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
+
+    def _request(self, target: Target, options: Mapping[str, Any]) -> AsyncLock[Any]:
+        guard: Any = {"session": AsyncSession, "election": AsyncLeadership}.get(target.kind, AsyncHeld)
+        return AsyncLock(self._source, guard, target, options)
 
     get = _method(queries.get)
     get_after = _method(queries.get_after)

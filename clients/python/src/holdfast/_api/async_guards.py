@@ -3,78 +3,60 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 import weakref
-from contextlib import suppress
-from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from collections.abc import Awaitable, Mapping
+from contextlib import AsyncExitStack, suppress
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
+from .._core import queries
 from .._core.target import Target
 from .._core.tasks import Task
-from .._io.runtime import Runtime
-from ..errors import ClientClosed
+from .._core.values import Duration
+from .._io.runtime import Source
+from ..errors import ClientClosed, LockBusy
+from .factory import LockFactory
 from .guard import Guard, LockGuard, SessionGuard
-from .request import LockOptions, LockRequest
-from .waiting import call_in_loop, current_task, run
+from .place import Place
+from .request import LockRequest
+from .waiting import Body, current_task, run, running_loop, start
 
 if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
-
-
-class _Body:
-    """The task inside `async with`. It tells our cancellation from others in the way of `asyncio.timeout`."""
-
-    def __init__(self, task: asyncio.Task[Any]) -> None:
-        self._task = task
-        self._is_cancelled = False
-        if sys.version_info >= (3, 11):
-            self._earlier_cancellations = task.cancelling()
-
-    def cancel(self) -> None:
-        self._is_cancelled = self._task.cancel()
-
-    def uncancel(self) -> bool:
-        """Withdraws our cancellation. Returns whether it was the only one, which Python 3.10 has to assume."""
-        if sys.version_info >= (3, 11):
-            return self._is_cancelled and self._task.uncancel() <= self._earlier_cancellations
-        return self._is_cancelled
+    from typing_extensions import Self
 
 
 class AsyncGuard(Guard):
-    """A guard of one event loop. `async with` releases it, and cancels its body when the lease is lost."""
-
-    def __init__(self, runtime: Runtime, target: Target, session: SessionGuard | None) -> None:
-        loop = asyncio.get_running_loop()
-        super().__init__(runtime, target, session)
-        self._lost = asyncio.Event()
-        self._body: _Body | None = None
-        self._hold.on_loss = partial(call_in_loop, loop, partial(_report_loss, self._lost, weakref.ref(self)))
-        self._hold.is_orphaned = loop.is_closed
+    """`async with` releases it, and cancels its body when the lease is lost. Any event loop may use it."""
 
     @property
     def lost(self) -> asyncio.Event:
-        """Set when the lease is lost."""
+        """Set when the lease is lost. Each event loop gets an event of its own."""
+        events = self._claim.kept.listeners.loop_events
+        try:
+            event = events.setdefault(asyncio.get_running_loop(), asyncio.Event())
+        except RuntimeError:
+            event = next(iter(events.copy().values()), asyncio.Event())
         if self.loss_reason:
-            self._lost.set()
-        return self._lost
+            event.set()
+        return event
 
     async def release(self, *, done: bool = False) -> None:
         """Frees the lock, or raises `LockLost`. The release continues if the caller is cancelled."""
-        if self._needs_release():
-            await run(self._engine, self._releasing(done=done), shielded=True)
+        if operation := self._begin_release(done=done):
+            await run(self._engine, operation, shielded=True)
 
     async def __aenter__(self) -> Self:
-        self.check()
-        if self._body or not (task := asyncio.current_task()):
-            raise RuntimeError("a guard takes one `async with`, inside a task")
-        self._body = _Body(task)
+        self._begin_block()
+        self._begin_body()
         return self
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        body, self._body = self._body, None
+        body, self._claim.body = self._claim.body, None
+        if body:
+            self._claim.kept.listeners.bodies.pop(weakref.ref(body), None)
         if not current_task():
             # The coroutine is being collected, and cannot await any more.
-            self._engine.post(Task(self._hold.release()))
+            if self._claim.close():
+                self._engine.post(Task(self._hold.release()))
             return
         is_our_cancellation = body and body.uncancel() and isinstance(error, asyncio.CancelledError)
         if is_our_cancellation and error:
@@ -87,46 +69,100 @@ class AsyncGuard(Guard):
         if is_our_cancellation and error:
             raise error
 
-
-def _report_loss(lost: asyncio.Event, reference: weakref.ref[AsyncGuard]) -> None:
-    lost.set()
-    guard = reference()
-    if guard and guard._body and not guard._hold.is_releasing:
-        guard._body.cancel()
+    def _begin_body(self) -> None:
+        claim, loop = self._claim, running_loop()
+        if claim.body or not (task := asyncio.current_task()):
+            raise RuntimeError("a guard takes one `async with`, inside a task")
+        claim.body = Body(task)
+        claim.kept.listeners.bodies[weakref.ref(claim.body)] = loop
+        if len(claim.kept.open_claims) == 1:
+            self._hold.is_orphaned = loop.is_closed
+        if self.loss_reason:  # The loss came just before the body was listed.
+            loop.call_soon(claim.body.cancel)
 
 
 G = TypeVar("G", bound=AsyncGuard)
 
 
 class AsyncLock(LockRequest[G]):
-    """`async with` acquires and releases. It is reusable, and not reentrant."""
+    """`async with` acquires and releases, and so do `acquire()` and `release()`. Tasks may share it."""
 
-    async def acquire(self) -> G:
-        """Returns the guard. Keep it, and await its `release`. A cancelled acquire leaves no lock behind."""
-        guard = self._new_guard()
+    _blocks_thread = False
+
+    @overload
+    async def acquire(self, blocking: Literal[True] | None = None, timeout: Duration | None = None) -> G: ...
+    @overload
+    async def acquire(
+        self, blocking: bool | None = None, timeout: Duration | None = None, *, blocking_timeout: Duration | None = None
+    ) -> G | Literal[False]: ...
+    async def acquire(
+        self, blocking: bool | None = None, timeout: Duration | None = None, *, blocking_timeout: Duration | None = None
+    ) -> G | Literal[False]:
+        """Returns the guard. The lock is renewed until a `release()`. A cancelled acquire leaves no lock behind.
+
+        The arguments replace `wait`. If the lock stays busy, `blocking=False` and `blocking_timeout` return False.
+        Everything else raises `LockBusy`, also `timeout`, because kazoo's users do not look at the result.
+        """
+        try:
+            return await self._acquire(self._with_wait(blocking, timeout, blocking_timeout), is_block=False)
+        except LockBusy:
+            if blocking is False or blocking_timeout is not None:
+                return False
+            raise
+
+    def release(self, *, done: bool = False) -> Awaitable[object]:
+        """Ends the caller's newest `acquire()`, as with `asyncio.Lock` also without `await`. Await it to see errors."""
+        running_loop()
+        guards = [self._guard(claim) for claim in self._claims.for_release(Place())]
+        return asyncio.gather(*(start(it._engine, op) for it in guards if (op := it._begin_release(done=done))))
+
+    async def locked(self) -> bool:
+        """Asks the cluster whether anybody holds the lock, or one of these locks."""
+        engine = self._source().engine()
+        return any([(await run(engine, queries.get(engine.core, name))).holders for name in self._target.shares])
+
+    async def __aenter__(self) -> G:
+        return await self._acquire(self._target, is_block=True)
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        guards = [self._guard(claim) for claim in self._claims.for_exit(Place())]
+        if len(guards) == 1:
+            return await guards[0].__aexit__(kind, error, traceback)
+        async with AsyncExitStack() as exits:
+            for guard in guards:
+                exits.push_async_callback(guard.__aexit__, kind, error, traceback)
+
+    if not TYPE_CHECKING:
+
+        def __enter__(self):
+            raise TypeError("a lock of `locks.aio` needs `async with`; use `locks.lock(...)` in code that blocks")
+
+        __exit__ = __enter__
+
+    async def _acquire(self, target: Target, *, is_block: bool) -> G:
+        loop = running_loop()
+        guard, check = self._begin(target, is_block=is_block)
         engine, hold = guard._engine, guard._hold
         try:
-            if self._on_wait and (holder := await run(engine, hold.find_blocker())):
-                self._on_wait(holder)
-            await run(engine, hold.acquire())
-            guard.check()
+            if not hold.is_granted:
+                hold.is_orphaned = loop.is_closed
+                guard._claim.kept.listeners.loop_events[loop] = asyncio.Event()
+                if self._on_wait and target.wait and (holder := await run(engine, hold.find_blocker())):
+                    self._on_wait(holder)
+                await run(engine, hold.acquire(), check=check)
+            self._keep(guard)
+            if is_block:
+                guard._begin_body()
             return guard
         except BaseException as error:
-            guard._finalizer.detach()
+            if not self._give_up(guard):
+                raise
             if isinstance(error, GeneratorExit):
                 engine.post(Task(hold.abandon()))
             else:
                 with suppress(ClientClosed):
                     await run(engine, hold.abandon(), shielded=True)
             raise
-
-    async def __aenter__(self) -> G:
-        guard = await (await self.acquire()).__aenter__()
-        self._entered[guard] = current_task()
-        return guard
-
-    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        await self._pop_entered(current_task()).__aexit__(kind, error, traceback)
 
 
 class AsyncHeld(AsyncGuard, LockGuard):
@@ -147,9 +183,10 @@ class AsyncLeadership(AsyncHeld):
         await run(self._engine, self._hold.hand_over(to), shielded=True)
 
 
-class AsyncSession(AsyncGuard, SessionGuard):
-    """One lease for many locks. Releasing it frees them all."""
+class AsyncSession(AsyncGuard, SessionGuard, LockFactory[AsyncLock[AsyncHeld]]):
+    """One lease for many locks, which its `lock` makes. Releasing it frees them all."""
 
-    def lock(self, name: str, **options: Unpack[LockOptions]) -> AsyncLock[AsyncHeld]:
-        """A lock that this session keeps."""
-        return AsyncLock(self._runtime, AsyncHeld, "lock", [name], {**options, "session": self})
+    def _lock(self, name: str, options: Mapping[str, Any]) -> AsyncLock[AsyncHeld]:
+        options = {**options, "session": self}
+        source = Source(lambda: self._claim.kept.runtime, is_fixed=True)
+        return AsyncLock(source, AsyncHeld, Target.of("lock", [name], options), options)

@@ -3,43 +3,40 @@
 from __future__ import annotations
 
 import functools
-import os
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Concatenate, ParamSpec
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 
 from .._core import queries
 from .._core.calls import Core
-from .._core.target import Share
+from .._core.target import Target
 from .._core.tasks import Operation, T
 from .._core.values import Duration
-from .._io.clock import now
-from .._io.runtime import Runtime
-from .._io.settings import Settings, StrPath
 from ..errors import LockBusy
-from ..models import Leader
+from ..models import Holder, Leader
 from .async_client import AsyncClient
-from .jobs import Decorators
-from .request import ElectionOptions, LockOptions, ManyOptions, SessionOptions
+from .base_client import BaseClient, present_as_method
+from .guard import SessionGuard
+from .options import names_its_options, options_in
 from .sync_guards import Held, Leadership, Lock, Session
 from .watch import Watch
 
 if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
+    from typing_extensions import Self
 
 P = ParamSpec("P")
 
 
 def _method(query: Callable[Concatenate[Core, P], Operation[T]]) -> Callable[Concatenate[Client, P], T]:
-    @functools.wraps(query)
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        engine = self._runtime.engine()
+        engine = self._source().engine()
         return engine.run(query(engine.core, *args, **kwargs))
 
+    present_as_method(method, query, "Client")
     return method
 
 
-class Client(Decorators):
+class Client(BaseClient[Lock[Held], Lock[Session], Lock[Leadership]]):
     """A client of one cluster. Make one and share it: among threads, event loops and forked children.
 
     Args:
@@ -47,60 +44,50 @@ class Client(Decorators):
         certs: A folder with `ca.crt`, and optionally `tls.crt` and `tls.key`. By default `HOLDFAST_CERTS`.
         api_key: By default `HOLDFAST_API_KEY`.
         api_key_file: A file with the key. By default `HOLDFAST_API_KEY_FILE`.
-        owner: The label that others see. By default `HOLDFAST_OWNER` or HOST:PID, and the thread or task.
+        owner: The label that others see. By default `HOLDFAST_OWNER` or HOST:PID, and a number.
         timeout: For how long a call is repeated before it raises `Unreachable`.
         long_poll: After how long a waiting request is sent again. Keep it below a load balancer's idle limit.
         clock: Returns seconds. A test can pass a clock that jumps forward, to cause a loss.
     """
 
-    def __init__(
-        self,
-        endpoints: str | Iterable[str] | None = None,
-        *,
-        certs: StrPath | None = None,
-        api_key: str | None = None,
-        api_key_file: StrPath | None = None,
-        owner: str | None = None,
-        timeout: Duration = 10,
-        long_poll: Duration = 25,
-        clock: Callable[[], float] = now,
-    ) -> None:
-        settings = Settings(
-            os.environ,
-            endpoints,
-            certs=certs,
-            api_key=api_key,
-            api_key_file=api_key_file,
-            owner=owner,
-            timeout=timeout,
-            long_poll=long_poll,
-        )
-        super().__init__(Runtime(settings, clock))
-        self.aio = AsyncClient(self._runtime)
+    @functools.cached_property
+    def aio(self) -> AsyncClient:
         """The same client for asyncio."""
+        return AsyncClient._of(self._source)
 
-    def lock(self, name: str, **options: Unpack[LockOptions]) -> Lock[Held]:
-        """A lock for `with`. Without `wait` it tries once, and raises `LockBusy`."""
-        return Lock(self._runtime, Held, "lock", [name], options)
-
-    def try_lock(self, name: str, **options: Unpack[LockOptions]) -> Held | None:
+    @names_its_options
+    def try_lock(
+        self,
+        name: str,
+        *,
+        ttl: Duration | None = None,
+        wait: Duration | None = 0,
+        reentrant: bool = False,
+        on_wait: Callable[[Holder], object] | None = None,
+        owner: str | None = None,
+        metadata: dict[str, Any] | None = None,
+        shared: bool = False,
+        permits: tuple[int, int] | None = None,
+        any_limit: bool = False,
+        delay: Duration | None = None,
+        min_hold: Duration | None = None,
+        max_hold: Duration | None = None,
+        once: Duration | None = None,
+        session: SessionGuard | None = None,
+        token: str | None = None,
+    ) -> Held | None:
         """Acquires a lock, or returns None if it is busy. Use the guard in `with`, or release it."""
         try:
-            return self.lock(name, **options).acquire()
+            return self._lock(name, options_in(locals())).acquire()
         except LockBusy:
             return None
 
-    def lock_many(self, names: Iterable[str] | Mapping[str, Share], **options: Unpack[ManyOptions]) -> Lock[Held]:
-        """All of these locks or none, under one guard. A mapping gives each lock its own share."""
-        return Lock(self._runtime, Held, "many", names, options)
+    def take_over(self, name: str | Iterable[str], token: str, *, once: bool = False) -> Held:
+        """Continues a hold that another process has detached, with its fence. Raises `LockLost` if it has ended.
 
-    def session(self, **options: Unpack[SessionOptions]) -> Lock[Session]:
-        """A session for `with`: one renewal keeps all of its locks."""
-        return Lock(self._runtime, Session, "session", [], options)
-
-    def elect(self, name: str, value: object = None, **options: Unpack[ElectionOptions]) -> Lock[Leadership]:
-        """A campaign for `with`. Without `wait` it waits until it leads."""
-        return Lock(self._runtime, Leadership, "election", [name], {**options, "value": value})
+        Give a list for the locks of `lock_many`. With `once`, the guard can complete the run of a lock with `once`.
+        """
+        return Lock(self._source, Held, Target.of_take_over(name, token, once=once), {}).acquire()
 
     def observe(self, name: str) -> Iterator[Leader | None]:
         """Yields the leader, and again whenever it or its value has changed."""
@@ -111,15 +98,15 @@ class Client(Decorators):
 
     def watch(self, prefix: str = "", *, since: int | None = None) -> Watch:
         """The events of the locks with this prefix, from now on or after the event number `since`."""
-        return Watch(self._runtime, {"prefix": prefix}, since)
+        return Watch(self._source(), {"prefix": prefix}, since)
 
     def watch_lock(self, name: str, *, since: int | None = None) -> Watch:
         """As `watch`, for exactly one lock. It needs only the right to read that name."""
-        return Watch(self._runtime, {"name": name}, since)
+        return Watch(self._source(), {"name": name}, since)
 
     def close(self) -> None:
         """Ends all holds, calls and connections. The end of the program does this too."""
-        if engine := self._runtime.close():
+        if engine := self._source.own().close():
             try:
                 engine.run(engine.abandon_holds(threading.current_thread()))
             finally:
@@ -131,8 +118,9 @@ class Client(Decorators):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def __repr__(self) -> str:
-        return f"<holdfast.Client of {','.join(self._runtime.settings.config.endpoints)}>"
+    def _request(self, target: Target, options: Mapping[str, Any]) -> Lock[Any]:
+        guard: Any = {"session": Session, "election": Leadership}.get(target.kind, Held)
+        return Lock(self._source, guard, target, options)
 
     get = _method(queries.get)
     get_after = _method(queries.get_after)

@@ -2,54 +2,39 @@
 
 from __future__ import annotations
 
-import logging
-import os
-import socket
-import threading
-import warnings
 import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 from typing import NoReturn
 
-from .._core.hold import Hold
-from .._core.target import Target
 from .._core.tasks import Operation
-from .._io.engine import Engine
-from .._io.runtime import Runtime
+from .._io.log import log
+from .._io.runtime import refuse_pickling
 from ..errors import HoldfastError, LockLost, LossReason
-from .waiting import current_task
-
-log = logging.getLogger("holdfast")
+from . import abandoned, nesting
+from .claim import Claim
+from .place import Place
 
 
 class Guard:
     """A lease that renews itself: of locks, of a lead or of a session. Any thread or task may use it."""
 
-    def __init__(self, runtime: Runtime, target: Target, session: SessionGuard | None) -> None:
-        self._runtime = runtime
-        self._engine: Engine = runtime.engine()
-        self._session = session  # Keeps the session from being collected while its locks are in use.
-        if session:
-            session.check()
-        self.owner: str = target.fields.get("owner", session.owner if session else _default_owner(runtime, target))
-        target = replace(target, fields={**target.fields, "owner": self.owner})
-        self._hold: Hold = Hold(self._engine.core, target, session._hold if session else None)
-        self._engine.track(self._hold)
-        self._finalizer = weakref.finalize(self, _on_collected, self._engine, self._hold)
-        self._finalizer.atexit = False
+    def __init__(self, claim: Claim) -> None:
+        self._claim = claim
+        self._engine = claim.kept.engine
+        self._hold = claim.kept.hold
+        if not claim.guard():
+            claim.guard = weakref.ref(self)
 
     def check(self) -> None:
         """Raises `LockLost` unless the lease is in force. It reads the clock and sends nothing."""
         if not self.is_held:
-            raise self._hold.error(self.loss_reason or "released")
+            raise self._hold.error(self.loss_reason or ("detached" if self._hold.is_detached else "released"))
 
     @property
     def is_held(self) -> bool:
         """False after a loss, and from the start of a release."""
-        hold = self._hold
-        return not (self._engine.is_inherited or hold.is_releasing or hold.lease.ending(self._engine.now()))
+        return self._claim.is_held
 
     @property
     def loss_reason(self) -> LossReason | None:
@@ -67,32 +52,51 @@ class Guard:
         return self._hold.grant.ttl
 
     @property
+    def owner(self) -> str:
+        """The label that others see. Empty after `take_over` of many locks, whose renewal does not name it."""
+        return self._hold.owner
+
+    @property
     def token(self) -> str:
         """The secret that renews and releases. Do not log it."""
         return self._hold.token
 
     def __repr__(self) -> str:
         state = "held" if self.is_held else f"lost ({self.loss_reason})" if self.loss_reason else "released"
-        return f"<{type(self).__name__} of {self._hold.target.label}: {state}>"
+        return (
+            f"<{type(self).__name__} of {self._claim.target.label}: {'detached' if self._hold.is_detached else state}>"
+        )
 
     def __reduce__(self) -> NoReturn:
-        self._runtime.__reduce__()
+        refuse_pickling()
 
-    def _needs_release(self) -> bool:
-        """A forked child leaves its parent's lock alone."""
-        return not self._engine.is_inherited and self._hold.lease.ending(self._engine.now()) != "finished"
+    def _begin_block(self) -> None:
+        self.check()
+        claim = self._claim
+        claim.is_block, claim.place = True, Place.of_acquire()
+        nesting.remember(claim)
+        abandoned.watch(claim)
 
-    def _releasing(self, *, done: bool) -> Operation[None]:
-        if done and "once" not in self._hold.target.fields:
+    def _begin_release(self, *, done: bool) -> Operation[None] | None:
+        """What is left to do, if anything. A forked child leaves its parent's lock alone."""
+        hold = self._hold
+        if self._engine.is_inherited or hold.lease.ending(self._engine.now()) in ("finished", "detached"):
+            return None
+        if done and "once" not in self._claim.target.fields:
             raise ValueError("done=True needs a lock that was acquired with once")
-        if self.loss_reason == "closed":
-            raise self._hold.error("closed")
-        self._hold.is_releasing = True
-        return self._hold.release(done=done)
+        if body := self._claim.body:
+            body.needs_lock = False
+        is_last = self._claim.close()
+        if (reason := self.loss_reason) and (reason == "closed" or not is_last):
+            raise hold.error(reason)
+        if not is_last:
+            return None
+        hold.is_releasing = True
+        return hold.release(done=done)
 
     def _completes_run(self, error: BaseException | None) -> bool:
         succeeded = error is None or (isinstance(error, SystemExit) and error.code in (None, 0))
-        return succeeded and "once" in self._hold.target.fields
+        return succeeded and "once" in self._claim.target.fields
 
     @contextmanager
     def _leaving(self, body_error: BaseException | None) -> Iterator[None]:
@@ -118,7 +122,7 @@ class LockGuard(Guard):
     @property
     def name(self) -> str:
         """The name of the lock, or of the first one."""
-        return self._hold.target.name
+        return self._claim.target.name
 
     @property
     def fence(self) -> int:
@@ -128,7 +132,7 @@ class LockGuard(Guard):
     @property
     def fences(self) -> dict[str, int]:
         """The fencing token of each lock."""
-        return dict(self._hold.grant.fences)
+        return {name: self._hold.grant.fences[name] for name in self._claim.target.shares}
 
     @property
     def slots(self) -> list[int]:
@@ -139,6 +143,21 @@ class LockGuard(Guard):
         """The numbers of the permits of one lock among many."""
         return list(self._hold.grant.slots[name])
 
+    def detach(self) -> str:
+        """Stops renewing without a release, and returns the token. Stop the work first.
+
+        Another process continues with `take_over`, before the lease runs out.
+        """
+        self.check()
+        if self._hold.session:
+            raise RuntimeError(f"{self._hold.target.label} is kept by its session, and cannot be detached")
+        if len(self._claim.kept.open_claims) > 1:
+            raise RuntimeError(f"{self._hold.target.label} was entered again, and another block still needs it")
+        if not self._hold.lease.detach():
+            self.check()
+        self._engine.post(self._hold.lease.ended.fire)
+        return self.token
+
 
 class SessionGuard(Guard):
     """The guard of a session."""
@@ -147,28 +166,3 @@ class SessionGuard(Guard):
     def id(self) -> str:
         """The session's public id."""
         return self._hold.grant.session_id
-
-
-def _default_owner(runtime: Runtime, target: Target) -> str:
-    """The service's deadlock search takes one owner for one worker, so each thread and task gets its own."""
-    if runtime.settings.owner:
-        return runtime.settings.owner
-    process = runtime.settings.process_label or f"{socket.gethostname()}:{os.getpid()}"
-    if target.kind == "election":
-        return process
-    if task := current_task():
-        return f"{process}/task-{id(task):x}"
-    thread = threading.get_ident()
-    return process if thread == threading.main_thread().ident else f"{process}/thread-{thread:x}"
-
-
-def _on_collected(engine: Engine, hold: Hold) -> None:
-    """The work may continue without its guard, so the lock is not released."""
-    if engine.is_inherited or hold.session or hold.is_releasing or hold.lease.ending(engine.now()):
-        return
-    engine.post(lambda: hold.lease.end("dropped"))
-    if not hold.is_granted:
-        return
-    message = f"the guard of {hold.target.label} was collected without a release; its lease will run out. Use `with`"
-    log.warning("%s", message)  # Python hides a ResourceWarning by default.
-    warnings.warn(message, ResourceWarning, stacklevel=1)

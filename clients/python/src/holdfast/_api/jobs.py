@@ -3,23 +3,22 @@
 from __future__ import annotations
 
 import functools
-import inspect
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
+from typing import Any, ParamSpec, Protocol, TypeVar, overload
 
-from .._core.target import interval
+from .._core.target import Target, interval
 from .._core.values import Duration
-from .._io.runtime import Runtime
+from .._io.log import log
+from .._io.runtime import Source
 from ..errors import AlreadyDone, LockBusy, Refused
+from ..models import Holder
+from . import decoratable
 from .async_guards import AsyncHeld, AsyncLock
-from .guard import log
-from .request import LockOptions
+from .guard import SessionGuard
+from .options import names_its_options, options_in
 from .sync_guards import Held, Lock
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -49,59 +48,116 @@ class SkippingDecorator(Protocol):
 class Decorators:
     """They take plain and `async` functions. `name` may be a function of the call's arguments."""
 
-    def __init__(self, runtime: Runtime) -> None:
-        self._runtime = runtime
+    _source: Source
 
-    def once(self, name: JobName, every: Duration, **options: Unpack[LockOptions]) -> SkippingDecorator:
+    @names_its_options
+    def once(
+        self,
+        name: JobName,
+        every: Duration,
+        *,
+        ttl: Duration | None = None,
+        wait: Duration | None = 0,
+        on_wait: Callable[[Holder], object] | None = None,
+        owner: str | None = None,
+        metadata: dict[str, Any] | None = None,
+        shared: bool = False,
+        permits: tuple[int, int] | None = None,
+        any_limit: bool = False,
+        delay: Duration | None = None,
+        min_hold: Duration | None = None,
+        max_hold: Duration | None = None,
+        session: SessionGuard | None = None,
+        token: str | None = None,
+    ) -> SkippingDecorator:
         """One successful run in each interval of a schedule, on all machines together. Other calls return None."""
-        options["once"] = interval("every", every)
-        return self.singleton(name, **options)
+        options = {**options_in(locals()), "once": interval("every", every)}
+        return _Job(self._source, name, options, (LockBusy, AlreadyDone))
 
-    def singleton(self, name: JobName, **options: Unpack[LockOptions]) -> SkippingDecorator:
+    @names_its_options
+    def singleton(
+        self,
+        name: JobName,
+        *,
+        ttl: Duration | None = None,
+        wait: Duration | None = 0,
+        reentrant: bool = False,
+        on_wait: Callable[[Holder], object] | None = None,
+        owner: str | None = None,
+        metadata: dict[str, Any] | None = None,
+        shared: bool = False,
+        permits: tuple[int, int] | None = None,
+        any_limit: bool = False,
+        delay: Duration | None = None,
+        min_hold: Duration | None = None,
+        max_hold: Duration | None = None,
+        once: Duration | None = None,
+        session: SessionGuard | None = None,
+        token: str | None = None,
+    ) -> SkippingDecorator:
         """One run at a time. A call that finds the lock busy returns None."""
-        return _Job(self._runtime, name, options, (LockBusy, AlreadyDone))
+        return _Job(self._source, name, options_in(locals()), (LockBusy, AlreadyDone))
 
-    def locked(self, name: JobName, **options: Unpack[LockOptions]) -> Callable[[Callable[P, R]], Callable[P, R]]:
+    @names_its_options
+    def locked(
+        self,
+        name: JobName,
+        *,
+        ttl: Duration | None = None,
+        wait: Duration | None = 0,
+        reentrant: bool = False,
+        on_wait: Callable[[Holder], object] | None = None,
+        owner: str | None = None,
+        metadata: dict[str, Any] | None = None,
+        shared: bool = False,
+        permits: tuple[int, int] | None = None,
+        any_limit: bool = False,
+        delay: Duration | None = None,
+        min_hold: Duration | None = None,
+        max_hold: Duration | None = None,
+        once: Duration | None = None,
+        session: SessionGuard | None = None,
+        token: str | None = None,
+    ) -> Callable[[Callable[P, R]], Callable[P, R]]:
         """One run at a time. A call that finds the lock busy raises `LockBusy`."""
-        return _Job(self._runtime, name, options, ())
+        return _Job(self._source, name, options_in(locals()), ())
 
 
 class _Job:
     def __init__(
-        self, runtime: Runtime, name: JobName, options: Mapping[str, Any], skip_on: tuple[type[Refused], ...]
+        self, source: Source, name: JobName, options: Mapping[str, Any], skip_on: tuple[type[Refused], ...]
     ) -> None:
-        self._runtime = runtime
+        decoratable.check_name(name)
+        self._source = source
         self._name: Callable[..., str] = name if callable(name) else lambda *_, **__: name
         self._options = options
         self._skip_on = skip_on
         # A mistake in the options shows at import, not at night.
-        Lock(runtime, Held, "lock", ["any" if callable(name) else name], options)
+        Lock(source, Held, Target.of("lock", ["any" if callable(name) else name], options), options)
 
-    def __call__(self, function: Callable[..., Any], /) -> Callable[..., Any]:
-        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-            raise TypeError("a generator would run after the release; use `with` inside it")
-        wrap = self._wrap_async if inspect.iscoroutinefunction(function) else self._wrap_sync
+    def __call__(self, *arguments: Any, **keywords: object) -> Callable[..., Any]:
+        function = decoratable.function_in(arguments, keywords)
+        wrap = self._wrap_async if decoratable.is_async(function) else self._wrap_sync
         return functools.wraps(function)(wrap(function))
+
+    def _target(self, /, *args: object, **kwargs: object) -> Target:
+        return Target.of("lock", [self._name(*args, **kwargs)], self._options)
 
     def _wrap_sync(self, function: Callable[..., Any]) -> Callable[..., Any]:
         def job(*args: object, **kwargs: object) -> object:
             try:
-                held = Lock(self._runtime, Held, "lock", [self._name(*args, **kwargs)], self._options).acquire()
+                held = Lock(self._source, Held, self._target(*args, **kwargs), self._options).acquire()
             except self._skip_on as refusal:
                 log.info("skipped a run: %s", refusal)
                 return None
             with held, as_current(held):
-                result = function(*args, **kwargs)
-                if inspect.iscoroutine(result):
-                    result.close()
-                    raise TypeError("the coroutine would run after the release; decorate the `async def` directly")
-                return result
+                return decoratable.finished(function(*args, **kwargs))
 
         return job
 
     def _wrap_async(self, function: Callable[..., Any]) -> Callable[..., Any]:
         async def job(*args: object, **kwargs: object) -> object:
-            lock = AsyncLock(self._runtime, AsyncHeld, "lock", [self._name(*args, **kwargs)], self._options)
+            lock = AsyncLock(self._source, AsyncHeld, self._target(*args, **kwargs), self._options)
             try:
                 held = await lock.acquire()
             except self._skip_on as refusal:
@@ -109,7 +165,7 @@ class _Job:
                 return None
             async with held:
                 with as_current(held):
-                    return await function(*args, **kwargs)
+                    return decoratable.finished(await function(*args, **kwargs))
 
         return job
 

@@ -1,109 +1,96 @@
-"""The options of an acquire, and the reusable object that carries them."""
+"""What sync and async lock objects share: everything that does not wait."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Generic, TypedDict, TypeVar
+import math
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any, Generic, TypeVar
 
-from .._core.target import Kind, Share, Target
-from .._core.values import Duration
-from .._io.runtime import Runtime
+from .._core.target import Target
+from .._core.values import Duration, seconds
+from .._io.runtime import Source
 from ..models import Holder
+from . import abandoned, nesting
+from .claim import Claim, KeptHold
 from .guard import Guard, SessionGuard
+from .open_claims import OpenClaims
+from .place import Place
 
 G = TypeVar("G", bound=Guard)
 
 
-class SessionOptions(TypedDict, total=False):
-    """The options of `session`."""
-
-    ttl: Duration | None
-    """How long the lease outlives a crashed holder: 0.1 s to 24 h, by default 30 s."""
-    owner: str | None
-    """The label that others see, by default HOST:PID and the thread or task."""
-
-
-class _WaitOptions(SessionOptions, total=False):
-    wait: Duration | None
-    """How long to wait in the queue. 0 tries once, None waits without a limit."""
-    on_wait: Callable[[Holder], object] | None
-    """Called with the holder, in the caller's thread or task, after half a second of waiting."""
-    token: str | None
-    """The attempt's secret, for `look_up`. By default each attempt gets a random one."""
-
-
-class ManyOptions(_WaitOptions, total=False):
-    """The options of `lock_many`."""
-
-    shared: bool
-    """Hold the lock together with others that share it."""
-    permits: tuple[int, int] | None
-    """(2, 5) takes two of five permits."""
-
-
-class ElectionOptions(_WaitOptions, total=False):
-    """The options of `elect`."""
-
-    session: SessionGuard | None
-    """The session that keeps the hold, instead of a `ttl`."""
-    delay: Duration | None
-    """For how long nobody gets the lock after this hold has expired or was forced."""
-    min_hold: Duration | None
-    """How long after the grant a release takes effect at the earliest."""
-    max_hold: Duration | None
-    """How long after the grant the hold is lost at the latest."""
-
-
-class LockOptions(ManyOptions, ElectionOptions, total=False):
-    """The options of `lock`, `try_lock` and the decorators."""
-
-    metadata: dict[str, Any] | None
-    """JSON that others see, at most 1024 bytes."""
-    any_limit: bool
-    """Take the permits under the limit in force, if that is another one."""
-    once: Duration | None
-    """The interval of a schedule. Raises `AlreadyDone` if a run of this interval was completed."""
-
-
-_OPTIONS: dict[Kind, frozenset[str]] = {
-    "lock": LockOptions.__optional_keys__,
-    "many": ManyOptions.__optional_keys__,
-    "election": ElectionOptions.__optional_keys__ | {"value"},
-    "session": SessionOptions.__optional_keys__,
-}
-
-
 class LockRequest(Generic[G]):
-    """Holds nothing itself. Each `with` is a new attempt, so threads and tasks that share it exclude each other."""
+    """Each `with` and `acquire()` is a new attempt, so threads and tasks that share the object exclude each other."""
 
-    def __init__(
-        self,
-        runtime: Runtime,
-        guard: type[G],
-        kind: Kind,
-        names: Iterable[str] | Mapping[str, Share],
-        options: Mapping[str, Any],
-    ) -> None:
-        if unknown := sorted(options.keys() - _OPTIONS[kind]):
-            raise TypeError(f"unexpected option {unknown[0]!r}; this call takes {', '.join(sorted(_OPTIONS[kind]))}")
-        self._runtime = runtime
-        self._session = session = options.get("session")
-        if session is not None and not (isinstance(session, SessionGuard) and session._runtime is runtime):
-            raise ValueError("session must be an open session of the same client: `with client.session() as session`")
+    _blocks_thread: bool
+
+    def __init__(self, source: Source, guard: type[G], target: Target, options: Mapping[str, Any]) -> None:
+        self._source = source
         self._guard = guard
-        self._target = Target.of(kind, names, options)
-        self._on_wait: Callable[[Holder], object] | None = options.get("on_wait") if self._target.wait else None
-        self._entered: dict[G, object] = {}
+        self._target = target
+        self._session: SessionGuard | None = options.get("session")
+        self._on_wait: Callable[[Holder], object] | None = options.get("on_wait")
+        self._is_reentrant: bool = options.get("reentrant", False)
+        self._claims = OpenClaims(target.label)
+        if self._session is not None and not (
+            isinstance(self._session, SessionGuard) and self._session._claim.kept.runtime is source()
+        ):
+            raise ValueError("session must be an open session of the same client: `with client.session() as session`")
+        if self._is_reentrant and "once" in target.fields:
+            raise ValueError("give either reentrant or once, not both")
 
-    def _new_guard(self) -> G:
-        return self._guard(self._runtime, self._target, self._session)
+    def owned(self) -> bool:
+        """Whether the caller holds the lock through this object. It sends nothing."""
+        claim = self._claims.own(Place())
+        return bool(claim and claim.is_held)
 
-    def _pop_entered(self, user: object) -> G:
-        """The innermost guard of this thread or task. Some frameworks enter and leave in different ones."""
-        entered = self._entered.copy()
-        own = [guard for guard, entered_by in entered.items() if entered_by == user]
-        if not own and len(entered) != 1:
-            raise RuntimeError("cannot tell which block of this lock object ends; call lock() once for each block")
-        guard = (own or list(entered))[-1]
-        del self._entered[guard]
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} of {self._target.label}>"
+
+    def _with_wait(self, blocking: bool | None, timeout: Duration | None, blocking_timeout: Duration | None) -> Target:
+        """Reads the arguments of `acquire` as `threading`, kazoo and redis-py do."""
+        if not isinstance(blocking, bool | None):
+            raise TypeError(f"blocking must be True or False, not {blocking!r}; a limit is given as timeout=")
+        limit = blocking_timeout if timeout is None else timeout
+        if blocking is False:
+            wait = 0.0
+        elif limit is not None:
+            wait = math.inf if limit == -1 else seconds("timeout", limit)
+        else:
+            wait = (self._target.wait or math.inf) if blocking else self._target.wait
+        return replace(self._target, wait=wait)
+
+    def _begin(self, target: Target, *, is_block: bool) -> tuple[G, Callable[[], None] | None]:
+        """Returns the guard of a new attempt or of a reentry, and what to check while the attempt waits."""
+        runtime, place, session = self._source(), Place.of_acquire(), self._session
+        self._claims.note_attempt(place)
+        if session:
+            session.check()
+        if self._is_reentrant and (claim := nesting.reenter(runtime, target, place, is_block=is_block)):
+            return self._guard(claim), None
+        check = partial(nesting.refuse_wait_for_itself, runtime, target, place, blocks_thread=self._blocks_thread)
+        check()
+        nesting.warn_of_own_guard(runtime, target, place)
+        owner = target.fields.get("owner")
+        if owner is None:
+            owner = session.owner if session else nesting.default_owner(runtime, target, place)
+        kept = KeptHold(runtime, target, owner, session._claim.kept if session else None)
+        # A task may begin to wait before the task that holds the lock begins to await it.
+        may_be_nested = target.wait and nesting.in_context()
+        return self._guard(Claim(kept, target, place, is_block=is_block)), check if may_be_nested else None
+
+    def _keep(self, guard: G) -> G:
+        guard.check()
+        self._claims.add(guard._claim)
+        nesting.remember(guard._claim)
+        abandoned.watch(guard._claim)
         return guard
+
+    def _give_up(self, guard: G) -> bool:
+        """Undoes `_begin` and `_keep`. Returns whether the hold has to be abandoned."""
+        self._claims.discard(guard._claim)
+        if is_last := guard._claim.close():
+            guard._claim.kept.finalizer.detach()
+        return is_last

@@ -4,41 +4,44 @@ from __future__ import annotations
 
 import sys
 import threading
-from contextlib import suppress
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Mapping
+from contextlib import ExitStack, suppress
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
+from .._core import queries
 from .._core.target import Target
-from .._io.runtime import Runtime
-from ..errors import ClientClosed
+from .._core.values import Duration
+from .._io.runtime import Source
+from ..errors import ClientClosed, LockBusy
+from .factory import LockFactory
 from .guard import Guard, LockGuard, SessionGuard
-from .request import LockOptions, LockRequest
+from .place import Place
+from .request import LockRequest
+from .transactions import warn_if_uncommitted
 
 if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
+    from typing_extensions import Self
 
 
 class SyncGuard(Guard):
     """A guard whose calls block. `with` releases it."""
 
-    def __init__(self, runtime: Runtime, target: Target, session: SessionGuard | None) -> None:
-        super().__init__(runtime, target, session)
-        self._lost = threading.Event()
-        self._hold.on_loss = self._lost.set
-
     @property
     def lost(self) -> threading.Event:
         """Set when the lease is lost. `held.lost.wait(5)` is a sleep that a loss ends."""
-        if self.loss_reason and not self._lost.is_set():
-            self._lost.set()
-        return self._lost
+        event = self._claim.kept.listeners.event
+        if self.loss_reason and not event.is_set():
+            event.set()
+        return event
 
     def release(self, *, done: bool = False) -> None:
         """Frees the lock, or raises `LockLost`. `done` completes a run with `once`. It may be called again."""
-        if self._needs_release():
-            self._engine.run(self._releasing(done=done), shielded=True)
+        if operation := self._begin_release(done=done):
+            self._engine.run(operation, shielded=True)
+            warn_if_uncommitted(self._hold.target.label)
 
     def __enter__(self) -> Self:
-        self.check()
+        self._begin_block()
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
@@ -50,35 +53,72 @@ G = TypeVar("G", bound=SyncGuard)
 
 
 class Lock(LockRequest[G]):
-    """`with` acquires and releases. It is reusable, and not reentrant."""
+    """`with` acquires and releases, and so do `acquire()` and `release()`. Threads may share it."""
 
-    def acquire(self) -> G:
-        """Returns the guard. Keep it, and call its `release`."""
-        return self._acquire(None)
+    _blocks_thread = True
+
+    @overload
+    def acquire(self, blocking: Literal[True] | None = None, timeout: Duration | None = None) -> G: ...
+    @overload
+    def acquire(
+        self, blocking: bool | None = None, timeout: Duration | None = None, *, blocking_timeout: Duration | None = None
+    ) -> G | Literal[False]: ...
+    def acquire(
+        self, blocking: bool | None = None, timeout: Duration | None = None, *, blocking_timeout: Duration | None = None
+    ) -> G | Literal[False]:
+        """Returns the guard. The lock is renewed until `release()` of this object or of the guard.
+
+        The arguments replace `wait`. If the lock stays busy, `blocking=False` and `blocking_timeout` return False.
+        Everything else raises `LockBusy`, also `timeout`, because kazoo's users do not look at the result.
+        """
+        try:
+            return self._acquire(self._with_wait(blocking, timeout, blocking_timeout), is_block=False)
+        except LockBusy:
+            if blocking is False or blocking_timeout is not None:
+                return False
+            raise
+
+    def release(self, *, done: bool = False) -> None:
+        """Ends the caller's newest `acquire()`. Raises `LockLost` if the lock was lost meanwhile."""
+        with ExitStack() as releases:
+            for claim in self._claims.for_release(Place()):
+                releases.callback(self._guard(claim).release, done=done)
+
+    def locked(self) -> bool:
+        """Asks the cluster whether anybody holds the lock, or one of these locks."""
+        engine = self._source().engine()
+        return any(engine.run(queries.get(engine.core, name)).holders for name in self._target.shares)
 
     def __enter__(self) -> G:
-        return self._acquire(threading.get_ident())
+        return self._acquire(self._target, is_block=True)
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        if not sys.is_finalizing():  # The exit handler has dealt with the block of a suspended generator.
-            self._pop_entered(threading.get_ident()).__exit__(kind, error, traceback)
+        if sys.is_finalizing():  # The exit handler has dealt with the block of a suspended generator.
+            return
+        with ExitStack() as exits:
+            for claim in self._claims.for_exit(Place()):
+                exits.callback(self._guard(claim).__exit__, kind, error, traceback)
 
-    def _acquire(self, entered_by: int | None) -> G:
-        guard = self._new_guard()
+    if not TYPE_CHECKING:
+
+        async def __aenter__(self):
+            raise TypeError("this lock would block the event loop; use `async with locks.aio.lock(...)`")
+
+        __aexit__ = __aenter__
+
+    def _acquire(self, target: Target, *, is_block: bool) -> G:
+        guard, check = self._begin(target, is_block=is_block)
         engine, hold = guard._engine, guard._hold
         try:
-            if self._on_wait and (holder := engine.run(hold.find_blocker())):
-                self._on_wait(holder)
-            engine.run(hold.acquire())
-            guard.check()
-            if entered_by is not None:
-                self._entered[guard] = entered_by
-            return guard
+            if not hold.is_granted:
+                if self._on_wait and target.wait and (holder := engine.run(hold.find_blocker())):
+                    self._on_wait(holder)
+                engine.run(hold.acquire(), check=check)
+            return self._keep(guard)
         except BaseException:
-            self._entered.pop(guard, None)
-            guard._finalizer.detach()
-            with suppress(ClientClosed):
-                engine.run(hold.abandon(), shielded=True)
+            if self._give_up(guard):
+                with suppress(ClientClosed):
+                    engine.run(hold.abandon(), shielded=True)
             raise
 
 
@@ -100,9 +140,10 @@ class Leadership(Held):
         self._engine.run(self._hold.hand_over(to), shielded=True)
 
 
-class Session(SyncGuard, SessionGuard):
-    """One lease for many locks. Releasing it frees them all."""
+class Session(SyncGuard, SessionGuard, LockFactory[Lock[Held]]):
+    """One lease for many locks, which its `lock` makes. Releasing it frees them all."""
 
-    def lock(self, name: str, **options: Unpack[LockOptions]) -> Lock[Held]:
-        """A lock that this session keeps."""
-        return Lock(self._runtime, Held, "lock", [name], {**options, "session": self})
+    def _lock(self, name: str, options: Mapping[str, Any]) -> Lock[Held]:
+        options = {**options, "session": self}
+        source = Source(lambda: self._claim.kept.runtime, is_fixed=True)
+        return Lock(source, Held, Target.of("lock", [name], options), options)

@@ -3,25 +3,58 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from typing import Any
 
 from .._core.tasks import Operation, T, Task
-from .._io.engine import Engine
+from .._io.engine import SLEEP_MAX, Engine
 
 
-async def run(engine: Engine, operation: Operation[T], *, shielded: bool = False) -> T:
-    """Awaits an operation. Cancelling the caller cancels it, unless it is `shielded`."""
-    task, done = Task(operation), asyncio.Event()
+async def run(
+    engine: Engine, operation: Operation[T], *, shielded: bool = False, check: Callable[[], object] | None = None
+) -> T:
+    """Awaits an operation. Cancelling the caller cancels it, unless it is `shielded`. So does an error of `check`."""
+    task, done, loop = Task(operation), asyncio.Event(), running_loop()
     try:
-        engine.submit(task, partial(call_in_loop, asyncio.get_running_loop(), done.set))
+        engine.submit(task, partial(call_in_loop, loop, done.set))
+        while check and not task.done:
+            timer = loop.call_later(SLEEP_MAX, done.set)
+            await done.wait()
+            timer.cancel()
+            if not task.done:
+                done.clear()
+                check()
         await done.wait()
     except BaseException:
         if not shielded:
             engine.cancel(task)
         raise
     return task.result()
+
+
+def start(engine: Engine, operation: Operation[None]) -> asyncio.Future[None]:
+    """Starts an operation that goes on whether or not anybody awaits the future."""
+    task, loop = Task(operation), running_loop()
+    future: asyncio.Future[None] = loop.create_future()
+
+    def settle() -> None:
+        if not future.done():
+            future.set_exception(task.error) if task.error else future.set_result(None)
+
+    engine.submit(task, partial(call_in_loop, loop, settle))
+    return future
+
+
+def running_loop() -> asyncio.AbstractEventLoop:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        raise RuntimeError(
+            "Holdfast's async calls need a running asyncio event loop; under Trio or without a loop use holdfast.Client"
+        ) from None
 
 
 def current_task() -> asyncio.Task[object] | None:
@@ -36,3 +69,25 @@ def call_in_loop(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]
     """Does nothing if the loop is closed."""
     with suppress(RuntimeError):
         loop.call_soon_threadsafe(callback)
+
+
+class Body:
+    """The task inside `async with`. It tells our cancellation from others in the way of `asyncio.timeout`."""
+
+    def __init__(self, task: asyncio.Task[Any]) -> None:
+        self.needs_lock = True
+        self._task = task
+        self._is_cancelled = False
+        if sys.version_info >= (3, 11):
+            self._earlier_cancellations = task.cancelling()
+
+    def cancel(self) -> None:
+        if self.needs_lock and not self._is_cancelled:
+            self._is_cancelled = self._task.cancel()
+
+    def uncancel(self) -> bool:
+        """Withdraws our cancellation. Returns whether it was the only one, which Python 3.10 has to assume."""
+        self.needs_lock = False
+        if sys.version_info >= (3, 11):
+            return self._is_cancelled and self._task.uncancel() <= self._earlier_cancellations
+        return self._is_cancelled

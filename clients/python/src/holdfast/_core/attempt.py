@@ -45,6 +45,8 @@ class Attempt:
     def run(self) -> Operation[Granted]:
         """Returns when the granted request was sent, and the grant."""
         core = self._core
+        if self._target.is_take_over:
+            return (yield from self._take_over())
         self._wait_end = core.now + self._target.wait
         self._limit = max(self._wait_end + (_GRACE if self._target.wait else 0), core.now + core.config.timeout)
         asking, checking = core.spawn(self._with_tokens()), core.spawn(self._refuse_wait_for_itself())
@@ -56,6 +58,18 @@ class Attempt:
             return asking.result()
         finally:
             core.cancel(asking, checking)
+
+    def _take_over(self) -> Operation[Granted]:
+        """If it fails, the hold is left as it is: the caller may try again."""
+        self.token = self._target.token or ""
+        try:
+            granted = yield from self._core.call(
+                self._target.renew(self.token, ""), partial(self._target.read_grant, self.token)
+            )
+        except Refused as refusal:
+            raise self._explain(refusal) from None
+        self.in_doubt = True
+        return granted
 
     def _with_tokens(self) -> Operation[Granted]:
         core = self._core

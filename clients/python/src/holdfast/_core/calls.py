@@ -30,6 +30,7 @@ class Config:
     timeout: float
     long_poll: float
     enclosing_holds: tuple[Fenced, ...]
+    unreachable_note: str = ""
 
 
 class Core(Scheduler):
@@ -41,6 +42,7 @@ class Core(Scheduler):
         self.random = random
         self.outbox: deque[Exchange] = deque()
         self.node = 0
+        self.on_failure: Callable[[str], object] = lambda _: None
         self._served_at: dict[int, float] = {}
         self._probes: dict[int, Task[bool]] = {}
 
@@ -155,6 +157,7 @@ class Retries:
         """Moves to the next endpoint and pauses. Raises `Unreachable` if no further try makes sense."""
         core, endpoints = self._core, self._core.config.endpoints
         self._failures[node] = failure
+        core.on_failure(f"a try at {endpoints[node]} failed: {failure}")
         self._may_have_happened |= failure.may_have_happened
         if core.node == node and not failure.retry_after:
             core.node = (node + 1) % len(endpoints)
@@ -163,7 +166,7 @@ class Retries:
             if core.now < self.until:
                 return
         effect = "the call may have taken effect" if self._may_have_happened else "nothing was done"
-        message = f"no endpoint gave a usable answer, and {effect}. {self.summary()}"
+        message = f"no endpoint gave a usable answer, and {effect}. {self.summary()}{core.config.unreachable_note}"
         raise Unreachable(message, may_have_happened=self._may_have_happened) from None
 
     def summary(self) -> str:

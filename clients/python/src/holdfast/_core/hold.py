@@ -54,9 +54,17 @@ class Hold:
     def token(self) -> str:
         return self._attempt.token
 
+    @property
+    def owner(self) -> str:
+        return self.grant.owner if self.target.is_take_over else str(self.target.fields["owner"])
+
+    @property
+    def is_detached(self) -> bool:
+        return self.lease.is_detached
+
     def loss(self, now: float) -> LossReason | None:
         ending = self.lease.ending(now)
-        return None if ending == "finished" else ending
+        return None if ending in ("finished", "detached") else ending
 
     def error(self, reason: LossReason) -> LockLost:
         return lock_lost(self.target.label, reason, self._renewal_trouble() if reason == "deadline" else "")
@@ -111,7 +119,7 @@ class Hold:
         """Ends the attempt or the hold, and frees what the service may have of it. Never raises."""
         self._core.cancel(self._acquiring, self._renewing)
         self.lease.end(reason)
-        if self._attempt.in_doubt and (self.is_granted or self.target.kind != "session"):
+        if self._attempt.in_doubt and not self.is_detached and (self.is_granted or self.target.kind != "session"):
             yield Wait(self._clean_up(), until=self._core.now + CLEANUP_WAIT)
 
     def proclaim(self, value: object) -> Operation[None]:

@@ -32,6 +32,7 @@ _EXPLANATIONS: dict[LossReason, str] = {
     "dropped": "its guard was collected, or its event loop closed, without a release",
     "forked": "it belongs to the parent of this process",
     "closed": "its client was closed",
+    "detached": "it was detached, for another process to take over",
 }
 
 
@@ -43,6 +44,7 @@ class Grant:
     max_left: float
     fences: dict[str, int]
     slots: dict[str, list[int]]
+    owner: str
     session_id: str
     forced_fences: frozenset[int]
 
@@ -73,6 +75,15 @@ class Lease:
             elif now >= (deadline := self.deadline()):
                 self._endings.append("max_hold" if deadline == self._max_hold_end else "deadline")
         return self._endings[0] if self._endings else None
+
+    def detach(self) -> bool:
+        """Any thread may call this, and must then have the core fire `ended`. False if the lease had ended before."""
+        self._endings.append("detached")
+        return self.is_detached
+
+    @property
+    def is_detached(self) -> bool:
+        return self._endings[:1] == ["detached"]
 
     def end(self, ending: Ending) -> None:
         self._endings.append(ending)

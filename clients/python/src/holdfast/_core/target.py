@@ -33,6 +33,8 @@ class Target:
     wait: float
     token: str | None = field(repr=False)
     any_limit: bool
+    is_take_over: bool = False
+    """The service has a hold under `token` already, and a renewal takes the place of the acquire."""
 
     @classmethod
     def of(cls, kind: Kind, names: Iterable[str] | Mapping[str, Share], options: Mapping[str, Any]) -> Target:
@@ -40,6 +42,14 @@ class Target:
         wait = math.inf if wait is None else seconds("wait", wait)
         shares = {} if kind == "session" else _shares(names, options)
         return cls(kind, shares, _fields(options), wait, options.get("token"), options.get("any_limit", False))
+
+    @classmethod
+    def of_take_over(cls, names: str | Iterable[str], token: str, *, once: bool) -> Target:
+        if not token or not isinstance(token, str):
+            raise TypeError("token must be the str that detach() has returned")
+        shares = _shares([names] if isinstance(names, str) else list(names), {})
+        kind: Kind = "lock" if isinstance(names, str) else "many"
+        return cls(kind, shares, {"once": {}} if once else {}, 0, token, any_limit=False, is_take_over=True)
 
     @property
     def name(self) -> str:
@@ -97,6 +107,7 @@ class Target:
             max_left=math.inf if max_left_ms is None else parse(int, max_left_ms) / 1000,
             fences=fences,
             slots={it.name: it.slots for it in grants},
+            owner=grants[0].owner if grants else "",
             session_id=parse(str, answer.get("id")) if is_session else "",
             forced_fences=frozenset(it.fence for it in parse(list[Fenced], answer.get("forced", []))),
         )

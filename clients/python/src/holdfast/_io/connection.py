@@ -53,8 +53,6 @@ class Connection:
             headers += [("content-type", "application/json"), ("content-length", str(len(request.body)))]
         if api_key:
             headers.append(("authorization", f"Bearer {api_key}"))
-        elif self._endpoint.basic_credentials:
-            headers.append(("authorization", f"Basic {self._endpoint.basic_credentials}"))
         head = h11.Request(method=request.method, target=self._endpoint.base_path + request.path, headers=headers)
         self._unsent = b"".join(self._http.send(it) or b"" for it in (head, h11.Data(request.body), h11.EndOfMessage()))
 

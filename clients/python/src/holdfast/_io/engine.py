@@ -12,35 +12,49 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import ContextVar
 from random import SystemRandom
-from typing import Any
+from typing import Any, Protocol
 
-from .._core.calls import Core
+from .._core.calls import Config, Core
 from .._core.hold import Hold
 from .._core.tasks import Operation, T, Task, Wait
+from .._core.wire import Exchange
 from ..errors import ClientClosed
-from . import clock
-from .settings import Settings
-from .transport import Transport
+from . import threads
+from .log import BackgroundLog
 
 # Timers stop while the machine is suspended, so the thread reads the clock at least this often.
-_SLEEP_MAX = 0.25
+SLEEP_MAX = 0.25
+
+_serving: ContextVar[tuple[int, int] | None] = ContextVar("holdfast.serving", default=None)
+
+
+class Carrier(Protocol):
+    """Gets exchanges answered: by the nodes, or in memory. See `Transport`."""
+
+    def wake(self) -> None: ...
+    def enqueue(self, exchange: Exchange) -> None: ...
+    def dispatch(self) -> None: ...
+    def poll(self, timeout: float | None) -> None: ...
+    def close(self) -> None: ...
 
 
 class Engine:
     """One for each client and process."""
 
-    def __init__(self, settings: Settings, now: Callable[[], float] = clock.now) -> None:
+    def __init__(self, config: Config, transport: Carrier, now: Callable[[], float]) -> None:
         self.now = now
-        self.core = Core(settings.config, now(), SystemRandom())
+        self.core = Core(config, now(), SystemRandom())
+        self.log = BackgroundLog()
+        self.core.on_failure = self.log.debug
         self._pid = os.getpid()
-        self._transport = Transport(settings)
+        self._transport = transport
         self._inbox: deque[Task[Any] | Callable[[], object]] = deque()
         self._holds: dict[Hold, threading.Thread] = {}
         self._stop_at = math.inf
         self._has_stopped = False
-        self._thread = threading.Thread(target=self._serve, name="holdfast", daemon=True)
-        self._thread.start()
+        threads.start("holdfast", self._serve)
 
     @property
     def is_inherited(self) -> bool:
@@ -66,20 +80,19 @@ class Engine:
     def cancel(self, task: Task[T]) -> None:
         self.post(lambda: self.core.cancel(task))
 
-    def run(self, operation: Operation[T], *, shielded: bool = False) -> T:
-        """Blocks until the operation ends. An interruption cancels it, unless it is `shielded`."""
-        # An Event has a mutex inside, which a KeyboardInterrupt could leave locked.
-        task, done = Task(operation), threading.Lock()
-        done.acquire()
-        if threading.current_thread() is self._thread and not self.is_inherited:
+    def run(self, operation: Operation[T], *, shielded: bool = False, check: Callable[[], object] | None = None) -> T:
+        """Blocks until the operation ends. An interruption, also by `check`, cancels it unless it is `shielded`."""
+        task, (on_done, wait) = Task(operation), threads.new_signal()
+        if _serving.get() == (id(self), threading.get_ident()) and not self.is_inherited:
             # The garbage collector runs finalizers on any thread, and this one cannot wait for itself.
             self.post(task)
             raise ClientClosed("a finalizer cannot wait for the client; the call continues in the background")
         try:
-            self.submit(task, done.release)
+            self.submit(task, on_done)
             # A wait without a timeout would miss a signal that comes just before it, or goes to another thread.
-            while not done.acquire(timeout=_SLEEP_MAX):
-                pass
+            while not wait(SLEEP_MAX):
+                if check:
+                    check()
         except BaseException:
             if not shielded:
                 self.cancel(task)
@@ -90,6 +103,10 @@ class Engine:
         """Remembers a new hold until it ends, for `abandon_holds`."""
         hold.lease.ended.listeners[self] = lambda: self._holds.pop(hold, None)
         self._holds[hold] = threading.current_thread()
+
+    def holds(self) -> list[Hold]:
+        """The attempts and holds that have not ended."""
+        return list(self._holds.copy())
 
     def abandon_holds(self, caller: threading.Thread) -> Operation[None]:
         """Frees all locks, except those that another running thread may still work under: their leases run out."""
@@ -116,6 +133,7 @@ class Engine:
         self._transport.close()
 
     def _serve(self) -> None:
+        _serving.set((id(self), threading.get_ident()))
         try:
             # Under gevent this thread is a greenlet, which a forked child inherits.
             while not self.is_inherited and self._step():
@@ -142,7 +160,7 @@ class Engine:
             self._transport.enqueue(core.outbox.popleft())
         self._transport.dispatch()
         due = min(core.next_due(), self._stop_at)
-        self._transport.poll(None if due == math.inf else min(max(due - self.now(), 0), _SLEEP_MAX))
+        self._transport.poll(None if due == math.inf else min(max(due - self.now(), 0), SLEEP_MAX))
         return True
 
     def _reject_inbox(self) -> None:

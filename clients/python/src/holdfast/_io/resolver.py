@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import math
 import socket
-import threading
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
-from . import clock
+from . import clock, threads
 from .settings import Endpoint
 
 Address = tuple[socket.AddressFamily, Any]
@@ -36,10 +36,11 @@ class Resolver:
         """The address to try next. None until the first lookup has ended; raises `OSError` if that failed."""
         if clock.now() >= self._refresh_at:
             self._refresh_at = math.inf
+            look_up = partial(self._look_up, threads.for_background("socket", "getaddrinfo"))
             try:
-                threading.Thread(target=self._look_up, name="holdfast-dns", daemon=True).start()
+                threads.start("holdfast-dns", look_up)
             except RuntimeError:  # The interpreter is exiting, or has no room for a thread.
-                self._look_up()
+                look_up()
         if not self._addresses and self._error:
             raise OSError(self._error)
         return min(self._addresses, key=lambda address: self._failed_at.get(address, -math.inf), default=None)
@@ -49,9 +50,9 @@ class Resolver:
         self._failed_at = {known: at for known, at in self._failed_at.items() if known in self._addresses}
         self._failed_at[address] = clock.now()
 
-    def _look_up(self) -> None:
+    def _look_up(self, getaddrinfo: Callable[..., Any]) -> None:
         try:
-            found = socket.getaddrinfo(self._endpoint.host, self._endpoint.port, type=socket.SOCK_STREAM)
+            found = getaddrinfo(self._endpoint.host, self._endpoint.port, type=socket.SOCK_STREAM)
             self._addresses = [(family, address) for family, _, _, _, address in found]
         except OSError as error:
             self._error = f"cannot resolve {self._endpoint.host}: {error}"

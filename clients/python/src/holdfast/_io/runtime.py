@@ -8,11 +8,13 @@ import threading
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
-from typing import NoReturn
+from typing import ClassVar, NoReturn
 
 from ..errors import ClientClosed
-from .engine import Engine
+from . import threads
+from .engine import Carrier, Engine
 from .settings import Settings
+from .transport import Transport
 
 _engines: dict[weakref.ref[Engine], None] = {}
 # A child keeps its parent's engines: collecting them would run the `finally` blocks of their operations.
@@ -22,9 +24,12 @@ _inherited: list[Engine] = []
 class Runtime:
     """Clients, guards and watches refer to it. The engine stops when the last of them is gone."""
 
-    def __init__(self, settings: Settings, now: Callable[[], float]) -> None:
+    def __init__(
+        self, settings: Settings, now: Callable[[], float], transport: Callable[[Settings], Carrier] = Transport
+    ) -> None:
         self.settings = settings
         self._now = now
+        self._transport = transport
         self._by_pid: dict[int, Engine] = {}
         self._is_closed = False
 
@@ -34,7 +39,8 @@ class Runtime:
             raise ClientClosed("the client is closed; create a new one")
         pid = os.getpid()
         if pid not in self._by_pid:
-            engine = Engine(self.settings, self._now)
+            threads.refuse_partial_eventlet()
+            engine = Engine(self.settings.config, self._transport(self.settings), self._now)
             _engines[weakref.ref(engine, _engines.pop)] = None
             weakref.finalize(self, engine.stop, self.settings.config.timeout).atexit = False
             # No mutex here, because a fork could copy it while it is locked.
@@ -47,11 +53,29 @@ class Runtime:
         self._is_closed = True
         return self._by_pid.pop(os.getpid(), None)
 
+
+class Source:
+    """Finds a client's runtime at each use, so that locks and jobs made at import follow a test's settings."""
+
+    stand_in: ClassVar[Runtime | None] = None
+    """Takes the place of every client's runtime while `holdfast.testing` has installed it."""
+
+    def __init__(self, own: Callable[[], Runtime], *, is_fixed: bool = False) -> None:
+        self.own = own
+        self._is_fixed = is_fixed
+
+    def __call__(self) -> Runtime:
+        return self.own() if self._is_fixed else Source.stand_in or self.own()
+
     def __reduce__(self) -> NoReturn:
-        raise TypeError(
-            "Holdfast clients, locks and guards cannot be pickled; "
-            "create a client in the other process, and pass it held.fence if it writes"
-        )
+        refuse_pickling()
+
+
+def refuse_pickling() -> NoReturn:
+    raise TypeError(
+        "Holdfast clients, locks and guards cannot be pickled; create a client in the other process, "
+        "and pass it held.fence if it writes, or held.detach() if it takes the lock over"
+    )
 
 
 def _live_engines() -> list[Engine]:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import base64
 import os
 import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from urllib.parse import unquote_to_bytes, urlsplit
+from urllib.parse import urlsplit
 
 from .._core.calls import Config
 from .._core.values import Duration, seconds
@@ -24,14 +23,10 @@ _UNENCODED_CREDENTIALS = (
 
 
 class Endpoint:
-    """The base URL of a node, or of a proxy in front of nodes. `url` is without the user and the password."""
+    """The base URL of a node, or of a proxy in front of nodes. A user and a password in it are dropped."""
 
     def __init__(self, text: str, default_scheme: str) -> None:
-        self.basic_credentials = ""
-        if found := re.fullmatch(r"(\w+://)?([^/?#]*)@(.*)", text):
-            user, _, password = found[2].partition(":")
-            self.basic_credentials = base64.b64encode(unquote_to_bytes(f"{user}:{password}")).decode()
-            text = (found[1] or "") + found[3]
+        text = re.sub(r"^(\w+://)?[^/?#]*@", r"\1", text)
         if "@" in text:
             raise ValueError(_UNENCODED_CREDENTIALS)
         try:
@@ -90,6 +85,7 @@ class Settings:
             timeout=seconds("timeout", timeout, 0.001, 86_400),
             long_poll=seconds("long_poll", long_poll, 1, 570),
             enclosing_holds=enclosing_holds(env),
+            unreachable_note=_proxy_note(env, self.endpoints),
         )
 
 
@@ -98,6 +94,14 @@ def _api_key(file: StrPath | None, key: str | None, key_source: str) -> Callable
         return key_from_file(Path(file).expanduser().absolute())
     checked = checked_key(key, key_source) if key else None
     return lambda: checked
+
+
+def _proxy_note(env: Mapping[str, str], endpoints: list[Endpoint]) -> str:
+    """Other HTTP clients on this machine may reach the cluster only through the proxy that this one ignores."""
+    names = {"all_proxy", *("https_proxy" if it.is_tls else "http_proxy" for it in endpoints)}
+    if variable := next((name for name, value in env.items() if value and name.lower() in names), None):
+        return f". {variable} is set, but this client connects directly and uses no proxy"
+    return ""
 
 
 def enclosing_holds(env: Mapping[str, str]) -> tuple[Fenced, ...]:

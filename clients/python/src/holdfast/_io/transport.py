@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import _socket
 import math
 import selectors
 import socket
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 
 import h11
 
@@ -44,14 +44,22 @@ class Transport:
         self._resolvers = [Resolver(endpoint, self.wake) for endpoint in settings.endpoints]
         self._pools: dict[tuple[int, Pool], _Pool] = {}
         self._connections: dict[Connection, _Pool] = {}
-        # Unlike epoll and kqueue, poll has no state in the kernel that a forked child would share.
-        selector: Callable[[], selectors.BaseSelector] = getattr(selectors, "PollSelector", selectors.DefaultSelector)
-        self._selector = selector()
-        self._wake_reader, self._wake_writer = socket.socketpair()
-        self._wake_reader.setblocking(False)
+        # gevent's sockets belong to one thread, and any thread may wake this one.
+        pair: tuple[socket.socket, socket.socket] = getattr(_socket, "socketpair", socket.socketpair)()
+        self._wake_reader, self._wake_writer = pair
         self._wake_writer.setblocking(False)
-        self._selector.register(self._wake_reader.fileno(), selectors.EVENT_READ)
         self._is_closed = False
+
+    @cached_property
+    def _selector(self) -> selectors.BaseSelector:
+        """Made by the engine's thread, because gevent ties it to the thread that makes it."""
+        # Unlike epoll and kqueue, poll has no state in the kernel that a forked child would share.
+        selector: selectors.BaseSelector = getattr(selectors, "PollSelector", selectors.DefaultSelector)()
+        # gevent has to know of the close of a socket that its loop watches.
+        self._wake_reader = socket.socket(fileno=self._wake_reader.detach())
+        self._wake_reader.setblocking(False)
+        selector.register(self._wake_reader.fileno(), selectors.EVENT_READ)
+        return selector
 
     def wake(self) -> None:
         """Ends the current or the next `poll`."""

@@ -6,10 +6,12 @@
 from __future__ import annotations
 
 from django.apps import AppConfig
+from django.conf import settings
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 
 from .. import HoldfastError
+from .._api.transactions import REMEDY
 from .conf import get_client
 
 
@@ -22,6 +24,7 @@ class HoldfastConfig(AppConfig):
     def ready(self) -> None:
         """Only `check --deploy` asks the cluster, so that an outage does not block every management command."""
         checks.register(check_settings, "holdfast")
+        checks.register(check_atomic_requests, "holdfast")
         checks.register(check_cluster, "holdfast", deploy=True)
 
 
@@ -32,6 +35,19 @@ def check_settings(**_: object) -> list[checks.CheckMessage]:
     except ImproperlyConfigured as error:
         return [checks.Error(str(error), id="holdfast.E001")]
     return []
+
+
+def check_atomic_requests(**_: object) -> list[checks.CheckMessage]:
+    """No transaction encloses the views, and with them their locks."""
+    return [
+        checks.Warning(
+            f"The database {alias!r} has ATOMIC_REQUESTS: a view releases its locks before the commit.",
+            hint=f"{REMEDY}. Then add holdfast.W002 to SILENCED_SYSTEM_CHECKS.",
+            id="holdfast.W002",
+        )
+        for alias, database in settings.DATABASES.items()
+        if database.get("ATOMIC_REQUESTS")
+    ]
 
 
 def check_cluster(**_: object) -> list[checks.CheckMessage]:

@@ -1,0 +1,131 @@
+"""What one acquire has got. Reentrant acquires are several claims on one hold, and the last one releases it."""
+
+from __future__ import annotations
+
+import _thread
+import asyncio
+import itertools
+import os
+import threading
+import warnings
+import weakref
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+
+from .._core.hold import Hold
+from .._core.target import Target
+from .._io.engine import Engine
+from .._io.log import log
+from .._io.runtime import Runtime
+from .place import Place
+from .waiting import Body, call_in_loop
+
+# Reentrant, because the garbage collector can end a block in the middle of any code. Nothing waits while it is held.
+mutex = _thread.RLock()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=mutex._at_fork_reinit)  # type: ignore[attr-defined]
+
+_numbers = itertools.count()
+
+
+class Claim:
+    """Guards and lock objects keep their claims alive. Everything else refers to them weakly."""
+
+    def __init__(self, kept: KeptHold, target: Target, place: Place, *, is_block: bool) -> None:
+        self.kept = kept
+        self.target = target
+        self.place = place
+        self.is_block = is_block
+        """Whether the end of a `with` releases it."""
+        self.guard: Callable[[], object] = lambda: None
+        """The guard that the caller got, while the caller keeps it."""
+        self.body: Body | None = None
+        self.number = next(_numbers)
+        kept.open_claims.append(self.number)
+
+    @property
+    def is_released(self) -> bool:
+        return self.kept.hold.is_releasing or self.number not in self.kept.open_claims
+
+    @property
+    def is_open(self) -> bool:
+        """True until its release begins, also after a loss."""
+        return not (self.is_released or self.kept.engine.is_inherited or self.kept.hold.is_detached)
+
+    @property
+    def is_held(self) -> bool:
+        return self.is_open and not self.kept.hold.lease.ending(self.kept.engine.now())
+
+    def reenter(self, target: Target, place: Place, *, is_block: bool) -> Claim | None:
+        """None if another claim is inside this one already: two tasks must not both enter their parent's lock."""
+        with mutex:
+            is_innermost = self.is_open and self.kept.open_claims[-1] == self.number
+            return Claim(self.kept, target, place, is_block=is_block) if is_innermost else None
+
+    def close(self) -> bool:
+        """Returns whether no other claim needs the hold."""
+        with mutex:
+            self.kept.open_claims[:] = [it for it in self.kept.open_claims if it != self.number]
+            return not self.kept.open_claims
+
+
+class KeptHold:
+    """A hold that is renewed for as long as this object lives."""
+
+    def __init__(self, runtime: Runtime, target: Target, owner: str, session: KeptHold | None) -> None:
+        self.runtime = runtime
+        self.engine: Engine = runtime.engine()
+        self.open_claims: list[int] = []
+        self._session = session  # Keeps the session from being collected while its locks are in use.
+        target = replace(target, fields={**target.fields, "owner": owner})
+        self.hold: Hold = Hold(self.engine.core, target, session.hold if session else None)
+        self.listeners = LossListeners()
+        self.hold.on_loss = partial(_on_loss, self.engine, weakref.ref(self.hold), self.listeners)
+        self.engine.track(self.hold)
+        self.finalizer = weakref.finalize(self, _on_collected, self.engine, self.hold)
+        self.finalizer.atexit = False
+
+
+class LossListeners:
+    """Who learns of a loss. The engine refers to them, so they do not refer to the claims."""
+
+    def __init__(self) -> None:
+        self.event = threading.Event()
+        self.loop_events: dict[asyncio.AbstractEventLoop, asyncio.Event] = {}
+        self.bodies: dict[weakref.ref[Body], asyncio.AbstractEventLoop] = {}
+
+    def notify(self, *, cancels: bool) -> None:
+        self.event.set()
+        for loop, event in self.loop_events.copy().items():
+            call_in_loop(loop, event.set)
+        for body, loop in self.bodies.copy().items() if cancels else ():
+            call_in_loop(loop, partial(_cancel, body))
+
+
+def _cancel(reference: weakref.ref[Body]) -> None:
+    if body := reference():
+        body.cancel()
+
+
+def _on_loss(engine: Engine, reference: weakref.ref[Hold], listeners: LossListeners) -> None:
+    hold = reference()
+    # The program has closed the client itself, and a session speaks for its locks.
+    if hold and (reason := hold.loss(engine.now())) and reason not in ("closed", "session"):
+        engine.log.warning(str(hold.error(reason)))
+    listeners.notify(cancels=not (hold and hold.is_releasing))
+
+
+def _on_collected(engine: Engine, hold: Hold) -> None:
+    """The work may continue without its guard, so the lock is not released."""
+    if engine.is_inherited or hold.session or hold.is_releasing or hold.lease.ending(engine.now()):
+        return
+    engine.post(lambda: hold.lease.end("dropped"))
+    if not hold.is_granted:
+        return
+    message = (
+        f"the guard of {hold.target.label} was collected without a release; its lease will run out. "
+        "Use `with`, or keep the lock object or its guard"
+    )
+    log.warning("%s", message)  # Python hides a ResourceWarning by default.
+    warnings.warn(message, ResourceWarning, stacklevel=1)

@@ -1,0 +1,147 @@
+"""The claims that enclose a call. They decide on its default owner, on reentry, and on a wait for itself."""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+import math
+import os
+import socket
+import threading
+import weakref
+from contextvars import ContextVar
+
+from .._core.target import Target
+from .._core.wire import Json
+from .._io import threads
+from .._io.log import log
+from .._io.runtime import Runtime
+from ..errors import Deadlock, NestedWait
+from .claim import Claim
+from .place import Place
+
+# Each acquire reads them all, so a context remembers only its oldest claims and the newest.
+_REMEMBERED_MAX = 64
+
+# An open claim stays here until a later one replaces the tuple: its block may end in another context.
+_claims: ContextVar[tuple[weakref.ref[Claim], ...]] = ContextVar("holdfast.claims", default=())
+_loop_thread = threading.local()
+_parties = itertools.count(1)
+
+
+def remember(claim: Claim) -> None:
+    """Makes the claim enclose what follows in this context."""
+    earlier = [it for it in in_context() if it is not claim and (it.is_block or it.is_held)]
+    _claims.set(tuple(map(weakref.ref, [*earlier[: _REMEMBERED_MAX - 1], claim])))
+    if claim.is_block and claim.place.task:
+        _blocks_of_tasks().add(claim)
+
+
+def in_context() -> list[Claim]:
+    """The open claims of this context, the outermost first."""
+    return [claim for reference in _claims.get() if (claim := reference()) and claim.is_open]
+
+
+def default_owner(runtime: Runtime, target: Target, place: Place) -> str:
+    """The service's deadlock search takes one owner for one party: a lock and those that are taken inside it."""
+    if runtime.settings.owner:
+        return runtime.settings.owner
+    process = runtime.settings.process_label or f"{socket.gethostname()}:{os.getpid()}"
+    if target.kind == "election" or (threads.is_main() and not place.task):
+        return process
+    if target.token:  # Whoever repeats the attempt must name the same owner.
+        return f"{process}/attempt-{hashlib.sha256(target.token.encode()).hexdigest()[:8]}"
+    for outer in in_context():
+        if outer.is_held and outer.place.worker is place.worker and outer.kept.hold.owner.startswith(f"{process}/"):
+            return outer.kept.hold.owner
+    return f"{process}/{'task' if place.task else 'thread'}-{next(_parties)}"
+
+
+def reenter(runtime: Runtime, target: Target, place: Place, *, is_block: bool) -> Claim | None:
+    """Joins an enclosing hold that has all that is asked for."""
+    for outer in reversed(_rivals(in_context(), runtime, target)):
+        held = outer.kept.hold.target.shares
+        covers = all(name in held and _covers(held[name], share) for name, share in target.shares.items())
+        if covers and outer.place.waits_for(place) and (claim := outer.reenter(target, place, is_block=is_block)):
+            return claim
+    return None
+
+
+def refuse_wait_for_itself(runtime: Runtime, target: Target, place: Place, *, blocks_thread: bool) -> None:
+    """Raises `Deadlock` if the lock is held by code that cannot end before this wait does."""
+    if not target.wait:
+        return
+    blocks = [it for it in _rivals(in_context(), runtime, target) if _is_scoped(it) and it.place.waits_for(place)]
+    if blocker := _blocker(blocks, runtime, target):
+        remedy = "pass reentrant=True, or leave the inner lock out"
+        raise _deadlock(target, *blocker, f"an enclosing block, so this wait would never end; {remedy}")
+    in_loop = list(_blocks_of_tasks()) if blocks_thread and place.task else []
+    if blocker := _blocker(_rivals(in_loop, runtime, target), runtime, target):
+        raise _deadlock(target, *blocker, "a task of the event loop that this wait would block; use `locks.aio`")
+
+
+def warn_of_own_guard(runtime: Runtime, target: Target, place: Place) -> None:
+    """The caller may have given a guard of `acquire()` to another thread, so this wait is not refused."""
+    if target.wait == math.inf:
+        own = [it for it in _rivals(in_context(), runtime, target) if it.place.worker is place.worker]
+        if (blocker := _blocker(own, runtime, target)) and "permits" not in target.shares[blocker[0]]:
+            log.warning("waiting without a limit for lock %r, which this caller has acquired itself", blocker[0])
+
+
+def _blocks_of_tasks() -> weakref.WeakSet[Claim]:
+    blocks: weakref.WeakSet[Claim] = vars(_loop_thread).setdefault("blocks", weakref.WeakSet())
+    return blocks
+
+
+def _rivals(claims: list[Claim], runtime: Runtime, target: Target) -> list[Claim]:
+    """Those on one of the same locks. Two clients with the same endpoints speak to the same cluster."""
+    return [
+        claim
+        for claim in claims
+        if not target.shares.keys().isdisjoint(claim.kept.hold.target.shares)
+        and set(claim.kept.runtime.settings.config.endpoints) == set(runtime.settings.config.endpoints)
+    ]
+
+
+def _is_scoped(claim: Claim) -> bool:
+    """Others may release a guard that the caller has kept, and permits, as with a semaphore."""
+    return claim.is_block or not (claim.guard() or any("permits" in it for it in claim.target.shares.values()))
+
+
+def _covers(held: Json, wanted: Json) -> bool:
+    if "permits" in held and "permits" in wanted:
+        return bool(held["permits"] >= wanted["permits"])
+    return held == wanted or (not held and "permits" not in wanted)
+
+
+def _blocker(claims: list[Claim], runtime: Runtime, target: Target) -> tuple[str, Claim] | None:
+    """A lock that these claims alone keep from being granted, and one of its claims."""
+    claims = [it for it in claims if it.is_held and _outlasts_wait(it, runtime, target)]
+    for name, wanted in target.shares.items():
+        holds = {it.kept.hold: it for it in claims if name in it.kept.hold.target.shares}
+        if holds and _leaves_no_room([hold.target.shares[name] for hold in holds], wanted, target):
+            return name, next(iter(holds.values()))
+    return None
+
+
+def _outlasts_wait(claim: Claim, runtime: Runtime, target: Target) -> bool:
+    """Another client or owner in the same block plays a rival, as in tests. Its wait runs out if it has a limit."""
+    is_same_party = claim.kept.runtime is runtime and claim.target.fields.get("owner") == target.fields.get("owner")
+    return "max_hold_ms" not in claim.kept.hold.target.fields and (is_same_party or target.wait == math.inf)
+
+
+def _leaves_no_room(held: list[Json], wanted: Json, target: Target) -> bool:
+    if any(it.get("limit") != wanted.get("limit") for it in held) or target.any_limit:
+        return False  # The service answers a conflict of limits at once.
+    if "permits" in wanted:
+        return bool(sum(it["permits"] for it in (*held, wanted)) > wanted["limit"])
+    return not all(it.get("mode") == "shared" for it in (*held, wanted))
+
+
+def _deadlock(target: Target, name: str, claim: Claim, where: str) -> Deadlock:
+    hold = claim.kept.hold
+    left_ms = int(max(hold.lease.deadline() - claim.kept.engine.now(), 0) * 1000)
+    holder = {"owner": hold.owner, "fence": hold.grant.fences[name], "expires_in_ms": left_ms}
+    problem = {"code": "deadlock", "cycle": [name], "name": name, "holder": holder}
+    kind = Deadlock if target.wait == math.inf else NestedWait
+    return kind(f"lock {name!r} is held by {hold.owner!r} (fence {holder['fence']}) in {where}", problem)

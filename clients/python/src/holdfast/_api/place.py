@@ -1,0 +1,142 @@
+"""Where in the program a call is made. A thread does not tell: unrelated requests share the threads of a pool."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import sys
+import threading
+import time
+import weakref
+from collections.abc import Iterator
+from contextvars import ContextVar
+from dataclasses import dataclass
+from types import FrameType
+from typing import Any
+
+from .waiting import current_task
+
+_GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
+_FORWARDERS = {"__enter__", "__exit__", "__aenter__", "__aexit__", "acquire", "release"}
+_THREAD_CALLERS = {"asyncio.threads", "anyio.to_thread", "asgiref.sync"}
+
+
+@dataclass(eq=False)
+class Worker:
+    """A task, or else what one thread does in one context and one job of a pool."""
+
+    thread: int
+    task: weakref.ref[asyncio.Task[Any]] | None
+    pool_job: weakref.ref[Any] | None
+
+
+_worker: ContextVar[Worker] = ContextVar("holdfast.worker")
+
+
+class Place:
+    """It refers to frames, tasks and jobs only weakly, so that it keeps no abandoned generator alive."""
+
+    def __init__(self) -> None:
+        frames, task = list(caller_frames()), current_task()
+        worker = Worker(threading.get_ident(), weakref.ref(task) if task else None, None if task else _pool_job(frames))
+        known = self._inherited = _worker.get(worker)
+        self.worker = known if vars(known) == vars(worker) else worker
+        own = [it for it in frames if _module(it) != "contextlib" and it.f_code.co_name not in _FORWARDERS]
+        suspendable = next((it for it in own if it.f_code.co_flags & (_GENERATOR | inspect.CO_COROUTINE)), None)
+        self.generator = (id(suspendable), suspendable.f_code) if suspendable and _is_generator(suspendable) else None
+        """Names the innermost generator, which may continue on another thread and in another context."""
+        user = next((it for it in own if not (_is_generator(it) and _module(it.f_back) == "contextlib")), None)
+        self.may_be_abandoned = bool(user and _is_generator(user))
+        """Whether the call is part of a generator whose consumer may stop without closing it."""
+
+    @classmethod
+    def of_acquire(cls) -> Place:
+        """Later places of the same worker will have the same `worker` object."""
+        place = cls()
+        _worker.set(place.worker)
+        return place
+
+    @property
+    def task(self) -> asyncio.Task[Any] | None:
+        return self.worker.task() if self.worker.task else None
+
+    def helps(self, caller: Place) -> bool:
+        """Whether this was a task that the caller started and that has ended, as `asyncio.wait_for` makes one."""
+        has_ended = self.worker.task is not None and (not self.task or self.task.done())
+        return has_ended and self._inherited is caller.worker
+
+    def waits_for(self, inner: Place) -> bool:
+        """Whether the code here can go on only after `inner`, which runs in this context or in a copy of it."""
+        outer, is_same_thread = self.worker, self.worker.thread == inner.worker.thread
+        if not outer.task:
+            if is_same_thread:
+                return outer.pool_job == inner.worker.pool_job or bool(inner.task)
+            # A thread gets a context from a caller that waits for it, unless Python gives one to every thread.
+            return not getattr(sys.flags, "thread_inherit_context", False)
+        if not (task := self.task):
+            return False
+        # Every task and callback inherits a context, also one that runs in the background.
+        if is_same_thread:
+            return any(it is inner.task for it in _awaited_tasks(task))
+        _let_suspend(task)
+        return any(_module(frame) in _THREAD_CALLERS for it in _awaited_tasks(task) for frame in _await_chain(it))
+
+
+def caller_frames() -> Iterator[FrameType]:
+    """The stack without this package, the innermost frame first."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame:
+        if not _module(frame).startswith("holdfast."):
+            yield frame
+        frame = frame.f_back
+
+
+def _module(frame: FrameType | None) -> str:
+    return str(frame.f_globals.get("__name__")) if frame else ""
+
+
+def _is_generator(frame: FrameType) -> bool:
+    return bool(frame.f_code.co_flags & _GENERATOR)
+
+
+def _pool_job(frames: list[FrameType]) -> weakref.ref[Any] | None:
+    """The jobs of a `ThreadPoolExecutor` follow each other in one context."""
+    for frame in frames:
+        if frame.f_code.co_name == "run" and _module(frame) == "concurrent.futures.thread":
+            return weakref.ref(frame.f_locals["self"])
+    return None
+
+
+def _awaited_tasks(future: Any) -> Iterator[asyncio.Task[Any]]:
+    """A task, and those that it awaits directly, in `gather` or at the end of a task group.
+
+    asyncio has no public way to ask. Where these attributes are missing, a nested wait is not recognized.
+    """
+    seen, pending = set(), [future]
+    while pending:
+        future = pending.pop()
+        if future is None or future in seen or future.done():
+            continue
+        seen.add(future)
+        pending += [getattr(future, "_fut_waiter", None), *getattr(future, "_children", ())]
+        if isinstance(future, asyncio.Task):
+            yield future
+            for frame in _await_chain(future):
+                if frame.f_code.co_name in ("__aexit__", "_aexit"):
+                    group = frame.f_locals.get("self")
+                    pending += list(getattr(group, "_tasks", ())) if type(group).__name__ == "TaskGroup" else ()
+
+
+def _await_chain(task: asyncio.Task[Any]) -> Iterator[FrameType]:
+    coroutine: Any = task.get_coro()
+    while frame := getattr(coroutine, "cr_frame", None):
+        yield frame
+        coroutine = coroutine.cr_await
+
+
+def _let_suspend(task: asyncio.Task[Any]) -> None:
+    """A task that has just handed a call to this thread needs a moment to reach its `await`."""
+    for _ in range(1000):
+        if not getattr(task.get_coro(), "cr_running", False):
+            return
+        time.sleep(0.001)

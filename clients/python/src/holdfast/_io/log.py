@@ -1,0 +1,56 @@
+"""The package's logger, and a way to it for the engine, whose renewals a slow handler must not delay."""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+
+from . import threads
+
+log = logging.getLogger("holdfast")
+
+_PENDING_MAX = 10_000
+_HANDLER_WAIT = 0.05
+
+
+class BackgroundLog:
+    """Calls the handlers on a thread that lives while there are records."""
+
+    def __init__(self) -> None:
+        self._pending: deque[tuple[int, str, Callable[[], object]]] = deque(maxlen=_PENDING_MAX)
+        self._writing = threads.new_mutex()
+
+    def debug(self, message: str) -> None:
+        self._add(logging.DEBUG, message)
+
+    def warning(self, message: str) -> None:
+        """Gives the handlers a moment, so that the line comes before whatever the program does about it."""
+        on_written, wait = threads.new_signal()
+        if self._add(logging.WARNING, message, on_written):
+            wait(_HANDLER_WAIT)
+
+    def _add(self, level: int, message: str, on_written: Callable[[], object] = lambda: None) -> bool:
+        """Returns whether it has started the thread."""
+        if not log.isEnabledFor(level):
+            return False
+        self._pending.append((level, message, on_written))
+        if not self._writing.acquire(blocking=False):
+            return False
+        try:
+            threads.start("holdfast-log", self._write)
+        except RuntimeError:  # The interpreter is exiting, or has no room for a thread.
+            self._write()
+        return True
+
+    def _write(self) -> None:
+        while True:
+            while self._pending:
+                level, message, on_written = self._pending.popleft()
+                with suppress(Exception):
+                    log.log(level, "%s", message)
+                on_written()
+            self._writing.release()
+            if not self._pending or not self._writing.acquire(blocking=False):
+                return

@@ -1,0 +1,258 @@
+"""The rules of locking, in the simplest form that gives a client the answers of a cluster."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from .._core.wire import Json
+
+# A cluster's fences do not fit into 32 bits either.
+_FIRST_FENCE = 1 << 48
+
+
+class Rejection(Exception):
+    """The rules say no. The arguments are the fields of the answer."""
+
+    def __init__(self, code: str, **fields: object) -> None:
+        super().__init__(code)
+        self.problem: Json = {"status": 409, "code": code, "detail": "Refused in memory.", **fields}
+
+
+@dataclass(eq=False)
+class Session:
+    id: str
+    token: str
+    owner: str
+    ttl_ms: int
+    expires_at: float
+    forced: list[Json] = field(default_factory=list)
+    is_over: bool = False
+
+
+@dataclass(eq=False)
+class Attempt:
+    """A token at one lock: first in the queue, then a hold, then ended. `request` has the fields of its acquire."""
+
+    name: str
+    token: str
+    request: Json
+    since: float
+    session: Session | None = None
+    fence: int = 0
+    slots: list[int] = field(default_factory=list)
+    metadata: object = None
+    expires_at: float = math.inf
+    min_hold_end: float = 0
+    is_releasing: bool = False
+    rejection: Rejection | None = None
+    """The answer to its token after its end."""
+
+    @property
+    def is_rival(self) -> bool:
+        """Whether `make_busy` has made it."""
+        return not self.token
+
+    @property
+    def mode(self) -> str:
+        return "permits" if self.permits else str(self.request.get("mode", "exclusive"))
+
+    @property
+    def permits(self) -> int:
+        return int(self.request.get("permits", 0))
+
+    @property
+    def ttl_ms(self) -> int:
+        return self.session.ttl_ms if self.session else int(self.request.get("ttl_ms", 30_000))
+
+    @property
+    def max_hold_end(self) -> float:
+        return self.since + float(self.request.get("max_hold_ms", math.inf)) / 1000
+
+
+class Table:
+    """All locks and sessions. `tick` reads the clock, ends what is over and serves the queues."""
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self.now = clock()
+        self.is_reachable = True
+        self.attempts: dict[tuple[str, str], Attempt] = {}
+        self.held: list[Attempt] = []
+        self.queue: list[Attempt] = []
+        self.sessions: dict[str, Session] = {}
+        self.limits: dict[str, int | None] = {}
+        self.events: list[Json] = []
+        self.history: list[Json] = []
+        self._clock = clock
+        self._fences = itertools.count(_FIRST_FENCE)
+        self._delay_ends: dict[str, float] = {}
+        self._runs: dict[str, tuple[Attempt, float]] = {}
+
+    def holders(self, name: str) -> list[Attempt]:
+        return [it for it in self.held if it.name == name]
+
+    def waiters(self, name: str) -> list[Attempt]:
+        return [it for it in self.queue if it.name == name]
+
+    def ms_until(self, time: float) -> int:
+        return math.ceil(max(time - self.now, 0) * 1000)
+
+    def ms_since(self, time: float) -> int:
+        return int((self.now - time) * 1000)
+
+    def delay_ms(self, name: str) -> int | None:
+        return self.ms_until(self._delay_ends.get(name, 0)) or None
+
+    def tick(self) -> None:
+        self.now = self._clock()
+        for session in self.sessions.values():
+            if not session.is_over and session.expires_at <= self.now:
+                self.end_session(session, "expired")
+        for hold in self.held.copy():
+            if hold.is_releasing and hold.min_hold_end <= self.now:
+                self.end(hold, "released")
+            elif not hold.is_releasing and min(hold.expires_at, hold.max_hold_end) <= self.now:
+                self.end(hold, "expired")
+        for token in dict.fromkeys(it.token for it in self.queue):
+            call = [it for it in self.queue if it.token == token]
+            if done := self._completed_run(call[0]):
+                self.leave(call[0], "already_done", done)
+            elif not self._obstacle(call):
+                for waiter in call:
+                    self.queue.remove(waiter)
+                    self.grant(waiter)
+
+    def skip(self, span: float) -> None:
+        self._delay_ends = {name: end - span for name, end in self._delay_ends.items()}
+        self._runs = {name: (run, end - span) for name, (run, end) in self._runs.items()}
+        for hold in self.held:
+            hold.min_hold_end -= span
+
+    def begin(self, call: list[Attempt], *, may_wait: bool) -> None:
+        """Grants all locks of a call, or puts it into their queues."""
+        if done := self._completed_run(call[0]):
+            raise done
+        for it in call:
+            is_used = any(not other.is_rival for other in self.holders(it.name) + self.waiters(it.name))
+            if is_used and self.limits[it.name] != it.request.get("limit"):
+                raise Rejection("limit_conflict", name=it.name, limit=self.limits[it.name])
+            self.limits[it.name] = it.request.get("limit")
+        obstacle = self._obstacle(call)
+        if obstacle and not may_wait:
+            raise self.busy("held", obstacle.name)
+        if obstacle and (cycle := self._cycle(obstacle, obstacle.request["owner"], [])):
+            raise Rejection("deadlock", cycle=cycle)
+        for it in call:
+            self.attempts[it.name, it.token] = it
+            if obstacle:
+                self.queue.append(it)
+                self.emit("queued", it)
+            else:
+                self.grant(it)
+
+    def time_out(self, call: list[Attempt]) -> Rejection:
+        name = (self._obstacle(call) or call[0]).name
+        for waiter in call:
+            self.leave(waiter, "wait_timeout", None)
+        return self.busy("wait_timeout", name)
+
+    def busy(self, code: str, name: str) -> Rejection:
+        holder = next(map(self.summary, self.holders(name)), None)
+        queue_length = len(self.waiters(name))
+        return Rejection(code, name=name, holder=holder, queue_length=queue_length, delay_ms=self.delay_ms(name))
+
+    def summary(self, hold: Attempt) -> Json:
+        expires_at = hold.session.expires_at if hold.session else min(hold.expires_at, self.now + hold.ttl_ms / 1000)
+        return {"owner": hold.request["owner"], "fence": hold.fence, "expires_in_ms": self.ms_until(expires_at)}
+
+    def grant(self, attempt: Attempt) -> None:
+        taken = {slot for it in self.holders(attempt.name) for slot in it.slots}
+        attempt.slots = list(itertools.islice((it for it in itertools.count() if it not in taken), attempt.permits))
+        attempt.fence, attempt.since = next(self._fences), self.now
+        attempt.metadata = attempt.request.get("value", attempt.request.get("metadata", {}))
+        attempt.min_hold_end = self.now + attempt.request.get("min_hold_ms", 0) / 1000
+        self.renew(attempt)
+        self.held.append(attempt)
+        self.emit("acquired", attempt, ttl_ms=attempt.ttl_ms, metadata=attempt.metadata, slots=attempt.slots)
+
+    def renew(self, hold: Attempt) -> None:
+        if not hold.session and not hold.is_rival:
+            hold.expires_at = self.now + hold.ttl_ms / 1000
+
+    def release(self, attempt: Attempt, *, done: bool) -> None:
+        if attempt in self.queue:
+            self.leave(attempt, "released", Rejection("lease_released"))
+            return
+        if done and "once" in attempt.request:
+            self._runs[attempt.name] = attempt, attempt.since + attempt.request["once"]["period_ms"] / 1000
+        attempt.is_releasing, attempt.rejection = True, Rejection("lease_released")
+        if attempt.min_hold_end <= self.now:
+            self.end(attempt, "released")
+
+    def leave(self, waiter: Attempt, cause: str, rejection: Rejection | None) -> None:
+        """Without a rejection, the token may ask again."""
+        self.queue.remove(waiter)
+        self.emit("left", waiter, cause=cause)
+        waiter.rejection = rejection
+        if not rejection:
+            del self.attempts[waiter.name, waiter.token]
+
+    def end(self, hold: Attempt, kind: str, cause: str | None = None, **operator: object) -> None:
+        self.held.remove(hold)
+        hold.rejection = Rejection("lease_released" if kind == "handed_over" else f"lease_{kind}")
+        if kind in ("expired", "forced"):
+            delay_end = self.now + hold.request.get("delay_ms", 0) / 1000
+            self._delay_ends[hold.name] = max(self._delay_ends.get(hold.name, 0), delay_end)
+        if kind == "forced" and hold.session:
+            hold.session.forced.append({"name": hold.name, "fence": hold.fence})
+        self.emit(kind, hold, cause=cause or kind, held_ms=self.ms_since(hold.since), **operator)
+        self.history.append({**self.events[-1], "ended": cause or kind})
+
+    def end_session(self, session: Session, kind: str) -> None:
+        session.is_over = True
+        cause = "session_expired" if kind == "expired" else "session_ended"
+        for waiter in [it for it in self.queue if it.session is session]:
+            self.leave(waiter, cause, Rejection("session_expired"))
+        for hold in [it for it in self.held if it.session is session and not it.is_releasing]:
+            self.end(hold, kind, cause)
+
+    def emit(self, kind: str, attempt: Attempt, **fields: object) -> None:
+        event = {"event": kind, "seq": len(self.events) + 1, "name": attempt.name, "owner": attempt.request["owner"]}
+        share = {"fence": attempt.fence or None, "mode": attempt.mode, "permits": attempt.permits or None}
+        self.events.append({**event, **share, **fields})
+
+    def _completed_run(self, attempt: Attempt) -> Rejection | None:
+        run, period_end = self._runs.get(attempt.name, (attempt, -math.inf))
+        if "once" not in attempt.request or period_end <= self.now:
+            return None
+        next_in_ms = self.ms_until(period_end)
+        return Rejection("already_done", owner=run.request["owner"], fence=run.fence, next_in_ms=next_in_ms)
+
+    def _cycle(self, waiter: Attempt, owner: str, path: list[str]) -> list[str] | None:
+        """The locks by which this wait leads, over other owners, back to `owner`."""
+        if waiter.permits or waiter.name in path:
+            return None
+        for holder in self.holders(waiter.name):
+            if holder.request["owner"] == owner and path:
+                return [*path, waiter.name]
+            for it in self.queue:
+                is_next = it.request["owner"] == holder.request["owner"] != owner
+                if is_next and (cycle := self._cycle(it, owner, [*path, waiter.name])):
+                    return cycle
+        return None
+
+    def _obstacle(self, call: list[Attempt]) -> Attempt | None:
+        """The first lock of the call that has no room for it, or an earlier waiter."""
+        for it in call:
+            holders = self.holders(it.name)
+            if any(holder.is_rival for holder in holders):
+                has_room = False
+            elif it.permits:
+                has_room = sum(other.permits for other in (*holders, it)) <= (self.limits[it.name] or 0)
+            else:
+                has_room = all(holder.mode == it.mode == "shared" for holder in holders)
+            if not has_room or self.delay_ms(it.name) or self.waiters(it.name)[:1] not in ([], [it]):
+                return it
+        return None

@@ -1,0 +1,72 @@
+"""Answers the engine's exchanges from the table, on the engine's thread."""
+
+from __future__ import annotations
+
+import json
+import math
+import queue
+from contextlib import suppress
+
+from .._core.wire import Exchange, Failure
+from ._routes import Call
+from ._table import Rejection, Table
+
+# While a call waits, the table's leases and the end of the wait are checked this often.
+_TICK = 0.02
+
+
+class MemoryTransport:
+    """What `Transport` is for a cluster."""
+
+    def __init__(self, table: Table) -> None:
+        self._table = table
+        self._calls: dict[Exchange, Call] = {}
+        self._wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
+
+    def wake(self) -> None:
+        self._wakes.put(None)
+
+    def enqueue(self, exchange: Exchange) -> None:
+        self._table.tick()
+        self._calls[exchange] = Call(self._table, exchange.request)
+
+    def dispatch(self) -> None:
+        table = self._table
+        table.tick()
+        for exchange, call in self._calls.items():
+            if not table.is_reachable:
+                exchange.fail(Failure("the test has made it unreachable", may_have_happened=False, permanent=True))
+            elif not exchange.done:
+                (self._stream if call.route == "GET events" else self._answer)(exchange, call)
+        self._calls = {exchange: call for exchange, call in self._calls.items() if not exchange.done}
+
+    def poll(self, timeout: float | None) -> None:
+        if self._calls:
+            timeout = min(_TICK, math.inf if timeout is None else timeout)
+        with suppress(queue.Empty):
+            self._wakes.get(timeout=timeout)
+
+    def close(self) -> None:
+        self._calls.clear()
+
+    def _answer(self, exchange: Exchange, call: Call) -> None:
+        try:
+            status, answer = 200, call.answer()
+        except Rejection as rejection:
+            status, answer = 409, rejection.problem
+        if answer is not None:
+            exchange.receive_head(status, {})
+            exchange.receive_data(json.dumps(answer).encode())
+            exchange.fire()
+            self._table.tick()
+
+    def _stream(self, exchange: Exchange, call: Call) -> None:
+        events, fields = self._table.events, call.fields
+        since, fields["since"] = int(fields.get("since", len(events))), len(events)
+        if not exchange.status:
+            exchange.receive_head(200, {"content-type": "text/event-stream", "holdfast-seq": str(since)})
+        for event in events[since:]:
+            if event["name"] == call.name or (not call.name and event["name"].startswith(fields.get("prefix", ""))):
+                exchange.receive_data(
+                    f"event: {event['event']}\nid: {event['seq']}\ndata: {json.dumps(event)}\n\n".encode()
+                )

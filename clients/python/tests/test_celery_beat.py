@@ -1,0 +1,48 @@
+"""`LeaderScheduler` around Celery's own scheduler, when the lead ends in the middle of a tick."""
+
+from datetime import timedelta
+
+import pytest
+from celery import Celery
+from celery.beat import PersistentScheduler
+
+from holdfast.celery import LeaderScheduler
+from support import HOUR
+
+
+@pytest.mark.parametrize("step", ["is_due", "producer", "reserve"])
+def test_a_due_run_is_sent_once_although_the_lead_ends_during_its_tick(fake_locks, tmp_path, step):
+    sent, losses = [], [step]
+
+    def reach(reached):
+        if reached in losses:
+            losses.clear()
+            fake_locks.lose("beat")
+
+    class Scheduler(PersistentScheduler):
+        def is_due(self, entry):
+            reach("is_due")
+            return super().is_due(entry)
+
+        @property
+        def producer(self):
+            reach("producer")
+
+        def reserve(self, entry):
+            reach("reserve")
+            return super().reserve(entry)
+
+        def apply_async(self, entry, **_):
+            sent.append((entry.name, bool(fake_locks.leader("beat"))))
+
+    app = Celery(broker="memory://", set_as_current=False)
+    app.conf.update(holdfast_beat_name="beat", holdfast_beat_scheduler=Scheduler, timezone="UTC", result_expires=None)
+    app.conf.beat_schedule = {
+        "hourly": {"task": "report", "schedule": HOUR, "last_run_at": app.now() - timedelta(hours=2)}
+    }
+    beat = LeaderScheduler(app, schedule_filename=str(tmp_path / "schedule"))
+    for _ in range(4):
+        beat.tick()
+    beat.close()
+    assert not losses
+    assert sent == [("hourly", step != "reserve")]

@@ -1,0 +1,214 @@
+"""Locks inside locks: a wait for one's own hold, reentry, and who counts as one party."""
+
+import asyncio
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import anyio
+import pytest
+from asgiref.sync import sync_to_async
+
+import holdfast
+from support import HOUR, PATIENCE, eventually, in_loop, is_free
+
+
+@pytest.fixture
+def locks(contract_locks):
+    return contract_locks
+
+
+def enter(lock):
+    with lock as held:
+        return held.fence
+
+
+async def enter_async(lock):
+    async with lock as held:
+        await asyncio.sleep(0)
+        return held.fence
+
+
+@pytest.mark.parametrize("wait", [None, HOUR])
+@pytest.mark.parametrize(
+    ("outer", "inner"),
+    [({}, {}), ({}, {"shared": True}), ({"shared": True}, {}), ({"permits": (2, 3)}, {"permits": (2, 3)})],
+)
+def test_a_wait_for_an_enclosing_block_is_a_deadlock(locks, name, outer, inner, wait):
+    with locks.lock(name, **outer) as held:
+        with pytest.raises(holdfast.Deadlock, match="reentrant=True") as deadlock:
+            enter(locks.lock(name, wait=wait, **inner))
+        assert deadlock.value.cycle == [name]
+        assert isinstance(deadlock.value, holdfast.WaitTimeout) == bool(wait)
+        assert locks.check_fence(name, held.fence)
+    enter(locks.lock(name, wait=wait, **inner))
+
+
+@pytest.mark.parametrize("share", [{"shared": True}, {"permits": (1, 2)}])
+def test_a_nested_wait_that_has_room_is_granted(locks, name, share):
+    with locks.lock(name, **share):
+        enter(locks.lock(name, wait=None, **share))
+
+
+def test_every_way_of_holding_encloses(locks, name):
+    @contextmanager
+    def helper():
+        with locks.lock(name):
+            yield
+
+    @contextmanager
+    def by_hand():
+        lock = locks.lock(name)
+        lock.acquire()
+        yield
+        lock.release()
+
+    for outer in (helper, by_hand, lambda: locks.try_lock(name), lambda: locks.lock_many([name, f"{name}/2"])):
+        with outer(), pytest.raises(holdfast.Deadlock):
+            locks.locked(name, wait=None)(pytest.fail)()
+
+
+def test_a_second_client_of_the_cluster_is_enclosed_too(real_locks, endpoints, name):
+    with real_locks.lock(name), holdfast.Client(endpoints) as other, pytest.raises(holdfast.Deadlock):
+        enter(other.lock(name, wait=None))
+
+
+def test_a_wait_for_a_guard_that_may_have_been_passed_on_is_logged(locks, name, caplog):
+    held = locks.lock(name).acquire()
+    enter(locks.lock(name, wait=None, on_wait=lambda _: held.release()))
+    assert "has acquired itself" in caplog.text
+
+
+def test_jobs_on_one_thread_of_a_pool_are_different_parties(locks, name):
+    def dependency():
+        with locks.lock(name, wait=None) as held:
+            yield held.owner
+
+    first, second = dependency(), dependency()
+    with ThreadPoolExecutor(1) as pool:
+        owner = pool.submit(next, first).result()
+        waiting = pool.submit(next, second)
+        eventually(lambda: locks.get(name).queue or waiting.done())
+        first.close()
+        assert waiting.result() != owner
+    second.close()
+
+
+async def in_task_group(call):
+    async with anyio.create_task_group() as group:
+        group.start_soon(call)
+
+
+async def awaited_later(call):
+    task = asyncio.create_task(call())
+    await asyncio.sleep(0.05)
+    await task
+
+
+async def in_asyncio_task_group(call):
+    if sys.version_info < (3, 11):
+        pytest.skip("asyncio has no task groups")
+    async with asyncio.TaskGroup() as group:
+        group.create_task(call())
+
+
+@pytest.mark.parametrize(
+    "run",
+    [lambda call: call(), lambda call: asyncio.gather(call()), awaited_later, in_task_group, in_asyncio_task_group],
+)
+@in_loop
+async def test_a_task_that_the_block_awaits_is_enclosed(locks, name, run):
+    async def inner():
+        with pytest.raises(holdfast.Deadlock):
+            await enter_async(locks.aio.lock(name, wait=None))
+
+    async with locks.aio.lock(name):
+        await run(inner)
+
+
+@pytest.mark.parametrize("run", [asyncio.to_thread, anyio.to_thread.run_sync, lambda *it: sync_to_async(enter)(it[1])])
+@in_loop
+async def test_a_thread_that_the_block_awaits_is_enclosed(locks, name, run):
+    async with locks.aio.lock(name) as held:
+        with pytest.raises(holdfast.Deadlock):
+            await run(enter, locks.lock(name, wait=None))
+        assert await run(enter, locks.lock(name, reentrant=True)) == held.fence
+
+
+@pytest.mark.parametrize("reentrant", [False, True])
+@in_loop
+async def test_background_work_that_a_block_starts_waits_for_its_end(locks, name, reentrant):
+    options = {"wait": None, "reentrant": reentrant}
+    async with locks.aio.lock(name) as held:
+        calls = enter_async(locks.aio.lock(name, **options)), asyncio.to_thread(enter, locks.lock(name, **options))
+        background = asyncio.gather(*calls)
+        while (await locks.aio.get(name)).queue_length < 2 and not background.done():
+            await asyncio.sleep(0.02)
+    assert min(await background) > held.fence
+
+
+@in_loop
+async def test_a_blocking_wait_for_a_task_of_the_same_loop_is_a_deadlock(locks, name):
+    async def request(has_lock):
+        with locks.lock(name, wait=None):
+            has_lock.set()
+            await asyncio.sleep(PATIENCE)
+
+    first = asyncio.create_task(request(has_lock := asyncio.Event()))
+    await has_lock.wait()
+    with pytest.raises(holdfast.Deadlock, match=r"locks\.aio"):
+        await request(has_lock)
+    first.cancel()
+
+
+def test_reentry_uses_the_hold_and_the_last_to_leave_releases(locks, name, threads):
+    lock = locks.lock(name, reentrant=True)
+    with lock as outer:
+        with lock as inner:
+            assert inner.fence == outer.fence
+            inner.release()
+        assert outer.is_held and not inner.is_held
+        lock.acquire()
+        assert threads.submit(lock.acquire, blocking=False).result() is False
+    assert locks.check_fence(name, outer.fence)
+    lock.release()
+    assert is_free(locks, name)
+
+
+def test_a_reentrant_job_may_call_itself(locks, name):
+    @locks.locked(name, reentrant=True)
+    def count_down(number):
+        return {holdfast.current().fence, *(count_down(number - 1) if number else ())}
+
+    assert len(count_down(3)) == 1
+
+
+def test_reentry_grants_no_more_than_is_held(locks, name):
+    with locks.lock(name, shared=True), pytest.raises(holdfast.Deadlock):
+        enter(locks.lock(name, reentrant=True, wait=None))
+
+
+def test_reentry_into_a_lost_lock_raises_the_loss(locks, name, clock):
+    with pytest.raises(holdfast.LockLost), locks.lock(name, ttl=HOUR):
+        clock.jump(HOUR)
+        with locks.lock(name, reentrant=True):
+            pytest.fail("the body ran")
+
+
+@in_loop
+async def test_a_loss_cancels_a_reentered_block_once(locks, name, clock):
+    lock = locks.aio.lock(name, ttl=HOUR, reentrant=True)
+    with pytest.raises(holdfast.LockLost):
+        async with lock, lock:
+            clock.jump(HOUR)
+            await asyncio.sleep(PATIENCE)
+    await enter_async(locks.aio.lock(name, wait=None))
+
+
+@in_loop
+async def test_two_tasks_do_not_both_reenter_their_parents_lock(locks, name):
+    lock = locks.aio.lock(name, reentrant=True)
+    async with lock as held:
+        first, second = await asyncio.gather(enter_async(lock), enter_async(lock), return_exceptions=True)
+    assert first == held.fence
+    assert isinstance(second, holdfast.LockBusy)
