@@ -17,15 +17,15 @@ fail() {
 
 build() {
   say 'building'
-  cargo build --quiet --release --locked -p bench-peers -p holdfast
+  cargo build --quiet --profile dist --locked -p bench-peers -p holdfast
 }
 
-generator() { "${BENCH_GENERATOR:-$TARGET/release/bench-peers}" "$@"; }
+generator() { "${BENCH_GENERATOR:-$TARGET/dist/bench-peers}" "$@"; }
 
 # Sets HOLDFAST_BIN, and WORK to a folder that is removed at exit.
 prepare() {
   [[ -n ${HOLDFAST_BIN:-} && -n ${BENCH_GENERATOR:-} ]] || build
-  HOLDFAST_BIN=$(realpath -e "${HOLDFAST_BIN:-$TARGET/release/holdfast}")
+  HOLDFAST_BIN=$(realpath -e "${HOLDFAST_BIN:-$TARGET/dist/holdfast}")
   mkdir -p "$TARGET" "$CACHE"
   WORK=$(mktemp -d "$TARGET/bench.XXXXXX")
   trap 'rm -rf --one-file-system "$WORK"' EXIT

@@ -12,6 +12,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("holdfast-replica", &["holdfast-core", "holdfast-tls"]),
     (
         "holdfast-server",
+        &["holdfast-access", "holdfast-api", "holdfast-core", "holdfast-service", "holdfast-tls"],
+    ),
+    (
+        "holdfast-service",
         &["holdfast-access", "holdfast-api", "holdfast-core", "holdfast-replica", "holdfast-tls"],
     ),
     ("holdfast-client", &["holdfast-api", "holdfast-core", "holdfast-tls"]),

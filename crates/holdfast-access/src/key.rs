@@ -64,9 +64,7 @@ impl KeyHash {
         if scheme.eq_ignore_ascii_case(b"bearer") {
             Self::of_key(parameter)
         } else if scheme.eq_ignore_ascii_case(b"basic") && schemes == Schemes::BearerOrBasic {
-            let decoded = STANDARD.decode(parameter.trim_ascii()).ok()?;
-            let (_user, password) = split_once(&decoded, b':')?;
-            Self::of_key(password)
+            Self::of_key(&basic_password(parameter)?)
         } else {
             None
         }
@@ -94,6 +92,21 @@ impl KeyHash {
     fn of(key: &[u8]) -> Self {
         Self(Sha256::digest(key).into())
     }
+}
+
+/// Whether an `Authorization` header has a `Basic` password that is no API key. It is meant for somebody else, such as a
+/// proxy or Terraform's state server.
+pub fn is_foreign_password(value: &[u8]) -> bool {
+    let basic =
+        split_once(value.trim_ascii(), b' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"basic"));
+    basic
+        .and_then(|(_, parameter)| basic_password(parameter))
+        .is_some_and(|password| KeyHash::of_key(&password).is_none())
+}
+
+fn basic_password(parameter: &[u8]) -> Option<Vec<u8>> {
+    let decoded = STANDARD.decode(parameter.trim_ascii()).ok()?;
+    split_once(&decoded, b':').map(|(_user, password)| password.to_vec())
 }
 
 impl fmt::Display for KeyHash {

@@ -17,7 +17,7 @@ mod rules;
 pub use bucket::TokenBucket;
 pub use credentials::{Certificate, Credentials, Role};
 pub use diff::{Change, diff};
-pub use key::{ApiKey, KeyHash, Schemes};
+pub use key::{ApiKey, KeyHash, Schemes, is_foreign_password};
 pub use parse::{TEXT_LEN_MAX, TextError, check_caller_name, parse};
 pub use pattern::Pattern;
 pub use policy::{ANYBODY, Policy, Quotas, Right, Section};

@@ -2,3 +2,4 @@
 
 pub(crate) mod op;
 pub(crate) mod outcome;
+pub mod typed;

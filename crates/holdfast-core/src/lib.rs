@@ -27,6 +27,7 @@ mod views;
 
 pub use commands::op::{Acquire, AcquireMany, AcquireWithOptions, Batch, Op, Run, SessionRef};
 pub use commands::outcome::{Answer, Grant, HolderSummary, ManyGrant, Outcome, Rejection, SessionGrant};
+pub use commands::typed as command;
 pub use events::cause::Cause;
 pub use events::event::{Change, Event, EventKind, Intervention};
 pub use events::history::{EVENTS_KEPT, EventHistory};

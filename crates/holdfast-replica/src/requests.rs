@@ -19,8 +19,8 @@ pub(crate) mod watch;
 
 pub use crate::propose::error::{CallFailure, Unanswered};
 pub use access::AccessApplied;
-pub use acquire::Delivery;
-pub use calls::{Acquired, Attempt, Consistency, ManyAttempt, Released};
+pub use acquire::{Delivery, Started, Waiting};
+pub use calls::{Acquired, Attempt, Consistency, ManyAttempt};
 pub use cluster_status::{ClusterHealth, ClusterStatus, HealthStatus, Member, Role};
 pub use history::LockHistory;
 pub use readiness::{Check, CheckKind, Warning};

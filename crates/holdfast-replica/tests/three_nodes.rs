@@ -9,7 +9,9 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use holdfast_core::{AttemptKey, LockName, Metadata, Owner, Rejection, Share, Ttl, VersionRange, Wait};
+use holdfast_core::{
+    AttemptKey, LockName, Metadata, Owner, Rejection, Share, Ttl, VersionRange, Wait, command,
+};
 use holdfast_replica::backup::{BACKUPS_AT_ONCE_MAX, BackupFailure};
 use holdfast_replica::requests::{Acquired, Attempt, CallFailure, Consistency};
 use holdfast_replica::runtime::Timing;
@@ -89,8 +91,8 @@ async fn every_node_takes_calls_and_the_queue_passes_over_nodes() {
     };
     let name = LockName::new("db").unwrap();
     while b.read(Consistency::Linearizable, |t, now| t.view(&name, now).queue_length).await.unwrap() == 0 {}
-    let released = b.release(name.clone(), AttemptKey([1; 16])).await.unwrap();
-    assert_eq!(released.map(|fence| fence.0), Some(first));
+    let released = b.propose(command::Release::new(name.clone(), AttemptKey([1; 16]))).await.unwrap();
+    assert_eq!(released.fence.map(|fence| fence.0), Some(first));
     let second = tokio::time::timeout(Duration::from_secs(2), waiting).await.unwrap().unwrap();
     assert!(second > first);
     let view = a.read(Consistency::Linearizable, |t, now| t.view(&name, now)).await.unwrap();
@@ -126,11 +128,11 @@ async fn a_waiter_that_hangs_up_and_asks_again_at_once_keeps_its_place() {
         assert!(hangs_up.await.unwrap_err().is_cancelled());
         let again = wait(waiter);
         let name = LockName::new("db").unwrap();
-        node.release(name.clone(), AttemptKey([holder; 16])).await.unwrap();
+        node.propose(command::Release::new(name.clone(), AttemptKey([holder; 16]))).await.unwrap();
         let first = again.await.unwrap();
-        node.release(name.clone(), AttemptKey([waiter; 16])).await.unwrap();
+        node.propose(command::Release::new(name.clone(), AttemptKey([waiter; 16]))).await.unwrap();
         assert!(behind.await.unwrap() > first);
-        node.release(name, AttemptKey([next; 16])).await.unwrap();
+        node.propose(command::Release::new(name, AttemptKey([next; 16]))).await.unwrap();
     }
 }
 
@@ -168,7 +170,9 @@ async fn clients_that_were_answered_together_come_back_in_one_group() {
             // Each attempt has a token of its own.
             for token in (number..200).step_by(8) {
                 grant(&node, attempt(&name, token, 0)).await;
-                node.release(LockName::new(&name).unwrap(), AttemptKey([token; 16])).await.unwrap();
+                node.propose(command::Release::new(LockName::new(&name).unwrap(), AttemptKey([token; 16])))
+                    .await
+                    .unwrap();
             }
         });
     }

@@ -13,13 +13,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use holdfast_replica::apply::MetricPrefixes;
-use holdfast_replica::leader::Promotion;
-use holdfast_replica::raft::PoisonEntry;
-use holdfast_replica::runtime::Timing;
+use holdfast_service::node::{MetricPrefixes, PoisonEntry, Promotion, Timing};
+pub use holdfast_service::{AuditConfig, AuditLevel, BackupPlan};
 use holdfast_tls::NodeTls;
 
-pub use self::audit::{AuditConfig, AuditLevel};
 pub use self::duration::parse_duration;
 pub use self::options::ServeOptions;
 pub use self::otel::OtelVariables;
@@ -115,17 +112,6 @@ pub struct ServeConfig {
     pub tls: Option<NodeTls>,
     /// `HOST:PORT` for probes and metrics over plain HTTP.
     pub health_listen: Option<String>,
-}
-
-/// The schedule of a node's backups.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BackupPlan {
-    /// The interval between backups.
-    pub every: Duration,
-    /// Where their files go; made if it is not there.
-    pub dir: PathBuf,
-    /// How many are kept: the oldest of this node and cluster are removed.
-    pub keep: usize,
 }
 
 /// Parses the initial members, `ID=HOST:PORT,…`, which must include this node. Without a list, the node is the only

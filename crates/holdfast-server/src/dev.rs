@@ -4,12 +4,11 @@ mod certs;
 mod stored;
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::Arc;
 
 use futures_util::future::try_join_all;
-use holdfast_replica::requests::Consistency;
-use holdfast_replica::runtime::Timing;
-use holdfast_replica::start::NodeReplica;
+use holdfast_service::Service;
+use holdfast_service::node::Timing;
 use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -17,9 +16,9 @@ use tokio::task::{JoinSet, spawn_blocking};
 use self::certs::DevCerts;
 use self::stored::PortLayout;
 use crate::config::ServeOptions;
-use crate::connections::stop_requested;
 use crate::error::ServeError;
-use crate::listen::{Listeners, bind, bind_all, listen_error};
+use crate::listener::sockets::{Listeners, bind, bind_all, listen_error};
+use crate::listener::stop_requested;
 use crate::node::Node;
 
 /// A node's peer port is this much above its client port.
@@ -29,7 +28,6 @@ const NODES_MAX: u16 = 99;
 /// How often a free pair of ports is looked for.
 const PORT_TRIES: usize = 100;
 /// How often a cluster that starts is asked whether it is ready.
-const READY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// What a development cluster looks like.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,7 +63,7 @@ impl Default for DevOptions {
 #[derive(Debug)]
 pub struct DevCluster {
     urls: Vec<String>,
-    replicas: Vec<NodeReplica>,
+    services: Vec<Arc<Service>>,
     nodes: JoinSet<Result<(), ServeError>>,
     stop: watch::Sender<bool>,
     temporary: Option<TempDir>,
@@ -192,14 +190,14 @@ async fn start_all(
 
 fn run_all(all: Vec<Node>, temporary: Option<TempDir>, certs: Option<DevCerts>) -> DevCluster {
     let urls = all.iter().map(|node| node.client_url().to_owned()).collect();
-    let replicas = all.iter().map(|node| node.replica().clone()).collect();
+    let services = all.iter().map(|node| node.service().clone()).collect();
     let (stop, stopped) = watch::channel(false);
     let mut nodes = JoinSet::new();
     for node in all {
         let mut stopped = stopped.clone();
         nodes.spawn(async move { node.run(stop_requested(&mut stopped)).await });
     }
-    DevCluster { urls, replicas, nodes, stop, temporary, certs }
+    DevCluster { urls, services, nodes, stop, temporary, certs }
 }
 
 impl DevCluster {
@@ -218,12 +216,12 @@ impl DevCluster {
     /// # Errors
     /// A node has failed.
     pub async fn ready(&self) -> Result<(), ServeError> {
-        try_join_all(self.replicas.iter().map(ready)).await.map(|_| ())
+        try_join_all(self.services.iter().map(ready)).await.map(|_| ())
     }
 
     /// What keeps the cluster from serving, as the first node sees it; none if nothing does.
     pub fn obstacle(&self) -> Option<String> {
-        self.replicas.first().and_then(|replica| replica.status().not_ready)
+        self.services.first().and_then(|service| service.status().not_ready)
     }
 
     /// Stops all nodes, answers what is in flight, and removes the temporary folder.
@@ -237,7 +235,7 @@ impl DevCluster {
             let ended = ended.unwrap_or_else(|error| Err(ServeError::Failed(error.to_string())));
             result = result.and(ended);
         }
-        self.replicas.clear();
+        self.services.clear();
         if let Some(folder) = self.temporary.take() {
             let removed = spawn_blocking(|| folder.close()).await.unwrap_or_else(|panic| Err(panic.into()));
             result = result.and(removed.map_err(ServeError::Folder));
@@ -255,17 +253,9 @@ impl DevCluster {
     }
 }
 
-async fn ready(replica: &NodeReplica) -> Result<(), ServeError> {
-    let serves = async {
-        while replica.read(Consistency::Linearizable, |_, _| ()).await.is_err() {
-            tokio::time::sleep(READY_INTERVAL).await;
-        }
-        while replica.status().not_ready.is_some() {
-            tokio::time::sleep(READY_INTERVAL).await;
-        }
-    };
+async fn ready(service: &Arc<Service>) -> Result<(), ServeError> {
     tokio::select! {
-        () = serves => Ok(()),
-        reason = replica.failed() => Err(ServeError::Failed(reason)),
+        () = service.ready() => Ok(()),
+        reason = service.failed() => Err(ServeError::Failed(reason)),
     }
 }

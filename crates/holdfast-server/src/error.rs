@@ -2,7 +2,7 @@
 
 use std::io;
 
-use holdfast_replica::start::OpenError;
+use holdfast_service::node::OpenError;
 
 /// Why a node did not start, or had to stop.
 #[derive(Debug, thiserror::Error)]

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use holdfast_replica::network::{PeerStats, RefusalReason};
-use holdfast_replica::requests::Warning;
+use holdfast_service::node::{PeerStats, RefusalReason, Warning};
 
-use crate::metrics::{CloseReason, HttpMetrics};
+use crate::metrics::{CloseReason, ConnectionMetrics};
 use crate::process::{self, Stalls};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -61,9 +60,9 @@ impl Growth {
 }
 
 /// Counts the connections that spoke the wrong protocol: at the client port, and at the peer port.
-fn malformed(http: &HttpMetrics, peers: &PeerStats) -> (u64, u64) {
+fn malformed(clients: &ConnectionMetrics, peers: &PeerStats) -> (u64, u64) {
     let reasons = [RefusalReason::Garbage, RefusalReason::Silent, RefusalReason::Crowded];
-    (http.closed(CloseReason::Malformed), reasons.into_iter().map(|reason| peers.refusals(reason)).sum())
+    (clients.closed(CloseReason::Malformed), reasons.into_iter().map(|reason| peers.refusals(reason)).sum())
 }
 
 impl HealthMonitor {
@@ -84,13 +83,18 @@ impl HealthMonitor {
     }
 
     /// The current warnings. It reads files in `/proc` and `/sys`, so call it on a blocking thread.
-    pub(crate) fn warnings(&self, http: &HttpMetrics, peers: &PeerStats, now: Instant) -> Vec<Warning> {
+    pub(crate) fn warnings(
+        &self,
+        clients: &ConnectionMetrics,
+        peers: &PeerStats,
+        now: Instant,
+    ) -> Vec<Warning> {
         let (mut seen, malformed) =
-            (self.state.lock().unwrap_or_else(PoisonError::into_inner), malformed(http, peers));
+            (self.state.lock().unwrap_or_else(PoisonError::into_inner), malformed(clients, peers));
         seen.malformed.update(malformed.0 + malformed.1, now);
-        seen.evictions.update(http.closed(CloseReason::Limit), now);
+        seen.evictions.update(clients.closed(CloseReason::Limit), now);
         seen.log_lines_dropped.update(process::log_lines_dropped(), now);
-        let (open, max) = http.connections();
+        let (open, max) = clients.connections();
         let is_at_limit = (max > 0 && open >= max) || seen.evictions.is_recent(now);
         let found = [
             process::open_descriptors().zip(process::descriptors_max()).and_then(descriptors),
@@ -190,11 +194,11 @@ mod tests {
 
     fn about(
         monitor: &HealthMonitor,
-        http: &HttpMetrics,
+        clients: &ConnectionMetrics,
         peers: &PeerStats,
         now: Instant,
     ) -> Vec<&'static str> {
-        let warnings = monitor.warnings(http, peers, now).into_iter();
+        let warnings = monitor.warnings(clients, peers, now).into_iter();
         // Ignores the warnings that depend on the test machine.
         warnings
             .map(|warning| warning.about)
@@ -207,24 +211,25 @@ mod tests {
         let (monitor, now) = (HealthMonitor::default(), Instant::now());
         monitor.record_stall(Duration::from_secs(61), now);
         assert_eq!(monitor.stalls(), Stalls { count: 1, total: Duration::from_secs(61) });
-        let seen = |after| about(&monitor, &HttpMetrics::default(), &PeerStats::default(), now + after);
+        let seen = |after| about(&monitor, &ConnectionMetrics::default(), &PeerStats::default(), now + after);
         assert_eq!(seen(Duration::from_secs(59)), ["stalls"]);
         assert!(seen(Duration::from_secs(60)).is_empty());
     }
 
     #[test]
     fn malformed_connections_and_evictions_cause_a_warning_for_a_while() {
-        let (monitor, http, peers) = (HealthMonitor::default(), HttpMetrics::default(), PeerStats::default());
+        let (monitor, clients, peers) =
+            (HealthMonitor::default(), ConnectionMetrics::default(), PeerStats::default());
         let now = Instant::now();
-        http.set_connections_max(100);
-        assert!(about(&monitor, &http, &peers, now).is_empty());
-        http.count_closed(CloseReason::Malformed, 1);
-        http.count_closed(CloseReason::Limit, 1);
-        assert_eq!(about(&monitor, &http, &peers, now), ["clients", "strangers"]);
-        assert!(about(&monitor, &http, &peers, now + WARNING_DURATION).is_empty());
-        http.count_closed(CloseReason::Idle, 1);
+        clients.set_connections_max(100);
+        assert!(about(&monitor, &clients, &peers, now).is_empty());
+        clients.count_closed(CloseReason::Malformed, 1);
+        clients.count_closed(CloseReason::Limit, 1);
+        assert_eq!(about(&monitor, &clients, &peers, now), ["clients", "strangers"]);
+        assert!(about(&monitor, &clients, &peers, now + WARNING_DURATION).is_empty());
+        clients.count_closed(CloseReason::Idle, 1);
         assert!(
-            about(&monitor, &http, &peers, now + WARNING_DURATION).is_empty(),
+            about(&monitor, &clients, &peers, now + WARNING_DURATION).is_empty(),
             "idle clients cause no warning"
         );
     }

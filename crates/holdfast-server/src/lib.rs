@@ -3,18 +3,14 @@
 //! [`serve`] runs one node until it is told to stop; [`dev_cluster`] runs several in this process. Whoever calls them
 //! passes in the listeners and the signal: nothing here reads the environment or handles a signal.
 
-mod access;
-mod backups;
 mod config;
-mod connections;
 mod dev;
 mod error;
 mod health;
 mod http;
-mod listen;
+mod listener;
 mod metrics;
 mod node;
-mod overview;
 mod process;
 mod routes;
 mod tls;
@@ -28,9 +24,9 @@ pub use config::{
 pub use dev::{DevCluster, DevOptions, dev_cluster};
 pub use error::ServeError;
 /// Backups as files, and what is made of them while no node runs.
-pub use holdfast_replica::backup;
+pub use holdfast_service::backup;
 pub use http::with_request;
-pub use listen::Listeners;
+pub use listener::sockets::Listeners;
 pub use node::{Candidate, Liveness, Node, STOP_TIMEOUT, serve};
 pub use process::{count_dropped_log_lines, raise_descriptor_limit};
 pub use tls::reload_certificates;

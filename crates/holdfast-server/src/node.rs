@@ -1,7 +1,6 @@
 //! One node: its replica, its listeners, and its life from start to stop.
 
 mod liveness;
-mod short_calls;
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -9,23 +8,24 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use holdfast_api::latest::JoinRequest;
 use holdfast_core::VersionRange;
-use holdfast_replica::start::{NodeOptions, NodeReplica, StartMode, open};
+use holdfast_service::node::{NodeOptions, StartMode};
+use holdfast_service::{AuditLog, Service};
 use holdfast_tls::Certificates;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub use self::liveness::Liveness;
-use crate::access::AuditLog;
 use crate::config::{BackupPlan, ServeConfig};
-use crate::connections::{AcceptLoopProbe, ConnectionDriver, Connections, DRAIN_TIMEOUT, ProbeResponder};
 use crate::error::ServeError;
-use crate::http::{App, PageHosts, RequestLog};
-use crate::listen::{ClientListeners, Listeners, listen_error};
+use crate::http::{App, Http, PageHosts, RequestLog};
+use crate::listener::sockets::{ClientListeners, Listeners, listen_error};
+use crate::listener::{AcceptLoopProbe, DRAIN_TIMEOUT, Listener, Port, ProbeResponder, auxiliary};
 use crate::tls::Transport;
 use crate::traces::Traces;
-use crate::{backups, health, routes};
+use crate::{health, routes};
 
 /// The version of the program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -38,7 +38,6 @@ pub const STOP_TIMEOUT: Duration =
 /// A node that is open. It serves clients once [`Node::run`] is polled.
 #[derive(Debug)]
 pub struct Node {
-    replica: NodeReplica,
     app: Arc<App>,
     client_listeners: ClientListeners,
     client_url: String,
@@ -100,10 +99,10 @@ impl Node {
         // A task of its own: opening a folder may keep this one busy for seconds.
         let client_listeners = Arc::new(client_listeners);
         let mut startup_server = JoinSet::new();
-        let opening = || ConnectionDriver::new(routes::startup_router(), transport.clone());
-        startup_server.spawn(short_calls::serve_while_opening(client_listeners.clone(), opening()));
-        startup_server.spawn(short_calls::serve_health_port(health_listeners.clone(), opening()));
-        let replica = open(NodeOptions {
+        let opening = || http_port(routes::startup_router(), &transport);
+        startup_server.spawn(auxiliary::serve_while_opening(client_listeners.clone(), opening()));
+        startup_server.spawn(auxiliary::serve_health_port(health_listeners.clone(), opening()));
+        let options = NodeOptions {
             node_id: config.node_id,
             skip_entries: config.skip_entries.clone(),
             data_dir: config.data_dir,
@@ -119,21 +118,19 @@ impl Node {
             supported_versions: VersionRange::SUPPORTED,
             metric_prefixes: config.metric_prefixes,
             tls: config.tls,
-        })
-        .await?;
+        };
+        let service = Service::open(options, audit).await?;
         startup_server.shutdown().await;
         let client_listeners = Arc::into_inner(client_listeners).expect("the task that shared it has ended");
         let log = RequestLog::new(config.slow_request);
         let certified = transport.certificates().map(Certificates::dns_names).unwrap_or_default();
         let page_hosts = PageHosts::of_node(&client_url, &[config.page_hosts, certified].concat()).await;
         let page_hosts = page_hosts.with_page_urls(config.page_urls);
-        let app =
-            Arc::new(App::new(replica.clone(), version, transport.clone(), page_hosts, log, audit, traces));
-        let health_driver = ConnectionDriver::new(routes::health_router(&app), transport);
-        tasks.spawn(short_calls::serve_health_port(health_listeners, health_driver));
+        let app = Arc::new(App::new(service, version, transport.clone(), page_hosts, log, traces));
+        let health_port = http_port(routes::health_router(&app), &transport);
+        tasks.spawn(auxiliary::serve_health_port(health_listeners, health_port));
         let (probe, probes) = AcceptLoopProbe::new();
         Ok(Self {
-            replica,
             app,
             client_listeners,
             client_url,
@@ -152,9 +149,9 @@ impl Node {
         &self.client_url
     }
 
-    /// The node's replica.
-    pub fn replica(&self) -> &NodeReplica {
-        &self.replica
+    /// The node's service.
+    pub fn service(&self) -> &Arc<Service> {
+        &self.app.service
     }
 
     /// A handle for the watchdog.
@@ -164,13 +161,12 @@ impl Node {
 
     /// The join request, if the node is configured to join.
     fn candidate(&self) -> Option<Candidate> {
-        let storage = self.replica.storage().to_string();
-        let request = JoinRequest { id: self.replica.node_id(), peer_addr: self.peer_addr.clone(), storage };
+        let (request, cluster) = self.app.service.join_request(self.peer_addr.clone());
         let urls = self.join.clone();
         (!urls.is_empty()).then(|| Candidate {
             urls,
             request,
-            cluster: self.replica.cluster_at_start(),
+            cluster,
             certificates: self.app.transport.certificates().cloned(),
         })
     }
@@ -180,67 +176,52 @@ impl Node {
     /// # Errors
     /// The replica has stopped by itself: the process has to exit.
     pub async fn run(self, shutdown: impl Future<Output = ()>) -> Result<(), ServeError> {
-        let Self {
-            replica,
-            app,
-            client_listeners,
-            client_url,
-            probes,
-            backups,
-            idle_timeout,
-            tasks: _tasks,
-            ..
-        } = self;
-        let (stop, stopped) = watch::channel(false);
-        let connections = Arc::new(Connections {
-            driver: ConnectionDriver::new(routes::router(&app), app.transport.clone()),
-            metrics: app.metrics.clone(),
-            long_calls: app.long_calls.clone(),
+        let Self { app, client_listeners, client_url, probes, backups, idle_timeout, tasks: _tasks, .. } =
+            self;
+        let (service, (stop, stopped)) = (&app.service, watch::channel(false));
+        let listener = Arc::new(Listener {
+            port: http_port(routes::router(&app), &app.transport),
+            metrics: app.metrics.connections.clone(),
+            waiting: app.waiting.clone(),
             idle_timeout,
         });
-        let mut accept_loop = pin!(connections.run(client_listeners, probes, stopped));
+        let mut accept_loop = pin!(listener.run(client_listeners, probes, stopped));
         let problems = {
             let app = app.clone();
             move || routes::problems(&app)
         };
-        let scheduled = async {
-            match &backups {
-                Some(plan) => backups::run(&replica, plan, &app.backups).await,
-                None => std::future::pending().await,
-            }
-        };
-        tracing::info!(node_id = replica.node_id(), url = client_url, "serving");
+        tracing::info!(node_id = service.node_id(), url = client_url, "serving");
         tokio::select! {
             () = shutdown => {}
-            reason = replica.failed() => {
+            reason = service.failed() => {
                 tracing::error!(reason, "the node cannot go on");
                 return Err(ServeError::Failed(reason));
             }
             () = accept_loop.as_mut() => unreachable!("clients are served until the node stops"),
-            () = app.access.run() => unreachable!("the access text is followed until the node stops"),
-            () = routes::sample_cluster(&app) => unreachable!("the cluster is sampled until the node stops"),
-            () = scheduled => unreachable!("backups are taken until the node stops"),
-            () = health::watch(&app.health, replica.node_id(), problems) => unreachable!("the watch has no end"),
+            never = service.maintain(backups.as_ref()) => match never {},
+            () = health::watch(&app.health, service.node_id(), problems) => unreachable!("the watch has no end"),
         }
-        tracing::info!(node_id = replica.node_id(), "shutting down");
-        app.close();
+        tracing::info!(node_id = service.node_id(), "shutting down");
         let end = async {
-            if tokio::time::timeout(REPLICA_SHUTDOWN_TIMEOUT, replica.drain()).await.is_err() {
+            if tokio::time::timeout(REPLICA_SHUTDOWN_TIMEOUT, service.drain()).await.is_err() {
                 tracing::warn!("leadership was not handed over in time");
             }
             stop.send_replace(true);
         };
         tokio::join!(end, accept_loop);
-        if tokio::time::timeout(REPLICA_SHUTDOWN_TIMEOUT, replica.shutdown()).await.is_err() {
+        if tokio::time::timeout(REPLICA_SHUTDOWN_TIMEOUT, service.shutdown()).await.is_err() {
             tracing::warn!("the replica did not come to an end in time");
         }
-        app.access.audit.flush().await;
         if let Some(traces) = &app.traces {
             traces.shutdown().await;
         }
-        tracing::info!(node_id = replica.node_id(), "stopped");
+        tracing::info!(node_id = service.node_id(), "stopped");
         Ok(())
     }
+}
+
+fn http_port(router: Router, transport: &Arc<Transport>) -> Port<Http> {
+    Port { protocol: Http::new(router), transport: transport.clone() }
 }
 
 /// Runs one node until `shutdown` resolves. `join` asks a cluster to admit the node. `accompany` runs alongside once
@@ -271,9 +252,9 @@ pub async fn serve<J: Future<Output = Result<(), String>>, A: Future<Output = In
         std::future::pending().await
     };
     let mut why = None;
-    let replica = node.replica().clone();
+    let service = node.service().clone();
     let formed = async {
-        on_formed(replica.formed().await.to_string());
+        on_formed(service.formed().await);
         std::future::pending::<()>().await;
     };
     let stop = async {
@@ -293,22 +274,20 @@ pub async fn serve<J: Future<Output = Result<(), String>>, A: Future<Output = In
 
 #[cfg(test)]
 mod tests {
-    use axum::Router;
     use axum::http::Request;
     use axum::routing::get;
     use tower::ServiceExt;
 
     use super::*;
     use crate::config::ServeOptions;
-    use crate::connections::Connection;
-    use crate::http::{Deferred, Route, RouteLayer};
+    use crate::http::{HttpConnection, Route, RouteLayer};
 
     async fn bug() {
         panic!("a bug");
     }
 
     #[tokio::test]
-    async fn a_panic_in_a_handler_or_in_a_wait_becomes_a_problem_with_the_request_id() {
+    async fn a_panic_in_a_handler_becomes_a_problem_with_the_request_id() {
         let folder = tempfile::tempdir().unwrap();
         let options = ServeOptions {
             node_id: Some(1),
@@ -322,15 +301,12 @@ mod tests {
         let node = Node::start(config, listeners).await.unwrap();
         let router = Router::new()
             .route("/handler", get(bug))
-            .route("/wait", get(|| async { Deferred::response(bug()) }))
             .layer(RouteLayer::new(&node.app, Route::fallback(None)));
-        for path in ["/handler", "/wait"] {
-            let request =
-                Request::get(path).header("x-request-id", "7").extension(Arc::<Connection>::default());
-            let response = router.clone().oneshot(request.body(String::new()).unwrap()).await.unwrap();
-            let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
-            let problem: holdfast_api::latest::Problem = serde_json::from_slice(&body).unwrap();
-            assert_eq!((problem.status, problem.request_id.as_deref()), (500, Some("7")), "{path}");
-        }
+        let request =
+            Request::get("/handler").header("x-request-id", "7").extension(Arc::<HttpConnection>::default());
+        let response = router.oneshot(request.body(String::new()).unwrap()).await.unwrap();
+        let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        let problem: holdfast_api::latest::Problem = serde_json::from_slice(&body).unwrap();
+        assert_eq!((problem.status, problem.request_id.as_deref()), (500, Some("7")));
     }
 }

@@ -1,17 +1,14 @@
 //! The table of all routes. The handlers are in one file per topic.
 
 mod access;
-mod answers;
 mod cluster;
-mod cluster_events;
 mod elections;
 mod events;
+mod force;
 mod health;
-mod keys;
 mod locks;
 mod many;
 mod openapi;
-mod operating;
 mod overview;
 mod page;
 mod params;
@@ -28,13 +25,13 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use holdfast_api::latest::ErrorCode::{self, *};
+use holdfast_service::Operation;
 use utoipa_axum::router::UtoipaMethodRouterExt;
 use utoipa_axum::routes;
 
-pub(crate) use self::cluster_events::sample_cluster;
 pub(crate) use self::health::problems;
 use self::router::Entry;
-use crate::http::{ApiError, App, JSON, Requires, typed};
+use crate::http::{ApiError, App, JSON, typed};
 
 // Groups of the error codes that a route can answer with.
 const READ: &[ErrorCode] = &[NoLeader];
@@ -43,68 +40,68 @@ const LEASE: &[ErrorCode] = &[LeaseExpired, LeaseReleased, LeaseForced, NotHolde
 const ACQUIRE: &[ErrorCode] = &[Held, WaitTimeout, QueueFull, Deadlock, TokenConflict, LimitConflict];
 const SESSION: &[ErrorCode] = &[SessionExpired, SessionNotFound, SessionNotYours];
 
-/// Each entry registers a handler, what it requires of its caller, and its OpenAPI description.
+/// Each entry registers a handler, the operation that it calls, and its OpenAPI description.
 #[rustfmt::skip]
 fn table() -> Vec<Entry> {
     vec![
-        Entry::new(Requires::Hold, routes!(locks::acquire), &[WRITE, LEASE, ACQUIRE, SESSION, &[SessionFull, AlreadyDone]]),
-        Entry::new(Requires::Renew, routes!(locks::renew), &[WRITE, LEASE]),
-        Entry::new(Requires::Release, routes!(locks::release), &[WRITE, LEASE, &[SessionExpired]]),
-        Entry::new(Requires::Renew, routes!(locks::look_up_attempt), &[READ]),
-        Entry::new(Requires::Read, routes!(locks::check_fence), &[READ]),
-        Entry::new(Requires::Read, routes!(locks::get_lock), &[READ]),
+        Entry::new(Operation::Acquire, routes!(locks::acquire), &[WRITE, LEASE, ACQUIRE, SESSION, &[SessionFull, AlreadyDone]]),
+        Entry::new(Operation::Renew, routes!(locks::renew), &[WRITE, LEASE]),
+        Entry::new(Operation::Release, routes!(locks::release), &[WRITE, LEASE, &[SessionExpired]]),
+        Entry::new(Operation::LookUpAttempt, routes!(locks::look_up_attempt), &[READ]),
+        Entry::new(Operation::CheckFence, routes!(locks::check_fence), &[READ]),
+        Entry::new(Operation::GetLock, routes!(locks::get_lock), &[READ]),
 
-        Entry::new(Requires::ReadPrefix, routes!(overview::list_locks), &[READ]),
-        Entry::new(Requires::ReadPrefix, routes!(overview::get_activity), &[READ]),
-        Entry::new(Requires::Read, routes!(overview::get_lock_details), &[READ]),
+        Entry::new(Operation::ListLocks, routes!(overview::list_locks), &[READ]),
+        Entry::new(Operation::GetActivity, routes!(overview::get_activity), &[READ]),
+        Entry::new(Operation::GetLockDetails, routes!(overview::get_lock_details), &[READ]),
 
-        Entry::new(Requires::HoldAny, routes!(many::acquire_many), &[WRITE, LEASE, ACQUIRE, &[SessionExpired]]),
-        Entry::new(Requires::RenewAny, routes!(many::renew_many), &[WRITE, LEASE]),
-        Entry::new(Requires::Release, routes!(many::release_many), &[WRITE, LEASE, &[SessionExpired]]),
+        Entry::new(Operation::AcquireMany, routes!(many::acquire_many), &[WRITE, LEASE, ACQUIRE, &[SessionExpired]]),
+        Entry::new(Operation::RenewMany, routes!(many::renew_many), &[WRITE, LEASE]),
+        Entry::new(Operation::ReleaseMany, routes!(many::release_many), &[WRITE, LEASE, &[SessionExpired]]),
 
-        Entry::new(Requires::HoldAny, routes!(sessions::open_session), &[WRITE, &[TokenConflict, SessionExpired]]),
-        Entry::new(Requires::RenewAny, routes!(sessions::renew_session), &[WRITE, SESSION]),
-        Entry::new(Requires::Release, routes!(sessions::end_session), &[WRITE, SESSION]),
-        Entry::new(Requires::ReadAny, routes!(sessions::get_session), &[READ, &[SessionNotFound]]),
-        Entry::new(Requires::ReadAny, routes!(sessions::list_sessions), &[READ]),
+        Entry::new(Operation::OpenSession, routes!(sessions::open_session), &[WRITE, &[TokenConflict, SessionExpired]]),
+        Entry::new(Operation::RenewSession, routes!(sessions::renew_session), &[WRITE, SESSION]),
+        Entry::new(Operation::EndSession, routes!(sessions::end_session), &[WRITE, SESSION]),
+        Entry::new(Operation::GetSession, routes!(sessions::get_session), &[READ, &[SessionNotFound]]),
+        Entry::new(Operation::ListSessions, routes!(sessions::list_sessions), &[READ]),
 
-        Entry::new(Requires::Hold, routes!(elections::campaign), &[WRITE, LEASE, ACQUIRE, SESSION, &[SessionFull, AlreadyDone]]),
-        Entry::new(Requires::Renew, routes!(elections::renew_lead), &[WRITE, LEASE]),
-        Entry::new(Requires::Hold, routes!(elections::proclaim), &[WRITE, LEASE]),
-        Entry::new(Requires::Release, routes!(elections::resign), &[WRITE, LEASE, &[SessionExpired]]),
-        Entry::new(Requires::Renew, routes!(elections::hand_over), &[WRITE, LEASE, &[NoSuchCandidate]]),
-        Entry::new(Requires::Read, routes!(elections::get_election), &[READ]),
+        Entry::new(Operation::Acquire, routes!(elections::campaign), &[WRITE, LEASE, ACQUIRE, SESSION, &[SessionFull, AlreadyDone]]),
+        Entry::new(Operation::Renew, routes!(elections::renew_lead), &[WRITE, LEASE]),
+        Entry::new(Operation::Proclaim, routes!(elections::proclaim), &[WRITE, LEASE]),
+        Entry::new(Operation::Release, routes!(elections::resign), &[WRITE, LEASE, &[SessionExpired]]),
+        Entry::new(Operation::HandOver, routes!(elections::hand_over), &[WRITE, LEASE, &[NoSuchCandidate]]),
+        Entry::new(Operation::GetElection, routes!(elections::get_election), &[READ]),
 
-        Entry::new(Requires::ReadPrefix, routes!(events::watch_events), &[READ]),
-        Entry::new(Requires::Read, routes!(events::get_history), &[READ]),
+        Entry::new(Operation::Watch, routes!(events::watch_events), &[READ]),
+        Entry::new(Operation::GetHistory, routes!(events::get_history), &[READ]),
 
-        Entry::new(Requires::Read, routes!(operating::explain_lock), &[READ]),
-        Entry::new(Requires::Operate, routes!(operating::set_limit), &[WRITE, &[NoLimit]]),
-        Entry::new(Requires::Operate, routes!(operating::force_release), &[WRITE, &[NotHolder]]),
-        Entry::new(Requires::Operate, routes!(operating::force_leave), &[WRITE, &[NotHolder]]),
+        Entry::new(Operation::ExplainLock, routes!(locks::explain_lock), &[READ]),
+        Entry::new(Operation::SetLimit, routes!(force::set_limit), &[WRITE, &[NoLimit]]),
+        Entry::new(Operation::ForceRelease, routes!(force::force_release), &[WRITE, &[NotHolder]]),
+        Entry::new(Operation::ForceLeave, routes!(force::force_leave), &[WRITE, &[NotHolder]]),
 
-        Entry::new(Requires::Hold, routes!(terraform::lock_terraform), &[WRITE, LEASE, &[TokenConflict, LimitConflict]])
+        Entry::new(Operation::LockState, routes!(terraform::lock_terraform), &[WRITE, LEASE, &[TokenConflict, LimitConflict]])
             .with_custom_method("LOCK", any(terraform::lock_terraform)).with_basic_authentication(),
-        Entry::new(Requires::Release, routes!(terraform::unlock_terraform), &[WRITE, LEASE])
+        Entry::new(Operation::UnlockState, routes!(terraform::unlock_terraform), &[WRITE, LEASE])
             .with_custom_method("UNLOCK", any(terraform::unlock_terraform)).with_basic_authentication(),
 
-        Entry::new(Requires::Known, routes!(cluster::get_cluster), &[]),
-        Entry::new(Requires::Join, routes!(cluster::join_cluster), &[WRITE, &[NotFound, Unsafe, ChangeInProgress]]),
-        Entry::new(Requires::Admin, routes!(cluster::remove_member), &[WRITE, &[NotFound, Unsafe, ChangeInProgress]]),
-        Entry::new(Requires::Admin, routes!(cluster::transfer_leadership), &[WRITE, &[NotFound, Unsafe]]),
-        Entry::new(Requires::Admin, routes!(cluster::back_up), &[READ, &[BackupInProgress]]),
+        Entry::new(Operation::GetCluster, routes!(cluster::get_cluster), &[]),
+        Entry::new(Operation::Join, routes!(cluster::join_cluster), &[WRITE, &[NotFound, Unsafe, ChangeInProgress]]),
+        Entry::new(Operation::RemoveMember, routes!(cluster::remove_member), &[WRITE, &[NotFound, Unsafe, ChangeInProgress]]),
+        Entry::new(Operation::Transfer, routes!(cluster::transfer_leadership), &[WRITE, &[NotFound, Unsafe]]),
+        Entry::new(Operation::BackUp, routes!(cluster::back_up), &[READ, &[BackupInProgress]]),
 
-        Entry::new(Requires::ValidKey, routes!(access::whoami), &[]),
-        Entry::new(Requires::Admin, routes!(access::get_access), &[READ]),
-        Entry::new(Requires::Admin, routes!(access::apply_access), &[WRITE, &[RevisionConflict, Unsafe]])
+        Entry::new(Operation::WhoAmI, routes!(access::whoami), &[]),
+        Entry::new(Operation::GetAccess, routes!(access::get_access), &[READ]),
+        Entry::new(Operation::ApplyAccess, routes!(access::apply_access), &[WRITE, &[RevisionConflict, Unsafe]])
             .with_body_limit(access::BODY_LEN_MAX),
 
-        Entry::new(Requires::Nothing, routes!(health::livez), &[]),
+        Entry::new(None, routes!(health::livez), &[]),
         // HAProxy's default health check uses OPTIONS.
-        Entry::new(Requires::Nothing, routes!(health::readyz).map(|get| get.options(health::readyz)), &[READ, &[Unauthenticated, Forbidden]]),
-        Entry::new(Requires::Metrics, routes!(health::metrics), &[]),
-        Entry::new(Requires::Known, routes!(health::digest), &[]),
-        Entry::new(Requires::Nothing, routes!(openapi), &[]),
+        Entry::new(Operation::Readiness, routes!(health::readyz).map(|get| get.options(health::readyz)), &[READ, &[Unauthenticated, Forbidden]]),
+        Entry::new(Operation::Metrics, routes!(health::metrics), &[]),
+        Entry::new(Operation::Digest, routes!(health::digest), &[]),
+        Entry::new(None, routes!(openapi), &[]),
     ]
 }
 
@@ -128,10 +125,10 @@ async fn openapi() -> Response {
     typed(JSON, JSON_TEXT.as_str())
 }
 
-/// The router of a node that is still opening its data folder. It closes each connection after one answer.
+/// The router of a node that is still opening its data directory. It closes each connection after one answer.
 pub(crate) fn startup_router() -> Router {
     Router::new().fallback(|uri: Uri, headers: HeaderMap| async move {
-        let detail = "This node is still opening its data folder: its disk may be full or slow, which its log says. Ask \
+        let detail = "This node is still opening its data directory: its disk may be full or slow, which its log says. Ask \
                       another node.";
         let mut error = ApiError::new(NoLeader, detail);
         error.0.request_id = Some("opening".into());

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use holdfast_replica::requests::Warning;
+use holdfast_service::node::Warning;
 use holdfast_tls::{CHECK_INTERVAL, Certificates, NodeTls, TlsMode};
 
 use crate::metrics::TlsMetrics;

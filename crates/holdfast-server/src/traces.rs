@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use holdfast_api::latest::ErrorCode;
-use holdfast_replica::runtime::request_timing::{Step, StepKind};
+use holdfast_service::node::request_timing::{Step, StepKind};
 use holdfast_tls::Certificates;
 use hyper::HeaderMap;
 use opentelemetry::propagation::{Extractor, TextMapPropagator};

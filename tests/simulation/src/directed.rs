@@ -1,6 +1,6 @@
 //! Scripted scenarios that random runs seldom reach.
 
-use holdfast_core::{Cause, EventKind, Rejection};
+use holdfast_core::{Cause, EventKind, Rejection, command};
 use holdfast_replica::requests::{Acquired, CallFailure, Consistency, Unanswered};
 
 use super::executor::{self, MS};
@@ -19,7 +19,9 @@ fn an_old_fence_that_is_released_late_touches_nobody() {
     let old = scenario.hold(leader, 1, 500);
     scenario.run_ms(700);
     let new = scenario.hold(follower, 2, 60_000);
-    let late = scenario.ask(follower, |replica| async move { replica.release(name(0), key(1)).await });
+    let late = scenario.ask(follower, |replica| async move {
+        replica.propose(command::Release::new(name(0), key(1))).await
+    });
     assert_eq!(late, Err(CallFailure::Rejected(Rejection::LeaseExpired)));
     assert!(new > old);
     assert_eq!(scenario.holder(), Some(new));
@@ -95,7 +97,9 @@ fn a_leader_that_is_cut_off_answers_renewals_in_time() {
     scenario.run_ms(1_500); // Its ticks come no further than its own log.
     for _ in 0..5 {
         let asked_at = executor::now();
-        let told = scenario.call(leader, |replica| async move { replica.renew(name(0), key(1), None).await });
+        let told = scenario.call(leader, |replica| async move {
+            replica.propose(command::Renew { lock: name(0), key: key(1), ttl: None }).await
+        });
         scenario.run_until("an answer", |_| told.at().is_some());
         let took = told.at().unwrap() - asked_at;
         assert!(took <= 4_600 * MS, "it was answered after {} ms", took / MS);
@@ -115,7 +119,8 @@ fn waiters_of_a_dead_node_are_skipped_together_within_two_seconds() {
     scenario.run_ms(900);
     scenario.inject(Fault::Crash { who: Target::Node(dying), power: true, back_ms: 100_000 });
     let released_at = executor::now();
-    let released = scenario.ask(leader, |replica| async move { replica.release(name(0), key(1)).await });
+    let released = scenario
+        .ask(leader, |replica| async move { replica.propose(command::Release::new(name(0), key(1))).await });
     assert!(released.is_ok());
     scenario.run_until("the live one is served", |_| live.at().is_some());
     let cost = live.at().unwrap() - released_at;
@@ -135,7 +140,8 @@ fn a_grant_to_a_dead_node_is_taken_back_also_if_its_leader_has_no_majority_for_a
     let live = scenario.acquire(leader, 3, 60_000, 50_000);
     scenario.run_ms(200);
     scenario.inject(Fault::Crash { who: Target::Node(dying), power: true, back_ms: 100_000 });
-    let released = scenario.ask(leader, |replica| async move { replica.release(name(0), key(1)).await });
+    let released = scenario
+        .ask(leader, |replica| async move { replica.propose(command::Release::new(name(0), key(1))).await });
     assert!(released.is_ok() && scenario.holder().is_some());
     scenario.inject(cut_off(other));
     scenario.run_ms(4_000);
@@ -251,8 +257,9 @@ fn who_comes_back_for_a_lock_that_is_handed_over_costs_no_entry_of_its_own() {
         // The previous holder queues again just as the current one releases.
         let again = 10 + u8::try_from(round).unwrap();
         waiting.push_back((again, scenario.acquire(leader, again, 60_000, 50_000)));
-        let released =
-            scenario.call(leader, move |replica| async move { replica.release(name(0), key(holder)).await });
+        let released = scenario.call(leader, move |replica| async move {
+            replica.propose(command::Release::new(name(0), key(holder))).await
+        });
         let (next, told) = waiting.pop_front().unwrap();
         scenario.run_until("the next one has it", |_| told.at().is_some() && released.at().is_some());
         holder = next;

@@ -1,5 +1,6 @@
 //! Clusters whose nodes are far apart or connected by slow links.
 
+use holdfast_core::command;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -33,8 +34,9 @@ fn serves(mut scenario: Scenario) {
         for node in 1..=3 {
             let attempt = u8::try_from(10 * (round + 1) + node).unwrap();
             scenario.hold(node, attempt, 30_000);
-            let released = scenario
-                .ask(node, move |replica| async move { replica.release(name(0), key(attempt)).await });
+            let released = scenario.ask(node, move |replica| async move {
+                replica.propose(command::Release::new(name(0), key(attempt))).await
+            });
             assert!(released.is_ok(), "{released:?}");
         }
         scenario.run_ms(1_000);

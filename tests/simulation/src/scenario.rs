@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use holdfast_core::{AttemptKey, Metadata, Owner, Ttl, Wait};
+use holdfast_core::{AttemptKey, Metadata, Owner, Ttl, Wait, command};
 use holdfast_replica::requests::{Acquired, Attempt, CallFailure};
 use holdfast_replica::runtime::env::NodeId;
 
@@ -153,7 +153,9 @@ impl Scenario {
         for _ in 0..count {
             let leader = self.leader();
             let lock = name(9);
-            drop(self.ask(leader, |replica| async move { replica.release(lock, key(99)).await }));
+            drop(self.ask(leader, |replica| async move {
+                replica.propose(command::Release::new(lock, key(99))).await
+            }));
         }
     }
 

@@ -1,5 +1,6 @@
 //! Scripted scenarios in which a snapshot hides events from a call that waits at a follower.
 
+use holdfast_core::command;
 use std::time::Duration;
 
 use holdfast_replica::requests::{Acquired, CallFailure, Unanswered};
@@ -49,7 +50,9 @@ fn a_call_ignores_the_end_of_an_earlier_call_that_it_found_in_a_snapshot() {
     let reply = scenario.acquire(follower, 2, 30_000, 50_000);
     scenario.inject(Fault::HealLinks);
     scenario.run_ms(3_000);
-    scenario.ask(leader, |replica| async move { replica.release(name(0), key(1)).await }).unwrap();
+    scenario
+        .ask(leader, |replica| async move { replica.propose(command::Release::new(name(0), key(1))).await })
+        .unwrap();
     scenario.run_until("an answer", |_| reply.at().is_some());
     assert!(matches!(reply.now(), Some(Ok(Acquired::Granted(_)))), "{:?}", reply.now());
     assert_eq!(scenario.end(), []);

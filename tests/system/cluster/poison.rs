@@ -3,7 +3,9 @@
 use std::panic::AssertUnwindSafe;
 
 use futures_util::FutureExt;
-use holdfast_core::{AttemptKey, Item, LockList, LockName, Owner, Place, Share, Ttl, VersionRange, Wait};
+use holdfast_core::{
+    AttemptKey, Item, LockList, LockName, Owner, Place, Share, Ttl, VersionRange, Wait, command,
+};
 use holdfast_replica::leader::Promotion;
 use holdfast_replica::requests::{self, Consistency, ManyAttempt};
 use holdfast_replica::start::{self, NodeOptions, NodeReplica, StartMode};
@@ -74,7 +76,7 @@ async fn propose_poison(replica: NodeReplica) {
     let renew = async {
         let waiters = async || replica.read(Consistency::Linearizable, |table, _| table.counts().1).await;
         eventually(PATIENCE, "the attempt waits", async || (waiters().await == Ok(1)).then_some(())).await;
-        replica.renew(lock, key, None).await
+        replica.propose(command::Renew { lock, key, ttl: None }).await
     };
     let _ = tokio::join!(replica.acquire_many(wait), renew);
 }

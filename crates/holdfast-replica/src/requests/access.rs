@@ -51,7 +51,7 @@ impl<R: Runtime> Replica<R> {
         let op = Op::SetAccess { replaces, text };
         let upgraded = self.0.effects.version.wait_for(|version| *version >= op.since());
         let _ = R::timeout(UPGRADE_TIMEOUT, upgraded).await; // The proposal reports a version that is too old.
-        self.0.propose(op).await??;
+        self.0.commit(&op, None).await?;
         let revision = replaces + 1;
         let members: Vec<_> = self.0.consensus.membership().peers().collect();
         let confirmed = join_all(

@@ -1,11 +1,13 @@
 //! One acquire call, from the client's connection to its answer.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use holdfast_core::command::{Command as _, Renew, RenewMany};
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
     Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, AttemptState, Cause, Grant, Item, LockList,
@@ -27,6 +29,27 @@ use crate::runtime::settings::CALL_TIMEOUT;
 const CLAIM_RETRY_DELAY: Duration = Duration::from_millis(30);
 /// How long a non-waiting acquire may still run once the node drains.
 const DRAIN_GRACE: Duration = Duration::from_secs(2);
+
+/// How an acquire stands once its command is committed.
+pub enum Started<G = Grant> {
+    /// It holds the lock, or all of them.
+    Granted(G, Delivery),
+    /// It has a place in the queue.
+    Queued(Waiting<G>),
+}
+
+/// The rest of a queued call. Dropping it leaves the queue.
+pub type Waiting<G> = BoxFuture<'static, Result<(Acquired<G>, Delivery), CallFailure>>;
+
+impl<G> Started<G> {
+    /// Waits for the end of the call.
+    pub(crate) async fn finish(self) -> Result<(Acquired<G>, Delivery), CallFailure> {
+        match self {
+            Self::Granted(grant, delivery) => Ok((Acquired::Granted(grant), delivery)),
+            Self::Queued(waiting) => waiting.await,
+        }
+    }
+}
 
 /// Guards a grant until its response has been written.
 ///
@@ -59,7 +82,8 @@ struct Call<R: Runtime> {
     lock: LockName,
     key: AttemptKey,
     origin: Origin,
-    is_registered: bool,
+    deadline: R::Instant,
+    may_wait: bool,
     is_armed: bool,
 }
 
@@ -71,7 +95,7 @@ impl<R: Runtime> Undelivered for Call<R> {
 
 impl<R: Runtime> Drop for Call<R> {
     fn drop(&mut self) {
-        if self.is_registered {
+        if self.may_wait {
             self.inner.effects.waiters.deregister(&self.key, self.origin.call);
         }
         if self.is_armed {
@@ -85,7 +109,7 @@ impl<R: Runtime> Drop for Call<R> {
 }
 
 enum Step {
-    Over(Acquired<Answer>),
+    Over(Acquired),
     Waiting,
     /// It waited for more permits than there are now.
     LimitChanged,
@@ -104,9 +128,30 @@ impl<R: Runtime> Call<R> {
     fn begin(inner: Arc<Components<R>>, Place { lock, key }: Place, wait: Wait) -> (Self, Option<Notices>) {
         let call = inner.next_call.fetch_add(1, Ordering::Relaxed);
         let origin = Origin { node: inner.node.id, boot: inner.node.boot, call };
-        let waits = wait.ms() > 0;
-        let notices = waits.then(|| inner.effects.waiters.register(key, lock.clone(), call));
-        (Self { inner, lock, key, origin, is_registered: waits, is_armed: true }, notices)
+        let deadline = R::Instant::now() + Duration::from_millis(wait.ms()) + CALL_TIMEOUT;
+        let may_wait = wait.ms() > 0;
+        let notices = may_wait.then(|| inner.effects.waiters.register(key, lock.clone(), call));
+        (Self { inner, lock, key, origin, deadline, may_wait, is_armed: true }, notices)
+    }
+
+    /// Runs a part of the call until it ends, the deadline passes, or the node drains. `work` is pinned by the caller,
+    /// because an async function stores an argument twice.
+    async fn in_time<T>(
+        &self,
+        work: Pin<&mut (impl Future<Output = Result<T, CallFailure>> + Send)>,
+    ) -> Result<T, CallFailure> {
+        let drained = pin!(async {
+            self.inner.node.drained().await;
+            if !self.may_wait {
+                R::sleep(DRAIN_GRACE).await;
+            }
+        });
+        let why = match R::timeout_at(self.deadline, R::select2(work, drained)).await {
+            Ok(Select2::First(result)) => return result,
+            Ok(Select2::Second(())) => "this node is shutting down",
+            Err(_) => "no answer came in time",
+        };
+        Err(Unanswered::UnknownOutcome(why.into()).into())
     }
 
     /// Waits until this node has applied all that the leader has answered.
@@ -124,7 +169,7 @@ impl<R: Runtime> Call<R> {
     }
 
     /// Whether others wait for the lock already, as far as this node knows.
-    fn will_queue_up(&self) -> bool {
+    fn has_waiters(&self) -> bool {
         self.inner.consensus.machine.read(|state| state.table.is_waited_for(&self.lock))
     }
 
@@ -144,29 +189,16 @@ impl<R: Runtime> Call<R> {
     }
 }
 
-impl<G> Acquired<G> {
-    fn map<T>(self, convert: impl FnOnce(G) -> T) -> Acquired<T> {
-        match self {
-            Self::Granted(grant) => Acquired::Granted(convert(grant)),
-            Self::WaitTimeout => Acquired::WaitTimeout,
-            Self::Ended(rejection) => Acquired::Ended(rejection),
-        }
-    }
-}
-
-/// The attempt and its command are boxed, so that they are freed before the wait.
-pub(crate) async fn acquire<R: Runtime>(
+pub(crate) async fn start_one<R: Runtime>(
     inner: Arc<Components<R>>,
-    attempt: Box<Attempt>,
-) -> Result<(Acquired, Delivery), CallFailure> {
+    attempt: Attempt,
+) -> Result<Started, CallFailure> {
     inner.check_open()?;
     inner.check_space()?;
     let place = Place { lock: attempt.lock.clone(), key: attempt.key };
-    let wait = attempt.wait;
-    let (call, notices) = Call::begin(inner, place, wait);
-    let op = Box::new(command_of(*{ attempt }, &call));
-    let (acquired, delivery) = run_call(call, op, wait, notices).await?;
-    Ok((acquired.map(only_grant), delivery))
+    let (call, notices) = Call::begin(inner, place, attempt.wait);
+    let op = command_of(attempt, &call);
+    start(call, &op, notices, Renew::reply, |_, acquired| acquired).await
 }
 
 fn command_of<R: Runtime>(attempt: Attempt, call: &Call<R>) -> Op {
@@ -191,29 +223,19 @@ fn command_of<R: Runtime>(attempt: Attempt, call: &Call<R>) -> Op {
     call.inner.as_caller(attempt.caller, op)
 }
 
-fn only_grant(answer: Answer) -> Grant {
-    match answer {
-        Answer::Granted(grant) => grant,
-        answer => unreachable!("an acquire is not answered with {answer:?}"),
-    }
-}
-
-pub(crate) async fn acquire_many<R: Runtime>(
+pub(crate) async fn start_many<R: Runtime>(
     inner: Arc<Components<R>>,
     attempt: ManyAttempt,
-) -> Result<(Acquired<ManyGrant>, Delivery), CallFailure> {
+) -> Result<Started<ManyGrant>, CallFailure> {
     inner.check_open()?;
     inner.check_space()?;
-    let items = attempt.items.clone();
-    let (call, notices) = Call::begin(inner.clone(), items.first().place.clone(), attempt.wait);
-    let ManyAttempt { key, items: asked, owner, ttl, wait, caller } = attempt;
-    let op = Op::AcquireMany(AcquireMany { key, items: asked, owner, ttl, wait, origin: call.origin });
+    let ManyAttempt { key, items, owner, ttl, wait, caller } = attempt;
+    let (call, notices) = Call::begin(inner, items.first().place.clone(), wait);
+    let op =
+        Op::AcquireMany(AcquireMany { key, items: items.clone(), owner, ttl, wait, origin: call.origin });
     let op = call.inner.as_caller(caller, op);
-    let (acquired, delivery) = run_call(call, Box::new(op), wait, notices).await?;
-    let acquired = match acquired {
-        Acquired::Granted(Answer::GrantedMany(grant)) => Acquired::Granted(grant),
-        Acquired::Granted(answer) => {
-            let first = only_grant(answer);
+    let after_wait = move |inner: &Components<R>, first| match first {
+        Acquired::Granted(first) => {
             inner.consensus.machine.read(|state| all_of(&state.table, &items, &first))
         }
         Acquired::WaitTimeout => Acquired::WaitTimeout,
@@ -222,7 +244,7 @@ pub(crate) async fn acquire_many<R: Runtime>(
         }
         Acquired::Ended(rejection) => Acquired::Ended(rejection),
     };
-    Ok((acquired, delivery))
+    start(call, &op, notices, RenewMany::reply, after_wait).await
 }
 
 /// Builds a multi-lock grant from the notice for its first lock. Fails if one of the holds has ended.
@@ -252,74 +274,47 @@ fn changed_limit(table: &LockTable, items: &LockList<Item>) -> Rejection {
     Rejection::Of { lock: changed.place.lock.clone(), why: Box::new(why) }
 }
 
-/// Runs a call until it has a result, its deadline passes, or the node drains.
-async fn run_call<R: Runtime>(
+/// Proposes the acquire. `grant_of` reads a grant that comes at once, as it does for a renewal. `after_wait` completes
+/// the result of a wait, which is about the first lock only.
+async fn start<R: Runtime, G>(
     mut call: Call<R>,
-    op: Box<Op>,
-    wait: Wait,
+    op: &Op,
     notices: Option<Notices>,
-) -> Result<(Acquired<Answer>, Delivery), CallFailure> {
-    let deadline = R::Instant::now() + Duration::from_millis(wait.ms()) + CALL_TIMEOUT;
-    let answer = {
-        // Pinned here: passing the futures by value would store each twice.
-        let work = pin!(propose_and_wait(&call, op, notices));
-        let drained = pin!(async {
-            call.inner.node.drained().await;
-            if wait.ms() == 0 {
-                R::sleep(DRAIN_GRACE).await;
-            }
-        });
-        let work = R::timeout_at(deadline, R::select2(work, drained)).await;
-        match work {
-            Ok(Select2::First(answer)) => answer,
-            Ok(Select2::Second(())) => {
-                Err(Unanswered::UnknownOutcome("this node is shutting down".into()).into())
-            }
-            Err(_) => Err(Unanswered::UnknownOutcome("no answer came in time".into()).into()),
+    grant_of: fn(Answer) -> Option<G>,
+    after_wait: impl FnOnce(&Components<R>, Acquired) -> Acquired<G> + Send + 'static,
+) -> Result<Started<G>, CallFailure> {
+    let proposed = call.in_time(pin!(propose(&call, op))).await;
+    // A rejected call holds nothing. An unanswered one is retried with the same token.
+    let (answer, is_repeated) = proposed.inspect_err(|_| call.disarm())?;
+    let (Answer::Queued { .. }, Some(notices)) = (&answer, notices) else {
+        if call.may_wait {
+            call.inner.effects.waiters.mark_answered(call.origin.call);
         }
+        let grant = grant_of(answer).expect("an acquire that is not queued is granted or rejected");
+        return Ok(Started::Granted(grant, Delivery(Box::new(call))));
     };
-    match answer {
-        Ok(acquired) => {
-            if !matches!(acquired, Acquired::Granted(_)) {
-                call.disarm();
-            }
-            Ok((acquired, Delivery(Box::new(call))))
-        }
-        Err(failure) => {
-            // A rejected call holds nothing. An unanswered one is retried with the same token.
+    Ok(Started::Queued(Box::pin(async move {
+        let result = call.in_time(pin!(wait_in_queue(&call, notices, is_repeated))).await;
+        if !matches!(result, Ok(Acquired::Granted(_))) {
             call.disarm();
-            Err(failure)
         }
-    }
+        Ok((after_wait(&call.inner, result?), Delivery(Box::new(call))))
+    })))
 }
 
-/// Proposes the acquire, and waits if it is queued.
-async fn propose_and_wait<R: Runtime>(
-    call: &Call<R>,
-    op: Box<Op>,
-    notices: Option<Notices>,
-) -> Result<Acquired<Answer>, CallFailure> {
-    let Reply { outcome, is_repeated, .. } = match notices.is_some() && call.will_queue_up() {
-        true => call.inner.proposals.propose_lingering(&op, CALL_TIMEOUT).await,
-        false => call.inner.proposals.propose_for_reply(&op, CALL_TIMEOUT).await,
+/// Returns the answer, and whether the command was proposed more than once.
+async fn propose<R: Runtime>(call: &Call<R>, op: &Op) -> Result<(Answer, bool), CallFailure> {
+    let Reply { outcome, is_repeated, .. } = match call.may_wait && call.has_waiters() {
+        true => call.inner.proposals.propose_lingering(op, CALL_TIMEOUT).await,
+        false => call.inner.proposals.propose_for_reply(op, CALL_TIMEOUT).await,
     }?;
-    drop(op);
-    match (outcome??, notices) {
-        (answer @ (Answer::Granted(_) | Answer::GrantedMany(_)), notices) => {
-            if notices.is_some() {
-                call.inner.effects.waiters.mark_answered(call.origin.call);
-            }
-            Ok(Acquired::Granted(answer))
-        }
-        (Answer::Queued { .. }, Some(notices)) => {
-            if is_repeated {
-                // The wait of an earlier try may have ended. This node must apply the last try to know that it goes on.
-                call.catch_up().await?;
-            }
-            wait_in_queue(call, notices, is_repeated).await
-        }
-        (answer, _) => unreachable!("an acquire is not answered with {answer:?}"),
+    let decided = outcome?;
+    let answer = decided?;
+    if is_repeated && matches!(answer, Answer::Queued { .. }) {
+        // The wait of an earlier try may have ended. This node must apply the last try to know that it goes on.
+        call.catch_up().await?;
     }
+    Ok((answer, is_repeated))
 }
 
 /// With `may_be_stale`, a notice of an end may be about an earlier proposal or call of the attempt.
@@ -327,7 +322,7 @@ async fn wait_in_queue<R: Runtime>(
     call: &Call<R>,
     mut notices: Notices,
     mut may_be_stale: bool,
-) -> Result<Acquired<Answer>, CallFailure> {
+) -> Result<Acquired, CallFailure> {
     let mut notice = next_notice::<R>(&mut notices).await;
     loop {
         let step = match *notice.ok_or(Unanswered::Closing)? {
@@ -370,8 +365,7 @@ async fn wait_in_queue<R: Runtime>(
                 });
                 match R::select2(claim, notices.next()).await {
                     Select2::First(ClaimReply::Confirmed) => {
-                        let grant = aged(grant, R::Instant::now() - since);
-                        return Ok(Acquired::Granted(Answer::Granted(grant)));
+                        return Ok(Acquired::Granted(aged(grant, R::Instant::now() - since)));
                     }
                     // The grant is revoked or has ended. An event will follow.
                     Select2::First(ClaimReply::Refused | ClaimReply::NotLeader) => {

@@ -1,8 +1,8 @@
 //! Arguments and results of calls.
 
 use holdfast_core::{
-    AttemptKey, Caller, Fence, Grant, HoldOptions, Item, LockList, LockName, Metadata, Owner, Rejection,
-    SessionRef, Share, Ttl, Wait,
+    AttemptKey, Caller, Grant, HoldOptions, Item, LockList, LockName, Metadata, Owner, Rejection, SessionRef,
+    Share, Ttl, Wait,
 };
 
 /// The result of an acquire.
@@ -48,17 +48,6 @@ pub struct Attempt {
     pub options: HoldOptions,
     /// The authenticated caller, if there is one.
     pub caller: Option<Caller>,
-}
-
-/// The result of a release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Released {
-    /// The fence of the hold. `None` if the attempt was only queued.
-    pub fence: Option<Fence>,
-    /// Milliseconds until the minimum hold ends and the lock is free.
-    pub effective_in_ms: u64,
-    /// Whether it counts as the run that was completed in its period.
-    pub is_done: bool,
 }
 
 /// The arguments of an acquire of several locks, all or none.

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
-use holdfast_core::{ClusterTime, Op, Outcome};
+use holdfast_core::planted::{Bug, planted};
+use holdfast_core::{Answer, AttemptState, ClusterTime, Op, Rejection};
 use tokio::sync::Semaphore;
 
 use crate::apply::effects::Effects;
@@ -17,7 +18,7 @@ use crate::membership::bootstrap::Bootstrap;
 use crate::membership::members::Members;
 use crate::membership::other_clusters::OtherClusters;
 use crate::network::PeerStats;
-use crate::propose::error::Unanswered;
+use crate::propose::error::{CallFailure, Unanswered};
 use crate::propose::queue::Proposals;
 use crate::raft::consensus::Consensus;
 use crate::raft::leadership::Leader;
@@ -94,10 +95,32 @@ impl<R: Runtime> Components<R> {
         self.storage.log_disk_stats.lost().or_else(reported).or_else(|| self.tasks.failure())
     }
 
-    pub(crate) async fn propose(&self, op: Op) -> Result<Outcome, Unanswered> {
+    /// Commits an op. With `if_duplicate`, "already done" is a success only if an earlier try of this call may have done it.
+    pub(crate) async fn commit(
+        &self,
+        op: &Op,
+        if_duplicate: Option<Rejection>,
+    ) -> Result<Answer, CallFailure> {
         self.check_open()?;
         self.check_room()?;
-        self.proposals.propose(&op, CALL_TIMEOUT).await
+        let reply = self.proposals.propose_for_reply(op, CALL_TIMEOUT).await?;
+        let decided = reply.outcome?;
+        match (decided?, if_duplicate) {
+            (answer, Some(rejection)) if answer.is_duplicate() && !reply.is_repeated => Err(rejection.into()),
+            (answer, _) => Ok(answer),
+        }
+    }
+
+    /// The planted bug of a renewal that is answered before its commit. None in a program that serves.
+    pub(crate) fn planted_early_renewal(&self, op: &Op) -> Option<Answer> {
+        if !planted(Bug::RenewalAnsweredBeforeCommit) {
+            return None;
+        }
+        let Op::Renew { lock, key, .. } = op else { return None };
+        let state = self.consensus.machine.read(|state| state.table.attempt_state(lock, key));
+        let AttemptState::Held(grant) = state else { return None };
+        self.proposals.defer(op.clone());
+        Some(Answer::Granted(grant))
     }
 
     /// Waits until this node has applied a read index. Returns the leader's cluster time.

@@ -2,21 +2,18 @@
 
 use std::sync::Arc;
 
-use holdfast_core::planted::{Bug, planted};
+use holdfast_core::command::Command;
 use holdfast_core::{
-    Answer, AttemptKey, AttemptState, Caller, ClusterTime, Fence, Grant, Intervention, Limit, LockList,
-    LockName, LockTable, ManyGrant, Metadata, Op, Owner, Place, Rejection, Run, SessionGrant, SessionKey,
-    SessionRef, SnapshotView, Ttl,
+    AttemptKey, ClusterTime, LockName, LockTable, ManyGrant, Place, Rejection, SnapshotView,
 };
 use openraft_rt::Select3;
 
 use crate::propose::error::{CallFailure, Unanswered};
-use crate::requests::acquire::{self, Delivery};
-use crate::requests::calls::{Acquired, Attempt, Consistency, ManyAttempt, Released};
+use crate::requests::acquire::{self, Delivery, Started};
+use crate::requests::calls::{Acquired, Attempt, Consistency, ManyAttempt};
 use crate::requests::components::Components;
 use crate::requests::inbound_rpc::SharedService;
 use crate::runtime::env::{NodeId, PeerService, Runtime};
-use crate::runtime::settings::CALL_TIMEOUT;
 use crate::storage::disk::blocking;
 
 /// One member of a cluster. Cheap to clone.
@@ -35,34 +32,47 @@ impl<R: Runtime> std::fmt::Debug for Replica<R> {
 }
 
 impl<R: Runtime> Replica<R> {
-    /// Takes the lock, or waits for it.
-    ///
-    /// Dropping the future abandons the call. It resolves within the wait plus [`crate::runtime::CALL_TIMEOUT`].
+    /// Takes the lock, or joins its queue. Dropping the future or the wait abandons the call.
+    pub fn start_acquire(
+        &self,
+        attempt: Attempt,
+    ) -> impl Future<Output = Result<Started, CallFailure>> + Send + use<R> {
+        acquire::start_one(self.0.clone(), attempt)
+    }
+
+    /// Like [`Replica::start_acquire`], for several locks.
+    pub async fn start_acquire_many(&self, attempt: ManyAttempt) -> Result<Started<ManyGrant>, CallFailure> {
+        acquire::start_many(self.0.clone(), attempt).await
+    }
+
+    /// Takes the lock, or waits for it. It resolves within the wait plus [`crate::runtime::CALL_TIMEOUT`].
     pub fn acquire(
         &self,
         attempt: Attempt,
     ) -> impl Future<Output = Result<(Acquired, Delivery), CallFailure>> + Send + use<R> {
-        acquire::acquire(self.0.clone(), Box::new(attempt))
+        let started = self.start_acquire(attempt);
+        async move { started.await?.finish().await }
     }
 
-    /// Resets the lease to its TTL.
-    pub async fn renew(
+    /// Like [`Replica::acquire`], for several locks.
+    pub async fn acquire_many(
         &self,
-        lock: LockName,
-        key: AttemptKey,
-        ttl: Option<Ttl>,
-    ) -> Result<Grant, CallFailure> {
-        if planted(Bug::RenewalAnsweredBeforeCommit)
-            && let AttemptState::Held(grant) =
-                self.0.consensus.machine.read(|state| state.table.attempt_state(&lock, &key))
-        {
-            self.0.proposals.defer(Op::Renew { lock, key, ttl });
-            return Ok(grant);
+        attempt: ManyAttempt,
+    ) -> Result<(Acquired<ManyGrant>, Delivery), CallFailure> {
+        self.start_acquire_many(attempt).await?.finish().await
+    }
+
+    /// Commits a command, and returns what the rules have answered.
+    pub async fn propose<C: Command>(&self, command: C) -> Result<C::Reply, CallFailure> {
+        if C::ADDS_STATE {
+            self.0.check_space()?;
         }
-        match self.0.propose(Op::Renew { lock, key, ttl }).await?? {
-            Answer::Granted(grant) => Ok(grant),
-            answer => unreachable!("a renewal is not answered with {answer:?}"),
-        }
+        let op = self.0.as_caller(command.caller(), command.into_op());
+        let answer = match self.0.planted_early_renewal(&op) {
+            Some(answer) => answer,
+            None => self.0.commit(&op, C::IF_DUPLICATE).await?,
+        };
+        Ok(C::reply(answer).expect("the rules give each command one of its own answers"))
     }
 
     /// Estimates the remaining lease in thousandths of its TTL, for metrics. `None` for unknown holds and those of
@@ -90,174 +100,6 @@ impl<R: Runtime> Replica<R> {
     /// What an attempt at many locks holds or waits for, as far as this node knows.
     pub fn places_of_many(&self, key: &AttemptKey) -> Vec<Place> {
         self.0.consensus.machine.read(|state| state.table.places_of_many(key).unwrap_or_default().to_vec())
-    }
-
-    /// Frees the lock, or takes the attempt out of the queue (then there is no fence).
-    pub async fn release(&self, lock: LockName, key: AttemptKey) -> Result<Option<Fence>, CallFailure> {
-        Ok(self.release_by(Op::Release { lock, key }).await?.fence)
-    }
-
-    /// Releases with the full result. [`Run::Done`] marks the period's run as completed.
-    pub async fn release_run(
-        &self,
-        lock: LockName,
-        key: AttemptKey,
-        run: Run,
-    ) -> Result<Released, CallFailure> {
-        self.release_by(match run {
-            Run::Incomplete => Op::Release { lock, key },
-            Run::Done => Op::ReleaseDone { lock, key },
-        })
-        .await
-    }
-
-    async fn release_by(&self, op: Op) -> Result<Released, CallFailure> {
-        match self.0.propose(op).await?? {
-            Answer::Released { fence } => Ok(Released { fence, effective_in_ms: 0, is_done: false }),
-            Answer::ReleasedWithOptions { fence, effective_in_ms, is_done } => {
-                Ok(Released { fence: Some(fence), effective_in_ms, is_done })
-            }
-            answer => unreachable!("a release is not answered with {answer:?}"),
-        }
-    }
-
-    /// Replaces the holder's metadata without renewing the lease.
-    pub async fn proclaim(
-        &self,
-        lock: LockName,
-        key: AttemptKey,
-        metadata: Metadata,
-    ) -> Result<Grant, CallFailure> {
-        match self.0.propose(Op::Proclaim { lock, key, metadata }).await?? {
-            Answer::Granted(grant) => Ok(grant),
-            answer => unreachable!("a proclamation is not answered with {answer:?}"),
-        }
-    }
-
-    /// Passes the lock to the first waiter of `to`. Returns the fence of the ended hold.
-    pub async fn hand_over(&self, lock: LockName, key: AttemptKey, to: Owner) -> Result<Fence, CallFailure> {
-        match self.0.propose(Op::HandOver { lock, key, to }).await?? {
-            Answer::Released { fence: Some(fence) } => Ok(fence),
-            answer => unreachable!("a hand-over is not answered with {answer:?}"),
-        }
-    }
-
-    /// Like [`Replica::acquire`], for several locks.
-    pub async fn acquire_many(
-        &self,
-        attempt: ManyAttempt,
-    ) -> Result<(Acquired<ManyGrant>, Delivery), CallFailure> {
-        acquire::acquire_many(self.0.clone(), attempt).await
-    }
-
-    /// Renews the named holds, or all holds of the attempt.
-    pub async fn renew_many(
-        &self,
-        key: AttemptKey,
-        named: Option<LockList<Place>>,
-        ttl: Option<Ttl>,
-    ) -> Result<ManyGrant, CallFailure> {
-        match self.0.propose(Op::RenewMany { key, named, ttl }).await?? {
-            Answer::GrantedMany(grant) => Ok(grant),
-            answer => unreachable!("a renewal of many is not answered with {answer:?}"),
-        }
-    }
-
-    /// Releases the named holds, or all holds of the attempt. A queued attempt leaves its queues and has no fences.
-    pub async fn release_many(
-        &self,
-        key: AttemptKey,
-        named: Option<LockList<Place>>,
-    ) -> Result<Vec<(LockName, Option<Fence>)>, CallFailure> {
-        match self.0.propose(Op::ReleaseMany { key, named }).await?? {
-            Answer::ReleasedMany { fences } => Ok(fences),
-            answer => unreachable!("a release of many is not answered with {answer:?}"),
-        }
-    }
-
-    /// Changes the permit limit of a lock that is in use.
-    pub async fn set_limit(&self, lock: LockName, limit: Limit) -> Result<(), CallFailure> {
-        match self.0.propose(Op::SetLimit { lock, limit }).await?? {
-            Answer::Done => Ok(()),
-            answer => unreachable!("a change of a limit is not answered with {answer:?}"),
-        }
-    }
-
-    /// Proposes an operator's command. "Already done" is a success only if an earlier try of this call may have done
-    /// it.
-    async fn force(&self, op: Op, done_already: Rejection) -> Result<Answer, CallFailure> {
-        self.0.check_open()?;
-        self.0.check_room()?;
-        let reported = self.0.proposals.propose_for_reply(&op, CALL_TIMEOUT).await?;
-        let answer = reported.outcome??;
-        match answer.is_duplicate() && !reported.is_repeated {
-            true => Err(done_already.into()),
-            false => Ok(answer),
-        }
-    }
-
-    /// Ends the hold with this fence by force.
-    pub async fn force_release(
-        &self,
-        lock: LockName,
-        fence: Fence,
-        by: Intervention,
-    ) -> Result<(), CallFailure> {
-        match self.force(Op::ForceRelease { lock, fence, by }, Rejection::NotHolder).await? {
-            Answer::Released { .. } | Answer::Left { .. } => Ok(()),
-            answer => unreachable!("an end by force is not answered with {answer:?}"),
-        }
-    }
-
-    /// Removes an owner's waiters by force. Returns their number.
-    pub async fn force_leave(
-        &self,
-        lock: LockName,
-        owner: Owner,
-        by: Intervention,
-    ) -> Result<u64, CallFailure> {
-        match self.force(Op::ForceLeave { lock, owner, by }, Rejection::NoSuchWaiter).await? {
-            Answer::Left { count } => Ok(count),
-            answer => unreachable!("leaving by force is not answered with {answer:?}"),
-        }
-    }
-
-    /// Opens a session, or finds the one that this key has opened.
-    pub async fn open_session(
-        &self,
-        key: SessionKey,
-        owner: Owner,
-        ttl: Ttl,
-        caller: Option<Caller>,
-    ) -> Result<SessionGrant, CallFailure> {
-        self.0.check_space()?;
-        let (session, _) =
-            self.keep_session(self.0.as_caller(caller, Op::OpenSession { key, owner, ttl })).await?;
-        Ok(session)
-    }
-
-    /// Restarts a session's TTL. Also returns its holds that an operator has recently ended.
-    pub async fn renew_session(
-        &self,
-        session: SessionRef,
-    ) -> Result<(SessionGrant, Vec<(LockName, Fence)>), CallFailure> {
-        self.keep_session(Op::RenewSession(session)).await
-    }
-
-    async fn keep_session(&self, op: Op) -> Result<(SessionGrant, Vec<(LockName, Fence)>), CallFailure> {
-        match self.0.propose(op).await?? {
-            Answer::Session(session) => Ok((session, Vec::new())),
-            Answer::SessionWithForced(session, forced) => Ok((session, forced)),
-            answer => unreachable!("a session is not answered with {answer:?}"),
-        }
-    }
-
-    /// Ends a session with its holds and waits. Returns the number of released locks.
-    pub async fn end_session(&self, session: SessionRef) -> Result<u64, CallFailure> {
-        match self.0.propose(Op::EndSession(session)).await?? {
-            Answer::SessionEnded { released } => Ok(released),
-            answer => unreachable!("the end of a session is not answered with {answer:?}"),
-        }
     }
 
     /// Runs `look` on the table with the leader's cluster time. A stale read gets the table's time.

@@ -81,7 +81,6 @@ pub struct Step {
 
 struct Recording {
     clock: Box<dyn Fn() -> Duration + Send>,
-    begins: fn(StepKind),
     steps: RefCell<Vec<Step>>,
 }
 
@@ -89,20 +88,19 @@ tokio::task_local! {
     static RECORDING: Recording;
 }
 
-/// Runs `work` and returns its steps in order of completion. `begins` is called at the start of each step.
+/// Runs `work` and returns its steps in order of completion.
 pub fn record<T>(
     clock: impl Fn() -> Duration + Send + 'static,
-    begins: fn(StepKind),
     work: impl Future<Output = T>,
 ) -> impl Future<Output = (T, Vec<Step>)> {
-    let recording = Recording { clock: Box::new(clock), begins, steps: RefCell::default() };
+    let recording = Recording { clock: Box::new(clock), steps: RefCell::default() };
     // An async function would store `work` three times.
     RECORDING.scope(recording, work.map(|done| (done, RECORDING.with(|recording| recording.steps.take()))))
 }
 
 /// Begins a step, which ends when the value is dropped.
 pub fn step<R: Runtime>(kind: StepKind) -> StepGuard<R> {
-    let is_recorded = RECORDING.try_with(|recording| (recording.begins)(kind)).is_ok();
+    let is_recorded = RECORDING.try_with(|_| ()).is_ok();
     StepGuard { kind, began: is_recorded.then(R::Instant::now) }
 }
 
@@ -156,7 +154,7 @@ mod tests {
                 tokio::time::timeout(Duration::from_millis(5), busy(StepKind::QueueWait, 1_000)).await;
             assert!(given_up.is_err());
         };
-        let ((), steps) = record(move || begun.elapsed(), |_| (), work).await;
+        let ((), steps) = record(move || begun.elapsed(), work).await;
         let ms = |step: &Step| (step.kind, step.began.as_millis(), step.took.as_millis());
         assert_eq!(
             steps.iter().map(ms).collect::<Vec<_>>(),
@@ -171,7 +169,7 @@ mod tests {
                 busy(StepKind::Claim, 1).await;
             }
         };
-        let ((), steps) = record(|| Duration::ZERO, |_| (), work).await;
+        let ((), steps) = record(|| Duration::ZERO, work).await;
         assert_eq!(steps.len(), STEPS_MAX);
     }
 
@@ -179,6 +177,6 @@ mod tests {
     async fn where_nobody_asks_not_even_the_clock_is_looked_at() {
         let is_timed = || step::<TokioRuntime>(StepKind::Propose).began.is_some();
         assert!(!is_timed());
-        assert!(record(|| Duration::ZERO, |_| (), async { is_timed() }).await.0);
+        assert!(record(|| Duration::ZERO, async { is_timed() }).await.0);
     }
 }

@@ -2,7 +2,7 @@
 
 use holdfast_core::{
     AccessText, AttemptKey, Caller, CallerName, ClusterVersion, Quota, QuotaKind, Rejection, VersionRange,
-    Wait,
+    Wait, command,
 };
 use holdfast_replica::requests::{Acquired, Attempt, CallFailure, Consistency, Unanswered};
 use holdfast_replica::start::NodeReplica;
@@ -73,7 +73,7 @@ async fn callers_are_left_out_at_version_1_and_counted_from_version_2_on() {
         let waits = async || node.read(Consistency::Stale, |table, _| table.usage("billing").waits).await;
         eventually("billing waits", async || (waits().await == Ok(1)).then_some(())).await;
         let Attempt { lock, key, .. } = attempt("busy");
-        node.release(lock, key).await.unwrap();
+        node.propose(command::Release::new(lock, key)).await.unwrap();
     };
     assert_eq!(tokio::join!(acquire_as_billing(node, "busy", 5), release).0, full);
     stop(nodes).await;

@@ -3,14 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use holdfast_replica::apply::MetricPrefixes;
-use holdfast_replica::leader::Promotion;
-use holdfast_replica::raft::PoisonEntry;
-use holdfast_replica::runtime::Timing;
+use holdfast_service::node::{MetricPrefixes, PoisonEntry, Promotion, Timing};
 use serde::{Deserialize, Serialize};
 
 use super::address::{check_host_port, parse_base_url, parse_initial_cluster};
-use super::audit::AuditConfig;
+use super::audit;
 use super::duration::parse_duration;
 use super::tls::{self, list_or_text, upgrade_url};
 use super::{
@@ -200,7 +197,7 @@ impl ServeOptions {
             log_level: given(self.log_level).unwrap_or_else(|| LOG_LEVEL_DEFAULT.into()),
             slow_request: duration_ms("slow_request", self.slow_request)?
                 .map_or(SLOW_REQUEST_DEFAULT, Duration::from_millis),
-            audit: AuditConfig::resolve(given(self.audit), given_path(self.audit_file))?,
+            audit: audit::resolve(given(self.audit), given_path(self.audit_file))?,
             traces: TraceConfig::resolve(self.otlp_endpoint, self.trace_sample_ratio, otel)?,
             metric_prefixes: metric_prefixes(self.metrics_prefixes)?,
             backups: backups(self.backup_every, self.backup_dir, self.backup_keep)?,

@@ -10,14 +10,14 @@ use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HeaderV
 use bytes::Bytes;
 use futures_util::future::poll_immediate;
 use holdfast_api::latest::{BYTE_ORDER_MARK, ErrorCode, InvalidArgument, Validate};
-use holdfast_replica::runtime::TokioRuntime;
-use holdfast_replica::runtime::request_timing::{self, StepKind};
+use holdfast_service::node::TokioRuntime;
+use holdfast_service::node::request_timing::{self, StepKind};
 use http_body_util::{BodyExt, Limited};
 
 use super::call::Call;
+use super::connection::{BUFFERED_BODY_BYTES_MAX, HttpConnection};
 use super::error::{ApiError, ApiResult};
 use super::origin::is_from_browser;
-use crate::connections::{BUFFERED_BODY_BYTES_MAX, Connection, next_frame};
 
 /// The longest time from the end of a request's head to the end of its body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(4);
@@ -91,9 +91,9 @@ async fn read(body: &mut Body) -> ApiResult<Bytes> {
 
 /// A request over the connection's limit is refused. If it waited, its unread bytes would fill the flow-control window and
 /// block the other bodies.
-async fn collect(body: &mut Body, connection: &Connection, len_max: usize) -> ApiResult<Bytes> {
+async fn collect(body: &mut Body, connection: &HttpConnection, len_max: usize) -> ApiResult<Bytes> {
     let mut buffer = connection.body_buffer();
-    while let Some(frame) = next_frame(body).await {
+    while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| InvalidArgument::new("body", "could not be read to its end"))?;
         let Ok(chunk) = frame.into_data() else { continue };
         if buffer.bytes().len() + chunk.len() > len_max {

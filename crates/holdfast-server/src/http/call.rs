@@ -1,4 +1,4 @@
-//! The context of one request, for extractors, handlers and log lines.
+//! The state of one HTTP request, for extractors, handlers and log lines.
 
 use std::convert::Infallible;
 use std::ops::Deref;
@@ -8,30 +8,28 @@ use std::sync::{Arc, OnceLock};
 use axum::extract::FromRequestParts;
 use axum::http::HeaderValue;
 use axum::http::request::Parts;
-use holdfast_access::Credentials;
 use holdfast_core::LockName;
+use holdfast_service::RequestContext;
 use serde_json::Value;
 
-use super::call_access::CallAccess;
+use super::connection::HttpConnection;
 use super::route::Route;
-use crate::connections::Connection;
 
 tokio::task_local! {
     static CURRENT: Call;
 }
 
-/// A handle to the context of a request. It is also an extractor.
+/// A handle to the state of a request. It is also an extractor.
 #[derive(Clone, Debug)]
-pub(crate) struct Call(pub(super) Arc<CallContext>);
+pub(crate) struct Call(pub(super) Arc<CallState>);
 
 /// What is kept of a request until it is answered. The head and the body are freed earlier.
 #[derive(Debug)]
-pub(crate) struct CallContext {
-    pub(crate) id: HeaderValue,
-    pub(crate) connection: Arc<Connection>,
+pub(crate) struct CallState {
+    pub(crate) context: RequestContext,
+    pub(crate) connection: Arc<HttpConnection>,
     pub(super) node_id: u64,
     pub(super) route: Arc<Route>,
-    pub(super) access: CallAccess,
     /// The lock or election, on routes that name one.
     pub(super) name: OnceLock<LockName>,
     /// Whether a trace or the debug log shows the name.
@@ -63,27 +61,6 @@ impl Call {
         }
     }
 
-    /// What the request shows to prove its caller.
-    pub(crate) fn credentials(&self) -> Credentials<'_> {
-        self.access.credentials(self.connection.certificate().map(Arc::as_ref))
-    }
-
-    /// The kind of its credentials, as answers and audit lines name it.
-    pub(crate) fn proof(&self) -> &'static str {
-        match self.credentials() {
-            Credentials::Certificate(_) => "certificate",
-            Credentials::Key(_) => "key",
-            Credentials::None | Credentials::Invalid => "none",
-        }
-    }
-
-    /// Adds a field to the call's audit line, if it gets one.
-    pub(crate) fn audit_field(&self, name: &str, value: impl Into<Value>) {
-        self.access.note(|notes| {
-            notes.fields.insert(name.into(), value.into());
-        });
-    }
-
     /// The name for the trace and the debug log.
     pub(super) fn shown_name(&self) -> Option<&str> {
         self.name.get().filter(|_| self.shows_name.load(Ordering::Relaxed)).map(LockName::as_str)
@@ -91,9 +68,9 @@ impl Call {
 }
 
 impl Deref for Call {
-    type Target = CallContext;
+    type Target = CallState;
 
-    fn deref(&self) -> &CallContext {
+    fn deref(&self) -> &CallState {
         &self.0
     }
 }
@@ -108,5 +85,5 @@ impl<S: Sync> FromRequestParts<S> for Call {
 
 /// Calls `read` with the node id and the id of the current request. Returns none outside of a request.
 pub fn with_request<T>(read: impl FnOnce(u64, &str) -> T) -> Option<T> {
-    CURRENT.try_with(|call| read(call.node_id, call.id.to_str().unwrap_or_default())).ok()
+    CURRENT.try_with(|call| read(call.node_id, call.context.id())).ok()
 }

@@ -3,9 +3,11 @@
 use std::convert::Infallible;
 
 use axum::extract::{FromRequestParts, Path};
+use axum::http::Uri;
 use axum::http::request::Parts;
 use holdfast_api::latest::InvalidArgument;
 use holdfast_core::LockName;
+use holdfast_service::{Selection, ServiceError};
 use serde::de::DeserializeOwned;
 
 use super::call::Call;
@@ -18,8 +20,27 @@ impl<S: Sync> FromRequestParts<S> for Name {
     type Rejection = ApiError;
 
     async fn from_request_parts(_: &mut Parts, _: &S) -> ApiResult<Self> {
-        Call::current().name.get().cloned().map(Self).ok_or_else(ApiError::bug)
+        Call::current().name.get().cloned().map(Self).ok_or_else(|| ServiceError::bug().into())
     }
+}
+
+/// The locks that the query parameters `prefix` and `name` select.
+pub(crate) struct Selected(pub(crate) Selection);
+
+impl<S: Sync> FromRequestParts<S> for Selected {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(head: &mut Parts, _: &S) -> ApiResult<Self> {
+        Ok(Self(selection_of(&head.uri)?))
+    }
+}
+
+pub(super) fn selection_of(uri: &Uri) -> Result<Selection, InvalidArgument> {
+    let value = |wanted: &str| {
+        let mut pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+        pairs.find(|(key, _)| key == wanted).map(|(_, value)| value)
+    };
+    Selection::parse(&value("prefix").unwrap_or_default(), value("name").as_deref())
 }
 
 /// The `{id}` of the path. It is empty if it cannot be decoded, which the handler refuses like any other wrong id.

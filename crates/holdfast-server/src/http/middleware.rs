@@ -1,9 +1,9 @@
-//! The layer around every route: request id, checks, panics, metrics, log line and trace.
+//! The layer around every route: request id, checks of the head, panics, metrics, log line and trace.
 //!
 //! It is one layer because axum boxes and clones each layer for every request.
 
-use std::any::Any;
 use std::convert::Infallible;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
@@ -16,25 +16,26 @@ use axum::http::header::{CACHE_CONTROL, CONNECTION, HeaderValue};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::Route as Handler;
+use axum::routing::future::RouteFuture;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use holdfast_api::latest::ErrorCode;
-use holdfast_replica::runtime::request_timing::{self, StepKind};
+use holdfast_service::node::request_timing;
+use holdfast_service::{Client, Protocol, Scope, ServiceError};
 use http_body_util::BodyExt;
-use tower::{Layer, Service, service_fn};
-use tower_http::catch_panic::CatchPanic;
+use tower::{Layer, Service};
 
 use super::app::App;
-use super::audit::AuditGuard;
 use super::body::{check_content_length, discard};
-use super::call::{Call, CallContext};
-use super::call_access::CallAccess;
+use super::call::{Call, CallState};
+use super::connection::HttpConnection;
 use super::cors;
+use super::credentials::take_authorization;
 use super::error::{ApiError, ApiResult};
+use super::extract::selection_of;
 use super::origin::{Side, is_same_origin};
 use super::request_id::X_REQUEST_ID;
-use super::response::Deferred;
 use super::route::Route;
-use crate::connections::Connection;
 use crate::metrics::RouteMetrics;
 use crate::traces::RequestSummary;
 
@@ -87,16 +88,14 @@ impl Service<Request> for RouteService {
         let call = endpoint.new_call(&mut request);
         let (method, version) = (request.method().clone(), request.version());
         let parent = endpoint.app.traces.as_ref().map(|traces| Box::new(traces.parent(request.headers())));
-        let dispatch = service_fn(|request| endpoint.clone().dispatch(call.clone(), request));
-        let work = CatchPanic::custom(dispatch, panic_response).call(request);
-        let on_step = |step| Call::current().connection.is_queued.set(step == StepKind::QueueWait);
+        let work =
+            request_timing::record(move || begun.elapsed(), endpoint.clone().dispatch(call.clone(), request));
         // Boxed, because the async block would store it twice.
-        let work = Box::pin(request_timing::record(move || begun.elapsed(), on_step, work));
+        let work = Box::pin(work);
         Box::pin(call.clone().scope(async move {
             let Endpoint { app, route, metrics, .. } = &*endpoint;
-            let (in_flight, observed) = (call.connection.begin(), metrics.begin());
-            let audit = AuditGuard::new(app, &call);
-            let (Ok(response), steps) = work.await;
+            let (in_flight, observed) = (call.connection.shared.begin(), metrics.begin());
+            let (response, steps) = work.await;
             let summary = RequestSummary {
                 method: method.as_str(),
                 route: route.label.as_deref(),
@@ -105,11 +104,13 @@ impl Service<Request> for RouteService {
                 took: begun.elapsed(),
                 steps: &steps,
             };
-            audit.answered(summary.code);
+            if let Some(code) = summary.code {
+                call.context.refuse(route.operation, code);
+            }
             observed.answered(summary.code, summary.took);
             app.log.answered(&summary);
             if let Some((traces, parent)) = app.traces.as_ref().zip(parent) {
-                traces.answered(&summary, call.id.to_str().unwrap_or_default(), &parent);
+                traces.answered(&summary, call.context.id(), &parent);
             }
             let response = response.map(|body| match body.size_hint().exact() {
                 Some(_) => Body::new(body),
@@ -126,13 +127,21 @@ impl Service<Request> for RouteService {
 
 impl Endpoint {
     fn new_call(&self, request: &mut Request) -> Call {
-        let ids = &self.app.request_ids;
-        Call(Arc::new(CallContext {
-            id: ids.given(request.headers()).unwrap_or_else(|| ids.make()),
-            connection: request.extensions_mut().remove::<Arc<Connection>>().expect("the driver adds it"),
-            node_id: self.app.replica.node_id(),
+        let App { service, request_ids, .. } = &*self.app;
+        let id = request_ids.given(request.headers()).unwrap_or_else(|| request_ids.make());
+        let connection =
+            request.extensions_mut().remove::<Arc<HttpConnection>>().expect("the driver adds it");
+        let client = Client {
+            protocol: if connection.shared.is_health_port { Protocol::HealthPort } else { Protocol::Http },
+            address: connection.shared.peer,
+            certificate: connection.shared.certificate().cloned(),
+            authorization: take_authorization(request.headers_mut(), self.route.schemes),
+        };
+        Call(Arc::new(CallState {
+            context: service.context(client, id, self.route.label.clone()),
+            connection,
+            node_id: service.node_id(),
             route: self.route.clone(),
-            access: CallAccess::take_from(request.headers_mut(), self.route.schemes),
             name: Default::default(),
             member_origin: Default::default(),
             shows_name: (self.app.traces.is_some() || tracing::enabled!(tracing::Level::DEBUG)).into(),
@@ -140,46 +149,39 @@ impl Endpoint {
         }))
     }
 
-    /// Runs the checks and the handler, then awaits the response if the handler has deferred it.
-    fn dispatch(
-        self: Arc<Self>,
-        call: Call,
-        request: Request,
-    ) -> impl Future<Output = Result<Response, Infallible>> {
-        let (app, waiting) = (self.app.clone(), call.clone());
-        // Boxed, so that its memory is freed before a deferred response is awaited.
-        let handled = Box::pin(async move {
-            let (head, body) = request.into_parts();
-            if let Err(error) = self.check(&call, &head).await {
-                if head.version == Version::HTTP_2 {
-                    discard(body).await;
-                }
-                return error.into_response();
+    /// Runs the checks and the handler. A panic fails one request only: the replica has no state that a cancelled call
+    /// leaves half changed.
+    fn dispatch(self: Arc<Self>, call: Call, request: Request) -> impl Future<Output = Response> {
+        // Boxed, so that the request's memory is freed before the handler waits.
+        let admitted = Box::pin(self.admit(call, request));
+        let handled = async move {
+            let handler = admitted.await?;
+            Ok(handler.await)
+        };
+        AssertUnwindSafe(handled).catch_unwind().map(|result| match result {
+            Ok(Ok(Ok(response))) => response,
+            Ok(Err(error)) => ApiError::into_response(error),
+            Err(_panic) => ApiError::from(ServiceError::bug()).into_response(),
+        })
+    }
+
+    /// Starts the handler if the head of the request passes.
+    async fn admit(self: Arc<Self>, call: Call, request: Request) -> ApiResult<RouteFuture<Infallible>> {
+        let (head, body) = request.into_parts();
+        if let Err(error) = self.check(&call, &head).await {
+            if head.version == Version::HTTP_2 {
+                discard(body).await;
             }
-            let is_read = head.method.is_safe();
-            let Ok(response) = self.handler.clone().call(Request::from_parts(head, body)).await;
-            // The node may have caught up for this read, and learned of a newer access text.
-            if is_read { if_still_allowed(&self.app, &call, response) } else { response }
-        });
-        async move {
-            let deferred = {
-                let mut response = handled.await;
-                let Some(deferred) = Deferred::take(&mut response) else { return Ok(response) };
-                deferred
-            };
-            // Dropping the wait leaves the queue, and dropping a grant gives it up.
-            Ok(tokio::select! {
-                biased;
-                response = deferred => if_still_allowed(&app, &waiting, response),
-                error = app.revoked(&waiting) => error.into_response(),
-            })
+            return Err(error);
         }
+        Ok(self.handler.clone().call(Request::from_parts(head, body)))
     }
 
     fn check_origin(&self, call: &Call, head: &Parts) -> ApiResult<()> {
         // A plain page can be altered on its way, so it must not act with the browser's client certificate.
-        let is_trusted =
-            |origin: &HeaderValue| !call.connection.is_tls() || origin.as_bytes().starts_with(b"https://");
+        let is_trusted = |origin: &HeaderValue| {
+            !call.connection.shared.is_tls() || origin.as_bytes().starts_with(b"https://")
+        };
         if let Some(origin) = cors::member_origin(head, || self.app.page_origins(head)).filter(is_trusted) {
             call.member_origin.get_or_init(|| Box::new(origin));
             return Ok(());
@@ -188,35 +190,34 @@ impl Endpoint {
         if self.route.is_page_file && is_same_origin(head) {
             return Ok(());
         }
-        let side = if call.connection.is_loopback() { Side::Local } else { Side::Remote };
+        let side = if call.connection.shared.is_loopback() { Side::Local } else { Side::Remote };
         self.app.page_hosts.check(head, side)
     }
 
-    /// Checks what the head of a request shows.
+    /// Checks what the head of a request shows. The service checks rights by itself; asking it now spares reading the
+    /// body of a request that it would refuse.
     async fn check(&self, call: &Call, head: &Parts) -> ApiResult<()> {
-        self.app.require_tls(&call.connection)?;
-        self.app.record_if_plain(call);
+        self.app.check_tls(call)?;
         self.check_origin(call, head)?;
         let Some(parameters) = &self.route.parameters else { return Ok(()) };
         check_content_length(&head.headers, self.route.body_len_max)?;
         if let Some(name) = parameters.check(&head.uri)? {
             call.name.get_or_init(|| name);
         }
-        self.app.authorize(call, head).await
+        let Some(operation) = self.route.operation else { return Ok(()) };
+        let selection = parameters.has_prefix().then(|| selection_of(&head.uri)).transpose()?;
+        let scope = call.name.get().map(Scope::Lock).or(selection.as_ref().map(Scope::Selection));
+        Ok(self.app.service.admit(&call.context, operation, &scope.unwrap_or(Scope::Any)).await?)
     }
-}
-
-fn if_still_allowed(app: &App, call: &Call, response: Response) -> Response {
-    app.reauthorize(call).map_or_else(IntoResponse::into_response, |()| response)
 }
 
 /// Updates the connection's state and adds the headers that every response has.
 fn finish(call: &Call, version: Version, mut response: Response) -> Response {
-    call.connection.is_queued.set(false);
+    call.connection.unpark();
     call.connection.has_unread_body.set(call.has_unread_body.load(Ordering::Relaxed));
     let headers = response.headers_mut();
     headers.entry(CACHE_CONTROL).or_insert(const { HeaderValue::from_static("no-store") });
-    headers.insert(X_REQUEST_ID, call.id.clone());
+    headers.insert(X_REQUEST_ID, HeaderValue::from_str(call.context.id()).expect("an id is printable ASCII"));
     if let Some(origin) = call.member_origin.get() {
         cors::allow(HeaderValue::clone(origin), headers);
     }
@@ -224,9 +225,4 @@ fn finish(call: &Call, version: Version, mut response: Response) -> Response {
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }
     response
-}
-
-/// A panic fails one request only: the replica has no state that a cancelled call leaves half changed.
-fn panic_response(_: Box<dyn Any + Send>) -> Response {
-    ApiError::bug().into_response()
 }

@@ -23,27 +23,16 @@ impl RequestIds {
     }
 
     /// The client's id, if it gives one that is printable ASCII and not too long.
-    pub(crate) fn given(&self, headers: &HeaderMap) -> Option<HeaderValue> {
+    pub(crate) fn given(&self, headers: &HeaderMap) -> Option<String> {
         let id = headers.get(X_REQUEST_ID).filter(|id| is_acceptable(id))?;
-        // Copied, because the header value would keep the whole read buffer alive.
-        HeaderValue::from_bytes(id.as_bytes()).ok()
+        id.to_str().ok().map(str::to_owned)
     }
 
     /// Makes an id of the form `PREFIX-COUNT`, both hexadecimal.
-    pub(crate) fn make(&self) -> HeaderValue {
+    pub(crate) fn make(&self) -> String {
         let count = self.next.fetch_add(1, Ordering::Relaxed);
-        let mut id = Vec::with_capacity(25);
-        push_hex(&mut id, self.prefix.into(), 8);
-        id.push(b'-');
-        push_hex(&mut id, count, 1);
-        HeaderValue::try_from(id).expect("hexadecimal digits are fit for a header")
+        format!("{:08x}-{count:x}", self.prefix)
     }
-}
-
-/// Appends a number in hexadecimal. `format!` would take 2 % of a request's instructions.
-fn push_hex(to: &mut Vec<u8>, number: u64, digits_min: u32) {
-    let digits = (u64::BITS - number.leading_zeros()).div_ceil(4).max(digits_min);
-    to.extend((0..digits).rev().map(|digit| b"0123456789abcdef"[(number >> (4 * digit) & 0xf) as usize]));
 }
 
 fn is_acceptable(id: &HeaderValue) -> bool {

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use holdfast_api::latest::ErrorCode;
-use holdfast_replica::runtime::request_timing::{Step, StepKind};
+use holdfast_service::node::request_timing::{Step, StepKind};
 
 use crate::traces::RequestSummary;
 

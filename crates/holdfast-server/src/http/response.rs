@@ -1,19 +1,18 @@
-//! Responses that `axum::Json` does not cover: grants, and answers that are waited for.
+//! Responses that `axum::Json` does not cover: grants, and other content types.
 
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use axum::body::Body;
 use axum::http::header::{CONTENT_TYPE, HeaderValue};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use bytes::Bytes;
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-use holdfast_replica::requests::Delivery;
+use holdfast_service::{Acquired, Delivery, Granted, ServiceResult};
 use http_body::{Frame, SizeHint};
 use serde::Serialize;
+
+use super::call::Call;
 
 pub(crate) const JSON: &str = "application/json";
 /// Most grants are shorter, in bytes.
@@ -24,6 +23,20 @@ pub(crate) fn typed(content_type: &'static str, body: impl Into<Body>) -> Respon
     let mut response = Response::new(body.into());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
+}
+
+/// Runs an acquire. If it is queued, the connection is parked until the wait ends.
+///
+/// The caller boxes the acquire, so that its memory is freed before the wait.
+pub(crate) async fn await_grant<'a, G>(
+    call: &Call,
+    acquire: Pin<Box<impl Future<Output = ServiceResult<Acquired<'a, G>>>>>,
+) -> ServiceResult<Granted<G>> {
+    let wait = match acquire.await? {
+        Acquired::Granted(granted) => return Ok(granted),
+        Acquired::Queued(wait) => wait,
+    };
+    call.connection.park(wait).await
 }
 
 /// A grant as JSON. The grant is given up if the response is dropped before the connection takes its bytes.
@@ -55,31 +68,5 @@ impl http_body::Body for GrantBody {
 
     fn size_hint(&self) -> SizeHint {
         SizeHint::with_exact(self.0.as_ref().map_or(0, |(json, _)| json.len() as u64))
-    }
-}
-
-/// A response that may take minutes. The handler returns it and the middleware awaits it, so the handler's future and the
-/// request's buffers are freed during the wait.
-///
-/// It travels as a response extension, which must be `Clone` and `Sync`.
-#[derive(Clone)]
-pub(crate) struct Deferred(Arc<Mutex<BoxFuture<'static, Response>>>);
-
-impl Deferred {
-    pub(crate) fn response(wait: impl Future<Output: IntoResponse> + Send + 'static) -> Response {
-        let mut response = Response::default();
-        response
-            .extensions_mut()
-            .insert(Self(Arc::new(Mutex::new(wait.map(IntoResponse::into_response).boxed()))));
-        response
-    }
-
-    pub(super) fn take(response: &mut Response) -> Option<BoxFuture<'static, Response>> {
-        let Self(wait) = response.extensions_mut().remove()?;
-        Some(
-            Arc::into_inner(wait)
-                .and_then(|wait| wait.into_inner().ok())
-                .expect("it is never cloned or locked"),
-        )
     }
 }

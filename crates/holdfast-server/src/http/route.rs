@@ -1,14 +1,14 @@
 //! What the middleware knows about a route, and the check of a URL against it.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use axum::http::Uri;
 use holdfast_access::Schemes;
 use holdfast_api::latest::{BODY_LEN_MAX, InvalidArgument, parse_lock_name};
 use holdfast_core::LockName;
+use holdfast_service::Operation;
 use percent_encoding::percent_decode_str;
-
-use super::requires::Requires;
 
 /// How many characters of an unknown parameter's name an error repeats.
 const NAME_SHOWN_MAX: usize = 64;
@@ -17,10 +17,11 @@ const NAME_SHOWN_MAX: usize = 64;
 #[derive(Debug)]
 pub(crate) struct Route {
     /// Its name in metrics, logs and traces. None for unknown paths.
-    pub(crate) label: Option<String>,
+    pub(crate) label: Option<Arc<str>>,
     /// None for a fallback, which ignores the query and the body.
     pub(crate) parameters: Option<Parameters>,
-    pub(crate) requires: Requires,
+    /// None if the route does not call the service.
+    pub(crate) operation: Option<Operation>,
     pub(crate) schemes: Schemes,
     pub(crate) body_len_max: usize,
     /// Whether it serves a file of the web page.
@@ -31,9 +32,9 @@ impl Route {
     /// A fallback only says which paths and methods exist, so it is open to all.
     pub(crate) fn fallback(label: Option<String>) -> Self {
         Self {
-            label,
+            label: label.map(Into::into),
             parameters: None,
-            requires: Requires::Nothing,
+            operation: None,
             schemes: Schemes::Bearer,
             body_len_max: BODY_LEN_MAX,
             is_page_file: false,
@@ -52,6 +53,11 @@ pub(crate) struct Parameters {
 impl Parameters {
     pub(crate) fn new(path: &str, query: Vec<String>) -> Self {
         Self { query, name_segment: path.split('/').position(|segment| segment == "{name}") }
+    }
+
+    /// Whether the route is about a selection of locks.
+    pub(super) fn has_prefix(&self) -> bool {
+        self.query.iter().any(|name| name == "prefix")
     }
 
     /// Checks the query. Returns the lock's name if the route has one.

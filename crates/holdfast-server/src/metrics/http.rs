@@ -1,4 +1,4 @@
-//! Metrics of connections and requests. Counting a request takes a few atomic additions and no lock.
+//! Metrics of HTTP requests. Counting a request takes a few atomic additions and no lock.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -8,11 +8,12 @@ use std::time::Duration;
 use std::{array, fmt};
 
 use holdfast_api::latest::ErrorCode;
-use holdfast_replica::runtime::histogram::Distribution;
+use holdfast_service::node::histogram::Distribution;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::MetricWriter;
+use super::connections::{ConnectionMetrics, GaugeGuard};
+use holdfast_service::MetricWriter;
 
 /// Upper bounds of the duration buckets, in seconds. The long ones are for attempts that wait.
 const BOUNDS: [f64; 17] = [
@@ -37,28 +38,10 @@ const BOUNDS: [f64; 17] = [
 /// One for success, and one for each error code.
 const CODES: usize = ErrorCode::ALL.len() + 1;
 
-/// Why the node closed a client's connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CloseReason {
-    /// It had no request for too long, or a request head arrived too slowly.
-    Idle,
-    /// The node was at its connection limit.
-    Limit,
-    /// The client did not send valid HTTP.
-    Malformed,
-}
-
-impl CloseReason {
-    const LABELS: [(Self, &str); 3] =
-        [(Self::Idle, "idle"), (Self::Limit, "room"), (Self::Malformed, "malformed")];
-}
-
 /// The counters of connections and requests.
 #[derive(Debug, Default)]
 pub(crate) struct HttpMetrics {
-    connections: AtomicU64,
-    connections_max: AtomicU64,
-    closed: [AtomicU64; CloseReason::LABELS.len()],
+    pub(crate) connections: Arc<ConnectionMetrics>,
     routes: Mutex<BTreeMap<String, Arc<RouteMetrics>>>,
 }
 
@@ -67,28 +50,6 @@ impl HttpMetrics {
     pub(crate) fn route(&self, label: Option<&str>) -> Arc<RouteMetrics> {
         let mut routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
         routes.entry(label.unwrap_or("none").into()).or_default().clone()
-    }
-
-    /// Counts an open connection until the guard is dropped.
-    pub(crate) fn connected(&self) -> impl Drop + use<'_> {
-        GaugeGuard::new(&self.connections)
-    }
-
-    pub(crate) fn set_connections_max(&self, max: usize) {
-        self.connections_max.store(max as u64, Relaxed);
-    }
-
-    /// The number of open connections, and its limit.
-    pub(crate) fn connections(&self) -> (u64, u64) {
-        (self.connections.load(Relaxed), self.connections_max.load(Relaxed))
-    }
-
-    pub(crate) fn count_closed(&self, reason: CloseReason, count: usize) {
-        self.closed[reason as usize].fetch_add(count as u64, Relaxed);
-    }
-
-    pub(crate) fn closed(&self, reason: CloseReason) -> u64 {
-        self.closed[reason as usize].load(Relaxed)
     }
 }
 
@@ -134,22 +95,6 @@ impl RouteMetrics {
     }
 }
 
-/// Adds one to a gauge while it lives.
-struct GaugeGuard<'a>(&'a AtomicU64);
-
-impl<'a> GaugeGuard<'a> {
-    fn new(gauge: &'a AtomicU64) -> Self {
-        gauge.fetch_add(1, Relaxed);
-        Self(gauge)
-    }
-}
-
-impl Drop for GaugeGuard<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Relaxed);
-    }
-}
-
 /// A request in flight. If it is dropped without an answer, the client has disconnected.
 pub(crate) struct RequestCounter<'a> {
     _in_flight: GaugeGuard<'a>,
@@ -184,12 +129,7 @@ impl Collector for HttpMetrics {
         let routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
         let in_flight: u64 = routes.values().map(|route| route.in_flight.load(Relaxed)).sum();
         out.gauge("holdfast_http_requests_in_flight", "Requests in flight.", in_flight)?;
-        let (open, max) = self.connections();
-        out.gauge("holdfast_http_connections", "Open client connections.", open)?;
-        out.gauge("holdfast_http_connections_max", "Limit of open client connections.", max)?;
-        let closed = CloseReason::LABELS.map(|(reason, label)| ([("reason", label)], self.closed(reason)));
-        let help = "Client connections that this node closed, by reason.";
-        out.counters("holdfast_http_connections_cut", help, closed)?;
+        self.connections.encode(&mut out)?;
 
         let each = || routes.iter().map(|(label, route)| (("route", label.as_str()), route));
         let answers: Vec<_> =

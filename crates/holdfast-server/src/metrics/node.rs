@@ -2,14 +2,12 @@
 
 use std::fmt;
 
-use holdfast_replica::network::RefusalReason;
-use holdfast_replica::requests::NodeStatus;
-use holdfast_replica::runtime::env::PeerLane;
+use holdfast_service::node::{NodeStatus, PeerLane, RefusalReason};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::MetricWriter;
 use crate::process::Stalls;
+use holdfast_service::MetricWriter;
 
 /// The values of one scrape.
 #[derive(Debug)]
@@ -235,11 +233,12 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use holdfast_replica::requests::{Check, CheckKind};
-    use holdfast_replica::runtime::histogram::LatencyHistogram;
+    use holdfast_service::node::histogram::LatencyHistogram;
+    use holdfast_service::node::{Check, CheckKind};
+
+    use prometheus_client::registry::Registry;
 
     use super::*;
-    use crate::metrics::{HttpMetrics, LockMetrics, Scrape, encode};
 
     #[test]
     fn a_nodes_numbers_have_names_as_prometheus_wants_them() {
@@ -261,18 +260,14 @@ mod tests {
             ..NodeStatus::default()
         };
         status.measured.sync = sync.read();
-        let text = encode(Scrape {
-            access: Default::default(),
-            tls: &Default::default(),
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        registry.register_collector(Box::new(NodeMetrics {
             status,
-            version: "1.2.3",
-            groups: Vec::new(),
-            locks: &Arc::new(LockMetrics::new(Arc::default())),
-            backups: &Arc::default(),
-            http: &Arc::new(HttpMetrics::default()),
+            version: "1.2.3".into(),
             stalls: Stalls { count: 2, total: Duration::from_millis(61_500) },
             warnings: vec![("syncs", true), ("memory", false)],
-        });
+        }));
+        prometheus_client::encoding::prometheus_text::encode(&mut text, &registry).unwrap();
         for line in [
             "holdfast_build_info{version=\"1.2.3\"} 1\n",
             "holdfast_cluster_version 1\n",

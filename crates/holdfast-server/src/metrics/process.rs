@@ -5,8 +5,8 @@ use std::fmt;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::MetricWriter;
 use crate::process::{Process, log_lines_dropped};
+use holdfast_service::MetricWriter;
 
 /// The values of one scrape.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use holdfast_tls::Certificates;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::MetricWriter;
+use holdfast_service::MetricWriter;
 
 #[derive(Debug, Default)]
 pub(crate) struct TlsMetrics {

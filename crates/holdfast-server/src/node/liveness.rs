@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::connections::AcceptLoopProbe;
 use crate::http::App;
+use crate::listener::AcceptLoopProbe;
 
 /// A handle for the watchdog of a running node.
 #[derive(Clone, Debug)]
@@ -22,21 +22,21 @@ impl Liveness {
     ///
     /// It needs no quorum, disk space or free descriptor: a restart would not bring them back.
     pub async fn answers(&self) {
-        if self.app.is_closing() {
+        if self.app.service.is_closing() {
             return;
         }
-        let is_alive = self.app.replica.is_responsive().await && self.probe.responds().await;
-        if !is_alive && !self.app.is_closing() {
+        let is_alive = self.app.service.is_responsive().await && self.probe.responds().await;
+        if !is_alive && !self.app.service.is_closing() {
             std::future::pending().await
         }
     }
 
     /// Describes the node's role in one line, without calling a peer.
     pub fn status_line(&self) -> String {
-        if self.app.is_closing() {
+        if self.app.service.is_closing() {
             return "shutting down: handing over, answering what is in flight".into();
         }
-        let status = self.app.replica.status();
+        let status = self.app.service.status();
         match (status.not_ready, status.is_leader, status.leader_id) {
             (Some(why), _, _) => format!("not serving: {why}"),
             (None, true, _) => format!("serving: leads in term {}", status.term),

@@ -4,17 +4,17 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
 use holdfast_api::latest::{
-    CampaignRequest, Election, HandOverRequest, HandedOver, Leader, Leadership, ProclaimRequest, Released,
+    CampaignRequest, Election, HandOverRequest, HandedOver, Leadership, ProclaimRequest, Released,
     RenewRequest, ResignRequest,
 };
-use holdfast_core::{Run, Share};
-use holdfast_replica::requests::Consistency;
+use holdfast_core::Run;
+use holdfast_service::Granted;
 
-use super::answers;
-use super::keys::attempt_key;
-use super::locks::{acquire_as, renew_lease};
+use super::locks::admit_wait;
 use super::params::Read;
-use crate::http::{ApiResult, AppState, Call, Name, Query, Valid, ValidOrDefault};
+use crate::http::{
+    ApiResult, AppState, Call, Name, Query, Valid, ValidOrDefault, await_grant, grant_response,
+};
 
 /// Becomes the leader of an election, or waits as a candidate.
 #[utoipa::path(post, path = "/v1/elections/{name}/campaign", request_body = Option<CampaignRequest>,
@@ -25,7 +25,13 @@ pub(super) async fn campaign(
     Name(election): Name,
     request: ApiResult<ValidOrDefault<CampaignRequest>>,
 ) -> ApiResult<Response> {
-    acquire_as::<Leadership>(app, &call, election, attempt_key, request.map(|request| request.0)).await
+    let acquire = Box::pin(app.service.acquire(
+        &call.context,
+        &election,
+        admit_wait(&app, &call, request.map(|request| request.0)),
+    ));
+    let Granted { grant, delivery } = await_grant(&call, acquire).await?;
+    Ok(grant_response(&Leadership::from(grant), delivery))
 }
 
 /// Resets the leader's lease to its TTL.
@@ -33,10 +39,11 @@ pub(super) async fn campaign(
     responses((status = OK, description = "The leadership.", body = Leadership)))]
 pub(super) async fn renew_lead(
     State(app): AppState,
+    call: Call,
     Name(election): Name,
     Valid((token, ttl)): Valid<RenewRequest>,
 ) -> ApiResult<Json<Leadership>> {
-    Ok(Json(renew_lease(&app, &election, token, ttl).await?.into()))
+    Ok(Json(app.service.renew(&call.context, &election, token, ttl).await?.into()))
 }
 
 /// Changes the leader's value without renewing the lease.
@@ -44,11 +51,11 @@ pub(super) async fn renew_lead(
     responses((status = OK, description = "The leadership.", body = Leadership)))]
 pub(super) async fn proclaim(
     State(app): AppState,
+    call: Call,
     Name(election): Name,
     Valid((token, value)): Valid<ProclaimRequest>,
 ) -> ApiResult<Json<Leadership>> {
-    let grant = app.replica.proclaim(election.clone(), attempt_key(&election, &token), value).await?;
-    Ok(Json(answers::grant(&election, token, &grant).into()))
+    Ok(Json(app.service.proclaim(&call.context, &election, token, value).await?))
 }
 
 /// Gives up the leadership or the candidacy.
@@ -56,12 +63,11 @@ pub(super) async fn proclaim(
     responses((status = OK, description = "The attempt has ended.", body = Released)))]
 pub(super) async fn resign(
     State(app): AppState,
+    call: Call,
     Name(election): Name,
     Valid(token): Valid<ResignRequest>,
 ) -> ApiResult<Json<Released>> {
-    let released =
-        app.replica.release_run(election.clone(), attempt_key(&election, &token), Run::Incomplete).await?;
-    Ok(Json(answers::released(&election, &released)))
+    Ok(Json(app.service.release(&call.context, &election, &token, Run::Incomplete).await?))
 }
 
 /// Passes the leadership to a chosen candidate in one step.
@@ -69,11 +75,11 @@ pub(super) async fn resign(
     responses((status = OK, description = "The candidate leads.", body = HandedOver)))]
 pub(super) async fn hand_over(
     State(app): AppState,
+    call: Call,
     Name(election): Name,
     Valid((token, to)): Valid<HandOverRequest>,
 ) -> ApiResult<Json<HandedOver>> {
-    let fence = app.replica.hand_over(election.clone(), attempt_key(&election, &token), to.clone()).await?;
-    Ok(Json(HandedOver { name: election.to_string(), fence: fence.0, to: to.to_string(), handed_over: true }))
+    Ok(Json(app.service.hand_over(&call.context, &election, &token, to).await?))
 }
 
 /// Shows the leader and the candidates of an election.
@@ -81,23 +87,9 @@ pub(super) async fn hand_over(
     responses((status = OK, description = "The election.", body = Election)))]
 pub(super) async fn get_election(
     State(app): AppState,
+    call: Call,
     Name(election): Name,
     Query(Read { consistency }): Query<Read>,
 ) -> ApiResult<Json<Election>> {
-    let view = app.replica.read(consistency, |table, now| table.view(&election, now)).await?;
-    let leader = view.holders.iter().find(|holder| holder.share == Share::Exclusive).map(|holder| Leader {
-        owner: holder.owner.to_string(),
-        caller: holder.owner.caller().map(Into::into),
-        fence: holder.fence.0,
-        value: answers::metadata(&holder.metadata),
-        expires_in_ms: holder.expires_in_ms,
-    });
-    Ok(Json(Election {
-        name: election.to_string(),
-        leader,
-        candidates: view.queue.iter().map(answers::waiter).collect(),
-        candidate_count: view.queue_length,
-        seq: view.seq,
-        stale: consistency == Consistency::Stale,
-    }))
+    Ok(Json(app.service.get_election(&call.context, &election, consistency).await?))
 }

@@ -8,10 +8,9 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
-use holdfast_access::Need;
-use holdfast_api::latest::{Digest, ErrorCode, Health, ReadyCheck, ReadyWarning};
-use holdfast_core::{LockTable, Usage};
-use holdfast_replica::requests::{Check, CheckKind, Consistency, NodeStatus, Warning};
+use holdfast_api::latest::{Digest, Health, ReadyCheck, ReadyWarning};
+use holdfast_service::ServiceMetrics;
+use holdfast_service::node::{Check, CheckKind, NodeStatus, Warning};
 use tokio::task::spawn_blocking;
 
 use super::params::{Format, Verbosity};
@@ -38,30 +37,22 @@ pub(super) async fn readyz(
     Query(Verbosity { verbose, format }): Query<Verbosity>,
     headers: HeaderMap,
 ) -> ApiResult<Response> {
-    let status = app.replica.status();
-    let detail = match app.is_closing() {
-        true => Some("This node is shutting down.".to_owned()),
-        false => status.not_ready.as_ref().map(|reason| format!("This node is not ready: {reason}.")),
-    };
-    let detail = detail
-        .map(|detail| if app.may(&call, Need::Known) { detail } else { "This node is not ready.".into() });
-    let error = detail.map(|detail| ApiError::new(ErrorCode::NoLeader, detail));
-    let mut report = None;
-    if verbose || format == Some(Format::Text) {
-        app.require(&call, Need::Known)?;
-        let findings = spawn_blocking(move || Findings::at(&app, status)).await?;
-        if format.unwrap_or_else(|| accepted_format(&headers)) == Format::Text {
-            return Ok(match error {
-                Some(error) => error.with_body(TEXT, findings.lines()),
-                None => typed(TEXT, findings.lines()),
-            });
-        }
-        report = Some(findings.into_parts());
+    if !verbose && format != Some(Format::Text) {
+        app.service.readiness(&call.context).await?;
+        return Ok(Json(Health { status: "ready".into(), ..Health::default() }).into_response());
     }
-    let (checks, warnings) = report.unzip();
+    let (status, error) = app.service.readiness_report(&call.context).await?;
+    let findings = spawn_blocking(move || Findings::at(&app, status)).await?;
+    if format.unwrap_or_else(|| accepted_format(&headers)) == Format::Text {
+        return Ok(match error {
+            Some(error) => ApiError::from(error).with_body(TEXT, findings.lines()),
+            None => typed(TEXT, findings.lines()),
+        });
+    }
+    let (checks, warnings) = Some(findings.into_parts()).unzip();
     if let Some(mut error) = error {
         (error.0.checks, error.0.warnings) = (checks, warnings);
-        return Err(error);
+        return Err(error.into());
     }
     Ok(Json(Health { status: "ready".into(), checks, warnings }).into_response())
 }
@@ -69,37 +60,20 @@ pub(super) async fn readyz(
 /// Returns the node's Prometheus metrics.
 #[utoipa::path(get, path = "/metrics",
     responses((status = OK, description = "The metrics.", body = String)))]
-pub(super) async fn metrics(State(app): AppState) -> ApiResult<Response> {
-    let read = |table: &LockTable, _| {
-        table
-            .usages()
-            .take(metrics::CALLER_SERIES_MAX)
-            .map(|(caller, usage)| (caller.to_owned(), usage))
-            .collect()
-    };
-    let usage = app.replica.read(Consistency::Stale, read).await.unwrap_or_default();
-    Ok(typed(metrics::CONTENT_TYPE, spawn_blocking(move || scrape(&app, usage)).await?))
+pub(super) async fn metrics(State(app): AppState, call: Call) -> ApiResult<Response> {
+    let service = app.service.metrics(&call.context).await?;
+    Ok(typed(metrics::CONTENT_TYPE, spawn_blocking(move || scrape(&app, service)).await?))
 }
 
-fn scrape(app: &App, usage: Vec<(String, Usage)>) -> String {
-    let revision = app.access.current();
-    let status = app.replica.status();
+fn scrape(app: &App, service: ServiceMetrics) -> String {
+    let status = app.service.status();
     let active: Vec<_> = warnings(app, &status).into_iter().map(|warning| warning.about).collect();
     metrics::encode(metrics::Scrape {
         status,
-        access: metrics::AccessMetrics {
-            revision: revision.number,
-            is_enforced: revision.rules.enforces_text(),
-            audit_dropped: app.access.audit.dropped(),
-            refusals: app.refusals.clone(),
-            usage,
-        },
+        service,
         warnings: warnings_about().map(|about| (about, active.contains(&about))).collect(),
         stalls: app.health.stalls(),
         version: app.version,
-        groups: app.replica.lock_metrics(),
-        locks: &app.lock_metrics,
-        backups: &app.backups,
         http: &app.metrics,
         tls: &app.transport.metrics,
     })
@@ -108,10 +82,8 @@ fn scrape(app: &App, usage: Vec<(String, Usage)>) -> String {
 /// Hashes the replicated state. The hash is equal on all nodes at the same log index.
 #[utoipa::path(get, path = "/debug/digest",
     responses((status = OK, description = "The log index and the hash.", body = Digest)))]
-pub(super) async fn digest(State(app): AppState) -> ApiResult<Json<Digest>> {
-    let (applied_index, state) = app.replica.state();
-    let digest = spawn_blocking(|| state.digest()).await?;
-    Ok(Json(Digest { applied_index, digest: format!("{digest:016x}") }))
+pub(super) async fn digest(State(app): AppState, call: Call) -> ApiResult<Json<Digest>> {
+    Ok(Json(app.service.digest(&call.context).await?))
 }
 
 /// The subjects of all possible warnings.
@@ -121,13 +93,13 @@ fn warnings_about() -> impl Iterator<Item = &'static str> {
 
 /// The warnings of the replica and of the process. It reads files, so call it on a blocking thread.
 fn warnings(app: &App, status: &NodeStatus) -> Vec<Warning> {
-    let of_process = app.health.warnings(&app.metrics, &status.peer_stats, Instant::now());
+    let of_process = app.health.warnings(&app.metrics.connections, &status.peer_stats, Instant::now());
     status.warnings.iter().cloned().chain(of_process).chain(app.transport.warnings()).collect()
 }
 
 /// The node's failed checks and warnings.
 pub(crate) fn problems(app: &App) -> Problems {
-    let findings = Findings::at(app, app.replica.status());
+    let findings = Findings::at(app, app.service.status());
     let failed = findings
         .checks
         .into_iter()
@@ -152,7 +124,7 @@ struct Findings {
 impl Findings {
     fn at(app: &App, status: NodeStatus) -> Self {
         let warnings = warnings(app, &status);
-        Self::of(status.checks, warnings, app.is_closing())
+        Self::of(status.checks, warnings, app.service.is_closing())
     }
 
     fn of(mut checks: Vec<Check>, warnings: Vec<Warning>, is_closing: bool) -> Self {

@@ -1,24 +1,18 @@
 //! Taking, keeping, releasing and reading single locks.
 
-use std::sync::Arc;
-
 use axum::Json;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
-use futures_util::FutureExt;
+use axum::response::Response;
 use holdfast_api::latest::{
-    AcquireRequest, Acquisition, AttemptRequest, AttemptStatus, CheckRequest, ErrorCode, FenceCheck, Grant,
-    Lock, ReleaseRequest, Released, RenewRequest, Token,
+    AcquireRequest, Acquisition, AttemptRequest, AttemptStatus, CheckRequest, FenceCheck, Grant, Lock,
+    ReleaseRequest, Released, RenewRequest, Why,
 };
-use holdfast_core::{LockName, LockTable, Place, Ttl, Wait};
-use holdfast_replica::requests::{Acquired, Attempt, Consistency};
-use serde::Serialize;
+use holdfast_core::Wait;
+use holdfast_service::{Granted, ServiceError, ServiceResult};
 
-use super::answers;
-use super::keys::{KeyFn, attempt_key, session_ref, token_or_new};
 use super::params::{LongPoll, Read, Since};
 use crate::http::{
-    ApiError, ApiResult, App, AppState, Call, Deferred, Name, Query, Valid, ValidOrDefault, grant_response,
+    ApiResult, App, AppState, Call, Name, Query, Valid, ValidOrDefault, await_grant, grant_response,
 };
 
 /// Takes a lock, or waits for it.
@@ -30,72 +24,26 @@ pub(super) async fn acquire(
     Name(lock): Name,
     request: ApiResult<ValidOrDefault<AcquireRequest>>,
 ) -> ApiResult<Response> {
-    acquire_as::<Grant>(app, &call, lock, attempt_key, request.map(|request| request.0)).await
+    let acquire = Box::pin(app.service.acquire(
+        &call.context,
+        &lock,
+        admit_wait(&app, &call, request.map(|request| request.0)),
+    ));
+    let Granted { grant, delivery } = await_grant(&call, acquire).await?;
+    Ok(grant_response(&grant, delivery))
 }
 
-/// Acquires a lock and answers with the grant as `T`. An invalid request is passed in too, because the metrics count it.
-pub(super) async fn acquire_as<T: From<Grant> + Serialize + 'static>(
-    app: Arc<App>,
-    call: &Call,
-    lock: LockName,
-    key_of: KeyFn,
-    request: ApiResult<Acquisition>,
-) -> ApiResult<Response> {
-    let counter = app.lock_metrics.begin_acquire(lock.as_str());
-    let (attempt, token) = match request.and_then(|request| admit(&app, call, lock.clone(), key_of, request))
-    {
-        Ok(admitted) => admitted,
-        Err(error) => {
-            counter.answered(Some(error.code()));
-            return Err(error);
-        }
-    };
-    let call = call.clone();
-    let may_wait = attempt.wait != Wait::NONE;
-    let response = app.replica.acquire(attempt).map(move |result| {
-        let (acquired, delivery) = result.map_err(|failure| app.rejection_for(&call, failure.into()))?;
-        let error = match acquired {
-            Acquired::Granted(grant) => {
-                return Ok(grant_response(&T::from(answers::grant(&lock, token, &grant)), delivery));
-            }
-            Acquired::WaitTimeout => wait_timeout(&app, &lock),
-            Acquired::Ended(rejection) => app.rejection_for(&call, rejection.into()),
-        };
-        delivery.delivered();
-        Err(error)
-    });
-    let response = response.inspect(|result| counter.answered(result.as_ref().err().map(ApiError::code)));
-    if may_wait { Ok(Deferred::response(response)) } else { response.await }
-}
-
-/// Builds the attempt, if the node has room for its wait.
-fn admit(
+/// Refuses a request that may wait if the node has no room for that.
+pub(super) fn admit_wait(
     app: &App,
     call: &Call,
-    lock: LockName,
-    key_of: KeyFn,
-    request: Acquisition,
-) -> ApiResult<(Attempt, Token)> {
-    let Acquisition { wait, token, session, owner, ttl, metadata, share, options } = request;
-    let token = token_or_new(token)?;
-    let session = session.map(|(id, token)| session_ref(&id, &token)).transpose()?;
-    if wait != Wait::NONE {
-        app.begin_long_call(call)?;
+    request: ApiResult<Acquisition>,
+) -> ServiceResult<Acquisition> {
+    let request = request.map_err(|error| ServiceError(error.0))?;
+    if request.wait != Wait::NONE {
+        app.begin_wait(call)?;
     }
-    let key = key_of(&lock, &token);
-    Ok((
-        Attempt { key, lock, owner, ttl, session, wait, metadata, share, options, caller: call.caller() },
-        token,
-    ))
-}
-
-fn wait_timeout(app: &App, lock: &LockName) -> ApiError {
-    let detail = "The lock did not become free within the wait. The attempt has left the queue.";
-    let error = ApiError::new(ErrorCode::WaitTimeout, detail);
-    match app.replica.blocker([lock]) {
-        Some((_, rejection)) => error.with_fields_of(&rejection),
-        None => error,
-    }
+    Ok(request)
 }
 
 /// Resets a lease to its TTL.
@@ -103,24 +51,11 @@ fn wait_timeout(app: &App, lock: &LockName) -> ApiError {
     responses((status = OK, description = "The grant.", body = Grant)))]
 pub(super) async fn renew(
     State(app): AppState,
+    call: Call,
     Name(lock): Name,
     Valid((token, ttl)): Valid<RenewRequest>,
 ) -> ApiResult<Json<Grant>> {
-    renew_lease(&app, &lock, token, ttl).await.map(Json)
-}
-
-/// Renews a lease, and records how much of it was left.
-pub(super) async fn renew_lease(
-    app: &App,
-    lock: &LockName,
-    token: Token,
-    ttl: Option<Ttl>,
-) -> ApiResult<Grant> {
-    let place = Place { lock: lock.clone(), key: attempt_key(lock, &token) };
-    let margin = app.replica.lease_margin(&place);
-    let grant = app.replica.renew(place.lock, place.key, ttl).await?;
-    app.lock_metrics.renewed(lock.as_str(), margin);
-    Ok(answers::grant(lock, token, &grant))
+    Ok(Json(app.service.renew(&call.context, &lock, token, ttl).await?))
 }
 
 /// Releases a lock, or leaves its queue.
@@ -128,11 +63,11 @@ pub(super) async fn renew_lease(
     responses((status = OK, description = "The attempt has ended.", body = Released)))]
 pub(super) async fn release(
     State(app): AppState,
+    call: Call,
     Name(lock): Name,
     Valid((token, run)): Valid<ReleaseRequest>,
 ) -> ApiResult<Json<Released>> {
-    let released = app.replica.release_run(lock.clone(), attempt_key(&lock, &token), run).await?;
-    Ok(Json(answers::released(&lock, &released)))
+    Ok(Json(app.service.release(&call.context, &lock, &token, run).await?))
 }
 
 /// Shows the state of an attempt whose answer was lost.
@@ -140,13 +75,11 @@ pub(super) async fn release(
     responses((status = OK, description = "The state of the attempt.", body = AttemptStatus)))]
 pub(super) async fn look_up_attempt(
     State(app): AppState,
+    call: Call,
     Name(lock): Name,
     Valid(token): Valid<AttemptRequest>,
 ) -> ApiResult<Json<AttemptStatus>> {
-    let key = attempt_key(&lock, &token);
-    let found =
-        app.replica.read(Consistency::Linearizable, |table, now| table.look_up(&lock, &key, now)).await?;
-    Ok(Json(answers::attempt_status(&lock, found)))
+    Ok(Json(app.service.look_up_attempt(&call.context, &lock, &token).await?))
 }
 
 /// Checks whether a fence belongs to a current hold.
@@ -154,23 +87,11 @@ pub(super) async fn look_up_attempt(
     responses((status = OK, description = "Whether the fence is current.", body = FenceCheck)))]
 pub(super) async fn check_fence(
     State(app): AppState,
+    call: Call,
     Name(lock): Name,
     Valid(fence): Valid<CheckRequest>,
 ) -> ApiResult<Json<FenceCheck>> {
-    let read = |table: &LockTable, _| {
-        // An exclusive holder has the highest fence. Without one, the events or the history have it.
-        let sole = table.sole_holder(&lock);
-        let events = sole.is_none().then(|| table.event_history());
-        (table.is_held_by(&lock, fence), sole, table.highest_of_holders(&lock), events)
-    };
-    let (current, sole, held, events) = app.replica.read(Consistency::Linearizable, read).await?;
-    let mut highest = sole.or_else(|| events?.highest_fence(&lock));
-    if highest.is_none() {
-        let history = app.replica.history(lock.clone()).await?;
-        highest = app.read_disk(move || history.highest_fence()).await?.max(held);
-    }
-    let highest = highest.map_or(0, |fence| fence.0);
-    Ok(Json(FenceCheck { name: lock.to_string(), fence: fence.0, current, highest }))
+    Ok(Json(app.service.check_fence(&call.context, &lock, fence).await?))
 }
 
 /// Shows the holders and the queue of a lock.
@@ -183,16 +104,22 @@ pub(super) async fn get_lock(
     Query(Read { consistency }): Query<Read>,
     Query(Since { since }): Query<Since>,
     Query(LongPoll { wait_ms }): Query<LongPoll>,
-) -> ApiResult<Response> {
-    let Some(wait) = wait_ms else { return read_lock(&app, &lock, consistency).await };
-    app.begin_long_call(&call)?;
-    Ok(Deferred::response(async move {
-        app.replica.wait_for_event(&lock, since, wait).await?;
-        read_lock(&app, &lock, consistency).await
-    }))
+) -> ApiResult<Json<Lock>> {
+    let Some(wait) = wait_ms else {
+        return Ok(Json(app.service.get_lock(&call.context, &lock, consistency).await?));
+    };
+    app.begin_wait(&call)?;
+    Ok(Json(app.service.poll_lock(&call.context, &lock, consistency, since, wait).await?))
 }
 
-async fn read_lock(app: &App, lock: &LockName, consistency: Consistency) -> ApiResult<Response> {
-    let view = app.replica.read(consistency, |table, now| table.view(lock, now)).await?;
-    Ok(Json(answers::lock(&view, consistency)).into_response())
+/// Explains what would block an acquire now.
+#[utoipa::path(get, path = "/v1/locks/{name}/why", params(Read),
+    responses((status = OK, description = "The explanation.", body = Why)))]
+pub(super) async fn explain_lock(
+    State(app): AppState,
+    call: Call,
+    Name(lock): Name,
+    Query(Read { consistency }): Query<Read>,
+) -> ApiResult<Json<Why>> {
+    Ok(Json(app.service.explain_lock(&call.context, &lock, consistency).await?))
 }

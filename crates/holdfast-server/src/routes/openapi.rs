@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use holdfast_access::Schemes;
 use holdfast_api::latest::{ClusterEvent, ErrorCode, EventReset, LockEvent, Problem, StatusEvent};
+use holdfast_service::Requires;
 use serde_json::{Value, json};
 use utoipa::OpenApi;
 
 use super::router::Entry;
 use super::schema_rules;
-use crate::http::{JSON, PROBLEM_JSON, REQUEST_ID_LEN_MAX, RETRY_AFTER_MAX_S, Requires};
+use crate::http::{JSON, PROBLEM_JSON, REQUEST_ID_LEN_MAX, RETRY_AFTER_MAX_S};
 
 /// The key for operations with custom methods. OpenAPI 3.2 calls it `additionalOperations`.
 const OTHER_METHODS: &str = "x-additional-operations";
@@ -51,11 +52,11 @@ pub(super) fn describe(table: &[Entry]) -> Value {
 }
 
 fn operation(entry: &Entry) -> Value {
-    let mut operation = json!(entry.operation);
-    operation["operationId"] = entry.operation.operation_id.as_deref().map(camel_case).into();
+    let mut operation = json!(entry.description);
+    operation["operationId"] = entry.description.operation_id.as_deref().map(camel_case).into();
     operation["security"] = security(entry).into();
     if entry.path.contains("{name}") {
-        let declared = entry.operation.parameters.iter().flatten().map(|parameter| json!(parameter));
+        let declared = entry.description.parameters.iter().flatten().map(|parameter| json!(parameter));
         operation["parameters"] = name_parameters().into_iter().chain(declared).collect();
     }
     // utoipa describes an optional body as nullable, but the body `null` is refused.
@@ -81,7 +82,7 @@ fn operation(entry: &Entry) -> Value {
 /// The empty alternative stands for open clusters and the rights of `[anybody]`.
 fn security(entry: &Entry) -> Vec<Value> {
     let basic = (entry.schemes == Schemes::BearerOrBasic).then(|| json!({"keyAsPassword": []}));
-    match entry.requires {
+    match entry.requires() {
         Requires::Nothing => Vec::new(),
         _ => [json!({}), json!({"key": []}), json!({"certificate": []})].into_iter().chain(basic).collect(),
     }
@@ -107,10 +108,10 @@ fn can_answer(entry: &Entry, code: ErrorCode) -> bool {
     use ErrorCode::*;
     match code {
         InvalidArgument | TlsRequired | ForeignOrigin | MethodNotAllowed | TooLarge | Internal => true,
-        RequestTimeout | UnsupportedMediaType => entry.operation.request_body.is_some(),
-        Unauthenticated | Forbidden | NoLeader if entry.requires != Requires::Nothing => true,
-        RateLimited => entry.requires.is_throttled(),
-        QuotaFull => matches!(entry.requires, Requires::Hold | Requires::HoldAny),
+        RequestTimeout | UnsupportedMediaType => entry.description.request_body.is_some(),
+        Unauthenticated | Forbidden | NoLeader if entry.requires() != Requires::Nothing => true,
+        RateLimited => entry.requires().is_throttled(),
+        QuotaFull => entry.requires() == Requires::Hold,
         NotFound if entry.path.contains('{') => true,
         _ => entry.errors.contains(&code),
     }

@@ -11,7 +11,6 @@ use axum::http::{HeaderName, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 
-use super::cluster_events::wait_for_members;
 use crate::http::{App, AppState, typed};
 
 /// Pairs the path of each file under `ui/` with its text.
@@ -69,7 +68,7 @@ fn accepts_html(range: &str) -> bool {
 fn file(content_type: &'static str, text: &'static str) -> MethodRouter<Arc<App>> {
     get(move |State(app): AppState, head: Parts| async move {
         if content_type.starts_with("text/html") {
-            wait_for_members(&app).await;
+            app.service.wait_for_member_urls().await;
         }
         let policy = content_policy(&app, &head);
         let headers = [

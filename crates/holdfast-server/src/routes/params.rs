@@ -2,7 +2,7 @@
 
 use holdfast_api::latest::{LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, parse_session_id};
 use holdfast_core::{LockName, SessionId, Ttl, Wait};
-use holdfast_replica::requests::Consistency;
+use holdfast_service::{Consistency, Include, RankBy};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use utoipa::IntoParams;
@@ -25,17 +25,18 @@ pub(super) struct Page {
     pub(super) limit: usize,
 }
 
-#[derive(Deserialize, IntoParams)]
+#[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
+#[expect(dead_code, reason = "the extractor `Selected` parses it")]
 pub(super) struct Prefix {
     /// Only locks whose names start with this, at most 512 bytes.
-    #[serde(default, deserialize_with = "name_or_empty")]
-    #[param(max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
+    #[param(required = false, max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub(super) prefix: String,
 }
 
-#[derive(Deserialize, IntoParams)]
+#[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
+#[expect(dead_code, reason = "the extractor `Selected` parses it")]
 pub(super) struct OneLock {
     /// Only this lock. It overrides `prefix`.
     #[param(min_length = 1, max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
@@ -121,35 +122,21 @@ pub(super) struct Order {
     pub(super) order: Option<RankBy>,
 }
 
-/// What locks are ranked by.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RankBy {
-    Waiting,
-    Held,
-}
-
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct Include {
+pub(super) struct IncludeParam {
     #[serde(default, deserialize_with = "additions")]
     #[param(schema_with = addition_lists, required = false)]
-    pub(super) include: Additions,
-}
-
-/// What an event stream sends on request only.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Additions {
-    pub(super) age: bool,
-    pub(super) cluster: bool,
+    pub(super) include: Include,
 }
 
 const ORDERS: [(&str, Option<RankBy>); 3] =
     [("name", None), ("waiting", Some(RankBy::Waiting)), ("held", Some(RankBy::Held))];
-const ADDITIONS: [(&str, Additions); 4] = [
-    ("age", Additions { age: true, cluster: false }),
-    ("cluster", Additions { age: false, cluster: true }),
-    ("age,cluster", Additions { age: true, cluster: true }),
-    ("cluster,age", Additions { age: true, cluster: true }),
+const ADDITIONS: [(&str, Include); 4] = [
+    ("age", Include { age: true, cluster: false }),
+    ("cluster", Include { age: false, cluster: true }),
+    ("age,cluster", Include { age: true, cluster: true }),
+    ("cluster,age", Include { age: true, cluster: true }),
 ];
 
 /// The format of a verbose readiness report.
@@ -248,7 +235,7 @@ fn order<'de, D: Deserializer<'de>>(input: D) -> Result<Option<RankBy>, D::Error
     one_of(input, &ORDERS)
 }
 
-fn additions<'de, D: Deserializer<'de>>(input: D) -> Result<Additions, D::Error> {
+fn additions<'de, D: Deserializer<'de>>(input: D) -> Result<Include, D::Error> {
     one_of(input, &ADDITIONS)
 }
 

@@ -12,24 +12,26 @@ use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any};
 use holdfast_access::Schemes;
 use holdfast_api::latest::{BODY_LEN_MAX, ErrorCode};
+use holdfast_service::{Operation, Requires};
 use tower::ServiceExt;
-use utoipa::openapi::path::{Operation, ParameterIn};
+use utoipa::openapi::path::{self, ParameterIn};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa_axum::router::UtoipaMethodRouter;
 
 use super::page;
-use crate::http::{ApiError, App, Parameters, Requires, Route, RouteLayer};
+use crate::http::{ApiError, App, Parameters, Route, RouteLayer};
 
 /// One method of one path.
 pub(super) struct Entry {
     pub(super) method: &'static str,
     pub(super) path: String,
-    pub(super) operation: Operation,
+    pub(super) description: path::Operation,
     pub(super) schemas: Vec<(String, RefOr<Schema>)>,
     /// Its error codes, without those that every route has.
     pub(super) errors: Vec<ErrorCode>,
     pub(super) has_custom_method: bool,
-    pub(super) requires: Requires,
+    /// None if the handler does not call the service.
+    operation: Option<Operation>,
     pub(super) schemes: Schemes,
     body_len_max: usize,
     handler: MethodRouter<Arc<App>>,
@@ -37,12 +39,12 @@ pub(super) struct Entry {
 
 impl Entry {
     pub(super) fn new(
-        requires: Requires,
+        operation: impl Into<Option<Operation>>,
         (schemas, mut paths, handler): UtoipaMethodRouter<Arc<App>>,
         errors: &[&[ErrorCode]],
     ) -> Self {
         let (path, item) = paths.paths.pop_first().expect("a handler has a path");
-        let (method, operation) =
+        let (method, description) =
             [("GET", item.get), ("POST", item.post), ("PUT", item.put), ("DELETE", item.delete)]
                 .into_iter()
                 .find_map(|(method, operation)| Some((method, operation?)))
@@ -50,11 +52,11 @@ impl Entry {
         Self {
             method,
             path,
-            operation,
+            description,
             schemas,
             errors: errors.concat(),
             has_custom_method: false,
-            requires,
+            operation: operation.into(),
             schemes: Schemes::Bearer,
             body_len_max: BODY_LEN_MAX,
             handler,
@@ -75,13 +77,17 @@ impl Entry {
         Self { body_len_max, ..self }
     }
 
+    pub(super) fn requires(&self) -> Requires {
+        self.operation.map_or(Requires::Nothing, Operation::requires)
+    }
+
     fn route(&self, label: String) -> Route {
-        let declared = self.operation.parameters.iter().flatten();
+        let declared = self.description.parameters.iter().flatten();
         let query = declared.filter(|it| it.parameter_in == ParameterIn::Query).map(|it| it.name.clone());
         let name = self.path.contains("{name}").then(|| "name".to_owned());
         Route {
-            label: Some(label),
-            requires: self.requires,
+            label: Some(label.into()),
+            operation: self.operation,
             schemes: self.schemes,
             body_len_max: self.body_len_max,
             is_page_file: false,

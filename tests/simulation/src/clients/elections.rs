@@ -1,6 +1,7 @@
 //! Clients that have won an election.
 
 use holdfast_core::Owner;
+use holdfast_core::command;
 
 use super::singly::pause_while_holding;
 use super::{AttemptSpec, CALL_TIMEOUT, Client, pause_ms, result_of, value};
@@ -38,7 +39,13 @@ impl Client {
         let call = self.begin(spec, Action::Proclaim);
         let answer = self
             .ask(&call, CALL_TIMEOUT, move |replica| async move {
-                replica.proclaim(spec.name(), spec.attempt, value(Some(said))).await
+                replica
+                    .propose(command::Proclaim {
+                        lock: spec.name(),
+                        key: spec.attempt,
+                        metadata: value(Some(said)),
+                    })
+                    .await
             })
             .await;
         let result = result_of(answer, CallResult::granted);
@@ -69,7 +76,11 @@ impl Client {
         let answer = self
             .ask(&call, CALL_TIMEOUT, move |replica| {
                 let successor = successor.clone();
-                async move { replica.hand_over(spec.name(), spec.attempt, successor).await }
+                async move {
+                    replica
+                        .propose(command::HandOver { lock: spec.name(), key: spec.attempt, to: successor })
+                        .await
+                }
             })
             .await;
         let result = result_of(answer, |fence| CallResult::Released(Some(fence.0)));

@@ -1,6 +1,6 @@
 //! Clients that act as operators: they end other clients' holds and waits.
 
-use holdfast_core::{Fence, Intervention, Owner, Reason};
+use holdfast_core::{Fence, Intervention, Owner, Reason, command};
 
 use super::{AttemptSpec, CALL_TIMEOUT, Client, pause_ms, result_of};
 use crate::executor::{below, one_in};
@@ -43,7 +43,7 @@ impl Client {
             let answer = self
                 .ask(&call, CALL_TIMEOUT, move |replica| {
                     let by = by.clone();
-                    async move { replica.force_release(name(lock), fence, by).await }
+                    async move { replica.propose(command::ForceRelease { lock: name(lock), fence, by }).await }
                 })
                 .await;
             let result = result_of(answer, |()| CallResult::Forced);
@@ -60,7 +60,7 @@ impl Client {
         let answer = self
             .ask(&call, CALL_TIMEOUT, move |replica| {
                 let (owner, by) = (owner.clone(), by.clone());
-                async move { replica.force_leave(name(lock), owner, by).await }
+                async move { replica.propose(command::ForceLeave { lock: name(lock), owner, by }).await }
             })
             .await;
         let result = result_of(answer, |_| CallResult::Forced);

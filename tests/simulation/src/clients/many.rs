@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use holdfast_core::{AttemptKey, Fence, Item, LockList, LockName, ManyGrant, Place as LockPlace, Rejection};
+use holdfast_core::{
+    AttemptKey, Fence, Item, LockList, LockName, ManyGrant, Place as LockPlace, Rejection, command,
+};
 use holdfast_replica::requests::{Acquired, ManyAttempt};
 
 use super::nested::shuffled;
@@ -182,7 +184,7 @@ impl Client {
         let answer = self
             .ask(&call, CALL_TIMEOUT, move |replica| {
                 let named = named.clone();
-                async move { replica.renew_many(key, named, None).await }
+                async move { replica.propose(command::RenewMany { key, named, ttl: None }).await }
             })
             .await;
         let mut granted = None;
@@ -202,7 +204,7 @@ impl Client {
             let answer = self
                 .ask(&call, CALL_TIMEOUT, move |replica| {
                     let named = named.clone();
-                    async move { replica.release_many(key, named).await }
+                    async move { replica.propose(command::ReleaseMany { key, named }).await }
                 })
                 .await;
             let mut released: Vec<(LockName, Option<Fence>)> = Vec::new();

@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use holdfast_core::{Rejection, SessionKey, SessionRef, Slots, Ttl};
+use holdfast_core::{Rejection, SessionKey, SessionRef, Slots, Ttl, command};
 
 use super::{AttemptSpec, CALL_TIMEOUT, Client, any_lock, pause_ms, result_of, session_key};
 use crate::executor::{Nanos, below, now, one_in};
@@ -86,7 +86,16 @@ impl Client {
             let answer = self
                 .ask(&call, CALL_TIMEOUT, move |replica| {
                     let owner = owner.clone();
-                    async move { replica.open_session(key, owner, ttl, super::caller_of(client)).await }
+                    async move {
+                        replica
+                            .propose(command::OpenSession {
+                                key,
+                                owner,
+                                ttl,
+                                caller: super::caller_of(client),
+                            })
+                            .await
+                    }
                 })
                 .await;
             if let Ok(Ok(opened)) = &answer {
@@ -192,7 +201,9 @@ impl Client {
         let call = self.begin_all(&specs, &Action::RenewSession);
         let id = session.id;
         let answer = self
-            .ask(&call, CALL_TIMEOUT, move |replica| async move { replica.renew_session(id).await })
+            .ask(&call, CALL_TIMEOUT, move |replica| async move {
+                replica.propose(command::RenewSession { session: id }).await
+            })
             .await;
         let mut expires_in_ms = None;
         let result = result_of(answer, |(grant, _)| {
@@ -216,7 +227,9 @@ impl Client {
             let call = self.begin_all(&specs, &Action::EndSession);
             let id = session.id;
             let answer = self
-                .ask(&call, CALL_TIMEOUT, move |replica| async move { replica.end_session(id).await })
+                .ask(&call, CALL_TIMEOUT, move |replica| async move {
+                    replica.propose(command::EndSession { session: id }).await
+                })
                 .await;
             let result = result_of(answer, |_| CallResult::Released(None));
             self.complete_each(&call, |line| {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::{HolderSummary, HolderView, Limit, Rejection};
+use holdfast_core::{HolderSummary, HolderView, Limit, Rejection, command};
 use holdfast_replica::requests::{Acquired, Consistency};
 
 use super::{AttemptSpec, CALL_TIMEOUT, Client, any_lock, pause_ms, result_of, result_of_acquire};
@@ -86,7 +86,7 @@ impl Client {
         let call = self.begin(spec, Action::Renew);
         let answer = self
             .ask(&call, CALL_TIMEOUT, move |replica| async move {
-                replica.renew(spec.name(), spec.attempt, None).await
+                replica.propose(command::Renew { lock: spec.name(), key: spec.attempt, ttl: None }).await
             })
             .await;
         let result = result_of(answer, CallResult::granted);
@@ -109,7 +109,9 @@ impl Client {
         let call = self.begin(spec, Action::Release);
         let answer = self
             .ask(&call, CALL_TIMEOUT, move |replica| async move {
-                replica.release_run(spec.name(), spec.attempt, spec.run()).await
+                replica
+                    .propose(command::Release { lock: spec.name(), key: spec.attempt, run: spec.run() })
+                    .await
             })
             .await;
         let result = result_of(answer, |released| {
@@ -152,9 +154,9 @@ impl Client {
     async fn set_limit(&mut self, lock: u64, limit: u32) {
         let call = self.begin(AttemptSpec::without_attempt(lock), Action::SetLimit(limit));
         let wanted = Limit::new(limit.into()).expect("within the limits");
-        let answer =
-            self.ask(&call, CALL_TIMEOUT, move |replica| async move {
-                replica.set_limit(name(lock), wanted).await
+        let answer = self
+            .ask(&call, CALL_TIMEOUT, move |replica| async move {
+                replica.propose(command::SetLimit { lock: name(lock), limit: wanted }).await
             })
             .await;
         let result = result_of(answer, |()| CallResult::LimitSet);

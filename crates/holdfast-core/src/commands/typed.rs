@@ -1,0 +1,186 @@
+//! The commands that clients propose, each with the type of its reply.
+//!
+//! An [`Op`] and its [`Answer`] are the encoded forms. Acquires are not here, because they may have to wait.
+
+#![allow(missing_docs, reason = "the fields are described at the variants of `Op`")]
+
+use crate::commands::op::{Op, Run, SessionRef};
+use crate::commands::outcome::{Answer, Grant, ManyGrant, Rejection, SessionGrant};
+use crate::events::event::Intervention;
+use crate::time::units::Ttl;
+use crate::values::caller::Caller;
+use crate::values::ids::{AttemptKey, Fence, SessionKey};
+use crate::values::lock_list::{LockList, Place};
+use crate::values::owner::Owner;
+use crate::values::share::Limit;
+use crate::values::text::{LockName, Metadata};
+
+/// A command that is answered by the entry that carries it.
+pub trait Command: Send {
+    /// What the rules answer if they accept it.
+    type Reply;
+
+    /// Whether it makes the state larger. A node that is short of disk space refuses it.
+    const ADDS_STATE: bool = false;
+
+    /// The rejection for an operator's command that somebody else has carried out already.
+    const IF_DUPLICATE: Option<Rejection> = None;
+
+    /// The caller whose quota it counts against.
+    fn caller(&self) -> Option<Caller> {
+        None
+    }
+
+    /// Its form in the log.
+    fn into_op(self) -> Op;
+
+    /// None if the rules never give this answer to this command.
+    fn reply(answer: Answer) -> Option<Self::Reply>;
+}
+
+/// Declares a command: its fields, its `Op`, and how each of its answers becomes the reply.
+macro_rules! command {
+    (
+        $(#[$doc:meta])* $name:ident { $($field:ident: $type:ty),* } -> $reply:ty;
+        op: $op:expr;
+        reply: $($answer:pat => $value:expr),+;
+        $($item:item)*
+    ) => {
+        $(#[$doc])*
+        #[derive(Clone, Debug)]
+        pub struct $name {
+            $(pub $field: $type),*
+        }
+
+        impl Command for $name {
+            type Reply = $reply;
+            $($item)*
+
+            fn into_op(self) -> Op {
+                #[allow(unused_variables, reason = "the caller is no part of the op")]
+                let Self { $($field),* } = self;
+                $op
+            }
+
+            fn reply(answer: Answer) -> Option<$reply> {
+                match answer {
+                    $($answer => Some($value),)+
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+/// The reply to a [`Release`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Released {
+    /// The fence of the hold. None if the attempt was only queued.
+    pub fence: Option<Fence>,
+    /// Milliseconds until the minimum hold ends and the lock is free.
+    pub effective_in_ms: u64,
+    /// Whether it counts as the run that was completed in its period.
+    pub is_done: bool,
+}
+
+command! {
+    /// Resets a lease to its TTL.
+    Renew { lock: LockName, key: AttemptKey, ttl: Option<Ttl> } -> Grant;
+    op: Op::Renew { lock, key, ttl };
+    reply: Answer::Granted(grant) => grant;
+}
+
+command! {
+    /// Frees the lock, or takes the attempt out of the queue.
+    Release { lock: LockName, key: AttemptKey, run: Run } -> Released;
+    op: if run == Run::Done { Op::ReleaseDone { lock, key } } else { Op::Release { lock, key } };
+    reply:
+        Answer::Released { fence } => Released { fence, effective_in_ms: 0, is_done: false },
+        Answer::ReleasedWithOptions { fence, effective_in_ms, is_done } =>
+            Released { fence: Some(fence), effective_in_ms, is_done };
+}
+
+impl Release {
+    /// A release that does not complete the run of a period.
+    pub fn new(lock: LockName, key: AttemptKey) -> Self {
+        Self { lock, key, run: Run::Incomplete }
+    }
+}
+
+command! {
+    /// Replaces the holder's metadata without renewing the lease.
+    Proclaim { lock: LockName, key: AttemptKey, metadata: Metadata } -> Grant;
+    op: Op::Proclaim { lock, key, metadata };
+    reply: Answer::Granted(grant) => grant;
+}
+
+command! {
+    /// Passes the lock to the first waiter of `to`. The reply is the fence of the ended hold.
+    HandOver { lock: LockName, key: AttemptKey, to: Owner } -> Fence;
+    op: Op::HandOver { lock, key, to };
+    reply: Answer::Released { fence: Some(fence) } => fence;
+}
+
+command! {
+    /// Renews the named holds, or all holds of the attempt.
+    RenewMany { key: AttemptKey, named: Option<LockList<Place>>, ttl: Option<Ttl> } -> ManyGrant;
+    op: Op::RenewMany { key, named, ttl };
+    reply: Answer::GrantedMany(grant) => grant;
+}
+
+command! {
+    /// Releases the named holds, or all holds of the attempt. A queued attempt leaves its queues and has no fences.
+    ReleaseMany { key: AttemptKey, named: Option<LockList<Place>> } -> Vec<(LockName, Option<Fence>)>;
+    op: Op::ReleaseMany { key, named };
+    reply: Answer::ReleasedMany { fences } => fences;
+}
+
+command! {
+    /// Changes the number of permits of a lock that is in use.
+    SetLimit { lock: LockName, limit: Limit } -> ();
+    op: Op::SetLimit { lock, limit };
+    reply: Answer::Done => ();
+}
+
+command! {
+    /// Ends the hold with this fence by force.
+    ForceRelease { lock: LockName, fence: Fence, by: Intervention } -> ();
+    op: Op::ForceRelease { lock, fence, by };
+    reply: Answer::Released { .. } | Answer::Left { .. } => ();
+    const IF_DUPLICATE: Option<Rejection> = Some(Rejection::NotHolder);
+}
+
+command! {
+    /// Removes an owner's waiters by force. The reply is their number.
+    ForceLeave { lock: LockName, owner: Owner, by: Intervention } -> u64;
+    op: Op::ForceLeave { lock, owner, by };
+    reply: Answer::Left { count } => count;
+    const IF_DUPLICATE: Option<Rejection> = Some(Rejection::NoSuchWaiter);
+}
+
+command! {
+    /// Opens a session, or renews the one that this key has opened.
+    OpenSession { key: SessionKey, owner: Owner, ttl: Ttl, caller: Option<Caller> } -> SessionGrant;
+    op: Op::OpenSession { key, owner, ttl };
+    reply: Answer::Session(session) | Answer::SessionWithForced(session, _) => session;
+    const ADDS_STATE: bool = true;
+    fn caller(&self) -> Option<Caller> {
+        self.caller.clone()
+    }
+}
+
+command! {
+    /// Resets a session's lease to its TTL. The reply also has its holds that an operator has recently ended.
+    RenewSession { session: SessionRef } -> (SessionGrant, Vec<(LockName, Fence)>);
+    op: Op::RenewSession(session);
+    reply:
+        Answer::Session(session) => (session, Vec::new()),
+        Answer::SessionWithForced(session, forced) => (session, forced);
+}
+
+command! {
+    /// Ends a session with its holds and waits. The reply is the number of released locks.
+    EndSession { session: SessionRef } -> u64;
+    op: Op::EndSession(session);
+    reply: Answer::SessionEnded { released } => released;
+}

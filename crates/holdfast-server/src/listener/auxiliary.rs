@@ -1,0 +1,62 @@
+//! A small accept loop for calls that are answered at once: while the node starts, and at the health port.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::connection::Connection;
+use super::port::{Port, Protocol};
+use super::sockets::ClientListeners;
+
+/// A data directory usually opens within this time. Clients wait in the listen backlog meanwhile and are then served.
+const GRACE: Duration = Duration::from_millis(1_000);
+/// The pause after `accept` has failed.
+const BACKOFF: Duration = Duration::from_millis(100);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
+const CONNECTIONS_MAX: usize = 256;
+
+/// Answers clients while the node opens its data directory. A full disk or a long log can make that slow.
+pub(crate) async fn serve_while_opening(
+    listeners: Arc<ClientListeners>,
+    port: Port<impl Protocol>,
+) -> Infallible {
+    tokio::time::sleep(GRACE).await;
+    tracing::warn!("the data directory is not open yet: clients are told that this node cannot serve");
+    serve(listeners, port, Connection::of).await
+}
+
+/// Serves the port of `health_listen`.
+pub(crate) async fn serve_health_port(
+    listeners: Arc<ClientListeners>,
+    port: Port<impl Protocol>,
+) -> Infallible {
+    serve(listeners, port, Connection::at_health_port).await
+}
+
+async fn serve(
+    listeners: Arc<ClientListeners>,
+    port: Port<impl Protocol>,
+    connection_of: fn(&TcpStream) -> Connection,
+) -> Infallible {
+    let (port, never_stop) = (Arc::new(port), watch::Sender::new(false));
+    let mut tasks = JoinSet::new();
+    loop {
+        let accepted = tokio::select! {
+            Some(_) = tasks.join_next() => continue,
+            accepted = listeners.accept(), if tasks.len() < CONNECTIONS_MAX => accepted,
+        };
+        let Ok(stream) = accepted else {
+            tokio::time::sleep(BACKOFF).await;
+            continue;
+        };
+        let (port, mut stop) = (port.clone(), never_stop.subscribe());
+        tasks.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, async move {
+            let connection = Arc::new(connection_of(&stream));
+            port.serve(stream, &connection, &mut stop).await
+        }));
+    }
+}

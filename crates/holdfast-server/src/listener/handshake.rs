@@ -1,0 +1,55 @@
+//! Tells TLS from a plain connection, and makes the handshake.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use holdfast_tls::starts_handshake;
+use tokio::io::{AsyncWriteExt, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+use super::connection::Connection;
+use super::handshake_threads;
+use crate::tls::Transport;
+
+/// How long a handshake may take from its first byte.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a refused client may go on sending.
+const LINGER: Duration = Duration::from_secs(2);
+
+/// Waits for the client's first byte, and leaves it in the socket.
+pub(super) async fn is_tls(stream: &TcpStream) -> bool {
+    let mut first = [0];
+    poll_fn(|cx| stream.poll_peek(cx, &mut ReadBuf::new(&mut first))).await.is_ok()
+        && starts_handshake(first[0])
+}
+
+/// Makes the handshake, and stores the client's certificate in `connection`. The stream is boxed because it is large.
+pub(super) async fn accept(
+    transport: &Transport,
+    stream: TcpStream,
+    connection: &Connection,
+) -> Option<Box<TlsStream<TcpStream>>> {
+    let tls = transport.tls.as_ref()?;
+    let checks = tls.client_handshake();
+    let handshake = TlsAcceptor::from(Arc::new(checks.server_config())).accept(stream).into_fallible();
+    match timeout(HANDSHAKE_TIMEOUT, handshake_threads::run(handshake)).await {
+        Ok(Ok(stream)) => {
+            transport.metrics.completed.fetch_add(1, Relaxed);
+            connection.tls.get_or_init(|| checks.take_accepted().map(Box::new));
+            return Some(Box::new(stream));
+        }
+        Ok(Err((error, mut stream))) => {
+            transport.handshake_failed(connection.peer, checks.explain(&error));
+            // A TLS 1.3 client already sends its request. Closing now would reset the connection and hide the alert.
+            let _ = stream.shutdown().await;
+            let _ = timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
+        }
+        Err(_) => transport.handshake_failed(connection.peer, None),
+    }
+    None
+}

@@ -1,0 +1,85 @@
+//! Hands each connection of a port to its protocol, after the TLS handshake if the client begins one.
+
+use std::sync::Arc;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+
+use super::connection::Connection;
+use super::handshake;
+use crate::tls::Transport;
+
+/// What is spoken on a client's connection.
+pub(crate) trait Protocol: Send + Sync + 'static {
+    /// Serves until the client disconnects, or until `stop` is true and all requests are answered.
+    ///
+    /// It keeps a guard of [`Connection::begin`] for each request. Otherwise the connection counts as idle.
+    fn serve<S: ClientStream>(
+        &self,
+        stream: S,
+        connection: &Arc<Connection>,
+        stop: &mut watch::Receiver<bool>,
+    ) -> impl Future<Output = Ended> + Send;
+}
+
+/// A client's stream, with or without TLS.
+pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> ClientStream for S {}
+
+/// How a connection has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ended {
+    Closed,
+    /// The client did not speak the protocol.
+    Malformed,
+}
+
+/// A protocol, and the TLS that it is served with.
+pub(crate) struct Port<P> {
+    pub(crate) protocol: P,
+    pub(crate) transport: Arc<Transport>,
+}
+
+impl<P: Protocol> Port<P> {
+    pub(super) async fn serve(
+        &self,
+        stream: TcpStream,
+        connection: &Arc<Connection>,
+        stop: &mut watch::Receiver<bool>,
+    ) -> Ended {
+        if self.transport.tls.is_some() {
+            let is_tls = tokio::select! {
+                biased;
+                is_tls = handshake::is_tls(&stream) => is_tls,
+                () = stop_requested(stop) => return Ended::Closed,
+            };
+            if is_tls {
+                // Boxed, so that plain connections do not reserve memory for it.
+                return Box::pin(self.serve_tls(stream, connection, stop)).await;
+            }
+        }
+        self.protocol.serve(stream, connection, stop).await
+    }
+
+    async fn serve_tls(
+        &self,
+        stream: TcpStream,
+        connection: &Arc<Connection>,
+        stop: &mut watch::Receiver<bool>,
+    ) -> Ended {
+        let accepted = tokio::select! {
+            // Boxed, so that its memory is freed after the handshake.
+            accepted = Box::pin(handshake::accept(&self.transport, stream, connection)) => accepted,
+            () = stop_requested(stop) => None,
+        };
+        let Some(stream) = accepted else { return Ended::Closed };
+        self.protocol.serve(stream, connection, stop).await
+    }
+}
+
+/// Resolves when `stop` turns true or its sender is dropped.
+pub(crate) async fn stop_requested(stop: &mut watch::Receiver<bool>) {
+    let _ = stop.wait_for(|stop| *stop).await;
+}

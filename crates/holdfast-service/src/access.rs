@@ -1,0 +1,10 @@
+//! The state of access control: the current rules, rate limits and the audit log. `checks` applies it to requests.
+
+mod audit;
+mod audit_events;
+mod audit_output;
+mod control;
+
+pub(crate) use self::audit::Priority;
+pub use self::audit::{AuditConfig, AuditLevel, AuditLog};
+pub(crate) use self::control::{AccessControl, Revision};

@@ -1,0 +1,120 @@
+//! Keeps the rules of a node in step with the replicated access policy.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use holdfast_access::{Baseline, Policy, Rules, Section, TokenBucket};
+use holdfast_core::AccessPolicy;
+use holdfast_replica::start::NodeReplica;
+use holdfast_tls::TlsMode;
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use tokio::sync::watch;
+
+use super::audit::{AuditLevel, AuditLog, Priority};
+use super::audit_events;
+use crate::metrics::Refusals;
+
+/// The access control of one node.
+#[derive(Debug)]
+pub(crate) struct AccessControl {
+    pub(crate) audit: AuditLog,
+    pub(crate) refusals: Arc<Refusals>,
+    replica: NodeReplica,
+    tls: Option<TlsMode>,
+    current: watch::Sender<Arc<Revision>>,
+}
+
+impl AccessControl {
+    pub(crate) fn new(replica: NodeReplica, tls: Option<TlsMode>, audit: AuditLog) -> Self {
+        let baseline = match tls {
+            Some(TlsMode::Only) => Baseline::Proven,
+            Some(TlsMode::Both) | None => Baseline::Open,
+        };
+        let current = watch::Sender::new(Arc::new(Revision::new(&replica.access(), baseline)));
+        Self { audit, refusals: Arc::default(), replica, tls, current }
+    }
+
+    /// The current rules; none if there is nothing to check, because the node has no certificates and no policy.
+    pub(crate) fn active(&self) -> Option<Arc<Revision>> {
+        (self.has_certificates() || self.replica.access().revision > 0).then(|| self.current())
+    }
+
+    /// The rules of the last policy that the replica has applied. They never lag behind the replica, so a policy is in force
+    /// at a node as soon as that node has confirmed it.
+    pub(crate) fn current(&self) -> Arc<Revision> {
+        let applied = self.replica.access();
+        if self.current.borrow().number < applied.revision {
+            self.install(&applied);
+        }
+        self.current.borrow().clone()
+    }
+
+    pub(crate) fn has_certificates(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    /// Notifies of each new revision.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<Revision>> {
+        self.current.subscribe()
+    }
+
+    /// Installs new policies even if no request comes, and audits grants if that is configured. It never returns.
+    pub(crate) async fn run(&self) {
+        let follow = async {
+            loop {
+                self.replica.access_changed(self.current().number).await;
+            }
+        };
+        tokio::select! {
+            () = follow => {}
+            () = audit_events::run(&self.replica, &self.audit), if self.audit.level == Some(AuditLevel::All) => {}
+        }
+    }
+
+    fn install(&self, applied: &AccessPolicy) {
+        self.current.send_if_modified(|current| {
+            let is_newer = current.number < applied.revision;
+            if is_newer {
+                *current = Arc::new(Revision::new(applied, current.rules.baseline));
+                let hash = format!("{:x}", Sha256::digest(applied.text.as_str()));
+                let line = json!({"revision": current.number, "enforced": current.rules.enforces_text(), "text_sha256": hash});
+                self.audit.write("access_changed", Priority::High, line);
+            }
+            is_newer
+        });
+    }
+}
+
+/// The rules and the rate limits of one revision of the access policy.
+#[derive(Debug)]
+pub(crate) struct Revision {
+    /// 0 before the first policy.
+    pub(crate) number: u64,
+    pub(crate) rules: Rules,
+    buckets: HashMap<String, Mutex<TokenBucket>>,
+    since: Instant,
+}
+
+impl Revision {
+    fn new(applied: &AccessPolicy, baseline: Baseline) -> Self {
+        let policy = (applied.revision > 0).then(|| {
+            holdfast_access::parse(applied.text.as_str()).unwrap_or_else(|error| {
+                tracing::error!(%error, "this program cannot read the access policy and serves only operators; apply another policy");
+                Policy::empty()
+            })
+        });
+        let bucket = |section: &Section| {
+            Some((section.name.clone(), Mutex::new(TokenBucket::new(section.quotas.calls_per_s?))))
+        };
+        let buckets = policy.iter().flat_map(Policy::sections).filter_map(bucket).collect();
+        Self { number: applied.revision, rules: Rules { baseline, policy }, buckets, since: Instant::now() }
+    }
+
+    /// Counts a call against the rate limit of a section. The error is the time until the next call is accepted.
+    pub(crate) fn count_call(&self, section: &Section) -> Result<(), Duration> {
+        let Some(bucket) = self.buckets.get(&section.name) else { return Ok(()) };
+        bucket.lock().unwrap_or_else(PoisonError::into_inner).take(self.since.elapsed())
+    }
+}

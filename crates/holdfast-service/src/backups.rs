@@ -1,0 +1,321 @@
+//! Scheduled backups. Each node writes its own state into its own files.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use holdfast_replica::backup::{Backup, BackupFailure, BackupHeader, BadBackup, NewFile, Summary};
+use holdfast_replica::start::NodeReplica;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+/// A failed backup is retried after this time, or when the next one is due.
+const RETRY_AFTER: Duration = Duration::from_secs(60);
+/// Each time a backup has run for this long without finishing, it counts as a failure.
+const OVERDUE_AFTER: Duration = Duration::from_secs(10 * 60);
+const SUFFIX: &str = ".hfbackup";
+const PART: &str = ".part";
+
+/// The schedule of a node's backups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupPlan {
+    /// The interval between backups.
+    pub every: Duration,
+    /// Where their files go; made if it is not there.
+    pub dir: PathBuf,
+    /// How many are kept: the oldest of this node and cluster are removed.
+    pub keep: usize,
+}
+
+/// The results of the backups since the node started.
+#[derive(Debug, Default)]
+pub(crate) struct BackupStats {
+    failures: AtomicU64,
+    last: Mutex<LastBackup>,
+}
+
+/// The last backup that was a success.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LastBackup {
+    /// When it was taken, in seconds since 1970.
+    pub(crate) at_unix_s: u64,
+    pub(crate) bytes: u64,
+    pub(crate) took: Duration,
+}
+
+impl BackupStats {
+    pub(crate) fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Relaxed)
+    }
+
+    /// Zeros if there was none.
+    pub(crate) fn last(&self) -> LastBackup {
+        *self.last.lock().expect("no code panics while it holds this")
+    }
+}
+
+/// Why a backup was not taken.
+#[derive(Debug, thiserror::Error)]
+enum BackupError {
+    #[error(transparent)]
+    Failure(#[from] BackupFailure),
+    #[error("the file cannot be written: {0}{advice}", advice = advice(.0))]
+    Io(#[from] io::Error),
+    #[error("the file is not what was written: {0}")]
+    Bad(#[from] BadBackup),
+}
+
+/// Under systemd's sandbox, every folder that the unit does not name is read-only.
+fn advice(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::ReadOnlyFilesystem => {
+            ". Under systemd, the unit has to name the folder: ReadWritePaths= (systemctl edit holdfast)"
+        }
+        io::ErrorKind::PermissionDenied => ". The folder has to belong to the user that the node runs as",
+        _ => "",
+    }
+}
+
+/// Takes a backup whenever one is due, until it is dropped. The first is due at once, unless the folder has one that is
+/// young enough.
+pub(crate) async fn run(replica: &NodeReplica, plan: &BackupPlan, stats: &BackupStats) {
+    let own = OwnFiles { prefix: prefix(&replica.formed().await.to_string(), replica.node_id()) };
+    let mut pause = on_own_thread(plan, stats, move |plan| time_left(&own, plan)).await.unwrap_or_default();
+    loop {
+        tokio::time::sleep(pause).await;
+        let begun = Instant::now();
+        pause = match take(replica, plan, stats).await {
+            Ok((file, summary)) => {
+                let took = begun.elapsed();
+                record_success(stats, &summary, took);
+                let (bytes, index) = (summary.bytes, summary.header.applied_index);
+                tracing::info!(file = %file.display(), bytes, index, ?took, "took a backup");
+                plan.every.saturating_sub(took)
+            }
+            Err(error) => {
+                stats.failures.fetch_add(1, Ordering::Relaxed);
+                tracing::error!(%error, folder = %plan.dir.display(), "a backup has failed");
+                plan.every.min(RETRY_AFTER)
+            }
+        };
+    }
+}
+
+fn record_success(stats: &BackupStats, summary: &Summary, took: Duration) {
+    let at_unix_s = summary.header.taken_unix_ms / 1_000;
+    let last = LastBackup { at_unix_s, bytes: summary.bytes, took };
+    *stats.last.lock().expect("no code panics while it holds this") = last;
+}
+
+async fn take(
+    replica: &NodeReplica,
+    plan: &BackupPlan,
+    stats: &BackupStats,
+) -> Result<(PathBuf, Summary), BackupError> {
+    let backup = replica.backup().await?;
+    on_own_thread(plan, stats, move |plan| write(backup, plan)).await?
+}
+
+/// Runs file operations on a detached thread. A network disk may hang forever, and the runtime would wait for one of its own
+/// blocking threads at shutdown.
+async fn on_own_thread<T: Send + 'static>(
+    plan: &BackupPlan,
+    stats: &BackupStats,
+    work: impl FnOnce(&BackupPlan) -> T + Send + 'static,
+) -> io::Result<T> {
+    let ((sender, mut result), own_plan) = (oneshot::channel(), plan.clone());
+    std::thread::Builder::new().name("backup".into()).spawn(move || drop(sender.send(work(&own_plan))))?;
+    loop {
+        if let Ok(result) = tokio::time::timeout(OVERDUE_AFTER, &mut result).await {
+            return result.map_err(|_| io::Error::other("the backup thread panicked"));
+        }
+        stats.failures.fetch_add(1, Ordering::Relaxed);
+        tracing::error!(folder = %plan.dir.display(), "a backup does not finish: check the disk of its folder");
+    }
+}
+
+fn write(mut backup: Backup, plan: &BackupPlan) -> Result<(PathBuf, Summary), BackupError> {
+    let own = OwnFiles::of(backup.header());
+    fs::create_dir_all(&plan.dir)?;
+    own.remove_unfinished(plan);
+    let path = plan.dir.join(own.name(backup.header()));
+    let mut file = NewFile::create(&path)?;
+    while let Some(piece) = backup.next_piece() {
+        file.write(&piece)?;
+    }
+    drop(backup); // Frees the copy of the state before the fsync.
+    let summary = file.finish()?;
+    own.prune(plan, &path)?;
+    Ok((path, summary))
+}
+
+/// The time until the next backup is due.
+fn time_left(own: &OwnFiles, plan: &BackupPlan) -> Duration {
+    let newest = own.files(plan).ok().and_then(|files| files.last().cloned());
+    let taken =
+        newest.and_then(|name| fs::metadata(plan.dir.join(name)).and_then(|file| file.modified()).ok());
+    let age = taken.and_then(|taken| SystemTime::now().duration_since(taken).ok());
+    age.map_or(Duration::ZERO, |age| plan.every.saturating_sub(age))
+}
+
+fn prefix(cluster: &str, node: u64) -> String {
+    format!("holdfast-{cluster}-{node}-")
+}
+
+/// The files of this node and cluster: no other one is ever touched.
+struct OwnFiles {
+    prefix: String,
+}
+
+impl OwnFiles {
+    fn of(header: &BackupHeader) -> Self {
+        Self { prefix: prefix(&header.cluster.to_string(), header.node) }
+    }
+
+    fn name(&self, header: &BackupHeader) -> String {
+        let at = UNIX_EPOCH + Duration::from_millis(header.taken_unix_ms);
+        let at = humantime::format_rfc3339_millis(at).to_string();
+        let at: String = at.chars().filter(char::is_ascii_alphanumeric).collect();
+        format!("{}{at}-{}{SUFFIX}", self.prefix, header.applied_index)
+    }
+
+    /// Parses the log index from a file name. None if the file is not a backup of this node.
+    fn index(&self, name: &str) -> Option<u64> {
+        let inner = name.strip_prefix(&self.prefix)?.strip_suffix(SUFFIX)?;
+        let (at, index) = inner.split_once('-')?;
+        let (day, time) = at.strip_suffix('Z')?.split_once('T')?;
+        let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        [day, time, index].into_iter().all(is_digits).then(|| index.parse().ok())?
+    }
+
+    /// Lists the backups, oldest first. They are sorted by log index, because the wall clock may have been wrong.
+    fn files(&self, plan: &BackupPlan) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
+        for entry in fs::read_dir(&plan.dir)? {
+            let Ok(name) = entry?.file_name().into_string() else { continue };
+            if let Some(index) = self.index(&name) {
+                names.push((index, name));
+            }
+        }
+        names.sort_unstable();
+        Ok(names.into_iter().map(|(_, name)| name).collect())
+    }
+
+    /// Removes all but the newest, and never the one that was just taken.
+    fn prune(&self, plan: &BackupPlan, taken: &Path) -> io::Result<()> {
+        let mut paths: Vec<_> = self.files(plan)?.into_iter().map(|name| plan.dir.join(name)).collect();
+        paths.retain(|path| path != taken);
+        let excess = (paths.len() + 1).saturating_sub(plan.keep);
+        paths[..excess].iter().try_for_each(fs::remove_file)
+    }
+
+    /// Removes the partial files that a crash of this node has left.
+    fn remove_unfinished(&self, plan: &BackupPlan) {
+        for entry in fs::read_dir(&plan.dir).into_iter().flatten().flatten() {
+            let name = entry.file_name();
+            let whole = name.to_str().and_then(|name| name.strip_suffix(PART)?.rsplit_once('.'));
+            if whole.is_some_and(|(whole, _)| self.index(whole).is_some()) {
+                let _ = fs::remove_file(entry.path()); // A leftover does no harm.
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn own() -> OwnFiles {
+        OwnFiles { prefix: prefix("00ff", 2) }
+    }
+
+    fn header(taken_unix_ms: u64, applied_index: u64) -> BackupHeader {
+        let cluster = holdfast_core::ClusterId(0xff);
+        let version = String::new();
+        BackupHeader {
+            id: 1,
+            cluster,
+            applied_index,
+            term: 1,
+            taken_unix_ms,
+            last_fence: 0,
+            node: 2,
+            version,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_backup_that_hangs_is_counted_as_failed_again_and_again() {
+        let (plan, stats) =
+            (BackupPlan { every: RETRY_AFTER, dir: "hung".into(), keep: 1 }, BackupStats::default());
+        let (_disk, hang) = std::sync::mpsc::channel::<()>();
+        let hung = on_own_thread(&plan, &stats, move |_| hang.recv());
+        assert!(tokio::time::timeout(OVERDUE_AFTER * 5 / 2, hung).await.is_err());
+        assert_eq!(stats.failures(), 2);
+    }
+
+    #[test]
+    fn a_name_tells_whose_it_is_and_when_it_was_taken() {
+        let name = own().name(&header(1_700_000_000_123, 42));
+        assert_eq!(name, "holdfast-00ff-2-20231114T221320123Z-42.hfbackup");
+        assert_eq!(own().index(&name), Some(42));
+    }
+
+    /// Takes backups at these times and indices. Returns the indices that remain.
+    fn left_of(keep: usize, taken: &[(u64, u64)]) -> Vec<u64> {
+        let folder = tempfile::tempdir().unwrap();
+        let plan = BackupPlan { every: Duration::from_secs(1), dir: folder.path().into(), keep };
+        for (unix_s, index) in taken {
+            let path = folder.path().join(own().name(&header(unix_s * 1_000, *index)));
+            fs::write(&path, "").unwrap();
+            own().prune(&plan, &path).unwrap();
+            assert!(path.exists(), "the one that was just taken is gone");
+        }
+        own().files(&plan).unwrap().iter().map(|name| own().index(name).unwrap()).collect()
+    }
+
+    #[test]
+    fn a_clock_that_was_ahead_costs_no_new_backup() {
+        let (ahead, now) = (4_000_000_000, 1_700_000_000);
+        assert_eq!(left_of(2, &[(ahead, 7), (ahead + 1, 9), (now, 10), (now + 1, 11)]), [10, 11]);
+    }
+
+    #[test]
+    fn while_nothing_happens_the_last_backup_stays_whatever_the_clock_says() {
+        let (ahead, now) = (4_000_000_000, 1_700_000_000);
+        assert_eq!(left_of(1, &[(ahead, 7), (now, 7)]), [7]);
+        assert_eq!(left_of(2, &[(ahead, 7), (ahead + 1, 7), (now, 7), (now + 1, 7), (now + 2, 9)]), [7, 9]);
+    }
+
+    #[test]
+    fn only_the_oldest_own_files_go_and_only_own_unfinished_ones() {
+        let folder = tempfile::tempdir().unwrap();
+        let plan = BackupPlan { every: Duration::from_secs(1), dir: folder.path().into(), keep: 2 };
+        let taken: Vec<_> = (1..=4).map(|n| own().name(&header(1_700_000_000_000 + n * 1_000, n))).collect();
+        let others = [
+            "holdfast-00ff-22-20231114T221320123Z-42.hfbackup",
+            "holdfast-00fe-2-20231114T221320123Z-42.hfbackup",
+            "holdfast-00ff-2-20231114T221320123Z-42.hfbackup.old",
+            "holdfast-00ff-2-before-42.hfbackup",
+            "by-hand",
+            "by-hand.7.part",
+        ];
+        let unfinished = format!("{}.7.part", taken[3]);
+        for name in taken.iter().map(String::as_str).chain(others).chain([&*unfinished]) {
+            fs::write(folder.path().join(name), "").unwrap();
+        }
+        own().remove_unfinished(&plan);
+        own().prune(&plan, &folder.path().join(&taken[3])).unwrap();
+        let mut left: Vec<_> = fs::read_dir(folder.path())
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .collect();
+        left.sort_unstable();
+        let mut expected: Vec<_> = taken[2..].iter().map(String::as_str).chain(others).collect();
+        expected.sort_unstable();
+        assert_eq!(left, expected);
+    }
+}

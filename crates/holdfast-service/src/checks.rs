@@ -1,0 +1,115 @@
+//! What surrounds every operation: the check of its right, its revocation while it waits, and its audit line.
+
+mod authorize;
+mod caller;
+mod refusal;
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use futures_util::{Stream, StreamExt};
+use holdfast_replica::requests::Delivery;
+
+use crate::context::RequestContext;
+use crate::error::ServiceResult;
+use crate::operation::{Effect, Operation, Scope};
+use crate::overview::Selection;
+use crate::service::Service;
+
+/// How an acquire stands once the cluster has decided on it.
+pub enum Acquired<'a, G> {
+    /// The caller holds the lock.
+    Granted(Granted<G>),
+    /// The caller has a place in the queue. A protocol can free its buffers before it awaits this.
+    Queued(Queued<'a, G>),
+}
+
+/// A grant that its client has not got yet.
+#[derive(Debug)]
+pub struct Granted<G> {
+    /// What the client is told.
+    pub grant: G,
+    /// The grant is given up if this is dropped before [`Delivery::delivered`].
+    pub delivery: Delivery,
+}
+
+/// The wait for a lock. It ends with an error if the caller loses its right. Dropping it leaves the queue.
+pub type Queued<'a, G> = BoxFuture<'a, ServiceResult<Granted<G>>>;
+
+impl Service {
+    /// Does the work of an operation if the caller may ask for it, and audits the result.
+    pub(crate) async fn run<T, F: Future<Output = ServiceResult<T>>>(
+        &self,
+        context: &RequestContext,
+        operation: Operation,
+        scope: Scope<'_>,
+        work: impl FnOnce() -> F,
+    ) -> ServiceResult<T> {
+        context.finish(self.checked(context, operation, &scope, work).await)
+    }
+
+    /// Like [`Service::run`]. A queued call is audited when its wait ends.
+    pub(crate) async fn run_acquire<'a, G: Send + 'a, F: Future<Output = ServiceResult<Acquired<'a, G>>>>(
+        &'a self,
+        context: &'a RequestContext,
+        operation: Operation,
+        scope: Scope<'a>,
+        work: impl FnOnce() -> F,
+    ) -> ServiceResult<Acquired<'a, G>> {
+        match self.checked(context, operation, &scope, work).await {
+            Ok(Acquired::Queued(wait)) => Ok(Acquired::Queued(Box::pin(async move {
+                context.finish(self.until_revoked(context, operation, &scope, wait).await)
+            }))),
+            decided => context.finish(decided),
+        }
+    }
+
+    async fn checked<T, F: Future<Output = ServiceResult<T>>>(
+        &self,
+        context: &RequestContext,
+        operation: Operation,
+        scope: &Scope<'_>,
+        work: impl FnOnce() -> F,
+    ) -> ServiceResult<T> {
+        self.admit(context, operation, scope).await?;
+        let result = work().await;
+        if operation.effect() == Effect::Reads {
+            // The node may have caught up for this read, and learned of a newer access policy.
+            self.authorize(context, operation, scope)?;
+        }
+        result
+    }
+
+    /// Waits, unless a new access policy takes the caller's right away. A grant that comes too late for it is given up.
+    pub(crate) async fn until_revoked<T>(
+        &self,
+        context: &RequestContext,
+        operation: Operation,
+        scope: &Scope<'_>,
+        wait: BoxFuture<'_, ServiceResult<T>>,
+    ) -> ServiceResult<T> {
+        tokio::select! {
+            biased;
+            result = wait => self.authorize(context, operation, scope).and(result),
+            error = self.revoked(context, operation, scope) => Err(error),
+        }
+    }
+
+    /// Ends a stream of [`Operation::Watch`] when its caller loses the right. Each item is checked too, because it can be
+    /// ready before the notification of the new access policy.
+    pub(crate) fn while_allowed<S: Stream<Item: Send> + Send + Unpin>(
+        self: Arc<Self>,
+        context: RequestContext,
+        selection: Selection,
+        stream: S,
+    ) -> impl Stream<Item = S::Item> {
+        futures_util::stream::unfold((self, context, selection, stream), |mut state| async move {
+            let (service, context, selection, stream) = &mut state;
+            let next = Box::pin(async { Ok(stream.next().await) });
+            let item =
+                service.until_revoked(context, Operation::Watch, &Scope::Selection(selection), next).await;
+            let item = item.inspect_err(|error| context.audit_revocation(error)).ok()??;
+            Some((item, state))
+        })
+    }
+}

@@ -1,0 +1,175 @@
+//! Checks requests against the access policy: before an operation, inside it, and again while it waits.
+
+use std::sync::Arc;
+
+use holdfast_access::{Decision, Need, Principal, Right};
+use holdfast_api::latest::ErrorCode;
+use holdfast_core::LockName;
+use holdfast_replica::requests::Consistency;
+
+use super::refusal::{rate_limited, refusal};
+use crate::access::Revision;
+use crate::context::{Protocol, RequestContext};
+use crate::error::{ServiceError, ServiceResult};
+use crate::operation::{Effect, Operation, Requires, Scope};
+use crate::overview::Selection;
+use crate::service::Service;
+
+impl Service {
+    /// Checks the operation's right, and counts the request against the caller's rate limit, once.
+    ///
+    /// Every operation begins with this. A protocol may call it earlier too, to refuse a request before it reads the rest.
+    ///
+    /// # Errors
+    /// The refusal, or that this node has no leader from which to learn the access policy.
+    pub async fn admit(
+        &self,
+        context: &RequestContext,
+        operation: Operation,
+        scope: &Scope<'_>,
+    ) -> ServiceResult<()> {
+        context.note_operation(operation);
+        if let Scope::Lock(lock) = *scope {
+            context.0.lock.get_or_init(|| lock.clone());
+        }
+        if !self.replica.has_recovered() && self.needs_latest_policy(context, operation, scope) {
+            Box::pin(self.replica.read(Consistency::Linearizable, |_, _| ())).await?;
+        }
+        let Some(revision) = self.rules_for(context, operation.requires()) else { return Ok(()) };
+        let is_first = context.0.admitted_under.set(revision.clone()).is_ok();
+        let principal = revision.rules.identify(context.credentials());
+        check_operation(context, &principal, operation, scope)?;
+        if is_first && operation.requires().is_throttled() {
+            throttle(context, &revision, &principal)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// None if the call is not checked. The health port serves probes and metrics to all.
+    fn rules_for(&self, context: &RequestContext, requires: Requires) -> Option<Arc<Revision>> {
+        let is_open = context.0.client.protocol == Protocol::HealthPort
+            && matches!(requires, Requires::Nothing | Requires::Metrics);
+        self.access.active().filter(|_| !is_open)
+    }
+
+    /// A node that has just started may have an old access policy, or none. It must neither change nor refuse anything by
+    /// that one. A read can go ahead, because it is checked again before it is answered.
+    fn needs_latest_policy(&self, context: &RequestContext, operation: Operation, scope: &Scope<'_>) -> bool {
+        let is_refused = || self.authorize(context, operation, scope).is_err();
+        match operation.requires().is_local() {
+            true => context.0.client.has_authorization() && is_refused(),
+            false => operation.effect() == Effect::Writes || is_refused(),
+        }
+    }
+
+    /// Checks the operation's right against the current access policy.
+    pub(super) fn authorize(
+        &self,
+        context: &RequestContext,
+        operation: Operation,
+        scope: &Scope<'_>,
+    ) -> ServiceResult<()> {
+        let Some(revision) = self.rules_for(context, operation.requires()) else { return Ok(()) };
+        check_operation(context, &revision.rules.identify(context.credentials()), operation, scope)
+    }
+
+    /// Requires something more, which depends on the request or on the state.
+    pub(crate) fn require(&self, context: &RequestContext, need: Need<'_>) -> ServiceResult<()> {
+        if matches!(need, Need::Lock(Right::Operate, _)) {
+            context.note(|notes| notes.is_privileged = true);
+        }
+        let Some(revision) = self.access.active() else { return Ok(()) };
+        check(context, &revision.rules.identify(context.credentials()), need)
+    }
+
+    /// Requires `hold` for each lock that a renewal would extend.
+    pub(crate) fn require_hold<'a>(
+        &self,
+        context: &RequestContext,
+        locks: impl IntoIterator<Item = &'a LockName>,
+    ) -> ServiceResult<()> {
+        let Some(revision) = self.access.active() else { return Ok(()) };
+        let principal = revision.rules.identify(context.credentials());
+        locks
+            .into_iter()
+            .try_for_each(|lock| check(context, &principal, Need::Lock(Right::Hold, lock.as_str())))
+    }
+
+    /// Whether a call with this need would be served. Nothing is audited.
+    pub(crate) fn may(&self, context: &RequestContext, need: Need<'_>) -> bool {
+        self.access.active().is_none_or(|revision| revision.rules.identify(context.credentials()).may(need))
+    }
+
+    /// Resolves when a new access policy no longer allows the call.
+    pub(super) async fn revoked(
+        &self,
+        context: &RequestContext,
+        operation: Operation,
+        scope: &Scope<'_>,
+    ) -> ServiceError {
+        let mut revisions = self.access.subscribe();
+        loop {
+            if let Err(error) = self.authorize(context, operation, scope) {
+                return error;
+            }
+            revisions.changed().await.expect("`self` owns the sender");
+        }
+    }
+}
+
+fn check_operation(
+    context: &RequestContext,
+    principal: &Principal<'_>,
+    operation: Operation,
+    scope: &Scope<'_>,
+) -> ServiceResult<()> {
+    let check = |need| check(context, principal, need);
+    let in_scope = |right| match scope {
+        Scope::Any => check(Need::AnyLock(right)),
+        Scope::Lock(lock) => check(Need::Lock(right, lock.as_str())),
+        Scope::Locks(locks) => locks.iter().try_for_each(|lock| check(Need::Lock(right, lock.as_str()))),
+        Scope::Selection(Selection::Name(name)) => check(Need::Lock(right, name)),
+        Scope::Selection(Selection::Prefix(prefix)) => check(Need::Prefix(right, prefix)),
+    };
+    match operation.requires() {
+        Requires::Nothing => Ok(()),
+        Requires::ValidKey if !context.0.client.has_authorization() => Ok(()),
+        Requires::ValidKey | Requires::Known => check(Need::Known),
+        Requires::Metrics => check(Need::Metrics),
+        Requires::Read => in_scope(Right::Read),
+        Requires::Hold | Requires::Renew => in_scope(Right::Hold),
+        Requires::Release => check(Need::Release),
+        Requires::Operate => in_scope(Right::Operate),
+        Requires::Admin => check(Need::Admin),
+        Requires::Join => check(Need::Join),
+    }
+}
+
+fn check(context: &RequestContext, principal: &Principal<'_>, need: Need<'_>) -> ServiceResult<()> {
+    let decision = principal.decide(need);
+    if let Decision::Allowed(_) = decision {
+        return Ok(());
+    }
+    let error = refusal(context, principal, need);
+    match need {
+        Need::Lock(_, lock) => context.audit_field("lock", lock),
+        Need::Prefix(_, prefix) => context.audit_field("prefix", prefix),
+        _ => {}
+    }
+    if decision == Decision::Refused {
+        return Err(error);
+    }
+    context.note(|notes| notes.would_refuse = Some(error.code()));
+    Ok(())
+}
+
+fn throttle(context: &RequestContext, revision: &Revision, principal: &Principal<'_>) -> ServiceResult<()> {
+    let Some(section) = principal.quota_section() else { return Ok(()) };
+    let Err(wait) = revision.count_call(section) else { return Ok(()) };
+    if revision.rules.enforces_text() {
+        return Err(rate_limited(section, wait));
+    }
+    context.note(|notes| notes.would_refuse = notes.would_refuse.or(Some(ErrorCode::RateLimited)));
+    Ok(())
+}

@@ -1,0 +1,87 @@
+//! The errors of access control. They repeat nothing of the `Authorization` header.
+
+use std::time::Duration;
+
+use holdfast_access::{Credentials, Need, Pattern, Principal, Right, Section};
+use holdfast_api::latest::ErrorCode;
+
+use crate::context::RequestContext;
+use crate::error::ServiceError;
+
+/// How many readable patterns the detail names. The field `readable` has all of them.
+const PATTERNS_SHOWN_MAX: usize = 10;
+
+/// 401 if nobody is proven, and 403 otherwise.
+pub(super) fn refusal(context: &RequestContext, principal: &Principal<'_>, need: Need<'_>) -> ServiceError {
+    let mut error = match principal.name() {
+        Some(caller) => forbidden(caller, need),
+        None => ServiceError::new(ErrorCode::Unauthenticated, unauthenticated(context)),
+    };
+    if let Need::Prefix(..) = need {
+        let readable: Vec<_> = principal.patterns(Right::Read).iter().map(Pattern::to_string).collect();
+        if !readable.is_empty() {
+            let shown = readable[..readable.len().min(PATTERNS_SHOWN_MAX)].join(", ");
+            error.0.detail += &format!(" Or ask for a prefix that is readable: {shown}.");
+        }
+        error.0.readable = Some(readable);
+    }
+    error
+}
+
+fn unauthenticated(context: &RequestContext) -> &'static str {
+    match context.credentials() {
+        Credentials::Key(_) => {
+            "The access policy does not have this API key. Use another key, or ask an admin to add its hash."
+        }
+        Credentials::Invalid if context.0.client.has_authorization() => {
+            "The Authorization header has no API key. Send one such header, with `Bearer` and the key that `holdfast \
+             access key` printed, not its hash."
+        }
+        Credentials::Invalid => {
+            "The operator's certificate has expired. Make a new one with `holdfast certs operator`, and connect again."
+        }
+        Credentials::None | Credentials::Certificate(_) => {
+            "This call needs a client certificate, or an API key as `Authorization: Bearer`."
+        }
+    }
+}
+
+fn forbidden(caller: &str, need: Need<'_>) -> ServiceError {
+    const ASK: &str = "Ask an admin to add it to the access policy.";
+    let (right, rest) = match need {
+        Need::Lock(right, lock) => (Some(right.as_str()), format!(" for the lock {lock:?}. {ASK}")),
+        Need::Prefix(right, prefix) => (Some(right.as_str()), format!(" for \"{prefix}*\". {ASK}")),
+        Need::AnyLock(right) => (Some(right.as_str()), format!(". {ASK}")),
+        Need::Admin => (
+            Some("admin"),
+            ". Use an operator's certificate: `holdfast certs operator NAME` makes one.".into(),
+        ),
+        Need::Join => (
+            Some("admin"),
+            ". A node joins with a node's certificate: `holdfast certs node NAME` makes one.".into(),
+        ),
+        Need::Known | Need::Metrics | Need::Release => (None, ASK.into()),
+    };
+    let detail = match right {
+        Some(right) => format!("The caller {caller:?} lacks the right `{right}`{rest}"),
+        None => format!("The certificate {caller:?} belongs to no caller. {rest}"),
+    };
+    let mut error = ServiceError::new(ErrorCode::Forbidden, detail);
+    (error.0.caller, error.0.right) = (Some(caller.into()), right.map(Into::into));
+    if let Need::Lock(_, lock) = need {
+        error.0.name = Some(lock.into());
+    }
+    error
+}
+
+pub(super) fn rate_limited(section: &Section, wait: Duration) -> ServiceError {
+    let (caller, limit) = (&section.name, section.quotas.calls_per_s.map_or(0, u32::from));
+    let detail = format!(
+        "The caller {caller:?} may make {limit} calls per second at this node (calls_per_s). Nothing was done; try again \
+         later. Renewals and releases are not limited."
+    );
+    let mut error = ServiceError::new(ErrorCode::RateLimited, detail);
+    (error.0.caller, error.0.limit) = (Some(caller.clone()), Some(limit));
+    error.0.retry_after_ms = wait.as_nanos().div_ceil(1_000_000).try_into().ok();
+    error
+}

@@ -1,0 +1,136 @@
+//! Decides which calls get an audit line, and counts refusals by caller.
+
+use std::sync::PoisonError;
+use std::sync::atomic::Ordering::Relaxed;
+
+use holdfast_access::ANYBODY;
+use holdfast_api::latest::ErrorCode;
+use holdfast_core::LockName;
+use serde_json::{Map, Value, json};
+
+use super::{Request, RequestContext};
+use crate::access::{AccessControl, Priority};
+use crate::error::{ServiceError, ServiceResult};
+use crate::operation::Operation;
+
+const REFUSALS: [ErrorCode; 5] = [
+    ErrorCode::Unauthenticated,
+    ErrorCode::Forbidden,
+    ErrorCode::QuotaFull,
+    ErrorCode::RateLimited,
+    ErrorCode::ForeignOrigin,
+];
+
+/// None if the client disconnected before the answer. The call may have taken effect then.
+type Answer = Option<Result<(), ErrorCode>>;
+
+/// What the checks and the operation add to the audit line.
+#[derive(Debug, Default)]
+pub(crate) struct AuditNotes {
+    /// The error that `enforce = false` has spared the call.
+    pub(crate) would_refuse: Option<ErrorCode>,
+    /// The call needs `operate` or `admin`.
+    pub(crate) is_privileged: bool,
+    fields: Map<String, Value>,
+}
+
+impl RequestContext {
+    /// Audits an error that the protocol has answered by itself. It does nothing if an operation has answered.
+    pub fn refuse(&self, operation: Option<Operation>, code: ErrorCode) {
+        operation.into_iter().for_each(|operation| self.note_operation(operation));
+        self.0.audit_once(Some(Err(code)));
+    }
+
+    /// Audits the result of an operation.
+    pub(crate) fn finish<T>(&self, result: ServiceResult<T>) -> ServiceResult<T> {
+        self.0.audit_once(Some(result.as_ref().map(drop).map_err(ServiceError::code)));
+        result
+    }
+
+    /// Audits the end of a stream that has lost its right. Its start was audited before.
+    pub(crate) fn audit_revocation(&self, error: &ServiceError) {
+        self.0.audit(Some(Err(error.code())));
+    }
+
+    /// Adds a field to the call's audit line, if it gets one.
+    pub(crate) fn audit_field(&self, name: &str, value: impl Into<Value>) {
+        self.note(|notes| drop(notes.fields.insert(name.into(), value.into())));
+    }
+
+    pub(crate) fn note_operation(&self, operation: Operation) {
+        if operation.requires().is_privileged() {
+            self.note(|notes| notes.is_privileged = true);
+        }
+    }
+
+    pub(crate) fn note(&self, change: impl FnOnce(&mut AuditNotes)) {
+        change(self.0.notes.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default());
+    }
+}
+
+/// A client cannot avoid its line by disconnecting.
+impl Drop for Request {
+    fn drop(&mut self) {
+        self.audit_once(None);
+    }
+}
+
+impl Request {
+    fn audit_once(&self, answer: Answer) {
+        if !self.is_audited.swap(true, Relaxed) {
+            self.audit(answer);
+        }
+    }
+
+    /// Writes the line of a call if it was refused, would be refused, or needs `operate` or `admin`.
+    fn audit(&self, answer: Answer) {
+        let notes = self.notes.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let AuditNotes { would_refuse, is_privileged, fields } =
+            notes.map(|notes| *notes).unwrap_or_default();
+        let refused = answer.and_then(Result::err).filter(|code| REFUSALS.contains(code));
+        let is_noteworthy = refused.is_some() || would_refuse.is_some() || is_privileged;
+        let AccessControl { audit, refusals, .. } = &*self.access;
+        if !is_noteworthy || (audit.level.is_none() && self.access.active().is_none()) {
+            return;
+        }
+        let revision = self.admitted_under.get().cloned().unwrap_or_else(|| self.access.current());
+        let caller = revision.rules.identify(self.client.credentials()).name();
+        let event = if let Some(code) = refused {
+            refusals.refused.count(caller.unwrap_or(ANYBODY), code);
+            "refused"
+        } else if let Some(code) = would_refuse {
+            refusals.would_refuse.count(caller.unwrap_or(ANYBODY), code);
+            "would be refused"
+        } else {
+            "privileged"
+        };
+        let line = || {
+            let mut line = self.fields(caller, answer);
+            let would_be = would_refuse.map(|code| ("would_be".into(), code.as_str().into()));
+            fields.into_iter().chain(would_be).for_each(|(name, value)| line[name] = value);
+            line
+        };
+        // A malformed request is answered before its caller is checked. Anybody can send any number of those.
+        let is_unchecked = self.admitted_under.get().is_none() && matches!(answer, None | Some(Err(_)));
+        if is_privileged && refused.is_none() && !is_unchecked {
+            audit.write(event, Priority::High, line());
+        } else {
+            audit.write_refusal(event, self.client.address.map(|address| address.ip()), line);
+        }
+    }
+
+    fn fields(&self, caller: Option<&str>, answer: Answer) -> Value {
+        json!({
+            "caller": caller,
+            "proof": self.client.proof(),
+            "certificate": self.client.certificate.as_ref().map(|certificate| &certificate.name),
+            "address": self.client.address,
+            "route": self.label.as_deref(),
+            "lock": self.lock.get().map(LockName::as_str),
+            "fence": null,
+            "answer": answer.map_or("disconnected", |answer| answer.err().map_or("ok", ErrorCode::as_str)),
+            "status": answer.map(|answer| answer.err().map_or(200, ErrorCode::status)),
+            "request_id": self.id,
+        })
+    }
+}

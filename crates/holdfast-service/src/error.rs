@@ -1,0 +1,260 @@
+//! The error of every operation: a code, and a text that says what happened and what to do.
+
+use holdfast_api::latest::{ErrorCode, HeldBy, InvalidArgument, Problem};
+use holdfast_core::{HolderSummary, Rejection};
+use holdfast_replica::backup::BackupFailure;
+use holdfast_replica::leader::{ChangeFailure, ChangeRefusal};
+use holdfast_replica::requests::{CallFailure, Unanswered};
+use tokio::task::JoinError;
+
+/// The result of an operation.
+pub type ServiceResult<T> = Result<T, ServiceError>;
+
+/// Why an operation was refused or has failed.
+#[derive(Debug)]
+pub struct ServiceError(pub Box<Problem>);
+
+impl ServiceError {
+    /// An error without further fields.
+    pub fn new(code: ErrorCode, detail: impl Into<String>) -> Self {
+        Self(Box::new(Problem::new(code, detail)))
+    }
+
+    /// Adds the fields that explain a rejection.
+    pub(crate) fn with_fields_of(mut self, rejection: &Rejection) -> Self {
+        let problem = &mut *self.0;
+        match rejection {
+            Rejection::Of { lock, why } => {
+                problem.name = Some(lock.to_string());
+                return self.with_fields_of(why);
+            }
+            Rejection::Held { holder, queue_length } => {
+                (problem.holder, problem.queue_length) = (holder.as_ref().map(held_by), Some(*queue_length));
+            }
+            Rejection::Delayed { holder, queue_length, delay_ms } => {
+                (problem.holder, problem.queue_length) = (holder.as_ref().map(held_by), Some(*queue_length));
+                problem.delay_ms = Some(*delay_ms);
+            }
+            Rejection::AlreadyDone { owner, fence, next_in_ms, done_ms_ago } => {
+                (problem.owner, problem.fence) = (Some(owner.to_string()), Some(fence.0));
+                (problem.next_in_ms, problem.done_ms_ago) = (Some(*next_in_ms), Some(*done_ms_ago));
+            }
+            Rejection::LimitConflict { limit } => problem.limit = *limit,
+            Rejection::QuotaFull { which, limit, used } => {
+                (problem.which, problem.used) = (Some(which.as_str().into()), Some(*used));
+                problem.limit = u32::try_from(*limit).ok();
+            }
+            Rejection::RevisionConflict { current } => problem.revision = Some(*current),
+            Rejection::Deadlock { cycle } => {
+                problem.cycle = Some(cycle.iter().map(ToString::to_string).collect())
+            }
+            _ => {}
+        }
+        self
+    }
+
+    /// The error of a request whose work has panicked.
+    pub fn bug() -> Self {
+        Self::new(
+            ErrorCode::Internal,
+            "The request ran into a bug of the service. It may or may not have been done: repeat it with the same \
+             token. The node's log has more under this request id.",
+        )
+    }
+
+    /// What programs decide by.
+    pub fn code(&self) -> ErrorCode {
+        self.0.code
+    }
+}
+
+fn code_of(failure: &CallFailure) -> ErrorCode {
+    match failure {
+        CallFailure::Rejected(rejection) => match innermost(rejection) {
+            Rejection::Of { .. } => ErrorCode::Internal,
+            Rejection::Deadlock { .. } => ErrorCode::Deadlock,
+            Rejection::Held { .. } => ErrorCode::Held,
+            Rejection::LeaseExpired => ErrorCode::LeaseExpired,
+            Rejection::LeaseReleased | Rejection::HandedOver => ErrorCode::LeaseReleased,
+            Rejection::LeaseForced => ErrorCode::LeaseForced,
+            Rejection::NotHolder | Rejection::NoSuchWaiter => ErrorCode::NotHolder,
+            Rejection::TokenConflict => ErrorCode::TokenConflict,
+            Rejection::LimitConflict { .. } => ErrorCode::LimitConflict,
+            Rejection::NoLimit => ErrorCode::NoLimit,
+            Rejection::NoSuchCandidate => ErrorCode::NoSuchCandidate,
+            Rejection::QueueFull => ErrorCode::QueueFull,
+            Rejection::SessionExpired => ErrorCode::SessionExpired,
+            Rejection::SessionNotFound => ErrorCode::SessionNotFound,
+            Rejection::SessionNotYours => ErrorCode::SessionNotYours,
+            Rejection::SessionFull => ErrorCode::SessionFull,
+            Rejection::QuotaFull { .. } => ErrorCode::QuotaFull,
+            Rejection::RevisionConflict { .. } => ErrorCode::RevisionConflict,
+            Rejection::Delayed { .. } => ErrorCode::Held,
+            Rejection::AlreadyDone { .. } => ErrorCode::AlreadyDone,
+            Rejection::FencesExhausted | Rejection::ForeignStorage => ErrorCode::Internal,
+        },
+        CallFailure::Unanswered(unanswered) => match unanswered {
+            Unanswered::NoLeader(_) | Unanswered::Closing => ErrorCode::NoLeader,
+            Unanswered::UnknownOutcome(_) => ErrorCode::UnknownOutcome,
+            Unanswered::NoSpace(_) => ErrorCode::NoSpace,
+            Unanswered::UpgradePending { .. } => ErrorCode::UpgradePending,
+        },
+    }
+}
+
+/// Strips the lock's name from a rejection of a call about many locks.
+fn innermost(rejection: &Rejection) -> &Rejection {
+    match rejection {
+        Rejection::Of { why, .. } => why,
+        other => other,
+    }
+}
+
+/// What the client should do. Empty if the code says enough.
+fn advice(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::Held => "Try again later, or ask with wait_ms to be queued.",
+        ErrorCode::LeaseExpired => {
+            "Somebody else may hold the lock by now. Acquire it anew with a new token."
+        }
+        ErrorCode::LeaseReleased | ErrorCode::LeaseForced => "To hold the lock again, use a new token.",
+        ErrorCode::NotHolder => "It never did, or it is so long ago that it is forgotten.",
+        ErrorCode::TokenConflict => {
+            "Repeat it with the same owner, ttl_ms or session, metadata or value, mode, limit, permits, delay_ms, min_hold_ms, max_hold_ms and once, or use a new token."
+        }
+        ErrorCode::NoSuchCandidate => "The leader goes on leading.",
+        ErrorCode::AlreadyDone => "There is nothing to do until then.",
+        ErrorCode::Deadlock => {
+            "Nothing was done. Release what is held of these locks, and take them again, all in one call if you can."
+        }
+        ErrorCode::NoLimit => "It is set by the first acquire that names one.",
+        ErrorCode::SessionExpired => {
+            "It holds nothing and waits for nothing any more. Open another one with a new token."
+        }
+        ErrorCode::SessionNotFound => "It never was, or it is so long ago that it is forgotten.",
+        ErrorCode::SessionNotYours => "Show the token that it was opened with.",
+        ErrorCode::SessionFull => {
+            "One session holds and waits for at most 10000 locks. Release some, or open another one."
+        }
+        ErrorCode::QuotaFull => "Release something, or ask for a higher quota in the access policy.",
+        ErrorCode::RevisionConflict => "Nothing was done. Compare with the current policy and apply again.",
+        ErrorCode::Unsafe => "Nothing was done.",
+        ErrorCode::ChangeInProgress => "Nothing was done; try again once it is over.",
+        ErrorCode::QueueFull | ErrorCode::NoSpace => "Nothing was done; try again later.",
+        ErrorCode::UpgradePending => {
+            "Nothing was done. Some member still runs an older program: GET /v1/cluster says which one."
+        }
+        ErrorCode::NoLeader => "Nothing was done; it is safe to repeat. No lock is lost by this.",
+        ErrorCode::UnknownOutcome => {
+            "It may or may not have been done: repeat it with the same token. No lock is lost by this."
+        }
+        _ => "",
+    }
+}
+
+impl From<CallFailure> for ServiceError {
+    fn from(failure: CallFailure) -> Self {
+        let code = code_of(&failure);
+        let error = Self::new(code, sentence(&failure.to_string(), advice(code)));
+        match failure {
+            CallFailure::Rejected(rejection) => error.with_fields_of(&rejection),
+            CallFailure::Unanswered(_) => error,
+        }
+    }
+}
+
+impl From<BackupFailure> for ServiceError {
+    fn from(failure: BackupFailure) -> Self {
+        let advice = "Wait until one of them is done, or ask another node.";
+        match failure {
+            BackupFailure::Unanswered(unanswered) => unanswered.into(),
+            BackupFailure::Busy => {
+                Self::new(ErrorCode::BackupInProgress, sentence(&failure.to_string(), advice))
+            }
+        }
+    }
+}
+
+impl From<JoinError> for ServiceError {
+    fn from(_panic: JoinError) -> Self {
+        Self::bug()
+    }
+}
+
+impl From<ChangeFailure> for ServiceError {
+    fn from(failure: ChangeFailure) -> Self {
+        let code = match failure {
+            ChangeFailure::Unanswered(unanswered) => return unanswered.into(),
+            ChangeFailure::Refused(ChangeRefusal::Unsafe(_)) => ErrorCode::Unsafe,
+            ChangeFailure::Refused(ChangeRefusal::InProgress) => ErrorCode::ChangeInProgress,
+            ChangeFailure::Refused(ChangeRefusal::NoSuchMember(_)) => ErrorCode::NotFound,
+            ChangeFailure::Refused(ChangeRefusal::Invalid(_)) => ErrorCode::InvalidArgument,
+        };
+        Self::new(code, sentence(&failure.to_string(), advice(code)))
+    }
+}
+
+impl From<Unanswered> for ServiceError {
+    fn from(unanswered: Unanswered) -> Self {
+        CallFailure::from(unanswered).into()
+    }
+}
+
+impl From<Rejection> for ServiceError {
+    fn from(rejection: Rejection) -> Self {
+        CallFailure::from(rejection).into()
+    }
+}
+
+impl From<InvalidArgument> for ServiceError {
+    fn from(error: InvalidArgument) -> Self {
+        Self::new(ErrorCode::InvalidArgument, error.to_string())
+    }
+}
+
+fn held_by(holder: &HolderSummary) -> HeldBy {
+    HeldBy {
+        owner: holder.owner.as_str().into(),
+        caller: holder.owner.caller().map(Into::into),
+        fence: holder.fence.0,
+        expires_in_ms: holder.expires_in_ms,
+    }
+}
+
+/// `text` as a sentence, followed by another.
+fn sentence(text: &str, next: &str) -> String {
+    let mut letters = text.chars();
+    let first = letters.next().map(|c| c.to_ascii_uppercase());
+    let mut sentence: String = first.into_iter().chain(letters).chain(['.']).collect();
+    if !next.is_empty() {
+        sentence.push(' ');
+        sentence.push_str(next);
+    }
+    sentence
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_majority_never_looks_like_a_lost_lock() {
+        for unanswered in [
+            Unanswered::NoLeader("none".into()),
+            Unanswered::Closing,
+            Unanswered::UnknownOutcome("cut".into()),
+            Unanswered::NoSpace("full".into()),
+        ] {
+            assert!(ServiceError::from(unanswered).code().status() >= 503);
+        }
+    }
+
+    #[test]
+    fn a_detail_says_what_happened_and_what_to_do() {
+        let failure = ServiceError::from(Rejection::LeaseExpired);
+        assert_eq!(
+            failure.0.detail,
+            "The lease of this token is over. Somebody else may hold the lock by now. Acquire it anew with a new token."
+        );
+    }
+}

@@ -1,0 +1,45 @@
+//! What a node does for its clients, under any protocol.
+//!
+//! [`Service`] has one function for each [`Operation`]. It takes the [`RequestContext`], checks the caller's right and rate
+//! limit, hashes tokens, applies quotas, counts, and writes the audit line. A protocol parses a request, calls one of these
+//! functions, and renders the result. It cannot reach the replica.
+//!
+//! Each module imports only those after it: `operations`, `checks`, `service`, `context`, and the rest.
+
+mod access;
+mod backups;
+mod checks;
+mod context;
+mod error;
+mod keys;
+mod metrics;
+mod operation;
+mod operations;
+mod overview;
+mod service;
+
+pub use access::{AuditConfig, AuditLevel, AuditLog};
+pub use backups::BackupPlan;
+pub use checks::{Acquired, Granted, Queued};
+pub use context::{Authorization, Client, Protocol, RequestContext};
+pub use error::{ServiceError, ServiceResult};
+/// Backups as files, and what is made of them while no node runs.
+pub use holdfast_replica::backup;
+pub use holdfast_replica::requests::{Consistency, Delivery};
+pub use metrics::{MetricWriter, ServiceMetrics};
+pub use operation::{Operation, Requires, Scope};
+pub use operations::{Include, LockInfo, RankBy, StateLock, Update};
+pub use overview::{Sample, Selection};
+pub use service::Service;
+
+/// The settings of a node, and what it reports about itself. None of these can read or change a lock.
+pub mod node {
+    pub use holdfast_replica::apply::MetricPrefixes;
+    pub use holdfast_replica::leader::{Promotion, Safety};
+    pub use holdfast_replica::network::{PeerStats, RefusalReason};
+    pub use holdfast_replica::raft::PoisonEntry;
+    pub use holdfast_replica::requests::{Check, CheckKind, NodeStatus, Warning};
+    pub use holdfast_replica::runtime::env::PeerLane;
+    pub use holdfast_replica::runtime::{Timing, TokioRuntime, histogram, request_timing};
+    pub use holdfast_replica::start::{NodeOptions, OpenError, StartMode};
+}

@@ -1,0 +1,30 @@
+//! The service's Prometheus metrics. No label ever carries the name of a lock.
+
+mod access;
+mod backups;
+mod locks;
+mod out;
+
+use prometheus_client::registry::Registry;
+
+pub(crate) use self::access::{AccessMetrics, CALLER_SERIES_MAX, Refusals};
+pub(crate) use self::backups::BackupMetrics;
+pub(crate) use self::locks::{AcquireCounter, LockMetrics, LockScrape};
+pub use self::out::MetricWriter;
+
+/// The values of one scrape.
+#[derive(Debug)]
+pub struct ServiceMetrics {
+    pub(crate) locks: LockScrape,
+    pub(crate) backups: BackupMetrics,
+    pub(crate) access: AccessMetrics,
+}
+
+impl ServiceMetrics {
+    /// Adds them to the other metrics of the scrape.
+    pub fn register(self, registry: &mut Registry) {
+        registry.register_collector(Box::new(self.locks));
+        registry.register_collector(Box::new(self.backups));
+        registry.register_collector(Box::new(self.access));
+    }
+}

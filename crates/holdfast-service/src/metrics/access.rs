@@ -1,0 +1,97 @@
+//! Metrics of access control.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use holdfast_api::latest::ErrorCode;
+use holdfast_core::Usage;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+
+use super::out::MetricWriter;
+
+/// The most series that one metric has for callers.
+pub(crate) const CALLER_SERIES_MAX: usize = 1_000;
+/// The label of callers beyond that limit. No section of an access policy can have this name.
+const OTHERS: &str = "(others)";
+
+/// Counts calls by caller and error code.
+#[derive(Debug, Default)]
+pub(crate) struct CallerCounter(Mutex<BTreeMap<(String, &'static str), u64>>);
+
+impl CallerCounter {
+    pub(crate) fn count(&self, caller: &str, code: ErrorCode) {
+        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut key = (caller.to_owned(), code.as_str());
+        if counts.len() >= CALLER_SERIES_MAX && !counts.contains_key(&key) {
+            key.0 = OTHERS.into();
+        }
+        *counts.entry(key).or_default() += 1;
+    }
+
+    fn encode(&self, out: &mut MetricWriter<'_>, name: &str, help: &str) -> fmt::Result {
+        let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        out.counters(
+            name,
+            help,
+            counts
+                .iter()
+                .map(|((caller, code), count)| ([("caller", caller.as_str()), ("code", *code)], *count)),
+        )
+    }
+}
+
+/// The refusals of a node since its start.
+#[derive(Debug, Default)]
+pub(crate) struct Refusals {
+    pub(crate) refused: CallerCounter,
+    pub(crate) would_refuse: CallerCounter,
+}
+
+/// The values of one scrape.
+#[derive(Debug, Default)]
+pub(crate) struct AccessMetrics {
+    pub(crate) revision: u64,
+    pub(crate) is_enforced: bool,
+    pub(crate) audit_dropped: u64,
+    pub(crate) refusals: Arc<Refusals>,
+    pub(crate) usage: Vec<(String, Usage)>,
+}
+
+impl Collector for AccessMetrics {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut out = MetricWriter(encoder);
+        out.gauge(
+            "holdfast_access_revision",
+            "Revision of the access policy at this node; 0 before the first.",
+            self.revision,
+        )?;
+        out.gauge(
+            "holdfast_access_enforced",
+            "1 while an access policy is enforced.",
+            u64::from(self.is_enforced),
+        )?;
+        out.counter(
+            "holdfast_audit_lines_dropped",
+            "Audit lines that were not written.",
+            self.audit_dropped,
+        )?;
+        self.refusals.refused.encode(
+            &mut out,
+            "holdfast_access_refused",
+            "Calls that access control refused.",
+        )?;
+        let help = "Calls that were served only because the access policy is not enforced.";
+        self.refusals.would_refuse.encode(&mut out, "holdfast_access_would_refuse", help)?;
+        let series = self.usage.iter().flat_map(|(caller, Usage { holds, waits, sessions })| {
+            [("holds", holds), ("waits", waits), ("sessions", sessions)]
+                .map(|(which, used)| ([("caller", caller.as_str()), ("which", which)], *used))
+        });
+        out.gauges(
+            "holdfast_caller_usage",
+            "Holds, waits and sessions of each caller in the cluster.",
+            series,
+        )
+    }
+}

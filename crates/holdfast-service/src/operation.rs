@@ -1,0 +1,125 @@
+//! The operations, and the right that each needs.
+
+use std::sync::Arc;
+
+use holdfast_core::LockName;
+
+use crate::overview::Selection;
+
+/// What a request asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each is named after its function of `Service`")]
+#[rustfmt::skip]
+pub enum Operation {
+    Acquire, Renew, Release, LookUpAttempt,
+    AcquireMany, RenewMany, ReleaseMany,
+    OpenSession, RenewSession, EndSession, GetSession, ListSessions,
+    Proclaim, HandOver, GetElection,
+    GetLock, CheckFence, ExplainLock, GetLockDetails, GetHistory, ListLocks, GetActivity, Watch,
+    SetLimit, ForceRelease, ForceLeave,
+    LockState, UnlockState,
+    GetCluster, Join, RemoveMember, Transfer, BackUp,
+    WhoAmI, GetAccess, ApplyAccess,
+    Readiness, Metrics, Digest,
+}
+
+impl Operation {
+    /// What the operation requires of its caller.
+    pub fn requires(self) -> Requires {
+        self.rule().0
+    }
+
+    pub(crate) fn effect(self) -> Effect {
+        self.rule().1
+    }
+
+    fn rule(self) -> (Requires, Effect) {
+        use Effect::{Reads, Writes};
+        use Operation::*;
+        match self {
+            Acquire | AcquireMany | OpenSession | Proclaim | LockState => (Requires::Hold, Writes),
+            Renew | RenewMany | RenewSession | HandOver => (Requires::Renew, Writes),
+            LookUpAttempt => (Requires::Renew, Reads),
+            Release | ReleaseMany | EndSession | UnlockState => (Requires::Release, Writes),
+            GetLock | CheckFence | ExplainLock | GetLockDetails | GetHistory | GetElection => {
+                (Requires::Read, Reads)
+            }
+            ListLocks | GetActivity | Watch | GetSession | ListSessions => (Requires::Read, Reads),
+            SetLimit | ForceRelease | ForceLeave => (Requires::Operate, Writes),
+            RemoveMember | Transfer | ApplyAccess => (Requires::Admin, Writes),
+            BackUp | GetAccess => (Requires::Admin, Reads),
+            Join => (Requires::Join, Writes),
+            GetCluster | Digest => (Requires::Known, Reads),
+            Metrics => (Requires::Metrics, Reads),
+            WhoAmI => (Requires::ValidKey, Reads),
+            Readiness => (Requires::Nothing, Reads),
+        }
+    }
+}
+
+/// A write is checked before it is done. A read is checked again before it is answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Reads,
+    Writes,
+}
+
+/// The locks for which an operation needs its right.
+#[derive(Clone, Debug)]
+pub enum Scope<'a> {
+    /// Any one lock. The operation is about none, or checks those that it comes across.
+    Any,
+    /// This lock.
+    Lock(&'a LockName),
+    /// Each of these locks.
+    Locks(Arc<[LockName]>),
+    /// All locks that the selection can have.
+    Selection(&'a Selection),
+}
+
+/// What an operation requires of its caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Requires {
+    /// Open to all.
+    Nothing,
+    /// Open to all, but a key must be known if one is shown.
+    ValidKey,
+    /// A known caller.
+    Known,
+    /// A known caller, or `metrics = true` in `[anybody]`.
+    Metrics,
+    /// `read` for the [`Scope`].
+    Read,
+    /// `hold` for the [`Scope`].
+    Hold,
+    /// Like `Hold`, without a rate limit.
+    Renew,
+    /// A proven caller, without a rate limit. The token proves the rest.
+    Release,
+    /// `operate` for the [`Scope`].
+    Operate,
+    /// `admin`.
+    Admin,
+    /// A node's certificate, or `admin`.
+    Join,
+}
+
+impl Requires {
+    /// Whether `calls_per_s` applies. It must neither end a lease nor keep an admin from changing it.
+    pub fn is_throttled(self) -> bool {
+        match self {
+            Self::Known | Self::Metrics | Self::Read | Self::Hold | Self::Operate => true,
+            Self::Nothing | Self::ValidKey | Self::Renew | Self::Release | Self::Admin | Self::Join => false,
+        }
+    }
+
+    /// Whether every call is audited.
+    pub(crate) fn is_privileged(self) -> bool {
+        matches!(self, Self::Operate | Self::Admin | Self::Join)
+    }
+
+    /// Whether a node answers even if it has not found a leader since its start.
+    pub(crate) fn is_local(self) -> bool {
+        matches!(self, Self::Nothing | Self::ValidKey | Self::Known | Self::Metrics)
+    }
+}

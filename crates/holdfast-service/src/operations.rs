@@ -1,0 +1,21 @@
+//! One function of [`Service`](crate::Service) for each operation, in one file for each topic.
+//!
+//! Each fails with the codes that the manual of the HTTP API lists for its call.
+
+mod access;
+mod answers;
+mod cluster;
+mod elections;
+mod events;
+mod force;
+mod inspect;
+mod locks;
+mod many;
+mod node;
+mod overview;
+mod sessions;
+mod terraform;
+
+pub use self::events::{Include, Update};
+pub use self::overview::RankBy;
+pub use self::terraform::{LockInfo, StateLock};

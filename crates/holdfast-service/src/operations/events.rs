@@ -1,0 +1,182 @@
+//! The event stream, and the history of a lock.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt};
+use holdfast_api::latest::{ClusterEvent, EventReset, LockEvent, PastHold, PastHolds, SLOTS_LISTED_MAX};
+use holdfast_core::{ClusterTime, Event, EventKind, Fence, LockName};
+use holdfast_replica::requests::{Consistency, WatchUpdate};
+use holdfast_replica::start::NodeEventStream;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use super::answers::{self, rfc_3339};
+use crate::context::RequestContext;
+use crate::error::ServiceResult;
+use crate::operation::{Operation, Scope};
+use crate::overview::{Sample, Selection};
+use crate::service::Service;
+
+/// How often a stream checks that this node follows the cluster, and sends its position.
+const HEARTBEAT: Duration = Duration::from_secs(15);
+
+/// What an event stream sends on request only.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Include {
+    /// The age of each event of a lock.
+    pub age: bool,
+    /// [`Update::Cluster`].
+    pub cluster: bool,
+}
+
+/// One item of an event stream.
+#[derive(Debug)]
+pub enum Update {
+    /// The stream is complete up to this event.
+    Position(u64),
+    /// The next events of locks.
+    Events(Vec<LockEvent>),
+    /// Events were lost.
+    Reset(EventReset),
+    /// The events of the cluster that this stream has not had yet, and its status. It comes once a second.
+    Cluster(Vec<ClusterEvent>, Box<Sample>),
+}
+
+impl Service {
+    /// Streams the events after `since`, or from now on. Also returns the event after which the stream begins.
+    ///
+    /// The stream ends when this node no longer follows the cluster, or the caller loses its right.
+    pub async fn watch(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        selection: &Selection,
+        since: Option<u64>,
+        include: Include,
+    ) -> ServiceResult<(u64, BoxStream<'static, Update>)> {
+        self.run(context, Operation::Watch, Scope::Selection(selection), || async move {
+            let events = self.replica.watch(selection.start(), since).await?;
+            let events = if matches!(selection, Selection::Name(_)) { events.exact() } else { events };
+            let seq = events.seq();
+            let begun = match include.age {
+                true => Some(self.replica.read(Consistency::Linearizable, |_, now| now).await?),
+                false => None,
+            };
+            let updates = match include.cluster {
+                true => self.with_cluster(updates(events, begun)).boxed(),
+                false => updates(events, begun).boxed(),
+            };
+            // The first item makes proxies pass the response on, and gives the client a position to resume from.
+            let updates = stream::iter([Update::Position(since.unwrap_or(seq))]).chain(updates);
+            Ok((seq, self.clone().while_allowed(context.clone(), selection.clone(), updates).boxed()))
+        })
+        .await
+    }
+
+    /// Adds the kept and all later events of the cluster to a stream. The result ends when that stream does.
+    fn with_cluster<S: Stream<Item = Update>>(&self, locks: S) -> impl Stream<Item = Update> + use<S> {
+        let mut log = self.overview.cluster.subscribe();
+        log.mark_changed();
+        let cluster = stream::unfold((log, 0), |(mut log, mut seen)| async move {
+            log.changed().await.ok()?;
+            let update = {
+                let log = log.borrow();
+                log.latest().map(|sample| Update::Cluster(log.read(&mut seen), Box::new(sample.clone())))
+            };
+            Some((update, (log, seen)))
+        });
+        let locks = locks.map(Some).chain(stream::iter([None]));
+        stream::select(locks, cluster.filter_map(ready).map(Some)).scan((), |(), update| ready(update))
+    }
+
+    /// Lists the past holds of a lock, newest first.
+    pub async fn get_history(
+        &self,
+        context: &RequestContext,
+        lock: &LockName,
+        before: Option<Fence>,
+        limit: usize,
+    ) -> ServiceResult<PastHolds> {
+        self.run(context, Operation::GetHistory, Scope::Lock(lock), || async move {
+            let history = self.replica.history(lock.clone()).await?;
+            let mut holds = self.read_disk(move || history.page(before, limit + 1)).await?;
+            let has_more = holds.len() > limit;
+            holds.truncate(limit);
+            let next = holds.last().filter(|_| has_more).map(|last| last.fence.0);
+            let endings = holds.into_iter().map(past_hold).collect();
+            Ok(PastHolds { name: lock.to_string(), endings, next })
+        })
+        .await
+    }
+}
+
+/// With `begun`, the time at which the stream began, the events have their age.
+fn updates(events: NodeEventStream, begun: Option<ClusterTime>) -> impl Stream<Item = Update> {
+    let mut heartbeat = tokio::time::interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
+    heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    stream::unfold((events, heartbeat), move |(mut events, mut heartbeat)| async move {
+        let update = tokio::select! {
+            biased;
+            _ = heartbeat.tick() => events.check().await.ok().map(|()| Update::Position(events.seq()))?,
+            update = events.next() => converted(update.ok()?, begun),
+        };
+        Some((update, (events, heartbeat)))
+    })
+}
+
+fn converted(update: WatchUpdate, begun: Option<ClusterTime>) -> Update {
+    match update {
+        WatchUpdate::Events { events, .. } => {
+            Update::Events(events.iter().map(|event| lock_event(event, begun)).collect())
+        }
+        WatchUpdate::Reset { seq, reason } => {
+            Update::Reset(EventReset { event: "reset".into(), seq, reason: reason.into() })
+        }
+    }
+}
+
+fn lock_event(event: &Event, begun: Option<ClusterTime>) -> LockEvent {
+    let (ttl_ms, held_ms, metadata) = match &event.what {
+        EventKind::Acquired { ttl, metadata, .. } => (Some(ttl.ms()), None, Some(metadata)),
+        EventKind::Ended { held_ms, .. } => (None, Some(*held_ms), None),
+        EventKind::Changed { metadata, .. } => (None, None, Some(metadata)),
+        EventKind::Queued | EventKind::Left(_) => (None, None, None),
+    };
+    LockEvent {
+        event: event.kind().into(),
+        seq: event.seq,
+        age_ms: begun.map(|begun| begun.since(event.at)),
+        name: event.lock.as_str().into(),
+        owner: event.owner.as_str().into(),
+        caller: event.owner.caller().map(Into::into),
+        fence: event.fence().map(|fence| fence.0),
+        cause: event.cause().map(|cause| cause.as_str().into()),
+        mode: answers::mode(event.share),
+        permits: answers::permits(event.share),
+        slots: event.slots.listed(SLOTS_LISTED_MAX),
+        ttl_ms,
+        waited_ms: event.waited_ms(),
+        held_ms,
+        metadata: metadata.map(answers::metadata),
+        by: event.by.as_ref().map(|by| by.by.as_str().into()),
+        reason: event.by.as_ref().map(|by| by.reason.as_str().into()),
+    }
+}
+
+fn past_hold(hold: holdfast_replica::apply::PastHold) -> PastHold {
+    let (by, reason) = hold.by.map(|by| (by.by.to_string(), by.reason.as_str().to_owned())).unzip();
+    PastHold {
+        fence: hold.fence.0,
+        owner: hold.owner.to_string(),
+        mode: answers::mode(hold.share),
+        permits: answers::permits(hold.share),
+        slots: hold.slots.listed(SLOTS_LISTED_MAX),
+        caller: hold.owner.caller().map(Into::into),
+        held_ms: hold.held_ms,
+        ended: hold.cause.as_str().into(),
+        by,
+        reason,
+        at: hold.unix_ms.and_then(rfc_3339),
+    }
+}

@@ -1,0 +1,108 @@
+//! What operators do with locks: change a limit, and end holds and waits by force.
+
+use holdfast_api::latest::{ErrorCode, ForceLeft, ForceReleased, LimitSet};
+use holdfast_core::command::{ForceLeave, ForceRelease, SetLimit};
+use holdfast_core::{Fence, Intervention, Limit, LockName, Owner, Rejection};
+use holdfast_replica::requests::CallFailure;
+
+use crate::context::RequestContext;
+use crate::error::{ServiceError, ServiceResult};
+use crate::operation::{Operation, Scope};
+use crate::service::Service;
+
+impl Service {
+    /// Changes the number of permits of a lock that is in use.
+    pub async fn set_limit(
+        &self,
+        context: &RequestContext,
+        lock: &LockName,
+        limit: Limit,
+    ) -> ServiceResult<LimitSet> {
+        self.run(context, Operation::SetLimit, Scope::Lock(lock), || async move {
+            context.audit_field("limit", limit.get());
+            self.replica.propose(SetLimit { lock: lock.clone(), limit }).await?;
+            Ok(LimitSet { name: lock.to_string(), limit: limit.get() })
+        })
+        .await
+    }
+
+    /// Ends a hold by its fence, without its token.
+    pub async fn force_release(
+        &self,
+        context: &RequestContext,
+        lock: &LockName,
+        fence: Fence,
+        by: Intervention,
+    ) -> ServiceResult<ForceReleased> {
+        self.run(context, Operation::ForceRelease, Scope::Lock(lock), || async move {
+            context.audit_field("fence", fence.0);
+            let by = context.intervention(by);
+            let forced =
+                self.replica.propose(ForceRelease { lock: lock.clone(), fence, by: by.clone() }).await;
+            forced.map_err(|failure| {
+                let detail = format!(
+                    "No hold with fence {} has the lock: it is over, or never had it. \
+                     See GET /v1/locks/NAME for who has it now.",
+                    fence.0
+                );
+                with_operator_detail(failure, detail)
+            })?;
+            let (who, why) = (by.by.as_str(), by.reason.as_str());
+            tracing::warn!(
+                lock = lock.as_str(),
+                fence = fence.0,
+                by = who,
+                reason = why,
+                "a hold was ended by force"
+            );
+            Ok(ForceReleased { name: lock.to_string(), fence: fence.0, forced: true })
+        })
+        .await
+    }
+
+    /// Removes all attempts of an owner from a lock's queue.
+    pub async fn force_leave(
+        &self,
+        context: &RequestContext,
+        lock: &LockName,
+        owner: Owner,
+        by: Intervention,
+    ) -> ServiceResult<ForceLeft> {
+        self.run(context, Operation::ForceLeave, Scope::Lock(lock), || async move {
+            context.audit_field("owner", owner.as_str());
+            let by = context.intervention(by);
+            let left = self
+                .replica
+                .propose(ForceLeave { lock: lock.clone(), owner: owner.clone(), by: by.clone() })
+                .await;
+            let left = left.map_err(|failure| {
+                let detail = format!(
+                    "Nobody of the owner {owner} waits for the lock. See GET /v1/locks/NAME for who does."
+                );
+                with_operator_detail(failure, detail)
+            })?;
+            let (who, why) = (by.by.as_str(), by.reason.as_str());
+            let (name, of) = (lock.as_str(), owner.as_str());
+            tracing::warn!(
+                lock = name,
+                owner = of,
+                left,
+                by = who,
+                reason = why,
+                "waits were ended by force"
+            );
+            Ok(ForceLeft { name: lock.to_string(), owner: owner.to_string(), left })
+        })
+        .await
+    }
+}
+
+/// Replaces the usual detail of `not_holder`, which speaks of a token.
+fn with_operator_detail(failure: CallFailure, detail: String) -> ServiceError {
+    match failure {
+        CallFailure::Rejected(Rejection::NotHolder | Rejection::NoSuchWaiter) => {
+            ServiceError::new(ErrorCode::NotHolder, detail)
+        }
+        other => other.into(),
+    }
+}

@@ -1,0 +1,156 @@
+//! Taking, keeping and releasing single locks.
+
+use futures_util::FutureExt;
+use holdfast_api::latest::{Acquisition, AttemptStatus, ErrorCode, Grant, Released, Token};
+use holdfast_core::command::{Release, Renew};
+use holdfast_core::{LockName, Place, Rejection, Run, Ttl};
+use holdfast_replica::requests::{Acquired as WaitResult, Attempt, CallFailure, Consistency, Started};
+
+use super::answers;
+use crate::checks::{Acquired, Granted};
+use crate::context::RequestContext;
+use crate::error::{ServiceError, ServiceResult};
+use crate::keys::{KeyFn, attempt_key, session_ref, token_or_new};
+use crate::metrics::AcquireCounter;
+use crate::operation::{Operation, Scope};
+use crate::service::Service;
+
+impl Service {
+    /// Takes a lock or the lead of an election, or joins its queue. The metrics also count a request that is an error.
+    pub async fn acquire<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        lock: &'a LockName,
+        request: ServiceResult<Acquisition>,
+    ) -> ServiceResult<Acquired<'a, Grant>> {
+        let work = || self.start_acquire(context, lock, attempt_key, request);
+        self.run_acquire(context, Operation::Acquire, Scope::Lock(lock), work).await
+    }
+
+    pub(super) async fn start_acquire<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        lock: &'a LockName,
+        key_of: KeyFn,
+        request: ServiceResult<Acquisition>,
+    ) -> ServiceResult<Acquired<'a, Grant>> {
+        let counter = self.lock_metrics.begin_acquire(lock.as_str());
+        let (attempt, token) = match request.and_then(|request| attempt_of(context, lock, key_of, request)) {
+            Ok(valid) => valid,
+            Err(error) => return counted([counter], Err(error)),
+        };
+        let started = self.replica.start_acquire(attempt).await;
+        let answer = move |grant| answers::grant(lock, token, &grant);
+        let timeout = move || {
+            let detail = "The lock did not become free within the wait. The attempt has left the queue.";
+            wait_timeout(detail, self.replica.blocker([lock]).map(|(_, rejection)| rejection))
+        };
+        self.acquired(context, started, [counter], answer, timeout)
+    }
+
+    /// Turns the replica's result into the caller's, at once or after the wait, and counts it.
+    pub(super) fn acquired<'a, G: Send + 'a, T>(
+        &'a self,
+        context: &'a RequestContext,
+        started: Result<Started<G>, CallFailure>,
+        counters: impl IntoIterator<Item = AcquireCounter> + Send + 'a,
+        answer: impl FnOnce(G) -> T + Send + 'a,
+        timeout: impl FnOnce() -> ServiceError + Send + 'a,
+    ) -> ServiceResult<Acquired<'a, T>> {
+        let waiting = match started {
+            Ok(Started::Queued(waiting)) => waiting,
+            Ok(Started::Granted(grant, delivery)) => {
+                return counted(counters, Ok(Acquired::Granted(Granted { grant: answer(grant), delivery })));
+            }
+            Err(failure) => return counted(counters, Err(self.rejection_for(context, failure.into()))),
+        };
+        Ok(Acquired::Queued(Box::pin(waiting.map(move |ended| {
+            let result = ended.map_err(ServiceError::from).and_then(|(ended, delivery)| {
+                let error = match ended {
+                    WaitResult::Granted(grant) => return Ok(Granted { grant: answer(grant), delivery }),
+                    WaitResult::WaitTimeout => timeout(),
+                    WaitResult::Ended(rejection) => rejection.into(),
+                };
+                delivery.delivered();
+                Err(error)
+            });
+            counted(counters, result.map_err(|error| self.rejection_for(context, error)))
+        }))))
+    }
+
+    /// Resets a lease to its TTL.
+    pub async fn renew(
+        &self,
+        context: &RequestContext,
+        lock: &LockName,
+        token: Token,
+        ttl: Option<Ttl>,
+    ) -> ServiceResult<Grant> {
+        self.run(context, Operation::Renew, Scope::Lock(lock), || async move {
+            let place = Place { lock: lock.clone(), key: attempt_key(lock, &token) };
+            let margin = self.replica.lease_margin(&place);
+            let grant = self.replica.propose(Renew { lock: place.lock, key: place.key, ttl }).await?;
+            self.lock_metrics.renewed(lock.as_str(), margin);
+            Ok(answers::grant(lock, token, &grant))
+        })
+        .await
+    }
+
+    /// Releases a lock, or leaves its queue.
+    pub async fn release(
+        &self,
+        context: &RequestContext,
+        lock: &LockName,
+        token: &Token,
+        run: Run,
+    ) -> ServiceResult<Released> {
+        self.run(context, Operation::Release, Scope::Lock(lock), || async move {
+            let release = Release { lock: lock.clone(), key: attempt_key(lock, token), run };
+            Ok(answers::released(lock, &self.replica.propose(release).await?))
+        })
+        .await
+    }
+
+    /// Shows the state of an attempt whose answer was lost.
+    pub async fn look_up_attempt(
+        &self,
+        context: &RequestContext,
+        lock: &LockName,
+        token: &Token,
+    ) -> ServiceResult<AttemptStatus> {
+        self.run(context, Operation::LookUpAttempt, Scope::Lock(lock), || async move {
+            let key = attempt_key(lock, token);
+            let found =
+                self.replica.read(Consistency::Linearizable, |table, now| table.look_up(lock, &key, now));
+            Ok(answers::attempt_status(lock, found.await?))
+        })
+        .await
+    }
+}
+
+fn attempt_of(
+    context: &RequestContext,
+    lock: &LockName,
+    key_of: KeyFn,
+    request: Acquisition,
+) -> ServiceResult<(Attempt, Token)> {
+    let Acquisition { wait, token, session, owner, ttl, metadata, share, options } = request;
+    let token = token_or_new(token)?;
+    let session = session.map(|(id, token)| session_ref(&id, &token)).transpose()?;
+    let (key, lock, caller) = (key_of(lock, &token), lock.clone(), context.caller());
+    Ok((Attempt { key, lock, owner, ttl, session, wait, metadata, share, options, caller }, token))
+}
+
+fn counted<T>(
+    counters: impl IntoIterator<Item = AcquireCounter>,
+    result: ServiceResult<T>,
+) -> ServiceResult<T> {
+    let code = result.as_ref().err().map(ServiceError::code);
+    counters.into_iter().for_each(|counter| counter.answered(code));
+    result
+}
+
+/// The error of a wait that has timed out, with the fields of what blocks it.
+pub(super) fn wait_timeout(detail: &str, blocker: Option<Rejection>) -> ServiceError {
+    blocker.iter().fold(ServiceError::new(ErrorCode::WaitTimeout, detail), ServiceError::with_fields_of)
+}

@@ -1,0 +1,69 @@
+//! Converts the replica's view of the cluster into the answer of `holdfast_api`.
+
+use holdfast_api::latest::{Cluster, ClusterHealth, Member, PlainCaller, Upgrade, VersionRange};
+use holdfast_replica::requests::{HealthStatus, Role};
+use holdfast_replica::start::NodeReplica;
+
+pub(crate) async fn cluster_status(replica: &NodeReplica) -> Cluster {
+    let status = replica.cluster().await;
+    let plain_callers = status.members.iter().flat_map(plain_callers).collect();
+    let members = status
+        .members
+        .into_iter()
+        .map(|member| Member {
+            id: member.id,
+            // A member that did not answer gets the role that the membership implies.
+            role: role(member.role.unwrap_or(if member.voter { Role::Follower } else { Role::Learner }))
+                .into(),
+            voter: member.voter,
+            peer_addr: member.peer_addr,
+            client_url: member.client_url,
+            version: member.version,
+            speaks: member.supported_versions.map(version_range),
+            applied_index: member.applied_index,
+            lag: member.lag,
+            last_seen_ms: member.last_seen_ms,
+        })
+        .collect();
+    Cluster {
+        cluster_id: status.cluster_id,
+        node_id: status.node_id,
+        leader_id: status.leader_id,
+        term: status.term,
+        cluster_version: status.version.0,
+        upgrade: status.upgrade.map(|upgrade| Upgrade { to: upgrade.to.0, waits_for: upgrade.waits_for }),
+        members,
+        plain_callers,
+        health: ClusterHealth { status: health(status.health.status).into(), reasons: status.health.reasons },
+    }
+}
+
+fn plain_callers(member: &holdfast_replica::requests::Member) -> impl Iterator<Item = PlainCaller> {
+    member.plain_callers.iter().map(|plain| PlainCaller {
+        node_id: member.id,
+        address: plain.address.to_string(),
+        caller: plain.caller.clone(),
+        last_seen_ms: plain.last_seen_ms,
+    })
+}
+
+fn version_range(speaks: holdfast_core::VersionRange) -> VersionRange {
+    VersionRange { oldest: speaks.oldest.0, newest: speaks.newest.0 }
+}
+
+fn health(status: HealthStatus) -> &'static str {
+    match status {
+        HealthStatus::Ok => "ok",
+        HealthStatus::Degraded => "degraded",
+        HealthStatus::Down => "down",
+    }
+}
+
+fn role(role: Role) -> &'static str {
+    match role {
+        Role::Leader => "leader",
+        Role::Follower => "follower",
+        Role::Learner => "learner",
+        Role::Candidate => "candidate",
+    }
+}

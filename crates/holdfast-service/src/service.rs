@@ -1,0 +1,172 @@
+//! The parts that the operations share, and the life of a node from start to stop.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use holdfast_api::latest::JoinRequest;
+use holdfast_replica::network::PeerStats;
+use holdfast_replica::requests::{Consistency, NodeStatus};
+use holdfast_replica::start::{NodeOptions, NodeReplica, OpenError, open};
+use holdfast_tls::{Certificates, NodeTls};
+use tokio::sync::Semaphore;
+
+use crate::access::{AccessControl, AuditLog};
+use crate::backups::{self, BackupPlan, BackupStats};
+use crate::context::{Client, RequestContext};
+use crate::error::ServiceResult;
+use crate::metrics::LockMetrics;
+use crate::overview::Overview;
+
+/// How many threads may read the data directory for requests. A hung disk must leave threads for metrics and probes.
+const DISK_READERS_MAX: usize = 16;
+const READY_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The service of one node.
+#[derive(Debug)]
+pub struct Service {
+    pub(crate) replica: NodeReplica,
+    pub(crate) access: Arc<AccessControl>,
+    pub(crate) overview: Overview,
+    pub(crate) lock_metrics: Arc<LockMetrics>,
+    pub(crate) backups: Arc<BackupStats>,
+    /// Admits one search for the locks of a token at a time, because each hashes every lock's name.
+    pub(crate) token_searches: Arc<Semaphore>,
+    certificates: Option<Certificates>,
+    peer_stats: Arc<PeerStats>,
+    disk_readers: Arc<Semaphore>,
+    is_closing: AtomicBool,
+}
+
+impl Service {
+    /// Opens the data directory and starts the replica.
+    ///
+    /// # Errors
+    /// The data directory or the peer listener cannot be used.
+    pub async fn open(options: NodeOptions, audit: AuditLog) -> Result<Self, OpenError> {
+        let tls = options.tls.clone();
+        let replica = open(options).await?;
+        Ok(Self {
+            access: Arc::new(AccessControl::new(replica.clone(), tls.as_ref().map(NodeTls::mode), audit)),
+            overview: Overview::default(),
+            lock_metrics: Arc::new(LockMetrics::new(replica.metric_prefixes().clone())),
+            backups: Arc::default(),
+            token_searches: Arc::new(Semaphore::new(1)),
+            certificates: tls.as_ref().map(NodeTls::certificates).cloned(),
+            peer_stats: replica.status().peer_stats,
+            disk_readers: Arc::new(Semaphore::new(DISK_READERS_MAX)),
+            is_closing: AtomicBool::new(false),
+            replica,
+        })
+    }
+
+    /// Follows the access policy, samples the cluster and takes backups. Poll it while the node serves.
+    pub async fn maintain(&self, plan: Option<&BackupPlan>) -> Infallible {
+        let backups = async {
+            if let Some(plan) = plan {
+                backups::run(&self.replica, plan, &self.backups).await;
+            }
+        };
+        tokio::join!(
+            self.access.run(),
+            self.overview.sample(&self.replica, self.certificates.as_ref()),
+            backups
+        );
+        std::future::pending().await
+    }
+
+    /// Begins a request. `label` is the protocol's name for the call in audit lines.
+    pub fn context(&self, client: Client, request_id: String, label: Option<Arc<str>>) -> RequestContext {
+        RequestContext::new(self.access.clone(), client, request_id, label)
+    }
+
+    /// Lists the sender of a request without TLS in the cluster's status.
+    pub fn record_plain_call(&self, context: &RequestContext) {
+        if let Some(address) = context.0.client.address {
+            let caller =
+                self.access.current().rules.identify(context.credentials()).name().map(str::to_owned);
+            self.peer_stats.plain_callers.record(address.ip(), caller);
+        }
+    }
+
+    /// This node's id.
+    pub fn node_id(&self) -> u64 {
+        self.replica.node_id()
+    }
+
+    /// This node's state, without a call to a peer.
+    pub fn status(&self) -> NodeStatus {
+        self.replica.status()
+    }
+
+    /// The last known client URL of each member.
+    pub fn member_urls(&self) -> Vec<String> {
+        self.overview.cluster.borrow().client_urls().map(str::to_owned).collect()
+    }
+
+    /// Waits for one more sample of the cluster if the URL of a member is not known yet, as after a start.
+    pub async fn wait_for_member_urls(&self) {
+        self.overview.wait_for_members().await;
+    }
+
+    /// This node's request to join a cluster, and the cluster that its data directory belonged to at the start.
+    pub fn join_request(&self, peer_addr: String) -> (JoinRequest, Option<String>) {
+        let request =
+            JoinRequest { id: self.node_id(), peer_addr, storage: self.replica.storage().to_string() };
+        (request, self.replica.cluster_at_start())
+    }
+
+    /// Resolves to the cluster's id once it has one.
+    pub async fn formed(&self) -> String {
+        self.replica.formed().await.to_string()
+    }
+
+    /// Resolves when this node serves.
+    pub async fn ready(&self) {
+        while self.replica.read(Consistency::Linearizable, |_, _| ()).await.is_err()
+            || self.status().not_ready.is_some()
+        {
+            tokio::time::sleep(READY_INTERVAL).await;
+        }
+    }
+
+    /// Whether the Raft loop and the state machine answer.
+    pub async fn is_responsive(&self) -> bool {
+        self.replica.is_responsive().await
+    }
+
+    /// Resolves to the reason when the replica has stopped by itself. The process must exit then.
+    pub async fn failed(&self) -> String {
+        self.replica.failed().await
+    }
+
+    /// Refuses new calls, ends waits, and hands leadership over. Calls in flight still complete.
+    pub async fn drain(&self) {
+        self.is_closing.store(true, Ordering::Relaxed);
+        self.replica.drain().await;
+    }
+
+    /// Whether [`Service::drain`] has begun.
+    pub fn is_closing(&self) -> bool {
+        self.is_closing.load(Ordering::Relaxed)
+    }
+
+    /// Writes the last audit lines and stops the replica.
+    pub async fn shutdown(&self) {
+        tokio::join!(self.access.audit.flush(), self.replica.shutdown());
+    }
+
+    /// Runs a blocking read of the data directory on another thread.
+    pub(crate) async fn read_disk<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> ServiceResult<T> {
+        let permit = self.disk_readers.clone().acquire_owned().await;
+        let reader = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            read()
+        });
+        Ok(reader.await?)
+    }
+}
