@@ -1,4 +1,4 @@
--- Fence guards for MariaDB and MySQL (InnoDB). Run once, in the database of the tables that are to be protected:
+-- Fence guards for MariaDB and MySQL (InnoDB). Run it in the database of the tables that are to be protected:
 --
 --   mariadb DATABASE < mysql.sql
 --
@@ -16,9 +16,7 @@ CREATE TABLE IF NOT EXISTS holdfast_fences (
     fence BIGINT NOT NULL CHECK (fence > 0)
 ) ENGINE = InnoDB;
 
-DROP PROCEDURE IF EXISTS holdfast_guard;
-DROP PROCEDURE IF EXISTS holdfast_guard_row;
-
+-- Dropping a procedure would revoke the rights to call it. So MariaDB replaces an existing one, and MySQL keeps it.
 DELIMITER //
 
 -- Lets a transaction go on only if no higher fence of this lock has been here. The first statement of it:
@@ -31,7 +29,8 @@ DELIMITER //
 -- The row of the lock stays locked until the transaction ends: what follows is written before a newer holder's
 -- transaction begins its work, or not at all. A parameter can be cut by the mode of the caller's session: one character
 -- more than the table takes shows it.
-CREATE PROCEDURE holdfast_guard(IN guarded_lock VARCHAR(513) CHARACTER SET utf8mb4, IN claimed BIGINT)
+CREATE /*M! OR REPLACE */ PROCEDURE /*!80029 IF NOT EXISTS */
+holdfast_guard(IN guarded_lock VARCHAR(513) CHARACTER SET utf8mb4, IN claimed BIGINT)
 MODIFIES SQL DATA
 BEGIN
     DECLARE newest BIGINT;
@@ -58,7 +57,8 @@ END//
 --
 -- The server counts the rows that have *changed* unless the client connects with CLIENT_FOUND_ROWS: one that is written
 -- again as it is does not count.
-CREATE PROCEDURE holdfast_guard_row(IN newest BIGINT, IN claimed BIGINT)
+CREATE /*M! OR REPLACE */ PROCEDURE /*!80029 IF NOT EXISTS */
+holdfast_guard_row(IN newest BIGINT, IN claimed BIGINT)
 NO SQL
 BEGIN
     DECLARE refusal VARCHAR(128);

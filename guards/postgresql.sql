@@ -1,4 +1,4 @@
--- Fence guards for PostgreSQL. Run once, in the schema of the tables that are to be protected:
+-- Fence guards for PostgreSQL. Run it in the schema of the tables that are to be protected:
 --
 --   psql -d DATABASE -f postgresql.sql
 --
@@ -33,6 +33,31 @@ BEGIN
         RAISE EXCEPTION 'stale fence: % is older than %, which has been here since', claimed, newest
             USING ERRCODE = 'STALE';
     END IF;
+END
+$$;
+
+-- Binds each guard to the table of its own schema, whatever the caller's search_path. This also repairs the guards that
+-- an older version of this file made in other schemas.
+DO $$
+DECLARE
+    guard record;
+BEGIN
+    FOR guard IN
+        SELECT nspname AS schema_name, pg_has_role(proowner, 'USAGE') AS is_ours
+        FROM pg_proc
+        JOIN pg_namespace ON pg_namespace.oid = pronamespace
+        JOIN pg_class ON relnamespace = pronamespace AND relname = 'holdfast_fences'
+        WHERE proname = 'holdfast_guard' AND oidvectortypes(proargtypes) = 'text, bigint'
+    LOOP
+        IF guard.is_ours AND has_schema_privilege(guard.schema_name, 'USAGE') THEN
+            -- Unless pg_temp is named last, a temporary table would come first.
+            EXECUTE format('ALTER FUNCTION %1$I.holdfast_guard(text, bigint) SET search_path = %1$I, pg_temp', guard.schema_name);
+        END IF;
+        IF guard.schema_name <> current_schema() THEN
+            RAISE WARNING 'the schema % has another holdfast_guard, with fences of its own', guard.schema_name
+                USING HINT = 'All writers of one lock must call the same guard: name its schema in the call.';
+        END IF;
+    END LOOP;
 END
 $$;
 

@@ -31,6 +31,22 @@ fn mariadb_keeps_the_promises_at_every_isolation_level() {
     a_name_that_is_too_long_is_refused_and_not_cut(&Mariadb::make(&server, "long_names".into(), "DO 0"));
 }
 
+#[test]
+fn installing_again_keeps_the_writers_right_to_call_the_guards() {
+    let Some(server) = PrivateMariadb::start() else { return };
+    let store = Mariadb::make(&server, "shop".into(), "DO 0");
+    store.script(
+        "CREATE USER writer@localhost;
+         GRANT EXECUTE ON PROCEDURE holdfast_guard TO writer@localhost;
+         GRANT EXECUTE ON PROCEDURE holdfast_guard_row TO writer@localhost;",
+    );
+    store.script(store.guards());
+    let calls = "CALL holdfast_guard('job', 7); CALL holdfast_guard_row(7, 8)";
+    let output = server.client("shop").args(["--user=writer", "-e", calls]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(store.connect().numbers("SELECT fence FROM holdfast_fences"), [7]);
+}
+
 /// Not even where a session has said that values may be cut.
 fn a_name_that_is_too_long_is_refused_and_not_cut(store: &Mariadb<'_>) {
     let mut connection = store.connect();

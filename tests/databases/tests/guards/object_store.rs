@@ -7,6 +7,8 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex};
 
+use sha2::{Digest, Sha256};
+
 type Objects = HashMap<String, Vec<u8>>;
 
 /// A store that serves until the process ends.
@@ -17,9 +19,17 @@ pub(crate) struct ObjectStore {
 
 #[derive(Default)]
 struct Shared {
+    s3_rights: Option<S3Rights>,
     objects: Mutex<Objects>,
     /// Where the next PUT says that it has arrived, and waits until it may go on.
     gate: Mutex<Option<(Sender<()>, Receiver<()>)>>,
+}
+
+/// What the caller may do at a store that answers like S3. It never has `s3:ListBucket`.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum S3Rights {
+    GetAndPut,
+    PutOnly,
 }
 
 /// Holds one PUT at the door, until it is dropped.
@@ -43,9 +53,17 @@ struct Request {
 
 impl ObjectStore {
     pub(crate) fn start() -> Self {
+        Self::with(Shared::default())
+    }
+
+    pub(crate) fn like_s3(rights: S3Rights) -> Self {
+        Self::with(Shared { s3_rights: Some(rights), ..Shared::default() })
+    }
+
+    fn with(shared: Shared) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let shared = Arc::<Shared>::default();
+        let shared = Arc::new(shared);
         let store = Self { address, shared: Arc::clone(&shared) };
         std::thread::spawn(move || {
             for connection in listener.incoming() {
@@ -85,7 +103,14 @@ fn serve(mut connection: &TcpStream, shared: &Shared) {
         arrives.send(()).unwrap();
         let _ = goes_on.recv(); // Comes back with an error once the gate is dropped.
     }
-    let (status, body) = answer(&request, &mut shared.objects.lock().unwrap());
+    let (status, body) = match shared.s3_rights {
+        Some(_) if !has_signed_hash(&request) => (400, Vec::new()),
+        Some(S3Rights::PutOnly) if request.method == "GET" => (403, Vec::new()),
+        rights => match answer(&request, &mut shared.objects.lock().unwrap()) {
+            (404, _) if rights.is_some() => (403, Vec::new()),
+            answer => answer,
+        },
+    };
     let (etag, length) = (etag(&body), body.len());
     let head = format!(
         "HTTP/1.1 {status} -\r\nETag: {etag}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n"
@@ -104,6 +129,12 @@ fn answer(request: &Request, objects: &mut Objects) -> (u16, Vec<u8>) {
         "PUT" => (412, Vec::new()),
         _ => (405, Vec::new()),
     }
+}
+
+fn has_signed_hash(Request { headers, body, .. }: &Request) -> bool {
+    let hash: String = Sha256::digest(body).iter().map(|byte| format!("{byte:02x}")).collect();
+    headers.get("x-amz-content-sha256") == Some(&hash)
+        && headers.get("authorization").is_some_and(|signature| signature.contains("x-amz-content-sha256"))
 }
 
 fn may_overwrite(Request { headers, .. }: &Request, found: Option<&Vec<u8>>) -> bool {

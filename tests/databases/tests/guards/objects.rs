@@ -1,13 +1,14 @@
 //! What `guards/object-write` promises.
 
-use std::io::Write;
+use std::fs;
 use std::process::{Child, Command, Stdio};
 
-use tempfile::NamedTempFile;
+use tempfile::TempDir;
 
-use crate::object_store::ObjectStore;
+use crate::object_store::{ObjectStore, S3Rights};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../guards/object-write");
+const CURLRC: &str = "aws-sigv4 = \"aws:amz:eu-west-1:s3\"\nuser = \"test:test\"\n";
 const WRITTEN: Option<i32> = Some(0);
 const FAILED: Option<i32> = Some(1);
 const USAGE: Option<i32> = Some(64);
@@ -15,18 +16,20 @@ const STALE: Option<i32> = Some(76);
 
 /// Starts a write of one holder.
 fn start(store: &ObjectStore, fence: &str, content: &str) -> Writer {
-    let mut file = NamedTempFile::new().unwrap();
-    file.write_all(content.as_bytes()).unwrap();
+    let folder = TempDir::new().unwrap();
+    let file = folder.path().join("content");
+    fs::write(&file, content).unwrap();
+    fs::write(folder.path().join(".curlrc"), CURLRC).unwrap();
     let mut command = Command::new(SCRIPT);
-    command.arg(store.url("report")).arg(fence).arg(file.path()).stdin(Stdio::null());
-    command.env("no_proxy", "*");
-    Writer { script: command.spawn().unwrap(), _file: file }
+    command.arg(store.url("report")).arg(fence).arg(file).stdin(Stdio::null());
+    command.env("no_proxy", "*").env("CURL_HOME", folder.path());
+    Writer { script: command.spawn().unwrap(), _folder: folder }
 }
 
-/// The script at work, and the file that it reads.
+/// The script at work, and the files that it reads.
 struct Writer {
     script: Child,
-    _file: NamedTempFile,
+    _folder: TempDir,
 }
 
 impl Writer {
@@ -128,4 +131,25 @@ fn what_is_no_fence_writes_no_object() {
         assert_eq!(start(&store, fence, "ours").end(), USAGE, "{fence}");
     }
     assert_eq!(store.get("report"), None);
+}
+
+#[test]
+fn s3_without_list_bucket_takes_the_first_write_and_refuses_a_stale_one() {
+    let store = ObjectStore::like_s3(S3Rights::GetAndPut);
+    let gate = store.hold_the_next_put();
+    let late = start(&store, "2", "late");
+    gate.wait_for_the_put();
+    assert_eq!(write(&store, 3, "first"), WRITTEN);
+    drop(gate);
+    assert_eq!(late.end(), STALE);
+    assert_eq!(write(&store, 4, "second"), WRITTEN);
+    assert_eq!(content(&store), "fence: 4\nsecond");
+}
+
+#[test]
+fn an_object_that_may_not_be_read_is_not_overwritten() {
+    let store = ObjectStore::like_s3(S3Rights::PutOnly);
+    store.put("report", "fence: 8\nnew");
+    assert_eq!(write(&store, 7, "late"), FAILED);
+    assert_eq!(content(&store), "fence: 8\nnew");
 }

@@ -6,7 +6,7 @@ use postgres::{Client, NoTls};
 use private_databases::PrivatePostgres;
 
 use crate::promises;
-use crate::store::{Connection, Refusal, Store, TABLES, Value};
+use crate::store::{Connection, Refusal, Store, TABLES, Value, assert_stale};
 
 const LEVELS: [&str; 3] = ["read committed", "repeatable read", "serializable"];
 
@@ -19,6 +19,33 @@ fn postgresql_keeps_the_promises_at_every_isolation_level() {
             let url = server.new_database(&format!("level_{number}_promise_{promise_number}"));
             promise(&Postgresql::make(url, level));
         }
+    }
+}
+
+/// What matters of the guard of version 0.2.0: it has no `search_path` of its own.
+const UNBIND: &str = "ALTER FUNCTION holdfast_guard RESET search_path";
+
+#[test]
+fn a_guard_ignores_the_callers_search_path_also_after_an_upgrade() {
+    let Some(server) = PrivatePostgres::start() else { return };
+    for (database, after_install) in [("new", ""), ("upgraded", UNBIND)] {
+        let store = Postgresql { url: server.new_database(database), level: LEVELS[0] };
+        let (mut client, guards) = (store.open(), store.guards());
+        for (schema, then) in [(r#""Bill's, $user""#, after_install), ("other", "")] {
+            let install = format!("CREATE SCHEMA {schema}; SET search_path = {schema}; {guards}; {then}");
+            client.batch_execute(&install).unwrap();
+        }
+        let guard = r#"SELECT "Bill's, $user".holdfast_guard('job', $1)"#;
+        client.run(guard, &[Value::Number(8)]).unwrap();
+        for setup in [
+            r#"SET search_path = "Bill's, $user""#,
+            "SET search_path = ''",
+            "CREATE TEMP TABLE holdfast_fences (LIKE other.holdfast_fences INCLUDING ALL)",
+        ] {
+            client.batch_execute(setup).unwrap();
+            assert_stale(client.run(guard, &[Value::Number(7)]));
+        }
+        assert_eq!(client.numbers("SELECT count(*) FROM other.holdfast_fences"), [0]);
     }
 }
 
