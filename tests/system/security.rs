@@ -3,4 +3,5 @@
 pub(crate) mod access;
 mod peer_port;
 mod secrets;
+mod terraform;
 pub(crate) mod tls;
