@@ -57,7 +57,7 @@ func (c *Client) acquire(ctx context.Context, s *spec) (*lease, error) {
 			return l, nil
 		}
 	}
-	l.end(ErrReleased)
+	_ = l.end(ErrReleased)
 	if a.inDoubt && s.kind != session {
 		awaitBriefly(l.startRelease(abandoned))
 	}
@@ -178,7 +178,7 @@ func (a *attempt) afterFailure(ctx context.Context, r *retries, index int64, f *
 func (a *attempt) explain(ctx context.Context, err error) error {
 	s, code := a.spec, refusalCode(err)
 	if lossByCode[code] == LostSession && s.session != nil {
-		s.session.lose(LostExpired, nil)
+		_ = s.session.lose(LostExpired, nil)
 	}
 	var refusal *RefusedError
 	switch {

@@ -70,7 +70,7 @@ func New(options ...ClientOption) (*Client, error) {
 func (c *Client) Close() error {
 	c.stopCalls(ErrClosed)
 	for _, l := range c.leasesInForce() {
-		l.lose(LostClosed, nil)
+		_ = l.lose(LostClosed, nil)
 		l.startRelease(unfinished)
 	}
 	defer time.AfterFunc(closeWait, func() { c.stopBackground(ErrClosed) }).Stop()

@@ -104,7 +104,10 @@ func (c *Client) probe(ctx context.Context, index int64) bool {
 		return false
 	}
 	if c.now() >= n.probeExpiry {
-		serves := c.isReady(ctx, index) || c.isReady(ctx, index)
+		serves := c.isReady(ctx, index)
+		if !serves { // One miss may be a stale connection.
+			serves = c.isReady(ctx, index)
+		}
 		if ctx.Err() != nil {
 			return false
 		}

@@ -148,7 +148,7 @@ func (l *lease) timeLeft() time.Duration {
 // err returns nil while the lease is in force. It reads the clock, so it is right even directly after a pause.
 func (l *lease) err() error {
 	if session := l.spec.session; session != nil && session.err() != nil {
-		l.lose(LostSession, nil)
+		_ = l.lose(LostSession, nil)
 	}
 	now := l.client.now()
 	l.mu.Lock()
