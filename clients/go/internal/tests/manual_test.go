@@ -10,7 +10,7 @@ import (
 )
 
 // Debian's golang-github-robfig-cron-dev puts the real scheduler here.
-const cronSource = "/usr/share/gocode/src/github.com/robfig/cron/v3"
+const cronSource = "/usr/share/gocode/src/github.com/robfig/cron"
 
 // A block that is no file or test of its own becomes the body of a function.
 const fragments = `package main
