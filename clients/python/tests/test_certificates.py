@@ -53,7 +53,7 @@ def test_a_refusal_names_the_certificate(cases, case, message):
 
 
 def test_a_key_is_loaded_on_systems_without_memfd(cases, monkeypatch):
-    monkeypatch.delattr("os.memfd_create")
+    monkeypatch.delattr("os.memfd_create", raising=False)
     assert refusal_of(cases["plain"]) is None
 
 

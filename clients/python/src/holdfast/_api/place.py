@@ -103,7 +103,9 @@ def _pool_job(frames: list[FrameType]) -> weakref.ref[Any] | None:
     """The jobs of a `ThreadPoolExecutor` follow each other in one context."""
     for frame in frames:
         if frame.f_code.co_name == "run" and _module(frame) == "concurrent.futures.thread":
-            return weakref.ref(frame.f_locals["self"])
+            job = frame.f_locals.get("self")
+            if type(job).__name__ == "_WorkItem":
+                return weakref.ref(job)
     return None
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import math
-import queue
+import threading
 from contextlib import suppress
 
 from .._core.wire import Exchange, Failure
@@ -21,10 +21,11 @@ class MemoryTransport:
     def __init__(self, table: Table) -> None:
         self._table = table
         self._calls: dict[Exchange, Call] = {}
-        self._wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._asleep = threading.Lock()  # Unlocked while a wake is pending.
 
     def wake(self) -> None:
-        self._wakes.put(None)
+        with suppress(RuntimeError):
+            self._asleep.release()
 
     def enqueue(self, exchange: Exchange) -> None:
         self._table.tick()
@@ -43,8 +44,7 @@ class MemoryTransport:
     def poll(self, timeout: float | None) -> None:
         if self._calls:
             timeout = min(_TICK, math.inf if timeout is None else timeout)
-        with suppress(queue.Empty):
-            self._wakes.get(timeout=timeout)
+        self._asleep.acquire(timeout=-1 if timeout is None else timeout)
 
     def close(self) -> None:
         self._calls.clear()
