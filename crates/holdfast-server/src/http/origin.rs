@@ -3,13 +3,13 @@
 //! Programs send no `Origin` header. Browsers send it with every write. A request with an `Origin` is served only if
 //! the origin equals the requested host, and no attacker can point that host's name at this node.
 //!
-//! After DNS rebinding, a page's reads have no `Origin`. So a request over loopback must also name a known host.
+//! After DNS rebinding, a page's reads have no `Origin`. So a browser's request over loopback must also name a known host.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use holdfast_api::latest::ErrorCode;
-use hyper::header::{HOST, HeaderName, ORIGIN, REFERER};
+use hyper::header::{ACCEPT_LANGUAGE, HOST, HeaderName, ORIGIN, REFERER, USER_AGENT};
 use hyper::http::request::Parts;
 use hyper::http::uri::{Authority, Scheme};
 use hyper::{HeaderMap, Uri};
@@ -68,7 +68,11 @@ impl PageHosts {
         let mut origins = head.headers.get_all(ORIGIN).iter();
         let Some(origin) = origins.next() else {
             let is_known = || Host::of(head).is_none_or(|host| self.is_of_this_machine(host.name));
-            return if side == Side::Remote || is_known() { Ok(()) } else { Err(unknown_host()) };
+            return if side == Side::Remote || !may_be_from_page(head) || is_known() {
+                Ok(())
+            } else {
+                Err(unknown_host())
+            };
         };
         let is_own = |host: Host<'_>| {
             self.has_pages(host.name) && origin.to_str().is_ok_and(|origin| host.is_origin(origin))
@@ -130,6 +134,19 @@ pub(crate) fn is_from_browser(headers: &HeaderMap) -> bool {
     BROWSER_HEADERS.iter().any(|name| headers.contains_key(name))
 }
 
+/// Whether a request without an `Origin` may come from a page.
+///
+/// Over plain HTTP a browser sends no `Sec-Fetch-Site`, and a page can turn `Referer` off and change `User-Agent`. It cannot
+/// remove `Accept-Language`, or add `Sec-Fetch-Mode`, which Node's `fetch` sends beside it. A page's writes have an `Origin`.
+fn may_be_from_page(head: &Parts) -> bool {
+    let has = |name: &str| head.headers.contains_key(name);
+    let agent = head.headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default();
+    let is_browser = agent.starts_with("Mozilla/")
+        && !["PowerShell", "compatible;"].iter().any(|program| agent.contains(program));
+    let has_language = has(ACCEPT_LANGUAGE.as_str()) && !has("sec-fetch-mode");
+    has(REFERER.as_str()) || has("sec-fetch-site") || (head.method.is_safe() && (is_browser || has_language))
+}
+
 /// The names that a line of the hosts file gives a loopback address.
 fn local_names(line: &str) -> impl Iterator<Item = &str> {
     let mut words = line.split_ascii_whitespace();
@@ -154,8 +171,8 @@ fn foreign_page() -> ApiError {
 fn unknown_host() -> ApiError {
     ApiError::new(
         ErrorCode::ForeignOrigin,
-        "This came in over loopback for a host that is not known to be this node; nothing was done. Ask localhost, or list \
-         the host in page_hosts: a proxy on this machine may need that.",
+        "This looks like a browser's request, and came in over loopback for a host that is not known to be this node; nothing \
+         was done. Ask localhost, or list the host in page_hosts.",
     )
 }
 
@@ -167,6 +184,8 @@ mod tests {
 
     const HOSTS: &str =
         "127.0.0.1 localhost\n127.0.1.1 box.corp.example box # this machine\n10.0.0.7 other.example\n";
+
+    const LANGUAGE: (&str, &str) = ("accept-language", "*");
 
     fn check(side: Side, headers: &[(&str, &str)]) -> bool {
         let hosts = PageHosts::new("http://n1.example:7101", &["Locks.Example".into()], HOSTS);
@@ -214,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_over_loopback_has_to_name_this_machine() {
+    fn a_browsers_read_over_loopback_has_to_name_this_machine() {
         for host in [
             "localhost:7101",
             "127.0.0.1",
@@ -224,12 +243,29 @@ mod tests {
             "locks.example",
             "n7",
         ] {
-            assert!(check(Side::Local, &[("host", host)]), "{host}");
+            assert!(check(Side::Local, &[("host", host), LANGUAGE]), "{host}");
         }
         assert!(check(Side::Local, &[]), "no browser leaves it out");
         for host in ["evil.example:7101", "other.example", "localhost.evil.example"] {
-            assert!(!check(Side::Local, &[("host", host)]), "{host}");
-            assert!(check(Side::Remote, &[("host", host)]), "{host}");
+            assert!(!check(Side::Local, &[("host", host), LANGUAGE]), "{host}");
+            assert!(check(Side::Remote, &[("host", host), LANGUAGE]), "{host}");
+        }
+    }
+
+    #[test]
+    fn programs_behind_a_local_proxy_are_served_under_any_host() {
+        let is_served =
+            |more: &[(&str, &str)]| check(Side::Local, &[&[("host", "locks.corp.example")], more].concat());
+        assert!(is_served(&[]) && is_served(&[("user-agent", "curl/8.5.0")]));
+        assert!(is_served(&[LANGUAGE, ("sec-fetch-mode", "cors"), ("user-agent", "node")]));
+        assert!(is_served(&[("user-agent", "Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4.0")]));
+        for header in [
+            LANGUAGE,
+            ("referer", "http://x/"),
+            ("sec-fetch-site", "same-origin"),
+            ("user-agent", "Mozilla/5.0"),
+        ] {
+            assert!(!is_served(&[header]), "{header:?}");
         }
     }
 }

@@ -47,7 +47,13 @@ async fn every_route_refuses_a_foreign_origin_and_serves_programs() {
         // The page's name was pointed at this machine after the page was loaded.
         let rebound = "Host: evil.example\r\nOrigin: http://evil.example\r\n";
         assert_eq!(status(&service, &method, &path, rebound).await, 403, "{method} {path}");
-        assert_eq!(status(&service, &method, &path, "Host: evil.example\r\n").await, 403, "{method} {path}");
+        let read = "Host: evil.example\r\nAccept-Language: en\r\n";
+        assert_eq!(status(&service, &method, &path, read).await == 403, method == "GET", "{method} {path}");
+        assert_ne!(
+            status(&service, &method, &path, "Host: locks.corp.example\r\n").await,
+            403,
+            "{method} {path}"
+        );
     }
     service.stop().await;
 }
