@@ -96,3 +96,47 @@ fn the_rules_depend_on_nothing_that_reads_a_clock_or_does_io() {
         dependencies(&manifest).into_iter().filter(|name| !allowed.contains(&name.as_str())).collect();
     files::none(&others, "dependencies of the rules");
 }
+
+#[test]
+fn the_service_knows_no_protocol_and_keeps_the_replica_private() {
+    let manifest = files::text(Path::new("crates/holdfast-service/Cargo.toml"));
+    let is_protocol =
+        |name: &String| ["axum", "hyper", "http", "tower", "utoipa"].iter().any(|it| name.starts_with(it));
+    files::none(
+        &dependencies(&manifest).into_iter().filter(is_protocol).collect::<Vec<_>>(),
+        "protocols in the service",
+    );
+    let mut findings = Vec::new();
+    for path in
+        files::with_ending(".rs").iter().filter(|path| path.starts_with("crates/holdfast-service/src"))
+    {
+        let text = files::text(path);
+        let public = text.lines().filter(|line| line.trim_start().starts_with("pub "));
+        let leaks = public
+            .filter(|line| line.contains("Replica") || line.contains(" open,") || line.contains(" open}"));
+        findings.extend(leaks.map(|line| format!("{}: {line}", path.display())));
+    }
+    files::none(&findings, "ways to the replica from outside the service");
+}
+
+#[test]
+fn every_public_operation_runs_through_the_checks() {
+    let mut findings = Vec::new();
+    for path in files::with_ending(".rs")
+        .iter()
+        .filter(|path| path.starts_with("crates/holdfast-service/src/operations"))
+    {
+        for function in files::text(path)
+            .split("\n    pub ")
+            .filter(|rest| rest.starts_with("async fn") || rest.starts_with("fn"))
+        {
+            let body = function.split("\n    }\n").next().unwrap();
+            if !body.contains("self.run(context, Operation::")
+                && !body.contains("self.run_acquire(context, Operation::")
+            {
+                findings.push(format!("{}: {}", path.display(), body.lines().next().unwrap()));
+            }
+        }
+    }
+    files::none(&findings, "operations without a check of their right");
+}

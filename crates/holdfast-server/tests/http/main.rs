@@ -7,6 +7,7 @@ mod client;
 mod elections;
 mod errors;
 mod hold_options;
+mod http2;
 mod lock_metrics;
 mod malformed;
 mod many;

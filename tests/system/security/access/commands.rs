@@ -35,7 +35,7 @@ fn the_security_quick_start_prints_what_the_page_shows() {
     let (stdout, stderr) = shell(&format!("trap 'kill $!; wait' EXIT\n{script}"), &variables);
     assert!(stdout.ends_with(&blocks(section, "text")), "{stdout}{stderr}");
     holdfast_access::parse(&blocks(
-        PAGE.split("\n## The access text").nth(1).unwrap().split("\n## ").next().unwrap(),
+        PAGE.split("\n## The access policy").nth(1).unwrap().split("\n## ").next().unwrap(),
         "toml",
     ))
     .unwrap();
