@@ -27,7 +27,6 @@ const PEER_PORT_OFFSET: u16 = 100;
 const NODES_MAX: u16 = 99;
 /// How often a free pair of ports is looked for.
 const PORT_TRIES: usize = 100;
-/// How often a cluster that starts is asked whether it is ready.
 
 /// What a development cluster looks like.
 #[derive(Clone, Debug, PartialEq, Eq)]
