@@ -1,14 +1,15 @@
-//! The access text, and a caller's own rights.
+//! The access policy, and a caller's own rights.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::body::{Field, FieldKind, Presence, RequestBody};
+use crate::declare::{Spec, request_body};
 use crate::request::InvalidArgument;
 use crate::validate::Validate;
 
 const REVISION_MAX: u64 = (1 << 53) - 1;
-const REVISION: FieldKind = FieldKind::Count { min: 0, max: REVISION_MAX };
+const REVISION: Spec = Spec::count(0, REVISION_MAX);
+const TEXT: Spec = Spec::text("TOML, at most 65536 bytes").len(0, holdfast_core::AccessText::LEN_MAX);
 
 /// Who the caller is, and what the node lets it do. A pattern that ends in `*` is a prefix; any other is one lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -20,7 +21,7 @@ pub struct WhoAmI {
     pub proof: String,
     /// False while the node lets everybody do everything.
     pub enforced: bool,
-    /// The revision of the access text at this node; 0 before the first text.
+    /// The revision of the access policy at this node; 0 before the first text.
     pub revision: u64,
     /// Whether the caller may read the status of the cluster.
     pub known: bool,
@@ -30,13 +31,13 @@ pub struct WhoAmI {
     pub hold: Vec<String>,
     /// The locks whose holds and waits it may end.
     pub operate: Vec<String>,
-    /// Whether it may change members and the access text, and take backups.
+    /// Whether it may change members and the access policy, and take backups.
     pub admin: bool,
     /// Whether it may read the metrics.
     pub metrics: bool,
 }
 
-/// The access text of the cluster.
+/// The access policy of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AccessText {
     /// One higher with each new text; 0 before the first.
@@ -45,28 +46,17 @@ pub struct AccessText {
     pub text: String,
 }
 
-/// Body of `PUT /v1/access`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ApplyAccessRequest {
-    /// The new access text: TOML, at most 65536 bytes.
-    #[schema(max_length = 65536)]
-    pub text: String,
-    /// The revision that it replaces; 0 for the first text.
-    #[serde(deserialize_with = "crate::body::whole")]
-    #[schema(minimum = 0, maximum = 9_007_199_254_740_991_u64)]
-    pub replaces: u64,
-}
-
-impl RequestBody for ApplyAccessRequest {
-    const FIELDS: &'static [Field] = &[
-        Field {
-            name: "text",
-            presence: Presence::Required,
-            kind: FieldKind::Text("TOML, at most 65536 bytes"),
-        },
-        Field { name: "replaces", presence: Presence::Required, kind: REVISION },
-    ];
+request_body! {
+    /// Body of `PUT /v1/access`.
+    #[derive(Eq)]
+    ApplyAccessRequest {
+        required {
+            /// The new access policy.
+            text: String = TEXT,
+            /// The revision that it replaces. The first policy replaces 0.
+            replaces: u64 = REVISION,
+        }
+    }
 }
 
 impl Validate for ApplyAccessRequest {
@@ -75,12 +65,12 @@ impl Validate for ApplyAccessRequest {
     fn validate(self) -> Result<Self::Valid, InvalidArgument> {
         match self.replaces <= REVISION_MAX {
             true => Ok((self.text, self.replaces)),
-            false => Err(InvalidArgument::new("replaces", REVISION)),
+            false => Err(InvalidArgument::new("replaces", REVISION.kind)),
         }
     }
 }
 
-/// A new access text that is committed.
+/// A new access policy that is committed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AccessApplied {
     /// Its revision.

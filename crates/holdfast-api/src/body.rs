@@ -7,9 +7,11 @@ use std::fmt;
 
 use serde::de::{DeserializeOwned, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, de};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
-use crate::request::InvalidArgument;
+use crate::answer::Mode;
+use crate::many::LockItem;
+use crate::request::{InvalidArgument, Once};
 
 /// Longest name of an unknown field that an error repeats in full, in characters.
 const FIELD_SHOWN_MAX: usize = 64;
@@ -286,19 +288,44 @@ impl<'de> Deserialize<'de> for Whole {
     }
 }
 
-/// For fields that hold a whole number and may be left out.
-pub(crate) fn optional_whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
-    Ok(Option::<Whole>::deserialize(deserializer)?.map(|Whole(number)| number))
+/// The type of a field. Some accept more forms than their `Deserialize` does.
+pub(crate) trait FieldValue: DeserializeOwned {
+    fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::deserialize(deserializer)
+    }
 }
 
-/// For fields that are false where they are left out.
-pub(crate) fn flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
-    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+impl FieldValue for u64 {
+    fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Whole::deserialize(deserializer).map(|Whole(number)| number)
+    }
 }
 
-/// For fields that hold a whole number.
-pub(crate) fn whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
-    Whole::deserialize(deserializer).map(|Whole(number)| number)
+impl FieldValue for Option<u64> {
+    fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Option::<Whole>::deserialize(deserializer)?.map(|Whole(number)| number))
+    }
+}
+
+/// Null is false.
+impl FieldValue for bool {
+    fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+    }
+}
+
+impl FieldValue for String {}
+impl FieldValue for Value {}
+impl FieldValue for Vec<LockItem> {}
+impl FieldValue for Option<String> {}
+impl FieldValue for Option<Vec<String>> {}
+impl FieldValue for Option<Map<String, Value>> {}
+impl FieldValue for Option<Mode> {}
+impl FieldValue for Option<Once> {}
+
+/// Whether an optional field is left out when a body is written.
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[cfg(test)]

@@ -78,7 +78,7 @@ pub enum ErrorCode {
     QuotaFull,
     /// The caller makes more calls per second than its quota allows; nothing was done.
     RateLimited,
-    /// The access text is not at the revision that the request replaces; nothing was done.
+    /// The access policy is not at the revision that the request replaces; nothing was done.
     RevisionConflict,
     /// Plain HTTP came to a port that takes only TLS; nothing was done.
     TlsRequired,
@@ -250,7 +250,7 @@ impl ErrorCode {
             Self::Forbidden => "The caller may not do this",
             Self::QuotaFull => "The quota of the caller is full",
             Self::RateLimited => "The caller makes too many calls",
-            Self::RevisionConflict => "The access text has changed",
+            Self::RevisionConflict => "The access policy has changed",
             Self::TlsRequired => "This port takes only TLS",
         }
     }

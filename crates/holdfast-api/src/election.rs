@@ -6,104 +6,75 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::answer::{Grant, Waiter};
-use crate::body::{Field, FieldKind, Presence, RequestBody};
-use crate::request::{
-    AcquireRequest, DELAY, InvalidArgument, MAX_HOLD, MIN_HOLD, ONCE, OWNER, Once, SESSION, TOKEN, TTL, WAIT,
-    parse_owner, parse_token,
-};
+use crate::declare::{Parse, request_body};
+use crate::fields::{DELAY, MAX_HOLD, MIN_HOLD, ONCE, OWNER, SESSION, TOKEN, TTL, VALUE, WAIT};
+use crate::request::{AcquireRequest, InvalidArgument, Once};
 use crate::token::Token;
 
-const VALUE: FieldKind = FieldKind::Json("any JSON of at most 1024 bytes");
+request_body! {
+    /// Body of `POST /v1/elections/{name}/campaign`. Everything may be left out.
+    #[derive(Default)]
+    CampaignRequest {
+        optional {
+            /// Public label. Default `anonymous`.
+            owner: Option<String> = OWNER,
+            /// The secret of this attempt. Default: the node generates one.
+            token: Option<String> = TOKEN,
+            /// The length of the lease. Default 30000.
+            ttl_ms: Option<u64> = TTL,
+            /// How long to wait in the queue. Default 0: try once.
+            wait_ms: Option<u64> = WAIT,
+            /// The id of a session that keeps the hold, instead of `ttl_ms`.
+            session: Option<String> = SESSION,
+            /// The secret of that session.
+            session_token: Option<String> = TOKEN,
+            /// How long the lock stays blocked after this hold expires or is ended by force. Default 0.
+            delay_ms: Option<u64> = DELAY,
+            /// A release takes effect no earlier than this after the grant. At most `max_hold_ms`. Default 0.
+            min_hold_ms: Option<u64> = MIN_HOLD,
+            /// The hold ends no later than this after the grant. Default: no limit.
+            max_hold_ms: Option<u64> = MAX_HOLD,
+            /// `{"period_ms":P}`, up to 366 days: refuses the attempt if a run was completed within the period.
+            once: Option<Once> = ONCE,
+            /// The leader's public value: any JSON of at most 1024 bytes. Default null.
+            value: Value = VALUE,
+        }
+    }
 
-/// Body of `POST /v1/elections/{name}/campaign`. Everything may be left out.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct CampaignRequest {
-    /// Public label, 1 to 256 bytes without control characters. Default `anonymous`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
-    pub owner: Option<String>,
-    /// The secret of this attempt, 16 to 128 characters of `[A-Za-z0-9_-]`. Default: the node generates one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
-    pub token: Option<String>,
-    /// The length of the lease, 100 to 86400000. Default 30000.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::body::optional_whole"
-    )]
-    #[schema(minimum = 100, maximum = 86_400_000)]
-    pub ttl_ms: Option<u64>,
-    /// How long to wait in the queue, 0 to 600000. Default 0: try once.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::body::optional_whole"
-    )]
-    #[schema(minimum = 0, maximum = 600_000)]
-    pub wait_ms: Option<u64>,
-    /// The id of a session that keeps the hold, instead of `ttl_ms`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session: Option<String>,
-    /// The secret of that session.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
-    pub session_token: Option<String>,
-    /// How long the lock stays blocked after this hold expires or is ended by force, 0 to 300000. Default 0.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::body::optional_whole"
-    )]
-    #[schema(minimum = 0, maximum = 300_000)]
-    pub delay_ms: Option<u64>,
-    /// A release takes effect no earlier than this after the grant, 0 to 86400000 and at most `max_hold_ms`. Default
-    /// 0.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::body::optional_whole"
-    )]
-    #[schema(minimum = 0, maximum = 86_400_000)]
-    pub min_hold_ms: Option<u64>,
-    /// The hold ends no later than this after the grant, 100 to 31622400000. Default: no limit.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::body::optional_whole"
-    )]
-    #[schema(minimum = 100, maximum = 31_622_400_000_u64)]
-    pub max_hold_ms: Option<u64>,
-    /// `{"period_ms":P}`, 1 to 31622400000: refuses the attempt if a run was completed within the period.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub once: Option<Once>,
-    /// The leader's public value: any JSON of at most 1024 bytes. Default null.
-    #[serde(default, skip_serializing_if = "Value::is_null")]
-    #[schema(value_type = Value, required = false)]
-    pub value: Value,
-}
+    /// Body of `POST /v1/elections/{name}/resign`.
+    ResignRequest {
+        required {
+            /// The secret of the attempt.
+            token: String = TOKEN => token: Token,
+        }
+    }
 
-impl RequestBody for CampaignRequest {
-    const FIELDS: &'static [Field] = &[
-        Field { name: "owner", presence: Presence::Optional, kind: OWNER },
-        Field { name: "token", presence: Presence::Optional, kind: TOKEN },
-        Field { name: "ttl_ms", presence: Presence::Optional, kind: TTL },
-        Field { name: "wait_ms", presence: Presence::Optional, kind: WAIT },
-        Field { name: "session", presence: Presence::Optional, kind: SESSION },
-        Field { name: "session_token", presence: Presence::Optional, kind: TOKEN },
-        Field { name: "delay_ms", presence: Presence::Optional, kind: DELAY },
-        Field { name: "min_hold_ms", presence: Presence::Optional, kind: MIN_HOLD },
-        Field { name: "max_hold_ms", presence: Presence::Optional, kind: MAX_HOLD },
-        Field { name: "once", presence: Presence::Optional, kind: ONCE },
-        Field { name: "value", presence: Presence::Optional, kind: VALUE },
-    ];
+    /// Body of `POST /v1/elections/{name}/proclaim`.
+    ProclaimRequest {
+        required {
+            /// The secret of the attempt.
+            token: String = TOKEN => token: Token,
+            /// The new value: any JSON of at most 1024 bytes.
+            value: Value = VALUE => value: Metadata,
+        }
+    }
+
+    /// Body of `POST /v1/elections/{name}/hand-over`.
+    #[derive(Eq)]
+    HandOverRequest {
+        required {
+            /// The secret of the attempt.
+            token: String = TOKEN => token: Token,
+            /// The label of the candidate that is to lead.
+            to: String = OWNER => to: Owner,
+        }
+    }
 }
 
 impl CampaignRequest {
     /// Converts it into an acquire, and the checked value that replaces its metadata.
     pub fn into_acquire(self) -> Result<(AcquireRequest, Metadata), InvalidArgument> {
-        let value = parse_value(&self.value)?;
+        let value = Metadata::parse("value", &self.value)?;
         let request = AcquireRequest {
             owner: self.owner,
             token: self.token,
@@ -119,92 +90,6 @@ impl CampaignRequest {
         };
         Ok((request, value))
     }
-}
-
-/// Body of `POST /v1/elections/{name}/resign`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ResignRequest {
-    /// The secret of the attempt.
-    #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
-    pub token: String,
-}
-
-impl RequestBody for ResignRequest {
-    const FIELDS: &'static [Field] = &[Field { name: "token", presence: Presence::Required, kind: TOKEN }];
-}
-
-impl ResignRequest {
-    /// The token, checked.
-    pub fn token(&self) -> Result<Token, InvalidArgument> {
-        parse_token("token", &self.token)
-    }
-}
-
-/// Body of `POST /v1/elections/{name}/proclaim`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ProclaimRequest {
-    /// The secret of the attempt.
-    #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
-    pub token: String,
-    /// The new value: any JSON of at most 1024 bytes.
-    #[schema(value_type = Value)]
-    pub value: Value,
-}
-
-impl RequestBody for ProclaimRequest {
-    const FIELDS: &'static [Field] = &[
-        Field { name: "token", presence: Presence::Required, kind: TOKEN },
-        Field { name: "value", presence: Presence::Required, kind: VALUE },
-    ];
-}
-
-impl ProclaimRequest {
-    /// The token, checked.
-    pub fn token(&self) -> Result<Token, InvalidArgument> {
-        parse_token("token", &self.token)
-    }
-
-    /// The value, checked.
-    pub fn value(&self) -> Result<Metadata, InvalidArgument> {
-        parse_value(&self.value)
-    }
-}
-
-/// Body of `POST /v1/elections/{name}/hand-over`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct HandOverRequest {
-    /// The secret of the attempt.
-    #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
-    pub token: String,
-    /// The label of the candidate that is to lead, 1 to 256 bytes without control characters.
-    #[schema(min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
-    pub to: String,
-}
-
-impl RequestBody for HandOverRequest {
-    const FIELDS: &'static [Field] = &[
-        Field { name: "token", presence: Presence::Required, kind: TOKEN },
-        Field { name: "to", presence: Presence::Required, kind: OWNER },
-    ];
-}
-
-impl HandOverRequest {
-    /// The token, checked.
-    pub fn token(&self) -> Result<Token, InvalidArgument> {
-        parse_token("token", &self.token)
-    }
-
-    /// The candidate's label, checked.
-    pub fn to(&self) -> Result<Owner, InvalidArgument> {
-        parse_owner("to", &self.to)
-    }
-}
-
-fn parse_value(value: &Value) -> Result<Metadata, InvalidArgument> {
-    Metadata::new(&value.to_string()).map_err(|error| InvalidArgument::new("value", error))
 }
 
 /// The answer to a successful campaign, renewal or proclamation.

@@ -4,29 +4,27 @@ use holdfast_core::Fence;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::body::{Field, FieldKind, Presence, RequestBody};
-use crate::request::{InvalidArgument, TOKEN, parse_token};
+use crate::declare::request_body;
+use crate::fields::{FENCE, TOKEN};
 use crate::token::Token;
 
-pub(crate) const FENCE: FieldKind = FieldKind::Count { min: 1, max: Fence::MAX.0 };
+request_body! {
+    /// Body of `POST /v1/locks/{name}/attempt`.
+    #[derive(Eq)]
+    AttemptRequest {
+        required {
+            /// The secret of the attempt.
+            token: String = TOKEN => token: Token,
+        }
+    }
 
-/// Body of `POST /v1/locks/{name}/attempt`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct AttemptRequest {
-    /// The secret of the attempt.
-    #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
-    pub token: String,
-}
-
-impl RequestBody for AttemptRequest {
-    const FIELDS: &'static [Field] = &[Field { name: "token", presence: Presence::Required, kind: TOKEN }];
-}
-
-impl AttemptRequest {
-    /// The token, checked.
-    pub fn token(&self) -> Result<Token, InvalidArgument> {
-        parse_token("token", &self.token)
+    /// Body of `POST /v1/locks/{name}/check`.
+    #[derive(Eq)]
+    CheckRequest {
+        required {
+            /// The fence to check.
+            fence: u64 = FENCE => fence: Fence,
+        }
     }
 }
 
@@ -76,27 +74,6 @@ pub struct AttemptStatus {
     pub ended_ms_ago: Option<u64>,
 }
 
-/// Body of `POST /v1/locks/{name}/check`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct CheckRequest {
-    /// The fence to check.
-    #[serde(deserialize_with = "crate::body::whole")]
-    #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
-    pub fence: u64,
-}
-
-impl RequestBody for CheckRequest {
-    const FIELDS: &'static [Field] = &[Field { name: "fence", presence: Presence::Required, kind: FENCE }];
-}
-
-impl CheckRequest {
-    /// The fence, checked.
-    pub fn fence(&self) -> Result<Fence, InvalidArgument> {
-        parse_fence(self.fence)
-    }
-}
-
 /// Whether a fence is the current one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FenceCheck {
@@ -108,11 +85,4 @@ pub struct FenceCheck {
     pub current: bool,
     /// The highest fence of this lock that is known; 0 where none is remembered.
     pub highest: u64,
-}
-
-pub(crate) fn parse_fence(fence: u64) -> Result<Fence, InvalidArgument> {
-    match fence {
-        1.. if fence <= Fence::MAX.0 => Ok(Fence(fence)),
-        _ => Err(InvalidArgument::new("fence", FENCE)),
-    }
 }

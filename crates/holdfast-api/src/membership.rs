@@ -3,41 +3,49 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::body::{Field, FieldKind, Presence, RequestBody};
+use crate::declare::{Spec, request_body};
+use crate::fields::FLAG;
 use crate::request::InvalidArgument;
 
 const NODE_ID_MAX: u64 = (1 << 53) - 1;
-const NODE_ID: FieldKind = FieldKind::Count { min: 1, max: NODE_ID_MAX };
-const ADDR: FieldKind = FieldKind::Text("the form HOST:PORT, at most 261 bytes");
-const STORAGE: FieldKind = FieldKind::Text("32 hexadecimal digits");
+const NODE_ID: Spec = Spec::count(1, NODE_ID_MAX);
 const ADDR_LEN_MAX: usize = 261;
+const ADDR: Spec = Spec::text("the form HOST:PORT, at most 261 bytes").len(3, ADDR_LEN_MAX).pattern(
+    r"^[^\u0000-\u0020\u007F-\u009F]+:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$",
+);
+const STORAGE: Spec = Spec::text("32 hexadecimal digits").pattern("^[0-9a-f]{32}$");
 
-/// Body of `POST /v1/cluster/members`: what a node that wants to join says of itself.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct JoinRequest {
-    /// The node's id.
-    #[serde(deserialize_with = "crate::body::whole")]
-    #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
-    pub id: u64,
-    /// `HOST:PORT` that the members reach it by.
-    #[schema(
-        min_length = 3,
-        max_length = 261,
-        pattern = r"^[^\u0000-\u0020\u007F-\u009F]+:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$"
-    )]
-    pub peer_addr: String,
-    /// The random id of its data folder.
-    #[schema(pattern = "^[0-9a-f]{32}$")]
-    pub storage: String,
-}
+request_body! {
+    /// Body of `POST /v1/cluster/members`: what a node that wants to join says of itself.
+    #[derive(Eq)]
+    JoinRequest {
+        required {
+            /// The node's id.
+            id: u64 = NODE_ID,
+            /// The address at which the members reach it.
+            peer_addr: String = ADDR,
+            /// The random id of its data directory.
+            storage: String = STORAGE,
+        }
+    }
 
-impl RequestBody for JoinRequest {
-    const FIELDS: &'static [Field] = &[
-        Field { name: "id", presence: Presence::Required, kind: NODE_ID },
-        Field { name: "peer_addr", presence: Presence::Required, kind: ADDR },
-        Field { name: "storage", presence: Presence::Required, kind: STORAGE },
-    ];
+    /// Body of `DELETE /v1/cluster/members/{id}`, which may be left out.
+    #[derive(Default, Eq)]
+    RemoveMemberRequest {
+        optional {
+            /// Removes the member even if the reachable nodes would have no quorum. Default false.
+            force: bool = FLAG,
+        }
+    }
+
+    /// Body of `POST /v1/cluster/transfer`, which may be left out.
+    #[derive(Default, Eq)]
+    TransferRequest {
+        optional {
+            /// The voter that is to lead. Default: the leader chooses.
+            to: Option<u64> = NODE_ID,
+        }
+    }
 }
 
 impl JoinRequest {
@@ -54,16 +62,16 @@ impl JoinRequest {
         });
         match port {
             Some(_) if self.peer_addr.len() <= ADDR_LEN_MAX => Ok(&self.peer_addr),
-            _ => Err(InvalidArgument::new("peer_addr", ADDR)),
+            _ => Err(InvalidArgument::new("peer_addr", ADDR.kind)),
         }
     }
 
-    /// The folder's id.
+    /// The id of the data directory.
     pub fn storage(&self) -> Result<u128, InvalidArgument> {
         let is_hex = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         let is_whole = self.storage.len() == 32 && self.storage.bytes().all(is_hex);
         let parsed = u128::from_str_radix(&self.storage, 16).ok().filter(|_| is_whole);
-        parsed.ok_or_else(|| InvalidArgument::new("storage", STORAGE))
+        parsed.ok_or_else(|| InvalidArgument::new("storage", STORAGE.kind))
     }
 }
 
@@ -79,21 +87,6 @@ pub struct Joined {
     pub cluster_id: Option<String>,
 }
 
-/// Body of `DELETE /v1/cluster/members/{id}`, which may be left out.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct RemoveMemberRequest {
-    /// Removes the member even if the reachable nodes would have no quorum. Default false.
-    #[serde(default, deserialize_with = "crate::body::flag")]
-    #[schema(value_type = Option<bool>)]
-    pub force: bool,
-}
-
-impl RequestBody for RemoveMemberRequest {
-    const FIELDS: &'static [Field] =
-        &[Field { name: "force", presence: Presence::Optional, kind: FieldKind::Flag }];
-}
-
 /// The answer to the removal of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MemberRemoved {
@@ -101,24 +94,6 @@ pub struct MemberRemoved {
     pub id: u64,
     /// Always true.
     pub removed: bool,
-}
-
-/// Body of `POST /v1/cluster/transfer`, which may be left out.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct TransferRequest {
-    /// The voter that is to lead. Default: the leader chooses.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::body::optional_whole"
-    )]
-    #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
-    pub to: Option<u64>,
-}
-
-impl RequestBody for TransferRequest {
-    const FIELDS: &'static [Field] = &[Field { name: "to", presence: Presence::Optional, kind: NODE_ID }];
 }
 
 impl TransferRequest {
@@ -138,6 +113,6 @@ pub struct Transferred {
 fn check_id(field: &'static str, id: u64) -> Result<u64, InvalidArgument> {
     match (1..=NODE_ID_MAX).contains(&id) {
         true => Ok(id),
-        false => Err(InvalidArgument::new(field, NODE_ID)),
+        false => Err(InvalidArgument::new(field, NODE_ID.kind)),
     }
 }

@@ -102,7 +102,7 @@ pub struct StatusEvent {
     pub cluster: Cluster,
     /// The node's warnings and failed checks, as in `GET /readyz?verbose`.
     pub warnings: Vec<ReadyWarning>,
-    /// The revision of the access text; 0 before the first.
+    /// The revision of the access policy; 0 before the first.
     pub access_revision: u64,
     /// When the first of the node's certificates expires; null without certificates.
     pub certificates_expire_in_ms: Option<u64>,

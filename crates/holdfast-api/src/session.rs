@@ -5,74 +5,31 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::answer::Fenced;
-use crate::body::{Field, Presence, RequestBody};
-use crate::request::{InvalidArgument, OWNER, TOKEN, TTL, parse_owner_or_default, parse_token, parse_ttl};
+use crate::declare::request_body;
+use crate::fields::{OWNER, TOKEN, TTL};
 use crate::token::Token;
 
-/// Body of `POST /v1/sessions`. Everything may be left out.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct OpenSessionRequest {
-    /// Public label, 1 to 256 bytes without control characters. Default `anonymous`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
-    pub owner: Option<String>,
-    /// The session's secret, 16 to 128 characters of `[A-Za-z0-9_-]`. Default: the node generates one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
-    pub token: Option<String>,
-    /// How long the session lives without renewal, 100 to 86400000. Default 30000.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::body::optional_whole"
-    )]
-    #[schema(minimum = 100, maximum = 86_400_000)]
-    pub ttl_ms: Option<u64>,
-}
-
-impl RequestBody for OpenSessionRequest {
-    const FIELDS: &'static [Field] = &[
-        Field { name: "owner", presence: Presence::Optional, kind: OWNER },
-        Field { name: "token", presence: Presence::Optional, kind: TOKEN },
-        Field { name: "ttl_ms", presence: Presence::Optional, kind: TTL },
-    ];
-}
-
-impl OpenSessionRequest {
-    /// The owner, checked.
-    pub fn owner(&self) -> Result<Owner, InvalidArgument> {
-        parse_owner_or_default(self.owner.as_deref())
+request_body! {
+    /// Body of `POST /v1/sessions`. Everything may be left out.
+    #[derive(Default, Eq)]
+    OpenSessionRequest {
+        optional {
+            /// Public label. Default `anonymous`.
+            owner: Option<String> = OWNER => owner: Owner,
+            /// The session's secret. Default: the node generates one.
+            token: Option<String> = TOKEN => token: Option<Token>,
+            /// How long the session lives without renewal. Default 30000.
+            ttl_ms: Option<u64> = TTL => ttl: Ttl,
+        }
     }
 
-    /// The token, checked; none if it was left out.
-    pub fn token(&self) -> Result<Option<Token>, InvalidArgument> {
-        self.token.as_deref().map(|text| parse_token("token", text)).transpose()
-    }
-
-    /// The TTL, checked.
-    pub fn ttl(&self) -> Result<Ttl, InvalidArgument> {
-        Ok(parse_ttl(self.ttl_ms)?.unwrap_or_default())
-    }
-}
-
-/// Body of `POST /v1/sessions/{id}/renew` and of `POST /v1/sessions/{id}/end`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct SessionTokenRequest {
-    /// The session's secret.
-    #[schema(min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
-    pub token: String,
-}
-
-impl RequestBody for SessionTokenRequest {
-    const FIELDS: &'static [Field] = &[Field { name: "token", presence: Presence::Required, kind: TOKEN }];
-}
-
-impl SessionTokenRequest {
-    /// The token, checked.
-    pub fn token(&self) -> Result<Token, InvalidArgument> {
-        parse_token("token", &self.token)
+    /// Body of `POST /v1/sessions/{id}/renew` and of `POST /v1/sessions/{id}/end`.
+    #[derive(Eq)]
+    SessionTokenRequest {
+        required {
+            /// The session's secret.
+            token: String = TOKEN => token: Token,
+        }
     }
 }
 
