@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_no_json_object_is_refused_as_a_whole() {
+    fn a_body_that_is_no_json_object_is_refused() {
         for body in
             ["", "{", "[]", "5", "null", "\"x\"", "{}x", "{} {}", "{\"owner\":}", "{'owner':1}", "{,}"]
         {

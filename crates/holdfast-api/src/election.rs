@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_proclamation_or_a_hand_over_lacks_is_named() {
+    fn missing_fields_of_a_proclamation_or_hand_over_are_named() {
         let body = format!(r#"{{"token":"{TOKEN}"}}"#);
         let error = read_body::<ProclaimRequest>(body.as_bytes()).unwrap_err().to_string();
         assert!(error.starts_with("`value` is missing; it must be any JSON"), "{error}");

@@ -66,15 +66,15 @@ bugs! {
     ProclaimRenews,
     EventLostInSnapshot,
     EventRepeatedAfterSnapshot,
-    RestOfEntryUntold,
+    RestOfEntrySkipped,
     ForcedHoldRenewed,
     ForceIgnoresFence,
     DelayLostInSnapshot,
     DoneLostInSnapshot,
-    DoneNotNoted,
+    DoneNotRecorded,
     MaxHoldPassedByRenewal,
-    LeastHoldIgnored,
-    GivenBackRenewed,
+    MinimumHoldIgnored,
+    ReleasingHoldRenewed,
     FoundedWithoutAll,
     OlderCopyLetIn,
     FencesBeginAtOne,
@@ -82,9 +82,19 @@ bugs! {
     OtherClusterUnreported,
     RecoveryIgnoresLiveVoters,
     RestoredClusterSkipsClock,
-    SlotsFreedBySnapshot,
+    SlotsLostInSnapshot,
     ExistingHoldsGetNoSlots,
 }
+
+/// Runs a statement if this bug is planted, so that the bug takes one line in the rules.
+macro_rules! if_planted {
+    ($bug:ident, $statement:expr) => {
+        if $crate::planted::planted($crate::planted::Bug::$bug) {
+            $statement;
+        }
+    };
+}
+pub(crate) use if_planted;
 
 /// Whether bugs can be planted in this build.
 pub const POSSIBLE: bool = cfg!(feature = "planted-bugs");

@@ -63,10 +63,10 @@ pub struct LockTable {
     /// The attempts that wait, wherever. Derived.
     pub(crate) waits: Waits,
     /// Free locks with waiters: all are absent, or the first needs other locks too. Derived.
-    pub(crate) stalled: BTreeSet<LockName>,
+    pub(crate) free_with_waiters: BTreeSet<LockName>,
     /// Locks with room whose first present waiter blocks the others. They are served again when a node becomes
     /// absent. Derived.
-    pub(crate) open: BTreeSet<LockName>,
+    pub(crate) head_blocked: BTreeSet<LockName>,
     /// How many holds have a deadline of their own. Derived.
     pub(crate) deadlines: usize,
     /// The ends of the cooldowns. Derived.
@@ -104,7 +104,7 @@ impl LockTable {
 
     /// When the leader has to append the next entry, even without a command.
     pub fn next_due(&self) -> Option<ClusterTime> {
-        let lapse = if self.open.is_empty() { None } else { self.nodes.next_lapse(self.now) };
+        let lapse = if self.head_blocked.is_empty() { None } else { self.nodes.next_lapse(self.now) };
         self.timers.next_due().into_iter().chain(lapse).chain(self.cooldown.next_due()).min()
     }
 

@@ -320,14 +320,14 @@ fn meaning(table: &LockTable) -> String {
 }
 
 #[test]
-fn a_log_of_the_first_format_means_what_it_always_meant() {
+fn a_log_of_the_first_format_keeps_its_meaning() {
     let table = table_of(&read(LOG));
     assert_eq!(meaning(&table), MEANING);
     assert_eq!(table.digest(), DIGEST);
 }
 
 #[test]
-fn a_snapshot_of_the_first_format_means_what_it_always_meant() {
+fn a_snapshot_of_the_first_format_keeps_its_meaning() {
     let table = restored();
     assert_eq!(meaning(&table), MEANING);
     assert_eq!(table.digest(), DIGEST);
@@ -401,7 +401,7 @@ fn the_second_format_is_written_as_it_always_was() {
 }
 
 #[test]
-fn a_log_and_a_snapshot_of_the_second_format_mean_what_they_always_meant() {
+fn a_log_and_a_snapshot_of_the_second_format_keep_their_meaning() {
     let mut reader = SnapshotReader::default();
     reader.push(SNAPSHOT_2).unwrap();
     for mut table in [reader.finish().unwrap(), table_of(&read(&[LOG, LOG_2].concat()))] {
@@ -415,7 +415,7 @@ fn a_log_and_a_snapshot_of_the_second_format_mean_what_they_always_meant() {
     }
 }
 
-/// A table that silently lost its access text would be open to everybody.
+/// A table that silently lost its access policy would be open to everybody.
 #[test]
 fn a_snapshot_of_the_second_format_without_its_last_records_is_refused() {
     for missing in 1..100 {

@@ -93,7 +93,7 @@ mod tests {
     use crate::verdict::Check;
 
     #[test]
-    fn where_clocks_cannot_be_compared_each_process_is_checked_alone_and_that_is_said() {
+    fn without_one_clock_each_process_is_checked_alone() {
         let mut story = Story::default().without_one_clock();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.acquires("b", 500..510, 1_000).granted(2);
@@ -108,7 +108,7 @@ mod tests {
 
     /// An operator ends the hold first, then the holder releases it.
     #[test]
-    fn where_clocks_cannot_be_compared_a_hold_that_several_have_forced_may_have_ended_at_any_time() {
+    fn without_one_clock_a_forced_hold_may_have_ended_at_any_time() {
         let mut story = Story::default().without_one_clock();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.forces(900..910, 1).forced(1);
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_time_is_checked_across_processes_whatever_their_clocks() {
+    fn checks_without_time_span_all_processes() {
         let mut story = Story::default().without_one_clock();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.acquires("b", 500..510, 1_000).granted(1);

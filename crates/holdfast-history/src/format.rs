@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lines_are_those_of_the_document() {
+    fn the_documented_lines_match_the_format() {
         let document = include_str!("../../../docs/history-format.md");
         let acquire = Request::Acquire {
             lock: "db".into(),
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_refused_by_its_name() {
+    fn unknown_kinds_and_fields_are_refused_by_name() {
         for (line, name) in [
             (r#"{"event":{"seq":1}}"#, "event"),
             (

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_named_with_its_line_and_field() {
+    fn a_parse_error_names_its_line_and_field() {
         let complete = r#"{"complete":{"id":1,"at_ns":9,"outcome":{"ok":{"released":{"fence":1}}}}}"#;
         for (lines, line, word) in [
             (vec![""], 1, "no header"),

@@ -74,17 +74,17 @@ impl Check {
     /// What must hold, for people.
     pub fn promise(self) -> &'static str {
         match self {
-            Self::OneHolder => "those who may believe that they hold a lock fit beside each other",
-            Self::FenceOrder => "a grant that is asked for after another was told has the higher fence",
+            Self::OneHolder => "clients that may believe they hold a lock are compatible",
+            Self::FenceOrder => "a grant that is requested after another was answered has the higher fence",
             Self::OneEffect => "a repeated call has one effect",
-            Self::NoEarlyGrant => "nobody is granted a lock within a lease that is in the way",
+            Self::NoEarlyGrant => "no lock is granted during a conflicting lease",
             Self::NoLateExpiry => "a lease ends at most 1 s after its TTL while a leader serves",
             Self::NothingLost => "an acknowledged hold is there for its whole lease",
             Self::NoRevival => "a hold that has ended does not come back",
-            Self::NoStaleWaiter => "who was told that the wait is over is in no queue",
-            Self::HoldOptions => "delays, least holds and longest holds last as long as asked",
+            Self::NoStaleWaiter => "a waiter whose wait has ended is in no queue",
+            Self::HoldOptions => "delays, minimum holds and maximum holds last as long as asked",
             Self::Slots => "a hold keeps its slots, and shares none of them",
-            Self::QueueOrder => "who waits is served in the order of the queue",
+            Self::QueueOrder => "waiters are served in the order of the queue",
             Self::Linearizable => "one order of all that happened explains every answer",
         }
     }

@@ -83,7 +83,7 @@ fn a_service_that_expires_leases_late_is_found() {
 }
 
 #[test]
-fn a_service_that_grants_what_is_held_is_found() {
+fn a_service_that_grants_a_held_lock_is_found() {
     assert_finds(Check::OneHolder, Bug::GrantsWhatIsHeld);
     assert_finds(Check::NoEarlyGrant, Bug::GrantsWhatIsHeld);
 }
@@ -106,12 +106,12 @@ fn a_service_that_revives_expired_holds_is_found() {
 }
 
 #[test]
-fn a_service_that_reads_what_was_is_found() {
+fn a_service_with_stale_reads_is_found() {
     assert_finds(Check::Linearizable, Bug::ReadsAreStale);
 }
 
 #[test]
-fn a_service_that_serves_who_came_last_is_found() {
+fn a_service_that_serves_the_last_waiter_first_is_found() {
     assert_finds(Check::QueueOrder, Bug::LastComeFirstServed);
 }
 
@@ -164,7 +164,7 @@ fn a_service_that_expires_all_shares_at_once_is_found() {
 }
 
 #[test]
-fn a_service_that_forgets_how_many_permits_somebody_has_is_found() {
+fn a_service_that_forgets_a_holders_permits_is_found() {
     assert_finds(Check::NothingLost, Bug::ForgetsHowManyPermits);
     assert_finds(Check::OneHolder, Bug::ForgetsHowManyPermits);
 }

@@ -8,7 +8,7 @@ mod force;
 mod many;
 mod nested;
 mod sessions;
-mod singly;
+mod single_lock;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -441,7 +441,7 @@ fn result_of<T>(answer: Reply<T>, told: impl FnOnce(T) -> CallResult) -> CallRes
         Ok(Ok(answer)) => told(answer),
         Ok(Err(CallFailure::Rejected(rejection))) => {
             if rejection == Rejection::LeaseForced {
-                saw("a forced holder was told so");
+                saw("a forced holder got lease_forced");
             }
             if matches!(rejection, Rejection::LeaseExpired | Rejection::LeaseReleased) {
                 saw("an old request was refused");
@@ -451,7 +451,7 @@ fn result_of<T>(answer: Reply<T>, told: impl FnOnce(T) -> CallResult) -> CallRes
         Ok(Err(CallFailure::Unanswered(Unanswered::UnknownOutcome(_)))) => CallResult::Unknown,
         Ok(Err(CallFailure::Unanswered(why))) => {
             if matches!(why, Unanswered::NoSpace(_)) {
-                saw("a node refused new attempts for want of space");
+                saw("a node refused new attempts on a full disk");
             }
             CallResult::NotDone
         }

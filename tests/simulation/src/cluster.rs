@@ -84,7 +84,7 @@ pub(super) struct World {
     /// Violations that were detected during the run.
     pub(super) failures: Failures,
     tuning: Tuning,
-    /// From when on nodes start with a program that speaks a newer version.
+    /// From when on nodes start with a program that supports a newer version.
     upgrade: Option<Nanos>,
     hardware: BTreeMap<NodeId, Hardware>,
     running: BTreeSet<NodeId>,

@@ -13,7 +13,7 @@ fn cut_off(node: u64) -> Fault {
 }
 
 #[test]
-fn an_old_fence_that_is_released_late_touches_nobody() {
+fn a_late_release_of_an_old_fence_changes_nothing() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let (leader, follower) = (scenario.leader(), scenario.followers()[0]);
     let old = scenario.hold(leader, 1, 500);
@@ -60,7 +60,7 @@ fn a_slow_snapshot_build_that_an_installed_one_overtakes_leaves_the_newer() {
 }
 
 #[test]
-fn a_discarded_entry_is_never_told_as_not_done_and_has_one_effect() {
+fn a_discarded_entry_is_never_reported_as_not_done_and_has_one_effect() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let old = scenario.leader();
     let before = executor::now();
@@ -131,7 +131,7 @@ fn waiters_of_a_dead_node_are_skipped_together_within_two_seconds() {
 }
 
 #[test]
-fn a_grant_to_a_dead_node_is_taken_back_also_if_its_leader_has_no_majority_for_a_while() {
+fn a_grant_to_a_dead_node_is_taken_back_after_a_loss_of_quorum() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let (leader, dying, other) = (scenario.leader(), scenario.followers()[0], scenario.followers()[1]);
     scenario.hold(leader, 1, 60_000);
@@ -219,7 +219,7 @@ fn a_successors_clock_goes_on_from_its_leaders_time() {
 }
 
 #[test]
-fn a_waiter_that_comes_back_through_another_node_and_is_told_at_once_keeps_its_grant() {
+fn a_waiter_that_resumes_at_another_node_keeps_its_grant() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let (leader, first) = (scenario.leader(), scenario.followers()[0]);
     let second = scenario.followers()[1];
@@ -241,7 +241,7 @@ fn a_waiter_that_comes_back_through_another_node_and_is_told_at_once_keeps_its_g
 }
 
 #[test]
-fn who_comes_back_for_a_lock_that_is_handed_over_costs_no_entry_of_its_own() {
+fn a_returning_client_costs_no_entry_during_a_hand_over() {
     const ROUNDS: u64 = 20;
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let leader = scenario.leader();
@@ -335,7 +335,7 @@ fn a_lost_abandon_is_proposed_again_long_before_the_lease_ends() {
 }
 
 #[test]
-fn a_follower_that_answers_but_stores_nothing_is_reported_until_it_catches_up() {
+fn a_follower_that_stores_nothing_is_reported_until_it_catches_up() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let (leader, stalled, other) = (scenario.leader(), scenario.followers()[0], scenario.followers()[1]);
     let is_reported = |scenario: &mut Scenario| {

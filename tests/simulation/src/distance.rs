@@ -15,7 +15,7 @@ use super::network::SlowLink;
 use super::plan::Tuning;
 use super::scenario::{NO_SNAPSHOTS, Scenario, attempt_of, key};
 
-/// Sites that are so many milliseconds apart, each way.
+/// Sites that are this many milliseconds apart, each way.
 fn sites(distances: [((u64, u64), u64); 3]) -> Scenario {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     scenario.world.network.with(|links| {

@@ -170,7 +170,7 @@ impl Scheduler {
         None
     }
 
-    /// Moves time to the next timer, not beyond `until`, and takes everybody who is due.
+    /// Moves time to the next timer, not beyond `until`, and returns the tasks that are due.
     fn next_due(&mut self, until: Nanos) -> Option<Vec<Waker>> {
         let at = self.timers.first_key_value()?.0.0;
         if at > until {
@@ -372,7 +372,7 @@ pub(crate) fn set_rate(node: u64, parts_per_million: u64) {
     });
 }
 
-/// Runs until this true time; false if it stops before, because somebody has interrupted it.
+/// Runs until this true time; false if it stops before, because it was interrupted.
 pub(crate) fn run_until(until: Nanos) -> bool {
     loop {
         if with(|scheduler| std::mem::take(&mut scheduler.is_interrupted)) {
@@ -459,7 +459,7 @@ impl Drop for Sleep {
 /// A cell that the one thread of a run shares among its tasks.
 pub(crate) type Shared<T> = Arc<Mutex<T>>;
 
-/// A sleep of this true length, whoever asks.
+/// A sleep in true time, regardless of the node's clock.
 pub(crate) fn true_sleep(span: Duration) -> Sleep {
     let span = u64::try_from(span.as_nanos()).expect("a run is shorter than centuries");
     with(|scheduler| {

@@ -1,4 +1,4 @@
-//! How soon somebody else leads when the leader is gone.
+//! The time until another node leads after the leader is gone.
 
 use holdfast_replica::runtime::Timing;
 

@@ -12,7 +12,7 @@ pub(crate) use super::triggers::{Place, TriggerPoint};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     Node(u64),
-    /// Whoever leads, or node 1.
+    /// The leader, or node 1.
     Leader,
     /// The first that does not lead.
     AFollower,

@@ -36,12 +36,12 @@ pub(crate) enum Action {
 /// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CallResult {
-    /// The attempt holds the lock with this fence, for so many more milliseconds, in these slots.
+    /// The attempt holds the lock with this fence, for this many more milliseconds, in these slots.
     Granted(u64, u64, Slots),
     Released(Option<u64>),
-    /// The hold with this fence ends once its least hold is over.
+    /// The hold with this fence ends once its minimum hold is over.
     Releasing(Option<u64>),
-    /// Who holds the lock with how much of it, and the owners of those who wait.
+    /// The holders with their shares and slots, and the owners of the waiters.
     Seen(Vec<(HolderSummary, Share, Slots)>, Vec<Owner>),
     LimitSet,
     Forced,

@@ -50,7 +50,7 @@ pub(crate) struct Journal {
     pub(crate) usage: UsageCheck,
 }
 
-/// A hash of the state is taken at every so many entries: it costs more than the entry.
+/// A hash of the state is taken once in this many entries, because it costs more than the entry.
 const DIGEST_EVERY: u64 = 64;
 /// Further divergences are not recorded.
 const DIVERGENCES_MAX: usize = 8;

@@ -25,9 +25,9 @@ use super::triggers::Triggers;
 pub(crate) struct Links {
     /// Nothing gets from the first to the second.
     pub(crate) cut: BTreeSet<(u64, u64)>,
-    /// Of a hundred messages so many are lost.
+    /// The percentage of messages that are lost.
     pub(crate) loss_percent: u64,
-    /// Of a hundred requests so many arrive twice.
+    /// The percentage of requests that arrive twice.
     pub(crate) double_percent: u64,
     pub(crate) delay_micros_max: u64,
     /// How long every message takes at least between two nodes, the lower id first.

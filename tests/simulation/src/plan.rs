@@ -76,7 +76,7 @@ pub struct Plan {
     /// The faults, in their order.
     pub steps: Vec<Step>,
     pub(crate) tuning: Tuning,
-    /// From when on nodes start with a program that speaks a newer version, in milliseconds since the faults began.
+    /// From when on nodes start with a program that supports a newer version, in milliseconds since the faults began.
     pub(crate) upgrade_ms: Option<u64>,
     /// Of each lock.
     pub(crate) lock_kinds: Vec<LockKind>,
@@ -98,9 +98,9 @@ pub(crate) struct Tuning {
 pub struct Reduction {
     /// The numbers of the steps that are kept; all if none are named.
     pub steps: Option<Vec<usize>>,
-    /// At most so many clients.
+    /// The most clients.
     pub clients: Option<u64>,
-    /// At most so many locks.
+    /// The most locks.
     pub locks: Option<u64>,
     /// Faults for so long at most, in milliseconds.
     pub faults_ms: Option<u64>,

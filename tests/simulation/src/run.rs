@@ -51,7 +51,7 @@ pub struct Totals {
     pub calls: u64,
     /// Calls whose outcome the client does not know.
     pub unknown: u64,
-    /// Grants that clients were told of.
+    /// Grants that clients received.
     pub grants: u64,
     /// Faults that were planned.
     pub faults: u64,

@@ -23,12 +23,12 @@ pub(super) struct Scenario {
 pub(super) struct PendingReply<T>(Arc<Mutex<Option<(T, Nanos)>>>);
 
 impl<T: Clone> PendingReply<T> {
-    /// What was told, if it was.
+    /// The answer, once it has arrived.
     pub(super) fn now(&self) -> Option<T> {
         self.0.lock().unwrap().as_ref().map(|(told, _)| told.clone())
     }
 
-    /// When it was told.
+    /// When the answer arrived.
     pub(super) fn at(&self) -> Option<Nanos> {
         self.0.lock().unwrap().as_ref().map(|(_, at)| *at)
     }
@@ -148,7 +148,7 @@ impl Scenario {
         })
     }
 
-    /// Writes so many entries that have nothing to do with lock 0.
+    /// Writes this many entries that do not concern lock 0.
     pub(super) fn write_entries(&mut self, count: u64) {
         for _ in 0..count {
             let leader = self.leader();

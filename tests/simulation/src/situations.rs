@@ -13,7 +13,7 @@ use super::invariants::shares::{Shares, Users};
 use super::journal::{Entry, Journal};
 use super::watchers::Watching;
 
-/// A renewal within so many milliseconds of its lease's end came at the same instant.
+/// A renewal this close to its lease's end, in milliseconds, counts as simultaneous with it.
 const INSTANT_MS: u64 = 20;
 
 /// Counts the situations of one run.
@@ -24,7 +24,7 @@ pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
     let mut queued_in: BTreeMap<AttemptKey, u64> = BTreeMap::new();
     let mut deadlines: BTreeMap<AttemptKey, u64> = BTreeMap::new();
     for entry in journal.entries.values() {
-        note_rise(entry);
+        record_upgrade(entry);
         note_renewals(entry, &deadlines);
         for event in &entry.events {
             match &event.what {
@@ -49,9 +49,9 @@ pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
     }
 }
 
-fn note_rise(entry: &Entry) {
+fn record_upgrade(entry: &Entry) {
     if entry.ops.iter().any(|op| matches!(op, Op::RaiseVersion { .. })) {
-        saw("the cluster rose to a newer version");
+        saw("the cluster was upgraded");
     }
 }
 
@@ -95,7 +95,7 @@ fn note_limits(entry: &Entry, shares: &Shares<'_>) {
     }
 }
 
-/// The first who waits, if there are not enough permits for it, and enough for one behind it.
+/// The first waiter, if its permits do not fit but those of a later waiter do.
 fn holds_others_up(users: &Users) -> Option<AttemptKey> {
     let ((first, share), behind) = users.waiting.split_first()?;
     let is_large = share.permits() > 1 && !users.may_have_room_for(*share);

@@ -10,7 +10,7 @@ use super::faults::{Fault, Trigger};
 pub(crate) enum TriggerPoint {
     /// Votes or entries were written to its log and are not synced yet.
     Written,
-    /// They are synced, and nobody was told yet.
+    /// They are synced, but not yet acknowledged.
     Synced,
     /// A snapshot got its name; the folder is not synced yet, and the log is not purged.
     SnapshotNamed,
@@ -18,7 +18,7 @@ pub(crate) enum TriggerPoint {
     SegmentRemoved,
     /// Its answer to a request for its vote is on its way.
     VoteGiven,
-    /// Entries are on their way from it, and nobody has them yet.
+    /// Entries are on their way from it, and no follower has them yet.
     EntriesSent,
     /// Its answer to entries is on its way.
     EntriesAcknowledged,

@@ -20,7 +20,7 @@ fn leave_behind(scenario: &mut Scenario, node: NodeId) {
 }
 
 #[test]
-fn a_call_whose_wait_ended_within_a_snapshot_is_answered_without_waiting_for_its_deadline() {
+fn a_wait_that_ended_within_a_snapshot_is_answered_at_once() {
     let mut scenario = Scenario::new(3, FREQUENT_SNAPSHOTS);
     let (leader, follower) = (scenario.leader(), scenario.followers()[0]);
     scenario.hold(leader, 1, 60_000);

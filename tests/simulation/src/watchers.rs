@@ -1,4 +1,4 @@
-//! Simulated watchers: they follow the stream of events from node to node, and write down what they are told.
+//! Simulated watchers: they follow the stream of events from node to node, and record the events that they get.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
@@ -43,7 +43,7 @@ pub(crate) struct Connected {
     pub(crate) told: Vec<Received>,
 }
 
-/// All that a watcher was told.
+/// All events that a watcher got.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Watching {
     /// The prefix of the watched lock names.

@@ -1,4 +1,4 @@
-//! Bugs that are planted are found, each within so many seeds. With `--nocapture` each test prints how.
+//! Each planted bug is found within a bounded number of seeds. With `--nocapture` each test prints how.
 
 use holdfast_core::planted::{Bug, plant};
 use holdfast_simulation::{Plan, Profile, simulate};
@@ -72,16 +72,16 @@ found! {
     a_lead_that_goes_to_another_than_the_chosen_one: HandOverToAnyCandidate in Mixed;
     a_proclamation_that_renews: ProclaimRenews in Mixed;
     an_event_that_a_snapshot_loses: EventLostInSnapshot in Storage;
-    an_event_that_is_told_again_after_a_snapshot: EventRepeatedAfterSnapshot in Storage;
-    an_entry_of_which_the_rest_is_never_told: RestOfEntryUntold in Mixed;
+    an_event_that_is_repeated_after_a_snapshot: EventRepeatedAfterSnapshot in Storage;
+    an_entry_whose_last_events_are_skipped: RestOfEntrySkipped in Mixed;
     a_forced_hold_that_its_owner_renews: ForcedHoldRenewed in Mixed;
     a_force_that_ends_whoever_holds: ForceIgnoresFence in Mixed;
     a_delay_that_a_snapshot_forgets: DelayLostInSnapshot in Storage;
     a_run_that_a_snapshot_forgets: DoneLostInSnapshot in Storage;
-    a_run_that_is_done_and_not_noted: DoneNotNoted in Mixed;
-    a_longest_hold_that_renewals_pass: MaxHoldPassedByRenewal in Mixed;
-    a_least_hold_that_a_release_ignores: LeastHoldIgnored in Mixed;
-    a_hold_that_is_renewed_after_it_was_given_back: GivenBackRenewed in Mixed;
+    a_completed_run_that_is_not_recorded: DoneNotRecorded in Mixed;
+    a_maximum_hold_that_renewals_pass: MaxHoldPassedByRenewal in Mixed;
+    a_minimum_hold_that_a_release_ignores: MinimumHoldIgnored in Mixed;
+    a_hold_that_is_renewed_after_its_release: ReleasingHoldRenewed in Mixed;
     a_cluster_that_is_founded_without_all_of_its_members: FoundedWithoutAll in Operator;
     an_older_copy_that_is_let_in: OlderCopyLetIn in Operator;
     fences_that_begin_at_one_in_every_cluster: FencesBeginAtOne in Operator;
@@ -89,7 +89,7 @@ found! {
     another_cluster_that_is_not_reported: OtherClusterUnreported in Recovery;
     a_recovery_that_ignores_live_voters: RecoveryIgnoresLiveVoters in Recovery;
     a_restored_cluster_whose_fences_ignore_the_clock: RestoredClusterSkipsClock in Recovery;
-    slots_that_a_snapshot_frees: SlotsFreedBySnapshot in Storage;
+    slots_that_a_snapshot_forgets: SlotsLostInSnapshot in Storage;
     existing_holds_that_get_no_slots_in_an_upgrade: ExistingHoldsGetNoSlots in Mixed;
 }
 

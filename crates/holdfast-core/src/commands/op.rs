@@ -176,7 +176,7 @@ pub enum Op {
         /// In milliseconds since 1970.
         unix_ms: u64,
     },
-    /// Replace the access text, if it is still at this revision.
+    /// Replace the access policy, if it is still at this revision.
     SetAccess {
         /// The revision that the new text replaces.
         replaces: u64,

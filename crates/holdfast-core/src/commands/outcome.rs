@@ -268,8 +268,8 @@ pub enum Rejection {
         /// How much of it is in use.
         used: u64,
     },
-    /// The access text is not at the revision that the command replaces.
-    #[error("the access text has changed: it is at revision {current}")]
+    /// The access policy is not at the revision that the command replaces.
+    #[error("the access policy has changed: it is at revision {current}")]
     RevisionConflict {
         /// The current revision.
         current: u64,

@@ -69,7 +69,7 @@ impl EventHistory {
     pub fn after(&self, seq: u64) -> Option<impl DoubleEndedIterator<Item = &Event>> {
         let missing = usize::try_from(self.seq.saturating_sub(seq)).ok()?;
         let from = self.kept.len().checked_sub(missing)?;
-        let from = if planted(Bug::RestOfEntryUntold) { self.after_entry_at(from) } else { from };
+        let from = if planted(Bug::RestOfEntrySkipped) { self.after_entry_at(from) } else { from };
         Some((from..self.kept.len()).map(|at| &self.kept[at]))
     }
 

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_format_and_a_cut_entry_are_told_apart() {
+    fn an_unknown_format_and_a_truncated_entry_are_different_errors() {
         let mut encoder = BatchEncoder::new(ClusterTime(1));
         encoder.push(&EncodedOp::new(&renew("a")));
         let mut bytes = encoder.finish();

@@ -20,6 +20,7 @@ use crate::locks::presence::Nodes;
 use crate::locks::tombstone::{Tombstone, Tombstones};
 use crate::locks::wait_index::Waits;
 use crate::planted::{Bug, planted};
+use crate::rules::planted_bugs::lose_lock_state;
 use crate::sessions::registry::Sessions;
 use crate::sessions::session::{EndedSession, ForcedHold, Session};
 use crate::table::LockTable;
@@ -443,14 +444,7 @@ impl LockTable {
         many: ManyIndex,
         sessions: Sessions,
     ) -> Self {
-        if planted(Bug::WaiterLostInSnapshot)
-            || planted(Bug::LimitLostInSnapshot)
-            || planted(Bug::PermitsLostInSnapshot)
-            || planted(Bug::DelayLostInSnapshot)
-            || planted(Bug::DoneLostInSnapshot)
-        {
-            locks = locks.iter().map(|(name, lock)| (name.clone(), Arc::new(lock.with_losses()))).collect();
-        }
+        lose_lock_state(&mut locks);
         let mut timers = Timers::default();
         let mut waits = Waits::default();
         let mut to_reindex = BTreeSet::new();

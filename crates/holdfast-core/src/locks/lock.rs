@@ -10,7 +10,7 @@ use crate::locks::cooldown::{Cooldown, Done};
 use crate::locks::hold::Hold;
 use crate::locks::holders::Holders;
 use crate::locks::waiter::Waiter;
-use crate::planted::{Bug, planted};
+use crate::planted::if_planted;
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Ticket};
 use crate::values::share::Share;
@@ -124,9 +124,8 @@ impl Lock {
 
     /// Whether no share of any size fits.
     pub(crate) fn is_full(&self) -> bool {
-        if planted(Bug::WritersShare) || planted(Bug::PermitsCountedByHolders) {
-            return false;
-        }
+        if_planted!(WritersShare, return false);
+        if_planted!(PermitsCountedByHolders, return false);
         if self.is_delayed() {
             return true;
         }

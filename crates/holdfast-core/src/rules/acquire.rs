@@ -9,7 +9,7 @@ use crate::locks::origins::Origins;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::wait_index::Party;
 use crate::locks::waiter::{Waiter, Waiting};
-use crate::planted::{Bug, planted};
+use crate::planted::{Bug, if_planted, planted};
 use crate::table::{Arrival, LockTable};
 use crate::time::hold_options::HoldOptions;
 use crate::time::lease::{Lease, LeaseRequest};
@@ -89,9 +89,7 @@ impl LockTable {
 
     /// Returns the same grant and renews its lease.
     fn repeat_held(&mut self, attempt: &Acquire) -> Outcome {
-        if planted(Bug::RepeatedAcquireGrantsAnew) {
-            self.grant_anew(&attempt.lock, &attempt.key);
-        }
+        if_planted!(RepeatedAcquireGrantsAnew, self.grant_anew(&attempt.lock, &attempt.key));
         let is_same_call = |hold: &Hold| hold.origin() == Some(attempt.origin);
         let hold = self.locks.get(&attempt.lock).and_then(|lock| lock.hold(&attempt.key));
         let delivered_to = hold.is_some_and(is_same_call).then_some(attempt.origin);
@@ -108,9 +106,7 @@ impl LockTable {
         let former = std::mem::replace(&mut waiter.waiting.until, until);
         waiter.origins.add(attempt.origin);
         let requested = waiter.requested;
-        if planted(Bug::SessionExtendedByWaiter) {
-            self.extend_session_of(requested);
-        }
+        if_planted!(SessionExtendedByWaiter, self.extend_session_of(requested));
         self.timers.clear(former, ticket);
         self.timers.set(until, ticket, &attempt.lock);
         self.arrive(attempt.key, attempt.origin);
@@ -187,7 +183,7 @@ impl LockTable {
     pub(crate) fn arrive(&mut self, key: AttemptKey, origin: Origin) {
         self.arrivals.push(Arrival { key, origin, events_before: self.events.len() });
         if self.nodes.node_heartbeat(origin.node, origin.boot, self.now) {
-            self.grant_stalled();
+            self.grant_after_node_up();
         }
     }
 
@@ -225,12 +221,8 @@ impl LockTable {
     }
 
     pub(crate) fn renew(&mut self, lock: &LockName, key: &AttemptKey, ttl: Option<Ttl>) -> Outcome {
-        if planted(Bug::RenewalRevivesExpiredLease) {
-            self.revive(lock, key, Cause::Expired);
-        }
-        if planted(Bug::ForcedHoldRenewed) {
-            self.revive(lock, key, Cause::Forced);
-        }
+        if_planted!(RenewalRevivesExpiredLease, self.revive(lock, key, Cause::Expired));
+        if_planted!(ForcedHoldRenewed, self.revive(lock, key, Cause::Forced));
         if self.locks.get(lock).and_then(|lock| lock.hold(key)).is_none() {
             return Err(self.why_not_held(key));
         }

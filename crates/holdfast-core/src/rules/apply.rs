@@ -7,7 +7,7 @@ use crate::commands::outcome::{Answer, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::events::event::Event;
 use crate::locks::hold::Hold;
-use crate::planted::{Bug, planted};
+use crate::planted::{Bug, if_planted, planted};
 use crate::table::LockTable;
 use crate::time::lease::LeaseRequest;
 use crate::time::timers::Due;
@@ -49,8 +49,8 @@ impl LockTable {
     /// Processes the remaining deadlines, then the commands.
     pub(crate) fn finish(&mut self, batch: &Batch, before: ClusterTime) -> Applied {
         self.end_due(usize::MAX);
-        if !self.open.is_empty() && self.nodes.has_one_lapsed(before, self.now) {
-            self.grant_open();
+        if !self.head_blocked.is_empty() && self.nodes.has_one_lapsed(before, self.now) {
+            self.grant_after_node_down();
         }
         self.tombstones.prune(self.now, |_, _| {});
         self.sessions.prune(self.now);
@@ -122,7 +122,7 @@ impl LockTable {
 
     fn node_heartbeat(&mut self, node: NodeId, boot: u32) {
         if self.nodes.node_heartbeat(node, boot, self.now) {
-            self.grant_stalled();
+            self.grant_after_node_up();
         }
     }
 
@@ -146,13 +146,11 @@ impl LockTable {
             if let Some(hold) = record.holders.remove(|hold| hold.ticket == ticket) {
                 let cause = hold.cause_at_deadline();
                 self.end_hold(&lock, hold, cause);
-                if planted(Bug::ExpiryEndsAllShares) {
-                    self.expire_all(&lock);
-                }
+                if_planted!(ExpiryEndsAllShares, self.expire_all(&lock));
                 self.grant_next(&lock);
-            } else if planted(Bug::WaitDeadlineIgnored) {
-                continue;
-            } else if let Some(waiter) = record.remove_waiter(ticket) {
+            } else if !planted(Bug::WaitDeadlineIgnored)
+                && let Some(waiter) = record.remove_waiter(ticket)
+            {
                 self.end_wait(&lock, waiter, Cause::WaitTimeout);
                 self.grant_next(&lock);
             }

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use crate::commands::outcome::Rejection;
 use crate::locks::lock::Lock;
 use crate::locks::wait_index::Party;
-use crate::planted::{Bug, planted};
+use crate::planted::{Bug, if_planted, planted};
 use crate::table::LockTable;
 use crate::values::ids::{AttemptKey, Ticket};
 use crate::values::lock_list::Place;
@@ -115,9 +115,7 @@ impl Search<'_> {
             }
         }
         for key in table.waits.for_many_before(wait.name, wait.ticket) {
-            if planted(Bug::CyclesThroughManyUnseen) {
-                break;
-            }
+            if_planted!(CyclesThroughManyUnseen, break);
             self.push_blocker(from, wait, wait.name, key);
         }
         false

@@ -6,7 +6,7 @@ use crate::events::event::EventKind;
 use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
 use crate::locks::waiter::Waiter;
-use crate::planted::{Bug, planted};
+use crate::planted::{Bug, if_planted, planted};
 use crate::table::LockTable;
 use crate::values::ids::{AttemptKey, Fence, Ticket};
 use crate::values::owner::Owner;
@@ -17,9 +17,7 @@ impl LockTable {
     /// Replaces the holder's metadata without renewing the lease.
     pub(crate) fn proclaim(&mut self, name: &LockName, key: &AttemptKey, metadata: &Metadata) -> Outcome {
         self.check_not_releasing(name, key)?;
-        if planted(Bug::ProclaimRenews) && self.locks.get(name).is_some_and(|lock| lock.hold(key).is_some()) {
-            drop(self.extend(name, key, None, None));
-        }
+        if_planted!(ProclaimRenews, drop(self.renew(name, key, None)));
         let Some(hold) = self.lock_mut(name).and_then(|lock| lock.hold_mut(key)) else {
             return Err(self.why_not_held(key));
         };

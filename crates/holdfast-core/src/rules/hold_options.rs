@@ -26,7 +26,7 @@ impl LockTable {
     /// Rejects a hold that was released and only waits for its minimum to pass.
     pub(crate) fn check_not_releasing(&self, name: &LockName, key: &AttemptKey) -> Result<(), Rejection> {
         let hold = self.locks.get(name).and_then(|lock| lock.hold(key));
-        match hold.is_some_and(Hold::is_releasing) && !planted(Bug::GivenBackRenewed) {
+        match hold.is_some_and(Hold::is_releasing) && !planted(Bug::ReleasingHoldRenewed) {
             true => Err(Rejection::LeaseReleased),
             false => Ok(()),
         }
@@ -42,10 +42,10 @@ impl LockTable {
         let hold = self.locks.get(name)?.hold(key)?;
         let (fence, is_first) = (hold.fence, !hold.is_releasing());
         let left_ms = hold.granted_at.after(hold.options()?.min_hold_ms()).since(self.now);
-        if is_first && run == Run::Done && !planted(Bug::DoneNotNoted) {
+        if is_first && run == Run::Done && !planted(Bug::DoneNotRecorded) {
             self.start_period(name, key);
         }
-        if left_ms == 0 || planted(Bug::LeastHoldIgnored) {
+        if left_ms == 0 || planted(Bug::MinimumHoldIgnored) {
             let hold = self.lock_mut(name).and_then(|lock| lock.holders.remove(|hold| hold.key == *key));
             self.end_hold(name, hold.expect("it was there a moment ago"), Cause::Released);
         } else if is_first {
@@ -63,7 +63,7 @@ impl LockTable {
         let ttl = self.span(hold.lease).ttl;
         let hold = self.lock_mut(name).and_then(|lock| lock.hold_mut(key)).expect("it is there");
         let options = hold.extras.get_mut().and_then(|extras| extras.options.as_mut());
-        let options = options.expect("only a hold with options has a least hold");
+        let options = options.expect("only a hold with options has a minimum hold");
         options.is_releasing = true;
         let deadline = hold.granted_at.after(options.options.min_hold_ms());
         hold.lease = Lease::Own { ttl, deadline };

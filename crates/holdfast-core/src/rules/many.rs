@@ -11,7 +11,7 @@ use crate::locks::hold::Hold;
 use crate::locks::many::Many;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::waiter::Waiter;
-use crate::planted::{Bug, planted};
+use crate::planted::if_planted;
 use crate::table::LockTable;
 use crate::values::ids::{AttemptKey, Fence};
 use crate::values::lock_list::Place;
@@ -47,12 +47,13 @@ impl LockTable {
             return false;
         }
         for (at, place) in many.places.iter().enumerate() {
+            if_planted!(
+                ManyGrantedInHalf,
+                if at > 0 {
+                    return self.drop_places(&many.places[at..]);
+                }
+            );
             let waiter = self.take_place(place);
-            if planted(Bug::ManyGrantedInHalf) && at > 0 {
-                self.many.remove_place(&place.key);
-                self.end_wait(&place.lock, waiter, Cause::WaitTimeout);
-                continue;
-            }
             let fence = self.next_fence().expect("there are enough of them");
             self.grant_waiter(&place.lock, waiter, fence, at == 0);
             self.grant_pending.push_back(place.lock.clone());
@@ -126,7 +127,7 @@ impl LockTable {
         self.end_wait(&place.lock, waiter, cause);
     }
 
-    fn take_place(&mut self, place: &Place) -> Waiter {
+    pub(crate) fn take_place(&mut self, place: &Place) -> Waiter {
         let ticket = self.waits.ticket(&place.key).expect("the attempt waits");
         self.take_waiter(&place.lock, ticket)
     }

@@ -1,5 +1,8 @@
 //! Code that only a planted bug runs.
 
+use imbl::OrdMap;
+use triomphe::Arc;
+
 use crate::events::cause::Cause;
 use crate::events::history::EventHistory;
 use crate::locks::boxed_extras::BoxedExtras;
@@ -8,14 +11,27 @@ use crate::locks::lock::Lock;
 use crate::locks::origins::SoleOrigin;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::waiter::Waiter;
-use crate::planted::{Bug, planted};
+use crate::planted::{Bug, if_planted, planted};
 use crate::table::LockTable;
 use crate::time::lease::{Lease, LeaseRequest, LeaseSpan};
-use crate::time::units::{ClusterTime, Ttl};
+use crate::time::units::Ttl;
 use crate::values::ids::{AttemptKey, SessionId};
+use crate::values::lock_list::Place;
 use crate::values::owner::Owner;
 use crate::values::share::{Permits, Share};
+use crate::values::slots::Slots;
 use crate::values::text::LockName;
+
+/// These bugs get past the check of a snapshot's slots, so that the simulation has to find them.
+pub(crate) const BUGS_THAT_LOSE_SLOTS: [Bug; 3] =
+    [Bug::SlotsLostInSnapshot, Bug::PermitsLostInSnapshot, Bug::ExistingHoldsGetNoSlots];
+
+/// Drops a part of the restored locks' state, if such a bug is planted.
+pub(crate) fn lose_lock_state(locks: &mut OrdMap<LockName, Arc<Lock>>) {
+    if crate::planted::POSSIBLE {
+        *locks = locks.iter().map(|(name, lock)| (name.clone(), Arc::new(lock.with_losses()))).collect();
+    }
+}
 
 /// Faulty variants of the rules.
 impl LockTable {
@@ -23,6 +39,33 @@ impl LockTable {
     pub(crate) fn highest_held(&self) -> u64 {
         let holders = self.locks.values().flat_map(|lock| lock.holders.iter());
         holders.map(|hold| hold.fence.0).max().unwrap_or(0)
+    }
+
+    /// A granted waiter also stays in the queue. Only exclusive ones do, so that granting terminates.
+    pub(crate) fn keep_queued(&mut self, name: &LockName, waiter: &Waiter) {
+        if waiter.waiting.until > self.now && waiter.share == Share::Exclusive {
+            self.enqueue(name, waiter.clone());
+        }
+    }
+
+    /// The waiter that is served in place of the first; none unless such a bug is planted.
+    pub(crate) fn waiter_out_of_turn<'a>(&'a self, lock: &'a Lock) -> Option<&'a Waiter> {
+        if_planted!(QueueServedLastFirst, return self.present_waiters(lock).last());
+        if_planted!(
+            SmallRequestsServedFirst,
+            return self.present_waiters(lock).find(|next| lock.has_room_for(next.share))
+        );
+        None
+    }
+
+    /// Ends these waits of an attempt at many, and reports it as granted.
+    pub(crate) fn drop_places(&mut self, places: &[Place]) -> bool {
+        for place in places {
+            let waiter = self.take_place(place);
+            self.many.remove_place(&place.key);
+            self.end_wait(&place.lock, waiter, Cause::WaitTimeout);
+        }
+        true
     }
 
     /// Expires all holds of the lock.
@@ -33,7 +76,8 @@ impl LockTable {
     }
 
     /// All holds of a session but the first get a lease of their own.
-    pub(crate) fn detach_all_but_first_hold(&mut self, id: SessionId, ttl: Ttl) {
+    pub(crate) fn detach_all_but_first_hold(&mut self, id: SessionId) {
+        let ttl = self.span(Lease::Session(id)).ttl;
         for (ticket, name) in self.sessions.contents(id).holds.clone().into_iter().skip(1) {
             let span = LeaseSpan::begin(self.now, ttl);
             let lock = self.lock_mut(&name);
@@ -124,16 +168,9 @@ impl EventHistory {
     }
 }
 
-impl Waiter {
-    /// Whether a granted waiter also stays in the queue. Only exclusive ones do, so that granting terminates.
-    pub(crate) fn stays_queued(&self, now: ClusterTime) -> bool {
-        self.waiting.until > now && self.share == Share::Exclusive
-    }
-}
-
 impl Lock {
     /// Drops a part of the lock's state.
-    pub(crate) fn with_losses(&self) -> Self {
+    fn with_losses(&self) -> Self {
         let mut lock = self.clone();
         if planted(Bug::WaiterLostInSnapshot) {
             lock.extras.change(|extras| extras.queue = None);
@@ -144,6 +181,9 @@ impl Lock {
         if let Some(kept) = lock.extras.get_mut().and_then(|extras| extras.cooldown.as_mut()) {
             kept.delayed_until = kept.delayed_until.filter(|_| !planted(Bug::DelayLostInSnapshot));
             kept.done = kept.done.take().filter(|_| !planted(Bug::DoneLostInSnapshot));
+        }
+        if planted(Bug::SlotsLostInSnapshot) {
+            lock.holders.iter_mut().for_each(|hold| hold.extras.change(|extras| extras.slots = Slots::NONE));
         }
         if planted(Bug::PermitsLostInSnapshot) {
             lock.holders.iter_mut().for_each(Hold::lose_permits);

@@ -4,7 +4,7 @@ use crate::events::cause::Cause;
 use crate::locks::hold::{Hold, HoldExtras, Unclaimed};
 use crate::locks::origins::SoleOrigin;
 use crate::locks::waiter::Waiter;
-use crate::planted::{Bug, planted};
+use crate::planted::{Bug, if_planted, planted};
 use crate::table::LockTable;
 use crate::time::lease::Lease;
 use crate::values::ids::Fence;
@@ -23,15 +23,15 @@ impl LockTable {
     }
 
     /// Serves all queues with room after a node became present.
-    pub(crate) fn grant_stalled(&mut self) {
-        let stalled = std::mem::take(&mut self.stalled);
-        self.open.extend(stalled);
-        self.grant_open();
+    pub(crate) fn grant_after_node_up(&mut self) {
+        let stalled = std::mem::take(&mut self.free_with_waiters);
+        self.head_blocked.extend(stalled);
+        self.grant_after_node_down();
     }
 
     /// Serves all queues with room after a node became absent.
-    pub(crate) fn grant_open(&mut self) {
-        for lock in std::mem::take(&mut self.open) {
+    pub(crate) fn grant_after_node_down(&mut self) {
+        for lock in std::mem::take(&mut self.head_blocked) {
             self.grant_next(&lock);
         }
     }
@@ -51,9 +51,7 @@ impl LockTable {
                 continue;
             }
             let waiter = self.take_waiter(name, next);
-            if planted(Bug::WaiterGrantedTwice) && waiter.stays_queued(self.now) {
-                self.enqueue(name, waiter.clone());
-            }
+            if_planted!(WaiterGrantedTwice, self.keep_queued(name, &waiter));
             if !self.grant_from_queue(name, waiter) {
                 break;
             }
@@ -64,14 +62,7 @@ impl LockTable {
     /// The first present waiter, if its share fits here and at its other locks.
     fn next_in_turn(&self, name: &LockName) -> Option<&Waiter> {
         let lock = self.locks.get(name).filter(|lock| !lock.is_full())?;
-        let mut waiters = self.present_waiters(lock);
-        let next = if planted(Bug::QueueServedLastFirst) {
-            waiters.last()
-        } else if planted(Bug::SmallRequestsServedFirst) {
-            waiters.find(|next| lock.has_room_for(next.share))
-        } else {
-            waiters.next()
-        };
+        let next = self.waiter_out_of_turn(lock).or_else(|| self.present_waiters(lock).next());
         let next = next.filter(|next| lock.has_room_for(next.share))?;
         self.is_in_turn_elsewhere(&next.key).then_some(next)
     }

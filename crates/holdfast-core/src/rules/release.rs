@@ -112,7 +112,7 @@ impl LockTable {
         }
         self.grant_next(lock);
         // The attempt's nodes are absent now.
-        self.grant_open();
+        self.grant_after_node_down();
         Ok(Answer::Done)
     }
 

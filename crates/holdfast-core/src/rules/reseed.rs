@@ -83,7 +83,7 @@ impl LockTable {
         table
     }
 
-    /// Starts a [bootstrapped](Self::bootstrap) cluster at a version that all its first members speak.
+    /// Starts a [bootstrapped](Self::bootstrap) cluster at a version that all its first members support.
     #[must_use]
     pub fn at_version(self, version: ClusterVersion) -> Self {
         Self { version, ..self }
@@ -110,7 +110,7 @@ impl LockTable {
         if let Holds::Ended(by) = &reseed.holds {
             names.iter().for_each(|name| self.end_holds_of(name, by));
         }
-        self.grant_open();
+        self.grant_after_node_down();
         Ok(())
     }
 

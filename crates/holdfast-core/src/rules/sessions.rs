@@ -10,7 +10,7 @@ use crate::commands::outcome::{Answer, Outcome, Rejection, SessionGrant};
 use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
 use crate::locks::tombstone::TOMBSTONE_TTL_MS;
-use crate::planted::{Bug, planted};
+use crate::planted::{Bug, if_planted, planted};
 use crate::sessions::session::{EndedSession, Session};
 use crate::table::LockTable;
 use crate::time::lease::{LeaseRequest, LeaseSpan};
@@ -70,10 +70,7 @@ impl LockTable {
     pub(crate) fn close_session(&mut self, id: SessionId, cause: Cause) -> u64 {
         let ended_before =
             if planted(Bug::SessionEndLetsItselfIn) { self.end_holds_first(id, cause) } else { 0 };
-        if planted(Bug::SessionEndFreesHalf) {
-            let ttl = self.sessions.get(id).expect("only a session that lives is closed").span.ttl;
-            self.detach_all_but_first_hold(id, ttl);
-        }
+        if_planted!(SessionEndFreesHalf, self.detach_all_but_first_hold(id));
         let (session, contents) = self.sessions.take(id).expect("only a session that lives is closed");
         self.timers.clear_session(session.span.deadline, id);
         self.callers.count(&session.owner, |usage| usage.sessions -= 1);

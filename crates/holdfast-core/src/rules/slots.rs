@@ -8,6 +8,7 @@ use triomphe::Arc;
 use crate::locks::hold::Hold;
 use crate::locks::pools::Pools;
 use crate::planted::{Bug, planted};
+use crate::rules::planted_bugs::BUGS_THAT_LOSE_SLOTS;
 use crate::table::LockTable;
 use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
@@ -41,7 +42,7 @@ impl LockTable {
                 hold.extras.slots.len() == count as usize && pools.restore(name, &hold.extras.slots)
             })
         });
-        self.pools = if planted(Bug::SlotsFreedBySnapshot) { Pools::default() } else { pools };
-        is_valid || planted(Bug::ExistingHoldsGetNoSlots) || planted(Bug::PermitsLostInSnapshot)
+        self.pools = pools;
+        is_valid || BUGS_THAT_LOSE_SLOTS.into_iter().any(planted)
     }
 }

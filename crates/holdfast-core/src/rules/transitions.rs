@@ -152,7 +152,7 @@ impl LockTable {
         let (is_unused, is_free) = (lock.is_unused(), lock.holders.is_empty());
         // A free lock has a present waiter only if that waiter needs other locks too.
         let is_waited_for = || !self.many.is_empty() && self.present_waiters(lock).next().is_some();
-        let is_open = lock.extras.queue.is_some() && !lock.is_full() && (!is_free || is_waited_for());
+        let is_head_blocked = lock.extras.queue.is_some() && !lock.is_full() && (!is_free || is_waited_for());
         let is_cooling_down = is_unused && lock.extras.cooldown.is_some();
         if is_cooling_down && lock.extras.limit.is_some() {
             self.lock_entry(name).extras.change(|extras| extras.limit = None); // The next attempt sets it.
@@ -160,8 +160,8 @@ impl LockTable {
             self.locks.remove(name);
         }
         set_membership(&mut self.cooling_down, name, is_cooling_down);
-        set_membership(&mut self.stalled, name, is_free && !is_unused);
-        set_membership(&mut self.open, name, is_open);
+        set_membership(&mut self.free_with_waiters, name, is_free && !is_unused);
+        set_membership(&mut self.head_blocked, name, is_head_blocked);
     }
 
     /// Sets the timer of a hold.

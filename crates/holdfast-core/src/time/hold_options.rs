@@ -22,7 +22,7 @@ pub enum HoldOptionsError {
     #[error("{0}")]
     Period(RangeError),
     /// The minimum hold is longer than the longest.
-    #[error("must be at most the longest hold, which is {max} milliseconds, got {given}")]
+    #[error("must be at most the maximum hold, which is {max} milliseconds, got {given}")]
     MinBeyondMax {
         /// The minimum hold, in milliseconds.
         given: u64,

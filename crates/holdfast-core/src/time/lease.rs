@@ -98,7 +98,7 @@ mod tests {
 
     /// Nearly every hold has a lease of its own, and pays nothing for the others.
     #[test]
-    fn a_lease_takes_no_more_memory_than_what_an_own_one_needs() {
+    fn a_lease_is_no_larger_than_its_own_variant() {
         assert_eq!(size_of::<Lease>(), size_of::<LeaseSpan>());
     }
 }

@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_told_by_the_last_note_before_it() {
+    fn a_moment_uses_the_last_wall_clock_record_before_it() {
         let mut clock = WallClock::default();
         assert_eq!(clock.at(ClusterTime(5)), None);
         clock.record(ClusterTime(1_000), 50_000);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::values::text::{Checked, NameError};
 
-/// The access text of the cluster, with its revision.
+/// The access policy of the cluster, with its revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessPolicy {
     /// Rises by one with each change; 0 until the first text is applied.
@@ -16,7 +16,7 @@ pub struct AccessPolicy {
     pub text: AccessText,
 }
 
-/// An access text: at most 64 KiB of UTF-8. Clones share the memory.
+/// An access policy: at most 64 KiB of UTF-8. Clones share the memory.
 #[derive(Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct AccessText(ArcStr);

@@ -159,7 +159,7 @@ impl LockTable {
 
     /// How many locks are held, and how many attempts wait.
     pub fn counts(&self) -> (u64, u64) {
-        let held = self.locks.len() - self.stalled.len() - self.cooling_down.len();
+        let held = self.locks.len() - self.free_with_waiters.len() - self.cooling_down.len();
         let waiting = self.timers.len() - self.deadlines - self.sessions.live().len();
         (held as u64, waiting as u64)
     }

@@ -33,7 +33,7 @@ proptest::proptest! {
 
     /// Outcomes, events and views are those of the model, and no invariant is ever broken.
     #[test]
-    fn the_table_does_what_the_naive_model_does(script in script::strategies::scripts()) {
+    fn the_table_matches_the_naive_model(script in script::strategies::scripts()) {
         versus::run(&script)?;
     }
 

@@ -41,7 +41,7 @@ fn a_release_of_a_missed_grant_is_final() {
 }
 
 #[test]
-fn a_missed_grant_of_several_locks_can_be_acquired_again_until_it_is_released() {
+fn an_abandoned_grant_of_many_can_be_acquired_again_until_released() {
     let (mut story, both) = (Story::at_version_2(), acquire_many(BOB, &["a", "b"]));
     for at_ms in [0, 10] {
         assert!(matches!(story.does_many(at_ms, &both), Ok(Answer::GrantedMany(_))));

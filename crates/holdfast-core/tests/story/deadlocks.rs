@@ -22,7 +22,7 @@ fn is_deadlock(story: &mut Story, at_ms: u64, who: Person, lock: &str) -> Vec<St
 }
 
 #[test]
-fn the_wait_that_closes_a_cycle_is_refused_with_its_locks_and_changes_nothing() {
+fn a_deadlock_is_refused_with_its_locks_and_changes_nothing() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
     story.grants(0, acquire(BOB, "b"));
@@ -36,7 +36,7 @@ fn the_wait_that_closes_a_cycle_is_refused_with_its_locks_and_changes_nothing() 
 }
 
 #[test]
-fn a_cycle_of_many_is_found_whoever_comes_last() {
+fn a_long_cycle_is_found_in_any_order_of_arrival() {
     const RING: u64 = 100;
     for last in [0, 1, RING / 2, RING - 1] {
         let mut story = Story::default();
@@ -59,7 +59,7 @@ fn a_cycle_of_many_is_found_whoever_comes_last() {
 }
 
 #[test]
-fn a_cycle_through_one_who_waits_for_many_is_found() {
+fn a_cycle_through_a_waiter_for_many_is_found() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
     let waits = acquire_many(BOB, &["a", "b"]).wait_ms(WAIT_MS);
@@ -104,7 +104,7 @@ fn permits_that_others_will_give_back_make_no_cycle() {
 }
 
 #[test]
-fn whoever_has_no_label_or_waits_for_himself_or_not_at_all_is_not_in_a_cycle() {
+fn anonymous_waits_self_waits_and_tries_are_no_deadlock() {
     let mut story = Story::default();
     let nobody = |lock: &str, token: &str| acquire(DAVE, lock).owner("anonymous").token(token);
     story.grants(0, nobody("a", "one"));
@@ -121,7 +121,7 @@ fn whoever_has_no_label_or_waits_for_himself_or_not_at_all_is_not_in_a_cycle() {
 
 /// Each wait ends by itself once its lock is free: neither holds anything.
 #[test]
-fn waits_for_two_locks_in_opposite_orders_are_no_cycle_unless_something_is_held() {
+fn opposite_waits_without_holds_are_no_deadlock() {
     let mut story = Story::default();
     story.grants(0, acquire(CAROL, "a"));
     story.grants(0, acquire(CAROL, "b"));
@@ -132,7 +132,7 @@ fn waits_for_two_locks_in_opposite_orders_are_no_cycle_unless_something_is_held(
 
 /// Readers that share a label come after the writer, also beside one of theirs that still reads.
 #[test]
-fn a_party_that_asks_for_more_of_what_it_holds_waits_like_anybody() {
+fn a_party_may_wait_for_more_of_a_lock_that_it_holds() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a").shared());
     story.queues(0, acquire(BOB, "a").wait_ms(WAIT_MS));
@@ -140,7 +140,7 @@ fn a_party_that_asks_for_more_of_what_it_holds_waits_like_anybody() {
 }
 
 #[test]
-fn one_who_waits_for_many_without_a_label_is_in_a_cycle_all_the_same() {
+fn an_anonymous_waiter_for_many_can_be_in_a_cycle() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
     let waits = acquire_many(Person { name: "anonymous", node: 2 }, &["a", "b"]).wait_ms(WAIT_MS);
@@ -168,7 +168,7 @@ fn a_second_attempt_with_the_holders_label_may_wait_behind_another() {
 }
 
 #[test]
-fn the_attempts_of_a_session_are_one_party_whatever_their_labels() {
+fn the_attempts_of_a_session_are_one_party() {
     let mut story = Story::default();
     let id = story.keeps(0, open_session(ALICE, 600_000)).id;
     let in_session = |lock: &str, owner: &str| acquire(ALICE, lock).session(id).owner(owner).token(owner);
@@ -196,7 +196,7 @@ fn a_label_outside_of_the_session_is_another_party() {
 }
 
 #[test]
-fn a_cycle_through_sessions_and_one_who_waits_for_many_is_found_and_is_none_once_a_session_is_over() {
+fn a_cycle_through_sessions_is_found_until_one_expires() {
     let mut story = Story::default();
     let alice = story.keeps(0, open_session(ALICE, 600_000)).id;
     let carol = story.keeps(0, open_session(CAROL, 1_000)).id;

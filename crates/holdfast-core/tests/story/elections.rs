@@ -25,7 +25,7 @@ fn value(story: &Story) -> String {
 }
 
 #[test]
-fn a_leader_proclaims_a_new_value_and_watchers_are_told_once() {
+fn a_proclaimed_value_causes_one_event() {
     let mut story = alice_leads();
     let grant = story.grants(100, proclaim(ALICE, "job", "\"http://a/\""));
     assert_eq!((grant.metadata.as_json(), grant.expires_in_ms), ("\"http://a/\"", 599_900));
@@ -37,7 +37,7 @@ fn a_leader_proclaims_a_new_value_and_watchers_are_told_once() {
 }
 
 #[test]
-fn a_campaign_may_be_repeated_with_the_value_it_asked_for_or_the_one_in_force() {
+fn a_campaign_may_be_repeated_with_its_first_or_current_value() {
     let mut story = Story::default();
     story.grants(0, campaign(ALICE).metadata("1"));
     story.grants(1, proclaim(ALICE, "job", "2"));
@@ -73,7 +73,7 @@ fn only_the_token_that_leads_proclaims_and_hands_over() {
 }
 
 #[test]
-fn a_hand_over_goes_past_those_who_wait_in_front_and_they_keep_their_places() {
+fn a_hand_over_skips_earlier_waiters_and_keeps_their_places() {
     let mut story = alice_leads();
     let alice = story.lock("job").holders[0].fence;
     assert_eq!(story.releases(500, hand_over(ALICE, "job", "carol")), Some(alice));
@@ -94,7 +94,7 @@ fn the_first_of_several_attempts_of_the_named_owner_leads() {
 }
 
 #[test]
-fn a_repeated_hand_over_is_the_same_success_and_the_old_leader_is_told_what_it_did() {
+fn a_repeated_hand_over_succeeds_and_other_calls_get_handed_over() {
     let mut story = alice_leads();
     let fence = story.releases(1, hand_over(ALICE, "job", "carol"));
     let seq = story.table.seq();
@@ -141,7 +141,7 @@ fn a_candidate_that_has_hung_up_or_whose_node_is_dead_is_none() {
 }
 
 #[test]
-fn a_lead_that_the_candidates_node_does_not_claim_goes_to_the_first_who_waits() {
+fn an_unclaimed_hand_over_goes_to_the_first_waiter() {
     let mut story = alice_leads();
     story.queues(0, campaign(DAVE));
     story.releases(100, hand_over(ALICE, "job", "carol"));

@@ -28,7 +28,7 @@ fn ended(fence: u64, cause: Cause, held_ms: u64) -> EventKind {
 }
 
 #[test]
-fn every_end_of_a_hold_is_told_with_its_cause_its_fence_and_how_long_it_was() {
+fn the_end_event_of_a_hold_has_cause_fence_and_duration() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "released"));
     story.releases(40, release(ALICE, "released"));
@@ -42,7 +42,7 @@ fn every_end_of_a_hold_is_told_with_its_cause_its_fence_and_how_long_it_was() {
 }
 
 #[test]
-fn a_wait_is_told_from_its_beginning_to_its_grant_or_its_end() {
+fn a_wait_has_events_for_its_start_and_its_grant_or_end() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(9_000));
@@ -54,7 +54,7 @@ fn a_wait_is_told_from_its_beginning_to_its_grant_or_its_end() {
 }
 
 #[test]
-fn a_hand_over_is_told_as_the_end_and_then_the_beginning() {
+fn a_hand_over_emits_the_end_before_the_grant() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(9_000));
@@ -64,7 +64,7 @@ fn a_hand_over_is_told_as_the_end_and_then_the_beginning() {
 }
 
 #[test]
-fn an_unclaimed_grant_is_told_and_the_attempt_does_not_queue_again() {
+fn an_unclaimed_grant_emits_no_second_queued_event() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(9_000));

@@ -15,7 +15,7 @@ fn restored(table: &LockTable) -> LockTable {
 }
 
 #[test]
-fn fences_go_up_by_one_over_all_locks_whatever_ends_the_holds() {
+fn fences_increase_by_one_across_all_locks() {
     let mut story = Story::default();
     let mut expected = 0;
     for round in 0..500_u64 {

@@ -48,7 +48,7 @@ fn only_the_fence_that_was_named_is_ended() {
 }
 
 #[test]
-fn a_force_that_is_repeated_does_nothing_more_and_can_be_told_from_the_first() {
+fn a_repeated_force_is_a_recognisable_duplicate() {
     let mut story = Story::default();
     let old = story.grants(0, acquire(ALICE, "db")).fence;
     story.queues(10, acquire(BOB, "db").wait_ms(9_000));
@@ -62,7 +62,7 @@ fn a_force_that_is_repeated_does_nothing_more_and_can_be_told_from_the_first() {
 }
 
 #[test]
-fn a_waiter_that_was_made_to_leave_is_told_so_and_the_others_keep_their_order() {
+fn force_leave_notifies_the_waiter_and_keeps_the_queue_order() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(10, acquire(BOB, "db").wait_ms(9_000));

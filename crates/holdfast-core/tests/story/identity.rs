@@ -20,7 +20,7 @@ fn a_cluster_keeps_the_identity_that_it_was_given_first() {
 }
 
 #[test]
-fn a_nodes_number_belongs_to_the_folder_that_registered_it_first() {
+fn a_node_id_belongs_to_the_first_data_directory_that_registers_it() {
     let mut story = Story::default();
     assert_eq!(story.leader_does(0, register(4, 11)), Ok(Answer::Done));
     assert_eq!(story.leader_does(0, register(4, 11)), Ok(Answer::Done));
@@ -32,7 +32,7 @@ fn a_nodes_number_belongs_to_the_folder_that_registered_it_first() {
 
 /// A folder is registered at a node's first start; its waiters come and go as those of any other node.
 #[test]
-fn registering_a_folder_says_nothing_about_who_is_present() {
+fn registering_a_data_directory_is_no_heartbeat() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));

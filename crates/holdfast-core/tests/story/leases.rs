@@ -102,7 +102,7 @@ fn a_contenders_own_ttl_says_nothing_about_the_holders_lease() {
 
 /// A new client does not have to wait another TTL after a dead holder's lease.
 #[test]
-fn a_dead_holders_lock_goes_to_whoever_asks_first_after_its_ttl() {
+fn a_dead_holders_lock_goes_to_the_first_acquire_after_its_ttl() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(10_000));
     assert!(matches!(story.refuses(9_999, acquire(BOB, "db")), Rejection::Held { .. }));
@@ -125,7 +125,7 @@ fn failing_tries_do_not_keep_a_dead_holders_lock_alive() {
 }
 
 #[test]
-fn what_is_left_of_a_lease_is_never_below_zero_nor_above_the_ttl() {
+fn the_remaining_lease_is_between_zero_and_the_ttl() {
     let mut story = Story::default();
     story.grants(10_000, acquire(ALICE, "db").ttl_ms(4_000));
     let db = LockName::new("db").unwrap();
@@ -193,7 +193,7 @@ fn a_release_in_the_entry_that_ends_the_lease_finds_it_over() {
 }
 
 #[test]
-fn the_leader_has_to_speak_at_the_next_deadline_and_is_idle_without_one() {
+fn the_next_tick_is_due_at_the_next_deadline() {
     let mut story = Story::default();
     assert_eq!((story.table.next_due(), story.table.is_busy()), (None, false));
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000));

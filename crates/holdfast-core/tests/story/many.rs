@@ -71,7 +71,7 @@ fn one_busy_lock_leaves_the_others_alone_and_is_named() {
 }
 
 #[test]
-fn whoever_waits_for_many_gets_all_when_the_last_is_free_and_nothing_before() {
+fn a_waiter_for_many_gets_nothing_until_the_last_lock_is_free() {
     let mut story = Story::default();
     let held = story.grants(0, acquire(BOB, "b"));
     story.grants(0, acquire(CAROL, "c"));
@@ -88,7 +88,7 @@ fn whoever_waits_for_many_gets_all_when_the_last_is_free_and_nothing_before() {
 
 /// A later attempt does not overtake, even if its share fits.
 #[test]
-fn a_free_lock_is_kept_for_whoever_waits_for_it_and_for_another() {
+fn a_free_lock_is_reserved_for_a_waiter_for_many() {
     let mut story = Story::default();
     story.grants(0, acquire(BOB, "b"));
     queued(&mut story, 0, acquire_many(ALICE, &["a", "b"]).wait_ms(WAIT_MS));
@@ -102,7 +102,7 @@ fn a_free_lock_is_kept_for_whoever_waits_for_it_and_for_another() {
 }
 
 #[test]
-fn two_who_name_the_same_locks_in_opposite_orders_come_one_after_the_other() {
+fn acquires_of_many_in_opposite_orders_take_turns() {
     let mut story = Story::default();
     granted(&mut story, 0, acquire_many(CAROL, &["a", "b"]));
     queued(&mut story, 0, acquire_many(ALICE, &["a", "b"]).wait_ms(WAIT_MS));
@@ -115,7 +115,7 @@ fn two_who_name_the_same_locks_in_opposite_orders_come_one_after_the_other() {
 
 /// A grant of several locks advances all their queues.
 #[test]
-fn readers_behind_one_who_gets_many_come_in_with_him() {
+fn readers_behind_a_shared_grant_of_many_are_granted_with_it() {
     let mut story = Story::default();
     story.grants(0, acquire(BOB, "b"));
     queued(&mut story, 0, acquire_many(ALICE, &["a", "b"]).shared().wait_ms(WAIT_MS));
@@ -125,7 +125,7 @@ fn readers_behind_one_who_gets_many_come_in_with_him() {
 }
 
 #[test]
-fn an_absent_one_keeps_nobody_out_of_a_free_lock_and_gets_all_when_it_is_back() {
+fn an_absent_waiter_for_many_reserves_nothing_until_it_is_back() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "b").ttl_ms(600_000));
     queued(&mut story, 0, acquire_many(BOB, &["a", "b"]).wait_ms(WAIT_MS));
@@ -142,7 +142,7 @@ fn an_absent_one_keeps_nobody_out_of_a_free_lock_and_gets_all_when_it_is_back() 
 }
 
 #[test]
-fn a_lock_that_was_kept_free_goes_on_when_the_last_call_at_a_living_node_is_given_up() {
+fn a_reserved_lock_is_granted_when_the_last_present_call_is_abandoned() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "b").ttl_ms(600_000));
     queued(&mut story, 0, acquire_many(BOB, &["b", "a"]).wait_ms(WAIT_MS));
@@ -214,7 +214,7 @@ fn a_repeat_gets_the_same_grants_or_the_same_places() {
 }
 
 #[test]
-fn renewal_and_release_act_on_all_of_them_or_on_those_that_are_named() {
+fn renewal_and_release_act_on_all_locks_or_the_named_ones() {
     let mut story = Story::default();
     let grant = granted(&mut story, 0, acquire_many(ALICE, &["a", "b", "c"]).ttl_ms(1_000));
     let fence = |at: usize| grant.fences[at].1;
@@ -267,7 +267,7 @@ fn each_of_them_can_be_renewed_and_released_alone() {
 }
 
 #[test]
-fn a_client_that_hangs_up_before_it_was_told_gives_all_of_them_up() {
+fn a_disconnect_before_delivery_abandons_all_locks() {
     let mut story = Story::default();
     granted(&mut story, 0, acquire_many(ALICE, &["a", "b"]));
     let call = story.last_call_of(&acquire(ALICE, "a"));
@@ -281,7 +281,7 @@ fn a_client_that_hangs_up_before_it_was_told_gives_all_of_them_up() {
 }
 
 #[test]
-fn grants_that_nobody_claims_are_all_taken_back_and_keep_their_places() {
+fn unclaimed_grants_of_many_are_taken_back_and_keep_their_places() {
     let mut story = Story::default();
     granted(&mut story, 0, acquire_many(ALICE, &["a", "b"]).ttl_ms(600_000));
     queued(&mut story, 0, acquire_many(BOB, &["b", "a"]).wait_ms(WAIT_MS));
@@ -312,7 +312,7 @@ fn a_grant_of_which_one_lock_was_renewed_is_not_taken_back() {
 
 /// A forced end does not prove that the client knows of its grant.
 #[test]
-fn a_grant_of_which_one_lock_was_forced_is_taken_back_and_the_attempt_is_over() {
+fn an_unclaimed_grant_of_many_with_a_forced_lock_ends_the_attempt() {
     for (forced, other) in [("a", "b"), ("b", "a")] {
         let mut story = Story::default();
         granted(&mut story, 0, acquire_many(ALICE, &["a", "b"]));
@@ -332,7 +332,7 @@ fn a_grant_of_which_one_lock_was_forced_is_taken_back_and_the_attempt_is_over() 
 }
 
 #[test]
-fn a_grant_that_was_claimed_is_not_taken_back_when_one_of_its_locks_is_forced() {
+fn a_claimed_grant_of_many_survives_a_force_of_one_lock() {
     let mut story = Story::default();
     granted(&mut story, 0, acquire_many(ALICE, &["a", "b"]));
     queued(&mut story, 0, acquire_many(BOB, &["a", "b"]).wait_ms(WAIT_MS));

@@ -88,7 +88,7 @@ fn pages_follow_one_another_without_gap_or_overlap() {
 }
 
 #[test]
-fn a_page_begins_after_the_given_name_even_if_that_is_no_lock_or_lies_outside_the_prefix() {
+fn a_page_may_begin_after_any_name() {
     let table = six_locks();
     assert_eq!(listed(&table, "a/", Some("a/0"), 100).0, ["a/1", "a/b/c"]);
     assert_eq!(listed(&table, "a/", Some("Z"), 100).0, ["a/", "a/1", "a/b/c"]);
@@ -97,7 +97,7 @@ fn a_page_begins_after_the_given_name_even_if_that_is_no_lock_or_lies_outside_th
 }
 
 #[test]
-fn a_lock_that_nobody_wants_is_listed_no_more_and_reads_as_free() {
+fn an_unused_lock_is_not_listed_and_reads_as_free() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000));
     story.tick(1_000);
@@ -134,7 +134,7 @@ fn at_most_a_hundred_waiters_are_listed_and_all_are_counted() {
 }
 
 #[test]
-fn a_view_shows_what_everybody_may_see() {
+fn a_view_shows_the_public_fields() {
     let mut story = Story::default();
     story.grants(1_000, acquire(ALICE, "db").ttl_ms(10_000).metadata(r#"{"job":7}"#));
     story.queues(2_000, acquire(BOB, "db").wait_ms(9_000));
@@ -149,7 +149,7 @@ fn a_view_shows_what_everybody_may_see() {
 }
 
 #[test]
-fn what_is_out_of_range_is_refused_with_the_limits_in_the_unit_of_the_request() {
+fn a_value_out_of_range_is_refused_with_its_limits_and_unit() {
     let ttl = Ttl::from_ms(0).unwrap_err().to_string();
     assert_eq!(ttl, "must be between 100 and 86400000 milliseconds, got 0");
     assert_eq!(

@@ -20,7 +20,7 @@ fn done_by(story: &mut Story, at_ms: u64, rejection: Rejection) -> (String, u64,
 }
 
 #[test]
-fn a_completed_run_is_told_to_whoever_asks_within_its_period_and_not_after() {
+fn a_completed_run_is_reported_only_within_its_period() {
     let mut story = Story::default();
     let fence = story.grants(1_000, run(ALICE)).fence;
     let done = Answer::ReleasedWithOptions { fence, effective_in_ms: 0, is_done: true };
@@ -49,7 +49,7 @@ fn any_other_ending_completes_nothing() {
 }
 
 #[test]
-fn whoever_waits_to_make_the_run_is_told_at_once_that_it_is_done() {
+fn waiters_with_once_get_already_done_at_the_release() {
     let mut story = Story::default();
     story.grants(0, run(ALICE));
     story.queues(0, run(BOB).wait_ms(600_000));
@@ -77,7 +77,7 @@ fn a_failed_run_leaves_the_next_one_its_turn() {
 }
 
 #[test]
-fn a_run_that_took_longer_than_its_period_keeps_nobody_from_the_next() {
+fn a_run_longer_than_its_period_does_not_block_the_next() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "nightly").once_ms(1_000));
     let answer = story.does(1_000, &release(ALICE, "nightly").done());
@@ -86,7 +86,7 @@ fn a_run_that_took_longer_than_its_period_keeps_nobody_from_the_next() {
 }
 
 #[test]
-fn with_a_least_hold_it_is_done_from_the_release_on() {
+fn with_a_minimum_hold_a_run_is_done_at_the_release() {
     let mut story = Story::default();
     let fence = story.grants(0, run(ALICE).min_hold_ms(60_000)).fence;
     story.queues(0, run(BOB).wait_ms(600_000));
@@ -101,7 +101,7 @@ fn with_a_least_hold_it_is_done_from_the_release_on() {
 
 /// The first release decides. A duplicate may arrive later without `done`.
 #[test]
-fn a_second_release_changes_nothing_of_what_the_first_one_said() {
+fn a_second_release_does_not_change_whether_the_run_is_done() {
     let mut story = Story::default();
     story.grants(0, run(ALICE).min_hold_ms(60_000));
     story.does(5_000, &release(ALICE, "nightly")).unwrap();
@@ -127,7 +127,7 @@ fn a_grant_that_is_taken_back_after_the_run_was_made_waits_for_nothing() {
 }
 
 #[test]
-fn a_lock_that_only_remembers_a_run_is_free_and_forgotten_once_its_period_is_over() {
+fn a_lock_with_only_a_period_is_free_and_then_forgotten() {
     let mut story = Story::default();
     story.grants(0, run(ALICE).permits(1, 3));
     story.does(10, &release(ALICE, "nightly").done()).unwrap();

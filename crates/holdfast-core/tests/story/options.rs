@@ -10,7 +10,7 @@ fn later(fence: Fence, effective_in_ms: u64) -> Answer {
 }
 
 #[test]
-fn after_a_lost_holder_nobody_is_granted_the_lock_until_the_delay_is_over() {
+fn a_lost_holders_delay_blocks_all_grants() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000).delay_ms(3_000));
     story.queues(500, acquire(BOB, "db").wait_ms(60_000));
@@ -23,7 +23,7 @@ fn after_a_lost_holder_nobody_is_granted_the_lock_until_the_delay_is_over() {
 }
 
 #[test]
-fn whoever_does_not_wait_is_told_of_the_delay() {
+fn a_try_during_a_delay_reports_the_delay() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000).delay_ms(3_000));
     story.tick(1_000);
@@ -38,7 +38,7 @@ fn whoever_does_not_wait_is_told_of_the_delay() {
 }
 
 #[test]
-fn whoever_stops_waiting_in_a_delay_is_told_of_it_and_leaves_the_queue() {
+fn a_waiter_that_stops_during_a_delay_gets_the_delay_and_leaves() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000).delay_ms(3_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
@@ -49,7 +49,7 @@ fn whoever_stops_waiting_in_a_delay_is_told_of_it_and_leaves_the_queue() {
 }
 
 #[test]
-fn what_its_holder_gives_back_is_free_at_once() {
+fn a_release_starts_no_delay() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").delay_ms(300_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000).delay_ms(300_000));
@@ -70,7 +70,7 @@ fn without_a_delay_the_next_one_follows_a_lost_holder_at_once() {
 }
 
 #[test]
-fn a_delay_keeps_others_out_beside_those_who_share_and_the_longest_counts() {
+fn a_delay_blocks_new_readers_and_the_longest_counts() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").shared().ttl_ms(1_000).delay_ms(5_000));
     story.grants(0, acquire(BOB, "db").shared().ttl_ms(2_000).delay_ms(1_000));
@@ -85,7 +85,7 @@ fn a_delay_keeps_others_out_beside_those_who_share_and_the_longest_counts() {
 }
 
 #[test]
-fn the_end_of_a_session_by_silence_brings_the_delay_and_its_owners_end_does_not() {
+fn an_expired_session_starts_the_delay_and_an_ended_one_does_not() {
     let mut story = Story::default();
     for (lock, ends) in [("lost", false), ("ended", true)] {
         let now = story.table.now().0;
@@ -101,7 +101,7 @@ fn the_end_of_a_session_by_silence_brings_the_delay_and_its_owners_end_does_not(
 }
 
 #[test]
-fn a_limit_that_nobody_uses_does_not_outlive_its_users_in_a_delay() {
+fn an_unused_limit_is_dropped_during_a_delay() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").permits(1, 5).ttl_ms(1_000).delay_ms(3_000));
     story.tick(1_000);
@@ -112,7 +112,7 @@ fn a_limit_that_nobody_uses_does_not_outlive_its_users_in_a_delay() {
 }
 
 #[test]
-fn an_early_release_takes_effect_when_the_least_hold_is_over_whatever_the_ttl() {
+fn an_early_release_takes_effect_after_the_minimum_hold() {
     for ttl_ms in [1_000, 60_000] {
         let mut story = Story::default();
         let fence = story.grants(0, acquire(ALICE, "db").ttl_ms(ttl_ms).min_hold_ms(5_000)).fence;
@@ -130,7 +130,7 @@ fn an_early_release_takes_effect_when_the_least_hold_is_over_whatever_the_ttl() 
 }
 
 #[test]
-fn a_release_after_the_least_hold_and_an_expiry_before_it_are_as_ever() {
+fn a_minimum_hold_delays_no_late_release_and_no_expiry() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").min_hold_ms(5_000));
     story.releases(5_000, release(ALICE, "db"));
@@ -165,7 +165,7 @@ fn a_hold_that_was_given_back_early_closes_no_cycle() {
 }
 
 #[test]
-fn a_session_that_ends_does_not_shorten_the_least_hold_of_what_was_given_back() {
+fn the_end_of_a_session_does_not_shorten_a_minimum_hold() {
     let mut story = Story::default();
     let session = story.keeps(0, open_session(ALICE, 1_000)).id;
     let fence = story.grants(0, acquire(ALICE, "db").session(session).min_hold_ms(5_000)).fence;
@@ -177,7 +177,7 @@ fn a_session_that_ends_does_not_shorten_the_least_hold_of_what_was_given_back() 
 }
 
 #[test]
-fn renewals_do_not_reach_beyond_the_longest_hold_and_say_what_is_left() {
+fn renewals_do_not_pass_the_maximum_hold() {
     let mut story = Story::default();
     let grant = story.grants(0, acquire(ALICE, "db").ttl_ms(2_000).max_hold_ms(5_000));
     assert_eq!((grant.expires_in_ms, grant.max_left_ms), (2_000, Some(5_000)));
@@ -195,7 +195,7 @@ fn renewals_do_not_reach_beyond_the_longest_hold_and_say_what_is_left() {
 }
 
 #[test]
-fn the_longest_hold_cuts_the_first_lease_too_and_begins_with_the_grant() {
+fn the_maximum_hold_starts_at_the_grant_and_cuts_the_first_lease() {
     let mut story = Story::default();
     story.grants(0, acquire(BOB, "db").ttl_ms(3_000));
     story.queues(0, acquire(ALICE, "db").wait_ms(60_000).max_hold_ms(1_000));
@@ -205,7 +205,7 @@ fn the_longest_hold_cuts_the_first_lease_too_and_begins_with_the_grant() {
 }
 
 #[test]
-fn a_session_keeps_a_hold_no_longer_than_its_longest_hold() {
+fn a_session_does_not_extend_a_maximum_hold() {
     let mut story = Story::default();
     let session = story.keeps(0, open_session(ALICE, 60_000)).id;
     let grant = story.grants(0, acquire(ALICE, "db").session(session).max_hold_ms(5_000).delay_ms(1_000));

@@ -53,7 +53,7 @@ fn a_waiter_of_a_living_node_waits_as_long_as_it_likes() {
 }
 
 #[test]
-fn an_absent_waiter_keeps_its_place_for_a_client_that_comes_back_through_another_node() {
+fn an_absent_waiter_can_resume_its_place_at_another_node() {
     let mut story = bob_and_carol_wait();
     story.kill(2);
     story.tick(10_000);
@@ -270,7 +270,7 @@ fn bob_does_not_claim() -> (Story, Fence) {
 }
 
 #[test]
-fn a_grant_that_nobody_claims_goes_to_the_next_who_is_present() {
+fn an_unclaimed_grant_goes_to_the_next_present_waiter() {
     let (mut story, fence) = bob_does_not_claim();
     story.kill(2);
     assert_eq!(story.leader_does(1_300, unclaim("db", fence)), Ok(Answer::Done));
@@ -280,7 +280,7 @@ fn a_grant_that_nobody_claims_goes_to_the_next_who_is_present() {
 }
 
 #[test]
-fn an_attempt_that_did_not_claim_is_back_at_its_place_with_what_was_left_of_its_wait() {
+fn an_unclaimed_attempt_resumes_its_place_and_its_wait() {
     let (mut story, fence) = bob_does_not_claim();
     story.kill(2);
     story.leader_does(1_300, unclaim("db", fence)).unwrap();
@@ -320,7 +320,7 @@ fn an_unclaimed_grant_of_a_wait_that_is_over_leaves_nothing_behind() {
 
 /// A retry delivers the grant after the leader has proposed the unclaim, so the hold stays.
 #[test]
-fn a_grant_that_a_repeated_call_was_told_of_is_not_taken_back() {
+fn a_grant_delivered_by_a_repeated_call_is_not_taken_back() {
     let (mut story, fence) = bob_does_not_claim();
     assert_eq!(story.grants(1_200, acquire(BOB, "db").wait_ms(60_000).through(1)).fence, fence);
     assert_eq!(story.leader_does(1_300, unclaim("db", fence)), Err(Rejection::NotHolder));
@@ -328,7 +328,7 @@ fn a_grant_that_a_repeated_call_was_told_of_is_not_taken_back() {
 }
 
 #[test]
-fn a_grant_that_a_renewal_was_told_of_is_not_taken_back() {
+fn a_grant_delivered_by_a_renewal_is_not_taken_back() {
     let (mut story, fence) = bob_does_not_claim();
     story.renews(1_200, renew(BOB, "db"));
     assert_eq!(story.leader_does(1_300, unclaim("db", fence)), Err(Rejection::NotHolder));
@@ -364,7 +364,7 @@ fn a_grant_that_was_given_at_once_is_never_taken_back() {
 }
 
 #[test]
-fn a_grant_that_a_nodes_former_start_did_not_claim_says_nothing_of_its_present_one() {
+fn an_unclaimed_grant_of_an_earlier_boot_does_not_make_the_node_absent() {
     let (mut story, fence) = bob_does_not_claim();
     story.restart(2);
     story.queues(1_100, acquire(DAVE, "db").wait_ms(60_000).through(2));
@@ -375,7 +375,7 @@ fn a_grant_that_a_nodes_former_start_did_not_claim_says_nothing_of_its_present_o
 
 /// Its remaining calls are at a dead node.
 #[test]
-fn one_who_is_there_no_more_when_one_of_its_calls_is_given_up_keeps_nobody_out() {
+fn a_waiter_with_only_absent_calls_left_blocks_no_grant() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").permits(3, 5).ttl_ms(600_000));
     story.queues(0, acquire(BOB, "db").permits(4, 5).wait_ms(60_000));

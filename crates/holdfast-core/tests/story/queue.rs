@@ -16,7 +16,7 @@ fn release_of_waiter(n: u64) -> Action {
 }
 
 #[test]
-fn those_who_wait_are_let_in_one_at_a_time_each_for_its_whole_ttl() {
+fn waiters_are_granted_one_at_a_time_with_their_whole_ttl() {
     let mut story = Story::default();
     let outcomes = story.do_together(0, &[0, 1, 2, 3].map(|n| waiter(n).ttl_ms(5_000)));
     assert!(matches!(outcomes[0], Ok(Answer::Granted(_))));
@@ -61,7 +61,7 @@ fn a_thousand_attempts_of_one_owner_exclude_each_other() {
 }
 
 #[test]
-fn grants_follow_the_order_of_the_log_over_all_nodes_however_often_calls_are_repeated() {
+fn grants_follow_the_log_order_despite_repeated_calls() {
     let mut story = Story::default();
     story.grants(0, acquire(DAVE, "db"));
     for n in 0..25 {
@@ -105,7 +105,7 @@ fn a_waiter_is_granted_at_once_however_the_hold_before_it_ends() {
 }
 
 #[test]
-fn those_who_gave_up_never_hold_the_lock_and_hold_nobody_up() {
+fn waiters_that_gave_up_get_no_grant_and_block_none() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(60_000));
     story.queues(0, acquire(BOB, "db").wait_ms(1_000));
@@ -121,7 +121,7 @@ fn those_who_gave_up_never_hold_the_lock_and_hold_nobody_up() {
 }
 
 #[test]
-fn a_try_that_does_not_wait_is_told_who_is_in_the_way_and_takes_no_place() {
+fn a_try_names_the_holder_and_does_not_queue() {
     let mut story = Story::default();
     let fence = story.grants(0, acquire(ALICE, "db").ttl_ms(10_000)).fence;
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
@@ -136,7 +136,7 @@ fn a_try_that_does_not_wait_is_told_who_is_in_the_way_and_takes_no_place() {
 }
 
 #[test]
-fn a_wait_lasts_as_long_as_was_asked_for_however_often_the_lock_changes_hands() {
+fn a_wait_lasts_its_full_time_across_grants_to_others() {
     let mut story = Story::default();
     story.grants(0, waiter(0));
     for n in 1..200 {
@@ -152,7 +152,7 @@ fn a_wait_lasts_as_long_as_was_asked_for_however_often_the_lock_changes_hands() 
 }
 
 #[test]
-fn ten_minutes_of_waiting_cost_nobody_the_place() {
+fn a_waiter_keeps_its_place_for_ten_minutes() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(600_000));
     story.queues(0, acquire(BOB, "db").wait_ms(600_000));
@@ -205,7 +205,7 @@ fn a_release_takes_an_attempt_out_of_the_queue_and_the_others_move_up() {
 }
 
 #[test]
-fn a_newcomer_in_the_same_entry_as_the_release_does_not_overtake_those_who_wait() {
+fn an_acquire_in_the_entry_of_a_release_does_not_overtake_waiters() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(10_000));
@@ -250,7 +250,7 @@ fn a_place_gives_no_right_to_renew() {
 }
 
 #[test]
-fn a_full_queue_refuses_newcomers_and_knows_those_who_wait() {
+fn a_full_queue_refuses_new_attempts_and_accepts_repeats() {
     let mut story = Story::default();
     story.grants(0, acquire(DAVE, "db"));
     let all: Vec<_> = (0..QUEUE_LEN_MAX as u64).map(waiter).collect();

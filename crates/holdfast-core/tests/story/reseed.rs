@@ -45,7 +45,7 @@ impl Reseeded {
 }
 
 #[test]
-fn fences_jump_once_at_the_restore_and_once_more_for_the_time_that_has_passed() {
+fn fences_jump_at_the_restore_and_again_for_the_elapsed_time() {
     let mut story = Story::default();
     let before = story.grants(0, acquire(ALICE, "db")).fence.0;
     let first_after = |unix_ms: u64| {
@@ -85,7 +85,7 @@ fn first_fence_of_a_successor(table: &LockTable, unix_ms: u64) -> (LockTable, u6
 }
 
 #[test]
-fn whichever_cluster_begins_later_has_the_higher_fences_whatever_it_was_made_of() {
+fn the_cluster_that_starts_later_has_the_higher_fences() {
     let born = LockTable::bootstrap(ClusterId(1), [(1, StorageId(1))], TODAY_MS);
     // The same state is reseeded twice by one node, then by another.
     let (once, first) = first_fence_of_a_successor(&born, TODAY_MS + 10_000);
@@ -128,7 +128,7 @@ fn a_cluster_without_fences_for_a_jump_is_not_made() {
 }
 
 #[test]
-fn holders_and_sessions_have_their_tokens_and_their_whole_ttl_from_when_time_runs_again() {
+fn restored_holds_and_sessions_keep_tokens_and_restart_their_ttl() {
     let mut story = Story::default();
     let fence = story.grants(0, acquire(ALICE, "db").ttl_ms(5_000)).fence;
     let session = story.keeps(0, open_session(BOB, 5_000)).id;
@@ -145,7 +145,7 @@ fn holders_and_sessions_have_their_tokens_and_their_whole_ttl_from_when_time_run
 }
 
 #[test]
-fn a_place_in_the_queue_is_kept_and_nobody_waits_for_who_is_not_back() {
+fn restored_waiters_keep_their_places_and_are_absent() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(60_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
@@ -180,7 +180,7 @@ fn holds_are_ended_by_force_where_that_is_asked_for() {
 }
 
 #[test]
-fn a_hold_whose_fence_may_have_been_given_to_somebody_else_gets_a_new_one() {
+fn a_hold_with_an_uncommitted_fence_gets_a_new_one() {
     let mut story = Story::default();
     let known = story.grants(0, acquire(ALICE, "known")).fence;
     let unknown = story.grants(0, acquire(BOB, "unknown")).fence;
@@ -192,7 +192,7 @@ fn a_hold_whose_fence_may_have_been_given_to_somebody_else_gets_a_new_one() {
 }
 
 #[test]
-fn whoever_watches_is_told_that_something_is_missing_and_no_number_means_two_things() {
+fn watchers_see_a_gap_and_no_event_number_is_reused() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     let (seq, kept) = (story.table.seq(), story.table.event_history());

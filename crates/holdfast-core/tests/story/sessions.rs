@@ -38,7 +38,7 @@ fn one_renewal_keeps_everything_that_the_session_holds_and_waits_for() {
 }
 
 #[test]
-fn a_session_that_is_over_frees_all_that_it_holds_and_ends_all_its_waits_at_one_moment() {
+fn an_expired_session_ends_all_its_holds_and_waits_at_once() {
     let (mut story, id) = alice_keeps_three();
     story.queues(0, acquire(CAROL, "a").wait_ms(60_000));
     let event_log = story.tick(1_000);
@@ -51,7 +51,7 @@ fn a_session_that_is_over_frees_all_that_it_holds_and_ends_all_its_waits_at_one_
 }
 
 #[test]
-fn ending_a_session_frees_everything_in_one_entry_and_says_how_much_however_often() {
+fn ending_a_session_is_atomic_and_idempotent() {
     let (mut story, id) = alice_keeps_three();
     story.queues(0, acquire(CAROL, "b").wait_ms(60_000));
     for at_ms in [500, 501, 40_000] {
@@ -66,7 +66,7 @@ fn ending_a_session_frees_everything_in_one_entry_and_says_how_much_however_ofte
 }
 
 #[test]
-fn nobody_waits_for_what_his_own_ended_session_has_freed() {
+fn an_ending_session_is_not_granted_the_locks_that_it_frees() {
     let mut story = Story::default();
     let id = story.keeps(0, open_session(ALICE, 1_000)).id;
     story.grants(0, acquire(ALICE, "db").session(id));
@@ -79,7 +79,7 @@ fn nobody_waits_for_what_his_own_ended_session_has_freed() {
 
 /// After a gap in the log, a lease and two sessions expire in one entry.
 #[test]
-fn a_waiter_whose_session_is_over_is_not_granted_what_was_free_before() {
+fn a_waiter_of_an_expired_session_gets_no_grant() {
     let mut story = Story::default();
     let (alice, carol) =
         (story.keeps(0, open_session(ALICE, 1_000)).id, story.keeps(0, open_session(CAROL, 900)).id);
@@ -118,7 +118,7 @@ fn the_same_token_finds_the_same_session_and_sets_its_time_again() {
 }
 
 #[test]
-fn a_session_that_is_over_is_never_revived_and_known_for_as_long_as_an_attempt_is() {
+fn an_expired_session_is_never_revived_and_leaves_a_tombstone() {
     let (mut story, id) = alice_keeps_three();
     let until = 1_000 + TOMBSTONE_TTL_MS;
     for at_ms in [1_000, until - 1] {
@@ -216,7 +216,7 @@ fn a_waiter_of_a_session_gets_the_lock_for_as_long_as_the_session_lives() {
 }
 
 #[test]
-fn a_grant_in_a_session_that_nobody_claims_goes_back_to_its_place_in_the_session() {
+fn an_unclaimed_grant_in_a_session_resumes_its_wait() {
     let (mut story, id) = alice_keeps_three();
     story.releases(100, release(BOB, "busy"));
     let fence = story.lock("busy").holders[0].fence;
@@ -228,7 +228,7 @@ fn a_grant_in_a_session_that_nobody_claims_goes_back_to_its_place_in_the_session
 }
 
 #[test]
-fn a_session_that_is_over_takes_along_a_grant_that_nobody_has_claimed_yet() {
+fn an_expired_session_ends_its_unclaimed_grant() {
     let ends: [fn(&mut Story, SessionId); 2] = [
         |story, _| drop(story.tick(1_000)),
         |story, id| drop(story.leader_does(1_000, end_session(ALICE, id))),

@@ -30,7 +30,7 @@ fn jobs(count: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_lead_that_is_handed_to_a_candidate_of_a_session_lives_as_long_as_the_session() {
+fn a_hand_over_to_a_session_lasts_as_long_as_the_session() {
     let (mut story, id) = bob_campaigns_in_a_session();
     story.releases(400, hand_over(ALICE, "job", "bob"));
     assert_eq!(story.kept_by(id), (jobs(1), jobs(0)));
@@ -61,7 +61,7 @@ fn a_lead_that_a_session_kept_has_left_it_once_it_is_handed_over() {
 }
 
 #[test]
-fn a_session_that_ends_takes_along_a_lead_that_was_handed_to_it_and_that_nobody_has_claimed() {
+fn an_ended_session_ends_its_unclaimed_hand_over() {
     let (mut story, id) = bob_campaigns_in_a_session();
     story.kill(2);
     let alice = story.releases(100, hand_over(ALICE, "job", "bob"));
@@ -74,7 +74,7 @@ fn a_session_that_ends_takes_along_a_lead_that_was_handed_to_it_and_that_nobody_
 }
 
 #[test]
-fn a_lead_that_was_handed_to_a_session_and_that_nobody_claims_goes_back_to_its_place_in_the_session() {
+fn an_unclaimed_hand_over_to_a_session_resumes_its_wait() {
     let (mut story, id) = bob_campaigns_in_a_session();
     story.kill(2);
     story.releases(100, hand_over(ALICE, "job", "bob"));
@@ -86,7 +86,7 @@ fn a_lead_that_was_handed_to_a_session_and_that_nobody_claims_goes_back_to_its_p
 
 /// After a gap in the log, the session expires in the entry of the hand-over.
 #[test]
-fn nobody_hands_over_to_a_candidate_whose_session_is_over() {
+fn a_hand_over_to_an_expired_session_is_refused() {
     let (mut story, _) = bob_campaigns_in_a_session();
     story.leap(1_000);
     assert_eq!(story.refuses(1_000, hand_over(ALICE, "job", "bob")), Rejection::NoSuchCandidate);
@@ -109,7 +109,7 @@ fn a_leader_in_a_session_proclaims_and_its_session_goes_on_as_before() {
 }
 
 #[test]
-fn the_end_of_a_session_lets_one_in_who_waits_for_all_that_it_held() {
+fn the_end_of_a_session_grants_a_waiter_for_all_its_locks() {
     let mut story = Story::default();
     let id = story.keeps(0, open_session(ALICE, 1_000)).id;
     story.grants(0, acquire(ALICE, "plain").session(id));
@@ -124,7 +124,7 @@ fn the_end_of_a_session_lets_one_in_who_waits_for_all_that_it_held() {
 }
 
 #[test]
-fn the_end_of_a_session_lets_one_in_who_waits_for_many_behind_it() {
+fn the_end_of_a_session_grants_a_waiter_for_many_behind_it() {
     let mut story = Story::default();
     let id = story.keeps(0, open_session(ALICE, 1_000)).id;
     story.grants(0, acquire(DAVE, "a").shared());
@@ -137,7 +137,7 @@ fn the_end_of_a_session_lets_one_in_who_waits_for_many_behind_it() {
 }
 
 #[test]
-fn who_waits_for_many_behind_two_sessions_is_let_in_by_the_end_of_the_last() {
+fn a_waiter_for_many_behind_two_sessions_waits_for_both() {
     let mut story = Story::default();
     let alice = story.keeps(0, open_session(ALICE, 1_000)).id;
     let carol = story.keeps(0, open_session(CAROL, 2_000)).id;

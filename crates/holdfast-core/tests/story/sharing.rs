@@ -21,7 +21,7 @@ fn readers_hold_a_lock_together_each_with_a_fence_and_a_lease_of_its_own() {
 }
 
 #[test]
-fn a_waiting_writer_keeps_later_readers_out_and_they_come_in_together_after_it() {
+fn a_waiting_writer_blocks_later_readers_until_its_release() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").shared());
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
@@ -90,7 +90,7 @@ fn a_large_request_is_served_in_its_turn_and_small_ones_wait_behind_it() {
 }
 
 #[test]
-fn everybody_has_to_name_the_same_limit_while_the_lock_is_in_use() {
+fn a_lock_in_use_refuses_another_limit() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "pool").permits(1, 3));
     let conflict = Rejection::LimitConflict { limit: Some(3) };
@@ -104,7 +104,7 @@ fn everybody_has_to_name_the_same_limit_while_the_lock_is_in_use() {
 }
 
 #[test]
-fn the_share_belongs_to_what_stays_the_same_under_a_token() {
+fn a_repeated_acquire_with_another_share_is_a_token_conflict() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").shared());
     assert_eq!(story.refuses(1, acquire(ALICE, "db")), Rejection::TokenConflict);
@@ -115,7 +115,7 @@ fn the_share_belongs_to_what_stays_the_same_under_a_token() {
 }
 
 #[test]
-fn a_limit_that_is_raised_lets_those_in_who_wait() {
+fn a_raised_limit_admits_waiters() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "pool").permits(2, 2));
     story.queues(0, acquire(BOB, "pool").permits(1, 2).wait_ms(60_000));
@@ -128,7 +128,7 @@ fn a_limit_that_is_raised_lets_those_in_who_wait() {
 }
 
 #[test]
-fn a_limit_that_is_lowered_takes_nothing_from_holders_and_ends_waits_for_more_than_there_is() {
+fn a_lowered_limit_keeps_holds_and_ends_waits_that_exceed_it() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "pool").permits(3, 3));
     story.queues(0, acquire(BOB, "pool").permits(3, 3).wait_ms(60_000));
@@ -149,7 +149,7 @@ fn a_lock_that_counts_no_permits_has_no_limit_to_change() {
 }
 
 #[test]
-fn a_grant_of_permits_that_nobody_claims_is_taken_back_and_keeps_its_place() {
+fn an_unclaimed_grant_of_permits_is_taken_back_and_keeps_its_place() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "pool").permits(2, 2).ttl_ms(600_000));
     story.queues(0, acquire(BOB, "pool").permits(2, 2).wait_ms(60_000));

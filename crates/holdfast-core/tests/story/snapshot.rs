@@ -133,7 +133,7 @@ fn a_stream_with_something_behind_its_end_is_refused() {
 }
 
 #[test]
-fn a_stream_of_a_later_version_is_refused_as_such_whatever_its_header_looks_like() {
+fn a_snapshot_of_a_later_version_is_refused_by_its_version() {
     let later = [4_u8, 0, 0, 0, 0, 2, 0xff, 0xff];
     assert_eq!(
         read_as(only(1), [&later[..]]).unwrap_err(),
@@ -149,7 +149,7 @@ fn a_stream_that_does_not_begin_with_its_header_is_refused() {
 }
 
 #[test]
-fn a_snapshot_keeps_the_version_of_the_cluster_and_is_read_by_those_who_speak_it_only() {
+fn a_snapshot_keeps_its_cluster_version_and_needs_support_for_it() {
     let mut story = rich();
     let before = story.table.digest();
     story.leader_does(3_200, Op::RaiseVersion { to: ClusterVersion(2) }).unwrap();

@@ -38,7 +38,7 @@ fn a_repeated_acquire_finds_the_same_place_and_later_the_grant() {
 }
 
 #[test]
-fn an_acquire_after_the_hold_has_ended_is_told_how_it_ended() {
+fn an_acquire_after_the_hold_has_ended_reports_the_cause() {
     type End = fn(&mut Story);
     let ends: [(End, Rejection); 3] = [
         (|story| assert!(!story.tick(1_000).is_empty()), Rejection::LeaseExpired),
@@ -152,7 +152,7 @@ fn another_wait_is_no_conflict() {
 }
 
 #[test]
-fn a_token_of_an_ended_attempt_is_told_its_end_whatever_else_is_asked_for() {
+fn an_ended_token_reports_its_end_before_any_conflict() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.releases(1, release(ALICE, "db"));
@@ -170,7 +170,7 @@ fn the_same_token_on_another_lock_is_another_attempt() {
 }
 
 #[test]
-fn releasing_again_is_a_success_that_touches_nobody() {
+fn a_repeated_release_succeeds_and_changes_nothing() {
     let mut story = Story::default();
     let fence = story.grants(0, acquire(ALICE, "db")).fence;
     assert_eq!(story.releases(1, release(ALICE, "db")), Some(fence));
@@ -183,7 +183,7 @@ fn releasing_again_is_a_success_that_touches_nobody() {
 
 /// Only the token ends a hold. Knowing its owner or its fence is not enough.
 #[test]
-fn nobody_else_can_release_renew_or_give_up_a_hold() {
+fn another_token_cannot_release_renew_or_abandon_a_hold() {
     let mut story = Story::default();
     story.grants(0, acquire(BOB, "db").token("an old one"));
     story.releases(0, release(BOB, "db").token("an old one"));

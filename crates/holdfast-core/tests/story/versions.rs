@@ -15,7 +15,7 @@ fn a_cluster_is_born_at_the_first_version() {
 }
 
 #[test]
-fn the_version_rises_and_never_goes_back() {
+fn the_cluster_version_never_goes_back() {
     let mut story = Story::default();
     for (to, version) in [(1, 1), (2, 2), (2, 2), (1, 2), (0, 2), (4, 4), (3, 4)] {
         assert_eq!(story.leader_does(0, raise(to)), Ok(Answer::Done));
@@ -24,7 +24,7 @@ fn the_version_rises_and_never_goes_back() {
 }
 
 #[test]
-fn nobody_who_holds_or_waits_notices_that_the_version_rises() {
+fn an_upgrade_keeps_holds_and_waits() {
     let mut story = Story::default();
     let fence = story.grants(0, acquire(ALICE, "db")).fence;
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
@@ -36,7 +36,7 @@ fn nobody_who_holds_or_waits_notices_that_the_version_rises() {
 }
 
 #[test]
-fn from_version_2_on_renewals_of_a_session_report_its_forced_holds_for_a_while() {
+fn a_session_renewal_reports_recent_forced_holds_from_version_2_on() {
     let mut story = Story::default();
     let session = story.keeps(0, open_session(ALICE, 60_000));
     let [a, b, _] =

@@ -21,7 +21,7 @@ fn busy(story: &mut Story, rounds: usize) {
 }
 
 #[test]
-fn whoever_comes_late_gets_all_that_he_has_missed() {
+fn a_late_watcher_gets_all_missed_events() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     let seen = story.table.seq();
@@ -35,7 +35,7 @@ fn whoever_comes_late_gets_all_that_he_has_missed() {
 }
 
 #[test]
-fn a_gap_that_is_too_old_is_told_and_never_left_out_silently() {
+fn a_gap_in_the_events_is_reported() {
     let mut story = Story::default();
     busy(&mut story, EVENTS_KEPT / 100 + 2);
     let history = story.table.event_history();
@@ -86,7 +86,7 @@ fn the_highest_fence_of_a_lock_is_known_when_it_is_free_again() {
 }
 
 #[test]
-fn what_the_clock_on_the_wall_showed_is_told_with_a_past_moment() {
+fn a_past_moment_has_its_wall_clock_time() {
     let mut story = Story::default();
     story.leader_does(1_000, Op::RecordWallClock { unix_ms: 1_700_000_000_000 }).unwrap();
     story.tick(5_000);

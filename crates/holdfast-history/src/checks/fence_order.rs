@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_whose_fences_do_not_rise_are_found() {
+    fn readers_with_decreasing_fences_are_found() {
         let mut story = Story::default();
         story.reader("a", 1..5, 1_000).granted(7);
         story.reader("b", 10..15, 1_000).granted(6);

@@ -35,7 +35,7 @@ pub(super) fn check(lock: &Lock<'_>, history: &History, clock: Clock) -> Vec<Vio
         }
         if let Some(min_ms) = options.min_hold_ms.filter(|_| !attempt.may_be_forced()) {
             let min_ms = min_ms.min(attempt.ttl_min_ms).min(options.max_hold_ms.unwrap_or(u64::MAX));
-            violations.extend(granted_before(clock.lease_end_min(hold.asked, min_ms), "least hold"));
+            violations.extend(granted_before(clock.lease_end_min(hold.asked, min_ms), "minimum hold"));
         }
         if let Some(max_ms) = options.max_hold_ms {
             violations.extend(lease_beyond(max_ms, hold, attempt, &times, clock));
@@ -59,7 +59,7 @@ fn lease_beyond(
         call.granted().is_some_and(|(_, ttl_ms)| clock.lease_end_min(held, ttl_ms) > clock.at_most(max_ms))
     };
     let call = attempt.calls.iter().copied().find(is_beyond)?;
-    let what = format!("fence {} has a lease beyond its longest hold of {max_ms} ms", hold.fence);
+    let what = format!("fence {} has a lease beyond its maximum hold of {max_ms} ms", hold.fence);
     Some(Violation::new(Check::HoldOptions, what, &[hold.known_by, call]))
 }
 
@@ -99,20 +99,20 @@ mod tests {
     }
 
     #[test]
-    fn a_read_between_the_end_of_a_lease_and_its_commit_does_not_prolong_the_delay() {
+    fn a_read_before_an_expiry_commits_does_not_prolong_the_delay() {
         let mut story = held_with("delay_ms", 500);
         story.reads(1_050..1_051).sees(&[("a", 1)], &[]);
         granted_at(story, 1_500).assert_clean();
     }
 
     #[test]
-    fn a_least_hold_outlasts_a_release_but_no_forced_end_or_expiry() {
+    fn a_minimum_hold_outlasts_a_release_but_no_force_or_expiry() {
         let [early, late, mut forced] = [(); 3].map(|()| {
             let mut story = held_with("min_hold_ms", 500);
             story.releases("a", 100..105).unknown();
             story
         });
-        granted_at(early, 400).assert_found(Check::HoldOptions, "least hold");
+        granted_at(early, 400).assert_found(Check::HoldOptions, "minimum hold");
         granted_at(late, 500).assert_clean();
         forced.forces(200..205, 1).forced(1);
         granted_at(forced, 400).assert_clean();
@@ -120,14 +120,14 @@ mod tests {
     }
 
     #[test]
-    fn no_lease_reaches_beyond_the_longest_hold() {
-        held_with("max_hold_ms", 500).assert_found(Check::HoldOptions, "longest hold");
+    fn no_lease_passes_the_maximum_hold() {
+        held_with("max_hold_ms", 500).assert_found(Check::HoldOptions, "maximum hold");
         let mut story = held_with("max_hold_ms", 2_000);
         story.renews("a", 900..905).granted(1);
         story.assert_clean();
         for at in [1_800, 2_700, 3_600] {
             story.renews("a", at..at + 5).granted(1);
         }
-        story.assert_found(Check::HoldOptions, "longest hold");
+        story.assert_found(Check::HoldOptions, "maximum hold");
     }
 }

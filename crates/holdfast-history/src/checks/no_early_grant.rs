@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_that_nobody_knows_of_may_have_made_room() {
+    fn a_release_with_an_unknown_outcome_may_have_made_room() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.releases("a", 50..60).unknown();

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_late_is_allowed_and_a_change_of_leaders_costs_its_time_and_another_second() {
+    fn an_expiry_may_be_a_second_late_and_later_after_a_failover() {
         let mut story = Story::default();
         story.healthy(0);
         story.acquires("a", 1..5, 1_000).granted(1);
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_of_which_nobody_knows_may_have_lengthened_the_lease() {
+    fn a_renewal_with_an_unknown_outcome_may_have_extended_the_lease() {
         let mut story = Story::default();
         story.healthy(0);
         story.acquires("a", 1..5, 1_000).granted(1);

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_after_the_expiry_was_told_is_found() {
+    fn a_renewal_after_a_reported_expiry_is_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 100).granted(1);
         story.renews("a", 200..210).refused("lease_expired");
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_that_succeeds_after_the_expiry_was_told_is_found() {
+    fn a_successful_release_after_a_reported_expiry_is_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 100).granted(1);
         story.renews("a", 200..210).refused("lease_expired");

@@ -79,7 +79,7 @@ mod tests {
     use crate::verdict::Check::NoStaleWaiter;
 
     #[test]
-    fn one_who_hung_up_asked_again_and_was_refused_is_found_in_the_queue() {
+    fn a_refused_retry_that_is_still_queued_is_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 5_000).granted(1);
         story.waits("b", 10..100, 1_000, 4_000).unknown();
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_asked_again_or_whose_earlier_call_may_still_come_in_may_wait() {
+    fn a_waiter_with_a_retry_or_a_pending_call_may_stay_queued() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 5_000).granted(1);
         story.waits("b", 10..110, 1_000, 100).refused("wait_timeout");

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_from_before_the_answer_may_see_nobody() {
+    fn a_read_from_before_the_answer_may_see_no_holder() {
         let mut story = Story::default();
         story.acquires("a", 0..50, 1_000).granted(1);
         story.reads(50..60).sees(&[], &[]);

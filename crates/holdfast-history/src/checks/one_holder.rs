@@ -117,7 +117,7 @@ mod tests {
     use crate::verdict::Check::OneHolder;
 
     #[test]
-    fn from_a_force_on_nobody_relies_on_that_fence_and_on_any_other_still() {
+    fn a_force_ends_the_belief_in_its_fence_only() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.forces(100..110, 1).forced(1);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_belief_ends_one_ttl_after_the_request_was_sent_not_after_it_was_answered() {
+    fn a_belief_ends_one_ttl_after_the_request_was_sent() {
         let mut story = Story::default();
         story.acquires("a", 0..600, 1_000).granted(1);
         story.acquires("b", 900..1_001, 1_000).granted(2);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_with_a_shorter_ttl_shortens_a_belief_also_if_nobody_knows_whether_it_was_done() {
+    fn a_shorter_ttl_shortens_a_belief_even_with_an_unknown_outcome() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 10_000).granted(1);
         story.renews_for("a", 100..200, 500).unknown();
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn permits_of_those_who_may_have_released_do_not_count() {
+    fn permits_that_may_have_been_released_do_not_count() {
         let mut story = Story::default();
         story.takes((2, 5), "a", 0..5, 1_000).granted(1);
         story.takes((2, 5), "b", 10..15, 1_000).granted(2);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_may_have_been_raised_makes_room_and_one_that_was_lowered_takes_nothing_away() {
+    fn a_raised_limit_makes_room_and_a_lowered_one_ends_no_hold() {
         let mut story = Story::default();
         story.takes((5, 5), "a", 0..5, 1_000).granted(1);
         story.limits(10..20, 8).unknown();
@@ -267,7 +267,7 @@ mod tests {
 
     /// The service retries internally after a lost reply, and the retry may find no limit to change.
     #[test]
-    fn a_limit_whose_change_was_refused_for_want_of_users_may_have_been_changed_before() {
+    fn a_limit_change_refused_with_no_limit_may_have_had_an_effect() {
         let story = |code| {
             let mut story = Story::default();
             story.takes((5, 5), "a", 0..5, 1_000).granted(1);

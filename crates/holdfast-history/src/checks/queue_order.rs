@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiter_that_is_passed_over_by_one_of_another_node_is_found_in_healthy_times_only() {
+    fn overtaking_across_nodes_is_found_in_healthy_times_only() {
         for (is_healthy, found) in [(true, 1), (false, 0)] {
             let mut story = Story::default();
             if is_healthy {
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiter_that_did_not_take_a_grant_may_be_passed_over_by_one_of_another_node() {
+    fn a_waiter_that_missed_its_grant_may_be_overtaken_across_nodes() {
         let mut story = Story::default();
         story.healthy(0);
         queue_of_two(&mut story);
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_comes_anew_through_the_same_node_may_find_the_lock_free() {
+    fn a_new_attempt_at_the_same_node_may_find_the_lock_free() {
         let mut story = Story::default();
         queue_of_two(&mut story);
         story.waits("b", 100..6_000, 200, 9_000).granted(3);
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_is_let_in_past_a_waiting_writer_is_found_in_healthy_times_only() {
+    fn a_reader_that_overtakes_a_writer_is_found_in_healthy_times_only() {
         for (is_healthy, found) in [(true, 1), (false, 0)] {
             let mut story = Story::default();
             if is_healthy {
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_asked_before_the_read_was_answered_may_have_come_first() {
+    fn an_acquire_concurrent_with_a_read_may_have_come_first() {
         let mut story = Story::default();
         story.healthy(0);
         story.reader("a", 1..5, 6_000).granted(1);

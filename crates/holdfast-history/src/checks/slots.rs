@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hold_from_before_the_upgrade_may_get_slots_but_not_those_of_another() {
+    fn a_hold_from_before_the_upgrade_may_get_only_free_slots() {
         for (slot, is_valid) in [(0, true), (1, false)] {
             let mut story = Story::default();
             story.takes((1, 3), "a", 0..5, 1_000).granted(1);

@@ -223,7 +223,7 @@ fn parse() -> Result<Options, String> {
 }
 
 fn number<T: std::str::FromStr>(flag: &str, text: &str) -> Result<T, String> {
-    text.parse().map_err(|_| format!("{flag} {text} is no such number"))
+    text.parse().map_err(|_| format!("{flag} needs a whole number in its range, got {text}"))
 }
 
 /// `RUST_LOG` shows what the replicas say, which is a lot.

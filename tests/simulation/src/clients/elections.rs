@@ -3,7 +3,7 @@
 use holdfast_core::Owner;
 use holdfast_core::command;
 
-use super::singly::pause_while_holding;
+use super::single_lock::pause_while_holding;
 use super::{AttemptSpec, CALL_TIMEOUT, Client, pause_ms, result_of, value};
 use crate::cluster::FIRST_CLIENT;
 use crate::executor::{Nanos, below, now, one_in};

@@ -8,7 +8,7 @@ use holdfast_core::{
 use holdfast_replica::requests::{Acquired, ManyAttempt};
 
 use super::nested::shuffled;
-use super::singly::{hangs_up, pause_before_asking_again, pause_while_holding};
+use super::single_lock::{hangs_up, pause_before_asking_again, pause_while_holding};
 use super::{AttemptSpec, CALL_TIMEOUT, Client, pause_ms, result_of, result_of_acquire};
 use crate::executor::{Nanos, below, now, one_in};
 use crate::faults::{Place, TriggerPoint};

@@ -55,7 +55,7 @@ impl Client {
     }
 }
 
-/// The numbers of so many locks in any order.
+/// The numbers of this many locks, in random order.
 pub(super) fn shuffled(locks: usize) -> Vec<u64> {
     let mut numbers: Vec<u64> = (0..locks as u64).collect();
     for at in (1..numbers.len()).rev() {

@@ -135,7 +135,7 @@ impl Client {
         let is_over = matches!(meanwhile, WhileWaiting::Ends)
             || matches!(result, CallResult::Refused(Rejection::SessionExpired | Rejection::SessionNotFound));
         if !is_over && matches!(result, CallResult::Granted(..)) && spec.value.is_some() {
-            self.speak_in_session(session, spec).await;
+            self.lead_in_session(session, spec).await;
         }
         !is_over
     }
@@ -173,7 +173,7 @@ impl Client {
     }
 
     /// Acts as an elected leader within a session.
-    async fn speak_in_session(&self, session: &Session, spec: AttemptSpec) {
+    async fn lead_in_session(&self, session: &Session, spec: AttemptSpec) {
         if one_in(3) {
             self.proclaim(spec, 200).await;
         }

@@ -133,7 +133,7 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
     }
     match &line.result {
         CallResult::Granted(fence, expires_in_ms, slots) => {
-            // A longest hold cuts leases.
+            // A maximum hold cuts leases.
             let is_cut = line.options.max_hold_ms().is_some();
             let is_anew = line.session.is_none() && line.action != Action::Proclaim && !is_cut;
             let ttl_ms = if is_anew { line.ttl_ms } else { *expires_in_ms };
@@ -154,13 +154,13 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
         }),
         CallResult::LimitSet | CallResult::Forced => done(line),
         // The history format treats an early release as a delayed one.
-        CallResult::Releasing(_) => Outcome::unknown("the least hold is not over".into()),
-        // Given back, its hold may still be there.
+        CallResult::Releasing(_) => Outcome::unknown("the minimum hold is not over".into()),
+        // A released hold may remain until its minimum hold ends.
         CallResult::Refused(Rejection::LeaseReleased) if line.options.min_hold_ms() > 0 => {
             code(Code::InvalidArgument)
         }
         CallResult::Refused(Rejection::Of { lock, why }) if *lock == name(line.lock) => refused(why),
-        // Of all that an attempt at many has, this says nothing certain of a single lock.
+        // A refusal of an attempt at many proves nothing about one of its locks.
         CallResult::Refused(_) if is_part(&line.attempt) => code(Code::InvalidArgument),
         CallResult::Refused(rejection) => refused(rejection),
         CallResult::WaitTimeout => code(Code::WaitTimeout),
@@ -251,15 +251,15 @@ mod tests {
     }
 
     #[test]
-    fn two_who_are_told_that_they_hold_the_same_lock_at_once_are_found() {
+    fn two_concurrent_exclusive_grants_are_found() {
         let told = |attempt, at_ms| granted(attempt, Share::Exclusive, attempt.into(), at_ms);
         assert_eq!(check(&[told(1, 10), told(2, 1_300)], &[]), []);
         assert!(!check(&[told(1, 10), told(2, 500)], &[]).is_empty());
     }
 
-    /// A least hold keeps the lock from others after its release, and the holder hears no more of it.
+    /// A minimum hold keeps the lock from others after its release, and the holder hears no more of it.
     #[test]
-    fn a_release_that_takes_effect_later_contradicts_nobody() {
+    fn a_delayed_release_is_no_violation() {
         let options = holdfast_core::HoldOptions::new(0, 600, None, None).unwrap();
         let held = CallRecord { options, ..granted(1, Share::Exclusive, 7, 10) };
         let at = |at_ms: u64, action, result| CallRecord {
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn those_who_share_a_lock_are_right_and_one_permit_too_many_is_found() {
+    fn shared_holds_pass_and_one_permit_too_many_is_found() {
         let reads = |attempt, at_ms| granted(attempt, Share::Shared, attempt.into(), at_ms);
         assert_eq!(check(&[reads(1, 10), reads(2, 500)], &[]), []);
         let three = Share::Permits(Permits::new(5, 3).unwrap());
@@ -339,7 +339,7 @@ mod tests {
         assert!(!check(&lines, &[]).is_empty());
     }
 
-    /// The end of a session is told as a release of all that it was known to hold.
+    /// The end of a session is recorded as a release of each known hold.
     #[test]
     fn the_end_of_a_session_does_not_contradict_a_force_that_came_before_it() {
         let attempt = AttemptKey(std::array::from_fn(|at| u8::from(at == 1))); // At this lock alone.

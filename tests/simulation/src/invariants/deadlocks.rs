@@ -106,7 +106,7 @@ impl<'a> Model<'a> {
 
     fn is_there(&self, key: &AttemptKey, now_ms: u64, unsettled: &Unsettled) -> bool {
         let origin = self.origins.get(key).filter(|_| !unsettled.has(key));
-        origin.is_some_and(|origin| self.presence.speaks(origin, now_ms, unsettled))
+        origin.is_some_and(|origin| self.presence.is_present(origin, now_ms, unsettled))
     }
 
     /// A new wait is about to be taken.
@@ -223,7 +223,7 @@ impl<'a> Model<'a> {
     }
 }
 
-/// Who held and who waited for each lock at any time of an entry.
+/// The holders and waiters of each lock at any time during an entry.
 #[derive(Default)]
 struct Ever<'a> {
     held: BTreeMap<&'a LockName, BTreeSet<Party>>,
@@ -290,14 +290,14 @@ mod tests {
     }
 
     #[test]
-    fn two_who_wait_for_each_other_are_found() {
+    fn two_parties_that_wait_for_each_other_are_found() {
         let (alice, bob) = (waits(20, 2, 21, "alice"), waits(30, 1, 22, "bob"));
         assert_eq!(found(vec![alice.clone(), waits(30, 2, 23, "carol")]), "");
         assert!(found(vec![alice, bob]).contains("closes a cycle"));
     }
 
     #[test]
-    fn who_has_given_a_lock_back_keeps_nobody_waiting_for_long() {
+    fn a_releasing_hold_is_in_no_cycle() {
         let (alice, bob) = (waits(20, 2, 21, "alice"), waits(30, 1, 22, "bob"));
         let early = (10, vec![release_early(12, 500)], vec![]);
         assert_eq!(found(vec![early, alice, bob]), "");
@@ -310,8 +310,8 @@ mod tests {
     }
 
     #[test]
-    fn a_cycle_through_one_who_waits_for_many_is_found() {
-        // The third lock is free, and kept for him who waits for the first, too.
+    fn a_cycle_through_a_waiter_for_many_is_found() {
+        // The third lock is free, and reserved for the waiter that also needs the first.
         let many = (20, vec![acquire_many(9, &[1, 3])], vec![queued_of(1), queued_of(3)]);
         assert!(found(vec![many, waits(30, 3, 21, "alice")]).contains("closes a cycle"));
     }

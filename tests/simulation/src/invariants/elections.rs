@@ -78,7 +78,7 @@ impl<'a> Model<'a> {
 
     fn is_there(&self, key: &AttemptKey, now_ms: u64, unsettled: &Unsettled) -> bool {
         let origin = self.origins.get(key).filter(|_| !unsettled.has(key));
-        origin.is_some_and(|origin| self.presence.speaks(origin, now_ms, unsettled))
+        origin.is_some_and(|origin| self.presence.is_present(origin, now_ms, unsettled))
     }
 
     /// Whether the candidate's caller may be at its quota of holds within the entry. A leader of the same caller makes room.
@@ -255,12 +255,12 @@ mod tests {
     }
 
     #[test]
-    fn a_hand_over_past_those_in_front_is_right() {
+    fn a_hand_over_may_skip_earlier_waiters() {
         assert_eq!(found((40, vec![hand_over(1, "3")], handed_over(3))), "");
     }
 
     #[test]
-    fn a_successor_who_was_not_chosen_or_is_not_the_first_is_found() {
+    fn a_wrong_successor_is_found() {
         assert!(found((40, vec![hand_over(1, "3")], handed_over(2))).contains("who was not chosen"));
         assert!(found((40, vec![hand_over(1, "3")], handed_over(4))).contains("who came earlier"));
         let newcomer = (40, vec![hand_over(1, "3"), campaign(5, "3")], handed_over(5));
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hand_over_to_nobody_or_with_somebody_in_between_is_found() {
+    fn a_hand_over_without_an_immediate_successor_is_found() {
         let nobody = vec![ended(1, 1, Cause::HandedOver)];
         assert!(found((40, vec![hand_over(1, "3")], nobody)).contains("handed over to nobody"));
         let between = vec![ended(1, 1, Cause::HandedOver), queued(6), acquired(3, 2, true)];
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_nobody_proclaimed_is_found() {
+    fn a_value_without_a_proclamation_is_found() {
         assert_eq!(found((40, vec![proclaim(1, "7", "7")], vec![changed(1, 1, "7")])), "");
         let other = found((40, vec![proclaim(1, "7", "7")], vec![changed(1, 1, "8")]));
         assert!(other.contains("did not proclaim"), "{other}");

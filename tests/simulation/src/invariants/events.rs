@@ -27,7 +27,7 @@ fn check_caught_up(journal: &Journal, watchers: &[Watching], last: u64) -> Vec<V
     behind.map(violation).collect()
 }
 
-/// Whether it was told of everything that it asks for, up to an event.
+/// Whether a watcher got all events that it asked for, up to an event.
 pub(crate) fn is_caught_up(journal: &Journal, watching: &Watching, last: u64) -> bool {
     let wanted = journal.events().map(|(_, event)| event).filter(|event| is_wanted(event, &watching.prefix));
     wanted.take_while(|event| event.seq <= last).all(|event| event.seq <= watching.seq)
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_is_never_told_is_found() {
+    fn a_watcher_that_gets_no_events_is_found() {
         let journal = happened();
         let reached = |prefix: &str, seq| Watching { seq, ..watching(prefix, vec![]) };
         assert_eq!(check_caught_up(&journal, &[reached("", 4), reached("db-7", 2)], 4), []);

@@ -30,7 +30,7 @@ pub(super) struct Lease {
     pub(super) deadline_ms: u64,
     /// From its last renewal to its deadline.
     span_ms: u64,
-    /// The end of its longest hold.
+    /// The end of its maximum hold.
     latest_ms: u64,
     /// When its last renewal was applied.
     begun: Nanos,
@@ -41,7 +41,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
     let mut violations = Vec::new();
     let asked = Asked::of(journal);
     let mut leases: BTreeMap<AttemptKey, Lease> = BTreeMap::new();
-    // The ends of least holds.
+    // The ends of minimum holds.
     let mut least: BTreeMap<AttemptKey, Lease> = BTreeMap::new();
     let mut releasing = Releasing::default();
     for entry in journal.entries.values() {
@@ -121,11 +121,11 @@ pub(super) fn begin(entry: &Entry, ttl_ms: u64) -> Lease {
 }
 
 impl Lease {
-    /// No longer than a longest hold allows.
+    /// No longer than a maximum hold allows.
     fn until(self, latest_ms: u64) -> Self {
         let over_ms = self.deadline_ms.saturating_sub(latest_ms);
         if over_ms > 0 {
-            saw("a longest hold cut a lease");
+            saw("a maximum hold cut a lease");
         }
         let (deadline_ms, span_ms) = (self.deadline_ms - over_ms, self.span_ms.saturating_sub(over_ms));
         Self { deadline_ms, span_ms, latest_ms, ..self }
@@ -195,7 +195,7 @@ mod tests {
 
     /// Its lease was to last a second.
     #[test]
-    fn a_hold_that_was_given_back_ends_with_its_least_hold_and_not_with_its_lease() {
+    fn a_releasing_hold_ends_with_its_minimum_hold_not_its_lease() {
         let found = |least_ms: u64, over_ms| {
             let asked = acquire_with_options(1, HoldOptions::new(0, least_ms, None, None).unwrap());
             let begun = (0, vec![(asked, Ok(Answer::Done))], vec![acquired(1, 1, false)]);

@@ -200,13 +200,13 @@ mod tests {
     }
 
     #[test]
-    fn what_was_named_ends() {
+    fn a_force_ends_the_named_hold_or_wait() {
         assert_eq!(found(vec![(5, vec![force(1)], vec![end()]), (6, vec![force(1)], vec![])]), "");
         assert_eq!(found(vec![(5, vec![take_out(Owner::ANONYMOUS, 1)], vec![leaving()])]), "");
     }
 
     #[test]
-    fn what_nobody_named_and_what_is_said_and_not_done_is_found() {
+    fn an_unrequested_force_and_a_force_without_effect_are_found() {
         assert!(found(vec![(5, vec![force(7)], vec![end()])]).contains("nobody has named"));
         assert!(found(vec![(5, vec![force(1)], vec![])]).contains("is said to be ended"));
         assert!(found(vec![(5, vec![take_out("x", 1)], vec![leaving()])]).contains("nobody has named"));

@@ -101,7 +101,7 @@ fn longest_cost(journal: &Journal, asked: &Asked<'_>, lock: u64, healed: Nanos, 
     let (mut longest, mut cost_since) = (0, None);
     // Fences, by whether their holders are absent.
     let (mut gone, mut others) = (BTreeSet::new(), BTreeSet::new());
-    // Those who wait for other locks as well: a lock may be kept free for one of them.
+    // Waiters for several locks. A free lock may be reserved for one of them.
     let mut waiting_for_many = BTreeSet::new();
     for (entry, event) in journal.events().filter(|(_, event)| event.lock == lock) {
         if asked.whole_of(&event.key).is_some() {
@@ -173,7 +173,7 @@ mod tests {
     use super::super::sample::{acquired, ended, journal};
     use super::*;
 
-    /// Two who have gone, one after the other, and then one who is there.
+    /// Two disconnected waiters, followed by a present one.
     fn rows(served_ms: u64) -> Journal {
         let at = |ms| 2_000 + ms;
         let heartbeat = Op::NodeHeartbeat { node: 1, boot: 2 };
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_that_is_left_to_one_who_had_gone_is_found() {
+    fn a_grant_left_to_a_disconnected_waiter_is_found() {
         let ticks = (1..8).map(|n| (n * 400, vec![], vec![]));
         let rows = |ended_ms| {
             let mut rows = vec![(10, vec![], vec![acquired(1, 1, true)])];
@@ -222,10 +222,10 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_who_has_gone_costs_nothing_once_only_others_hold_the_lock() {
+    fn a_disconnected_reader_costs_nothing_beside_other_holders() {
         let probe = Probe { lock: 0, asked: 0, granted: Some(7_000 * MS) };
         let mut journal = rows(5_000);
-        // Somebody who is there reads all along; a writer waits for him.
+        // A present reader holds the lock throughout, and a writer waits.
         let mut reader = acquired(9, 1, true);
         (reader.lock, reader.origin) = (name(0), Some(super::super::sample::origin_of_start(2)));
         journal.entries.get_mut(&1).unwrap().events.push(reader);

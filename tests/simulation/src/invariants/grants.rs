@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_that_takes_effect_later_is_one_and_a_renewal_until_then_is_found() {
+    fn a_renewal_during_a_delayed_release_is_found() {
         let first = (0, vec![(acquire(1, 1, 1_000, 0), done())], vec![acquired(1, 5, false)]);
         let early = (100, vec![release_early(1, 400)], vec![]);
         let over = (500, vec![], vec![ended(1, 5, Cause::Released)]);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_is_not_the_one_in_force_is_found_unless_it_was_set_or_nobody_used_the_lock() {
+    fn a_grant_with_a_conflicting_limit_is_found() {
         assert!(found(let_in(&[takes(1, 5), takes(1, 4)]))[0].contains("names the limit Some(4)"));
         assert!(
             found(let_in(&[takes(1, 5), READS])).iter().any(|what| what.contains("names the limit None"))
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_is_lowered_takes_nothing_away_and_lets_nobody_in() {
+    fn a_lowered_limit_ends_no_hold_and_admits_no_waiter() {
         let lowered = |third: Vec<Row>| {
             let mut rows = let_in(&[takes(2, 5), takes(2, 5)]);
             rows.push((3, vec![(set_limit(3), done())], vec![]));

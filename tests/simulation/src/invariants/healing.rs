@@ -1,4 +1,4 @@
-//! Once the faults are over, everybody who waits is served within the stated time, also for a lock that is new.
+//! Once the faults are over, every waiter is served within the stated time, also for a lock that is new.
 
 use super::Violation;
 use crate::executor::MS;
@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lock_that_nobody_gets_is_found() {
+    fn a_lock_that_is_never_granted_is_found() {
         let served = Probe { lock: 0, asked: 5, granted: Some(5 + HEALING) };
         let late = Probe { lock: 1, asked: 5, granted: Some(6 + HEALING) };
         let never = Probe { lock: 2, asked: 5, granted: None };

@@ -1,5 +1,5 @@
 //! Hold options take effect: no grant during a delay, no second run within a period, and no release before the least
-//! hold. `expiry_bound` checks the longest hold.
+//! hold. `expiry_bound` checks the maximum hold.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::releasing::Releasing;
 use crate::coverage::saw;
 use crate::journal::{Entry, Journal};
 
-const NAME: &str = "delays, periods and least holds are kept";
+const NAME: &str = "delays, periods and minimum holds are kept";
 
 /// The ends of delays, in cluster time.
 #[derive(Debug, Default)]
@@ -97,14 +97,14 @@ impl Model<'_> {
                     self.found(entry, format!("{lock} is let go after {held_ms} ms, and not {least_ms}"));
                 }
                 if self.releasing.has(&key) {
-                    saw("a least hold outlasted its release");
+                    saw("a minimum hold outlasted its release");
                     if !matches!(cause, Cause::Released | Cause::Forced) {
                         self.found(entry, format!("{key:?} gave {lock} back, and loses it: {cause:?}"));
                     }
                 }
             }
             EventKind::Queued if self.delays.is_running(&event.lock, now_ms) => {
-                saw("a delay kept a free lock from those who wait");
+                saw("a delay blocked the waiters of a free lock");
             }
             EventKind::Queued | EventKind::Left(_) | EventKind::Changed { .. } => {}
         }
@@ -126,7 +126,7 @@ impl Model<'_> {
             let lock = &on.acquire.lock;
             match outcome {
                 Err(Rejection::Delayed { delay_ms, .. }) => {
-                    saw("an attempt was told of a delay");
+                    saw("an attempt was refused during a delay");
                     if *delay_ms == 0 || !self.delays.is_running(lock, entry.cluster_ms + delay_ms - 1) {
                         self.found(entry, format!("there is no such delay at {}: {op:?}", lock.as_str()));
                     }
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_before_the_least_hold_is_over_is_found() {
+    fn a_release_within_the_minimum_hold_is_found() {
         let found = |row: Row| found_on(HoldOptions::new(0, 500, None, None).unwrap(), vec![row]);
         let let_go =
             |at_ms| (at_ms, vec![(release(1), Ok(Answer::Done))], vec![ended(1, 1, Cause::Released)]);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_given_a_lock_back_cannot_lose_it_any_more() {
+    fn a_releasing_hold_cannot_be_lost() {
         let found = |cause| {
             let early = (100, vec![release_early(1, 400)], vec![]);
             let over = (500, vec![], vec![ended(1, 1, cause)]);

@@ -1,5 +1,5 @@
 //! An attempt at many locks has all of them or none: it waits for all, is granted all in one entry with a fence each, and
-//! what is not given back by itself ends together.
+//! the locks that are not released one by one end together.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -128,7 +128,7 @@ impl Model<'_> {
             let places: Vec<&Place> = match op {
                 Op::AcquireMany(many) => many.items.iter().map(|item| &item.place).collect(),
                 Op::RenewMany { named: Some(named), .. } => named.iter().collect(),
-                // Those that it holds before or behind the entry: some may be given back within it.
+                // The locks that it holds before or after the entry, which may release some.
                 Op::RenewMany { key, named: None, .. } => self.places_held(entry, key),
                 _ => continue,
             };
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_renewed_by_itself_may_go_on_by_itself() {
+    fn a_lock_that_was_renewed_alone_may_outlive_the_others() {
         let place = Place { lock: super::super::sample::lock_of(2), key: super::super::sample::key(2) };
         let named = Some(holdfast_core::LockList::new(vec![place]).unwrap());
         let renew = Op::RenewMany { key: super::super::sample::key(9), named, ttl: None };

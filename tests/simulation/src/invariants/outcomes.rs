@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_done_and_yet_was_is_found() {
+    fn an_applied_command_reported_as_not_done_is_found() {
         let unknown = [line(1, ACQUIRE, CallResult::NotDone), line(1, ACQUIRE, CallResult::Unknown)];
         assert_eq!(check(&one_grant(), &unknown, &[]), []);
         let found = check(&one_grant(), &[line(1, ACQUIRE, CallResult::NotDone)], &[]);

@@ -63,7 +63,7 @@ impl Presence {
     }
 
     /// Whether a valid node heartbeat covers this origin.
-    pub(super) fn speaks(&self, origin: &Origin, now_ms: u64, unsettled: &Unsettled) -> bool {
+    pub(super) fn is_present(&self, origin: &Origin, now_ms: u64, unsettled: &Unsettled) -> bool {
         let word = self.words.get(&origin.node);
         word.is_some_and(|(boot, until)| *boot == origin.boot && *until > now_ms)
             && !unsettled.nodes.contains(&origin.node)
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_of_a_former_start_makes_nobody_present_also_after_a_grant_was_taken_back() {
+    fn a_call_of_an_earlier_boot_makes_no_waiter_present() {
         let done = |op| (op, Ok(Answer::Done));
         let heartbeat = || done(Op::NodeHeartbeat { node: 1, boot: 2 });
         let unclaim = done(Op::Unclaim { lock: lock_of(1), fence: Fence(1) });
@@ -125,12 +125,13 @@ mod tests {
         let rows = [heartbeat(), unclaim, late, heartbeat()];
         let entries = journal((0..).zip(rows).map(|(at, op)| (at, vec![op], vec![])).collect()).entries;
         let mut presence = Presence::default();
-        let speaks = |presence: &Presence| {
-            [origin(1), origin_of_start(2)].map(|origin| presence.speaks(&origin, 10, &Unsettled::default()))
+        let is_present = |presence: &Presence| {
+            [origin(1), origin_of_start(2)]
+                .map(|origin| presence.is_present(&origin, 10, &Unsettled::default()))
         };
         let spoken = entries.values().map(|entry| {
             presence.learn(entry, |_| true);
-            speaks(&presence)
+            is_present(&presence)
         });
         let spoken: Vec<_> = spoken.collect();
         assert_eq!(spoken, [[false, true], [false, false], [false, false], [false, true]]);

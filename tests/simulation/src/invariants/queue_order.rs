@@ -48,7 +48,7 @@ struct Model<'a> {
     shares: Shares<'a>,
     presence: Presence,
     delays: Delays,
-    /// A lock that its holder has just handed over, past those who wait in front.
+    /// A lock that its holder has just handed over, past the earlier waiters.
     handed_over: Option<&'a LockName>,
     places: u64,
     violations: Vec<Violation>,
@@ -75,8 +75,8 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
 
 impl<'a> Model<'a> {
     fn is_there(&self, waiter: &Waiter, now_ms: u64, unsettled: &Unsettled) -> bool {
-        let speaks = |origin: &Origin| self.presence.speaks(origin, now_ms, unsettled);
-        waiter.counted_origins().iter().any(speaks) && !unsettled.has(&waiter.key)
+        let is_present = |origin: &Origin| self.presence.is_present(origin, now_ms, unsettled);
+        waiter.counted_origins().iter().any(is_present) && !unsettled.has(&waiter.key)
     }
 
     fn take(&mut self, entry: &'a Entry, event: &'a holdfast_core::Event, unsettled: &Unsettled) {
@@ -219,7 +219,7 @@ impl<'a> Model<'a> {
         let is_held = |lock: &LockName| self.shares.of(lock).is_some_and(|users| !users.holders.is_empty());
         let is_delayed = |lock: &LockName| self.delays.is_running(lock, entry.cluster_ms);
         let free = self.queues.iter().filter(|(lock, _)| !is_held(lock) && !is_delayed(lock));
-        // A free lock is kept for one who waits for others, too.
+        // A free lock is reserved for a waiter that also needs other locks.
         let is_next = |waiter: &&Waiter| !self.is_held_up_elsewhere(&waiter.key, entry.cluster_ms);
         let left = free.flat_map(|(lock, queue)| {
             queue.waiting.values().take_while(is_next).map(move |waiter| (lock, waiter))
@@ -328,25 +328,25 @@ mod tests {
     }
 
     #[test]
-    fn one_who_is_let_in_before_another_who_is_there_is_found() {
+    fn overtaking_a_present_waiter_is_found() {
         let rows = [two_wait(1_500), vec![granted(1_000, 3)]].concat();
         assert!(check(&journal(rows))[0].what.contains("who came earlier and is there"));
     }
 
     #[test]
-    fn one_who_is_let_in_before_another_whose_node_is_silent_is_not() {
+    fn overtaking_an_absent_waiter_is_allowed() {
         let rows = [two_wait(9_000), vec![granted(2_500, 3)]].concat();
         assert_eq!(check(&journal(rows)), []);
     }
 
     #[test]
-    fn a_free_lock_that_is_given_to_nobody_is_found() {
+    fn a_free_lock_with_a_present_waiter_is_found() {
         let rows = [two_wait(1_500), vec![(1_000, vec![], vec![ended(1, 1, Cause::Released)])]].concat();
         assert!(check(&journal(rows))[0].what.contains("is free and"));
     }
 
     #[test]
-    fn one_who_waits_too_long_and_one_who_does_not_wait_are_found() {
+    fn an_overlong_wait_and_a_queued_try_are_found() {
         let rows = [two_wait(1_500), vec![(1_600, vec![], vec![])]].concat();
         assert!(check(&journal(rows))[0].what.contains("90 ms after its wait was over"));
         let rows = [two_wait(1_500), vec![granted(1_000, 9)]].concat();
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_loses_his_place_with_one_of_two_calls_is_found() {
+    fn a_waiter_dropped_with_one_of_two_calls_is_found() {
         let abandon =
             |node| Op::Abandon { lock: LockName::new("db").unwrap(), key: key(2), origin: origin(node) };
         let given_up = |abandons: &[u64]| {
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_gives_the_place_up_is_no_client_of_the_place_that_is_taken_anew() {
+    fn an_abandoned_call_does_not_belong_to_a_new_place() {
         let refused = (acquire(2, 2, 1_000, 0), Err(Rejection::QueueFull));
         let again = (acquire(2, 1, 1_000, 9_000), Ok(Answer::Done));
         let anew = (15, vec![refused, again], vec![left(2, Cause::WaitTimeout), queued(2)]);
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_is_let_in_past_a_writer_who_waits_is_found() {
+    fn a_reader_that_overtakes_a_waiting_writer_is_found() {
         let newcomer =
             (20, vec![(acquire_share(3, Share::Shared), Ok(Answer::Done))], vec![acquired(3, 2, false)]);
         let rows = [one_waits(Share::Shared, Share::Exclusive), vec![newcomer]].concat();
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_goes_on_waiting_for_more_than_there_is_is_found() {
+    fn a_waiter_for_more_than_the_limit_is_found() {
         let lowered = (20, vec![(set_limit(2), Ok(Answer::Done))], vec![]);
         let rows = [one_waits(takes(3, 5), takes(3, 5)), vec![lowered]].concat();
         assert!(found(rows)[0].contains("waits for more permits"));

@@ -1,4 +1,4 @@
-//! Tracks holds that were released early and stay until their least hold is over.
+//! Tracks holds that were released early and stay until their minimum hold is over.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +27,7 @@ impl Releasing {
             if self.0.insert(*key) {
                 new.push((*key, matches!(op, Op::ReleaseDone { .. })));
             } else {
-                saw("an early release was said again");
+                saw("an early release was repeated");
             }
         }
         new

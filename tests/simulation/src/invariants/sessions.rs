@@ -125,7 +125,7 @@ impl Model<'_> {
                         is_hold && self.asked.session_of(&event.key) == Some(named)
                     };
                     let ended = entry.events.iter().filter(with_it).count() as u64;
-                    // Ending it again tells the same.
+                    // A repeated end has the same answer.
                     if ended > 0 && ended != *released {
                         self.found(
                             entry,

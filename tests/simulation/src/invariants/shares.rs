@@ -7,7 +7,7 @@ use holdfast_core::{AttemptKey, Cause, Event, EventKind, LockName, Op, Share};
 use super::attempts::{Requested, wanted};
 use crate::journal::Entry;
 
-/// Those who use one lock.
+/// The holders and waiters of one lock.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Users {
     pub(crate) holders: Vec<(AttemptKey, u64, Share)>,

@@ -17,7 +17,7 @@ const TTL_MS: u64 = 3_600_000;
 /// Attempts in one round of load.
 const TRIES: u64 = 6;
 
-/// A grant that a client was told of.
+/// A grant that a client received.
 #[derive(Clone, Debug)]
 struct Grant {
     lock: u64,
@@ -41,7 +41,7 @@ pub(super) struct Holders {
     machines: u64,
     grants: Shared<Vec<Grant>>,
     attempts: u64,
-    /// The newest lock that somebody has asked for.
+    /// The newest lock that a client has requested.
     locks: u64,
     generations: Vec<Generation>,
     /// The generation of each node's data folder.

@@ -20,7 +20,7 @@ pub(super) fn note(journal: &Journal) {
         for event in &entry.events {
             note_event(event, &shares, &asked);
             if former.is_some_and(is_handed_over) && is_in_front_of(event, &shares) {
-                saw("a hand-over past those in front");
+                saw("a hand-over that skipped earlier waiters");
             }
             shares.take(event);
             former = Some(event);
@@ -34,10 +34,10 @@ fn note_refusals(entry: &Entry) {
     for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
         match (op, outcome) {
             (Op::AcquireMany(_) | Op::AcquireInSession(..), Err(Rejection::Deadlock { .. })) => {
-                saw("a deadlock refused to one who asks for many or in a session");
+                saw("a deadlock refused to an attempt at many or in a session");
             }
             (_, Err(Rejection::Deadlock { .. })) => saw("a deadlock refused"),
-            (_, Err(Rejection::NoSuchCandidate)) => saw("a hand-over refused for want of the candidate"),
+            (_, Err(Rejection::NoSuchCandidate)) => saw("a hand-over refused without the candidate"),
             _ => {}
         }
     }
@@ -104,7 +104,7 @@ fn is_handed_over(event: &Event) -> bool {
     matches!(event.what, EventKind::Ended { cause: Cause::HandedOver, .. })
 }
 
-/// Whether somebody else comes before the one who is granted the lock.
+/// Whether another waiter is ahead of the granted one.
 fn is_in_front_of(event: &Event, shares: &Shares<'_>) -> bool {
     let first = shares.of(&event.lock).and_then(|users| users.waiting.first());
     first.is_some_and(|(key, _)| *key != event.key)
@@ -116,6 +116,6 @@ fn note_kept_free(shares: &Shares<'_>, asked: &Asked<'_>) {
         users.holders.is_empty() && next.is_some_and(|(key, _)| asked.whole_of(key).is_some())
     };
     if shares.locks().any(is_kept) {
-        saw("a free lock kept for one who waits for many");
+        saw("a free lock reserved for a waiter for many");
     }
 }

@@ -22,15 +22,15 @@ pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
 
 fn note_connected(journal: &Journal, ends: &BTreeSet<u64>, former: &Connected, connected: &Connected) {
     if connected.node != former.node {
-        saw("a watcher went on at another node");
+        saw("a watcher resumed at another node");
     }
     if connected.since > 0 && !ends.contains(&connected.since) {
-        saw("a watcher went on amid an entry");
+        saw("a watcher resumed within an entry");
     }
     let Some(Received::Events { events, .. }) = connected.told.first() else { return };
     let first = events.first().map(|event| event.seq);
     let entry = journal.events().find(|(_, event)| Some(event.seq) == first).map(|(entry, _)| entry);
     if entry.is_some_and(|entry| entry.first_at < connected.begun) {
-        saw("a watcher was told what happened while it was away");
+        saw("a watcher got the events that it had missed");
     }
 }

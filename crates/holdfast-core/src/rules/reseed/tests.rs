@@ -114,7 +114,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_new_cluster_has_the_state_of_the_old_one_but_for_what_is_said(steps in steps()) {
+    fn a_reseed_changes_only_the_documented_state(steps in steps()) {
         let old = lived(&steps);
         let new = reseeded(&old, Holds::Kept, None);
         prop_assert_eq!(undone(new.clone(), &old).digest(), old.digest());
@@ -123,7 +123,7 @@ proptest! {
             for hold in lock.holders.iter() {
                 let span = new.span_of(hold);
                 let all = hold.max_left_ms(new.now).map_or(span.ttl.ms(), |most| most.min(span.ttl.ms()));
-                prop_assert_eq!(span.left_ms(new.now), all, "the whole TTL, or the longest hold");
+                prop_assert_eq!(span.left_ms(new.now), all, "the whole TTL, or the maximum hold");
             }
         }
     }

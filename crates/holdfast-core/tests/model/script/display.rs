@@ -105,7 +105,7 @@ impl fmt::Display for Action {
             }
             Self::ForceLeave { who, reason } => write!(f, "{} made to leave, reason {reason}", subject(who)),
             Self::SetAccess { replaces, text } => {
-                write!(f, "access text {text} replaces revision {replaces}")
+                write!(f, "access policy {text} replaces revision {replaces}")
             }
             Self::AsCaller(caller, action) => write!(f, "{action} as {caller:?}"),
             Self::RecordWallClock { unix_ms } => write!(f, "the wall clock shows {unix_ms}"),

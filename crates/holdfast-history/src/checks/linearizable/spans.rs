@@ -338,7 +338,7 @@ mod against_trying_everything {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 600, ..ProptestConfig::default() })]
         #[test]
-        fn the_spans_of_two_holds_find_what_trying_everything_finds(
+        fn the_spans_of_two_holds_match_an_exhaustive_search(
             reads in prop::collection::vec((0..40_u64, 0..15_u64, 0..9_u8), 1..7),
         ) {
             let mut story = Story::default();

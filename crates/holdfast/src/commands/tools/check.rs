@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::builder::FalseyValueParser;
-use holdfast_history::{Check, Counts, History, Timeline, Verdict, check, picture, read};
+use holdfast_history::{Check, Counts, History, Timeline, Verdict, check, html_report, read};
 use serde_json::json;
 
 use crate::output;
@@ -46,7 +46,7 @@ pub(crate) fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
     let history = History::merge(histories).expect("clap asks for one at least");
     let verdict = check(&history);
     if let Some(path) = args.html.as_ref().filter(|_| !verdict.is_clean()) {
-        let written = std::fs::write(path, picture(&history, &verdict));
+        let written = std::fs::write(path, html_report(&history, &verdict));
         written.map_err(|error| Failure::other(format!("cannot write {}: {error}", path.display())))?;
     }
     if args.json {

@@ -27,7 +27,7 @@ text{font:12px ui-monospace,monospace}
 "#;
 
 /// A page with the verdict and a picture of each violation.
-pub fn picture(history: &History, verdict: &Verdict) -> String {
+pub fn html_report(history: &History, verdict: &Verdict) -> String {
     let mut page = String::from(HEAD);
     write_page(&mut page, history, verdict).expect("a string takes everything");
     page
@@ -140,7 +140,7 @@ mod tests {
         story.acquires("<b>", 0..5, 1_000).granted(1);
         story.acquires("b", 500..510, 1_000).granted(2);
         story.fault(250);
-        let page = picture(&story.history(), &story.verdict());
+        let page = html_report(&story.history(), &story.verdict());
         assert!(page.contains("<svg") && page.contains("&lt;b&gt;") && page.contains("class=\"mark\""));
         assert!(!page.contains("<b>") && !page.contains("http"));
     }
