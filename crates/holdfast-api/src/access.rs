@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::body::InvalidArgument;
 use crate::declare::{Spec, request_body};
-use crate::request::InvalidArgument;
 use crate::validate::Validate;
 
 const REVISION_MAX: u64 = (1 << 53) - 1;

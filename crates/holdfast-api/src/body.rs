@@ -3,21 +3,35 @@
 //! A body is deserialised directly. If that fails, it is read again field by field to find the cause. An error never
 //! repeats a string from the body, which may be a secret.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use serde::de::{DeserializeOwned, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, de};
 use serde_json::{Map, Value};
 
-use crate::answer::Mode;
-use crate::many::LockItem;
-use crate::request::{InvalidArgument, Once};
-
 /// Longest name of an unknown field that an error repeats in full, in characters.
 const FIELD_SHOWN_MAX: usize = 64;
 
 /// The UTF-8 byte order mark, which some Windows editors write.
 pub const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
+/// A field that is not valid: which, and what its limit is.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{field}` {what}")]
+pub struct InvalidArgument {
+    /// The field's name, as the client wrote it.
+    pub field: Cow<'static, str>,
+    /// What is wrong, with the limit and its unit.
+    pub what: String,
+}
+
+impl InvalidArgument {
+    /// What is wrong with a field.
+    pub fn new(field: impl Into<Cow<'static, str>>, what: impl ToString) -> Self {
+        Self { field: field.into(), what: what.to_string() }
+    }
+}
 
 /// A body that can be read with [`read_body`].
 pub trait RequestBody: DeserializeOwned {
@@ -316,12 +330,9 @@ impl FieldValue for bool {
 
 impl FieldValue for String {}
 impl FieldValue for Value {}
-impl FieldValue for Vec<LockItem> {}
 impl FieldValue for Option<String> {}
 impl FieldValue for Option<Vec<String>> {}
 impl FieldValue for Option<Map<String, Value>> {}
-impl FieldValue for Option<Mode> {}
-impl FieldValue for Option<Once> {}
 
 /// Whether an optional field is left out when a body is written.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {

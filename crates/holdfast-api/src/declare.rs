@@ -9,8 +9,7 @@ use utoipa::openapi::schema::{
 };
 use utoipa::openapi::{Ref, RefOr, Schema};
 
-use crate::body::{Field, FieldKind, Presence};
-use crate::request::InvalidArgument;
+use crate::body::{Field, FieldKind, InvalidArgument, Presence};
 
 /// A field is `name: Type = SPEC`. With `=> accessor: Valid` it gets a method that checks it with [`Parse`].
 ///
@@ -80,7 +79,7 @@ macro_rules! request_body {
     )+};
     (@accessor $accessor:ident, $field:ident, $valid:ty) => {
         #[doc = concat!("`", stringify!($field), "`, checked.")]
-        pub fn $accessor(&self) -> Result<$valid, crate::request::InvalidArgument> {
+        pub fn $accessor(&self) -> Result<$valid, crate::body::InvalidArgument> {
             crate::declare::Parse::parse(stringify!($field), &self.$field)
         }
     };

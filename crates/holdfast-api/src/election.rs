@@ -6,9 +6,10 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::answer::{Grant, Waiter};
+use crate::body::InvalidArgument;
 use crate::declare::{Parse, request_body};
-use crate::fields::{DELAY, MAX_HOLD, MIN_HOLD, ONCE, OWNER, SESSION, TOKEN, TTL, VALUE, WAIT};
-use crate::request::{AcquireRequest, InvalidArgument, Once};
+use crate::fields::{DELAY, MAX_HOLD, MIN_HOLD, ONCE, OWNER, Once, SESSION, TOKEN, TTL, VALUE, WAIT};
+use crate::request::AcquireRequest;
 use crate::token::Token;
 
 request_body! {

@@ -6,10 +6,8 @@ use holdfast_core::{
 use serde_json::{Map, Value};
 
 use crate::answer::Mode;
-use crate::body::{FieldKind, RequestBody};
-use crate::declare::{Parse, Spec};
-use crate::many::parse_lock_name;
-use crate::request::{InvalidArgument, Once};
+use crate::body::{FieldKind, FieldValue, InvalidArgument, RequestBody};
+use crate::declare::{Parse, Spec, request_body};
 use crate::token::Token;
 
 const NO_CONTROLS: &str = r"^[^\u0000-\u001F\u007F-\u009F]*$";
@@ -38,6 +36,20 @@ pub(crate) const MAX_HOLD: Spec = Spec::millis(HoldOptions::MAX_HOLD_MS_MIN, Hol
 pub(crate) const PERIOD: Spec = Spec::millis(HoldOptions::PERIOD_MS_MIN, HoldOptions::PERIOD_MS_MAX);
 pub(crate) const ONCE: Spec =
     Spec::of(FieldKind::Nested("the period, as {\"period_ms\":3600000}", Once::FIELDS)).schema::<Once>();
+
+request_body! {
+    /// Allows one completed run per period. The period starts at that run's grant.
+    #[derive(Copy, Eq)]
+    Once {
+        required {
+            /// The length of the period.
+            period_ms: u64 = PERIOD,
+        }
+    }
+}
+
+impl FieldValue for Option<Once> {}
+impl FieldValue for Option<Mode> {}
 
 /// Implements [`Parse`] from an expression whose error says what is wrong with the field.
 macro_rules! parse {
@@ -82,6 +94,14 @@ impl Parse<Vec<String>> for Vec<LockName> {
         check_lock_count(field, names.len())?;
         names.iter().enumerate().map(|(at, name)| parse_lock_name(&format!("{field}[{at}]"), name)).collect()
     }
+}
+
+/// Checks a lock's name. The error names `field`.
+pub fn parse_lock_name(field: &str, name: &str) -> Result<LockName, InvalidArgument> {
+    LockName::new(name).map_err(|error| {
+        let rule = "a lock's name has 1 to 512 bytes of UTF-8 without control characters";
+        InvalidArgument::new(field.to_owned(), format_args!("{error}; {rule}"))
+    })
 }
 
 pub(crate) fn check_lock_count(field: &'static str, len: usize) -> Result<(), InvalidArgument> {

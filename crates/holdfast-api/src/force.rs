@@ -4,9 +4,9 @@ use holdfast_core::{Fence, Intervention, Owner, Reason};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::body::InvalidArgument;
 use crate::declare::{Parse, request_body};
 use crate::fields::{FENCE, OWNER, REASON};
-use crate::request::InvalidArgument;
 
 request_body! {
     /// Body of `POST /v1/locks/{name}/force-release`.

@@ -8,26 +8,25 @@ pub use crate::answer::{
     Lock, LockList, LockState, Member, Mode, PlainCaller, ReadyCheck, ReadyWarning, Released, ReleasedLock,
     ReleasedMany, Upgrade, VersionRange, Waiter,
 };
-pub use crate::body::{BYTE_ORDER_MARK, Field, FieldKind, Presence, RequestBody, read_body};
+pub use crate::body::{BYTE_ORDER_MARK, Field, FieldKind, InvalidArgument, Presence, RequestBody, read_body};
 pub use crate::code::ErrorCode;
 pub use crate::election::{
     CampaignRequest, Election, HandOverRequest, HandedOver, Leader, Leadership, ProclaimRequest,
     ResignRequest,
 };
+pub use crate::fields::{Once, parse_lock_name};
 pub use crate::force::{ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased};
 pub use crate::inspect::{AttemptRequest, AttemptState, AttemptStatus, CheckRequest, FenceCheck};
 pub use crate::limits::{
     BODY_LEN_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, SLOTS_GRANTED_MAX, SLOTS_LISTED_MAX,
 };
-pub use crate::many::{AcquireManyRequest, LockItem, ReleaseManyRequest, RenewManyRequest, parse_lock_name};
+pub use crate::many::{AcquireManyRequest, LockItem, ReleaseManyRequest, RenewManyRequest};
 pub use crate::membership::{
     JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, TransferRequest, Transferred,
 };
 pub use crate::overview::{Activity, AttemptOptions, ClusterEvent, LockDetails, LostHold, StatusEvent};
 pub use crate::problem::Problem;
-pub use crate::request::{
-    AcquireRequest, InvalidArgument, Once, ReleaseRequest, RenewRequest, SetLimitRequest,
-};
+pub use crate::request::{AcquireRequest, ReleaseRequest, RenewRequest, SetLimitRequest};
 pub use crate::session::{
     OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary,
     SessionTokenRequest, parse_session_id,

@@ -3,10 +3,10 @@
 use holdfast_core::{LockName, MANY_MAX, Owner, Share, Ttl, Wait};
 
 use crate::answer::Mode;
-use crate::body::{FieldKind, RequestBody};
+use crate::body::{FieldKind, FieldValue, InvalidArgument, RequestBody};
 use crate::declare::{Spec, request_body};
-use crate::fields::{LIMIT, MODE, NAME, NAMES, OWNER, TOKEN, TTL, WAIT, check_lock_count};
-use crate::request::{InvalidArgument, parse_share};
+use crate::fields::{LIMIT, MODE, NAME, NAMES, OWNER, TOKEN, TTL, WAIT, check_lock_count, parse_lock_name};
+use crate::request::parse_share;
 use crate::token::Token;
 
 const LOCKS: Spec =
@@ -78,6 +78,8 @@ request_body! {
     }
 }
 
+impl FieldValue for Vec<LockItem> {}
+
 impl AcquireManyRequest {
     /// The validated locks and shares. Duplicates are not detected here.
     pub fn locks(&self) -> Result<Vec<(LockName, Share)>, InvalidArgument> {
@@ -92,12 +94,4 @@ impl AcquireManyRequest {
         };
         self.locks.iter().enumerate().map(item).collect()
     }
-}
-
-/// Checks a lock's name. The error names `field`.
-pub fn parse_lock_name(field: &str, name: &str) -> Result<LockName, InvalidArgument> {
-    LockName::new(name).map_err(|error| {
-        let rule = "a lock's name has 1 to 512 bytes of UTF-8 without control characters";
-        InvalidArgument::new(field.to_owned(), format_args!("{error}; {rule}"))
-    })
 }

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::body::InvalidArgument;
 use crate::declare::{Spec, request_body};
 use crate::fields::FLAG;
-use crate::request::InvalidArgument;
 
 const NODE_ID_MAX: u64 = (1 << 53) - 1;
 const NODE_ID: Spec = Spec::count(1, NODE_ID_MAX);

@@ -1,33 +1,15 @@
 //! Request bodies. Durations are whole milliseconds. Unknown fields are refused.
 
-use std::borrow::Cow;
-
 use holdfast_core::{HoldOptions, HoldOptionsError, Limit, Metadata, Owner, Permits, Run, Share, Ttl, Wait};
 use serde_json::{Map, Value};
 
 use crate::answer::Mode;
+use crate::body::InvalidArgument;
 use crate::declare::{Parse, request_body};
 use crate::fields::{
-    DELAY, FLAG, LIMIT, MAX_HOLD, METADATA, MIN_HOLD, MODE, ONCE, OWNER, PERIOD, SESSION, TOKEN, TTL, WAIT,
+    DELAY, FLAG, LIMIT, MAX_HOLD, METADATA, MIN_HOLD, MODE, ONCE, OWNER, Once, SESSION, TOKEN, TTL, WAIT,
 };
 use crate::token::Token;
-
-/// A field that is not valid: which, and what its limit is.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{field}` {what}")]
-pub struct InvalidArgument {
-    /// The field's name, as the client wrote it.
-    pub field: Cow<'static, str>,
-    /// What is wrong, with the limit and its unit.
-    pub what: String,
-}
-
-impl InvalidArgument {
-    /// What is wrong with a field.
-    pub fn new(field: impl Into<Cow<'static, str>>, what: impl ToString) -> Self {
-        Self { field: field.into(), what: what.to_string() }
-    }
-}
 
 request_body! {
     /// Body of `POST /v1/locks/{name}/acquire`. Everything may be left out.
@@ -62,15 +44,6 @@ request_body! {
             max_hold_ms: Option<u64> = MAX_HOLD,
             /// `{"period_ms":P}`, up to 366 days: refuses the attempt if a run was completed within the period.
             once: Option<Once> = ONCE,
-        }
-    }
-
-    /// Allows one completed run per period. The period starts at that run's grant.
-    #[derive(Copy, Eq)]
-    Once {
-        required {
-            /// The length of the period.
-            period_ms: u64 = PERIOD,
         }
     }
 

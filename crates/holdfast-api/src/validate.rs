@@ -7,13 +7,13 @@ use holdfast_core::{
     Fence, HoldOptions, Intervention, Limit, LockName, Metadata, Owner, Run, Share, StorageId, Ttl, Wait,
 };
 
-use crate::body::{RequestBody, read_body};
+use crate::body::{InvalidArgument, RequestBody, read_body};
 use crate::election::{CampaignRequest, HandOverRequest, ProclaimRequest, ResignRequest};
 use crate::force::{ForceLeaveRequest, ForceReleaseRequest};
 use crate::inspect::{AttemptRequest, CheckRequest};
 use crate::many::{AcquireManyRequest, ReleaseManyRequest, RenewManyRequest};
 use crate::membership::{JoinRequest, RemoveMemberRequest, TransferRequest};
-use crate::request::{AcquireRequest, InvalidArgument, ReleaseRequest, RenewRequest, SetLimitRequest};
+use crate::request::{AcquireRequest, ReleaseRequest, RenewRequest, SetLimitRequest};
 use crate::session::{OpenSessionRequest, SessionTokenRequest};
 use crate::token::Token;
 
