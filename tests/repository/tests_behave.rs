@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 use crate::files;
 
 /// The helpers that may sleep. Tests call them, or `eventually` and `let_pass`.
-const MAY_SLEEP: [&str; 8] = [
+const MAY_SLEEP: [&str; 9] = [
     // These poll until a deadline.
     "tests/support/src/eventually.rs",
     "tests/harness/retrying_client.rs",
     "tests/databases/src/server.rs",
     "crates/holdfast/tests/cli/processes.rs",
     "crates/holdfast-replica/tests/clusters/machines.rs",
+    "crates/holdfast-replica/src/start/compatibility_tests.rs",
     // This one plays a slow server.
     "crates/holdfast-client/tests/client/fake.rs",
     // These have no real clock.

@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
 
+use holdfast_core::command::{Release, Renew};
 use holdfast_core::{AttemptKey, LockName, VersionRange, Wait};
 use holdfast_replica::requests::{Acquired, Attempt, Consistency, HealthStatus};
 use holdfast_replica::start::NodeReplica;
@@ -58,8 +59,8 @@ async fn clusters_of_one_with_one_list_grant_nothing_new() {
         is_ready(node).await;
         assert_eq!(node.cluster().await.health.status, HealthStatus::Degraded);
         let held = LockName::new("held").unwrap();
-        node.renew(held.clone(), AttemptKey([1; 16]), None).await.unwrap();
-        node.release(held, AttemptKey([1; 16])).await.unwrap();
+        node.propose(Renew { lock: held.clone(), key: AttemptKey([1; 16]), ttl: None }).await.unwrap();
+        node.propose(Release::new(held, AttemptKey([1; 16]))).await.unwrap();
     }
     stop(others).await;
     let new = || Attempt { key: AttemptKey([2; 16]), ..attempt("new") };
@@ -78,7 +79,7 @@ async fn a_waiter_gets_no_grant_during_a_split_brain() {
     eventually("it waits", async || queued().await.ok().filter(|view| view.queue_length == 1)).await;
     let second = start(&machines, 2).await;
     eventually("the first node knows", async || refusal(&first, "db").await).await;
-    first.release(held, AttemptKey([1; 16])).await.unwrap();
+    first.propose(Release::new(held, AttemptKey([1; 16]))).await.unwrap();
     assert!(tokio::time::timeout(Duration::from_secs(1), &mut waiting).await.is_err());
     end(second).await;
     assert!(matches!(waiting.await.unwrap(), Ok((Acquired::Granted(_), _))));
