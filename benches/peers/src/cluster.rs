@@ -43,9 +43,10 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a system on free ports of loopback, with empty data folders in `folder`.
+    /// Starts a system on free ports of loopback, with empty data directories in `folder`.
     pub(crate) fn start(system: System, programs: &Programs, folder: &Path) -> Result<Self, StartError> {
-        let data = TempDir::with_prefix_in("data-", folder).map_err(StartError::io("make a data folder"))?;
+        let data =
+            TempDir::with_prefix_in("data-", folder).map_err(StartError::io("make a data directory"))?;
         let (processes, urls) = launch::all(system, programs, data.path())?;
         Ok(Self { system, official_client: None, warmed_up: BTreeSet::new(), processes, urls, data })
     }

@@ -22,7 +22,7 @@ pub struct Certificate<'a> {
     pub role: Role,
     /// Its main name.
     pub name: &'a str,
-    /// All names that `certificates` in the access text can match. The first match decides.
+    /// All names that `certificates` in the access policy can match. The first match decides.
     pub names: &'a [String],
 }
 
@@ -31,7 +31,7 @@ pub struct Certificate<'a> {
 pub enum Role {
     /// A member of the cluster, or a node that wants to join.
     Node,
-    /// A program or a person whose rights are in the access text.
+    /// A program or a person whose rights are in the access policy.
     Client,
     /// A person who may do everything.
     Operator,

@@ -1,4 +1,4 @@
-//! Compares what two access texts say. Comments, order and layout make no difference.
+//! Compares what two access policies say. Comments, order and layout make no difference.
 
 use std::collections::BTreeSet;
 use std::fmt;

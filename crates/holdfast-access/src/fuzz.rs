@@ -1,4 +1,4 @@
-//! Seeded mutation fuzzing of the access text and the key header. `HOLDFAST_FUZZ_CASES` makes a run longer.
+//! Seeded mutation fuzzing of the access policy and the key header. `HOLDFAST_FUZZ_CASES` makes a run longer.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -29,7 +29,7 @@ impl ApiKey {
         &self.0
     }
 
-    /// What the access text stores.
+    /// What the access policy stores.
     pub fn hash(&self) -> KeyHash {
         KeyHash::of(self.0.as_bytes())
     }

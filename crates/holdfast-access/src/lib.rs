@@ -1,6 +1,6 @@
-//! Who may do what: the access text, API keys and decisions. The crate reads no clock and does no IO.
+//! Who may do what: the access policy, API keys and decisions. The crate reads no clock and does no IO.
 //!
-//! [`parse()`] turns an access text into a [`Policy`]. [`Rules`] combine the policy with what a node allows without one.
+//! [`parse()`] turns an access policy into a [`Policy`]. [`Rules`] combine the policy with what a node allows without one.
 //! They turn the [`Credentials`] of a request into a [`Principal`], which decides each [`Need`].
 
 mod bucket;

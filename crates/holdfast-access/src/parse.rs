@@ -1,4 +1,4 @@
-//! Reads an access text. The `toml` crate parses the syntax; this module checks the fields and keeps their lines.
+//! Reads an access policy. The `toml` crate parses the syntax; this module checks the fields and keeps their lines.
 
 use std::num::NonZeroU32;
 
@@ -9,7 +9,7 @@ use crate::key::{KeyHash, find_key};
 use crate::pattern::Pattern;
 use crate::policy::{ANYBODY, Policy, Quotas, Right, Rule, Section};
 
-/// The longest access text, in bytes.
+/// The longest access policy, in bytes.
 pub const TEXT_LEN_MAX: usize = 64 * 1024;
 const CALLER_LEN_MAX: usize = 64;
 const QUOTA_MAX: u32 = 1_000_000_000;
@@ -22,7 +22,7 @@ const PATTERNS: &str = r#"lock names and prefixes that end in *, such as ["night
 const CERTIFICATES: &str = r#"whole names of certificates, such as ["billing"]"#;
 const HASHES: &str = "key hashes as `holdfast access key` prints them: sha256: and 64 hexadecimal digits";
 
-/// What is wrong with an access text. It never repeats a key.
+/// What is wrong with an access policy. It never repeats a key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {field}: {problem}")]
 pub struct TextError {
@@ -34,7 +34,7 @@ pub struct TextError {
     pub problem: String,
 }
 
-/// Reads an access text.
+/// Reads an access policy.
 ///
 /// # Errors
 /// The first mistake in the text.

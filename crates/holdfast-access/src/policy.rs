@@ -1,4 +1,4 @@
-//! What an access text says.
+//! What an access policy says.
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
@@ -9,7 +9,7 @@ use crate::pattern::Pattern;
 /// The name of the section whose rights everybody has, also without a certificate or a key.
 pub const ANYBODY: &str = "anybody";
 
-/// A valid access text.
+/// A valid access policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
     pub(crate) enforce: bool,
@@ -85,7 +85,7 @@ pub enum Right {
 }
 
 impl Right {
-    /// The name of its field in the access text.
+    /// The name of its field in the access policy.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Read => "read",

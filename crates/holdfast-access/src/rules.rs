@@ -11,11 +11,11 @@ use crate::policy::{ANYBODY, Policy, Right, Section};
 pub struct Rules {
     /// What is allowed while no text is enforced.
     pub baseline: Baseline,
-    /// None before the first access text.
+    /// None before the first access policy.
     pub policy: Option<Policy>,
 }
 
-/// What a node allows while no access text is enforced.
+/// What a node allows while no access policy is enforced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Baseline {
     /// Everybody may do everything. This is for nodes that serve plain connections.
@@ -59,7 +59,7 @@ pub enum Decision {
 /// Why a call is allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Basis {
-    /// This line of the access text allows it.
+    /// This line of the access policy allows it.
     Line(usize),
     /// The certificate allows it, whatever the text says.
     Certificate,

@@ -1,6 +1,6 @@
 //! One member of a cluster.
 //!
-//! A server calls [`requests::Replica`]. [`start::open()`] starts one on tokio, a data folder and TCP. The simulation runs
+//! A server calls [`requests::Replica`]. [`start::open()`] starts one on tokio, a data directory and TCP. The simulation runs
 //! the same code with its own implementations of the traits in [`runtime::env`].
 //!
 //! Each layer imports only those after it: `start`, `requests`, `maintenance`, `membership`, `leader`, `propose`,

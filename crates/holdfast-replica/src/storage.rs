@@ -1,4 +1,4 @@
-//! The data folder: disk, log, snapshot files, identity, node store and backup files.
+//! The data directory: disk, log, snapshot files, identity, node store and backup files.
 
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod backup;

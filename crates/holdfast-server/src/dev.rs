@@ -41,7 +41,7 @@ pub struct DevOptions {
     pub timing: Timing,
     /// `PREFIX,PREFIX,…`: the name prefixes by which metrics group locks.
     pub metrics_prefixes: Option<String>,
-    /// Whether the nodes take only TLS, with a CA in the data folder.
+    /// Whether the nodes take only TLS, with a CA in the data directory.
     pub secure: bool,
 }
 

@@ -225,7 +225,7 @@ fn http_port(router: Router, transport: &Arc<Transport>) -> Port<Http> {
 }
 
 /// Runs one node until `shutdown` resolves. `join` asks a cluster to admit the node. `accompany` runs alongside once
-/// the data folder is open. `on_formed` receives the cluster's id.
+/// the data directory is open. `on_formed` receives the cluster's id.
 ///
 /// # Errors
 /// The node did not start, was not let in, or its replica has stopped by itself.

@@ -38,7 +38,7 @@ pub(super) fn wall_clock() -> u64 {
     FIRST_DAY_MS + executor::now() / MS
 }
 
-/// A node's data folder. Clones share its content.
+/// A node's data directory. Clones share its content.
 #[derive(Clone)]
 pub(super) struct Folder {
     pub(super) memory: Arc<MemoryDisk>,
@@ -270,7 +270,7 @@ impl World {
         self.hardware[&node].folder.clone()
     }
 
-    /// Gives a stopped node another data folder, and returns the one that it had.
+    /// Gives a stopped node another data directory, and returns the one that it had.
     pub(super) fn replace_folder(&mut self, node: NodeId, folder: Folder) -> Folder {
         self.network.with(|links| *links.folder_changes.entry(node).or_default() += 1);
         std::mem::replace(&mut self.hardware.get_mut(&node).expect("the machine exists").folder, folder)

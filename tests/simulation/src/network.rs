@@ -36,7 +36,7 @@ pub(crate) struct Links {
     pub(crate) slow: BTreeMap<(u64, u64), SlowLink>,
     /// When forwarded calls were made twice.
     pub(crate) doubled: Vec<Nanos>,
-    /// How often each node was given another data folder.
+    /// How often each node was given another data directory.
     pub(crate) folder_changes: BTreeMap<NodeId, u64>,
     services: BTreeMap<NodeId, Arc<dyn PeerService>>,
     /// The handshake state of each running node.

@@ -128,7 +128,7 @@ async fn an_older_copy_of_a_data_directory_is_refused() {
     let old = stranger(&cluster, moved.id(), &left_behind, &["--initial-cluster", &list_of(&cluster)]);
     old.start();
     assert!(!old.exited(PATIENCE).await.success());
-    assert!(old.log().contains("data folder is an older copy"), "{}", old.log());
+    assert!(old.log().contains("data directory is an older copy"), "{}", old.log());
     old.start();
     assert!(!old.exited(PATIENCE).await.success(), "it does not become the newer one by being started again");
     assert!(moved.is_ready().await);

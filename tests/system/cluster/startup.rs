@@ -1,4 +1,4 @@
-//! Starting a node: ownership of the data folder, bootstrap and file limits.
+//! Starting a node: ownership of the data directory, bootstrap and file limits.
 
 use std::fs;
 use std::path::Path;

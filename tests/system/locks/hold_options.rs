@@ -1,4 +1,4 @@
-//! Delay after a loss, least and longest hold, and once per period on real processes.
+//! Delay after a loss, minimum and maximum hold, and once per period on real processes.
 
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -77,7 +77,7 @@ async fn renewals_and_a_failover_do_not_extend_a_maximum_hold() {
     let leader = cluster.leader().await;
     cluster.node(leader).kill();
     let retrying = cluster.retrying_client(0);
-    let ended = eventually(MAX + PATIENCE, "the longest hold is over", async || {
+    let ended = eventually(MAX + PATIENCE, "the maximum hold is over", async || {
         let renewed = retrying.renew(&held).await;
         if renewed.is_ok() {
             assert!(renewed.millis("expires_in_ms") <= renewed.millis("max_left_ms"), "{}", renewed.body);

@@ -1,4 +1,4 @@
-//! Damaged data folders: a node repairs what a crash can cause, and refuses to start on other damage.
+//! Damaged data directories: a node repairs what a crash can cause, and refuses to start on other damage.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -92,7 +92,7 @@ async fn a_wiped_data_directory_under_an_old_id_is_refused() {
     wiped.start();
     eventually(PATIENCE, "the others or the node itself say why it is refused", async || {
         let logs = cluster.nodes().iter().map(Node::log).collect::<String>();
-        logs.contains("has registered another data folder").then_some(())
+        logs.contains("has registered another data directory").then_some(())
     })
     .await;
     assert!(!wiped.is_ready().await);
@@ -153,7 +153,7 @@ async fn a_wiped_node_does_not_count_towards_a_quorum_after_a_restart() {
     cluster.node(2).start();
     eventually(PATIENCE, "the wiped node is refused", async || {
         let logs = wiped.log() + &cluster.node(2).log();
-        logs.contains("has registered another data folder").then_some(())
+        logs.contains("has registered another data directory").then_some(())
     })
     .await;
     assert!(!cluster.node(2).is_ready().await, "one and a wiped one are no majority");

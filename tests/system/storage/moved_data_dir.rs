@@ -1,4 +1,4 @@
-//! A data folder that is moved while its node runs: nothing is confirmed that the next start would not find.
+//! A data directory that is moved while its node runs: nothing is confirmed that the next start would not find.
 
 use std::fs;
 
@@ -56,5 +56,5 @@ async fn an_idle_node_detects_a_deleted_log() {
     assert_eq!(node.exited(PATIENCE).await.code(), Some(1));
     let log = node.log();
     let last = log.lines().last().unwrap();
-    assert!(last.contains("was removed from the data folder"), "{last}");
+    assert!(last.contains("was removed from the data directory"), "{last}");
 }

@@ -61,7 +61,7 @@ pub enum Op {
         /// The node's boot count.
         boot: u32,
     },
-    /// Bind a node id permanently to a data folder.
+    /// Bind a node id permanently to a data directory.
     Register {
         /// The node.
         node: NodeId,

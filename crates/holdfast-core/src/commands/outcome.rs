@@ -187,8 +187,8 @@ pub enum Rejection {
     /// The fence counter has reached its maximum.
     #[error("the cluster has no fences left")]
     FencesExhausted,
-    /// The node's number is in use with another data folder.
-    #[error("this node id belongs to another data folder")]
+    /// The node's number is in use with another data directory.
+    #[error("this node id belongs to another data directory")]
     ForeignStorage,
     /// The lock is in use with another limit, or without one.
     #[error("the lock is in use {}", in_use(.limit))]

@@ -1,4 +1,4 @@
-//! The data folder of each node, and whether its waiters are present.
+//! The data directory of each node, and whether its waiters are present.
 
 use std::collections::BTreeMap;
 

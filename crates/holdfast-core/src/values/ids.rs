@@ -74,7 +74,7 @@ pub struct Origin {
 #[serde(transparent)]
 pub struct ClusterId(pub u128);
 
-/// The random identity of a data folder, made when it is first used.
+/// The random identity of a data directory, made when it is first used.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct StorageId(pub u128);

@@ -1,4 +1,4 @@
-//! The cluster id and the registration of data folders.
+//! The cluster id and the registration of data directories.
 
 use holdfast_core::{Answer, ClusterId, Op, Rejection, StorageId};
 

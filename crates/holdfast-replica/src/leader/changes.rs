@@ -24,7 +24,7 @@ pub struct Joiner {
     pub node: NodeId,
     /// `HOST:PORT` of its peer listener.
     pub addr: String,
-    /// Its data folder.
+    /// Its data directory.
     pub storage: holdfast_core::StorageId,
 }
 

@@ -1,4 +1,4 @@
-//! Handles files that are removed from the data folder while the node runs.
+//! Handles files that are removed from the data directory while the node runs.
 //!
 //! The node stops if the folder or the last log segment is gone. A new snapshot replaces any other missing file.
 
@@ -20,7 +20,7 @@ enum Missing {
     Snapshot(String),
 }
 
-/// Detects files that were removed from the data folder.
+/// Detects files that were removed from the data directory.
 pub(crate) struct MissingFiles<R: Runtime> {
     pub(crate) node: Arc<LocalNode>,
     pub(crate) consensus: Arc<Consensus<R>>,
@@ -47,7 +47,7 @@ impl<R: Runtime> MissingFiles<R> {
             Missing::Log(part) => part.file.clone(),
         };
         if self.logged.as_ref() != Some(&file) {
-            tracing::error!(file, "a file was removed from the data folder while this node runs");
+            tracing::error!(file, "a file was removed from the data directory while this node runs");
             self.logged = Some(file);
         }
         match missing {

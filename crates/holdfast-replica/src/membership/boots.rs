@@ -1,4 +1,4 @@
-//! Tracks the last boot of each member, to detect copied and rolled-back data folders.
+//! Tracks the last boot of each member, to detect copied and rolled-back data directories.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -24,7 +24,7 @@ pub(crate) struct BootTracker<R: Runtime> {
 }
 
 impl<R: Runtime> BootTracker<R> {
-    /// Refuses a member whose data folder is an older copy or was rolled back.
+    /// Refuses a member whose data directory is an older copy or was rolled back.
     pub(crate) fn check_boot(&self, hello: &Hello) -> Result<(), Refusal> {
         let Hello { node, storage, boot, boots, .. } = hello;
         if planted(Bug::OlderCopyLetIn) {
@@ -42,7 +42,7 @@ impl<R: Runtime> BootTracker<R> {
             let text = format!(
                 "node {node} had stored the log up to entry {stored}, and now has it only up to entry {last}: its disk was \
                  set back to an older state. Remove the node from the cluster, then let it join with an empty data \
-                 folder and an id that was never used"
+                 directory and an id that was never used"
             );
             return Err(Refusal::new(RefusalReason::LostEntries, text));
         }
@@ -56,7 +56,7 @@ impl<R: Runtime> BootTracker<R> {
         Ok(())
     }
 
-    /// The reason to stop, if a peer knows a boot of this data folder that the folder has no record of.
+    /// The reason to stop, if a peer knows a boot of this data directory that the folder has no record of.
     pub(crate) fn newer_copy_in(&self, last_boots: &BTreeMap<NodeId, KnownPeer>) -> Option<String> {
         let boots = self.storage.lineage.get().boots;
         let boot = boots.last()?.boot;
@@ -111,7 +111,7 @@ impl LeadersLogs {
 
 fn older_copy(node: NodeId, boot: u64, known: KnownPeer) -> String {
     format!(
-        "node {node}'s data folder is an older copy: another copy of it was started since (start {}, this one is start \
+        "node {node}'s data directory is an older copy: another copy of it was started since (start {}, this one is start \
          {boot}). Stop the node that has this one, and delete the folder. If it is the one to keep, remove node {node} \
          from the cluster and let it join with an empty folder and an id that was never used",
         known.record.boot

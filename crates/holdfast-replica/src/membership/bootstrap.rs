@@ -308,7 +308,7 @@ impl<R: Runtime> Bootstrap<R> {
             }
             Some(cluster) if intro.is_caller_member || intro.caller_storage.is_some() => {
                 Finding::Obstacle(format!(
-                    "node {node} belongs to cluster {cluster}, in which node {} had another data folder. If that folder is \
+                    "node {node} belongs to cluster {cluster}, in which node {} had another data directory. If that folder is \
                  lost, remove node {} there and start this one with --join and an id that was never used; if most \
                  folders of the cluster are lost, `holdfast recover` at node {node} comes first",
                     self.node.id, self.node.id
@@ -351,7 +351,7 @@ impl<R: Runtime> Bootstrap<R> {
         match intro.cluster {
             Some(_) if intro.cluster == ours => match intro.caller_storage {
                 Some(storage) if storage != self.node.storage => Finding::Obstacle(format!(
-                    "node {node} knows another data folder of node {}: this one is a second try of the same restore. \
+                    "node {node} knows another data directory of node {}: this one is a second try of the same restore. \
                      Remove the node from the cluster, then let it join with an empty folder and an id that was never used",
                     self.node.id
                 )),
@@ -369,7 +369,7 @@ impl<R: Runtime> Bootstrap<R> {
                 }
             },
             None => Finding::Obstacle(format!(
-                "node {node} has an empty data folder: restore the same backup there, too, with the same list"
+                "node {node} has an empty data directory: restore the same backup there, too, with the same list"
             )),
         }
     }

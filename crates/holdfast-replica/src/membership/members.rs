@@ -187,7 +187,7 @@ impl<R: Runtime> Members<R> {
         let (known, present) = (self.consensus.storage_of(node), membership.addr(node));
         if known.is_some_and(|known| known != storage) && present.is_some() {
             return refuse(format!(
-                "node id {node} belongs to another data folder. Remove that node from the cluster if it is gone \
+                "node id {node} belongs to another data directory. Remove that node from the cluster if it is gone \
                  (holdfast cluster remove {node}), and start this one with an empty folder and an id that was never used"
             ));
         }
@@ -221,7 +221,9 @@ impl<R: Runtime> Members<R> {
         let answer = self.transport.call(&peer, lane, kind, Bytes::new(), REACH_TIMEOUT).await;
         let report = answer.map(|bytes| NodeReport::decode(&bytes));
         let why = match report {
-            Ok(Some(report)) if report.storage != storage => "it has another data folder than it says".into(),
+            Ok(Some(report)) if report.storage != storage => {
+                "it has another data directory than it says".into()
+            }
             Ok(Some(report)) if !report.supported_versions.contains(self.effects.version.get()) => {
                 let what = format!("node {node} cannot be let in: the cluster is");
                 return Err(ChangeRefusal::Unsafe(unsupported_version(

@@ -62,7 +62,7 @@ impl Relation {
             Self::Unrelated => {
                 return format!(
                     "node {node} is in --initial-cluster but belongs to another cluster, {cluster:032x}: both grant the same \
-                     locks. Decide which cluster stays; to move the node here, start it with an empty data folder, an id \
+                     locks. Decide which cluster stays; to move the node here, start it with an empty data directory, an id \
                      that was never used, and --join. If the list is out of date, correct it"
                 );
             }

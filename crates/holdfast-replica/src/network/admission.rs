@@ -102,10 +102,12 @@ fn same_id(ours: &Hello, theirs: &Hello) -> Refusal {
     }
     let text = match theirs.storage == ours.storage {
         true => format!(
-            "a copy of node {}'s data folder is in use at the same time: stop one of the two",
+            "a copy of node {}'s data directory is in use at the same time: stop one of the two",
             ours.node
         ),
-        false => format!("another data folder ({:032x}) uses this node's id {}", theirs.storage, ours.node),
+        false => {
+            format!("another data directory ({:032x}) uses this node's id {}", theirs.storage, ours.node)
+        }
     };
     Refusal::new(RefusalReason::OtherStorage, text)
 }

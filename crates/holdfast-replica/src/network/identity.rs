@@ -17,7 +17,7 @@ pub struct Hello {
     pub cluster: Option<u128>,
     /// Its id within the cluster.
     pub node: NodeId,
-    /// The random id of its data folder.
+    /// The random id of its data directory.
     pub storage: u128,
     /// How often that folder has been opened.
     pub boot: u64,
@@ -185,7 +185,7 @@ impl PeerIdentity {
     }
 }
 
-/// One boot of a data folder.
+/// One boot of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BootRecord {
     /// How often the folder had been opened by then, this time included.

@@ -79,7 +79,7 @@ pub fn unacknowledged_max(lane: PeerLane) -> Duration {
     }
 }
 
-/// Recent boots that a data folder records.
+/// Recent boots that a data directory records.
 pub const BOOTS_MAX: usize = 32;
-/// Ancestor clusters that a data folder records.
+/// Ancestor clusters that a data directory records.
 pub const ANCESTORS_MAX: usize = 16;

@@ -2,7 +2,7 @@
 //!
 //! They are asked on the lane for inquiries, where everybody is told who answers. Older programs do not know it, and are
 //! asked a second time, by an opening that says that the sender is the very node it calls. They refuse that before they
-//! give away a seat, and the reason tells which data folder answers.
+//! give away a seat, and the reason tells which data directory answers.
 
 use std::fmt;
 use std::time::Duration;
@@ -27,16 +27,16 @@ const PATIENCE: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug)]
 pub(crate) struct Asked {
     pub(crate) peer: PeerAddress,
-    /// The data folder that it had, if that is known.
+    /// The data directory that it had, if that is known.
     pub(crate) storage: Option<u128>,
 }
 
 /// What shows that a node may live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SignOfLife {
-    /// It answers, with the data folder that it had.
+    /// It answers, with the data directory that it had.
     Answers,
-    /// A node of this id answers, with another data folder.
+    /// A node of this id answers, with another data directory.
     OtherFolder,
     /// Something accepts connections there and says nothing: a frozen process, for instance.
     Silent,
@@ -56,7 +56,9 @@ impl fmt::Display for ProbeResult {
         let PeerAddress { node, addr } = &self.peer;
         match self.sign {
             SignOfLife::Answers => write!(f, "node {node} answers at {addr}"),
-            SignOfLife::OtherFolder => write!(f, "node {node} answers at {addr}, with another data folder"),
+            SignOfLife::OtherFolder => {
+                write!(f, "node {node} answers at {addr}, with another data directory")
+            }
             SignOfLife::Silent => {
                 write!(
                     f,

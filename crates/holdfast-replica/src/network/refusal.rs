@@ -35,7 +35,7 @@ pub enum RefusalReason {
     Outdated = 12,
     /// The refusing node is a member, and the other has no cluster.
     NoCluster = 13,
-    /// Another copy of the node's data folder was started since.
+    /// Another copy of the node's data directory was started since.
     OlderCopy = 14,
     /// The node's log lacks entries that it had stored.
     LostEntries = 15,
@@ -114,14 +114,14 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// Checks peers against the cluster's registered data folders.
+/// Checks peers against the cluster's registered data directories.
 ///
 /// Both ends of a connection consult it, so that a wiped disk never counts towards a quorum.
 pub trait PeerDirectory: Send + Sync + 'static {
     /// Whether to accept the peer. Must not block.
     fn check(&self, hello: &Hello) -> Result<(), Refusal>;
 
-    /// Whether the peer's data folder is registered. Must not block.
+    /// Whether the peer's data directory is registered. Must not block.
     fn is_member(&self, hello: &Hello) -> bool {
         let _ = hello;
         false

@@ -30,7 +30,7 @@ impl<R: Runtime> Consensus<R> {
         self.raft.metrics().borrow_watched().running_state.as_ref().err().map(ToString::to_string)
     }
 
-    /// The data folder that is registered for `node`.
+    /// The data directory that is registered for `node`.
     pub(crate) fn storage_of(&self, node: NodeId) -> Option<StorageId> {
         self.machine.read(|state| state.table.storage_of(node))
     }

@@ -46,7 +46,7 @@ impl<R: Runtime> Replica<R> {
         self.0.node.has_recovered.wait_for(|recovered| *recovered).await;
     }
 
-    /// Replaces the access text if it is still at revision `replaces`, and waits for the members to apply it. Safe to repeat.
+    /// Replaces the access policy if it is still at revision `replaces`, and waits for the members to apply it. Safe to repeat.
     pub async fn set_access(&self, replaces: u64, text: AccessText) -> Result<AccessApplied, CallFailure> {
         let op = Op::SetAccess { replaces, text };
         let upgraded = self.0.effects.version.wait_for(|version| *version >= op.since());

@@ -12,12 +12,12 @@ use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 
 impl<R: Runtime> Replica<R> {
-    /// This node's data folder.
+    /// This node's data directory.
     pub fn storage(&self) -> holdfast_core::StorageId {
         self.0.node.storage
     }
 
-    /// The cluster that the data folder belonged to at start. Empty for a member that did not know the id yet.
+    /// The cluster that the data directory belonged to at start. Empty for a member that did not know the id yet.
     pub fn cluster_at_start(&self) -> Option<String> {
         let is_member = self.0.consensus.membership().addr(self.0.node.id).is_some();
         self.0.node.cluster_at_start.clone().or_else(|| is_member.then(String::new))

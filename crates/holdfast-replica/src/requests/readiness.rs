@@ -182,7 +182,7 @@ impl<R: Runtime> Components<R> {
         (free < SPACE_BYTES_LOW && !self.storage.space.is_short()).then(|| {
             format!(
                 "{free} bytes are free; below {SPACE_BYTES_MIN} no new acquires are taken. Make room on the data \
-                 folder's file system"
+                 directory's file system"
             )
         })
     }
@@ -202,7 +202,7 @@ impl<R: Runtime> Components<R> {
         }
         (health.set_aside > 0).then(|| {
             format!(
-                "{} damaged node stores were set aside in the data folder: no lock is concerned. Look at the \
+                "{} damaged node stores were set aside in the data directory: no lock is concerned. Look at the \
                  disk, then remove them",
                 health.set_aside
             )

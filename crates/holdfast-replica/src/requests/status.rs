@@ -61,11 +61,11 @@ pub struct NodeStatus {
     pub log_bytes: u64,
     /// Bytes of the log after the newest snapshot.
     pub log_bytes_since_snapshot: u64,
-    /// Free bytes on the data folder's file system.
+    /// Free bytes on the data directory's file system.
     pub free_bytes: u64,
     /// Acquires are refused below this many free bytes.
     pub free_bytes_min: u64,
-    /// Size of the data folder's file system in bytes.
+    /// Size of the data directory's file system in bytes.
     pub total_bytes: u64,
     /// Locks held.
     pub locks_held: u64,

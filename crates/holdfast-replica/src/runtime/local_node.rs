@@ -11,7 +11,7 @@ use crate::runtime::watch::Watched;
 /// The properties and lifecycle flags of this node.
 pub(crate) struct LocalNode {
     pub(crate) id: NodeId,
-    /// How often the data folder has been opened.
+    /// How often the data directory has been opened.
     pub(crate) boot: u32,
     pub(crate) storage: StorageId,
     pub(crate) cluster_at_start: Option<String>,
@@ -24,7 +24,7 @@ pub(crate) struct LocalNode {
     pub(crate) wall_clock: fn() -> u64,
     /// The state machine has applied at least as much as before the restart.
     pub(crate) has_recovered: Watched<bool>,
-    /// The cluster has an id, and has registered this node's data folder.
+    /// The cluster has an id, and has registered this node's data directory.
     pub(crate) is_registered: AtomicBool,
     /// New calls are refused, and waiting calls are told to retry at another node.
     pub(crate) is_draining: Watched<bool>,

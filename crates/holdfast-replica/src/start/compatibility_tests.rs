@@ -1,4 +1,4 @@
-//! Compatibility tests for format 1 of the data folder and the peer messages.
+//! Compatibility tests for format 1 of the data directory and the peer messages.
 //!
 //! `tests/fixtures/format-1` has the folder's files, and `peers.txt` with one named message per line in hexadecimal. A
 //! changed format needs a new cluster version and its own fixtures. `HOLDFAST_WRITE_FIXTURES=1` rewrites the fixtures.
@@ -277,8 +277,9 @@ async fn a_folder_of_a_cluster_that_has_risen_is_refused_by_a_program_that_does_
     replica.shutdown().await;
     let refused = open(&disk, range(1, 1)).await.err().unwrap();
     assert!(
-        refused
-            .starts_with("the data folder is of a cluster at version 2, but this program speaks version 1.")
+        refused.starts_with(
+            "the data directory is of a cluster at version 2, but this program speaks version 1."
+        )
     );
     assert!(refused.contains("Start the program that this node ran before, or a newer one"), "{refused}");
 

@@ -1,4 +1,4 @@
-//! Admits peers according to the replicated state and the data folder.
+//! Admits peers according to the replicated state and the data directory.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
@@ -53,7 +53,7 @@ impl<R: Runtime> PeerDirectory for Directory<R> {
             return Err(Refusal::new(
                 RefusalReason::OtherStorage,
                 format!(
-                    "node {} has registered another data folder ({storage}): remove the node from the cluster, then let \
+                    "node {} has registered another data directory ({storage}): remove the node from the cluster, then let \
                      it join with an id that was never used",
                     hello.node
                 ),

@@ -1,4 +1,4 @@
-//! Initializes the data folder of an initial member of a new cluster from an existing state.
+//! Initializes the data directory of an initial member of a new cluster from an existing state.
 
 use std::collections::BTreeMap;
 use std::io;

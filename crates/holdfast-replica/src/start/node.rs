@@ -1,4 +1,4 @@
-//! Starts a replica on tokio, a data folder and TCP.
+//! Starts a replica on tokio, a data directory and TCP.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -39,7 +39,7 @@ pub type NodeEventStream = EventStream<TokioRuntime>;
 pub struct NodeOptions {
     /// Its id within the cluster.
     pub node_id: NodeId,
-    /// The data folder. Created if missing.
+    /// The data directory. Created if missing.
     pub data_dir: PathBuf,
     /// The bound peer socket.
     pub peer_listener: std::net::TcpListener,
@@ -70,7 +70,7 @@ pub struct NodeOptions {
     pub skip_entries: Vec<PoisonEntry>,
 }
 
-/// How a node with an empty data folder gets its cluster.
+/// How a node with an empty data directory gets its cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StartMode {
     /// It founds one with the other initial members.
@@ -140,7 +140,7 @@ async fn open_folder(
     node_id: NodeId,
     supported_versions: VersionRange,
 ) -> Result<(Arc<FolderDisk>, OpenFolder), OpenError> {
-    let aborted = |error| OpenError::Folder(format!("the data folder cannot be opened: {error}"));
+    let aborted = |error| OpenError::Folder(format!("the data directory cannot be opened: {error}"));
     let disk = tokio::task::spawn_blocking(move || FolderDisk::open(&path));
     let disk = Arc::new(disk.await.map_err(aborted)?.map_err(refused_folder)?);
     wait_for_room(disk.clone()).await;

@@ -1,4 +1,4 @@
-//! Opens and verifies a data folder.
+//! Opens and verifies a data directory.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,7 +22,7 @@ use crate::storage::snapshot_files::{FoundSnapshot, SnapshotFiles, Unsound};
 
 const LOG_READ_BYTES: usize = 4 << 20;
 
-/// A verified data folder, ready for a replica to start on.
+/// A verified data directory, ready for a replica to start on.
 pub struct OpenFolder {
     /// The disk.
     pub disk: Arc<dyn Disk>,
@@ -49,7 +49,7 @@ pub struct OpenFolder {
 }
 
 impl OpenFolder {
-    /// Opens a data folder, or initializes an empty one.
+    /// Opens a data directory, or initializes an empty one.
     ///
     /// # Errors
     /// [`OpenError::Damaged`] if it is corrupt or below its high-water mark, [`OpenError::Refused`] if it belongs to
@@ -77,7 +77,7 @@ impl OpenFolder {
         let identity = match Identity::load(&*disk).map_err(bad_identity)? {
             Some(identity) if identity.node_id != node_id => {
                 return Err(OpenError::Refused(format!(
-                    "the data folder belongs to node {}, but this node was started with id {node_id}: use the \
+                    "the data directory belongs to node {}, but this node was started with id {node_id}: use the \
                      right id, or another folder",
                     identity.node_id
                 )));
@@ -186,7 +186,7 @@ fn check_supported(version: ClusterVersion, supported_versions: VersionRange) ->
     match supported_versions.contains(version) {
         true => Ok(()),
         false => Err(OpenError::OtherVersion(unsupported_version(
-            "the data folder is of a cluster",
+            "the data directory is of a cluster",
             version,
             supported_versions,
         ))),

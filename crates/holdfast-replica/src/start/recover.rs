@@ -1,4 +1,4 @@
-//! Makes a cluster of one from a single node's data folder, after the quorum was lost for good.
+//! Makes a cluster of one from a single node's data directory, after the quorum was lost for good.
 //!
 //! The new state is written to a subfolder and replaces the old one with one rename. The next start finishes a recovery
 //! that was interrupted after that rename.
@@ -21,7 +21,7 @@ use crate::runtime::env::{Disk, NodeId};
 use crate::storage::disk::FolderDisk;
 use crate::storage::node_store::read_high_water_mark;
 
-/// A data folder that was inspected. It stays locked until this is dropped.
+/// A data directory that was inspected. It stays locked until this is dropped.
 pub struct Recovery {
     survivor: Survivor,
     disk: Arc<FolderDisk>,
@@ -41,7 +41,7 @@ impl Recovery {
     /// If there is nothing to recover from, or a process uses the folder.
     pub async fn look(folder: &Path, node_id: NodeId) -> Result<Self, RecoverError> {
         if !folder.is_dir() {
-            return Err(RecoverError::Refused(format!("there is no data folder {}", folder.display())));
+            return Err(RecoverError::Refused(format!("there is no data directory {}", folder.display())));
         }
         let disk = Arc::new(FolderDisk::open(folder)?);
         finish(folder).map_err(|source| RecoverError::Io { folder: folder.to_owned(), source })?;

@@ -1,4 +1,4 @@
-//! The steps after each start: catch up, learn the cluster id, register the data folder.
+//! The steps after each start: catch up, learn the cluster id, register the data directory.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +14,7 @@ use crate::runtime::settings::CALL_TIMEOUT;
 use crate::storage::identity::Identity;
 
 impl<R: Runtime> Components<R> {
-    /// Waits for recovery, stores the cluster id and registers the data folder. Then keeps the stored version current.
+    /// Waits for recovery, stores the cluster id and registers the data directory. Then keeps the stored version current.
     pub(crate) async fn complete_start(self: Arc<Self>, mut identity: Identity) {
         while self.consensus.raft.wait_for_recovery(Some(Duration::from_secs(60))).await.is_err() {
             if self.consensus.failure().is_some() {
@@ -51,7 +51,7 @@ impl<R: Runtime> Components<R> {
         }
     }
 
-    /// Registers the data folder. Stops the node and returns false if its id belongs to another folder.
+    /// Registers the data directory. Stops the node and returns false if its id belongs to another folder.
     async fn register(&self, storage: StorageId) -> bool {
         let register = Op::Register { node: self.node.id, storage };
         loop {
@@ -63,7 +63,7 @@ impl<R: Runtime> Components<R> {
                 Ok(Ok(_)) => return true,
                 Ok(Err(Rejection::ForeignStorage)) => {
                     self.node.failure.set(Some(format!(
-                        "node id {} belongs to another data folder. Remove that node from the cluster, then let \
+                        "node id {} belongs to another data directory. Remove that node from the cluster, then let \
                          this one join with an id that was never used",
                         self.node.id
                     )));

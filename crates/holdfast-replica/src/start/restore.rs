@@ -1,4 +1,4 @@
-//! Restores a backup into the data folder of an initial member of a new cluster.
+//! Restores a backup into the data directory of an initial member of a new cluster.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -95,7 +95,7 @@ pub enum RestoreError {
     NotListed(NodeId),
     /// The folder is not empty.
     #[error(
-        "the data folder {} is not empty: there is {found:?} in it. Give an empty one, or one that is not there. If a \
+        "the data directory {} is not empty: there is {found:?} in it. Give an empty one, or one that is not there. If a \
          restore was interrupted there, delete what it has left first",
         .folder.display()
     )]
@@ -122,7 +122,7 @@ pub enum RestoreError {
     #[error("{0}")]
     Folder(#[from] OpenFolderError),
     /// The disk failed. What was written is removed as far as possible; no node starts with it.
-    #[error("the data folder {} cannot be written: {source}. Delete what is in it, and try again", .folder.display())]
+    #[error("the data directory {} cannot be written: {source}. Delete what is in it, and try again", .folder.display())]
     Io {
         /// The folder.
         folder: PathBuf,
@@ -131,7 +131,7 @@ pub enum RestoreError {
     },
 }
 
-/// Makes a data folder of a backup.
+/// Makes a data directory of a backup.
 ///
 /// # Errors
 /// Whatever is wrong with the backup is found before anything is written. See [`RestoreError`].

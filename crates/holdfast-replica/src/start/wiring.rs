@@ -87,7 +87,7 @@ impl<R: Runtime> Replica<R> {
     /// Starts a replica.
     ///
     /// # Errors
-    /// If the data folder cannot be used, or the timing is invalid.
+    /// If the data directory cannot be used, or the timing is invalid.
     pub async fn start(parts: ReplicaParts) -> Result<Self, OpenError> {
         let node = Arc::new(local_node(&parts));
         let metrics = Arc::<Metrics>::default();

@@ -1,4 +1,4 @@
-//! A real data folder, and an in-memory one that simulates power loss.
+//! A real data directory, and an in-memory one that simulates power loss.
 //!
 //! Both implement [`crate::runtime::env::Disk`], which is all that log, snapshots and identity use.
 

@@ -1,4 +1,4 @@
-//! The identity file, which names a data folder's node and cluster.
+//! The identity file, which names a data directory's node and cluster.
 //!
 //! Six lines of text, so that a human can read it. The last is the CRC32C of the five before:
 //!
@@ -22,7 +22,7 @@ use crate::runtime::env::{Disk, NodeId};
 use crate::storage::disk::replace_file;
 use crate::storage::log::WHAT_TO_DO;
 
-/// The permanent, random id of a data folder.
+/// The permanent, random id of a data directory.
 pub type StorageId = u128;
 
 const FILE: &str = "identity.hf";
@@ -61,7 +61,7 @@ pub enum IdentityError {
     #[error("{FILE} is missing, but the folder has {0}. This node must not start with it. {WHAT_TO_DO}")]
     Lost(String),
     /// The folder already belongs to this other cluster.
-    #[error("the data folder belongs to cluster {0}")]
+    #[error("the data directory belongs to cluster {0}")]
     OtherCluster(String),
     /// Not a cluster id.
     #[error("{0:?} is not a cluster id")]

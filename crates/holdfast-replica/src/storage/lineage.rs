@@ -1,4 +1,4 @@
-//! The lineage file: a data folder's ancestor clusters, its own boots, and its peers' boots and addresses.
+//! The lineage file: a data directory's ancestor clusters, its own boots, and its peers' boots and addresses.
 //!
 //! Cloning or rolling back a machine copies its folder, and only one copy may continue. So each boot records a random
 //! mark, and the members remember each node's last boot. A boot that does not descend from it comes from an older copy.

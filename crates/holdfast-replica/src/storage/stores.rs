@@ -1,4 +1,4 @@
-//! The open stores of a data folder.
+//! The open stores of a data directory.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::storage::log::Log;
 use crate::storage::node_store::NodeStore;
 use crate::storage::space::Space;
 
-/// Handles to the stores in a running node's data folder.
+/// Handles to the stores in a running node's data directory.
 pub(crate) struct Storage {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) log: Log,

@@ -69,7 +69,7 @@ async fn a_cluster_rises_once_its_last_member_speaks_the_newer_version_and_each_
     // It never goes back.
     end(nodes.remove(2)).await;
     let refused = machines.start(3, OLD).await.unwrap_err().to_string();
-    assert!(refused.contains("the data folder is of a cluster at version 2"), "{refused}");
+    assert!(refused.contains("the data directory is of a cluster at version 2"), "{refused}");
     nodes.push(machines.start(3, NEW).await.unwrap());
     is_ready(&nodes[2]).await;
     assert_eq!(holder(&nodes[2], "db").await, Some(fence));

@@ -13,7 +13,7 @@ pub(super) struct DevCerts {
 }
 
 impl DevCerts {
-    /// Issues new certificates. A data folder that is used again keeps its CA.
+    /// Issues new certificates. A data directory that is used again keeps its CA.
     pub(super) fn issue(data_dir: &Path) -> Result<Self, FolderError> {
         let folder = data_dir.join("certs");
         let folder = std::path::absolute(&folder).unwrap_or(folder);

@@ -59,7 +59,7 @@ impl NodeMetrics {
         let help =
             "How far this node's wall clock is ahead of the leader's, in seconds; no lease depends on it.";
         out.gauge_if("holdfast_wall_clock_ahead_seconds", help, ahead)?;
-        let help = "Damaged history stores that were set aside in the data folder.";
+        let help = "Damaged history stores that were set aside in the data directory.";
         out.gauge("holdfast_node_stores_set_aside", help, status.node_stores_set_aside)?;
         let help = "1 if this node's history store takes no writes until the next start.";
         out.gauge("holdfast_node_store_stopped", help, u64::from(status.node_store_stopped))
@@ -181,11 +181,11 @@ impl NodeMetrics {
 
     fn encode_disk(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let status = &self.status;
-        let help = "Free space on the file system of the data folder, in bytes.";
+        let help = "Free space on the file system of the data directory, in bytes.";
         out.gauge("holdfast_disk_free_bytes", help, status.free_bytes)?;
         let help = "Free space below which new acquires are refused, in bytes.";
         out.gauge("holdfast_disk_free_min_bytes", help, status.free_bytes_min)?;
-        let help = "Size of the file system of the data folder, in bytes.";
+        let help = "Size of the file system of the data directory, in bytes.";
         out.gauge("holdfast_disk_size_bytes", help, status.total_bytes)
     }
 

@@ -1,4 +1,4 @@
-//! The access text, and what a caller may do.
+//! The access policy, and what a caller may do.
 
 use axum::Json;
 use axum::extract::State;
@@ -17,14 +17,14 @@ pub(super) async fn whoami(State(app): AppState, call: Call) -> ApiResult<Json<W
     Ok(Json(app.service.whoami(&call.context).await?))
 }
 
-/// Shows the access text and its revision.
+/// Shows the access policy and its revision.
 #[utoipa::path(get, path = "/v1/access",
-    responses((status = OK, description = "The access text.", body = AccessText)))]
+    responses((status = OK, description = "The access policy.", body = AccessText)))]
 pub(super) async fn get_access(State(app): AppState, call: Call) -> ApiResult<Json<AccessText>> {
     Ok(Json(app.service.get_access(&call.context).await?))
 }
 
-/// Replaces the access text, and waits until the members use it.
+/// Replaces the access policy, and waits until the members use it.
 #[utoipa::path(put, path = "/v1/access", request_body = ApplyAccessRequest,
     responses((status = OK, description = "The text is committed.", body = AccessApplied)))]
 pub(super) async fn apply_access(

@@ -1,4 +1,4 @@
-//! Delay, least and longest hold, and once per period over HTTP.
+//! Delay, minimum and maximum hold, and once per period over HTTP.
 
 use serde_json::{Value, json};
 

@@ -75,7 +75,7 @@ impl ClusterLog {
             self.push(
                 "access",
                 None,
-                format!("revision {} of the access text is in force", new.access_revision),
+                format!("revision {} of the access policy is in force", new.access_revision),
             );
         }
         for (file, expires) in
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(after(log, |it| it.cluster.cluster_version = 2), "version: the cluster is at version 2");
         assert_eq!(
             after(log, |it| it.access_revision = 1),
-            "access: revision 1 of the access text is in force"
+            "access: revision 1 of the access policy is in force"
         );
         assert_eq!(
             after(log, |it| it.certificates = [("tls.crt".into(), SystemTime::UNIX_EPOCH)].into()),

@@ -1,4 +1,4 @@
-//! Hold options take effect: no grant during a delay, no second run within a period, and no release before the least
+//! Hold options take effect: no grant during a delay, no second run within a period, and no release before the minimum
 //! hold. `expiry_bound` checks the maximum hold.
 
 use std::collections::BTreeMap;

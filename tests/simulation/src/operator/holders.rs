@@ -44,7 +44,7 @@ pub(super) struct Holders {
     /// The newest lock that a client has requested.
     locks: u64,
     generations: Vec<Generation>,
-    /// The generation of each node's data folder.
+    /// The generation of each node's data directory.
     pub(super) generation_of: BTreeMap<NodeId, usize>,
 }
 

@@ -31,7 +31,7 @@ struct Backup {
     held: BTreeSet<u64>,
 }
 
-/// A data folder with its generation.
+/// A data directory with its generation.
 type Stored = (Folder, usize);
 
 struct Operator {

@@ -77,7 +77,7 @@ async fn a_refused_join_names_the_cause_and_disturbs_no_member() {
 
     // An id that belongs to another folder.
     let wiped = cluster.joiner(2, &[1, 2, 3], &[]);
-    is_refused(&wiped, "Node id 2 belongs to another data folder").await;
+    is_refused(&wiped, "Node id 2 belongs to another data directory").await;
 
     // A node whose advertised address is unreachable.
     let nowhere = cluster.joiner(7, &[1, 2, 3], &["--peer-advertise", "127.0.0.1:1"]);

@@ -1,4 +1,4 @@
-//! What a new access text does to calls and holds that began before it.
+//! What a new access policy does to calls and holds that began before it.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The page on a cluster with TLS and an access text.
+//! The page on a cluster with TLS and an access policy.
 
 use bytes::Bytes;
 use holdfast_tests::{PATIENCE, Setup};
@@ -47,7 +47,7 @@ async fn the_page_shows_locks_and_buttons_by_the_callers_rights() {
     // New rights and new certificates arrive without a reload.
     secured.apply(&(billing.clone() + &section("piet", &format!("{reads}\noperate = ['jobs/*']")))).await;
     page.shows("header", &["as piet (operate jobs/*)"]).await;
-    page.shows("#events", &["revision 2 of the access text"]).await;
+    page.shows("#events", &["revision 2 of the access policy"]).await;
     let host = secured.cluster.node(1).addresses().client.ip().to_string();
     let ca = Authority::open(&secured.certs("ca")).unwrap();
     ca.issue(&Subject::node("node", &[&host]).unwrap(), Validity::days(60), &secured.certs("node")).unwrap();

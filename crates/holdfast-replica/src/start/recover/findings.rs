@@ -91,7 +91,7 @@ pub enum RecoverError {
     #[error("{0}. Nothing was changed")]
     Folder(#[from] OpenFolderError),
     /// The disk failed. The next start finds either the old state or the new one.
-    #[error("the data folder {} cannot be written: {source}", .folder.display())]
+    #[error("the data directory {} cannot be written: {source}", .folder.display())]
     Io {
         /// The folder.
         folder: PathBuf,

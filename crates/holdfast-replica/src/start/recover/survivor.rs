@@ -120,7 +120,7 @@ impl Survivor {
         self.state.table.cluster().map(|cluster| cluster.0)
     }
 
-    /// The other voters, each with the data folder that it has registered.
+    /// The other voters, each with the data directory that it has registered.
     fn other_voters(&self) -> Vec<Asked> {
         let Replayed { table, members, .. } = &self.state;
         let asked = |id: &NodeId| {
@@ -138,10 +138,10 @@ fn identity(disk: &dyn Disk, folder: &Path, node_id: NodeId) -> Result<(Identity
         None => refused(format!("there is no node in {folder}")),
         Some(identity) if identity.node_id != node_id => {
             let owner = identity.node_id;
-            refused(format!("the data folder {folder} belongs to node {owner}, not to node {node_id}"))
+            refused(format!("the data directory {folder} belongs to node {owner}, not to node {node_id}"))
         }
         Some(identity) if !VersionRange::SUPPORTED.contains(identity.version) => {
-            let what = format!("the data folder {folder} is");
+            let what = format!("the data directory {folder} is");
             refused(unsupported_version(&what, identity.version, VersionRange::SUPPORTED))
         }
         Some(identity) => match identity.cluster_id.clone() {

@@ -22,10 +22,10 @@ const LOCK_FILE: &str = "lock";
 #[derive(Debug, thiserror::Error)]
 pub enum OpenFolderError {
     /// Another process has locked it.
-    #[error("the data folder {} is in use by another process", .0.display())]
+    #[error("the data directory {} is in use by another process", .0.display())]
     InUse(PathBuf),
     /// It cannot be created, locked or synced.
-    #[error("the data folder {} cannot be opened: {source}", .folder.display())]
+    #[error("the data directory {} cannot be opened: {source}", .folder.display())]
     Io {
         /// The folder asked for.
         folder: PathBuf,

@@ -1,4 +1,4 @@
-//! Detects that the data folder, its lock file or an open file was moved or replaced.
+//! Detects that the data directory, its lock file or an open file was moved or replaced.
 //!
 //! A descriptor keeps working after its file is deleted, moved or mounted over. So each sync is followed by a path
 //! lookup.
@@ -64,7 +64,7 @@ impl FolderGuard {
         self.folder.look_up(&self.path).map_err(|found| {
             let path = self.path.display();
             self.lost(format!(
-                "the data folder {path} was moved, removed or replaced while this node ran: {found}. Nothing that was \
+                "the data directory {path} was moved, removed or replaced while this node ran: {found}. Nothing that was \
                  written since then was confirmed. Put the folder back where it was, then start the node again. {IF_GONE}"
             ))
         })
@@ -78,7 +78,7 @@ impl FolderGuard {
         let Err(found) = file.look_up(&self.path.join(name)) else { return Ok(()) };
         self.check_folder()?;
         Err(self.lost(format!(
-                "{name} was removed from the data folder {}, or replaced, while this node ran: {found}. Nothing that was \
+                "{name} was removed from the data directory {}, or replaced, while this node ran: {found}. Nothing that was \
                  written since then was confirmed. If the file was moved, put it back, then start the node again. {IF_GONE}",
                 self.path.display()
             )))

@@ -2,8 +2,8 @@
 
 use std::io;
 
-/// The advice for an unusable data folder. A sole voter's folder is the only copy of the data.
-pub(crate) const WHAT_TO_DO: &str = "Remove the node from the cluster, then let it join anew with an empty data folder. If \
+/// The advice for an unusable data directory. A sole voter's folder is the only copy of the data.
+pub(crate) const WHAT_TO_DO: &str = "Remove the node from the cluster, then let it join anew with an empty data directory. If \
                                      it is the only voter, keep the folder, and restore a backup into another one";
 
 /// Why a log cannot be used.

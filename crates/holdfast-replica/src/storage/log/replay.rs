@@ -87,7 +87,7 @@ impl SegmentFile {
                 return Err(LogError::OtherVersion { file: self.file(), found, known: VERSION });
             }
             Header::Sound { storage_id: found, .. } if found != storage_id => {
-                "it belongs to another data folder"
+                "it belongs to another data directory"
             }
             Header::Sound { first_seq, .. } if first_seq != self.first_seq => "it was given another name",
             Header::Sound { .. } => return Ok(None),

@@ -342,5 +342,5 @@ fn another_folders_log_and_another_version_are_refused() {
     let (log, _) = open(&disk);
     append(&log, 0..3, 1);
     let opened = Log::open(disk.clone(), STORAGE + 1).now_or_never().unwrap();
-    assert!(opened.err().unwrap().to_string().contains("belongs to another data folder"));
+    assert!(opened.err().unwrap().to_string().contains("belongs to another data directory"));
 }

@@ -1,4 +1,4 @@
-//! Reads a data folder's high-water mark without changing the folder.
+//! Reads a data directory's high-water mark without changing the folder.
 
 use std::fs::{self, DirBuilder};
 use std::io;

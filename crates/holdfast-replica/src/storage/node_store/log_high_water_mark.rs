@@ -85,11 +85,11 @@ fn what_to_do(is_only_voter: Option<bool>) -> &'static str {
         }
         Some(false) => {
             "This node must not start with it. Remove the node from the cluster, then let it join anew with an empty data \
-             folder"
+             directory"
         }
         None => {
             "This node must not start with it. If other voters have a majority, remove the node from the cluster, then let \
-             it join anew with an empty data folder. If it is the only voter, keep the folder: holdfast recover makes a new \
+             it join anew with an empty data directory. If it is the only voter, keep the folder: holdfast recover makes a new \
              cluster of what is left in it, and holdfast restore makes one of a backup, if that is newer"
         }
     }

@@ -52,7 +52,7 @@ struct State {
 }
 
 impl MarkFile {
-    /// Reads the file of this data folder, if there is one.
+    /// Reads the file of this data directory, if there is one.
     ///
     /// # Errors
     /// If the folder cannot be opened, or no thread be started.
@@ -152,7 +152,7 @@ impl Writer {
     }
 }
 
-/// Reads a data folder's high-water mark without changing the folder.
+/// Reads a data directory's high-water mark without changing the folder.
 pub(super) fn read(folder: &Path) -> Option<HighWaterMark> {
     let mut text = String::new();
     let file = File::open(folder.join(FILE)).ok()?;

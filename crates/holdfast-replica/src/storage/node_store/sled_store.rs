@@ -69,7 +69,7 @@ impl State {
 }
 
 impl SledNodeStore {
-    /// Opens the store in `folder`, the data folder of the node.
+    /// Opens the store in `folder`, the data directory of the node.
     ///
     /// # Errors
     /// Only if the folder cannot be opened, or no thread be started. See [`NodeStore::health`] for the rest.

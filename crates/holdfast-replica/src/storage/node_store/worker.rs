@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_EVERY: Duration = Duration::from_millis(10);
 const CACHE_BYTES: u64 = 1 << 20;
-/// sled's folder within the data folder.
+/// sled's folder within the data directory.
 pub(super) const FOLDER: &str = "node-store";
 /// The name of the history tree.
 const HISTORY: &[u8] = b"past";

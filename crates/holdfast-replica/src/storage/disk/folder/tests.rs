@@ -112,7 +112,7 @@ fn after(interfere: impl FnOnce(&Path)) -> String {
 fn a_sync_counts_only_if_the_path_leads_to_what_was_synced() {
     let beside = |folder: &Path| folder.with_file_name("beside");
     let moved = after(|folder| fs::rename(folder, beside(folder)).unwrap());
-    assert!(moved.contains("the data folder") && moved.contains("nothing under that name"), "{moved}");
+    assert!(moved.contains("the data directory") && moved.contains("nothing under that name"), "{moved}");
     let removed = after(|folder| fs::remove_dir_all(folder).unwrap());
     assert!(removed.contains("Put the folder back"), "{removed}");
     let replaced = after(|folder| {
@@ -124,7 +124,7 @@ fn a_sync_counts_only_if_the_path_leads_to_what_was_synced() {
     });
     assert!(replaced.contains("something else is there"), "{replaced}");
     let without_log = after(|folder| fs::remove_file(folder.join("log")).unwrap());
-    assert!(without_log.starts_with("log was removed from the data folder"), "{without_log}");
+    assert!(without_log.starts_with("log was removed from the data directory"), "{without_log}");
 }
 
 #[test]
