@@ -1,8 +1,11 @@
 //! Certificates and TLS on real processes. The certificates come from `holdfast certs`.
 
 mod commands;
+mod invoice_job;
+mod machines;
 mod ports;
 mod reloading;
+mod revocation;
 mod switching;
 
 use std::path::PathBuf;
@@ -82,6 +85,18 @@ impl Certs {
         })
         .await;
     }
+}
+
+/// Runs another program in the CA's folder.
+fn tool(certs: &Certs, program: &str, line: &str) -> Output {
+    Command::new(program).args(line.split_whitespace()).current_dir(certs.path(".")).output().unwrap()
+}
+
+/// curl has another TLS library, and also shows certificates that our client would not load.
+fn curl(certs: &Certs, folder: Option<&str>, line: &str) -> Output {
+    let shown =
+        folder.map(|folder| format!("--cert {folder}/tls.crt --key {folder}/tls.key")).unwrap_or_default();
+    tool(certs, "curl", &format!("-sS --noproxy * --max-time 60 --cacert ca.crt {shown} {line}"))
 }
 
 fn https(node: &Node) -> String {

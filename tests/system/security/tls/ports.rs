@@ -1,7 +1,6 @@
 //! What each port of a node with certificates takes, and what it refuses.
 
 use std::net::SocketAddr;
-use std::process::{Command, Output};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -13,20 +12,8 @@ use rand::{RngExt, SeedableRng};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::{Certs, https, shows, stdout_of};
+use super::{Certs, curl, https, shows, stdout_of, tool};
 use crate::storage::backups::error_of;
-
-/// Runs another program in the CA's folder.
-fn tool(certs: &Certs, program: &str, line: &str) -> Output {
-    Command::new(program).args(line.split_whitespace()).current_dir(certs.path(".")).output().unwrap()
-}
-
-/// curl has another TLS library, and also shows certificates that our client would not load.
-fn curl(certs: &Certs, folder: Option<&str>, line: &str) -> Output {
-    let shown =
-        folder.map(|folder| format!("--cert {folder}/tls.crt --key {folder}/tls.key")).unwrap_or_default();
-    tool(certs, "curl", &format!("-sS --noproxy * --max-time 60 --cacert ca.crt {shown} {line}"))
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_peer_port_refuses_every_certificate_but_a_valid_nodes() {

@@ -1,5 +1,6 @@
 //! Certificates change while the nodes serve.
 
+use std::cell::RefCell;
 use std::fs;
 use std::time::UNIX_EPOCH;
 
@@ -25,11 +26,12 @@ async fn ca_rotation_under_load_fails_no_call() {
     // An election on a busy machine would fail calls for another reason.
     let cluster = certs.start(Setup { args: vec!["--election-timeout=3s".into()], ..Setup::nodes(3) }).await;
     let (rounds, mut seen) = watch::channel(0);
-    let open = certs.client("billing", cluster.node(1));
+    let open = RefCell::new(certs.client("billing", cluster.node(1)));
     let load = async {
         for node in cluster.nodes().iter().cycle() {
             let attempt = Attempt::at("db").ttl_ms(600_000);
             certs.client("billing", node).acquire(&attempt).await.unwrap().ok();
+            let open = open.borrow().clone();
             open.release(&attempt).await.unwrap().ok();
             rounds.send_modify(|rounds| *rounds += 1);
         }
@@ -51,6 +53,8 @@ async fn ca_rotation_under_load_fails_no_call() {
         reloaded(&cluster, || trust(&[&new[..], &old].concat())).await;
         some_calls().await;
         reloaded(&cluster, || drop(certs.ok("certs renew . --all --ca new"))).await;
+        // Like our clients, it connects again with its renewed files. Step 3 closes connections of the old CA.
+        open.replace(certs.client("billing", cluster.node(1)));
         some_calls().await;
         reloaded(&cluster, || trust(&new)).await;
         some_calls().await;

@@ -1,0 +1,106 @@
+//! A secured cluster whose nodes have their own copies of their folders, as on separate machines.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use holdfast_tests::{Client, Cluster, Node, Setup};
+
+use super::{Certs, curl, https, shows};
+use crate::storage::backups::error_of;
+
+/// The files of a certificate folder.
+pub(super) const ALL_FILES: [&str; 4] = ["ca.crt", "revoked.crl", "tls.key", "tls.crt"];
+/// The folders that the machines have copies of.
+const FOLDERS: [&str; 4] = ["n1", "n2", "n3", "billing"];
+
+/// Three nodes, and the machine of the client `billing`.
+pub(super) struct Machines {
+    pub(super) certs: Certs,
+    pub(super) cluster: Cluster,
+}
+
+impl Machines {
+    pub(super) async fn start() -> Self {
+        let mut machines = Self { certs: Certs::new(), cluster: Setup::nodes(3).make() };
+        let members: Vec<_> =
+            machines.nodes().iter().map(|node| format!("{}={}", node.id(), node.addresses().peer)).collect();
+        for id in machines.cluster.ids() {
+            let node = machines.cluster.node(id);
+            machines.certs.ok(&format!("certs node n{id} --host {}", node.addresses().client.ip()));
+            let args = vec![
+                format!("--initial-cluster={}", members.join(",")),
+                format!("--certs={}", machines.folder(&format!("n{id}")).display()),
+                "--election-timeout=3s".into(),
+            ];
+            let node = node.again(node.data_dir().to_owned(), args);
+            machines.cluster.dismiss(id);
+            machines.cluster.adopt(node);
+        }
+        machines.copy_folders(".");
+        machines.cluster.start_all();
+        for node in machines.nodes() {
+            machines.certs.ready(node).await;
+        }
+        machines
+    }
+
+    pub(super) fn nodes(&self) -> &[Node] {
+        self.cluster.nodes()
+    }
+
+    /// A machine's copy of a folder.
+    pub(super) fn folder(&self, name: &str) -> PathBuf {
+        self.cluster.folder().join(name)
+    }
+
+    /// `billing` on its machine, with new connections.
+    pub(super) fn client(&self, node: &Node) -> Client {
+        Client::with_certificates(https(node), &self.folder("billing"))
+    }
+
+    /// Copies files from a CA's folder to every machine.
+    pub(super) fn copy_files(&self, from: &str, files: &[&str]) {
+        for name in FOLDERS {
+            copy(&self.certs.path(from), files, &self.folder(name));
+        }
+    }
+
+    /// Copies each folder in `parent` to its machine.
+    pub(super) fn copy_folders(&self, parent: &str) {
+        for name in FOLDERS {
+            copy(&self.certs.path(parent).join(name), &ALL_FILES, &self.folder(name));
+        }
+    }
+
+    /// Saves the folders as they are now in `parent`.
+    pub(super) fn save_folders(&self, parent: &str) {
+        for name in FOLDERS {
+            copy(&self.certs.path(name), &ALL_FILES, &self.certs.path(parent).join(name));
+        }
+    }
+
+    /// Waits until the metrics of each node have this line.
+    pub(super) async fn all_show(&self, line: &str) {
+        for node in self.nodes() {
+            shows(&self.client(node), "/metrics", &format!("\n{line}\n")).await;
+        }
+    }
+
+    /// Asserts that each node refuses the certificate in a folder with this TLS alert.
+    #[track_caller]
+    pub(super) fn all_refuse(&self, folder: &str, alert: &str) {
+        let cas = self.folder("billing").join("ca.crt");
+        for node in self.nodes() {
+            let line = format!("--cacert {} --http1.1 {}/v1/locks", cas.display(), https(node));
+            let output = curl(&self.certs, Some(folder), &line);
+            assert!(error_of(&output).contains(alert), "{folder} at node {}: {output:?}", node.id());
+        }
+    }
+}
+
+pub(super) fn copy(from: &Path, files: &[&str], to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for file in files {
+        fs::copy(from.join(file), to.join(file)).unwrap();
+    }
+}
