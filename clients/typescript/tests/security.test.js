@@ -56,6 +56,7 @@ test("a secured node", async (t) => {
 
   await t.test("names the cause of a failed connection", async (t) => {
     await assert.rejects(connect(t, { endpoints }).list(), { code: "tls_failed", message: /HOLDFAST_CERTS/ });
+    await assert.rejects(connect(t, { endpoints }).lock("invoices/1"), AccessDeniedError);
     await assert.rejects(connect(t, { endpoints: endpoints[0].replace("https", "http") }).list(), /tls_required/);
     await assert.rejects(connect(t, { endpoints, certs: at("trust") }).list(), { code: "unauthenticated" });
   });

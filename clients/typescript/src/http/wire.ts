@@ -52,6 +52,7 @@ export class Failure extends Error {
 export const ANSWER_LENGTH_MAX = 64 << 20;
 
 const REFUSALS = new Map<string, typeof RefusedError>([
+  ["tls_failed", AccessDeniedError],
   ["held", LockBusyError],
   ["queue_full", LockBusyError],
   ["wait_timeout", WaitTimeoutError],
