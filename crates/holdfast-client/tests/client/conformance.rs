@@ -127,8 +127,9 @@ impl Driver {
         let (fence, lost) = (held.guard().fence(), held.guard().lost());
         tokio::spawn(async { lost.await.map(|_| println!("{}", json!({"event": "lost"}))) });
         *self.states.lock().await = Some(held.guard().watch());
+        let event = json!({"event": "acquired", "fence": fence, "slots": held.guard().slots()});
         *self.held.lock().await = Some(held);
-        json!({"event": "acquired", "fence": fence})
+        event
     }
 
     async fn release(&self, command: &Value) -> Value {

@@ -128,7 +128,7 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     queue(&client, attempt("imports", "d").permits(2, 5)).await;
     page.shows_lock(
         "imports",
-        &["5 of 5 permits", "slot 0", "slots 1-4", "needs 2 permits", "c still waits", "c and 1 more get it"],
+        &["5 of 5 permits", "needs 2 permits", "slot 0", "c still waits", "slots 1-4", "c and 1 more get it"],
     )
     .await;
 
