@@ -92,3 +92,17 @@ fn an_invalid_policy_is_explained_without_a_cluster() {
         assert!(stdout == "64\n" && stderr.contains(cause), "{stderr}");
     }
 }
+
+#[tokio::test]
+async fn restore_warns_that_removed_keys_come_back() {
+    let cluster = Cluster::start(1).await;
+    let script = r#"
+        holdfast cluster backup open
+        echo 'enforce = false' | holdfast access apply -
+        holdfast cluster backup secured
+        holdfast restore open --data-dir a --node-id 1
+        holdfast restore secured --data-dir b --node-id 1
+    "#;
+    let (_, stderr) = shell(script, &[("HOLDFAST_ENDPOINTS", cluster.client(1).url())]);
+    assert_eq!(stderr.matches("removed after the backup works again").count(), 1, "{stderr}");
+}
