@@ -1,0 +1,1 @@
+//! Runs Redis scripts on Luau, sandboxed and bounded.
