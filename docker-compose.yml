@@ -1,4 +1,4 @@
-# Three nodes on one machine. How to run and change it: docs/deploy-compose.md
+# Three nodes on one machine. How to run and change it: docs/operate/compose.md
 # There is no `version:` on purpose: Compose 1.29 and later take the file by its content.
 x-node: &node
   image: ${HOLDFAST_IMAGE:-holdfast:latest}

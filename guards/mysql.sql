@@ -2,7 +2,7 @@
 --
 --   mariadb DATABASE < mysql.sql
 --
--- How to use them, and what they promise: docs/guards.md. A stale fence is an error with SQLSTATE 'STALE'. As after any
+-- How to use them, and what they promise: docs/guide/fencing.md. A stale fence is an error with SQLSTATE 'STALE'. As after any
 -- error here, the transaction is still open: roll it back.
 
 -- A routine keeps the mode that it was made in. Strict: what does not fit into the table is an error and not cut to fit.

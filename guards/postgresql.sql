@@ -2,7 +2,7 @@
 --
 --   psql -d DATABASE -f postgresql.sql
 --
--- How to use them, and what they promise: docs/guards.md. A stale fence is an error with SQLSTATE 'STALE'.
+-- How to use them, and what they promise: docs/guide/fencing.md. A stale fence is an error with SQLSTATE 'STALE'.
 
 BEGIN;
 

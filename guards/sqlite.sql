@@ -2,7 +2,7 @@
 --
 --   sqlite3 FILE < sqlite.sql
 --
--- How to use them, and what they promise: docs/guards.md. A stale fence is an error with the message that begins with
+-- How to use them, and what they promise: docs/guide/fencing.md. A stale fence is an error with the message that begins with
 -- `stale fence` (SQLITE_CONSTRAINT_TRIGGER). As after any error of a statement, the transaction is still open: roll it
 -- back.
 

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. What each means and what to do: docs/alerts.md.
+# Alerts for Prometheus. What each means and what to do: docs/operate/alerts.md.
 # They take every job whose name begins with "holdfast" for a cluster of its own. Numbers are to be adapted.
 groups:
   - name: holdfast-nodes
@@ -10,14 +10,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "Prometheus has not reached this node for a minute. Start it again, or replace it; until then the cluster survives one failure less."
-          runbook: docs/alerts.md#holdfastnodedown
+          runbook: docs/operate/alerts.md#holdfastnodedown
       - alert: HoldfastRestarts
         expr: changes(process_start_time_seconds{job=~"holdfast.*"}[30m]) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} starts again and again"
           description: "{{ $value }} starts within half an hour. Its log says why it stops: a damaged or failing disk, memory, or whoever restarts it."
-          runbook: docs/alerts.md#holdfastrestarts
+          runbook: docs/operate/alerts.md#holdfastrestarts
       - alert: HoldfastNotReady
         expr: (holdfast_ready == 0) unless on (job) (max by (job) (holdfast_ready) == 0)
         for: 2m
@@ -25,7 +25,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is up and does not serve"
           description: "Other nodes serve, this one does not. GET /readyz?verbose on it tells what it lacks."
-          runbook: docs/alerts.md#holdfastnotready
+          runbook: docs/operate/alerts.md#holdfastnotready
       - alert: HoldfastDescriptorsNearlyOut
         expr: process_open_fds{job=~"holdfast.*"} / process_max_fds{job=~"holdfast.*"} > 0.9
         for: 5m
@@ -33,7 +33,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is nearly out of file descriptors"
           description: "{{ $value | humanizePercentage }} are open, and further clients will have to wait. Raise the limit, or find the clients that keep so many connections."
-          runbook: docs/alerts.md#holdfastdescriptorsnearlyout
+          runbook: docs/operate/alerts.md#holdfastdescriptorsnearlyout
       - alert: HoldfastWallClockOff
         expr: abs(holdfast_wall_clock_ahead_seconds) > 5
         for: 5m
@@ -41,7 +41,7 @@ groups:
         annotations:
           summary: "The wall clock of {{ $labels.instance }} is off"
           description: "It differs from the leader's by {{ $value | humanizeDuration }}. No lease is concerned; the times in histories and logs are. Look at the node's time synchronisation."
-          runbook: docs/alerts.md#holdfastwallclockoff
+          runbook: docs/operate/alerts.md#holdfastwallclockoff
       - alert: HoldfastClientsCrowded
         expr: holdfast_warning{about="clients"} == 1
         for: 5m
@@ -49,7 +49,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has as many clients as it may have"
           description: "Connections without a request are cut to let others in. Raise the limit of descriptors, or find the clients that keep so many connections."
-          runbook: docs/alerts.md#holdfastclientscrowded
+          runbook: docs/operate/alerts.md#holdfastclientscrowded
       - alert: HoldfastMemoryNearlyOut
         expr: holdfast_warning{about="memory"} == 1
         for: 5m
@@ -57,21 +57,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is nearly out of memory"
           description: "More than 80 % of what its control group allows are in use. When that is not enough, the operating system ends the process. Raise the limit, or find out who keeps so many locks or connections."
-          runbook: docs/alerts.md#holdfastmemorynearlyout
+          runbook: docs/operate/alerts.md#holdfastmemorynearlyout
       - alert: HoldfastLogLinesLost
         expr: increase(holdfast_log_lines_dropped_total[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot write its log"
           description: "{{ $value | humanize }} lines were lost within 15 minutes. The node serves on. The disk of its log is full, or nobody reads its standard error."
-          runbook: docs/alerts.md#holdfastloglineslost
+          runbook: docs/operate/alerts.md#holdfastloglineslost
       - alert: HoldfastStalls
         expr: increase(holdfast_stalls_total[30m]) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} stands still again and again"
           description: "{{ $value | humanize }} times within half an hour the process did nothing for 2 s or longer. Its machine is stopped or moved, or has too few processors for what runs on it."
-          runbook: docs/alerts.md#holdfaststalls
+          runbook: docs/operate/alerts.md#holdfaststalls
       - alert: HoldfastStrangers
         # A look at the ports now and then is no news; this one does not stop.
         expr: avg_over_time(holdfast_warning{about="strangers"}[15m]) > 0.5
@@ -79,7 +79,7 @@ groups:
         annotations:
           summary: "Unauthenticated clients call {{ $labels.instance }} all the time"
           description: "For {{ $value | humanizePercentage }} of the last 15 minutes connections came in that speak no HTTP or are no peers. They are closed. Find who else reaches these ports, and close the way."
-          runbook: docs/alerts.md#holdfaststrangers
+          runbook: docs/operate/alerts.md#holdfaststrangers
 
   - name: holdfast-certificates
     rules:
@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: "{{ $labels.file }} of {{ $labels.instance }} expires soon"
           description: "It has {{ $value | humanizeDuration }} left. Run holdfast certs renew and copy the folder to the node, or replace the CA."
-          runbook: docs/alerts.md#holdfastcertificateexpiring
+          runbook: docs/operate/alerts.md#holdfastcertificateexpiring
       - alert: HoldfastCertificateNearlyExpired
         expr: holdfast_certificate_expires_timestamp_seconds - time() < (clamp_max(holdfast_certificate_lifetime_seconds / 10, 7 * 86400) or 0 * holdfast_certificate_expires_timestamp_seconds + 7 * 86400)
         for: 5m
@@ -98,7 +98,7 @@ groups:
         annotations:
           summary: "{{ $labels.file }} of {{ $labels.instance }} is about to expire, or has expired"
           description: "Clients and peers cannot connect to a node whose certificate has expired. Renew it now; the node needs no restart."
-          runbook: docs/alerts.md#holdfastcertificatenearlyexpired
+          runbook: docs/operate/alerts.md#holdfastcertificatenearlyexpired
       - alert: HoldfastCertificateReloadFails
         expr: holdfast_certificate_reload_failed == 1
         for: 5m
@@ -106,7 +106,7 @@ groups:
         annotations:
           summary: "The certificate folder of {{ $labels.instance }} is not valid"
           description: "The node uses the previous files, but would not start again. Its log names the file and the problem."
-          runbook: docs/alerts.md#holdfastcertificatereloadfails
+          runbook: docs/operate/alerts.md#holdfastcertificatereloadfails
 
   - name: holdfast-cluster
     rules:
@@ -117,7 +117,7 @@ groups:
         annotations:
           summary: "No node of {{ $labels.job }} serves"
           description: "There is no leader with a majority, or no node that can serve. Leases stand still and none is lost. Bring a majority of the nodes back; GET /readyz?verbose on each tells what it lacks."
-          runbook: docs/alerts.md#holdfastnotserving
+          runbook: docs/operate/alerts.md#holdfastnotserving
       - alert: HoldfastTwoLeaders
         expr: sum by (job) (holdfast_is_leader) > 1
         for: 1m
@@ -125,14 +125,14 @@ groups:
         annotations:
           summary: "Two nodes of {{ $labels.job }} take themselves for the leader"
           description: "One of them is cut off from the others, has no majority, and grants nothing. Mend the network between the nodes (their peer ports)."
-          runbook: docs/alerts.md#holdfasttwoleaders
+          runbook: docs/operate/alerts.md#holdfasttwoleaders
       - alert: HoldfastLeaderChanges
         expr: max by (job) (increase(holdfast_leader_changes_total[15m])) > 4
         labels: {severity: warning}
         annotations:
           summary: "The leader of {{ $labels.job }} changes again and again"
           description: "{{ $value | humanize }} changes within 15 minutes. Look for slow syncs, nodes without processor time, a bad network between the nodes; longer election timeouts hide it."
-          runbook: docs/alerts.md#holdfastleaderchanges
+          runbook: docs/operate/alerts.md#holdfastleaderchanges
       - alert: HoldfastFollowerSilent
         expr: max by (job, node) (holdfast_follower_last_contact_seconds) > 30
         for: 1m
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: "The leader of {{ $labels.job }} does not hear of node {{ $labels.node }}"
           description: "For {{ $value | humanizeDuration }}. The node is down, or the way to its peer port is closed. If it is gone for good, remove it and let another one in."
-          runbook: docs/alerts.md#holdfastfollowersilent
+          runbook: docs/operate/alerts.md#holdfastfollowersilent
       - alert: HoldfastFollowerLags
         expr: max by (job, node) (holdfast_follower_lag_entries) > 10000
         for: 2m
@@ -148,7 +148,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} of {{ $labels.job }} lags behind"
           description: "By {{ $value | humanize }} log entries. It is down, or its disk or network is slower than the others'. While it lags it is no help against a failure."
-          runbook: docs/alerts.md#holdfastfollowerlags
+          runbook: docs/operate/alerts.md#holdfastfollowerlags
       - alert: HoldfastAppliesLate
         expr: holdfast_warning{about="lag"} == 1
         for: 2m
@@ -156,7 +156,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not keep up with what was agreed on"
           description: "Many committed entries are not applied there yet. Calls through this node are slow until they are. It is catching up, or lacks processor time."
-          runbook: docs/alerts.md#holdfastapplieslate
+          runbook: docs/operate/alerts.md#holdfastapplieslate
       - alert: HoldfastProgramsDiffer
         expr: count by (job) (count by (job, version) (holdfast_build_info)) > 1
         for: 1d
@@ -164,7 +164,7 @@ groups:
         annotations:
           summary: "The nodes of {{ $labels.job }} run different programs"
           description: "{{ $value }} versions for more than a day. That works, but the cluster does not get what the newer one brings. Go on with the upgrade, or go back."
-          runbook: docs/alerts.md#holdfastprogramsdiffer
+          runbook: docs/operate/alerts.md#holdfastprogramsdiffer
       - alert: HoldfastCallsFail
         expr: >-
           sum by (job) (rate(holdfast_http_requests_total{status=~"5..",route!="/readyz"}[5m]))
@@ -174,7 +174,7 @@ groups:
         annotations:
           summary: "Calls to {{ $labels.job }} fail"
           description: "{{ $value | humanizePercentage }} of the calls end with a 5xx. The codes say why: no_leader, unknown_outcome, no_space, internal."
-          runbook: docs/alerts.md#holdfastcallsfail
+          runbook: docs/operate/alerts.md#holdfastcallsfail
       - alert: HoldfastCommandsSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, le) (rate(holdfast_command_duration_seconds_bucket{path="log"}[5m]))) > 1
@@ -183,7 +183,7 @@ groups:
         annotations:
           summary: "Changes take long on {{ $labels.job }}"
           description: "One in a hundred takes {{ $value | humanizeDuration }} from its arrival at the leader until it is committed and applied. Look at syncs, round trips and the load."
-          runbook: docs/alerts.md#holdfastcommandsslow
+          runbook: docs/operate/alerts.md#holdfastcommandsslow
 
   - name: holdfast-disk
     rules:
@@ -193,7 +193,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
           description: "{{ $value | humanize1024 }}B are free. The node takes no new acquires and does not lead. Make room: it serves again by itself."
-          runbook: docs/alerts.md#holdfastdiskfull
+          runbook: docs/operate/alerts.md#holdfastdiskfull
       - alert: HoldfastDiskNearlyFull
         expr: >-
           (holdfast_disk_free_bytes < 16 * holdfast_disk_free_min_bytes
@@ -205,7 +205,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} fills up"
           description: "It has less than 256 MiB left, or is full within four hours if it goes on like this. Make room before the node stops taking acquires."
-          runbook: docs/alerts.md#holdfastdisknearlyfull
+          runbook: docs/operate/alerts.md#holdfastdisknearlyfull
       - alert: HoldfastSyncsSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le) (rate(holdfast_log_sync_duration_seconds_bucket[5m]))) > 0.05
@@ -214,21 +214,21 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is slow"
           description: "One in a hundred syncs takes {{ $value | humanizeDuration }}; near a heartbeat's length leaders change for no other reason. See what else uses the disk."
-          runbook: docs/alerts.md#holdfastsyncsslow
+          runbook: docs/operate/alerts.md#holdfastsyncsslow
       - alert: HoldfastSnapshotsFail
         expr: increase(holdfast_snapshot_failures_total[30m]) > 2
         labels: {severity: warning}
         annotations:
           summary: "Snapshots fail on {{ $labels.instance }} ({{ $labels.work }})"
           description: "{{ $value | humanize }} within half an hour. Without snapshots the log grows and late followers cannot catch up. The node's log says why."
-          runbook: docs/alerts.md#holdfastsnapshotsfail
+          runbook: docs/operate/alerts.md#holdfastsnapshotsfail
       - alert: HoldfastOwnStoreDamaged
         expr: holdfast_node_stores_set_aside > 0 or holdfast_node_store_stopped > 0
         labels: {severity: warning}
         annotations:
           summary: "The past of locks is damaged on {{ $labels.instance }}"
           description: "No lock is concerned. A damaged store was set aside, or takes nothing any more. Look at the disk; GET /readyz?verbose tells which it is."
-          runbook: docs/alerts.md#holdfastownstoredamaged
+          runbook: docs/operate/alerts.md#holdfastownstoredamaged
 
   - name: holdfast-backups
     rules:
@@ -238,7 +238,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write its backups"
           description: "{{ $value | humanize }} tries failed within 15 minutes. The node serves on; its log says why: no room, no permission, a folder that is gone."
-          runbook: docs/alerts.md#holdfastbackupsfail
+          runbook: docs/operate/alerts.md#holdfastbackupsfail
       - alert: HoldfastBackupOld
         # A restarted node counts from 0 until its next backup, so that what it said before is looked at as well.
         expr: time() - max by (job) (max_over_time(holdfast_backup_last_success_timestamp_seconds[7d]) > 0) > 26 * 3600
@@ -247,7 +247,7 @@ groups:
         annotations:
           summary: "The last backup of {{ $labels.job }} is old"
           description: "No node has taken one by its schedule for {{ $value | humanizeDuration }}. See whether the nodes with --backup-every run, and what their logs say."
-          runbook: docs/alerts.md#holdfastbackupold
+          runbook: docs/operate/alerts.md#holdfastbackupold
 
   - name: holdfast-locks
     rules:
@@ -264,7 +264,7 @@ groups:
         annotations:
           summary: "Leases below {{ $labels.group }} expire more than usual"
           description: "{{ $value | humanize }} holds of {{ $labels.job }} ran out within 15 minutes without a release, more than three times the rate of the last day. Look at the holders: crashed, hung, or cut off."
-          runbook: docs/alerts.md#holdfastlossesabovenormal
+          runbook: docs/operate/alerts.md#holdfastlossesabovenormal
       - alert: HoldfastQueueLong
         expr: max by (job, group) (holdfast_lock_queue_length) > 100
         for: 10m
@@ -272,7 +272,7 @@ groups:
         annotations:
           summary: "Many wait for locks below {{ $labels.group }}"
           description: "{{ $value | humanize }} places are taken in the queues of {{ $labels.job }}. Find who holds the lock and for how long: holdfast list --prefix, holdfast why."
-          runbook: docs/alerts.md#holdfastqueuelong
+          runbook: docs/operate/alerts.md#holdfastqueuelong
       - alert: HoldfastWaitsLong
         # Nine of ten wait at most so long, which is twice as long as an hour ago, and long.
         expr: >-
@@ -284,7 +284,7 @@ groups:
         annotations:
           summary: "Waits for locks below {{ $labels.group }} get longer"
           description: "One in ten who get such a lock has waited {{ $value | humanizeDuration }} or more, twice as long as an hour ago. There are more who want it, or holds last longer."
-          runbook: docs/alerts.md#holdfastwaitslong
+          runbook: docs/operate/alerts.md#holdfastwaitslong
       - alert: HoldfastLockHeldTooLong
         # Somebody holds a lock of the group, none has been given back for half an hour, and others want one.
         expr: >-
@@ -297,7 +297,7 @@ groups:
         annotations:
           summary: "A lock below {{ $labels.group }} is held for long while others want it"
           description: "For more than half an hour nobody has given such a lock back, and others want it. Find the holder (holdfast list --prefix); holdfast force-release ends a hold whose holder hangs."
-          runbook: docs/alerts.md#holdfastlockheldtoolong
+          runbook: docs/operate/alerts.md#holdfastlockheldtoolong
       - alert: HoldfastRenewMarginsSmall
         # One in a hundred renewals comes when less than a fifth of the lease is left.
         expr: >-
@@ -308,4 +308,4 @@ groups:
         annotations:
           summary: "Clients renew locks below {{ $labels.group }} nearly too late"
           description: "{{ $value | humanizePercentage }} of the renewals come when less than a fifth of the lease is left. Renew after a third of the TTL, or take longer TTLs; a client that pauses this long is about to lose its lock."
-          runbook: docs/alerts.md#holdfastrenewmarginssmall
+          runbook: docs/operate/alerts.md#holdfastrenewmarginssmall

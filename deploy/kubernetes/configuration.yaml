@@ -7,7 +7,7 @@ metadata:
   labels: {app.kubernetes.io/name: holdfast}
 data:
   # A node id belongs to its volume for ever. To replace a lost volume, give the pod an id that was never
-  # used, and `join` in place of `initial_cluster` (docs/deploy-kubernetes.md).
+  # used, and `join` in place of `initial_cluster` (docs/operate/kubernetes.md).
   holdfast-0.toml: |
     node_id = 1
     initial_cluster = "1=holdfast-0.holdfast-nodes:7201,2=holdfast-1.holdfast-nodes:7201,3=holdfast-2.holdfast-nodes:7201"

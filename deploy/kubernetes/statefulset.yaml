@@ -60,7 +60,7 @@ spec:
             - {name: HOLDFAST_ADVERTISE, value: "https://$(POD_NAME).holdfast-nodes.$(POD_NAMESPACE):7101"}
             - {name: HOLDFAST_PEER_ADVERTISE, value: "$(POD_NAME).holdfast-nodes:7201"}
             - {name: HOLDFAST_CERTS, value: /etc/holdfast-certs}
-            # A cluster that runs without certificates needs `both` first (docs/deploy-kubernetes.md).
+            # A cluster that runs without certificates needs `both` first (docs/operate/kubernetes.md).
             - {name: HOLDFAST_TLS, value: only}
             - {name: HOLDFAST_LOG_FORMAT, value: json}
           ports:

@@ -1,4 +1,4 @@
-"""Prints docs/http-api.md with its generated parts renewed from the OpenAPI document on standard input.
+"""Prints docs/reference/http-api.md with its generated parts renewed from the OpenAPI document on standard input.
 
 The generated parts are the table of calls and the first paragraph of each call's section, with its list.
 """
@@ -8,7 +8,7 @@ import re
 import sys
 from pathlib import Path
 
-PAGE = Path(__file__).parents[2] / "docs/http-api.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/http-api.md"
 SECTION = re.compile(r"^### ([^\n]+)\n\n`([A-Z]+ /[^`]*)`.*\n(?:- .*\n)*", re.MULTILINE)
 TABLE = re.compile(r"^\| method and path \|.*\n(\|.*\n)*", re.MULTILINE)
 # Nearly every call can answer with these codes, so the sections leave them out.

@@ -17,6 +17,11 @@ fn documents() -> Vec<PathBuf> {
     let folders = [
         "",
         "docs",
+        "docs/clients",
+        "docs/guide",
+        "docs/internals",
+        "docs/operate",
+        "docs/reference",
         "docs/decisions",
         "monitoring",
         "examples/election",

@@ -109,10 +109,13 @@ fn the_command_under_a_lock_runs_as_the_readme_says() {
 
 #[test]
 fn the_page_of_the_http_api_is_current() {
-    let (dev, page) = (Dev::start(), text("docs/http-api.md"));
+    let (dev, page) = (Dev::start(), text("docs/reference/http-api.md"));
     let generator = root().join("scripts/lib/api_docs.py");
     let generate = format!("curl -sf localhost:{BASE_PORT}/openapi.json | python3 '{}'", generator.display());
-    assert!(stdout(&dev.run(&generate)) == page, "docs/http-api.md is outdated: run scripts/generate-docs");
+    assert!(
+        stdout(&dev.run(&generate)) == page,
+        "docs/reference/http-api.md is outdated: run scripts/generate-docs"
+    );
 }
 
 #[test]

@@ -9,7 +9,14 @@ const DATA_DIR: &str = "/var/lib/holdfast";
 
 #[test]
 fn the_examples_for_a_development_cluster_print_what_the_pages_show() {
-    for page in ["locks", "watching", "elections", "cli", "http-api", "certificates"] {
+    for page in [
+        "guide/locks",
+        "guide/events",
+        "guide/elections",
+        "reference/cli",
+        "reference/http-api",
+        "operate/certificates",
+    ] {
         let dev = Dev::start();
         let address = &dev.addresses[0];
         let mut terminal = Terminal::new(format!("http://{address}"));
@@ -20,7 +27,7 @@ fn the_examples_for_a_development_cluster_print_what_the_pages_show() {
 
 #[tokio::test]
 async fn a_cluster_is_formed_and_changed_as_its_page_shows() {
-    let page = text("docs/cluster.md");
+    let page = text("docs/operate/cluster.md");
     let (form, rest) = page.split_once("## Check the status").unwrap();
     let (status, changes) = rest.split_once("## Add a node").unwrap();
     let cluster = Setup::nodes(3).make();
@@ -44,7 +51,7 @@ async fn a_cluster_is_formed_and_changed_as_its_page_shows() {
 
 #[tokio::test]
 async fn a_cluster_is_backed_up_restored_and_recovered_as_its_page_shows() {
-    let page = text("docs/backup.md").replace(DATA_DIR, "DATA_DIR");
+    let page = text("docs/operate/backup.md").replace(DATA_DIR, "DATA_DIR");
     let (restore, recover) = page.split_once("## Recover").unwrap();
     let (backup, restore) = restore.split_once("## Restore").unwrap();
     let cluster = Cluster::start(3).await;
@@ -64,7 +71,7 @@ async fn the_scheduled_job_of_the_page_runs_once() {
     let cluster = Cluster::start(1).await;
     let mut terminal = terminal_of(&cluster);
     terminal.replace("./nightly", "echo ran");
-    let line = block_of("docs/cli.md", "sh", "--once");
+    let line = block_of("docs/reference/cli.md", "sh", "--once");
     terminal.run(&format!("{line}\n{line}"), "ran\n").unwrap();
 }
 
@@ -74,7 +81,7 @@ async fn a_history_is_recorded_and_checked_as_the_page_shows() {
     let mut terminal = terminal_of(&cluster);
     terminal.replace("URL,URL,URL", cluster.client(1).url());
     terminal.replace("--seconds 600", "--seconds 2");
-    terminal.run(&block_of("docs/chaos.md", "sh", "holdfast check"), "").unwrap();
+    terminal.run(&block_of("docs/internals/chaos.md", "sh", "holdfast check"), "").unwrap();
 }
 
 #[tokio::test]
@@ -83,7 +90,7 @@ async fn the_backup_schedule_of_the_page_writes_a_backup() {
     let mut terminal = Terminal::new(format!("http://{}", node.client));
     terminal.replace("/backups", "backups");
     terminal.replace("…", &single_node_options(node));
-    terminal.run(&block_of("docs/backup.md", "sh", "--backup-every"), "").unwrap();
+    terminal.run(&block_of("docs/operate/backup.md", "sh", "--backup-every"), "").unwrap();
     eventually(PATIENCE, "a backup", async || terminal.run("ls backups/holdfast-*.hfbackup", "").ok()).await;
 }
 
@@ -94,9 +101,9 @@ fn clients_connect_with_certificates_as_the_page_shows() {
     terminal.replace("n1.example", &node.client.ip().to_string());
     terminal.replace(&format!(":{BASE_PORT}"), &format!(":{}", node.client.port()));
     terminal.replace("curl ", "curl --fail --noproxy '*' ");
-    terminal.play(text("docs/certificates.md").split_once("## Clients").unwrap().0).unwrap();
+    terminal.play(text("docs/operate/certificates.md").split_once("## Clients").unwrap().0).unwrap();
     terminal.run(&format!("holdfast serve --certs n1 {}", single_node_options(node)), "").unwrap();
-    terminal.run(&block_of("docs/certificates.md", "sh", "--cacert"), "").unwrap();
+    terminal.run(&block_of("docs/operate/certificates.md", "sh", "--cacert"), "").unwrap();
 }
 
 fn single_node_options(node: Addresses) -> String {

@@ -11,7 +11,7 @@ type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
 
 #[tokio::test]
 async fn the_rust_examples_match_the_page_and_run() {
-    let page = crate::text("docs/client-library.md");
+    let page = crate::text("docs/clients/rust.md");
     let blocks = page.split("```rust\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     for line in blocks.flat_map(str::lines) {
         assert!(include_str!("rust_client.rs").contains(line), "this file lacks {line}");

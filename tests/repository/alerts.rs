@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::files;
 
 const ALERTS: &str = "monitoring/alerts.yml";
-const RUNBOOK: &str = "docs/alerts.md";
+const RUNBOOK: &str = "docs/operate/alerts.md";
 
 /// The alerts, each with all that stands behind it.
 fn alerts(text: &str) -> Vec<(&str, &str)> {

@@ -8,7 +8,7 @@ use crate::files;
 
 #[test]
 fn every_error_code_is_documented_with_its_status() {
-    let text = files::text(Path::new("docs/http-api.md"));
+    let text = files::text(Path::new("docs/reference/http-api.md"));
     let is_documented = |code: &ErrorCode| {
         let (name, status) = (format!("`{}`", code.as_str()), code.status().to_string());
         text.lines().any(|line| line.starts_with('|') && line.contains(&name) && line.contains(&status))
@@ -18,5 +18,5 @@ fn every_error_code_is_documented_with_its_status() {
         .filter(|code| !is_documented(code))
         .map(|code| format!("{} ({})", code.as_str(), code.status()))
         .collect();
-    files::none(&missing, "codes that no table row of docs/http-api.md has with their status");
+    files::none(&missing, "codes that no table row of docs/reference/http-api.md has with their status");
 }

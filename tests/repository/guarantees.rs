@@ -45,15 +45,18 @@ fn findings<'a>(rows: impl Iterator<Item = &'a str>) -> Vec<String> {
 
 #[test]
 fn every_failure_of_other_services_names_tests_that_exist() {
-    let text = files::text(Path::new("docs/testing.md"));
+    let text = files::text(Path::new("docs/internals/testing.md"));
     files::none(
         &findings(rows(&text, "| failure elsewhere |")),
-        "failures of docs/testing.md without a test",
+        "failures of docs/internals/testing.md without a test",
     );
 }
 
 #[test]
 fn every_promise_names_a_test_that_exists() {
-    let text = files::text(Path::new("docs/guarantees.md"));
-    files::none(&findings(rows(&text, "| promise |")), "promises of docs/guarantees.md that no test shows");
+    let text = files::text(Path::new("docs/reference/guarantees.md"));
+    files::none(
+        &findings(rows(&text, "| promise |")),
+        "promises of docs/reference/guarantees.md that no test shows",
+    );
 }

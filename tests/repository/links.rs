@@ -51,7 +51,7 @@ fn links_in_the_documents_resolve_with_their_anchors() {
     files::none(&findings, "links that lead nowhere");
 }
 
-/// Paths like `docs/configuration.md#timing` in a text.
+/// Paths like `docs/reference/configuration.md#timing` in a text.
 fn documents_named_in(text: &str) -> impl Iterator<Item = &str> {
     text.match_indices("docs/").filter_map(|(at, _)| {
         let is_path = |c: char| c.is_ascii_alphanumeric() || ['/', '.', '-', '_', '#'].contains(&c);

@@ -40,7 +40,7 @@ pub(crate) struct RunArgs {
     /// Systems, separated by commas [default: all but the topologies of `scale`]
     #[arg(long, value_enum, value_delimiter = ',', value_name = "SYSTEM,…")]
     pub(crate) peers: Vec<System>,
-    /// Loads, separated by commas [default: for each system those of docs/performance.md]
+    /// Loads, separated by commas [default: for each system those of docs/reference/performance.md]
     #[arg(long, value_delimiter = ',', value_name = "WORKLOAD:CLIENTS:PLACEMENT,…")]
     pub(crate) loads: Vec<Load>,
     /// How often each fault hits Holdfast's leader

@@ -1,4 +1,4 @@
-//! The tables of `docs/performance.md`, from the file of a run.
+//! The tables of `docs/reference/performance.md`, from the file of a run.
 
 use holdfast_bench::{Placement, Report, Workload, median};
 

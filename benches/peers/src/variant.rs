@@ -62,7 +62,7 @@ impl Variant {
         }
     }
 
-    /// The loads of docs/performance.md. `pairs` is first, so that `single` does not
+    /// The loads of docs/reference/performance.md. `pairs` is first, so that `single` does not
     /// measure a new, empty log.
     pub(crate) fn default_loads(self) -> Vec<Load> {
         let loads = match self {

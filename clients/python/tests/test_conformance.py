@@ -56,7 +56,7 @@ def test_the_shell_client_conforms():
 
 def test_the_page_shows_the_shell_client_and_it_has_30_lines():
     source = SHELL_CLIENT.read_text()
-    assert source in (ROOT / "docs/writing-a-client.md").read_text()
+    assert source in (ROOT / "docs/clients/writing-a-client.md").read_text()
     assert len(source.splitlines()) <= 30
 
 

@@ -7,7 +7,7 @@ from support import ROOT
 
 
 def test_the_examples_run_as_they_are_written(start):
-    examples = re.findall(r"```python\n(.*?)```", (ROOT / "docs/python.md").read_text(), re.DOTALL)
+    examples = re.findall(r"```python\n(.*?)```", (ROOT / "docs/clients/python.md").read_text(), re.DOTALL)
     examples.append("""
 from holdfast.testing import FakeClient
 with FakeClient() as fake, fake.installed():

@@ -1,4 +1,4 @@
-//! The lines of a history (docs/history-format.md).
+//! The lines of a history (docs/internals/history-format.md).
 
 use std::sync::Arc;
 
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn the_documented_lines_match_the_format() {
-        let document = include_str!("../../../docs/history-format.md");
+        let document = include_str!("../../../docs/internals/history-format.md");
         let acquire = Request::Acquire {
             lock: "db".into(),
             attempt: "c1-7".into(),
@@ -190,7 +190,11 @@ mod tests {
             complete(Outcome::Unknown { why: "the connection was closed".into() }),
             Entry::Fault(Mark { at_ns: 5_000_000, text: "node 2 is cut off".into() }),
         ] {
-            assert!(document.contains(&as_json(&entry)), "docs/history-format.md lacks {}", as_json(&entry));
+            assert!(
+                document.contains(&as_json(&entry)),
+                "docs/internals/history-format.md lacks {}",
+                as_json(&entry)
+            );
             assert_eq!(serde_json::from_str::<Entry>(&as_json(&entry)).unwrap(), entry);
         }
     }

@@ -1,6 +1,6 @@
 //! Client histories of a lock service, and a checker of its guarantees.
 //!
-//! A history is JSON lines ([`mod@format`], docs/history-format.md). The checks depend only on the service's
+//! A history is JSON lines ([`mod@format`], docs/internals/history-format.md). The checks depend only on the service's
 //! guarantees, read no clock and do no IO. They are sound: a correct history never fails. The verdict lists the checks
 //! that were skipped.
 

@@ -1,6 +1,6 @@
 //! The peer network: TCP connections with a handshake and multiplexed frames.
 //!
-//! [`TcpTransport`] makes calls and [`serve`] answers them. They share a [`Peering`]. `docs/peer-protocol.md` describes
+//! [`TcpTransport`] makes calls and [`serve`] answers them. They share a [`Peering`]. `docs/internals/peer-protocol.md` describes
 //! the wire format.
 //!
 //! This layer uses tokio's sockets, clock and tasks directly.

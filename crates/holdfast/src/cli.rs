@@ -125,7 +125,7 @@ pub(crate) enum Command {
     Completions(generated::CompletionsArgs),
     /// Write man pages, one for each command, into a directory
     Man(generated::ManArgs),
-    /// Print the table of a node's options that is part of docs/configuration.md
+    /// Print the table of a node's options that is part of docs/reference/configuration.md
     #[command(hide = true)]
     ConfigReference,
     /// Print the version

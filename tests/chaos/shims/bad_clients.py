@@ -23,7 +23,7 @@ import resource
 import socket
 import struct
 
-# What a connection between nodes begins with: docs/peer-protocol.md.
+# What a connection between nodes begins with: docs/internals/peer-protocol.md.
 PEER_MAGIC = b"HFPEER\r\n"
 AT_ONCE = 200
 

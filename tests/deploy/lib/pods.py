@@ -253,7 +253,7 @@ def one_after_the_other(cluster, fence):
 
 
 def a_volume_is_lost(cluster, fence):
-    """As docs/deploy-kubernetes.md has it."""
+    """As docs/operate/kubernetes.md has it."""
     docker("rm", "--force", cluster.container(1))
     docker("volume", "rm", cluster.container(1))
     cluster.holdfast(0, "cluster", "remove", "2", caller="operator")
@@ -268,7 +268,7 @@ def a_volume_is_lost(cluster, fence):
 
 
 def it_grows(cluster, fence):
-    """As docs/deploy-kubernetes.md has it."""
+    """As docs/operate/kubernetes.md has it."""
     ordinal = cluster.manifests.spec["replicas"]
     cluster.files[f"{cluster.pod(ordinal)}.toml"] = 'node_id = 5\njoin = "https://holdfast:7101"\n'
     cluster.make_volume(ordinal)

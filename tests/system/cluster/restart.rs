@@ -65,7 +65,7 @@ fn lock_of(client: usize, number: usize) -> String {
     format!("client-{client}-lock-{number}")
 }
 
-/// `HOLDFAST_TEST_ROUNDS` asks for more (docs/testing.md).
+/// `HOLDFAST_TEST_ROUNDS` asks for more (docs/internals/testing.md).
 const ROUNDS_VARIABLE: &str = "HOLDFAST_TEST_ROUNDS";
 const ROUNDS_DEFAULT: usize = 50;
 

@@ -11,7 +11,7 @@ use crate::observability::monitoring::alerts;
 use crate::observability::prometheus::{self, Prometheus, promtool};
 
 fn documentation() -> String {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/metrics.md");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/metrics.md");
     std::fs::read_to_string(file).unwrap()
 }
 
@@ -58,10 +58,10 @@ async fn every_metric_is_documented_and_every_documented_one_exists() {
         .iter()
         .filter(|(name, kind)| !documentation.contains(&format!("| `{name}` | {kind} |")))
         .collect();
-    assert!(missing.is_empty(), "no row of docs/metrics.md has {missing:?}");
+    assert!(missing.is_empty(), "no row of docs/reference/metrics.md has {missing:?}");
     let names: BTreeSet<_> = families.into_iter().map(|(name, _)| name).collect();
     let unknown: Vec<_> = names_in(&documentation).into_iter().filter(|name| !names.contains(name)).collect();
-    assert!(unknown.is_empty(), "docs/metrics.md names {unknown:?}, and there is none");
+    assert!(unknown.is_empty(), "docs/reference/metrics.md names {unknown:?}, and there is none");
 }
 
 #[tokio::test(flavor = "multi_thread")]

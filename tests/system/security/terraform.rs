@@ -1,4 +1,4 @@
-//! The real OpenTofu locks its state on a secured cluster, as docs/terraform.md says.
+//! The real OpenTofu locks its state on a secured cluster, as docs/guide/terraform.md says.
 
 use std::fs;
 use std::path::PathBuf;

@@ -72,7 +72,7 @@ fn successes_after_their_sync(events: &[Event], lock: &str) -> usize {
     answered
 }
 
-/// Kind and flags of a frame that answers a request for a vote; see `docs/peer-protocol.md`.
+/// Kind and flags of a frame that answers a request for a vote; see `docs/internals/peer-protocol.md`.
 const VOTE_ANSWER: [u8; 2] = [2, 1];
 /// Begin and kind of the log's record of a vote.
 const VOTE_RECORD: [u8; 3] = [b'H', b'R', 2];

@@ -1,4 +1,4 @@
-//! Load balancers in front of a cluster, with the lines that docs/deploy-load-balancer.md has for them.
+//! Load balancers in front of a cluster, with the lines that docs/operate/load-balancer.md has for them.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ const CALLS: usize = 30;
 
 /// Blocks of code of the page, by their language.
 fn blocks(language: &str) -> Vec<String> {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/deploy-load-balancer.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/load-balancer.md");
     let page = fs::read_to_string(page).unwrap();
     let start = format!("```{language}\n");
     let blocks = page.split(&start).skip(1).filter_map(|rest| rest.split("\n```").next());

@@ -47,7 +47,7 @@ func TestManualWorksFromAnotherModule(t *testing.T) {
 	t.Setenv("HOLDFAST_ENDPOINTS", strings.Join(endpoints, ","))
 	t.Setenv("GOPROXY", "off")
 	t.Setenv("CLONE", must(filepath.Abs("../../../..")))
-	page, module := string(must(os.ReadFile("../../../../docs/go.md"))), t.TempDir()
+	page, module := string(must(os.ReadFile("../../../../docs/clients/go.md"))), t.TempDir()
 	blocks := func(language string) (found []string) {
 		for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(page, -1) {
 			found = append(found, match[1])

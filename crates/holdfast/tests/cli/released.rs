@@ -67,7 +67,7 @@ async fn released_routes_fields_codes_and_metrics_exist() {
         assert_has_words(name, &format!("{fields:?} {}", schema["enum"]), members);
     }
     // Some metrics appear only after a rare event. The system tests compare the page with what nodes report.
-    let metrics = get("/metrics").await.unwrap() + include_str!("../../../../docs/metrics.md");
+    let metrics = get("/metrics").await.unwrap() + include_str!("../../../../docs/reference/metrics.md");
     assert_has_words("/metrics", &metrics, include_str!("../released/metrics.txt"));
     assert_eq!(dev.stop(libc::SIGTERM).await, 0);
 }

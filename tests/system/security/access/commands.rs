@@ -1,10 +1,10 @@
-//! `holdfast access`, and the first section of docs/security.md.
+//! `holdfast access`, and the first section of docs/operate/security.md.
 
 use std::process::Command;
 
 use holdfast_tests::{Cluster, LoopbackHost, holdfast};
 
-const PAGE: &str = include_str!("../../../../docs/security.md");
+const PAGE: &str = include_str!("../../../../docs/operate/security.md");
 
 fn blocks(text: &str, language: &str) -> String {
     text.split(&format!("```{language}\n")).skip(1).map(|rest| rest.split("```").next().unwrap()).collect()

@@ -1,4 +1,4 @@
-//! Every route, for every right and every kind of caller. The table repeats docs/security.md, not the server's code.
+//! Every route, for every right and every kind of caller. The table repeats docs/operate/security.md, not the server's code.
 
 use std::collections::BTreeSet;
 

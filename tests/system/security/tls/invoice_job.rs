@@ -1,4 +1,4 @@
-//! The invoice job runs while an operator follows `docs/certificates.md`.
+//! The invoice job runs while an operator follows `docs/operate/certificates.md`.
 
 use std::process::Stdio;
 use std::time::Duration;

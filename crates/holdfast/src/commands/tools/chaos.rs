@@ -33,7 +33,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 const AFTER_HELP: &str = "\
 The clients acquire, wait, renew, read, release, disconnect and retry through every endpoint, and record a history
-(docs/history-format.md). Of every five locks, two are exclusive, one is read-write, one has permits and one is an election.
+(docs/internals/history-format.md). Of every five locks, two are exclusive, one is read-write, one has permits and one is an election.
 The clients also use sessions, several locks at once, delays, minimum and maximum holds, limit changes and forced ends.
 Name each node as an endpoint, not a proxy. Inject faults with your own tools, then run `holdfast check FILE`.
 

@@ -18,7 +18,7 @@ use crate::output::exit::{Failure, OTHER};
 const SHOWN_MAX: usize = 3;
 
 const AFTER_HELP: &str = "\
-A history tells what clients did and were told (docs/history-format.md); holdfast chaos writes one. Several files of one
+A history tells what clients did and were told (docs/internals/history-format.md); holdfast chaos writes one. Several files of one
 run are checked as one history.
 
 Exit status:

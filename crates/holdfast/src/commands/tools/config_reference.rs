@@ -1,4 +1,4 @@
-//! `holdfast config-reference`: the table of a node's options in `docs/configuration.md`, from their definitions.
+//! `holdfast config-reference`: the table of a node's options in `docs/reference/configuration.md`, from their definitions.
 //!
 //! The help of an option is its text there, too. Its first paragraph may end with `[default: VALUE]`.
 
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn the_documents_table_of_options_is_the_one_that_is_generated() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
         let document = std::fs::read_to_string(path).unwrap();
         // The page states the rule for variables and keys once, and omits their columns.
         let shorten = |row: &str| {
@@ -143,7 +143,7 @@ mod tests {
         let rows: String = table(Cli::command()).split_inclusive('\n').map(shorten).collect();
         assert!(
             document.contains(&format!("\n\n{rows}\n")),
-            "docs/configuration.md is behind the options: run scripts/generate-docs. They are:\n{}",
+            "docs/reference/configuration.md is behind the options: run scripts/generate-docs. They are:\n{}",
             table(Cli::command())
         );
     }
