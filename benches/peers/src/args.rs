@@ -25,6 +25,8 @@ pub(crate) enum Command {
     Scale(ScaleArgs),
     /// Prints the tables of a run that was saved, as Markdown
     Tables(SavedArgs),
+    /// Draws the pairs of 64 clients of a run that was saved, as SVG
+    Chart(SavedArgs),
     /// Clients that wait (started by `scale`)
     #[command(hide = true)]
     Wait(WaitArgs),

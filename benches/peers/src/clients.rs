@@ -11,7 +11,7 @@ use crate::etcd::{self, EtcdLockApi, EtcdTransactions, Members};
 use crate::official::OfficialClient;
 use crate::options::{Programs, Setup};
 use crate::placement::select_nodes;
-use crate::redis::{Redis, Redlock};
+use crate::redis::{Pipelined, Read, Redis, Redlock};
 use crate::system::System;
 use crate::variant::Variant;
 use crate::zookeeper::{self, Ensemble, ZookeeperNode, ZookeeperRecipe};
@@ -53,7 +53,13 @@ pub(crate) async fn measure_variant(
                 zookeeper::java(programs.curator.as_ref().expect("it has a program"), "CuratorLoad");
             run_official(cluster, plan, command, &nodes[0]).await
         }
-        Variant::Redis => run(cluster, plan, Redis(urls[0].clone())).await,
+        Variant::HoldfastRedis => run(cluster, plan, Redis(redis_port(cluster).await?, Read::Get)).await,
+        Variant::HoldfastRedisRefused => {
+            run(cluster, plan, Redis(redis_port(cluster).await?, Read::RefusedTake)).await
+        }
+        Variant::HoldfastRedisPipelined => run(cluster, plan, Pipelined(redis_port(cluster).await?)).await,
+        Variant::Redis => run(cluster, plan, Redis(urls[0].clone(), Read::Get)).await,
+        Variant::RedisPipelined => run(cluster, plan, Pipelined(urls[0].clone())).await,
         Variant::Redlock => run(cluster, plan, Redlock(urls.clone())).await,
     }
 }
@@ -102,10 +108,19 @@ pub(crate) async fn until_ready(cluster: &Cluster) -> Result<(), RunError> {
         System::Zookeeper => {
             ready(cluster, &ZookeeperNode(Ensemble::open(urls, all).await?), urls.len()).await?
         }
-        System::Redis => ready(cluster, &Redis(urls[0].clone()), 1).await?,
+        System::HoldfastRedis => {
+            ready(cluster, &cluster.holdfast(all).await?, urls.len()).await?;
+            ready(cluster, &Redis(redis_port(cluster).await?, Read::Get), 1).await?;
+        }
+        System::Redis => ready(cluster, &Redis(urls[0].clone(), Read::Get), 1).await?,
         System::Redlock => ready(cluster, &Redlock(urls.clone()), 1).await?,
     }
     Ok(())
+}
+
+/// The URL of the leader's Redis port.
+pub(crate) async fn redis_port(cluster: &Cluster) -> Result<String, TargetError> {
+    Ok(cluster.redis_urls[leader(cluster).await?].clone())
 }
 
 /// The first node that says that it leads.

@@ -13,6 +13,7 @@ use holdfast_client::{Certificates, Credentials};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
+use self::launch::Launched;
 pub(crate) use self::process::Process;
 use crate::error::StartError;
 use crate::official::OfficialClient;
@@ -39,6 +40,8 @@ pub(crate) struct Cluster {
     pub(crate) processes: Vec<Process>,
     /// The client addresses, in the notation of the system's library.
     pub(crate) urls: Vec<String>,
+    /// Holdfast's Redis ports, in the same order, if they are open.
+    pub(crate) redis_urls: Vec<String>,
     data: TempDir,
 }
 
@@ -47,8 +50,16 @@ impl Cluster {
     pub(crate) fn start(system: System, programs: &Programs, folder: &Path) -> Result<Self, StartError> {
         let data =
             TempDir::with_prefix_in("data-", folder).map_err(StartError::io("make a data directory"))?;
-        let (processes, urls) = launch::all(system, programs, data.path())?;
-        Ok(Self { system, official_client: None, warmed_up: BTreeSet::new(), processes, urls, data })
+        let Launched { processes, urls, redis_urls } = launch::all(system, programs, data.path())?;
+        Ok(Self {
+            system,
+            official_client: None,
+            warmed_up: BTreeSet::new(),
+            processes,
+            urls,
+            redis_urls,
+            data,
+        })
     }
 
     pub(crate) fn check_alive(&self) -> Result<(), StartError> {

@@ -1,6 +1,7 @@
 //! Benchmarks Holdfast and its peers under the same load. `scripts/bench` runs this program.
 
 mod args;
+mod chart;
 mod clients;
 mod cluster;
 mod delay;
@@ -57,6 +58,10 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         Command::Scale(args) => runtime.block_on(unless_interrupted(scale(args))),
         Command::Tables(args) => {
             print(&markdown::render(&versions::publishable(Record::read(&args.file)?)?));
+            Ok(())
+        }
+        Command::Chart(args) => {
+            print(&chart::render(&versions::publishable(Record::read(&args.file)?)?));
             Ok(())
         }
         Command::Delay(args) => Ok(delay::serve(&args)?),

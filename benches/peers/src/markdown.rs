@@ -54,25 +54,30 @@ fn rates(record: &Record) -> Vec<Cell> {
     };
     let rates = lines.iter().map(|line| {
         let column = Load { placement: Placement::Leader, ..line.load() }.to_string();
-        Cell { row: row(line), column, text: rate_and_p99(&line.report) }
+        Cell { row: row(line), column, text: rate_and_p99(&line.report, line.variant.locks_per_call()) }
     });
     let pairs = lines.iter().filter(|line| line.load() == Load::new(Workload::Pairs, 64, line.placement));
     let cpu = pairs.map(|line| {
         let (generator_us, servers_us) = line.report.cpu_us();
-        let text = format!("{} + {}", number(servers_us), number(generator_us));
+        let locks = line.variant.locks_per_call() as f64;
+        let text = format!("{} + {}", number(servers_us / locks), number(generator_us / locks));
         Cell { row: row(line), column: "CPU µs a pair at 64: servers + clients".into(), text }
     });
     rates.chain(cpu).collect()
 }
 
-pub(crate) fn rate_and_p99(report: &Report) -> String {
+pub(crate) fn rate_and_p99(report: &Report, locks_per_call: usize) -> String {
     let p99 = match report.latency().map(|latency| latency.p99_us as f64 / 1_000.0) {
         Some(ms @ ..1.0) => format!("{ms:.2}"),
         Some(ms @ ..10.0) => format!("{ms:.1}"),
         Some(ms) => number(ms),
         None => "none".into(),
     };
-    format!("{} ({p99}){}", number(report.per_second()), unless_zero(report.failures().count(), "failed"))
+    format!(
+        "{} ({p99}){}",
+        number(report.per_second() * locks_per_call as f64),
+        unless_zero(report.failures().count(), "failed")
+    )
 }
 
 fn unless_zero(count: u64, what: &str) -> String {

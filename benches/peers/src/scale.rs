@@ -31,7 +31,8 @@ pub(crate) async fn run(task: Task, args: &ScaleArgs, record: &mut Record) -> Re
             rounds::run(&topology_cases(), &args.setup, &args.schedule, record).await;
             Ok(())
         }
-        Task::Memory => memory::run(&plain().await?, record).await,
+        Task::Memory => memory::locks(&plain().await?, record).await,
+        Task::MemoryRedis => memory::keys(&Fixture::start(System::HoldfastRedis, args).await?, record).await,
         Task::Expiry => expiry::run(&plain().await?, record).await,
         Task::Connections => connections::run(&plain().await?, record).await,
         Task::ConnectionsTls => connections::run(&tls().await?, record).await,

@@ -12,6 +12,8 @@ pub(crate) enum System {
     Holdfast,
     /// Three nodes with TLS on both ports, and clients with certificates
     HoldfastTls,
+    /// Three nodes, through their Redis ports
+    HoldfastRedis,
     /// Five nodes
     FiveNodes,
     /// Three nodes with a round trip of 10 ms between them
@@ -48,6 +50,7 @@ impl System {
         match self {
             Self::Holdfast => "Holdfast",
             Self::HoldfastTls => "Holdfast with TLS",
+            Self::HoldfastRedis => "Holdfast, Redis port",
             Self::FiveNodes => "Holdfast, 5 nodes",
             Self::Link10ms => "Holdfast, 10 ms round trip",
             Self::Link50ms => "Holdfast, 50 ms round trip",

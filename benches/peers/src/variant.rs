@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::load::Load;
 use crate::options::Programs;
+use crate::redis::PIPELINE_LEN;
 use crate::system::System;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -14,6 +15,9 @@ use crate::system::System;
 pub(crate) enum Variant {
     Holdfast,
     HoldfastTls,
+    HoldfastRedis,
+    HoldfastRedisRefused,
+    HoldfastRedisPipelined,
     FiveNodes,
     Link10ms,
     Link50ms,
@@ -25,16 +29,20 @@ pub(crate) enum Variant {
     ZookeeperRecipe,
     ZookeeperCurator,
     Redis,
+    RedisPipelined,
     Redlock,
 }
 
 impl Variant {
     /// In the order of a round.
-    pub(crate) const ALL: [Self; 14] = [
+    pub(crate) const ALL: [Self; 18] = [
         Self::ZookeeperNode,
         Self::ZookeeperRecipe,
         Self::ZookeeperCurator,
         Self::Redlock,
+        Self::HoldfastRedis,
+        Self::HoldfastRedisRefused,
+        Self::HoldfastRedisPipelined,
         Self::Holdfast,
         Self::HoldfastTls,
         Self::FiveNodes,
@@ -45,19 +53,23 @@ impl Variant {
         Self::EtcdLockApi,
         Self::EtcdGo,
         Self::Redis,
+        Self::RedisPipelined,
     ];
 
     pub(crate) fn system(self) -> System {
         match self {
             Self::Holdfast => System::Holdfast,
             Self::HoldfastTls => System::HoldfastTls,
+            Self::HoldfastRedis | Self::HoldfastRedisRefused | Self::HoldfastRedisPipelined => {
+                System::HoldfastRedis
+            }
             Self::FiveNodes => System::FiveNodes,
             Self::Link10ms => System::Link10ms,
             Self::Link50ms => System::Link50ms,
             Self::Fsync10ms => System::Fsync10ms,
             Self::EtcdTransactions | Self::EtcdLockApi | Self::EtcdGo => System::Etcd,
             Self::ZookeeperNode | Self::ZookeeperRecipe | Self::ZookeeperCurator => System::Zookeeper,
-            Self::Redis => System::Redis,
+            Self::Redis | Self::RedisPipelined => System::Redis,
             Self::Redlock => System::Redlock,
         }
     }
@@ -75,9 +87,16 @@ impl Variant {
             Self::ZookeeperNode => "pairs,pairs:256,single,renew",
             Self::EtcdGo | Self::ZookeeperRecipe | Self::ZookeeperCurator => "pairs,hot",
             Self::Redlock => "pairs,pairs:256,single",
-            Self::Redis => "pairs",
+            Self::HoldfastRedis => "pairs,pairs:256,single,renew,reads",
+            Self::HoldfastRedisRefused => "reads",
+            Self::Redis | Self::RedisPipelined | Self::HoldfastRedisPipelined => "pairs",
         };
         loads.split(',').map(|load| load.parse().expect("these are valid")).collect()
+    }
+
+    /// How many operations one call of the load generator stands for.
+    pub(crate) fn locks_per_call(self) -> usize {
+        if matches!(self, Self::RedisPipelined | Self::HoldfastRedisPipelined) { PIPELINE_LEN } else { 1 }
     }
 
     pub(crate) fn has_program(self, programs: &Programs) -> bool {
@@ -102,7 +121,10 @@ impl Variant {
             | Self::Link50ms
             | Self::Fsync10ms
             | Self::EtcdTransactions
+            | Self::HoldfastRedis
             | Self::Redis => true,
+            Self::HoldfastRedisRefused => load.workload == Reads,
+            Self::RedisPipelined | Self::HoldfastRedisPipelined => load.workload != Hot,
             // Renewals and reads are the same calls as with transactions.
             Self::EtcdLockApi => !matches!(load.workload, Renew | Reads),
             Self::ZookeeperNode => load.workload != Mix,
@@ -128,6 +150,10 @@ impl fmt::Display for Variant {
             Self::EtcdGo => "etcd, Go client",
             Self::ZookeeperCurator => "ZooKeeper, Curator",
             Self::FiveNodes | Self::Link10ms | Self::Link50ms | Self::Fsync10ms => self.system().title(),
+            Self::HoldfastRedis => self.system().title(),
+            Self::HoldfastRedisRefused => "Holdfast, Redis port, refused takes",
+            Self::HoldfastRedisPipelined => "Holdfast, Redis port, pipelines of 16",
+            Self::RedisPipelined => "Redis, synced, pipelines of 16",
             Self::Redis => "Redis, synced",
             Self::Redlock => "Redlock",
         })

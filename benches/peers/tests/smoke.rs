@@ -53,6 +53,19 @@ fn a_run_is_measured_saved_and_shown() {
 }
 
 #[test]
+fn the_redis_port_is_measured_and_drawn() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("run.json");
+    let options = ["--loads=pairs,reads:2", "--rounds=1", "--seconds=1", "--warm-up-seconds=0"];
+    let files = ["--folder", text(folder.path()), "--save", text(&file)];
+    let table = succeeds(&[&["run", "--peers=holdfast-redis", &holdfast()], &options[..], &files].concat());
+    assert!(table.contains("refused takes") && table.contains("pipelines of 16"), "{table}");
+    assert!(!table.contains("failed"), "{table}");
+    let chart = succeeds(&["chart", text(&file)]);
+    assert!(chart.contains(">Holdfast, Redis port</text>") && !chart.contains("pipelines"), "{chart}");
+}
+
+#[test]
 fn a_system_that_fails_does_not_lose_the_results_of_the_others() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("run.json");

@@ -17,12 +17,27 @@ const NODES: usize = 3;
 pub(super) const CLIENT: &str = "bench";
 
 /// The processes and their client addresses.
-pub(super) type Launched = (Vec<Process>, Vec<String>);
+pub(super) struct Launched {
+    pub(super) processes: Vec<Process>,
+    pub(super) urls: Vec<String>,
+    pub(super) redis_urls: Vec<String>,
+}
+
+impl Launched {
+    fn new(processes: Vec<Process>, scheme: &str, ports: &[u16]) -> Self {
+        Self { processes, urls: urls(scheme, ports), redis_urls: Vec::new() }
+    }
+}
+
+fn urls(scheme: &str, ports: &[u16]) -> Vec<String> {
+    ports.iter().map(|port| format!("{scheme}127.0.0.1:{port}")).collect()
+}
 
 pub(super) fn all(system: System, programs: &Programs, data: &Path) -> Result<Launched, StartError> {
     match system {
         System::Holdfast
         | System::HoldfastTls
+        | System::HoldfastRedis
         | System::FiveNodes
         | System::Link10ms
         | System::Link50ms
@@ -51,7 +66,11 @@ fn holdfast(system: System, programs: &Programs, data: &Path) -> Result<Launched
     let program = &programs.holdfast;
     let certs = (system == System::HoldfastTls).then(|| issue_certificates(program, data)).transpose()?;
     let has_proxies = matches!(system, System::Link10ms | System::Link50ms);
-    let [clients, peers, proxies] = free_ports(if system == System::FiveNodes { 5 } else { NODES })?;
+    let [clients, peers, proxies, mut redis] =
+        free_ports(if system == System::FiveNodes { 5 } else { NODES })?;
+    if system != System::HoldfastRedis {
+        redis.clear();
+    }
     let advertised = if has_proxies { &proxies } else { &peers };
     let members: Vec<String> =
         (1..).zip(advertised).map(|(id, port)| format!("{id}=127.0.0.1:{port}")).collect();
@@ -72,6 +91,9 @@ fn holdfast(system: System, programs: &Programs, data: &Path) -> Result<Launched
                 .env("CHAOS_DISK", control)
                 .env("CHAOS_DISK_FOLDER", data);
         }
+        if let Some(port) = redis.get(node) {
+            command.args(["--redis-listen", &format!("127.0.0.1:{port}")]);
+        }
         if let Some(certs) = &certs {
             command.arg("--certs").arg(certs);
         }
@@ -85,8 +107,8 @@ fn holdfast(system: System, programs: &Programs, data: &Path) -> Result<Launched
             processes.push(start(command, data, processes.len())?);
         }
     }
-    let scheme = if certs.is_some() { "https" } else { "http" };
-    Ok((processes, clients.into_iter().map(|port| format!("{scheme}://127.0.0.1:{port}")).collect()))
+    let scheme = if certs.is_some() { "https://" } else { "http://" };
+    Ok(Launched { redis_urls: urls("redis://", &redis), ..Launched::new(processes, scheme, &clients) })
 }
 
 fn etcd(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
@@ -104,7 +126,7 @@ fn etcd(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
         command.args(["--initial-cluster", &members.join(","), "--initial-cluster-state", "new"]);
         processes.push(start(command, data, node)?);
     }
-    Ok((processes, clients.into_iter().map(url).collect()))
+    Ok(Launched::new(processes, "http://", &clients))
 }
 
 fn zookeeper(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
@@ -132,7 +154,7 @@ fn zookeeper(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
         command.arg(config);
         processes.push(start(command, data, node)?);
     }
-    Ok((processes, clients.into_iter().map(|port| format!("127.0.0.1:{port}")).collect()))
+    Ok(Launched::new(processes, "", &clients))
 }
 
 fn redis(programs: &Programs, data: &Path, count: usize, options: &[&str]) -> Result<Launched, StartError> {
@@ -146,7 +168,7 @@ fn redis(programs: &Programs, data: &Path, count: usize, options: &[&str]) -> Re
         command.arg("--dir").arg(folder).args(options);
         processes.push(start(command, data, node)?);
     }
-    Ok((processes, ports.iter().map(|port| format!("redis://127.0.0.1:{port}")).collect()))
+    Ok(Launched::new(processes, "redis://", &ports))
 }
 
 /// Sends the process's output to a log file beside its data.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_bench::TargetError;
 use redis::aio::MultiplexedConnection;
 use redis::io::tcp::TcpSettings;
-use redis::{AsyncConnectionConfig, Client, IntoConnectionInfo, RedisError, Script};
+use redis::{AsyncConnectionConfig, Client, Cmd, IntoConnectionInfo, RedisError, Value};
 
 /// A sync can exceed the library's default of 500 ms.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,8 +31,9 @@ pub(super) enum Request {
 #[derive(Clone, Debug)]
 pub(super) struct Master {
     connection: MultiplexedConnection,
-    extend: Script,
-    remove: Script,
+    /// The hashes of the scripts.
+    extend: String,
+    remove: String,
 }
 
 impl Master {
@@ -43,9 +44,12 @@ impl Master {
         let info = info.set_tcp_settings(TcpSettings::default().set_nodelay(true));
         let client = Client::open(info).map_err(unreachable)?;
         let config = AsyncConnectionConfig::new().set_response_timeout(Some(RESPONSE_TIMEOUT));
-        let connection =
+        let mut connection =
             client.get_multiplexed_async_connection_with_config(&config).await.map_err(unreachable)?;
-        Ok(Self { connection, extend: Script::new(EXTEND), remove: Script::new(REMOVE) })
+        let mut load = redis::pipe();
+        load.cmd("SCRIPT").arg(&["LOAD", EXTEND]).cmd("SCRIPT").arg(&["LOAD", REMOVE]);
+        let (extend, remove) = load.query_async(&mut connection).await.map_err(failed)?;
+        Ok(Self { connection, extend, remove })
     }
 
     /// Returns whether the command's condition held.
@@ -56,23 +60,43 @@ impl Master {
         value: &str,
         ttl: Duration,
     ) -> Result<bool, TargetError> {
-        let connection = &mut self.connection;
-        let answer = match request {
-            Request::SetIfAbsent => {
-                let mut command = redis::cmd("SET");
-                command.arg(name).arg(value).arg("NX").arg("PX").arg(millis(ttl));
-                command.query_async::<Option<String>>(connection).await.map(|answer| answer.is_some())
-            }
-            Request::Extend => {
-                self.extend.key(name).arg(value).arg(millis(ttl)).invoke_async(connection).await
-            }
-            Request::Remove => self.remove.key(name).arg(value).invoke_async(connection).await,
-            Request::IsHeld => {
-                let found = redis::cmd("GET").arg(name).query_async::<Option<String>>(connection).await;
-                found.map(|found| found.as_deref() == Some(value))
-            }
+        let answer = self.command(request, name, value, ttl).query_async(&mut self.connection).await;
+        Ok(succeeded(request, &answer.map_err(failed)?, value))
+    }
+
+    /// Sends the command for all names in one write. Returns whether all conditions held.
+    pub(super) async fn send_pipeline(
+        &mut self,
+        request: Request,
+        names: &[String],
+        value: &str,
+        ttl: Duration,
+    ) -> Result<bool, TargetError> {
+        let mut pipeline = redis::pipe();
+        for name in names {
+            pipeline.add_command(self.command(request, name, value, ttl));
+        }
+        let answers: Vec<Value> = pipeline.query_async(&mut self.connection).await.map_err(failed)?;
+        Ok(answers.iter().all(|answer| succeeded(request, answer, value)))
+    }
+
+    fn command(&self, request: Request, name: &str, value: &str, ttl: Duration) -> Cmd {
+        let mut command = Cmd::new();
+        match request {
+            Request::SetIfAbsent => command.arg(&["SET", name, value, "NX", "PX"]).arg(millis(ttl)),
+            Request::Extend => command.arg(&["EVALSHA", &self.extend, "1", name, value]).arg(millis(ttl)),
+            Request::Remove => command.arg(&["EVALSHA", &self.remove, "1", name, value]),
+            Request::IsHeld => command.arg(&["GET", name]),
         };
-        answer.map_err(failed)
+        command
+    }
+}
+
+fn succeeded(request: Request, answer: &Value, value: &str) -> bool {
+    match request {
+        Request::SetIfAbsent => *answer == Value::Okay,
+        Request::Extend | Request::Remove => *answer == Value::Int(1),
+        Request::IsHeld => matches!(answer, Value::BulkString(found) if found == value.as_bytes()),
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
 
+use super::held;
 use super::master::{Master, Request, value};
 
 /// The default retry delay of redis-py's lock.
@@ -11,7 +12,15 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The server with this URL.
 #[derive(Clone, Debug)]
-pub(crate) struct Redis(pub(crate) String);
+pub(crate) struct Redis(pub(crate) String, pub(crate) Read);
+
+/// What the workload `reads` sends.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Read {
+    Get,
+    /// A take of a held lock, as from a poller.
+    RefusedTake,
+}
 
 impl Target for Redis {
     type Client = SingleClient;
@@ -22,7 +31,13 @@ impl Target for Redis {
 
     async fn connect(&self, settings: Settings) -> Result<SingleClient, TargetError> {
         let master = Master::connect(&self.0).await?;
-        Ok(SingleClient { master, ttl: settings.ttl, name: String::new(), value: String::new() })
+        Ok(SingleClient {
+            master,
+            read: self.1,
+            ttl: settings.ttl,
+            name: String::new(),
+            value: String::new(),
+        })
     }
 }
 
@@ -30,6 +45,7 @@ impl Target for Redis {
 #[derive(Debug)]
 pub(crate) struct SingleClient {
     master: Master,
+    read: Read,
     ttl: Duration,
     /// The lock that was acquired last.
     name: String,
@@ -65,16 +81,13 @@ impl LockClient for SingleClient {
     }
 
     async fn read(&mut self) -> Result<(), TargetError> {
-        held(self.send(Request::IsHeld).await?)
+        held(match self.read {
+            Read::Get => self.send(Request::IsHeld).await?,
+            Read::RefusedTake => !self.send(Request::SetIfAbsent).await?,
+        })
     }
 
     async fn release(&mut self) -> Result<(), TargetError> {
         held(self.send(Request::Remove).await?)
     }
-}
-
-fn held(is_held: bool) -> Result<(), TargetError> {
-    is_held
-        .then_some(())
-        .ok_or_else(|| TargetError::Refused("somebody else holds the lock, or nobody".into()))
 }

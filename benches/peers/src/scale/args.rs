@@ -38,6 +38,8 @@ pub(crate) enum Task {
     Topologies,
     /// Memory of a held lock, with 1,000,000 of them
     Memory,
+    /// The same for a key with a TTL, taken through the Redis port
+    MemoryRedis,
     /// 100,000 leases that end in the same second, beside 10,000 holders that renew
     Expiry,
     /// 50,000 waiting clients of 1,000 locks: their memory, and the CPU time of waiting

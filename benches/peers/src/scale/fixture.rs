@@ -50,7 +50,7 @@ impl Fixture {
             progress(&format!("{load}: {}", rounds::summary(&run)));
             runs.push(run);
         }
-        Ok(markdown::rate_and_p99(&Report { target: self.cluster.system.title().into(), plan, runs }))
+        Ok(markdown::rate_and_p99(&Report { target: self.cluster.system.title().into(), plan, runs }, 1))
     }
 
     /// Applies `--divisor` to a size.

@@ -1,0 +1,42 @@
+//! The chart of `docs/reference/performance.md`: the pairs of 64 clients, as bars in SVG.
+
+use holdfast_bench::{Placement, Workload};
+
+use crate::load::Load;
+use crate::markdown::number;
+use crate::record::Record;
+use crate::system::System;
+
+const WIDTH: usize = 680;
+const ROW_HEIGHT: usize = 26;
+const LABEL_WIDTH: usize = 190;
+const BAR_WIDTH_MAX: f64 = 420.0;
+
+/// One bar for each variant that sends one command at a time, the fastest first.
+pub(crate) fn render(record: &Record) -> String {
+    let pairs = Load::new(Workload::Pairs, 64, Placement::Leader);
+    let lines = record.lines.iter().filter(|line| line.load() == pairs && line.variant.locks_per_call() == 1);
+    let mut bars: Vec<_> = lines.map(|line| (line.variant, line.report.per_second())).collect();
+    bars.sort_by(|a, b| b.1.total_cmp(&a.1));
+    let fastest = bars.first().map_or(0.0, |bar| bar.1).max(1.0);
+    let height = (bars.len() + 2) * ROW_HEIGHT;
+    let mut svg = format!(
+        "<svg xmlns='http://www.w3.org/2000/svg' width='{WIDTH}' height='{height}' font-family='sans-serif' font-size='14'>\n\
+         <rect width='100%' height='100%' fill='white'/>\n\
+         <text x='10' y='22' font-weight='bold'>Acquire-and-release pairs a second, 64 clients</text>\n"
+    );
+    for (row, (variant, rate)) in bars.into_iter().enumerate() {
+        let is_ours =
+            matches!(variant.system(), System::Holdfast | System::HoldfastTls | System::HoldfastRedis);
+        let color = if is_ours { "#1f6feb" } else { "#9aa4af" };
+        let (top, width) = ((row + 1) * ROW_HEIGHT + 12, (rate / fastest * BAR_WIDTH_MAX).round() as usize);
+        let (baseline, end) = (top + 14, LABEL_WIDTH + width + 6);
+        svg += &format!(
+            "<text x='10' y='{baseline}'>{variant}</text>\
+             <rect x='{LABEL_WIDTH}' y='{top}' width='{width}' height='18' fill='{color}'/>\
+             <text x='{end}' y='{baseline}'>{}</text>\n",
+            number(rate)
+        );
+    }
+    svg + "</svg>"
+}
