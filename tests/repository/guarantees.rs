@@ -1,5 +1,6 @@
-//! Every promise, and every failure of other services, names a test that is there.
+//! Every guarantee, and every failure of other services, names a test that is there.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::files;
@@ -45,18 +46,19 @@ fn findings<'a>(rows: impl Iterator<Item = &'a str>) -> Vec<String> {
 
 #[test]
 fn every_failure_of_other_services_names_tests_that_exist() {
-    let text = files::text(Path::new("docs/internals/testing.md"));
-    files::none(
-        &findings(rows(&text, "| failure elsewhere |")),
-        "failures of docs/internals/testing.md without a test",
-    );
+    let text = files::text(Path::new("tests/FIELD-CASES.md"));
+    files::none(&findings(rows(&text, "| failure elsewhere |")), "failures without a test");
 }
 
 #[test]
-fn every_promise_names_a_test_that_exists() {
-    let text = files::text(Path::new("docs/reference/guarantees.md"));
-    files::none(
-        &findings(rows(&text, "| promise |")),
-        "promises of docs/reference/guarantees.md that no test shows",
-    );
+fn every_guarantee_names_tests_that_exist() {
+    let index = files::text(Path::new("tests/GUARANTEES.md"));
+    files::none(&findings(rows(&index, "| guarantee |")), "guarantees without a test");
+
+    let page = files::text(Path::new("docs/reference/guarantees.md"));
+    let promised: BTreeSet<_> =
+        page.lines().filter_map(|line| Some(line.strip_prefix("- **")?.split_once(".**")?.0)).collect();
+    let indexed: BTreeSet<_> =
+        rows(&index, "| guarantee |").filter_map(|row| Some(row.split('|').nth(1)?.trim())).collect();
+    assert_eq!(promised, indexed, "tests/GUARANTEES.md needs one row for each guarantee of the manual");
 }
