@@ -18,6 +18,8 @@ ENTRYPOINT ["/usr/local/bin/holdfast"]
 CMD ["serve"]
 
 FROM ${BUILDER_IMAGE} AS builder
+# The script engine of the Redis port is C++.
+RUN command -v c++ || { apt-get update && apt-get install -y --no-install-recommends g++; }
 # `dev` compiles in less time, to a slower program with more checks.
 ARG CARGO_PROFILE=release
 WORKDIR /src

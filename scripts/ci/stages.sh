@@ -74,6 +74,31 @@ skip() {
   exit 0
 }
 
+# Skips the current stage unless the command succeeds. WHAT names what is missing. With CI=true the stage fails instead.
+need_that() {
+  local what=$1
+  shift
+  "$@" >/dev/null 2>&1 && return
+  [[ ${CI:-} != true ]] || { echo "$STAGE needs $what. With CI=true nothing is skipped." && exit 1; }
+  skip "needs $what"
+}
+
+# The current stage needs these programs.
+need() {
+  local tool missing=
+  for tool in "$@"; do command -v "$tool" >/dev/null || missing+=${missing:+, }$tool; done
+  need_that "$missing" test -z "$missing"
+}
+
+need_cargo() { need_that "cargo $1 ($2)" cargo "$1" --version; }
+
+# Whether a program for a part of the current stage is there. If not, that part counts as skipped.
+has() {
+  [[ ${CI:-} == true ]] || command -v "$1" >/dev/null && return
+  echo "a part of the stage $STAGE needs $1" >>"$TEST_SKIPS_FILE"
+  return 1
+}
+
 # Linux divides the processors between sessions first (autogroups), and applies a process's priority only inside its session.
 # So the command gets its own session with a low weight. The idle policy covers systems without autogroups.
 low_priority() {
@@ -86,7 +111,7 @@ with_signals() { env --default-signal=INT,QUIT "$@"; }
 process_tree() {
   local child
   echo "$1"
-  for child in $(pgrep --parent "$1"); do process_tree "$child"; done
+  for child in $(pgrep --parent "$1" 2>/dev/null); do process_tree "$child"; done
 }
 
 # Terminates the running stages, and gives them a minute to remove their containers and folders.
@@ -100,16 +125,18 @@ stop_stages() {
   done
 }
 
-# Prints all results, nextest's summary and the skipped tests. Fails unless every selected stage passed or was skipped.
+# Prints all results, the counts of tests, and what was skipped. The arguments are the stages of the whole check.
+# Fails unless every selected stage passed or was skipped.
 report() {
-  local name failed=()
+  local name failed=() left=()
   printf '\nAll stages (the CPU time excludes Docker and its containers):\n'
   cat "$LOGS/results"
-  [[ ! -e $LOGS/tests.log ]] || grep -aE '^ +(SLOW|Summary) \[ *[0-9]' "$LOGS/tests.log" || true
-  if [[ -s $TEST_SKIPS_FILE ]]; then
-    printf '== SKIPPED, wholly or in part, although counted as passed: %d\n' "$(wc -l <"$TEST_SKIPS_FILE")"
-    sort "$TEST_SKIPS_FILE" | sed 's/^/   /'
-  fi
+  for name in quick tests; do
+    [[ ! -e $LOGS/$name.log ]] || count_tests "$LOGS/$name.log"
+  done
+  report_skips
+  for name in "$@"; do [[ -v SELECTED[$name] ]] || left+=("$name"); done
+  ((${#left[@]} == 0)) || printf '== not asked for, and part of scripts/test --all: %s\n' "${left[*]}"
   for name in "${!SELECTED[@]}"; do
     [[ -e $LOGS/$name.passed || -e $LOGS/$name.skipped ]] || failed+=("$name")
   done
@@ -118,4 +145,21 @@ report() {
     return 1
   fi
   printf '== passed in %d s\n' "$SECONDS"
+}
+
+# Prints nextest's summary, or the sum of those of cargo's runner.
+count_tests() {
+  grep -aE '^ +(SLOW|Summary) \[ *[0-9]' "$1" ||
+    awk '/^test result: / { passed += $4; failed += $6 } END { printf "%d passed, %d failed\n", passed, failed }' "$1"
+}
+
+report_skips() {
+  local file
+  for file in "$LOGS"/*.skipped; do
+    [[ ! -e $file ]] || echo "the stage $(basename "$file" .skipped): $(<"$file")" >>"$TEST_SKIPS_FILE"
+  done
+  [[ -s $TEST_SKIPS_FILE ]] || return 0
+  printf '== SKIPPED, wholly or in part, although counted as passed: %d\n' "$(sort -u "$TEST_SKIPS_FILE" | wc -l)"
+  sort -u "$TEST_SKIPS_FILE" | sed 's/^/   /'
+  echo '   To get the tools on Debian 12, run scripts/install-deps as root. Elsewhere, install those that are named.'
 }

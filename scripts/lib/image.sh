@@ -3,7 +3,7 @@
 # Sourced. Expects the function `say`, a scratch folder in WORK, and the repository as the current folder.
 
 # The base images, and the packages that each adds to a minimal Debian.
-declare -A ROOTFS_PACKAGES=([runtime]='' [builder]='gcc,libc6-dev' [service]='adduser,systemd,systemd-sysv')
+declare -A ROOTFS_PACKAGES=([runtime]='' [builder]='g++,libc6-dev' [service]='adduser,systemd,systemd-sysv')
 # The stand-ins for the Dockerfile's slim images have few files. Some storage drivers compare all of them at each build step.
 SLIM=(--variant=essential --hook-dir=/usr/share/mmdebstrap/hooks/merged-usr
   --dpkgopt='path-exclude=/usr/share/'{doc,info,lintian,locale,man}'/*')
@@ -24,7 +24,7 @@ as_root() {
 debian_rootfs() {
   local name=$1 packages=${ROOTFS_PACKAGES[$1]} cache=${XDG_CACHE_HOME:-$HOME/.cache}/holdfast options=("${SLIM[@]}")
   [[ $name != service ]] || options=(--variant=minbase)
-  ROOTFS=$cache/bookworm-$(dpkg --print-architecture)-$name.tar
+  ROOTFS=$cache/bookworm-$(dpkg --print-architecture)-$name${packages:+-$packages}.tar
   if [[ -s $ROOTFS ]]; then
     say "base image: using $ROOTFS"
     return
