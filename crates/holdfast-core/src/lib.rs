@@ -16,12 +16,14 @@ mod callers;
 mod commands;
 mod events;
 mod format;
+pub mod keys;
 mod locks;
 pub mod planted;
 mod rules;
 mod sessions;
 mod table;
 mod time;
+mod transactions;
 mod values;
 mod views;
 

@@ -84,6 +84,14 @@ bugs! {
     RestoredClusterSkipsClock,
     SlotsLostInSnapshot,
     ExistingHoldsGetNoSlots,
+    KeyIgnoresLock,
+    LockIgnoresKey,
+    KeyLeavesWaiters,
+    KeyKeepsVersion,
+    AbsenceNotChecked,
+    TransactionAppliedTwice,
+    KeyReadNotConfirmed,
+    KeyTtlLostInSnapshot,
 }
 
 /// Runs a statement if this bug is planted, so that the bug takes one line in the rules.

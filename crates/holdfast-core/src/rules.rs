@@ -10,6 +10,7 @@ pub(crate) mod election;
 pub(crate) mod force;
 pub(crate) mod hold_options;
 pub(crate) mod incremental;
+pub(crate) mod keys;
 pub(crate) mod many;
 pub(crate) mod planted_bugs;
 pub(crate) mod queue;

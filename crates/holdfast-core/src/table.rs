@@ -9,6 +9,7 @@ use crate::callers::Callers;
 use crate::commands::outcome::Grant;
 use crate::events::event::Event;
 use crate::events::history::EventHistory;
+use crate::keys::space::KeySpace;
 use crate::locks::cooldown::CooldownTimers;
 use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
@@ -32,7 +33,7 @@ use crate::values::owner_pool::OwnerPool;
 use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
 
-/// The replicated state: locks, sessions, tombstones and the latest events.
+/// The replicated state: locks, sessions, keys, tombstones and the latest events.
 ///
 /// [`LockTable::snapshot`] is the copy that costs nothing; a clone costs time and memory for every deadline.
 #[derive(Clone, Debug, Default)]
@@ -50,6 +51,7 @@ pub struct LockTable {
     pub(crate) tombstones: Tombstones,
     pub(crate) nodes: Nodes,
     pub(crate) sessions: Sessions,
+    pub(crate) keys: KeySpace,
     pub(crate) access: AccessPolicy,
     pub(crate) callers: Callers,
     pub(crate) history: EventHistory,
@@ -105,17 +107,23 @@ impl LockTable {
     /// When the leader has to append the next entry, even without a command.
     pub fn next_due(&self) -> Option<ClusterTime> {
         let lapse = if self.head_blocked.is_empty() { None } else { self.nodes.next_lapse(self.now) };
-        self.timers.next_due().into_iter().chain(lapse).chain(self.cooldown.next_due()).min()
+        self.timers
+            .next_due()
+            .into_iter()
+            .chain(lapse)
+            .chain(self.cooldown.next_due())
+            .chain(self.keys.next_due())
+            .min()
     }
 
-    /// Whether time has to go on: some lease, wait, session, delay or period is running.
+    /// Whether time has to go on: some lease, wait, session, delay, period or TTL is running.
     pub fn is_busy(&self) -> bool {
-        self.timers.len() > 0 || self.cooldown.next_due().is_some()
+        self.timers.len() > 0 || self.cooldown.next_due().is_some() || self.keys.next_due().is_some()
     }
 
     /// Whether the only running timers are periods of completed runs, which are long.
     pub fn has_only_period_timers(&self) -> bool {
-        self.timers.len() == 0 && self.cooldown.has_no_delay()
+        self.timers.len() == 0 && self.cooldown.has_no_delay() && self.keys.next_due().is_none()
     }
 
     /// The calls that started or joined a wait in the last entry, in order.
@@ -176,6 +184,7 @@ impl LockTable {
     /// Whether this grant is in force.
     pub fn is_held_by(&self, lock: &LockName, fence: Fence) -> bool {
         self.locks.get(lock).is_some_and(|lock| lock.holders.iter().any(|hold| hold.fence == fence))
+            || self.keys.takes_named(lock).any(|take| take.fence == fence)
     }
 
     /// The calls of which one may still claim this grant from the queue; none once one has.

@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod attempts;
+pub(crate) mod keys;
 pub(crate) mod locks;
 pub(crate) mod options;
 pub(crate) mod ranking;

@@ -15,6 +15,8 @@ pub(crate) mod read_index;
 pub(crate) mod readiness;
 pub(crate) mod replica;
 pub(crate) mod status;
+pub(crate) mod transact;
+pub(crate) mod turns;
 pub(crate) mod watch;
 
 pub use crate::propose::error::{CallFailure, Unanswered};
@@ -26,4 +28,5 @@ pub use history::LockHistory;
 pub use readiness::{Check, CheckKind, Warning};
 pub use replica::Replica;
 pub use status::NodeStatus;
+pub use transact::{KeyCall, TRANSACT_TIMEOUT, TransactFailure};
 pub use watch::{EventStream, WatchUpdate};

@@ -237,6 +237,8 @@ fn show_op(op: &Op) -> String {
         | Op::Reopen { .. }
         | Op::SetAccess { .. }
         | Op::AsCaller { .. }
+        | Op::Transact(_)
+        | Op::Unreserve(_)
         | Op::AcquireWithOptions(_)
         | Op::ReleaseDone { .. }
         | Op::RaiseVersion { .. } => format!("{op:?}"),

@@ -5,6 +5,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::events::event::Intervention;
 use crate::time::hold_options::HoldOptions;
 use crate::time::units::{ClusterTime, Ttl, Wait};
+use crate::transactions::transaction::{CallId, Transaction};
 use crate::values::access::AccessText;
 use crate::values::caller::Caller;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};
@@ -191,6 +192,10 @@ pub enum Op {
         #[serde(with = "inner_op")]
         op: Box<Op>,
     },
+    /// Change keys and publish messages, if what was read is unchanged.
+    Transact(Box<Transaction>),
+    /// Give up the reservation of a call that has ended without a commit.
+    Unreserve(CallId),
 }
 
 /// An attempt that asks for more than a TTL.
@@ -295,6 +300,7 @@ impl Op {
             | Self::RaiseVersion { .. }
             | Self::Reopen { .. } => ClusterVersion::FIRST,
             Self::SetAccess { .. } | Self::AsCaller { .. } => ClusterVersion::SECOND,
+            Self::Transact(_) | Self::Unreserve(_) => ClusterVersion::THIRD,
         }
     }
 
@@ -314,6 +320,7 @@ impl Op {
             }
             Self::AcquireWithOptions(attempt) => Some(&mut attempt.acquire.owner),
             Self::AcquireMany(AcquireMany { owner, .. }) | Self::OpenSession { owner, .. } => Some(owner),
+            Self::Transact(transaction) => Some(&mut transaction.author.owner),
             _ => None,
         }
     }

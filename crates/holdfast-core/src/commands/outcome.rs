@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::time::units::Ttl;
+use crate::transactions::transaction::Verdict;
 use crate::values::caller::QuotaKind;
 use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;
@@ -92,6 +93,8 @@ pub enum Answer {
     },
     /// The session was renewed, and an operator has recently ended these of its holds.
     SessionWithForced(SessionGrant, Vec<(LockName, Fence)>),
+    /// A transaction was committed, or has a conflict.
+    Transacted(Verdict),
 }
 
 impl Answer {

@@ -29,11 +29,13 @@ pub enum Cause {
     AlreadyDone,
     /// The waiter's turn came while its caller had no quota left for the hold.
     QuotaFull,
+    /// Another connection to the Redis port deleted or overwrote the key, without a look at its value.
+    Deleted,
 }
 
 impl Cause {
     /// All of them.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Released,
         Self::Expired,
         Self::Forced,
@@ -46,6 +48,7 @@ impl Cause {
         Self::SessionEnded,
         Self::AlreadyDone,
         Self::QuotaFull,
+        Self::Deleted,
     ];
 
     /// The name in the API, in logs and in metrics.
@@ -63,6 +66,7 @@ impl Cause {
             Self::SessionEnded => "session_ended",
             Self::AlreadyDone => "already_done",
             Self::QuotaFull => "quota_full",
+            Self::Deleted => "deleted",
         }
     }
 
@@ -70,7 +74,7 @@ impl Cause {
     pub fn ends_holds(self) -> bool {
         match self {
             Self::Released | Self::Expired | Self::Forced | Self::Abandoned | Self::Unclaimed => true,
-            Self::HandedOver | Self::SessionExpired | Self::SessionEnded => true,
+            Self::HandedOver | Self::SessionExpired | Self::SessionEnded | Self::Deleted => true,
             Self::WaitTimeout | Self::LimitChanged | Self::AlreadyDone | Self::QuotaFull => false,
         }
     }
@@ -80,7 +84,7 @@ impl Cause {
         match self {
             Self::Released | Self::Forced | Self::Abandoned | Self::WaitTimeout | Self::LimitChanged => true,
             Self::SessionExpired | Self::SessionEnded | Self::AlreadyDone | Self::QuotaFull => true,
-            Self::Expired | Self::Unclaimed | Self::HandedOver => false,
+            Self::Expired | Self::Unclaimed | Self::HandedOver | Self::Deleted => false,
         }
     }
 

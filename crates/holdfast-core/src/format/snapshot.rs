@@ -13,13 +13,14 @@ use triomphe::Arc;
 use crate::callers::Callers;
 use crate::events::event::Event;
 use crate::events::history::EventHistory;
+use crate::keys::space::{Entries, KeySpace, KeyState};
 use crate::locks::cooldown::CooldownTimers;
 use crate::locks::lock::Lock;
 use crate::locks::many::{Many, ManyIndex};
 use crate::locks::presence::Nodes;
 use crate::locks::tombstone::{Tombstone, Tombstones};
 use crate::locks::wait_index::Waits;
-use crate::planted::{Bug, planted};
+use crate::planted::{Bug, if_planted, planted};
 use crate::rules::planted_bugs::lose_lock_state;
 use crate::sessions::registry::Sessions;
 use crate::sessions::session::{EndedSession, ForcedHold, Session};
@@ -27,6 +28,8 @@ use crate::table::LockTable;
 use crate::time::timers::Timers;
 use crate::time::units::ClusterTime;
 use crate::time::wall_clock::WallClock;
+use crate::transactions::entry::Entry;
+use crate::transactions::key::Key;
 use crate::values::access::AccessPolicy;
 use crate::values::caller::CallerName;
 use crate::values::ids::{AttemptKey, ClusterId, SessionId};
@@ -62,6 +65,10 @@ enum Record {
     LockWithSlots(LockName, Arc<Lock>, Vec<Slots>),
     /// From version 3 on, in place of `Event` if it has slots.
     EventWithSlots(Event, Slots),
+    /// From version 3 on.
+    Key(Key, Arc<Entry>),
+    /// From version 3 on, once a transaction was applied.
+    KeyState(KeyState),
 }
 
 impl Record {
@@ -112,6 +119,8 @@ struct Body {
     events: Vector<Event>,
     forced: OrdMap<SessionId, Vec<ForcedHold>>,
     hold_limits: OrdMap<CallerName, u64>,
+    keys: Entries,
+    key_state: KeyState,
     access: Option<AccessPolicy>,
     reopens_since: Option<u64>,
 }
@@ -148,6 +157,7 @@ enum Position {
     EventsFrom(usize),
     ForcedAfter(Option<SessionId>),
     HoldLimitsAfter(Option<CallerName>),
+    KeysAfter(Option<Key>),
     Trailer,
     End,
 }
@@ -213,8 +223,13 @@ impl SnapshotView {
             Position::ForcedAfter(last) => write_after(piece, &body.forced, last, Record::Forced)
                 .map_or(Position::HoldLimitsAfter(None), |last| Position::ForcedAfter(Some(last))),
             Position::HoldLimitsAfter(last) => write_after(piece, &body.hold_limits, last, Record::HoldLimit)
-                .map_or(Position::Trailer, |last| Position::HoldLimitsAfter(Some(last))),
+                .map_or(Position::KeysAfter(None), |last| Position::HoldLimitsAfter(Some(last))),
+            Position::KeysAfter(last) => write_after(piece, &body.keys, last, Record::Key)
+                .map_or(Position::Trailer, |last| Position::KeysAfter(Some(last))),
             Position::Trailer => {
+                if body.key_state != KeyState::default() {
+                    write_record(piece, &Record::KeyState(body.key_state.clone()));
+                }
                 if let Some(unix_ms) = body.reopens_since {
                     write_record(piece, &Record::ReopensSince(unix_ms));
                 }
@@ -261,6 +276,7 @@ pub struct SnapshotReader {
     buffer: Vec<u8>,
     header: Option<Header>,
     body: Body,
+    keys: KeySpace,
     owners: OwnerPool,
 }
 
@@ -314,6 +330,8 @@ impl SnapshotReader {
             Record::ReopensSince(unix_ms) => body.reopens_since = Some(unix_ms),
             Record::Forced(id, holds) => drop(body.forced.insert(id, holds)),
             Record::HoldLimit(caller, limit) => drop(body.hold_limits.insert(caller, limit)),
+            Record::Key(key, entry) => self.take_key(&key, entry)?,
+            Record::KeyState(state) => self.keys.state = state,
             Record::Access(access) => body.access = Some(access),
         }
         Ok(())
@@ -334,6 +352,18 @@ impl SnapshotReader {
             hold.set_slots(slots.next().unwrap_or_default());
         }
         self.body.locks.insert(name, lock);
+        Ok(())
+    }
+
+    fn take_key(&mut self, key: &Key, mut entry: Arc<Entry>) -> Result<(), SnapshotError> {
+        if !entry.is_valid() {
+            return Err(SnapshotError::Malformed);
+        }
+        if let Some(take) = &mut Arc::make_mut(&mut entry).take {
+            self.owners.intern(&mut take.owner);
+        }
+        if_planted!(KeyTtlLostInSnapshot, Arc::make_mut(&mut entry).lease = None);
+        self.keys.put(key, Some(entry));
         Ok(())
     }
 
@@ -365,6 +395,10 @@ impl SnapshotReader {
             return Err(SnapshotError::Malformed);
         }
         table.callers.hold_limits = body.hold_limits;
+        for take in self.keys.takes_from("") {
+            table.callers.count(take.owner, |usage| usage.holds += 1);
+        }
+        table.keys = self.keys;
         let access = body.access.unwrap_or_default();
         Ok(LockTable { history, access, reopens_since: body.reopens_since, ..table })
     }
@@ -425,6 +459,8 @@ impl LockTable {
             reopens_since: self.reopens_since,
             forced: self.sessions.forced.clone(),
             hold_limits: self.callers.hold_limits.clone(),
+            keys: self.keys.entries.clone(),
+            key_state: self.keys.state.clone(),
             access: (self.version >= ClusterVersion::SECOND).then(|| self.access.clone()),
         };
         SnapshotView { header, body, position: Position::Header }

@@ -55,7 +55,8 @@ impl Tombstone {
             | Cause::LimitChanged
             | Cause::SessionEnded
             | Cause::AlreadyDone
-            | Cause::QuotaFull => Rejection::LeaseReleased,
+            | Cause::QuotaFull
+            | Cause::Deleted => Rejection::LeaseReleased,
         }
     }
 }

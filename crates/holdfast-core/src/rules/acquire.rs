@@ -60,7 +60,8 @@ impl LockTable {
         let (is_restart, last_ticket) = (tombstone.is_some(), self.ticket);
         self.check_not_done(&attempt.lock, options.as_ref())?;
         self.check_room_in(requested)?;
-        let outcome = match lock.map_or(Ok(true), |lock| self.can_grant_now(lock, share))? {
+        let has_room = lock.map_or(Ok(true), |lock| self.can_grant_now(lock, share))?;
+        let outcome = match has_room && !self.is_blocked_by_key(&attempt.lock) {
             true => self.acquire_free(attempt, share, requested, options),
             false => self.acquire_busy(attempt, share, requested, options),
         };
@@ -152,11 +153,10 @@ impl LockTable {
         requested: LeaseRequest,
         options: Option<HoldOptions>,
     ) -> Outcome {
-        let lock = self.locks.get(&attempt.lock).expect("a busy lock has a record");
         if attempt.wait.ms() == 0 {
             return Err(self.held(&attempt.lock));
         }
-        if lock.queue_len() >= QUEUE_LEN_MAX {
+        if self.locks.get(&attempt.lock).is_some_and(|lock| lock.queue_len() >= QUEUE_LEN_MAX) {
             return Err(Rejection::QueueFull);
         }
         self.callers.check(&attempt.owner, QuotaKind::Waits, 1)?;
@@ -212,11 +212,12 @@ impl LockTable {
         let waiter = record.remove_waiter(ticket).expect("the attempt waits");
         self.end_wait(name, waiter, Cause::WaitTimeout);
         self.grant_next(name);
-        Err(match self.locks.get(name).filter(|lock| !lock.holders.is_empty() || lock.is_delayed()) {
-            Some(_) => self.held(name),
+        let is_held = self.locks.get(name).is_some_and(|lock| !lock.holders.is_empty() || lock.is_delayed());
+        Err(match is_held || self.is_blocked_by_key(name) {
+            true => self.held(name),
             // The lock is free but was not granted: the call is from an earlier boot of its node, or the fences are
             // exhausted.
-            None => Rejection::NotHolder,
+            false => Rejection::NotHolder,
         })
     }
 
@@ -279,7 +280,8 @@ impl LockTable {
     pub fn held(&self, name: &LockName) -> Rejection {
         let lock = self.locks.get(name);
         let holder = lock.and_then(|lock| lock.holders.first());
-        let holder = holder.map(|hold| hold.summary(self.span_of(hold), self.now));
+        let holder =
+            holder.map(|hold| hold.summary(self.span_of(hold), self.now)).or_else(|| self.key_summary(name));
         let queue_length = lock.map_or(0, |lock| self.present_waiters(lock).count()) as u64;
         match lock.and_then(|lock| lock.delayed_until()) {
             Some(until) => Rejection::Delayed { holder, queue_length, delay_ms: until.since(self.now) },

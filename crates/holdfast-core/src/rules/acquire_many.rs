@@ -64,9 +64,10 @@ impl LockTable {
     }
 
     fn is_free_for(&self, item: &Item) -> bool {
-        self.locks
-            .get(&item.place.lock)
-            .is_none_or(|lock| lock.has_room_for(item.share) && self.present_waiters(lock).next().is_none())
+        !self.is_blocked_by_key(&item.place.lock)
+            && self.locks.get(&item.place.lock).is_none_or(|lock| {
+                lock.has_room_for(item.share) && self.present_waiters(lock).next().is_none()
+            })
     }
 
     fn acquire_many_free(&mut self, attempt: &AcquireMany) -> Outcome {

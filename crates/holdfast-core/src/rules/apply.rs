@@ -6,6 +6,7 @@ use crate::commands::op::{Batch, Op, Run};
 use crate::commands::outcome::{Answer, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::events::event::Event;
+use crate::keys::space::KeyChange;
 use crate::locks::hold::Hold;
 use crate::planted::{Bug, if_planted, planted};
 use crate::table::LockTable;
@@ -24,6 +25,8 @@ pub struct Applied {
     pub outcomes: Vec<Outcome>,
     /// All events in order, including those of deadlines that passed.
     pub events: Vec<Event>,
+    /// The changes of keys and the messages in order, each with the revision of the key space.
+    pub key_changes: Vec<(u64, KeyChange)>,
 }
 
 impl LockTable {
@@ -57,7 +60,7 @@ impl LockTable {
         let outcomes = batch.ops.iter().map(|op| self.run(op)).collect();
         let events = std::mem::take(&mut self.events);
         self.history.extend(&events);
-        Applied { outcomes, events }
+        Applied { outcomes, events, key_changes: std::mem::take(&mut self.keys.changes) }
     }
 
     pub(crate) fn run(&mut self, op: &Op) -> Outcome {
@@ -106,6 +109,8 @@ impl LockTable {
             }
             Op::SetAccess { replaces, text } => self.set_access(*replaces, text),
             Op::AsCaller { caller, op } => self.run_as(caller, op),
+            Op::Transact(transaction) => self.transact(transaction),
+            Op::Unreserve(call) => self.unreserve(*call),
         }
     }
 
@@ -129,6 +134,9 @@ impl LockTable {
     /// Processes up to `at_most` deadlines, in order of (deadline, ticket). Returns whether more may be due.
     pub(crate) fn end_due(&mut self, at_most: usize) -> bool {
         for _ in 0..at_most {
+            if self.expire_first_key() {
+                continue;
+            }
             let Some(due) = self.pop_due() else { return false };
             let (ticket, lock) = match due {
                 Due::Attempt(ticket, lock) => (ticket, lock),

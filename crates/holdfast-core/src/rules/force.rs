@@ -22,6 +22,7 @@ impl LockTable {
         let hold = self.locks.get(name).and_then(|lock| lock.holders.iter().find(is_match));
         match hold.map(|hold| hold.key) {
             Some(key) => drop(self.give_up(name, &key, Cause::Forced)),
+            None if self.force_take(name, fence) => {}
             None if self.was_forced(name, |what| is_forced_end(what, fence), None) => {
                 return Ok(Answer::Left { count: 0 });
             }

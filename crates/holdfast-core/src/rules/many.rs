@@ -33,10 +33,11 @@ impl LockTable {
     /// Whether a waiter for several locks is first, with room, in all its other queues.
     pub(crate) fn is_in_turn_elsewhere(&self, key: &AttemptKey) -> bool {
         let is_next_at = |place: &Place| {
-            self.locks.get(&place.lock).is_some_and(|lock| {
-                let next = self.present_waiters(lock).next();
-                next.is_some_and(|next| next.key == place.key && lock.has_room_for(next.share))
-            })
+            !self.is_blocked_by_key(&place.lock)
+                && self.locks.get(&place.lock).is_some_and(|lock| {
+                    let next = self.present_waiters(lock).next();
+                    next.is_some_and(|next| next.key == place.key && lock.has_room_for(next.share))
+                })
         };
         self.many.of(key).is_none_or(|many| many.places.iter().all(is_next_at))
     }

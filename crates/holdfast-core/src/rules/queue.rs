@@ -64,7 +64,7 @@ impl LockTable {
         let lock = self.locks.get(name).filter(|lock| !lock.is_full())?;
         let next = self.waiter_out_of_turn(lock).or_else(|| self.present_waiters(lock).next());
         let next = next.filter(|next| lock.has_room_for(next.share))?;
-        self.is_in_turn_elsewhere(&next.key).then_some(next)
+        (!self.is_blocked_by_key(name) && self.is_in_turn_elsewhere(&next.key)).then_some(next)
     }
 
     /// False if there are no fences left: the waiter stays where it was.

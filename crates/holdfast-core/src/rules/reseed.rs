@@ -91,7 +91,7 @@ impl LockTable {
 
     /// Makes it the state of a new cluster.
     ///
-    /// Holds, waits and sessions stay, and their TTLs restart. Waiters are absent until their clients retry. Watchers
+    /// Holds, waits, sessions and keys stay, and their TTLs restart. Waiters are absent until their clients retry. Watchers
     /// see a gap.
     ///
     /// # Errors
@@ -107,8 +107,10 @@ impl LockTable {
         let names: Vec<LockName> = self.locks.keys().cloned().collect();
         names.iter().for_each(|name| self.restart_leases(name, last_known));
         self.restart_sessions();
+        self.restart_keys(last_known);
         if let Holds::Ended(by) = &reseed.holds {
             names.iter().for_each(|name| self.end_holds_of(name, by));
+            self.end_takes(by);
         }
         self.grant_after_node_down();
         Ok(())
@@ -190,6 +192,15 @@ impl LockTable {
             let deadline = span.deadline;
             self.timers.clear_session(former.deadline, id);
             self.timers.set_session(deadline, id);
+        }
+    }
+
+    fn end_takes(&mut self, by: &Intervention) {
+        for take in self.takes().from("") {
+            self.force_release(&take.lock(), take.fence, by).expect("it holds the lock");
+            let events = std::mem::take(&mut self.events);
+            self.history.extend(&events);
+            self.keys.changes.clear();
         }
     }
 

@@ -129,7 +129,7 @@ impl LockTable {
     }
 
     /// Emits an event, and counts it towards the usage of the attempt's caller.
-    fn emit(
+    pub(crate) fn emit(
         &mut self,
         lock: &LockName,
         (owner, key, share, slots): (Owner, AttemptKey, Share, Slots),

@@ -27,6 +27,13 @@ impl fmt::Display for Fence {
 #[serde(transparent)]
 pub struct AttemptKey(pub [u8; 16]);
 
+impl AttemptKey {
+    /// Identifies the events of a key that was taken as a lock. It has no token.
+    pub(crate) fn of_take(fence: Fence) -> Self {
+        Self((u128::from(fence.0) << 64 | u128::from(u64::MAX)).to_le_bytes())
+    }
+}
+
 impl fmt::Debug for AttemptKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:08x}…", u32::from_be_bytes([self.0[0], self.0[1], self.0[2], self.0[3]]))

@@ -26,6 +26,8 @@ impl Owner {
     pub const LEN_MAX: usize = 256;
     /// The default label.
     pub const ANONYMOUS: &'static str = "anonymous";
+    /// The label of a key that blocks a lock although nobody took it as one.
+    pub(crate) const PLAIN_KEY: Self = Self(arcstr::literal!("a Redis key"));
 
     /// Checks the limits.
     pub fn new(text: &str) -> Result<Self, NameError> {

@@ -1,5 +1,6 @@
 //! The public views of locks.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
@@ -109,18 +110,7 @@ impl LockTable {
     /// `now` is the leader's cluster time. The table's time is used if it is later.
     pub fn view(&self, name: &LockName, now: ClusterTime) -> LockView {
         let now = now.max(self.now);
-        match self.locks.get(name) {
-            Some(lock) => self.view_of(name, lock, now),
-            None => LockView {
-                name: name.clone(),
-                holders: Vec::new(),
-                limit: None,
-                queue: Vec::new(),
-                queue_length: 0,
-                seq: self.seq,
-                delay_ms: None,
-            },
-        }
+        self.view_of(name, self.locks.get(name).map_or(&Lock::default(), |lock| lock), now)
     }
 
     /// Locks that somebody holds or waits for, or that are in a delay, whose names begin with `prefix` and come after `after`.
@@ -130,26 +120,38 @@ impl LockTable {
             Some(name) if name >= prefix => Bound::Excluded(name),
             _ => Bound::Included(prefix),
         };
-        let mut matching = self
+        let locks = self
             .locks
             .range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded))
             .take_while(|(name, _)| name.as_str().starts_with(prefix))
-            .filter(|(_, lock)| !lock.is_unused() || lock.is_delayed());
-        let locks: Vec<_> =
-            matching.by_ref().take(limit).map(|(name, lock)| self.view_of(name, lock, now)).collect();
-        let next = matching.next().and_then(|_| locks.last()).map(|last| last.name.clone());
+            .filter(|(_, lock)| !lock.is_unused() || lock.is_delayed())
+            .map(|(name, _)| name.clone());
+        let mut last = after;
+        let takes = self
+            .keys
+            .takes_from(after.unwrap_or(prefix).max(prefix))
+            .take_while(|take| take.name.starts_with(prefix))
+            .filter(|take| last.replace(take.name) != Some(take.name))
+            .map(|take| take.lock());
+        let len = limit.saturating_add(1);
+        let names: BTreeSet<_> = locks.take(len).chain(takes.take(len)).collect();
+        let locks: Vec<_> = names.iter().take(limit).map(|name| self.view(name, now)).collect();
+        let next = locks.last().filter(|_| names.len() > limit).map(|last| last.name.clone());
         LockPage { locks, next, seq: self.seq }
     }
 
     /// The fence of the exclusive holder, if there is one.
     pub fn sole_holder(&self, name: &LockName) -> Option<Fence> {
-        let holders = &self.locks.get(name)?.holders;
-        holders.first().filter(|hold| hold.share == Share::Exclusive).map(|hold| hold.fence)
+        match self.locks.get(name).and_then(|lock| lock.holders.first()) {
+            Some(hold) => (hold.share == Share::Exclusive).then_some(hold.fence),
+            None => self.keys.takes_named(name).next().map(|take| take.fence),
+        }
     }
 
     /// The highest fence of those who hold the lock.
     pub fn highest_of_holders(&self, name: &LockName) -> Option<Fence> {
-        self.locks.get(name)?.holders.iter().map(|hold| hold.fence).max()
+        let holds = self.locks.get(name).into_iter().flat_map(|lock| lock.holders.iter());
+        holds.map(|hold| hold.fence).chain(self.keys.takes_named(name).map(|take| take.fence)).max()
     }
 
     /// Whether somebody holds the lock and others wait for it.
@@ -161,13 +163,14 @@ impl LockTable {
     pub fn counts(&self) -> (u64, u64) {
         let held = self.locks.len() - self.free_with_waiters.len() - self.cooling_down.len();
         let waiting = self.timers.len() - self.deadlines - self.sessions.live().len();
-        (held as u64, waiting as u64)
+        (held as u64 + self.key_usage().takes, waiting as u64)
     }
 
-    /// The numbers of holders and of waiters, present or not, of each lock in use.
-    pub fn occupancy(&self) -> impl Iterator<Item = (&LockName, u64, u64)> {
+    /// The numbers of holders and of waiters, present or not, of each lock in use. A take is an item of its own.
+    pub fn occupancy(&self) -> impl Iterator<Item = (&str, u64, u64)> {
         let used = self.locks.iter().filter(|(_, lock)| !lock.is_unused());
-        used.map(|(name, lock)| (name, lock.holders.len() as u64, lock.queue_len() as u64))
+        used.map(|(name, lock)| (name.as_str(), lock.holders.len() as u64, lock.queue_len() as u64))
+            .chain(self.keys.takes_from("").map(|take| (take.name, 1, 0)))
     }
 
     /// What is left of the hold's own lease at the leader's time `now`, and its TTL, in milliseconds; none if the attempt
@@ -207,6 +210,7 @@ impl LockTable {
                     is_releasing: hold.is_releasing(),
                 }
             })
+            .chain(self.keys.takes_named(name).map(|take| HolderView::of_take(&take, now)))
             .collect();
         let delay_ms = lock.delayed_until().map(|until| until.since(now)).filter(|left| *left > 0);
         LockView {

@@ -27,8 +27,15 @@ pub struct OptionsView {
 impl LockTable {
     /// One entry for each holder in [`LockTable::view`], in the same order.
     pub fn holder_options(&self, name: &LockName) -> Vec<OptionsView> {
-        let Some(lock) = self.locks.get(name) else { return Vec::new() };
-        let views = lock.holders.iter().map(|hold| {
+        let takes = self.keys.takes_named(name).map(|take| OptionsView {
+            since_unix_ms: self.wall_clock(take.granted_at),
+            share: Share::Exclusive,
+            session: None,
+            options: HoldOptions::default(),
+            together_with: Vec::new(),
+            has_proclaimed: false,
+        });
+        let views = self.locks.get(name).into_iter().flat_map(|lock| lock.holders.iter()).map(|hold| {
             let [requested, current] = hold.known_metadata();
             OptionsView {
                 since_unix_ms: self.wall_clock(hold.granted_at),
@@ -39,7 +46,7 @@ impl LockTable {
                 has_proclaimed: requested != current,
             }
         });
-        views.collect()
+        views.chain(takes).collect()
     }
 
     /// One entry for each waiter in [`LockTable::view`], in the same order.

@@ -60,7 +60,9 @@ impl Invariants {
         self.occupancy.retain(|_, counts| *counts != (0, 0));
         let signed = |n: u64| i64::try_from(n).unwrap();
         let there = table.occupancy();
-        let there = there.map(|(name, holders, waiters)| (name.clone(), (signed(holders), signed(waiters))));
+        let there = there.map(|(name, holders, waiters)| {
+            (LockName::new(name).unwrap(), (signed(holders), signed(waiters)))
+        });
         let there: BTreeMap<_, _> = there.collect();
         match there == self.occupancy {
             true => Ok(()),

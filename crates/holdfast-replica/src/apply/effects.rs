@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_core::keys::KeyChange;
 use holdfast_core::{AccessPolicy, ClusterTime, ClusterVersion, Event, LockTable};
 
 use crate::apply::claims::Claims;
+use crate::apply::key_feed::{KeyFeed, KeyProgress};
 use crate::apply::lock_counters::LockCounters;
 use crate::apply::waiters::Waiters;
 use crate::raft::listener::{ApplyListener, Position, Progress};
@@ -27,6 +29,7 @@ pub(crate) struct Effects {
     pub(crate) waiters: Waiters,
     pub(crate) claims: Claims,
     pub(crate) counters: LockCounters,
+    pub(crate) keys: KeyProgress,
     pub(crate) progress: Watched<Progress>,
     /// The term of the last applied entry, and whether the cluster reopens (see [`Progress`]).
     pub(crate) era: Watched<(u64, bool)>,
@@ -44,6 +47,7 @@ impl Effects {
             waiters,
             claims,
             counters,
+            keys: KeyProgress::default(),
             progress: Watched::new(Progress::default()),
             era: Watched::new((0, false)),
             schedule: Watched::new(Schedule::default()),
@@ -101,7 +105,7 @@ impl Effects {
 }
 
 impl ApplyListener for Effects {
-    fn applied(&self, position: Position, table: &LockTable, events: Vec<Event>) {
+    fn applied(&self, position: Position, table: &LockTable, events: Vec<Event>, keys: &[(u64, KeyChange)]) {
         for event in &events {
             self.counters.count(position.index, event);
             if let Some(node) = self.claims.note(position.term, event, table) {
@@ -109,12 +113,14 @@ impl ApplyListener for Effects {
             }
         }
         self.waiters.notify_all(position, &events, table);
+        self.keys.advance(table, KeyFeed::Changes(keys));
         self.advance(position, table);
     }
 
     fn installed(&self, position: Position, table: &LockTable) {
         self.counters.recount(table);
         self.waiters.resync(position, table);
+        self.keys.advance(table, KeyFeed::Snapshot);
         self.advance(position, table);
     }
 }

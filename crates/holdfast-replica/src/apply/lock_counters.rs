@@ -91,7 +91,7 @@ impl LockCounters {
     pub(crate) fn recount(&self, table: &LockTable) {
         let mut occupancy = vec![(0, 0); self.counters.len()];
         for (lock, holders, waiters) in table.occupancy() {
-            let gauge = &mut occupancy[self.prefixes.of(lock.as_str())];
+            let gauge = &mut occupancy[self.prefixes.of(lock)];
             *gauge = (gauge.0 + holders, gauge.1 + waiters);
         }
         for (group, (holders, waiters)) in self.counters.iter().zip(occupancy) {

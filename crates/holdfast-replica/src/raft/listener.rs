@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_core::keys::KeyChange;
 use holdfast_core::{Batch, ClusterId, ClusterTime, Event, LockTable, Outcome};
 
 /// Term and index of an applied entry.
@@ -50,7 +51,7 @@ pub type OnApplied = Arc<dyn Fn(u64, StateChange<'_>, &LockTable) + Send + Sync>
 /// Connects the state machine to the `apply` layer. Called with the state locked: must not lock it again.
 pub(crate) trait ApplyListener: Send + Sync {
     /// An entry was applied.
-    fn applied(&self, position: Position, table: &LockTable, events: Vec<Event>);
+    fn applied(&self, position: Position, table: &LockTable, events: Vec<Event>, keys: &[(u64, KeyChange)]);
     /// A snapshot replaced the state.
     fn installed(&self, position: Position, table: &LockTable);
 }

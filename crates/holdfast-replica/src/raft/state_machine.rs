@@ -141,7 +141,7 @@ impl<R: Runtime> StateMachine<R> {
     pub(crate) fn expire_alone(&self, now: ClusterTime) {
         let mut state = self.lock();
         let Applied { events, .. } = state.table.apply(&Batch { now, ops: Vec::new() });
-        self.listener.applied(state.position(), &state.table, events);
+        self.listener.applied(state.position(), &state.table, events, &[]);
     }
 
     /// Decodes an entry. Stops the node if this program does not support it.
@@ -210,7 +210,7 @@ impl<R: Runtime> StateMachine<R> {
             None => None,
         };
         let mut state = self.lock();
-        let (former, Applied { outcomes, events }) = match (in_steps, &batch) {
+        let (former, Applied { outcomes, events, key_changes }) = match (in_steps, &batch) {
             (Some((table, applied)), _) => (Some(std::mem::replace(&mut state.table, table)), applied),
             (None, Some(batch)) => match catch_unwind(AssertUnwindSafe(|| state.table.apply(batch))) {
                 Ok(applied) => (None, applied),
@@ -235,7 +235,7 @@ impl<R: Runtime> StateMachine<R> {
             let change = StateChange::Entry { term, batch, outcomes: &outcomes, events: &events };
             on_applied(log_id.index, change, &state.table);
         }
-        self.listener.applied(state.position(), &state.table, events);
+        self.listener.applied(state.position(), &state.table, events, &key_changes);
         drop(state);
         drop(former); // Slow, so outside the lock.
         Ok(Outcomes(outcomes))

@@ -418,6 +418,7 @@ fn on_notice(notice: Notice) -> Step {
             | Cause::WaitTimeout
             | Cause::LimitChanged
             | Cause::AlreadyDone
+            | Cause::Deleted
             | Cause::QuotaFull,
         ) => Step::Over(Acquired::Ended(Rejection::LeaseReleased)),
     }

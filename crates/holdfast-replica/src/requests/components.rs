@@ -24,6 +24,7 @@ use crate::raft::consensus::Consensus;
 use crate::raft::leadership::Leader;
 use crate::requests::read_ahead::ReadAhead;
 use crate::requests::read_index::Reads;
+use crate::requests::transact::KeyCalls;
 use crate::runtime::env::{Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
 use crate::runtime::metrics::Metrics;
@@ -58,6 +59,7 @@ pub(crate) struct Components<R: Runtime> {
     pub(crate) backups: Arc<Semaphore>,
     /// Numbers the acquire calls. Wraps around.
     pub(crate) next_call: AtomicU32,
+    pub(crate) key_calls: KeyCalls,
 }
 
 impl<R: Runtime> Components<R> {

@@ -289,6 +289,7 @@ async fn assemble<R: Runtime>(
         tasks,
         backups: Arc::new(Semaphore::new(BACKUPS_AT_ONCE_MAX)),
         next_call: 1.into(),
+        key_calls: Default::default(),
     }
 }
 

@@ -8,6 +8,7 @@ const CAUSES = new Map(Object.entries({
   released: 'released',
   expired: 'expired: its lease ran out',
   forced: 'forced',
+  deleted: 'deleted by another Redis connection',
   abandoned: 'abandoned: its client disconnected',
   unclaimed: 'taken back: its node did not answer',
   handed_over: 'handed over to the next leader',

@@ -168,6 +168,8 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::Reopen { .. }
         | Op::SetAccess { .. }
         | Op::AsCaller { .. }
+        | Op::Transact(_)
+        | Op::Unreserve(_)
         | Op::RaiseVersion { .. } => Vec::new(),
     }
 }

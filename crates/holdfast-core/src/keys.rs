@@ -1,0 +1,24 @@
+//! The key space: values under keys, which clients of the Redis port use as locks.
+//!
+//! A node runs commands on a [`Draft`] of its own state. The draft becomes a [`Transaction`]: effects, on the condition
+//! that what was read is unchanged. Nothing here knows Redis' syntax.
+
+pub(crate) mod decisions;
+pub(crate) mod draft;
+pub(crate) mod overlay;
+pub(crate) mod reservations;
+pub(crate) mod scan;
+pub(crate) mod space;
+
+pub use crate::transactions::effect::{Change, Effect, End, Expiry, Refusal};
+pub use crate::transactions::entry::{COLLECTION_BYTES_MAX, ELEMENTS_MAX, VALUE_LEN_MAX};
+pub use crate::transactions::key::{Blob, DATABASES, Key, KeyError};
+pub use crate::transactions::transaction::{
+    Author, CallId, EFFECTS_MAX, KEY_BYTES_DEFAULT, Proposal, TRANSACTION_BYTES_MAX, Transaction,
+    TransactionId, Verdict,
+};
+pub use crate::transactions::value::{Score, SortedSet, Value};
+pub use draft::{Checkpoint, Draft, Found, Stamp, TimeLeft};
+pub use reservations::RESERVATION_MS;
+pub use scan::{LOCKS_SCANNED_MAX, ScanPage};
+pub use space::{KeyChange, KeyUsage, TakeView, Takes};

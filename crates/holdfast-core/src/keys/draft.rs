@@ -1,0 +1,336 @@
+//! Commands run on a draft: a copy of the state that notes what they read and write.
+
+use std::collections::BTreeMap;
+
+use imbl::OrdMap;
+use triomphe::Arc;
+
+use crate::keys::overlay::{Base, Overlay};
+use crate::keys::space::Entries;
+use crate::locks::hold::Hold;
+use crate::locks::lock::Lock;
+use crate::locks::presence::Nodes;
+use crate::sessions::session::Session;
+use crate::time::units::ClusterTime;
+use crate::transactions::effect::{Change, Effect, Refusal};
+use crate::transactions::entry::{Entry, Take};
+use crate::transactions::key::{DATABASES, Key};
+use crate::transactions::transaction::{
+    ClockReading, Condition, EFFECTS_MAX, Proposal, Step, TRANSACTION_BYTES_MAX,
+};
+use crate::transactions::value::Value;
+use crate::values::ids::{Fence, SessionId};
+use crate::values::owner::Owner;
+use crate::values::text::LockName;
+
+/// What a read or an effect counts towards [`TRANSACTION_BYTES_MAX`] beside its bytes.
+const ITEM_BYTES: usize = 24;
+/// The takes of a draft have fences that no real take has.
+const FIRST_FENCE: Fence = Fence(Fence::MAX.0 + 1);
+
+/// The key space at one revision, with uncommitted effects. It shares its memory with the table.
+#[derive(Clone, Debug)]
+pub struct Draft {
+    pub(super) source: Source,
+    pub(super) overlay: Overlay,
+    steps: Vec<Step>,
+    reads: BTreeMap<Key, Read>,
+    /// The bytes of the reads, and of the steps.
+    read_bytes: usize,
+    step_bytes: usize,
+    /// Counts the calls of [`Draft::begin_command`].
+    command: u32,
+    reads_clock: bool,
+    has_overflowed: bool,
+    /// Whether it has read something that no condition covers.
+    pub(super) reads_all: bool,
+    /// The earliest deadline of the entries that it has read.
+    pub(super) first_deadline: Option<ClusterTime>,
+}
+
+/// The copy of the table that a draft starts from.
+#[derive(Clone, Debug)]
+pub(crate) struct Source {
+    pub(crate) entries: Entries,
+    pub(crate) locks: OrdMap<LockName, Arc<Lock>>,
+    pub(crate) sessions: OrdMap<SessionId, Session>,
+    pub(crate) nodes: Nodes,
+    pub(crate) now: ClusterTime,
+    pub(crate) epoch_unix_ms: u64,
+    pub(crate) revision: u64,
+    pub(crate) lens: [u32; DATABASES as usize],
+    pub(crate) next_due: Option<ClusterTime>,
+    pub(crate) bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Read {
+    condition: Condition,
+    /// The last command that has looked at the key.
+    looked_in: Option<u32>,
+}
+
+/// What a read finds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Found {
+    /// There is no such key.
+    Absent,
+    /// The key's value.
+    Value(Value),
+    /// The lock of this name is held over HTTP, is in its delay, or is owed to a waiter. No effect changes it.
+    Locked,
+}
+
+/// How long a key stays.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimeLeft {
+    /// There is no such key.
+    Absent,
+    /// It has no TTL.
+    Forever,
+    /// At least one millisecond.
+    Ms(u64),
+}
+
+/// Differs between two drafts if the key has changed, except from absent back to absent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stamp(Option<u64>, bool);
+
+/// A position in a draft's effects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Checkpoint(usize);
+
+impl Source {
+    pub(super) fn base(&self) -> Base<'_> {
+        Base { entries: &self.entries, locks: &self.locks, nodes: &self.nodes, now: self.now }
+    }
+}
+
+impl Draft {
+    pub(crate) fn new(source: Source, now: ClusterTime, bytes_max: u64) -> Self {
+        let next_take = Take { fence: FIRST_FENCE, owner: Owner::PLAIN_KEY, granted_at: now, connection: 0 };
+        let (bytes, version) = (source.bytes, source.revision + 1);
+        Self {
+            source,
+            overlay: Overlay { written: BTreeMap::new(), bytes, bytes_max, version, now, next_take },
+            steps: Vec::new(),
+            reads: BTreeMap::new(),
+            read_bytes: 0,
+            step_bytes: 0,
+            command: 0,
+            reads_clock: false,
+            has_overflowed: false,
+            reads_all: false,
+            first_deadline: None,
+        }
+    }
+
+    /// Reads a key for the client. If the same command then creates it, that is a take.
+    pub fn get(&mut self, key: &Key) -> Found {
+        let command = self.command;
+        self.read(key).looked_in = Some(command);
+        self.find(key)
+    }
+
+    /// Reads a key only to compute a write or its reply, as `DEL`, `INCR`, `HSET` and `SET XX` do.
+    pub fn peek(&mut self, key: &Key) -> Found {
+        self.read(key);
+        self.find(key)
+    }
+
+    /// Reads a key like [`Draft::get`], for `WATCH`.
+    pub fn stamp(&mut self, key: &Key) -> Stamp {
+        let is_locked = self.get(key) == Found::Locked;
+        Stamp(self.entry(key).map(|entry| entry.version), is_locked)
+    }
+
+    /// Reads how long a key stays. A lock stays until its last lease or its delay ends.
+    pub fn time_left(&mut self, key: &Key) -> TimeLeft {
+        let until = match self.peek(key) {
+            Found::Absent => return TimeLeft::Absent,
+            Found::Value(_) => self.entry(key).and_then(Entry::deadline),
+            Found::Locked => self.base().lock_in_use(key).map(|lock| self.end_of(lock)),
+        };
+        self.reads_clock |= until.is_some();
+        until.map_or(TimeLeft::Forever, |until| TimeLeft::Ms(until.since(self.overlay.now).max(1)))
+    }
+
+    /// Cluster time in milliseconds since 1970, the same throughout the draft. Reading it costs a read round.
+    pub fn now_unix_ms(&mut self) -> u64 {
+        self.reads_clock = true;
+        self.source.epoch_unix_ms.saturating_add(self.overlay.now.0)
+    }
+
+    /// Applies an effect to the draft. Only [`Change::Set`] does not read its key.
+    pub fn apply(&mut self, effect: Effect) -> Result<(), Refusal> {
+        let (key, bytes) = (effect.key().cloned(), size_of_effect(&effect));
+        let is_blind = matches!(effect, Effect::Write(_, Change::Set(..)));
+        let was_absent = key.as_ref().is_some_and(|key| !is_blind && self.peek(key) == Found::Absent);
+        if self.steps.len() == EFFECTS_MAX
+            || self.read_bytes + self.step_bytes + bytes > TRANSACTION_BYTES_MAX
+        {
+            self.has_overflowed = true;
+            return Err(Refusal::TransactionTooLarge);
+        }
+        let read = key.as_ref().and_then(|key| self.reads.get(key));
+        let step = Step { effect, has_looked: read.is_some_and(|read| read.looked_in == Some(self.command)) };
+        if let Err(refusal) = self.stage(&step) {
+            self.reads_all |= matches!(refusal, Refusal::SpaceFull(_));
+            key.inspect(|key| drop(self.peek(key)));
+            return Err(refusal);
+        }
+        // Removing from an absent key needs no log entry.
+        if !(was_absent && key.is_some_and(|key| self.entry(&key).is_none())) {
+            self.step_bytes += bytes;
+            self.steps.push(step);
+        }
+        Ok(())
+    }
+
+    /// Separates the commands of a pipeline: what an earlier one has looked at does not make a later one a take.
+    pub fn begin_command(&mut self) {
+        self.command += 1;
+    }
+
+    /// The position to which [`Draft::roll_back`] returns.
+    pub fn checkpoint(&self) -> Checkpoint {
+        Checkpoint(self.steps.len())
+    }
+
+    /// Undoes the effects since the checkpoint. What was read remains a condition.
+    pub fn roll_back(&mut self, Checkpoint(len): Checkpoint) {
+        if len >= self.steps.len() {
+            return;
+        }
+        let mut steps = std::mem::take(&mut self.steps);
+        steps.truncate(len);
+        self.overlay.written.clear();
+        (self.overlay.bytes, self.overlay.next_take.fence) = (self.source.bytes, FIRST_FENCE);
+        steps.iter().for_each(|step| self.stage(step).expect("it was applied before"));
+        self.step_bytes = steps.iter().map(|step| size_of_effect(&step.effect)).sum();
+        self.steps = steps;
+    }
+
+    /// The effects since the checkpoint, in order.
+    pub fn effects_since(&self, Checkpoint(len): Checkpoint) -> impl Iterator<Item = &Effect> {
+        self.steps.iter().skip(len).map(|step| &step.effect)
+    }
+
+    /// Whether an effect was ever refused with [`Refusal::TransactionTooLarge`].
+    pub fn has_overflowed(&self) -> bool {
+        self.has_overflowed
+    }
+
+    /// The revision that the draft starts from. Changes with a higher one are later.
+    pub fn revision(&self) -> u64 {
+        self.source.revision
+    }
+
+    /// The committed take of a key: its owner, its connection and its age in milliseconds. This is no read.
+    pub fn taker(&self, key: &Key) -> Option<(&Owner, u64, u64)> {
+        let take = self.source.entries.get(key)?.take.as_ref()?;
+        Some((&take.owner, take.connection, self.overlay.now.since(take.granted_at)))
+    }
+
+    /// The keys that the draft has taken and still holds.
+    pub fn taken(&self) -> impl Iterator<Item = &Key> {
+        let written = self.overlay.written.iter();
+        written.filter_map(|(key, entry)| (entry.as_ref()?.fence()? >= FIRST_FENCE).then_some(key))
+    }
+
+    /// Whether it has an effect.
+    pub fn has_effects(&self) -> bool {
+        !self.steps.is_empty()
+    }
+
+    /// Whether it takes a key, or needs more space. A release that deletes one key and writes another does not.
+    pub fn adds_state(&self) -> bool {
+        let deletes =
+            |(key, entry): (&Key, &Option<_>)| entry.is_none() && self.source.entries.contains_key(key);
+        let grows = self.overlay.bytes > self.source.bytes && !self.overlay.written.iter().any(deletes);
+        grows || self.overlay.next_take.fence > FIRST_FENCE
+    }
+
+    /// Whether it has read the time.
+    pub fn reads_clock(&self) -> bool {
+        self.reads_clock
+    }
+
+    /// Whether its result counts only if it began after a read index: conditions do not cover all that it has read.
+    pub fn needs_read_index(&self) -> bool {
+        self.reads_clock || self.reads_all
+    }
+
+    /// The earliest deadline of the keys that it has read. From then on its reads are outdated.
+    pub fn first_deadline(&self) -> Option<ClusterTime> {
+        self.first_deadline
+    }
+
+    /// What it has read and done. A draft without effects may have any size.
+    pub fn into_proposal(self) -> Result<Proposal, Refusal> {
+        if self.has_effects() && self.read_bytes + self.step_bytes > TRANSACTION_BYTES_MAX {
+            return Err(Refusal::TransactionTooLarge);
+        }
+        let clock = ClockReading { now: self.overlay.now, epoch_unix_ms: self.source.epoch_unix_ms };
+        Ok(Proposal {
+            conditions: self.reads.into_iter().map(|(key, read)| (key, read.condition)).collect(),
+            clock: self.reads_clock.then_some(clock),
+            steps: self.steps,
+            bytes_max: self.overlay.bytes_max,
+        })
+    }
+
+    pub(super) fn base(&self) -> Base<'_> {
+        self.source.base()
+    }
+
+    pub(super) fn entry(&self, key: &Key) -> Option<&Entry> {
+        self.overlay.get(self.base(), key)
+    }
+
+    fn stage(&mut self, step: &Step) -> Result<(), Refusal> {
+        self.overlay.apply(self.source.base(), step, |_, _| {})
+    }
+
+    /// Records the condition that the key is as it is now.
+    fn read(&mut self, key: &Key) -> &mut Read {
+        let is_locked = self.entry(key).is_none().then(|| self.base().lock_in_use(key).is_some());
+        let read = self.reads.entry(key.clone()).or_insert_with(|| {
+            let entry = self.source.entries.get(key);
+            let deadline = entry.and_then(|entry| entry.deadline());
+            self.first_deadline = self.first_deadline.into_iter().chain(deadline).min();
+            self.read_bytes += ITEM_BYTES + key.name().len();
+            Read {
+                condition: Condition { version: entry.map(|entry| entry.version), is_locked },
+                looked_in: None,
+            }
+        });
+        read.condition.is_locked = read.condition.is_locked.or(is_locked);
+        read
+    }
+
+    pub(super) fn find(&self, key: &Key) -> Found {
+        match self.entry(key) {
+            Some(entry) => Found::Value(entry.value.clone()),
+            None if self.base().lock_in_use(key).is_some() => Found::Locked,
+            None => Found::Absent,
+        }
+    }
+
+    /// When the last lease or the delay of a lock ends. One that is only owed to a waiter has no known end.
+    fn end_of(&self, lock: &Lock) -> ClusterTime {
+        /// How long such a lock is said to stay. Clients ask again after that time.
+        const UNKNOWN_MS: u64 = 1_000;
+        let end_of_hold = |hold: &Hold| {
+            let session = hold.lease.session().and_then(|session| self.source.sessions.get(&session));
+            session.map(|session| session.span.deadline).into_iter().chain(hold.own_deadline()).min()
+        };
+        let ends = lock.holders.iter().filter_map(end_of_hold).chain(lock.delayed_until());
+        ends.max().unwrap_or(self.overlay.now.after(UNKNOWN_MS))
+    }
+}
+
+fn size_of_effect(effect: &Effect) -> usize {
+    let name = effect.key().map_or(0, |key| key.name().len());
+    ITEM_BYTES + name + effect.blobs().map(|blob| blob.len()).sum::<usize>()
+}

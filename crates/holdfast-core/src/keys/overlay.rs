@@ -1,0 +1,140 @@
+//! Uncommitted writes on top of the entries. Drafts and the rules compute them with the same code.
+
+use std::collections::BTreeMap;
+
+use imbl::OrdMap;
+use triomphe::Arc;
+
+use crate::keys::space::Entries;
+use crate::locks::lock::Lock;
+use crate::locks::presence::Nodes;
+use crate::planted::{Bug, planted};
+use crate::time::units::ClusterTime;
+use crate::transactions::effect::{Change, Effect, Refusal};
+use crate::transactions::entry::{Entry, Take, VALUE_LEN_MAX};
+use crate::transactions::key::Key;
+use crate::transactions::transaction::Step;
+use crate::transactions::value::Value;
+use crate::values::text::LockName;
+
+/// Redisson looks for these keys and then creates them, but they are no locks.
+const NEVER_TAKEN: [&[u8]; 2] = [b"redisson_unlock_latch", b"redisson_lock_timeout"];
+
+/// The committed state under an overlay.
+#[derive(Clone, Copy)]
+pub(crate) struct Base<'a> {
+    pub(crate) entries: &'a Entries,
+    pub(crate) locks: &'a OrdMap<LockName, Arc<Lock>>,
+    pub(crate) nodes: &'a Nodes,
+    pub(crate) now: ClusterTime,
+}
+
+impl<'a> Base<'a> {
+    /// The lock of the key's name, if it is in use.
+    pub(crate) fn lock_in_use(self, key: &Key) -> Option<&'a Lock> {
+        if self.locks.is_empty() || planted(Bug::KeyIgnoresLock) {
+            return None;
+        }
+        self.locks.get(key.twin()?).map(|lock| &**lock).filter(|lock| self.is_in_use(lock))
+    }
+
+    /// Whether a lock is held, is in its delay, or is owed to a present waiter.
+    pub(crate) fn is_in_use(self, lock: &Lock) -> bool {
+        let mut origins = lock.waiters().flat_map(|waiter| waiter.origins.iter());
+        !lock.holders.is_empty() || lock.is_delayed() || origins.any(|at| self.nodes.is_present(at, self.now))
+    }
+}
+
+/// The new state of a key; none if it is deleted.
+pub(crate) type Written = Option<Arc<Entry>>;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Overlay {
+    pub(crate) written: BTreeMap<Key, Written>,
+    /// The cost of all keys, with these writes.
+    pub(crate) bytes: u64,
+    pub(crate) bytes_max: u64,
+    /// The version of the new entries.
+    pub(crate) version: u64,
+    /// The time from which TTLs count.
+    pub(crate) now: ClusterTime,
+    /// The next take. Each raises its fence.
+    pub(crate) next_take: Take,
+}
+
+impl Overlay {
+    pub(crate) fn get<'a>(&'a self, base: Base<'a>, key: &Key) -> Option<&'a Entry> {
+        self.written.get(key).map_or_else(|| base.entries.get(key), Option::as_ref).map(|entry| &**entry)
+    }
+
+    /// Applies a step, and passes each write to `report`. A refused step changes nothing.
+    pub(crate) fn apply(
+        &mut self,
+        base: Base<'_>,
+        step: &Step,
+        mut report: impl FnMut(&Key, &Written),
+    ) -> Result<(), Refusal> {
+        if let Some(long) = step.effect.blobs().find(|blob| blob.len() > VALUE_LEN_MAX) {
+            return Err(Refusal::ValueTooLong(long.len()));
+        }
+        match &step.effect {
+            Effect::Write(key, change) => {
+                self.write(base, key, change, step.has_looked)?;
+                report(key, &self.written[key]);
+            }
+            Effect::Flush(db) => {
+                let keys = base.entries.keys().chain(self.written.keys());
+                let keys: Vec<_> = keys.filter(|key| db.is_none_or(|db| db == key.db())).cloned().collect();
+                for key in keys {
+                    if let Some(cost) = self.get(base, &key).map(|entry| entry.cost(&key)) {
+                        self.bytes -= cost;
+                        report(&key, &None);
+                        self.written.insert(key, None);
+                    }
+                }
+            }
+            Effect::Publish { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, base: Base<'_>, key: &Key, change: &Change, has_looked: bool) -> Result<(), Refusal> {
+        let former = self.get(base, key);
+        if former.is_none() && base.lock_in_use(key).is_some() {
+            return Err(Refusal::Locked);
+        }
+        let mut entry = Entry::changed(former, change, self.now)?;
+        let cost = |entry: Option<&Entry>| entry.map_or(0, |entry| entry.cost(key));
+        let bytes = self.bytes - cost(former) + cost(entry.as_ref());
+        if bytes > self.bytes && bytes > self.bytes_max {
+            return Err(Refusal::SpaceFull(self.bytes_max));
+        }
+        if let Some(entry) = &mut entry {
+            if former.is_none() || !planted(Bug::KeyKeepsVersion) {
+                entry.version = self.version;
+            }
+            if matches!(change, Change::SetCounter(_)) {
+                entry.take = None;
+            } else if is_take(key, former, entry, change, has_looked) {
+                entry.take = Some(self.next_take.clone());
+                self.next_take.fence.0 += 1;
+            }
+        }
+        self.bytes = bytes;
+        self.written.insert(key.clone(), entry.map(Arc::new));
+        Ok(())
+    }
+}
+
+/// A take creates a key that the client has looked for, or replaces the value of a key that was taken.
+fn is_take(key: &Key, former: Option<&Entry>, entry: &Entry, change: &Change, has_looked: bool) -> bool {
+    match former {
+        Some(former) => {
+            former.take.is_some() && matches!(change, Change::Set(..)) && former.value != entry.value
+        }
+        None => {
+            let is_named = |word: &&[u8]| key.name().windows(word.len()).any(|part| part == *word);
+            has_looked && !matches!(entry.value, Value::List(_)) && !NEVER_TAKEN.iter().any(is_named)
+        }
+    }
+}

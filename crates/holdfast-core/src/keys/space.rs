@@ -1,0 +1,250 @@
+//! All keys, with their indexes.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Serialize};
+use triomphe::Arc;
+
+use crate::keys::decisions::Decisions;
+use crate::keys::reservations::Reservations;
+use crate::time::units::{ClusterTime, Ttl};
+use crate::transactions::entry::Entry;
+use crate::transactions::key::{Blob, DATABASES, Key};
+use crate::values::ids::Fence;
+use crate::values::owner::Owner;
+use crate::values::text::{LockName, Metadata};
+
+pub(crate) type Entries = OrdMap<Key, Arc<Entry>>;
+
+/// The key space of a table. Only [`KeySpace::put`] changes an entry.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KeySpace {
+    pub(crate) entries: Entries,
+    pub(crate) state: KeyState,
+    /// Derived.
+    deadlines: BTreeSet<(ClusterTime, Key)>,
+    /// The keys that were taken, by name. Derived.
+    takes: OrdSet<Listed>,
+    /// The number of keys in each database. Derived.
+    pub(crate) lens: [u32; DATABASES as usize],
+    /// The cost of all keys. Derived.
+    pub(crate) bytes: u64,
+    /// The changes of the entry that is being applied.
+    pub(crate) changes: Vec<(u64, KeyChange)>,
+}
+
+/// What the key space has beside its entries.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeyState {
+    /// Counts transactions, whatever their verdict, and all other changes.
+    pub(crate) revision: u64,
+    /// The Unix time of cluster time 0. The first transaction fixes it.
+    pub(crate) epoch_unix_ms: Option<u64>,
+    pub(crate) decisions: Decisions,
+    pub(crate) reservations: Reservations,
+}
+
+/// A change that watchers, blocked pops and subscribers learn of.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeyChange {
+    /// The key was written or deleted, or has expired.
+    Key(Key),
+    /// A message was published.
+    Message {
+        /// The channel.
+        channel: Blob,
+        /// The message.
+        message: Blob,
+    },
+}
+
+/// The size of the key space.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyUsage {
+    /// The keys of all databases.
+    pub keys: u64,
+    /// Those with a TTL.
+    pub expiring: u64,
+    /// Those that were taken as locks.
+    pub takes: u64,
+    /// Names and values, plus a fixed cost for each key and element.
+    pub bytes: u64,
+}
+
+impl KeySpace {
+    /// Replaces or removes an entry, and returns the former one.
+    pub(crate) fn put(&mut self, key: &Key, entry: Option<Arc<Entry>>) -> Option<Arc<Entry>> {
+        // The indexes share the stored key's memory.
+        let key = self.entries.get_key_value(key).map_or(key, |(stored, _)| stored).clone();
+        let former = match &entry {
+            Some(entry) => self.entries.insert(key.clone(), entry.clone()),
+            None => self.entries.remove(&key),
+        };
+        let len = &mut self.lens[usize::from(key.db())];
+        if let Some(former) = &former {
+            (*len, self.bytes) = (*len - 1, self.bytes - former.cost(&key));
+            former.deadline().map(|at| self.deadlines.remove(&(at, key.clone())));
+        }
+        if let Some(entry) = &entry {
+            (*len, self.bytes) = (*len + 1, self.bytes + entry.cost(&key));
+            self.deadlines.extend(entry.deadline().map(|at| (at, key.clone())));
+        }
+        let is_taken = |entry: &Option<Arc<Entry>>| entry.as_ref().is_some_and(|entry| entry.take.is_some());
+        match (is_taken(&former), is_taken(&entry)) {
+            (false, true) => drop(self.takes.insert(Listed::of(key))),
+            (true, false) => drop(self.takes.remove(&Listed::of(key))),
+            (false, false) | (true, true) => {}
+        }
+        former
+    }
+
+    /// The entry that has the name of a lock.
+    pub(crate) fn twin_of(&self, lock: &LockName) -> Option<&Entry> {
+        if self.lens[0] == 0 {
+            return None;
+        }
+        self.entries.get(&Key::of_lock(lock)).map(|entry| &**entry)
+    }
+
+    pub(crate) fn next_due(&self) -> Option<ClusterTime> {
+        self.deadlines.first().map(|(at, _)| *at)
+    }
+
+    /// The keys whose deadline `now` has reached, in order.
+    pub(crate) fn due(&self, now: ClusterTime) -> impl Iterator<Item = &(ClusterTime, Key)> {
+        self.deadlines.iter().take_while(move |(at, _)| *at <= now)
+    }
+
+    pub(crate) fn usage(&self) -> KeyUsage {
+        KeyUsage {
+            keys: self.entries.len() as u64,
+            expiring: self.deadlines.len() as u64,
+            takes: self.takes.len() as u64,
+            bytes: self.bytes,
+        }
+    }
+
+    pub(crate) fn takes(&self) -> Takes {
+        Takes { entries: self.entries.clone(), takes: self.takes.clone() }
+    }
+
+    /// See [`Takes::from`].
+    pub(crate) fn takes_from(&self, name: &str) -> impl Iterator<Item = TakeView<'_>> + use<'_> {
+        takes_from(&self.entries, &self.takes, name)
+    }
+
+    /// The takes that are shown under this name: one, unless an escaped name equals another.
+    pub(crate) fn takes_named<'a>(&'a self, name: &'a LockName) -> impl Iterator<Item = TakeView<'a>> {
+        let from = (!self.takes.is_empty()).then(|| self.takes_from(name.as_str()));
+        from.into_iter().flatten().take_while(|take| take.name == name.as_str())
+    }
+}
+
+/// A copy of the keys that were taken as locks. It shares its memory with the table.
+#[derive(Clone, Debug)]
+pub struct Takes {
+    entries: Entries,
+    takes: OrdSet<Listed>,
+}
+
+impl Takes {
+    /// The takes in the order of their names, from `name` on.
+    pub fn from(&self, name: &str) -> impl Iterator<Item = TakeView<'_>> + use<'_> {
+        takes_from(&self.entries, &self.takes, name)
+    }
+}
+
+fn takes_from<'a>(
+    entries: &'a Entries,
+    takes: &'a OrdSet<Listed>,
+    name: &str,
+) -> impl Iterator<Item = TakeView<'a>> + use<'a> {
+    let first = Listed { shown: Key::unchecked(name.as_bytes()), key: None };
+    takes.range(first..).filter_map(|Listed { shown, key }| {
+        let (key, name) = (key.as_ref()?, str::from_utf8(shown.name()).ok()?);
+        TakeView::of(name, key, entries.get(key)?)
+    })
+}
+
+/// A key that was taken as a lock, as everybody may see it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TakeView<'a> {
+    /// See [`Key::shown`].
+    pub name: &'a str,
+    /// The key.
+    pub key: &'a Key,
+    /// Public label.
+    pub owner: &'a Owner,
+    /// The grant's fence.
+    pub fence: Fence,
+    /// When it was taken.
+    pub granted_at: ClusterTime,
+    /// When it expires; none if it has no TTL.
+    pub deadline: Option<ClusterTime>,
+    /// The TTL, within the range of a lease's. A key without one has the longest.
+    pub ttl: Ttl,
+}
+
+impl<'a> TakeView<'a> {
+    pub(crate) fn of(name: &'a str, key: &'a Key, entry: &'a Entry) -> Option<Self> {
+        let take = entry.take.as_ref()?;
+        let ttl_ms = entry.lease.map_or(u64::MAX, |lease| lease.ttl_ms.get());
+        let ttl = Ttl::from_ms(ttl_ms.clamp(Ttl::MIN_MS.into(), Ttl::MAX_MS.into())).expect("it is in range");
+        let (fence, granted_at, deadline) = (take.fence, take.granted_at, entry.deadline());
+        Some(Self { name, key, owner: &take.owner, fence, granted_at, deadline, ttl })
+    }
+
+    /// The name as that of a lock.
+    pub fn lock(&self) -> LockName {
+        self.key.shown()
+    }
+
+    /// What is left of the TTL, in milliseconds. A key without one shows the longest lease.
+    pub fn expires_in_ms(&self, now: ClusterTime) -> u64 {
+        left_ms(self.deadline, now)
+    }
+
+    /// Says that the holder came through the Redis port, and whether its key never expires.
+    pub fn metadata(&self) -> Metadata {
+        let json = match self.deadline {
+            Some(_) => r#"{"via":"redis"}"#,
+            None => r#"{"via":"redis","expires":false}"#,
+        };
+        Metadata::new(json).expect("it is short")
+    }
+}
+
+/// See [`TakeView::expires_in_ms`]. Every JSON reader represents the result exactly.
+pub(crate) fn left_ms(deadline: Option<ClusterTime>, now: ClusterTime) -> u64 {
+    deadline.map_or(Ttl::MAX_MS.into(), |deadline| deadline.since(now).min(Fence::MAX.0))
+}
+
+/// A taken key in the order of the shown names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Listed {
+    /// The key itself if it has a twin.
+    shown: Key,
+    /// None only in the lower bound of a search.
+    key: Option<Key>,
+}
+
+impl Listed {
+    fn of(key: Key) -> Self {
+        let shown = if key.twin().is_some() { key.clone() } else { Key::of_lock(&key.shown()) };
+        Self { shown, key: Some(key) }
+    }
+}
+
+impl Ord for Listed {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (self.shown.name(), &self.key).cmp(&(other.shown.name(), &other.key))
+    }
+}
+
+impl PartialOrd for Listed {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}

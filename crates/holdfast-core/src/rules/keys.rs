@@ -1,0 +1,258 @@
+//! Transactions, the expiry of keys, and the start and the end of takes.
+//!
+//! One name has one holder: a key is created only while the lock of its name is not in use, and that lock is granted
+//! only while there is no such key.
+
+use std::collections::BTreeMap;
+
+use triomphe::Arc;
+
+use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::events::cause::Cause;
+use crate::events::event::EventKind;
+use crate::keys::overlay::{Base, Overlay, Written};
+use crate::keys::space::{KeyChange, KeyState, TakeView};
+use crate::planted::{Bug, planted};
+use crate::table::LockTable;
+use crate::time::units::ClusterTime;
+use crate::transactions::effect::{Change, Effect};
+use crate::transactions::entry::{Entry, KeyLease, Take};
+use crate::transactions::key::Key;
+use crate::transactions::transaction::{Author, CallId, Proposal, Step, Transaction, Verdict};
+use crate::values::caller::QuotaKind;
+use crate::values::ids::{AttemptKey, Fence};
+use crate::values::owner::Owner;
+use crate::values::share::Share;
+use crate::values::slots::Slots;
+use crate::values::text::LockName;
+
+/// The writes of a transaction that can be committed.
+struct Staged<'a> {
+    writes: Vec<(Key, Written, &'a Step)>,
+    overlay: Overlay,
+}
+
+impl LockTable {
+    pub(crate) fn transact(&mut self, transaction: &Transaction) -> Outcome {
+        let Transaction { id, reserves, author, proposal } = transaction;
+        self.keys.state.revision += 1;
+        self.keys.state.epoch_unix_ms = self.key_epoch();
+        self.keys.state.reservations.prune(self.now);
+        let decided = self.keys.state.decisions.get(id);
+        if let Some(is_committed) = decided.filter(|_| !planted(Bug::TransactionAppliedTwice)) {
+            return Ok(self.verdict(id.call, is_committed));
+        }
+        let is_blocked = self.is_blocked(id.call, proposal);
+        let may_commit = !is_blocked && self.is_current(proposal) && self.is_on_time(proposal);
+        let Some(staged) = may_commit.then(|| self.stage(author, proposal)).flatten() else {
+            self.keys.state.decisions.insert(id, false);
+            if is_blocked || *reserves {
+                self.keys.state.reservations.reserve(id.call, proposal, self.now);
+            }
+            return Ok(self.verdict(id.call, false));
+        };
+        let admitted = self.admit(&author.owner, &staged);
+        self.keys.state.decisions.insert(id, admitted.is_ok());
+        self.keys.state.reservations.remove(id.call);
+        admitted?;
+        self.commit(author, proposal, &staged);
+        Ok(self.verdict(id.call, true))
+    }
+
+    pub(crate) fn unreserve(&mut self, call: CallId) -> Outcome {
+        self.keys.state.revision += 1;
+        self.keys.state.reservations.remove(call);
+        Ok(Answer::Done)
+    }
+
+    /// Whether all keys that the proposal has read are unchanged.
+    pub fn is_current(&self, proposal: &Proposal) -> bool {
+        proposal.conditions.iter().all(|(key, condition)| {
+            let version = self.keys.entries.get(key).map(|entry| entry.version);
+            let is_as_locked = |was_locked| was_locked == self.key_base().lock_in_use(key).is_some();
+            (version == condition.version || condition.version.is_none() && planted(Bug::AbsenceNotChecked))
+                && condition.is_locked.is_none_or(is_as_locked)
+        })
+    }
+
+    /// Whether an older call has reserved a key that the proposal writes.
+    pub fn is_blocked(&self, call: CallId, proposal: &Proposal) -> bool {
+        self.keys.state.reservations.block(call, proposal)
+    }
+
+    /// A deposed leader's clock may have run ahead. A script that has read it could remove leases that still last.
+    fn is_on_time(&self, proposal: &Proposal) -> bool {
+        let epoch = self.key_epoch().unwrap_or(0);
+        proposal.clock.is_none_or(|clock| clock.now <= self.now && clock.epoch_unix_ms == epoch)
+    }
+
+    fn key_base(&self) -> Base<'_> {
+        Base { entries: &self.keys.entries, locks: &self.locks, nodes: &self.nodes, now: self.now }
+    }
+
+    fn verdict(&self, call: CallId, is_committed: bool) -> Answer {
+        let KeyState { revision, ref reservations, .. } = self.keys.state;
+        Answer::Transacted(match is_committed {
+            true => Verdict::Committed { revision },
+            false => Verdict::Conflict { revision, is_reserved: reservations.has(call) },
+        })
+    }
+
+    /// Computes the writes. None if an effect is refused: the node then runs its commands again, and sees why.
+    fn stage<'a>(&mut self, author: &Author, proposal: &'a Proposal) -> Option<Staged<'a>> {
+        let mut owner = author.owner.clone();
+        self.owners.intern(&mut owner);
+        let (fence, connection) = (Fence(self.fence + 1), author.connection);
+        let mut overlay = Overlay {
+            written: BTreeMap::new(),
+            bytes: self.keys.bytes,
+            bytes_max: proposal.bytes_max,
+            version: self.keys.state.revision,
+            now: self.now,
+            next_take: Take { fence, owner, granted_at: self.now, connection },
+        };
+        let mut writes = Vec::new();
+        for step in &proposal.steps {
+            let report = |key: &Key, entry: &Written| writes.push((key.clone(), entry.clone(), step));
+            overlay.apply(self.key_base(), step, report).ok()?;
+        }
+        Some(Staged { writes, overlay })
+    }
+
+    /// Checks that the owner may make the transaction's takes.
+    fn admit(&self, owner: &Owner, Staged { overlay, .. }: &Staged<'_>) -> Result<(), Rejection> {
+        if overlay.next_take.fence.0 - 1 > Fence::MAX.0 {
+            return Err(Rejection::FencesExhausted);
+        }
+        let is_counted = |entry: &&Arc<Entry>| {
+            entry.take.as_ref().is_some_and(|take| take.owner.caller() == owner.caller())
+        };
+        let before = overlay.written.keys().filter_map(|key| self.keys.entries.get(key)).filter(is_counted);
+        match overlay.written.values().flatten().filter(is_counted).count().saturating_sub(before.count()) {
+            0 => Ok(()),
+            more => self.callers.check(owner, QuotaKind::Holds, more),
+        }
+    }
+
+    fn commit(&mut self, author: &Author, proposal: &Proposal, Staged { writes, overlay }: &Staged<'_>) {
+        self.fence = overlay.next_take.fence.0 - 1;
+        for (key, entry, step) in writes {
+            let former = self.put_key(key, entry.clone());
+            let take = former.as_ref().and_then(|former| former.take.as_ref());
+            let fence = entry.as_ref().and_then(|entry| entry.fence());
+            if let Some(take) = take.filter(|take| Some(take.fence) != fence) {
+                self.end_take(key, take, cause_of_end(take, author, step));
+            }
+            if let Some(entry) = entry.as_ref().filter(|_| fence != take.map(|take| take.fence)) {
+                // A later step may set the TTL.
+                let last = overlay.written[key].as_ref().filter(|last| last.fence() == fence);
+                self.begin_take(key, last.unwrap_or(entry));
+            }
+        }
+        for effect in proposal.effects() {
+            if let Effect::Publish { channel, message } = effect {
+                let change = KeyChange::Message { channel: channel.clone(), message: message.clone() };
+                self.keys.changes.push((self.keys.state.revision, change));
+            }
+        }
+        for (key, _) in overlay.written.iter().filter(|(_, entry)| entry.is_none()) {
+            self.grant_twin(key);
+        }
+    }
+
+    /// Expires the first key, if its deadline has come and no other deadline is earlier.
+    pub(crate) fn expire_first_key(&mut self) -> bool {
+        let is_first = |at: &ClusterTime| self.timers.next_due().is_none_or(|other| *at <= other);
+        let Some((_, key)) = self.keys.due(self.now).next().filter(|(at, _)| is_first(at)) else {
+            return false;
+        };
+        self.remove_key(&key.clone(), Cause::Expired);
+        true
+    }
+
+    /// Deletes the key that has this name and fence, for an operator. Returns whether there was one.
+    pub(crate) fn force_take(&mut self, name: &LockName, fence: Fence) -> bool {
+        let key = self.keys.takes_named(name).find(|take| take.fence == fence).map(|take| take.key.clone());
+        key.inspect(|key| self.remove_key(key, Cause::Forced)).is_some()
+    }
+
+    /// Restarts the TTLs for a new cluster, and replaces the fences above the last known one.
+    pub(crate) fn restart_keys(&mut self, last_known: Fence) {
+        let KeyState { revision, epoch_unix_ms, .. } = self.keys.state;
+        self.keys.state = KeyState { revision, epoch_unix_ms, ..KeyState::default() };
+        for (key, entry) in self.keys.entries.clone() {
+            let mut entry = Arc::unwrap_or_clone(entry);
+            entry.lease = entry.lease.map(|lease| KeyLease::begin(self.now, lease.ttl_ms.get()));
+            if let Some(take) = entry.take.as_mut().filter(|take| take.fence > last_known) {
+                take.fence = self.next_fence().unwrap_or(take.fence);
+            }
+            self.keys.put(&key, Some(Arc::new(entry)));
+        }
+    }
+
+    /// Whether a key keeps the lock of its name from being granted.
+    pub(crate) fn is_blocked_by_key(&self, name: &LockName) -> bool {
+        self.keys.twin_of(name).is_some() && !planted(Bug::LockIgnoresKey)
+    }
+
+    fn remove_key(&mut self, key: &Key, cause: Cause) {
+        self.keys.state.revision += 1;
+        let former = self.put_key(key, None);
+        if let Some(take) = former.as_ref().and_then(|former| former.take.as_ref()) {
+            self.end_take(key, take, cause);
+        }
+        self.grant_twin(key);
+    }
+
+    fn put_key(&mut self, key: &Key, entry: Written) -> Written {
+        self.keys.changes.push((self.keys.state.revision, KeyChange::Key(key.clone())));
+        self.keys.put(key, entry)
+    }
+
+    /// Serves the waiters of the lock whose key has gone.
+    fn grant_twin(&mut self, key: &Key) {
+        let lock = key.twin().and_then(|name| self.locks.get_key_value(name));
+        if let Some(name) = lock.map(|(name, _)| name.clone()).filter(|_| !planted(Bug::KeyLeavesWaiters)) {
+            self.grant_next(&name);
+        }
+    }
+
+    fn begin_take(&mut self, key: &Key, entry: &Entry) {
+        let name = key.shown();
+        let Some(take) = TakeView::of(name.as_str(), key, entry) else { return };
+        let what = EventKind::Acquired {
+            fence: take.fence,
+            ttl: take.ttl,
+            expires_in_ms: take.expires_in_ms(self.now),
+            metadata: take.metadata(),
+            from_queue: false,
+            max_left_ms: None,
+            waited_ms: None,
+        };
+        self.emit_of_take(&name, take.owner, take.fence, what);
+    }
+
+    fn end_take(&mut self, key: &Key, take: &Take, cause: Cause) {
+        let what = EventKind::Ended { fence: take.fence, cause, held_ms: self.now.since(take.granted_at) };
+        self.emit_of_take(&key.shown(), &take.owner, take.fence, what);
+    }
+
+    fn emit_of_take(&mut self, name: &LockName, owner: &Owner, fence: Fence, what: EventKind) {
+        self.emit(
+            name,
+            (owner.clone(), AttemptKey::of_take(fence), Share::Exclusive, Slots::NONE),
+            None,
+            what,
+        );
+    }
+}
+
+/// A take counts as deleted if another connection has removed or replaced its value without a look at it.
+fn cause_of_end(take: &Take, author: &Author, step: &Step) -> Cause {
+    let is_whole =
+        matches!(step.effect, Effect::Write(_, Change::Set(..) | Change::Delete) | Effect::Flush(_));
+    match is_whole && !step.has_looked && take.connection != author.connection {
+        true => Cause::Deleted,
+        false => Cause::Released,
+    }
+}

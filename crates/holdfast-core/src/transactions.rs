@@ -1,0 +1,7 @@
+//! The vocabulary of the key space: keys, values, effects and transactions.
+
+pub(crate) mod effect;
+pub(crate) mod entry;
+pub(crate) mod key;
+pub(crate) mod transaction;
+pub(crate) mod value;

@@ -1,0 +1,161 @@
+//! What a transaction can do. The order of the variants is the encoding: append, never insert or reorder.
+
+use serde::{Deserialize, Serialize};
+
+use crate::transactions::entry::{COLLECTION_BYTES_MAX, ELEMENTS_MAX, VALUE_LEN_MAX};
+use crate::transactions::key::{Blob, Key};
+use crate::transactions::transaction::{EFFECTS_MAX, TRANSACTION_BYTES_MAX};
+use crate::transactions::value::Score;
+
+/// One step of a transaction.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Effect {
+    /// Change one key.
+    Write(Key, Change),
+    /// Deliver a message to the subscribers of every node.
+    Publish {
+        /// The channel.
+        channel: Blob,
+        /// The message.
+        message: Blob,
+    },
+    /// Delete all keys of a database, or of all. Locks stay.
+    Flush(Option<u8>),
+}
+
+/// A change of one key. Adding to an absent key creates it, and a collection goes with its last element.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Change {
+    /// Replace a value of any type by a string.
+    Set(Blob, Expiry),
+    /// Set a string as the result of counting, and keep the TTL. A counter is never a take.
+    SetCounter(Blob),
+    /// Delete the key.
+    Delete,
+    /// Change the TTL.
+    Expire(Expiry),
+    /// Set a field to a value.
+    HashSet(Blob, Blob),
+    /// Delete a field.
+    HashDelete(Blob),
+    /// Add a member.
+    SetAdd(Blob),
+    /// Remove a member.
+    SetRemove(Blob),
+    /// Add a member, or change its score.
+    SortedSetAdd(Blob, Score),
+    /// Remove a member.
+    SortedSetRemove(Blob),
+    /// Remove the members at the ranks from `start` up to, but without, `end`.
+    SortedSetRemoveRange {
+        /// The first rank, from 0.
+        start: u32,
+        /// The rank after the last.
+        end: u32,
+    },
+    /// Add an element.
+    ListPush(End, Blob),
+    /// Remove up to this many elements.
+    ListPop(End, u32),
+    /// Remove the elements that are equal to one.
+    ListRemove {
+        /// Where the search begins.
+        from: End,
+        /// At most this many.
+        count: u32,
+        /// The element.
+        element: Blob,
+    },
+    /// Keep only the elements from `start` up to, but without, `end`.
+    ListTrim {
+        /// The first index, from 0.
+        start: u32,
+        /// The index after the last.
+        end: u32,
+    },
+}
+
+/// When a key expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Expiry {
+    /// Never.
+    Never,
+    /// As before.
+    Keep,
+    /// This many milliseconds after the commit, and at least one.
+    AfterMs(u64),
+}
+
+/// An end of a list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum End {
+    /// The left end, at index 0.
+    Front,
+    /// The right end.
+    Back,
+}
+
+/// Why an effect is refused. It has changed nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The lock of this name is held over HTTP, is in its delay, or is owed to a waiter.
+    #[error("the lock of this name is in use over HTTP, and no Redis command changes it")]
+    Locked,
+    /// The key has a value of another type.
+    #[error("the key holds another kind of value")]
+    WrongType,
+    /// A string, a field, a member or a message has this many bytes.
+    #[error("a value is {0} bytes long; at most {VALUE_LEN_MAX} bytes are allowed")]
+    ValueTooLong(usize),
+    /// The collection has no room.
+    #[error("a key holds at most {ELEMENTS_MAX} elements and {COLLECTION_BYTES_MAX} bytes")]
+    CollectionFull,
+    /// The transaction has no room.
+    #[error(
+        "a transaction or script makes at most {EFFECTS_MAX} changes, and its keys and values have at most {TRANSACTION_BYTES_MAX} bytes"
+    )]
+    TransactionTooLarge,
+    /// All keys together would exceed this many bytes.
+    #[error("the keys would take more than the limit of {0} bytes; delete some, or let them expire")]
+    SpaceFull(u64),
+}
+
+impl Effect {
+    /// The key that it writes.
+    pub fn key(&self) -> Option<&Key> {
+        match self {
+            Self::Write(key, _) => Some(key),
+            Self::Publish { .. } | Self::Flush(_) => None,
+        }
+    }
+
+    /// The byte strings that it carries.
+    pub(crate) fn blobs(&self) -> impl Iterator<Item = &Blob> {
+        let (first, second) = match self {
+            Self::Publish { channel: first, message: second }
+            | Self::Write(_, Change::HashSet(first, second)) => (Some(first), Some(second)),
+            Self::Write(
+                _,
+                Change::Set(blob, _)
+                | Change::SetCounter(blob)
+                | Change::HashDelete(blob)
+                | Change::SetAdd(blob)
+                | Change::SetRemove(blob)
+                | Change::SortedSetAdd(blob, _)
+                | Change::SortedSetRemove(blob)
+                | Change::ListPush(_, blob)
+                | Change::ListRemove { element: blob, .. },
+            ) => (Some(blob), None),
+            Self::Write(
+                _,
+                Change::Delete
+                | Change::Expire(_)
+                | Change::SortedSetRemoveRange { .. }
+                | Change::ListPop(..)
+                | Change::ListTrim { .. },
+            )
+            | Self::Flush(_) => (None, None),
+        };
+        first.into_iter().chain(second)
+    }
+}

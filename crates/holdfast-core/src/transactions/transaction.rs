@@ -1,0 +1,127 @@
+//! The command that changes keys.
+
+use serde::{Deserialize, Serialize};
+
+use crate::time::units::ClusterTime;
+use crate::transactions::effect::Effect;
+use crate::transactions::key::Key;
+use crate::values::ids::NodeId;
+use crate::values::owner::Owner;
+
+/// Most effects of a transaction.
+pub const EFFECTS_MAX: usize = 4_096;
+/// Most bytes of a transaction: the keys that it reads, and the keys and values that it writes.
+pub const TRANSACTION_BYTES_MAX: usize = 512 * 1024;
+/// The default limit of all keys together, in bytes.
+pub const KEY_BYTES_DEFAULT: u64 = 512 << 20;
+
+/// Effects that happen all or not at all, on the condition that what they were computed from is unchanged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Transaction {
+    /// Identifies it, so that a repetition has no effect.
+    pub id: TransactionId,
+    /// Whether a conflict reserves its keys for the next try.
+    pub reserves: bool,
+    /// Who makes it.
+    pub author: Author,
+    /// What it does.
+    pub proposal: Proposal,
+}
+
+/// Identifies one try of a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransactionId {
+    /// The call, which is the same in all tries.
+    pub call: CallId,
+    /// Numbers all tries of all calls of the node's boot.
+    pub number: u64,
+    /// The node waits for no transaction with a lower number. Those are refused from now on.
+    pub oldest_awaited: u64,
+}
+
+/// Identifies a call at a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallId {
+    /// The node.
+    pub node: NodeId,
+    /// The node's boot count.
+    pub boot: u32,
+    /// The call's number within that boot.
+    pub number: u64,
+}
+
+/// Who makes a transaction.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Author {
+    /// The public label of its takes.
+    pub owner: Owner,
+    /// Identifies the client's connection in the cluster. It only decides whether a take ends as released or deleted.
+    pub connection: u64,
+}
+
+/// The reads and the effects of a [`crate::keys::Draft`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proposal {
+    pub(crate) conditions: Vec<(Key, Condition)>,
+    pub(crate) clock: Option<ClockReading>,
+    pub(crate) steps: Vec<Step>,
+    /// The node's limit of all keys together. It travels with the command, so that all replicas apply the same.
+    pub(crate) bytes_max: u64,
+}
+
+impl Proposal {
+    /// The effects, in order.
+    pub fn effects(&self) -> impl Iterator<Item = &Effect> {
+        self.steps.iter().map(|step| &step.effect)
+    }
+
+    /// The keys that it writes. A key may come several times.
+    pub fn written(&self) -> impl Iterator<Item = &Key> {
+        self.effects().filter_map(Effect::key)
+    }
+
+    /// Whether it has read no key, so that no other write can outdate it.
+    pub fn is_blind(&self) -> bool {
+        self.conditions.is_empty()
+    }
+}
+
+/// What was read of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Condition {
+    /// None if it had no entry.
+    pub(crate) version: Option<u64>,
+    /// Whether the lock of its name was in use; none if that did not matter.
+    pub(crate) is_locked: Option<bool>,
+}
+
+/// The time that was read. The commit must not be earlier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ClockReading {
+    pub(crate) now: ClusterTime,
+    pub(crate) epoch_unix_ms: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Step {
+    pub(crate) effect: Effect,
+    /// Whether the client has looked at the key before.
+    pub(crate) has_looked: bool,
+}
+
+/// How a transaction has ended. `revision` is that of the key space afterwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Verdict {
+    /// All effects have happened, once.
+    Committed {
+        /// A draft of this revision sees them.
+        revision: u64,
+    },
+    /// No effect has happened, or ever will.
+    Conflict {
+        /// A draft of this revision sees the cause.
+        revision: u64,
+        /// Whether the call has a reservation now.
+        is_reserved: bool,
+    },
+}

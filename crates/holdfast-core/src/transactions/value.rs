@@ -1,0 +1,167 @@
+//! The five types of values.
+
+use std::cmp::Ordering;
+
+use imbl::{OrdMap, OrdSet, Vector};
+use serde::{Deserialize, Serialize};
+use triomphe::Arc;
+
+use crate::transactions::key::Blob;
+
+/// The value of a key. A clone shares its memory. A collection is never empty.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "ValueFormat", into = "ValueFormat")]
+pub enum Value {
+    /// Bytes.
+    String(Blob),
+    /// Values by field.
+    Hash(Arc<OrdMap<Blob, Blob>>),
+    /// Members.
+    Set(Arc<OrdSet<Blob>>),
+    /// Members with scores.
+    SortedSet(Arc<SortedSet>),
+    /// Elements, the front first.
+    List(Arc<Vector<Blob>>),
+}
+
+impl Value {
+    /// The number of elements; 1 for a string.
+    pub(crate) fn elements(&self) -> usize {
+        match self {
+            Self::String(_) => 1,
+            Self::Hash(hash) => hash.len(),
+            Self::Set(set) => set.len(),
+            Self::SortedSet(set) => set.len(),
+            Self::List(list) => list.len(),
+        }
+    }
+}
+
+/// The score of a member: any number, or an infinity.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(try_from = "f64")]
+pub struct Score(f64);
+
+impl Score {
+    /// None for NaN. Negative zero becomes zero.
+    pub fn new(score: f64) -> Option<Self> {
+        (!score.is_nan()).then_some(Self(if score == 0.0 { 0.0 } else { score }))
+    }
+
+    /// The number.
+    pub fn get(self) -> f64 {
+        self.0
+    }
+}
+
+impl TryFrom<f64> for Score {
+    type Error = &'static str;
+
+    fn try_from(score: f64) -> Result<Self, Self::Error> {
+        Self::new(score).ok_or("a score is not a number")
+    }
+}
+
+impl Eq for Score {}
+
+impl Ord for Score {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.total_cmp(&other.0)
+    }
+}
+
+impl PartialOrd for Score {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// Members in the order of their scores, then of their bytes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SortedSet {
+    scores: OrdMap<Blob, Score>,
+    order: OrdSet<(Score, Blob)>,
+}
+
+impl SortedSet {
+    /// The number of members.
+    pub fn len(&self) -> usize {
+        self.scores.len()
+    }
+
+    /// Whether it has no members.
+    pub fn is_empty(&self) -> bool {
+        self.scores.is_empty()
+    }
+
+    /// The score of a member.
+    pub fn score(&self, member: &[u8]) -> Option<Score> {
+        self.scores.get(member).copied()
+    }
+
+    /// All members, the lowest first.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (Score, &Blob)> {
+        self.order.iter().map(|(score, member)| (*score, member))
+    }
+
+    /// The members whose score is `min` or higher, the lowest first.
+    pub fn iter_from(&self, min: Score) -> impl Iterator<Item = (Score, &Blob)> {
+        self.order.range((min, Blob::new(&[]))..).map(|(score, member)| (*score, member))
+    }
+
+    /// Returns whether the member is new.
+    pub(crate) fn insert(&mut self, member: &Blob, score: Score) -> bool {
+        let is_new = !self.remove(member);
+        self.scores.insert(member.clone(), score);
+        self.order.insert((score, member.clone()));
+        is_new
+    }
+
+    /// Returns whether it was a member.
+    pub(crate) fn remove(&mut self, member: &Blob) -> bool {
+        let score = self.scores.remove(member);
+        score.and_then(|score| self.order.remove(&(score, member.clone()))).is_some()
+    }
+}
+
+/// The encoding of a value in snapshots. The order of the variants is fixed.
+#[derive(Serialize, Deserialize)]
+enum ValueFormat {
+    String(Blob),
+    Hash(Vec<(Blob, Blob)>),
+    Set(Vec<Blob>),
+    SortedSet(Vec<(Score, Blob)>),
+    List(Vec<Blob>),
+}
+
+impl From<Value> for ValueFormat {
+    fn from(value: Value) -> Self {
+        match value {
+            Value::String(bytes) => Self::String(bytes),
+            Value::Hash(hash) => {
+                Self::Hash(hash.iter().map(|(field, value)| (field.clone(), value.clone())).collect())
+            }
+            Value::Set(set) => Self::Set(set.iter().cloned().collect()),
+            Value::SortedSet(set) => Self::SortedSet(set.order.iter().cloned().collect()),
+            Value::List(list) => Self::List(list.iter().cloned().collect()),
+        }
+    }
+}
+
+impl From<ValueFormat> for Value {
+    fn from(format: ValueFormat) -> Self {
+        match format {
+            ValueFormat::String(bytes) => Self::String(bytes),
+            ValueFormat::Hash(pairs) => Self::Hash(Arc::new(pairs.into_iter().collect())),
+            ValueFormat::Set(members) => Self::Set(Arc::new(members.into_iter().collect())),
+            ValueFormat::SortedSet(members) => {
+                let mut set = SortedSet::default();
+                for (score, member) in members {
+                    set.insert(&member, score);
+                }
+                Self::SortedSet(Arc::new(set))
+            }
+            ValueFormat::List(elements) => Self::List(Arc::new(elements.into_iter().collect())),
+        }
+    }
+}

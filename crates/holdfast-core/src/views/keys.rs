@@ -1,0 +1,79 @@
+//! Reads of the key space.
+
+use crate::commands::outcome::HolderSummary;
+use crate::keys::draft::{Draft, Source};
+use crate::keys::space::{KeyUsage, TakeView, Takes, left_ms};
+use crate::table::LockTable;
+use crate::time::units::ClusterTime;
+use crate::values::ids::Fence;
+use crate::values::owner::Owner;
+use crate::values::share::Share;
+use crate::values::slots::Slots;
+use crate::values::text::LockName;
+use crate::views::locks::HolderView;
+
+impl LockTable {
+    /// Starts a draft in constant time. `now` is as for [`LockTable::view`], and `bytes_max` limits all keys together.
+    pub fn draft(&self, now: ClusterTime, bytes_max: u64) -> Draft {
+        let source = Source {
+            entries: self.keys.entries.clone(),
+            locks: self.locks.clone(),
+            sessions: self.sessions.live().clone(),
+            nodes: self.nodes.clone(),
+            now: self.now,
+            epoch_unix_ms: self.key_epoch().unwrap_or(0),
+            revision: self.key_revision(),
+            lens: self.keys.lens,
+            next_due: self.keys.next_due(),
+            bytes: self.keys.bytes,
+        };
+        Draft::new(source, now.max(self.now), bytes_max)
+    }
+
+    /// The Unix time of cluster time 0, in milliseconds; none before a leader has reported its wall clock.
+    pub fn key_epoch(&self) -> Option<u64> {
+        let reported = || Some(self.wall_clock(self.now)?.saturating_sub(self.now.0));
+        self.keys.state.epoch_unix_ms.or_else(reported)
+    }
+
+    /// Rises with every transaction, whatever its verdict, and with every other change of the key space.
+    pub fn key_revision(&self) -> u64 {
+        self.keys.state.revision
+    }
+
+    /// The size of the key space.
+    pub fn key_usage(&self) -> KeyUsage {
+        self.keys.usage()
+    }
+
+    /// Copies the takes in constant time.
+    pub fn takes(&self) -> Takes {
+        self.keys.takes()
+    }
+
+    /// The key that blocks a lock. One that was never taken has fence 0.
+    pub(crate) fn key_summary(&self, name: &LockName) -> Option<HolderSummary> {
+        let entry = self.keys.twin_of(name)?;
+        let (owner, fence) =
+            entry.take.as_ref().map_or((Owner::PLAIN_KEY, Fence(0)), |take| (take.owner.clone(), take.fence));
+        Some(HolderSummary { owner, fence, expires_in_ms: left_ms(entry.deadline(), self.now) })
+    }
+}
+
+impl HolderView {
+    pub(crate) fn of_take(take: &TakeView<'_>, now: ClusterTime) -> Self {
+        Self {
+            owner: take.owner.clone(),
+            fence: take.fence,
+            ttl: take.ttl,
+            expires_in_ms: take.expires_in_ms(now),
+            held_ms: now.since(take.granted_at),
+            share: Share::Exclusive,
+            slots: Slots::NONE,
+            session: None,
+            metadata: take.metadata(),
+            max_left_ms: None,
+            is_releasing: false,
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! Passes the changes of the key space on to transactions and to one listener.
+
+use std::sync::{Arc, OnceLock};
+
+use holdfast_core::LockTable;
+use holdfast_core::keys::KeyChange;
+
+use crate::runtime::watch::Watched;
+
+/// What has happened to the key space of this node.
+#[derive(Clone, Copy, Debug)]
+pub enum KeyFeed<'a> {
+    /// An entry was applied. Each change comes with the revision of the key space.
+    Changes(&'a [(u64, KeyChange)]),
+    /// A snapshot has replaced the state: any key may have changed, and messages were missed.
+    Snapshot,
+}
+
+/// It runs with the state locked, before any draft sees the change. It must be quick and must not call the replica.
+pub type KeyListener = Arc<dyn Fn(KeyFeed<'_>) + Send + Sync>;
+
+#[derive(Default)]
+pub(crate) struct KeyProgress {
+    /// The applied revision of the key space.
+    pub(crate) revision: Watched<u64>,
+    pub(crate) listener: OnceLock<KeyListener>,
+}
+
+impl KeyProgress {
+    pub(crate) fn advance(&self, table: &LockTable, feed: KeyFeed<'_>) {
+        if let Some(listener) = self.listener.get().filter(|_| !matches!(feed, KeyFeed::Changes([]))) {
+            listener(feed);
+        }
+        self.revision.change(|last| std::mem::replace(last, table.key_revision()) != table.key_revision());
+    }
+}

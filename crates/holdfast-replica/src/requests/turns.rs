@@ -1,0 +1,104 @@
+//! The writers of a key take turns at a node, so that they do not conflict with each other.
+//!
+//! Turns only save log entries. Conditions alone make transactions correct.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard};
+
+use holdfast_core::keys::Key;
+use tokio::sync::oneshot;
+
+/// A queue for each key. A call joins all its queues at once, so no two calls wait for each other.
+#[derive(Default)]
+pub(crate) struct Turns(Mutex<Queues>);
+
+#[derive(Default)]
+struct Queues {
+    last_ticket: u64,
+    tickets: BTreeMap<Key, BTreeSet<u64>>,
+    /// The number of queues in which a ticket is not first yet, and who to tell.
+    waiting: BTreeMap<u64, (usize, oneshot::Sender<()>)>,
+}
+
+/// A place in the queues of some keys. Dropping it lets the next calls in.
+pub(crate) struct Turn<'a> {
+    turns: &'a Turns,
+    ticket: u64,
+    keys: BTreeSet<Key>,
+}
+
+impl Turns {
+    /// Joins the queues. The receiver, if there is one, resolves when the turn has come.
+    pub(crate) fn join(&self, keys: BTreeSet<Key>) -> (Turn<'_>, Option<oneshot::Receiver<()>>) {
+        let mut queues = self.lock();
+        queues.last_ticket += 1;
+        let (ticket, mut behind) = (queues.last_ticket, 0);
+        for key in &keys {
+            let queue = queues.tickets.entry(key.clone()).or_default();
+            behind += usize::from(!queue.is_empty());
+            queue.insert(ticket);
+        }
+        let ready = (behind > 0).then(|| {
+            let (sender, ready) = oneshot::channel();
+            queues.waiting.insert(ticket, (behind, sender));
+            ready
+        });
+        (Turn { turns: self, ticket, keys }, ready)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queues> {
+        self.0.lock().expect("no holder panics")
+    }
+}
+
+impl Queues {
+    fn leave(&mut self, key: &Key, ticket: u64) {
+        let queue = self.tickets.get_mut(key).expect("the turn is in this queue");
+        queue.remove(&ticket);
+        match queue.first().copied() {
+            None => drop(self.tickets.remove(key)),
+            Some(next) if next > ticket => self.move_up(next),
+            Some(_) => {}
+        }
+    }
+
+    fn move_up(&mut self, ticket: u64) {
+        match self.waiting.remove(&ticket).expect("it was not first in this queue") {
+            (1, ready) => drop(ready.send(())),
+            (behind, ready) => drop(self.waiting.insert(ticket, (behind - 1, ready))),
+        }
+    }
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        let mut queues = self.turns.lock();
+        queues.waiting.remove(&self.ticket);
+        self.keys.iter().for_each(|key| queues.leave(key, self.ticket));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_turn_comes_when_all_earlier_writers_of_its_keys_have_left() {
+        let turns = Turns::default();
+        let join =
+            |names: &str| turns.join(names.bytes().map(|name| Key::new(0, &[name]).unwrap()).collect());
+        let ((a, None), (b, None)) = (join("a"), join("b")) else { panic!("they share no key") };
+        let (gone, _) = join("a");
+        let ((both, Some(mut first)), (last, Some(mut second))) = (join("ab"), join("b")) else {
+            panic!("they are behind others")
+        };
+        drop((gone, b));
+        assert!(first.try_recv().is_err());
+        drop(a);
+        assert!(first.try_recv().is_ok() && second.try_recv().is_err());
+        drop(both);
+        assert!(second.try_recv().is_ok());
+        drop(last);
+        assert!(turns.lock().tickets.is_empty() && turns.lock().waiting.is_empty());
+    }
+}
