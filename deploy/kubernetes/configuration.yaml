@@ -1,3 +1,4 @@
+# scripts/render-manifests writes this file from deploy/helm/holdfast. Change a copy, or the chart.
 # One configuration file for each pod, named after the pod. Shared settings are in the
 # StatefulSet's environment, which overrides these files.
 apiVersion: v1

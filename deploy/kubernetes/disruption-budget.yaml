@@ -1,4 +1,5 @@
-# Draining machines takes one node at a time, and the next one only once all are ready again.
+# scripts/render-manifests writes this file from deploy/helm/holdfast. Change a copy, or the chart.
+# Draining machines and holdfast-rolling-restart take one node at a time, and the next one only once all are ready again.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

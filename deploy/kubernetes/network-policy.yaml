@@ -1,3 +1,4 @@
+# scripts/render-manifests writes this file from deploy/helm/holdfast. Change a copy, or the chart.
 # Only the cluster's own pods reach the peer port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -1,3 +1,4 @@
+# scripts/render-manifests writes this file from deploy/helm/holdfast. Change a copy, or the chart.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -8,8 +9,9 @@ spec:
   replicas: 3
   # All at once: the first node is not ready before a second one is up.
   podManagementPolicy: Parallel
-  # A change of the pods goes one by one, each ready before the next.
-  updateStrategy: {type: RollingUpdate}
+  # A change restarts no pod: run holdfast-rolling-restart --kubernetes holdfast. A RollingUpdate would delete a pod while
+  # another one is down (docs/decisions/0031-rollouts.md).
+  updateStrategy: {type: OnDelete}
   # Long enough for a node to be seen to stay ready.
   minReadySeconds: 10
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
@@ -17,19 +19,21 @@ spec:
     matchLabels: {app.kubernetes.io/name: holdfast}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: holdfast}
+      labels:
+        app.kubernetes.io/name: holdfast
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # 5 s of preStop, then what a node takes at most to hand over and to answer what is in flight.
-      terminationGracePeriodSeconds: 40
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      # 5 s of preStop, then what a node takes at most to hand over and to answer what is in flight.
+      terminationGracePeriodSeconds: 40
       # Two nodes on one machine, or in one zone, would be lost together.
       affinity:
         podAntiAffinity:
@@ -47,6 +51,10 @@ spec:
         - name: holdfast
           image: holdfast:latest
           imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           args: [serve]
           env:
             - name: POD_NAME
@@ -85,20 +93,19 @@ spec:
           lifecycle:
             # Clients are sent elsewhere before the node stops to serve. Since Kubernetes 1.30; it needs no shell.
             preStop: {sleep: {seconds: 5}}
+          # A CPU limit would delay heartbeats and cause elections.
           resources:
-            requests: {cpu: 500m, memory: 512Mi}
-            # No CPU limit: throttling delays heartbeats and causes elections.
-            limits: {memory: 2Gi}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 512Mi
           volumeMounts:
             - {name: data, mountPath: /var/lib/holdfast}
             - {name: configuration, mountPath: /etc/holdfast, readOnly: true}
             - {name: certs, mountPath: /etc/holdfast-certs, readOnly: true}
       volumes:
-        # deploy/kubernetes/make-certs makes this Secret.
+        # deploy/kubernetes/make-certs or cert-manager makes this Secret.
         - name: certs
           secret: {secretName: holdfast-node, defaultMode: 0440}
         - name: configuration

@@ -1,0 +1,38 @@
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
+
+  release:
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    permissions:
+      contents: write
+      packages: write
+    env:
+      IMAGE: ghcr.io/${{ github.repository }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: rustup default 1.95 && rustup target add aarch64-unknown-linux-gnu
+      - run: sudo scripts/install-deps --cross
+      - run: scripts/check-platforms --profile dist arm
+      - run: scripts/release "$GITHUB_REF_NAME" programs clients chart sums images
+      - uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      - run: scripts/release "$GITHUB_REF_NAME" publish
+        env:
+          GH_TOKEN: ${{ github.token }}

@@ -1,0 +1,60 @@
+{{/* Refuses values that the schema cannot judge. */}}
+{{- define "holdfast.check" -}}
+{{- if and (eq .Values.tls.mode "none") (or .Values.accessPolicy .Values.tls.certManager.enabled) }}
+  {{- fail "accessPolicy and tls.certManager need TLS: set tls.mode to only or both" }}
+{{- end }}
+{{- with .Values.redis }}
+  {{- if and .sentinel.enabled (not .enabled) }}
+    {{- fail "redis.sentinel needs the Redis port: set redis.enabled to true" }}
+  {{- end }}
+  {{- if and .sentinel.enabled (eq (int .port) (int .sentinel.port)) }}
+    {{- fail "redis.port and redis.sentinel.port are the same: change one of them" }}
+  {{- end }}
+{{- end }}
+{{- include "holdfast.checkNodeIds" . }}
+{{- include "holdfast.checkReplicas" . }}
+{{- end }}
+
+{{- define "holdfast.checkNodeIds" -}}
+{{- $name := include "holdfast.name" . }}
+{{- $installed := (lookup "v1" "ConfigMap" .Release.Namespace $name).data | default dict }}
+{{- $ids := list }}
+{{- range $pod := until (int .Values.replicas) }}
+  {{- $entry := get $.Values.nodeIds (toString $pod) }}
+  {{- $id := $entry | default (add1 $pod) | toString }}
+  {{- if eq $id "removed" }}
+    {{- fail (printf "nodeIds.%d is `removed`, but replicas includes that pod: give it an id that was never used, or lower replicas" $pod) }}
+  {{- end }}
+  {{- if has $id $ids }}
+    {{- fail (printf "two pods have the node id %s: give each an id in nodeIds that was never used" $id) }}
+  {{- end }}
+  {{- $ids = append $ids $id }}
+  {{- $had := get $installed (printf "%s-%d.toml" $name $pod) | regexFind "[0-9]+" }}
+  {{- if and $had (not $entry) (ne $had $id) }}
+    {{- fail (printf "%s-%d is node %s, and the values have lost that: set nodeIds.%d=%s" $name $pod $had $pod $had) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A change passes if it is by one pod, and nodeIds shows that the steps were taken. */}}
+{{- define "holdfast.checkReplicas" -}}
+{{- $name := include "holdfast.name" . }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+  {{- /* A StatefulSet that was scaled to zero by hand has only been stopped, and each member has its file. */}}
+  {{- $now := .spec.replicas | default (len ((lookup "v1" "ConfigMap" $.Release.Namespace $name).data | default dict)) | int }}
+  {{- $wanted := int $.Values.replicas }}
+  {{- $last := sub $now 1 | int }}
+  {{- $refusal := printf "replicas is %d, but the cluster has %d pods. Members change one at a time." $wanted $now }}
+  {{- if and (gt $wanted $now) (not (and (eq $wanted (add1 $now | int)) (hasKey $.Values.nodeIds (toString $now)))) }}
+    {{- fail (printf `%s To add one:
+1. Choose a node id that this cluster has never used.
+2. Upgrade with replicas=%d and nodeIds.%d=ID, and keep both in your values.
+3. Wait until "holdfast cluster status" shows it as a voter, before you add the next.` $refusal (add1 $now) $now) }}
+  {{- else if and (lt $wanted $now) (not (and (eq $wanted $last) (eq (get $.Values.nodeIds (toString $last) | toString) "removed"))) }}
+    {{- fail (printf `%s To remove one:
+1. Find the node id of %s-%d with "holdfast cluster status". As an operator, run "holdfast cluster remove ID".
+2. Upgrade with replicas=%d and nodeIds.%d=removed, and keep both in your values.
+3. Run "kubectl delete pvc data-%s-%d".` $refusal $name $last $last $last $name $last) }}
+  {{- end }}
+{{- end }}
+{{- end }}

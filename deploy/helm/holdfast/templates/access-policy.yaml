@@ -1,0 +1,48 @@
+{{- if .Values.accessPolicy }}
+{{- $name := include "holdfast.name" . }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-access
+  labels: {{ include "holdfast.selector" . }}
+data:
+  access.toml: {{ toJson .Values.accessPolicy }}
+---
+# The policy is replicated state, so an operator applies it through the API.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-access
+  labels: {{ include "holdfast.selector" . }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade,post-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 3
+  template:
+    metadata:
+      # With the nodes' label, the Services and the disruption budget would count this pod.
+      labels: {app.kubernetes.io/name: {{ $name }}-access}
+    spec:
+      {{- include "holdfast.podSettings" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: apply
+          {{- include "holdfast.containerSettings" . | nindent 10 }}
+          args: [access, apply, /etc/holdfast/access.toml]
+          env:
+            - {name: HOLDFAST_ENDPOINTS, value: "https://{{ $name }}:7101"}
+            - {name: HOLDFAST_CERTS, value: /etc/holdfast-certs}
+            - {name: HOLDFAST_TIMEOUT, value: 60s}
+          resources:
+            requests: {cpu: 10m, memory: 32Mi}
+            limits: {memory: 128Mi}
+          volumeMounts:
+            - {name: policy, mountPath: /etc/holdfast, readOnly: true}
+            - {name: certs, mountPath: /etc/holdfast-certs, readOnly: true}
+      volumes:
+        - name: policy
+          configMap: {name: {{ $name }}-access}
+        - name: certs
+          secret: {secretName: {{ include "holdfast.secret" (list . "operator") }}, defaultMode: 0440}
+{{- end }}

@@ -1,0 +1,25 @@
+{{- include "holdfast.check" . -}}
+{{- $name := include "holdfast.name" . -}}
+{{- $pods := until (int .Values.replicas) -}}
+{{- $members := list -}}
+{{- range $pods }}{{ $members = append $members (printf "%d=%s-%d.%s-nodes:7201" (add1 .) $name . $name) }}{{ end -}}
+# One configuration file for each pod, named after the pod. Shared settings are in the
+# StatefulSet's environment, which overrides these files.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels: {{ include "holdfast.selector" . }}
+data:
+  # A node id belongs to its volume for ever. To replace a lost volume, give the pod an id that was never
+  # used, and `join` in place of `initial_cluster` (docs/operate/kubernetes.md).
+  {{- range $pods }}
+  {{ $name }}-{{ . }}.toml: |
+    node_id = {{ get $.Values.nodeIds (toString .) | default (add1 .) | int }}
+    {{- /* Once the members have changed, the first list is outdated. A node with data ignores `join`. */}}
+    {{- if $.Values.nodeIds }}
+    join = "{{ include "holdfast.scheme" $ }}://{{ $name }}:7101"
+    {{- else }}
+    initial_cluster = "{{ join "," $members }}"
+    {{- end }}
+  {{- end }}

@@ -1,0 +1,113 @@
+# The manual's page is docs/operate/kubernetes.md. A change of the pods restarts nothing until you run
+# holdfast-rolling-restart --kubernetes NAME.
+
+# The name of the StatefulSet and the Service. Default: the release's name, with "-holdfast" unless it contains that word.
+fullnameOverride: ""
+
+image:
+  # The repository's Dockerfile builds the image. Push it to your registry.
+  repository: holdfast
+  # Default: the chart's appVersion.
+  tag: ""
+  # Like sha256:…. It goes before the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+# Three nodes survive the loss of one, five the loss of two. After the installation, a change needs an entry in nodeIds.
+replicas: 3
+# Leave it empty for a new cluster, whose pod N has the node id N + 1. Later it records each change of the members:
+# a pod's number, and its new node id or `removed`. Like {"1": 4} after the volume of pod 1 was lost.
+nodeIds: {}
+
+resources:
+  requests: {cpu: 500m, memory: 512Mi}
+  # No CPU limit: throttling delays heartbeats and causes elections.
+  limits: {memory: 2Gi}
+
+# Kubernetes does not let these two change after the installation. To enlarge a volume, edit its claim.
+storage:
+  size: 10Gi
+  # Default: the cluster's default class.
+  className: ""
+
+tls:
+  # `only`; `both` also takes plain connections, while a cluster switches; `none` leaves the cluster open to everybody.
+  mode: only
+  # Secrets with ca.crt, tls.crt and tls.key. Defaults: NAME-node, NAME-client and NAME-operator.
+  # The ServiceMonitor uses the client's, and the Job for accessPolicy the operator's.
+  nodeSecret: ""
+  clientSecret: ""
+  operatorSecret: ""
+  certManager:
+    # Lets cert-manager write these Secrets. Otherwise you do, for example with deploy/kubernetes/make-certs.
+    enabled: false
+    # Like {name: my-ca, kind: ClusterIssuer}. Default: a new CA for this cluster alone.
+    issuerRef: {}
+    # More names by which clients reach the nodes.
+    extraDnsNames: []
+    clusterDomain: cluster.local
+
+# The text of the access policy, as with --set-file accessPolicy=access.toml. A Job applies it after each installation and
+# upgrade. If it is empty, the cluster keeps the policy that it has.
+accessPolicy: ""
+# Lets the nodes verify the tokens of this Kubernetes cluster's service accounts. It is their `iss`, usually
+# https://kubernetes.default.svc.cluster.local: see kubectl get --raw /.well-known/openid-configuration.
+kubernetesIssuer: ""
+
+redis:
+  enabled: false
+  port: 6379
+  sentinel:
+    enabled: false
+    port: 26379
+
+backup:
+  enabled: false
+  every: 1h
+  keep: 24
+  # A volume that all pods can write, like {persistentVolumeClaim: {claimName: backups}}. By default each node writes to
+  # its data volume, and its backups are lost with that.
+  volume: {}
+
+monitoring:
+  # For the Prometheus Operator. An access policy needs a section with the client's certificate, or `metrics = true` in
+  # [anybody].
+  serviceMonitor:
+    enabled: false
+    interval: 15s
+    labels: {}
+  # The rules cover all Holdfast clusters that a Prometheus scrapes, so enable them in one release.
+  alerts:
+    enabled: false
+    labels: {}
+  # A ConfigMap for Grafana's sidecar.
+  dashboard:
+    enabled: false
+    labels: {grafana_dashboard: "1"}
+
+networkPolicy:
+  enabled: true
+
+# `required`: no two nodes on one machine. `preferred` lets a test cluster run on a single machine.
+antiAffinity: required
+# How long a new pod must be ready before the next one is replaced.
+minReadySeconds: 10
+# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+# Every option of a node has a variable, like {name: HOLDFAST_METRICS_PREFIXES, value: jobs/}.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

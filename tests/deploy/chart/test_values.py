@@ -1,0 +1,93 @@
+"""What the values become at a real API server."""
+
+import json
+
+from cluster import EVERYTHING, ROOT, NamespaceTest
+
+
+class Values(NamespaceTest):
+    def files(self):
+        return self.get("configmap", "holdfast")["data"]
+
+    def test_two_releases_share_a_namespace_and_their_notes_end_at_the_web_page(self):
+        notes = self.helm()
+        self.assertIn(f"make-certs --name holdfast {self.namespace}", notes)
+        self.assertEqual(notes.split()[-1], "https://localhost:7101/ui")
+        self.assertEqual(self.helm("tls.mode=none,replicas=1", release="open").split()[-1], "http://localhost:7101/ui")
+        self.wait_for_pods(4)
+        (label,) = self.get("service", "open-holdfast")["spec"]["selector"].items()
+        selected = self.get("pods", "--selector", "=".join(label))["items"]
+        self.assertEqual([pod["metadata"]["name"] for pod in selected], ["open-holdfast-0"])
+
+    def test_every_part_is_accepted_and_files_arrive_unchanged(self):
+        self.helm("", *EVERYTHING)
+        (container,) = self.wait_for_pods(1)["holdfast-0"]["spec"]["containers"]
+        self.assertEqual(container["image"], "registry.example/holdfast:1.0")
+        self.assertEqual(container["resources"]["limits"], {"memory": "4Gi"})
+        claim = self.get("pvc", "data-holdfast-0")["spec"]
+        self.assertEqual((claim["storageClassName"], claim["resources"]["requests"]["storage"]), ("fast", "20Gi"))
+
+        ports = {port["name"]: port["port"] for port in self.get("service", "holdfast")["spec"]["ports"]}
+        self.assertEqual(ports, {"client": 7101, "redis": 6379, "sentinel": 26379})
+        rules = self.get("networkpolicy", "holdfast")["spec"]["ingress"]
+        self.assertEqual({port["port"] for rule in rules if "from" not in rule for port in rule["ports"]}, set(ports))
+
+        labels = self.get("servicemonitor", "holdfast")["spec"]["selector"]["matchLabels"]
+        scraped = self.get("services", "--selector", ",".join(map("=".join, labels.items())))["items"]
+        self.assertEqual([service["metadata"]["name"] for service in scraped], ["holdfast-nodes"])
+        alerts = [rule for group in self.get("prometheusrule", "holdfast")["spec"]["groups"] for rule in group["rules"]]
+        self.assertEqual(sum("alert" in rule for rule in alerts), (ROOT / "monitoring/alerts.yml").read_text().count("- alert:"))
+        dashboard = self.get("configmap", "holdfast-dashboard")["data"]["holdfast.json"]
+        self.assertEqual(dashboard, (ROOT / "monitoring/dashboard.json").read_text())
+
+    def test_certificates_come_from_a_given_issuer_or_secret(self):
+        self.helm("tls.certManager.enabled=true,tls.certManager.issuerRef.name=ours,tls.nodeSecret=mine")
+        self.assertEqual(self.get("issuers")["items"], [])
+        node = self.get("certificate", "holdfast-node")["spec"]
+        self.assertEqual((node["issuerRef"], node["secretName"]), ({"name": "ours"}, "mine"))
+        volumes = self.get("statefulset", "holdfast")["spec"]["template"]["spec"]["volumes"]
+        self.assertEqual([it["secret"]["secretName"] for it in volumes if "secret" in it], ["mine"])
+
+    def test_the_nodes_get_what_they_need_to_fetch_the_keys_of_the_service_accounts(self):
+        self.helm("replicas=1,kubernetesIssuer=https://issuer.example")
+        (container,) = self.wait_for_pods(1)["holdfast-0"]["spec"]["containers"]
+        (setting,) = [it["value"] for it in container["env"] if it["name"] == "HOLDFAST_ISSUERS"]
+        (mount,) = [it["mountPath"] for it in container["volumeMounts"] if it["name"] == "issuer"]
+        issuer, _keys, ca, token = setting.split(" ")
+        self.assertEqual((issuer, ca, token), ("https://issuer.example", f"ca={mount}/ca.crt", f"token={mount}/token"))
+
+    def test_wrong_values_are_refused_by_name(self):
+        self.assert_refused("replica=5", "replica")
+        self.assert_refused("replicas=0", "replicas")
+        self.assert_refused("redis.port=7101", "port")
+        self.assert_refused("backup.every=daily", "every")
+        self.assert_refused("redis.sentinel.enabled=true", "redis.enabled")
+        self.assert_refused("tls.mode=none,accessPolicy=x", "tls.mode")
+        self.assert_refused("nodeIds.1=3", "two pods have the node id 3")
+
+    def test_other_replicas_are_refused_with_steps_that_work(self):
+        self.helm()
+        self.assert_refused("replicas=5", "has 3 pods", "replicas=4 and nodeIds.3=ID")
+        self.assert_refused("replicas=4", "replicas=4 and nodeIds.3=ID")
+        self.helm("replicas=4,nodeIds.3=7")
+        self.assertEqual(self.files()["holdfast-3.toml"], 'node_id = 7\njoin = "https://holdfast:7101"\n')
+        self.assertNotIn("initial_cluster", json.dumps(self.files()))
+
+        self.assert_refused("replicas=4", "set nodeIds.3=7")
+        self.assert_refused("replicas=3", "holdfast cluster remove ID", "replicas=3 and nodeIds.3=removed")
+        self.helm("nodeIds.3=removed")
+        self.assertEqual(self.get("statefulset", "holdfast")["spec"]["replicas"], 3)
+        self.assert_refused("replicas=4,nodeIds.3=removed", "never used")
+
+    def test_a_cluster_that_was_scaled_to_zero_starts_again_with_all_its_pods(self):
+        self.helm()
+        self.kubectl("scale", "statefulset", "holdfast", "--replicas=0")
+        self.assert_refused("replicas=1", "has 3 pods")
+        self.helm("replicas=3", "--force-conflicts")
+        self.wait_for_pods(3)
+
+    def test_helm_takes_over_from_the_plain_manifests(self):
+        self.kubectl("apply", "--filename", ROOT / "deploy/kubernetes")
+        before = [pod["metadata"]["uid"] for pod in self.wait_for_pods(3).values()]
+        self.helm("", "--take-ownership", "--server-side=false")
+        self.assertEqual([pod["metadata"]["uid"] for pod in self.pods().values()], before)
