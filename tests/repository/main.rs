@@ -11,3 +11,4 @@ mod layers;
 mod links;
 mod scripts;
 mod tests_behave;
+mod versions;

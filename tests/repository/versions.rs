@@ -1,0 +1,20 @@
+//! The program, the clients, the chart and the changelog name one version.
+
+use std::path::Path;
+
+use crate::files;
+
+#[test]
+fn everything_that_is_released_has_the_version_of_the_program() {
+    let version = env!("CARGO_PKG_VERSION");
+    let places = [
+        ("clients/python/src/holdfast/__init__.py", format!("__version__ = \"{version}\"")),
+        ("clients/typescript/package.json", format!("\"version\": \"{version}\"")),
+        ("deploy/helm/holdfast/Chart.yaml", format!("\nversion: {version}\nappVersion: \"{version}\"")),
+        ("CHANGELOG.md", format!("# Changelog\n\n## {version}\n")),
+        ("README.md", format!("version {version}")),
+    ];
+    let outdated = places.iter().filter(|(path, text)| !files::text(Path::new(path)).contains(text));
+    let findings: Vec<_> = outdated.map(|(path, text)| format!("{path} lacks {text:?}")).collect();
+    files::none(&findings, "files with another version");
+}
