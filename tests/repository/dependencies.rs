@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::files;
 
-/// What each crate of ours may depend on among ours.
+/// What each crate of ours may depend on among ours, beside `holdfast-os`.
 const ALLOWED: &[(&str, &[&str])] = &[
     ("holdfast-core", &[]),
     ("holdfast-access", &[]),
@@ -20,6 +20,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("holdfast-client", &["holdfast-api", "holdfast-core", "holdfast-tls"]),
     ("holdfast-history", &[]),
+    ("holdfast-os", &[]),
     ("holdfast-tls", &[]),
     (
         "holdfast",
@@ -56,7 +57,8 @@ fn dependencies_point_one_way() {
     for (name, allowed) in ALLOWED {
         let manifest = files::text(&Path::new("crates").join(name).join("Cargo.toml"));
         for dependency in dependencies(&manifest) {
-            if dependency.starts_with("holdfast") && !allowed.contains(&dependency.as_str()) {
+            let is_ours = dependency.starts_with("holdfast") && dependency != "holdfast-os";
+            if is_ours && !allowed.contains(&dependency.as_str()) {
                 findings.push(format!("{name} depends on {dependency}"));
             }
         }
@@ -86,6 +88,21 @@ fn only_the_replica_names_openraft_and_the_storage() {
         }
     }
     files::none(&findings, "the consensus library or the storage is named outside the replica");
+}
+
+#[test]
+fn only_the_os_crate_uses_what_linux_alone_has() {
+    let names = ["os::linux", "libc::CLOCK_BOOTTIME", "prctl(", "statx(", "SIGRTMIN", "set_tcp_user_timeout"];
+    let mut findings = Vec::new();
+    for path in files::with_ending(".rs") {
+        let is_source = path.starts_with("crates") && path.iter().nth(2).is_some_and(|it| it == "src");
+        if is_source && !path.starts_with("crates/holdfast-os") {
+            let text = files::text(&path);
+            let found = names.iter().filter(|name| text.contains(**name));
+            findings.extend(found.map(|name| format!("{}: {name}", path.display())));
+        }
+    }
+    files::none(&findings, "code that macOS cannot compile: move it to holdfast-os");
 }
 
 #[test]

@@ -97,7 +97,7 @@ impl HealthMonitor {
         let (open, max) = clients.connections();
         let is_at_limit = (max > 0 && open >= max) || seen.evictions.is_recent(now);
         let found = [
-            process::open_descriptors().zip(process::descriptors_max()).and_then(descriptors),
+            holdfast_os::open_descriptors().zip(holdfast_os::descriptors_max()).and_then(descriptors),
             is_at_limit.then(|| {
                 format!(
                     "{open} of {max} connections of clients are open: those without a request are cut to let others in. \
@@ -112,7 +112,7 @@ impl HealthMonitor {
                     malformed.0, malformed.1
                 )
             }),
-            process::memory_needed().zip(process::memory_max()).and_then(memory),
+            holdfast_os::memory_needed().zip(holdfast_os::memory_max()).and_then(memory),
             seen.last_stall.filter(|(at, _)| now.duration_since(*at) < STALL_WARNING_DURATION).map(|(_, span)| {
                 format!(
                     "the process stood still for {} s and went on {} s ago: it was stopped, or its machine was, or got no \

@@ -28,7 +28,7 @@ pub use holdfast_service::backup;
 pub use http::with_request;
 pub use listener::sockets::Listeners;
 pub use node::{Candidate, Liveness, Node, STOP_TIMEOUT, serve};
-pub use process::{count_dropped_log_lines, raise_descriptor_limit};
+pub use process::count_dropped_log_lines;
 pub use tls::reload_certificates;
 
 const _: () =

@@ -15,7 +15,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    process::huge_pages::disable();
+    holdfast_os::disable_huge_pages();
     let result = cli::parse(std::env::args_os().collect()).and_then(|parsed| match parsed {
         Some((cli, matches)) => cli::run(cli, &matches),
         None => Ok(ExitCode::SUCCESS),

@@ -2,7 +2,6 @@
 
 pub(crate) mod environment;
 pub(crate) mod host;
-pub(crate) mod huge_pages;
 pub(crate) mod logging;
 pub(crate) mod runtime;
 pub(crate) mod signals;

@@ -47,7 +47,7 @@ pub struct Clock {
 impl Clock {
     /// The system's clock: `CLOCK_BOOTTIME` on Linux.
     pub fn system() -> Self {
-        Self::from_fn(since_boot)
+        Self::from_fn(holdfast_os::since_boot)
     }
 
     /// A clock that a test controls.
@@ -81,21 +81,6 @@ impl fmt::Debug for Clock {
 /// Rounds up to milliseconds, so that no span becomes shorter or zero.
 pub(crate) fn whole_ms(span: Duration) -> u64 {
     u64::try_from(span.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
-}
-
-#[cfg(any(target_os = "linux", target_os = "android"))]
-const CLOCK_ID: libc::clockid_t = libc::CLOCK_BOOTTIME;
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-const CLOCK_ID: libc::clockid_t = libc::CLOCK_MONOTONIC;
-
-fn since_boot() -> Duration {
-    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: the pointer is to a timespec of our own, which the call fills.
-    let status = unsafe { libc::clock_gettime(CLOCK_ID, &raw mut time) };
-    assert_eq!(status, 0, "every supported system has this clock");
-    let seconds = u64::try_from(time.tv_sec).expect("a machine is not started in the future");
-    let nanos = u32::try_from(time.tv_nsec).expect("nanoseconds are below 10^9");
-    Duration::new(seconds, nanos)
 }
 
 #[cfg(test)]

@@ -25,9 +25,7 @@ pub(super) fn set_options(stream: &TcpStream, lane: PeerLane) -> io::Result<()> 
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
     socket.set_tcp_keepalive(&KEEPALIVE)?;
-    #[cfg(target_os = "linux")]
-    socket.set_tcp_user_timeout(Some(unacknowledged_max(lane)))?;
-    Ok(())
+    holdfast_os::set_unacknowledged_timeout(&socket, unacknowledged_max(lane))
 }
 
 #[derive(Debug, thiserror::Error)]

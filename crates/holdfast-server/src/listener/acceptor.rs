@@ -21,7 +21,6 @@ pub(crate) const KEEPALIVE_TIME: Duration = Duration::from_secs(10);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_RETRIES: u32 = 3;
 /// A client that reads nothing of its response is disconnected after the same time.
-#[cfg(target_os = "linux")]
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Accepts clients and retries after errors.
@@ -90,8 +89,7 @@ fn set_socket_options(stream: &TcpStream) {
         .with_retries(KEEPALIVE_RETRIES);
     let socket = SockRef::from(stream);
     let result = stream.set_nodelay(true).and_then(|()| socket.set_tcp_keepalive(&keepalive));
-    #[cfg(target_os = "linux")]
-    let result = result.and_then(|()| socket.set_tcp_user_timeout(Some(UNREAD_TIMEOUT)));
+    let result = result.and_then(|()| holdfast_os::set_unacknowledged_timeout(&socket, UNREAD_TIMEOUT));
     if let Err(error) = result {
         tracing::debug!(%error, "cannot set the socket options of a connection");
     }

@@ -2,8 +2,6 @@
 
 use holdfast_tls::TlsMode;
 
-use crate::process;
-
 /// Descriptors that clients must leave to the node itself: its log, its snapshots, its peers.
 const RESERVED: usize = 128;
 /// This many connections are always allowed.
@@ -28,7 +26,7 @@ pub(super) struct ConnectionLimits {
 impl ConnectionLimits {
     /// Reads the limits of the process, which can change while it runs.
     pub(super) fn now(tls: Option<TlsMode>) -> Self {
-        Self::within(process::descriptors_max(), process::memory_max(), tls)
+        Self::within(holdfast_os::descriptors_max(), holdfast_os::memory_max(), tls)
     }
 
     fn within(descriptors_max: Option<u64>, memory_max: Option<u64>, tls: Option<TlsMode>) -> Self {

@@ -273,7 +273,7 @@ async fn under_lock(
     is_once: bool,
 ) -> Result<ExitCode, Failure> {
     let clock = client.clock();
-    system::adopt_orphans().map_err(|error| Failure::other(format!("cannot adopt orphans: {error}")))?;
+    holdfast_os::adopt_orphans().map_err(|error| Failure::other(format!("cannot adopt orphans: {error}")))?;
     let terminal = Terminal::open();
     let deadline = guard.deadline().unwrap_or_else(|| clock.now());
     let times = StopTimes::before(deadline, guard.ttl(), args.kill_after);

@@ -5,7 +5,6 @@
 use std::convert::Infallible;
 use std::ffi::OsStr;
 use std::io;
-use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::SocketAddr;
 use std::time::Duration;
@@ -98,7 +97,7 @@ impl ServiceManager {
 /// A name that begins with `@` is one of the abstract namespace.
 fn connect(name: &OsStr) -> io::Result<UnixDatagram> {
     let address = match name.as_bytes().strip_prefix(b"@") {
-        Some(abstract_name) => SocketAddr::from_abstract_name(abstract_name)?,
+        Some(abstract_name) => holdfast_os::abstract_socket_address(abstract_name)?,
         None => SocketAddr::from_pathname(name)?,
     };
     let socket = std::os::unix::net::UnixDatagram::unbound()?;

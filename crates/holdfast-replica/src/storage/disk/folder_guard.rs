@@ -8,7 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustix::fs::{Stat, fstat, stat};
+use holdfast_os::{FileId, file_id, file_id_at};
+use rustix::fs::fstat;
 use rustix::io::Errno;
 
 use super::stats::DiskStats;
@@ -101,44 +102,25 @@ const IF_GONE: &str = "If it is gone for good, remove the node from the cluster 
 /// An open file or folder with its inode.
 pub(super) struct TrackedFile {
     pub(super) file: File,
-    /// Device and inode number.
-    id: (u64, u64),
+    id: FileId,
 }
 
 impl TrackedFile {
     pub(super) fn new(file: File) -> io::Result<Self> {
-        Ok(Self { id: id_of(&fstat(&file)?), file })
+        Ok(Self { id: file_id(&fstat(&file)?), file })
     }
 
     /// Checks that `path` leads to this file.
     fn look_up(&self, path: &Path) -> Result<(), String> {
-        let there = match id_at(path) {
+        let there = match file_id_at(path) {
             Ok(there) => there,
             Err(Errno::NOENT | Errno::NOTDIR) => return Err("there is nothing under that name".to_owned()),
             Err(error) => return Err(format!("it cannot be looked up ({error})")),
         };
         // Some file systems change the inode number of an open file.
-        if there == self.id || fstat(&self.file).is_ok_and(|now| id_of(&now) == there) {
+        if there == self.id || fstat(&self.file).is_ok_and(|now| file_id(&now) == there) {
             return Ok(());
         }
         Err("something else is there under that name".to_owned())
     }
-}
-
-/// Asks for no timestamps where it can. Once they were read, Linux updates them at the next write, and the next fsync
-/// has to write the inode as well.
-fn id_at(path: &Path) -> Result<(u64, u64), Errno> {
-    #[cfg(target_os = "linux")]
-    {
-        use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
-
-        if let Ok(found) = statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
-            return Ok((makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino));
-        }
-    }
-    stat(path).map(|found| id_of(&found))
-}
-
-fn id_of(stat: &Stat) -> (u64, u64) {
-    (stat.st_dev, stat.st_ino)
 }

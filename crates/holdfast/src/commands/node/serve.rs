@@ -52,7 +52,7 @@ fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
 
 /// Allows the process as many open files as its hard limit does. With a lower limit a node serves fewer clients.
 pub(crate) fn raise_descriptor_limit() {
-    if let Err(error) = holdfast_server::raise_descriptor_limit() {
+    if let Err(error) = holdfast_os::raise_descriptor_limit() {
         tracing::warn!(%error, "cannot raise the soft limit of open files");
     }
 }

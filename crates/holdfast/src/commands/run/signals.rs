@@ -31,17 +31,6 @@ const FATAL: [c_int; 15] = [
 /// Forwarded signals that do not end a process.
 const HARMLESS: [c_int; 5] = [libc::SIGWINCH, libc::SIGCONT, libc::SIGTSTP, libc::SIGTTIN, libc::SIGURG];
 
-/// The platform's further signals that end a process.
-#[cfg(target_os = "linux")]
-fn platform_fatal() -> impl Iterator<Item = c_int> {
-    [libc::SIGPWR, libc::SIGSTKFLT].into_iter().chain(libc::SIGRTMIN()..=libc::SIGRTMAX())
-}
-
-#[cfg(not(target_os = "linux"))]
-fn platform_fatal() -> impl Iterator<Item = c_int> {
-    std::iter::empty()
-}
-
 /// Whether a signal requests termination.
 pub(crate) fn is_termination(number: c_int) -> bool {
     [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT].contains(&number)
@@ -56,7 +45,7 @@ pub(crate) struct Signals {
 impl Signals {
     /// Installs the handlers, inside a runtime. SIGHUP stays ignored under `nohup`.
     pub(crate) fn new() -> Result<Self, Failure> {
-        let wanted = FATAL.into_iter().chain(platform_fatal()).chain(HARMLESS);
+        let wanted = FATAL.into_iter().chain(holdfast_os::extra_fatal_signals()).chain(HARMLESS);
         let wanted = wanted.filter(|number| *number != libc::SIGHUP || !is_ignored(libc::SIGHUP));
         let streams = wanted.map(|number| Ok((number, take(number)?))).collect::<Result<_, Failure>>()?;
         Ok(Self { streams, children: take(libc::SIGCHLD)? })

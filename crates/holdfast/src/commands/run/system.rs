@@ -7,8 +7,6 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use crate::process::huge_pages;
-
 /// A process, or the group that it leads.
 pub(crate) type Pid = libc::pid_t;
 
@@ -45,49 +43,19 @@ where
     // SAFETY: getpid has no preconditions.
     let parent = unsafe { libc::getpid() };
     let steps = move || {
-        die_with(parent)?;
+        holdfast_os::die_with_parent(parent)?;
         if let Some(terminal) = before.terminal {
             // SAFETY: getpid and tcsetpgrp are async-signal-safe; SIGTTOU is blocked. If it does not work the
             // command starts in the background, as it would without a terminal.
             let _ = unsafe { libc::tcsetpgrp(terminal, libc::getpid()) };
         }
         before.mask.restore();
-        huge_pages::restore();
+        holdfast_os::restore_huge_pages();
         if (before.may_run)() { Ok(()) } else { Err(io::Error::from_raw_os_error(MAY_NOT_RUN)) }
     };
     command.process_group(0);
     // SAFETY: the steps make system calls that are async-signal-safe, and nothing else.
     unsafe { command.pre_exec(steps) };
-}
-
-/// Has the kernel kill this process as soon as the thread that forked it is gone.
-#[cfg(target_os = "linux")]
-fn die_with(parent: Pid) -> io::Result<()> {
-    // SAFETY: prctl with this option takes one number.
-    checked(unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) })?;
-    // SAFETY: getppid has no preconditions.
-    if unsafe { libc::getppid() } != parent {
-        // The parent died before the death signal was set.
-        return Err(io::Error::from_raw_os_error(libc::ESRCH));
-    }
-    Ok(())
-}
-
-#[cfg(not(target_os = "linux"))]
-fn die_with(_parent: Pid) -> io::Result<()> {
-    Ok(())
-}
-
-/// Makes this process the parent of its descendants whose own parent dies, so that it can wait for them.
-#[cfg(target_os = "linux")]
-pub(crate) fn adopt_orphans() -> io::Result<()> {
-    // SAFETY: prctl with this option takes one number.
-    checked(unsafe { libc::prctl(libc::PR_SET_CHILD_SUBREAPER, 1) }).map(|_| ())
-}
-
-#[cfg(not(target_os = "linux"))]
-pub(crate) fn adopt_orphans() -> io::Result<()> {
-    Ok(())
 }
 
 /// Runs `life` in a forked process with its own session and no open file but `kept`. Locks of other threads stay locked

@@ -11,8 +11,8 @@ static IS_CHANGED: AtomicBool = AtomicBool::new(false);
 /// The kernel requires zero in the arguments that an option does not use.
 const UNUSED: c_ulong = 0;
 
-/// Turns them off. Call it before the first allocation, because a huge page that exists stays.
-pub(crate) fn disable() {
+/// Turns huge pages off. Call it before the first allocation, because a huge page that exists stays.
+pub fn disable_huge_pages() {
     // SAFETY: prctl with this option takes only numbers.
     let inherited = unsafe { libc::prctl(libc::PR_GET_THP_DISABLE, UNUSED, UNUSED, UNUSED, UNUSED) };
     if inherited == 0 {
@@ -22,7 +22,7 @@ pub(crate) fn disable() {
 }
 
 /// Goes back to the inherited setting, because `exec` would pass ours on. It is async-signal-safe.
-pub(crate) fn restore() {
+pub fn restore_huge_pages() {
     if IS_CHANGED.load(Ordering::Relaxed) {
         set_disabled(0);
     }

@@ -1,0 +1,84 @@
+//! The functions on macOS and other systems. Each says what takes the place of Linux's feature.
+
+use std::ffi::c_int;
+use std::io;
+use std::os::unix::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::io::Errno;
+use socket2::Socket;
+
+use crate::descriptors;
+use crate::stat::{FileId, ProcessStat, file_id};
+
+/// Does nothing. The watchdog process of `holdfast lock` kills the command when its parent is gone.
+pub fn die_with_parent(_parent: libc::pid_t) -> io::Result<()> {
+    Ok(())
+}
+
+/// Does nothing. The system's first process reaps orphans, and `holdfast lock` polls until their group is empty.
+pub fn adopt_orphans() -> io::Result<()> {
+    Ok(())
+}
+
+/// None is forwarded beyond those that every Unix has.
+pub fn extra_fatal_signals() -> impl Iterator<Item = c_int> {
+    std::iter::empty()
+}
+
+/// Does nothing. Keepalive finds a dead peer of an idle connection, and the system's limit of retransmissions that of a
+/// busy one.
+pub fn set_unacknowledged_timeout(_socket: &Socket, _timeout: Duration) -> io::Result<()> {
+    Ok(())
+}
+
+/// Fails, because only Linux has the abstract namespace.
+pub fn abstract_socket_address(_name: &[u8]) -> io::Result<SocketAddr> {
+    Err(io::Error::new(io::ErrorKind::Unsupported, "only Linux has abstract socket names"))
+}
+
+/// The id of the file at `path`.
+pub fn file_id_at(path: &Path) -> Result<FileId, Errno> {
+    rustix::fs::stat(path).map(|found| file_id(&found))
+}
+
+/// Does nothing, because only Linux has this setting.
+pub fn disable_huge_pages() {}
+
+/// Does nothing, because only Linux has this setting.
+pub fn restore_huge_pages() {}
+
+/// Unknown. The metrics of CPU, memory and threads are left out.
+pub fn process_stat() -> Option<ProcessStat> {
+    None
+}
+
+/// How many descriptors are open.
+pub fn open_descriptors() -> Option<u64> {
+    descriptors::count_in("/dev/fd")
+}
+
+/// Unknown. The node does not warn about its memory.
+pub fn memory_needed() -> Option<u64> {
+    None
+}
+
+/// There are no cgroups, and so no limit.
+pub fn memory_max() -> Option<u64> {
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_open_file_and_its_path_have_the_same_id() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let id = file_id(&rustix::fs::fstat(std::fs::File::open(folder).unwrap()).unwrap());
+        assert_eq!((file_id_at(folder), crate::file_id_at(folder)), (Ok(id), Ok(id)));
+        assert_ne!(file_id_at(&folder.join("src")), Ok(id));
+        assert_eq!(file_id_at(&folder.join("missing")), Err(Errno::NOENT));
+    }
+}
