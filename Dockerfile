@@ -3,14 +3,10 @@
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 ARG BUILDER_IMAGE=rust:1.95-slim-bookworm
 
-FROM scratch AS empty
-WORKDIR /empty
-
-# The final image without the program. It comes before the builder, so that `--target runtime-base` compiles nothing.
-# It has no RUN, so a machine of any architecture can build it.
+# The final image without the program. It comes first, so that `--target runtime-base` builds nothing else.
 FROM ${RUNTIME_IMAGE} AS runtime-base
 # A new named volume takes its owner from the folder it is mounted on: without this the program could not write there.
-COPY --from=empty --chown=65532:65532 /empty /var/lib/holdfast
+RUN install -d -o 65532 -g 65532 -m 0750 /var/lib/holdfast
 ENV HOLDFAST_DATA_DIR=/var/lib/holdfast \
     HOLDFAST_LISTEN=[::]:7101 \
     HOLDFAST_PEER_LISTEN=[::]:7201

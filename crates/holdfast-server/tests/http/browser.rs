@@ -73,6 +73,7 @@ async fn serve(listener: TcpListener, page: String) -> String {
 
 #[tokio::test]
 async fn a_foreign_page_cannot_lock_through_localhost() {
+    let Some(_) = test_support::require_program("chromium") else { return };
     let service = Service::start().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
@@ -92,6 +93,7 @@ async fn a_foreign_page_cannot_lock_through_localhost() {
 
 #[tokio::test]
 async fn dns_rebinding_reads_nothing() {
+    let Some(_) = test_support::require_program("chromium") else { return };
     let service = Service::start().await;
     let port = service.addr().rsplit_once(':').unwrap().1;
     let profile = tempfile::tempdir().unwrap();

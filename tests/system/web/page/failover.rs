@@ -19,6 +19,7 @@ async fn members_know_each_other(cluster: &Cluster) {
 
 #[tokio::test]
 async fn the_page_fails_over_and_marks_stale_data() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
     let cluster = three_nodes().start().await;
     members_know_each_other(&cluster).await;
     cluster.retrying_client(0).acquire(&attempt("before", "a")).await.ok();

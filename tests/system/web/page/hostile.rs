@@ -32,6 +32,7 @@ fn arguments(shell: &str, command: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn hostile_names_cause_no_xss_and_can_be_force_released() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     let page = Browser::open(client.url()).await;
@@ -55,7 +56,9 @@ async fn hostile_names_cause_no_xss_and_can_be_force_released() {
         assert_eq!(page.value(overflows).await, false, "{text}");
 
         let command = page.text("#command").await;
-        for shell in ["sh", "bash", "zsh", "fish"] {
+        for shell in
+            ["sh", "bash", "zsh", "fish"].into_iter().filter(|it| test_support::require_program(it).is_some())
+        {
             let arguments = arguments(shell, &command);
             let exact = arguments.iter().filter(|it| it.trim_start_matches("--reason=") == text).count();
             assert_eq!((arguments.len(), exact), (8, 2), "{shell}: {command}: {arguments:?}");

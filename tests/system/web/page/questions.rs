@@ -8,6 +8,7 @@ use super::{END_HOLD, END_WAIT, LONG_MS, attempt, hold, post, queue};
 
 #[tokio::test]
 async fn the_page_explains_a_stuck_lock_and_ends_its_hold_by_keyboard() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     let holder = attempt("nightly", "worker-1").metadata(json!({"ticket": 9_007_199_254_740_993_u64}));
@@ -108,6 +109,7 @@ async fn assert_controls_have_names(page: &Browser) {
 
 #[tokio::test]
 async fn each_kind_of_lock_is_explained_in_its_own_words() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     let page = Browser::open(client.url()).await;

@@ -19,6 +19,7 @@ async fn sign_in(page: &Browser, name: &str) {
 
 #[tokio::test]
 async fn the_page_shows_locks_and_buttons_by_the_callers_rights() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
     let secured = Secured::start(three_nodes(), &[]).await;
     let billing = section("billing", "hold = ['*']");
     let reads = "read = ['jobs/*', 'single']";

@@ -10,6 +10,7 @@ use super::{LONG_MS, attempt, hold, post, queue};
 
 #[tokio::test]
 async fn the_page_stays_small_with_100_000_locks() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     let page = Browser::open(client.url()).await;
