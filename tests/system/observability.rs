@@ -3,6 +3,7 @@
 mod logs;
 mod metrics;
 mod monitoring;
+pub(crate) mod overview;
 mod prometheus;
 mod promql;
 mod terminal;

@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use crate::body::InvalidArgument;
 use crate::declare::{Parse, request_body};
-use crate::fields::{FENCE, OWNER, REASON};
+use crate::fields::{FENCE, NAME, OWNER, REASON, parse_lock_name};
 
 request_body! {
     /// Body of `POST /v1/locks/{name}/force-release`.
@@ -38,12 +38,56 @@ request_body! {
             by: Option<String> = OWNER,
         }
     }
+
+    /// Body of `POST /v1/holds/force-release`.
+    #[derive(Eq)]
+    ForceReleaseAllRequest {
+        required {
+            /// The owner whose holds and waits end. `HOST` also matches `HOST:PID`.
+            owner: String = OWNER => owner: Owner,
+            /// The reason for the events, the history and the log.
+            reason: String = REASON,
+        }
+        optional {
+            /// Only holds up to this fence. With `max_fence` of `GET /v1/holds`, no newer hold is hit.
+            max_fence: Option<u64> = FENCE => max_fence: Option<Fence>,
+            /// Only locks whose names start with this.
+            prefix: Option<String> = NAME,
+            /// The operator. Default `anonymous`.
+            by: Option<String> = OWNER,
+        }
+    }
+
+    /// Body of `POST /v1/sessions/{id}/force-end`.
+    #[derive(Eq)]
+    ForceEndSessionRequest {
+        required {
+            /// The reason for the events, the history and the log.
+            reason: String = REASON,
+        }
+        optional {
+            /// The operator. Default `anonymous`.
+            by: Option<String> = OWNER,
+        }
+    }
+}
+
+pub(crate) fn intervention(by: &Option<String>, reason: &String) -> Result<Intervention, InvalidArgument> {
+    Ok(Intervention { by: Owner::parse("by", by)?, reason: Reason::parse("reason", reason)? })
+}
+
+impl ForceReleaseAllRequest {
+    /// `prefix`, checked. It is empty if it was left out.
+    pub fn prefix(&self) -> Result<String, InvalidArgument> {
+        let checked = self.prefix.as_ref().map(|prefix| parse_lock_name("prefix", prefix)).transpose()?;
+        Ok(checked.map(|prefix| prefix.to_string()).unwrap_or_default())
+    }
 }
 
 impl ForceReleaseRequest {
     /// Who and why, checked.
     pub fn intervention(&self) -> Result<Intervention, InvalidArgument> {
-        Ok(Intervention { by: Owner::parse("by", &self.by)?, reason: Reason::parse("reason", &self.reason)? })
+        intervention(&self.by, &self.reason)
     }
 }
 
@@ -61,7 +105,7 @@ pub struct ForceReleased {
 impl ForceLeaveRequest {
     /// Who and why, checked.
     pub fn intervention(&self) -> Result<Intervention, InvalidArgument> {
-        Ok(Intervention { by: Owner::parse("by", &self.by)?, reason: Reason::parse("reason", &self.reason)? })
+        intervention(&self.by, &self.reason)
     }
 }
 
@@ -74,4 +118,52 @@ pub struct ForceLeft {
     pub owner: String,
     /// How many there were; 0 where this call is a repetition.
     pub left: u64,
+}
+
+/// What an owner holds and waits for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OwnerHolds {
+    /// The first holds, by name.
+    pub holds: Vec<OwnerHold>,
+    /// How many holds there are.
+    pub holds_total: u64,
+    /// The first queues in which it waits, by name.
+    pub waits: Vec<OwnerWait>,
+    /// How many waiters there are.
+    pub waits_total: u64,
+    /// The highest fence of all its holds; null if there is none.
+    pub max_fence: Option<u64>,
+}
+
+/// One hold of an owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OwnerHold {
+    /// The lock.
+    pub name: String,
+    /// The whole label.
+    pub owner: String,
+    /// The fence of the hold.
+    pub fence: u64,
+}
+
+/// One queue in which an owner waits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OwnerWait {
+    /// The lock.
+    pub name: String,
+    /// The whole label.
+    pub owner: String,
+}
+
+/// The holds and waits of an owner that an operator has ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OwnerReleased {
+    /// How many holds this call has ended.
+    pub released: u64,
+    /// How many waits this call has ended.
+    pub left: u64,
+    /// How many this call had no time for. Repeat it until this is 0.
+    pub remaining: u64,
+    /// How many stay because the caller may read their locks but not operate them.
+    pub skipped: u64,
 }

@@ -15,7 +15,10 @@ pub use crate::election::{
     ResignRequest,
 };
 pub use crate::fields::{Once, parse_lock_name};
-pub use crate::force::{ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased};
+pub use crate::force::{
+    ForceEndSessionRequest, ForceLeaveRequest, ForceLeft, ForceReleaseAllRequest, ForceReleaseRequest,
+    ForceReleased, OwnerHold, OwnerHolds, OwnerReleased, OwnerWait,
+};
 pub use crate::inspect::{AttemptRequest, AttemptState, AttemptStatus, CheckRequest, FenceCheck};
 pub use crate::limits::{
     BODY_LEN_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, SLOTS_GRANTED_MAX, SLOTS_LISTED_MAX,
@@ -30,6 +33,10 @@ pub use crate::request::{AcquireRequest, ReleaseRequest, RenewRequest, SetLimitR
 pub use crate::session::{
     OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary,
     SessionTokenRequest, parse_session_id,
+};
+pub use crate::survey::{
+    Durations, HoldSummary, LockSummary, LockTotals, NodeList, NodeReport, Overview, PrefixTotals, Timeline,
+    TimelineStep,
 };
 pub use crate::token::{Token, TokenError};
 pub use crate::validate::{Acquisition, Validate};

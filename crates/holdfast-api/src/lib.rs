@@ -19,6 +19,7 @@ mod overview;
 mod problem;
 mod request;
 mod session;
+mod survey;
 mod token;
 mod v0_1;
 mod validate;

@@ -6,10 +6,10 @@ use utoipa::ToSchema;
 use crate::answer::{Cluster, Lock, LockState, Mode, ReadyWarning};
 use crate::watching::DoneRun;
 
-/// A summary of the events that the cluster keeps.
+/// Recent grants, waits and losses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Activity {
-    /// How far back the summary reaches: one hour, or less on a busy cluster.
+    /// How far back the summary reaches: one hour at most.
     pub covers_ms: u64,
     /// The time that one entry of `grants` and `waits` stands for.
     pub step_ms: u64,

@@ -9,7 +9,9 @@ use holdfast_core::{
 
 use crate::body::{InvalidArgument, RequestBody, read_body};
 use crate::election::{CampaignRequest, HandOverRequest, ProclaimRequest, ResignRequest};
-use crate::force::{ForceLeaveRequest, ForceReleaseRequest};
+use crate::force::{
+    ForceEndSessionRequest, ForceLeaveRequest, ForceReleaseAllRequest, ForceReleaseRequest, intervention,
+};
 use crate::inspect::{AttemptRequest, CheckRequest};
 use crate::many::{AcquireManyRequest, ReleaseManyRequest, RenewManyRequest};
 use crate::membership::{JoinRequest, RemoveMemberRequest, TransferRequest};
@@ -101,6 +103,9 @@ validate! {
     SetLimitRequest => Limit, |r| r.limit()?;
     ForceReleaseRequest => (Fence, Intervention), |r| (r.fence()?, r.intervention()?);
     ForceLeaveRequest => (Owner, Intervention), |r| (r.owner()?, r.intervention()?);
+    ForceReleaseAllRequest => (Owner, String, Option<Fence>, Intervention),
+        |r| (r.owner()?, r.prefix()?, r.max_fence()?, intervention(&r.by, &r.reason)?);
+    ForceEndSessionRequest => Intervention, |r| intervention(&r.by, &r.reason)?;
 
     JoinRequest => (u64, String, StorageId), |r| (r.id()?, r.peer_addr()?.to_owned(), StorageId(r.storage()?));
     RemoveMemberRequest => bool, |r| r.force;

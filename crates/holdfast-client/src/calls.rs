@@ -9,6 +9,7 @@ pub(crate) mod events;
 mod force;
 pub(crate) mod grant;
 pub(crate) mod locks;
+mod overview;
 pub(crate) mod probe;
 pub(crate) mod sessions;
 pub(crate) mod target;

@@ -17,7 +17,7 @@ use crate::http::request::Request;
 use crate::http::retry::{Retries, RetryPolicy};
 use crate::http::transport::{Tls, Transport, number_header, read_body, within};
 use crate::model::answer::Answer;
-use crate::model::error::{CallError, Unanswered};
+use crate::model::error::CallError;
 use crate::model::outer_holds::outer_holds;
 use crate::time::clock::{Clock, Moment};
 
@@ -175,19 +175,24 @@ impl Client {
         request: Request,
         policy: RetryPolicy,
     ) -> Result<Answer<T>, CallError> {
-        self.retry(policy, |at| self.exchange(at, &request)).await
+        let result = self.retry(policy, |at| self.exchange(at, &request)).await;
+        if request.is_read { result.map_err(CallError::without_effect) } else { result }
+    }
+
+    /// A call that may take the node seconds, so that an early repeat would only add to its work.
+    pub(crate) async fn slow_call<T: DeserializeOwned>(
+        &self,
+        request: Request,
+    ) -> Result<Answer<T>, CallError> {
+        self.call_with(request, RetryPolicy { first_timeout: RetryPolicy::TIMEOUT_MAX, ..self.policy() })
+            .await
     }
 
     /// Retries a read until the head of its response arrives. Also returns the index of the endpoint.
     pub(crate) async fn open_stream(&self, request: &Request) -> Result<(usize, Response), CallError> {
         let policy = RetryPolicy { first_timeout: RetryPolicy::TIMEOUT_MAX, ..self.policy() };
         let opened = self.retry(policy, |at| async move { Ok((at, self.send(at, request).await?)) }).await;
-        opened.map_err(|error| match error {
-            CallError::Unanswered(read) => {
-                CallError::Unanswered(Unanswered { may_have_happened: false, ..read })
-            }
-            error => error,
-        })
+        opened.map_err(CallError::without_effect)
     }
 
     async fn retry<T, F>(&self, policy: RetryPolicy, try_at: impl Fn(usize) -> F) -> Result<T, CallError>

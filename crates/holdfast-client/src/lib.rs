@@ -38,7 +38,7 @@ pub use http::endpoint::{EndpointError, redact_endpoint};
 pub use model::answer::Answer;
 pub use model::error::{AlreadyDone, CallError, Refusal, Unanswered};
 pub use model::options::{
-    Acquire, Consistency, HoldOptions, Page, SessionPage, SessionRef, Share, Wait, fresh_token,
+    Acquire, Consistency, HoldOptions, Page, Search, SessionPage, SessionRef, Share, Wait, fresh_token,
 };
 pub use model::outer_holds::{HOLDS_VARIABLE, holds_text};
 pub use time::clock::{Clock, Moment};

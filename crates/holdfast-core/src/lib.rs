@@ -12,6 +12,7 @@
 // The switch of the planted bugs, which only the simulation is built with.
 #![cfg_attr(feature = "planted-bugs", allow(clippy::disallowed_macros, clippy::disallowed_types))]
 
+mod activity;
 mod callers;
 mod commands;
 mod events;
@@ -27,7 +28,9 @@ mod transactions;
 mod values;
 mod views;
 
-pub use commands::op::{Acquire, AcquireMany, AcquireWithOptions, Batch, Op, Run, SessionRef};
+pub use activity::by_lock::LOCKS_COUNTED_MAX;
+pub use activity::series::{Counts, Durations, HOUR_MS, MINUTE_MS, STEP_MS};
+pub use commands::op::{Acquire, AcquireMany, AcquireWithOptions, Batch, Op, RefusalReport, Run, SessionRef};
 pub use commands::outcome::{Answer, Grant, HolderSummary, ManyGrant, Outcome, Rejection, SessionGrant};
 pub use commands::typed as command;
 pub use events::cause::Cause;
@@ -55,10 +58,13 @@ pub use values::share::{LIMIT_MAX, Limit, Permits, PermitsError, Share};
 pub use values::slots::Slots;
 pub use values::text::{LockName, Metadata, NameError, Reason};
 pub use values::version::{ClusterVersion, VersionRange};
-pub use views::activity::ActivityView;
 pub use views::attempts::{AttemptState, Lookup};
+pub use views::contention::{Demand, HoldRow, LockRow, Order};
+pub use views::filter::{Criteria, Filter, NameRange};
 pub use views::locks::{DoneView, HolderView, LockPage, LockView, WAITERS_LISTED_MAX, WaiterView};
 pub use views::options::OptionsView;
-pub use views::ranking::{LockScan, RANKED_MAX, Ranking, Rankings};
+pub use views::scan::{Attempts, LockScan};
 pub use views::sessions::{SessionDetail, SessionPage, SessionView};
+pub use views::survey::{Survey, SurveyPage, SurveyQuery, Totals};
+pub use views::timeline::{LossRow, Losses, RANKED_MAX, Timeline};
 pub use views::token_search::{TokenPlaces, TokenSearch};

@@ -5,6 +5,7 @@ pub(crate) mod acquire;
 pub(crate) mod acquire_many;
 pub(crate) mod apply;
 pub(crate) mod cooldown;
+mod counting;
 pub(crate) mod deadlock;
 pub(crate) mod election;
 pub(crate) mod force;

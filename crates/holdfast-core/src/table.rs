@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use imbl::OrdMap;
 use triomphe::Arc;
 
+use crate::activity::recent::Activity;
 use crate::callers::Callers;
 use crate::commands::outcome::Grant;
 use crate::events::event::Event;
@@ -55,6 +56,7 @@ pub struct LockTable {
     pub(crate) access: AccessPolicy,
     pub(crate) callers: Callers,
     pub(crate) history: EventHistory,
+    pub(crate) activity: Activity,
     pub(crate) wall_clock: WallClock,
     /// See [`LockTable::reopens_since`].
     pub(crate) reopens_since: Option<u64>,

@@ -1,10 +1,13 @@
 //! Read-only queries of the table.
 
-pub(crate) mod activity;
 pub(crate) mod attempts;
+pub(crate) mod contention;
+pub(crate) mod filter;
 pub(crate) mod keys;
 pub(crate) mod locks;
 pub(crate) mod options;
-pub(crate) mod ranking;
+pub(crate) mod scan;
 pub(crate) mod sessions;
+pub(crate) mod survey;
+pub(crate) mod timeline;
 pub(crate) mod token_search;

@@ -13,8 +13,8 @@ use holdfast_core::{
     AccessText, Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, AttemptState, Batch,
     BatchEncoder, Caller, CallerName, ClusterId, ClusterTime, ClusterVersion, EncodedOp, Fence, HoldOptions,
     Intervention, Item, LockList, LockName, LockTable, Metadata, Op, Origin, Owner, Permits, Place, Quota,
-    Reason, SessionId, SessionKey, SessionRef, Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage,
-    Wait,
+    Reason, RefusalReport, SessionId, SessionKey, SessionRef, Share, SnapshotError, SnapshotReader,
+    StorageId, Ttl, Usage, Wait,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-1.log");
@@ -425,7 +425,8 @@ fn a_snapshot_of_the_second_format_without_its_last_records_is_refused() {
     }
 }
 
-/// Slots: of a hold from before version 3, with a gap, and of an attempt at several locks.
+/// Slots: of a hold from before version 3, with a gap, and of an attempt at several locks. Counted refusals, and the
+/// forced end of a session.
 fn history_3() -> Batch {
     let (lock, owner) = (LockName::new("gpus").unwrap(), Owner::new("walt").unwrap());
     let (ttl, wait) = (Ttl::default(), Wait::from_ms(0).unwrap());
@@ -441,6 +442,7 @@ fn history_3() -> Batch {
     };
     let items = vec![Item { place: Place { lock: lock.clone(), key: key(85) }, share: share(1) }];
     let items = LockList::new(items).unwrap();
+    let by = Intervention { by: Owner::new("uma").unwrap(), reason: Reason::new("it is dead").unwrap() };
     let ops = vec![
         acquire(81, 1),
         acquire(82, 1),
@@ -455,6 +457,13 @@ fn history_3() -> Batch {
             wait,
             origin: origin(84),
         }),
+        Op::CountRefusals(RefusalReport {
+            node: 2,
+            id: 9,
+            locks: vec![(lock.clone(), owner.clone(), 3)],
+            unnamed: 4,
+        }),
+        Op::ForceEndSession { id: SessionId(22), last_ticket: Some(99), by },
     ];
     Batch { now: ClusterTime(5_200), ops }
 }

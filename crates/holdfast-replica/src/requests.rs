@@ -19,6 +19,7 @@ pub(crate) mod transact;
 pub(crate) mod turns;
 pub(crate) mod watch;
 
+pub use crate::network::messages::Vitals;
 pub use crate::propose::error::{CallFailure, Unanswered};
 pub use access::AccessApplied;
 pub use acquire::{Delivery, Started, Waiting};

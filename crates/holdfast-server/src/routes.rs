@@ -10,11 +10,13 @@ mod locks;
 mod many;
 mod openapi;
 mod overview;
+mod owners;
 mod page;
 mod params;
 mod router;
 mod schema_rules;
 mod sessions;
+mod survey_params;
 mod terraform;
 
 use std::sync::{Arc, LazyLock};
@@ -52,6 +54,8 @@ fn table() -> Vec<Entry> {
         Entry::new(Operation::GetLock, routes!(locks::get_lock), &[READ]),
 
         Entry::new(Operation::ListLocks, routes!(overview::list_locks), &[READ]),
+        Entry::new(Operation::GetOverview, routes!(overview::get_overview), &[READ]),
+        Entry::new(Operation::ListHolds, routes!(owners::list_holds), &[READ]),
         Entry::new(Operation::GetActivity, routes!(overview::get_activity), &[READ]),
         Entry::new(Operation::GetLockDetails, routes!(overview::get_lock_details), &[READ]),
 
@@ -79,6 +83,8 @@ fn table() -> Vec<Entry> {
         Entry::new(Operation::SetLimit, routes!(force::set_limit), &[WRITE, &[NoLimit]]),
         Entry::new(Operation::ForceRelease, routes!(force::force_release), &[WRITE, &[NotHolder]]),
         Entry::new(Operation::ForceLeave, routes!(force::force_leave), &[WRITE, &[NotHolder]]),
+        Entry::new(Operation::ForceReleaseAll, routes!(owners::force_release_all), &[WRITE]),
+        Entry::new(Operation::ForceEndSession, routes!(owners::force_end_session), &[WRITE, &[SessionNotFound, ChangeInProgress]]),
 
         Entry::new(Operation::LockState, routes!(terraform::lock_terraform), &[WRITE, LEASE, &[TokenConflict, LimitConflict]])
             .with_custom_method("LOCK", any(terraform::lock_terraform)).with_basic_authentication(),
@@ -86,6 +92,7 @@ fn table() -> Vec<Entry> {
             .with_custom_method("UNLOCK", any(terraform::unlock_terraform)).with_basic_authentication(),
 
         Entry::new(Operation::GetCluster, routes!(cluster::get_cluster), &[]),
+        Entry::new(Operation::GetCluster, routes!(cluster::list_nodes), &[]),
         Entry::new(Operation::Join, routes!(cluster::join_cluster), &[WRITE, &[NotFound, Unsafe, ChangeInProgress]]),
         Entry::new(Operation::RemoveMember, routes!(cluster::remove_member), &[WRITE, &[NotFound, Unsafe, ChangeInProgress]]),
         Entry::new(Operation::Transfer, routes!(cluster::transfer_leadership), &[WRITE, &[NotFound, Unsafe]]),

@@ -35,6 +35,18 @@ pub struct BackupPlan {
 pub(crate) struct BackupStats {
     failures: AtomicU64,
     last: Mutex<LastBackup>,
+    summary: Mutex<BackupSummary>,
+}
+
+/// What an operator is shown of a node's backups.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct BackupSummary {
+    /// The interval of the schedule.
+    pub(crate) every: Option<Duration>,
+    /// The time of the newest scheduled backup, also from before the start, or of the last download.
+    pub(crate) newest: Option<SystemTime>,
+    /// Whether the last scheduled backup has failed or does not finish.
+    pub(crate) is_failing: bool,
 }
 
 /// The last backup that was a success.
@@ -49,6 +61,19 @@ pub(crate) struct LastBackup {
 impl BackupStats {
     pub(crate) fn failures(&self) -> u64 {
         self.failures.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn summary(&self) -> BackupSummary {
+        *self.summary.lock().expect("no code panics while it holds this")
+    }
+
+    pub(crate) fn update(&self, change: impl FnOnce(&mut BackupSummary)) {
+        change(&mut self.summary.lock().expect("no code panics while it holds this"));
+    }
+
+    fn count_failure(&self) {
+        self.failures.fetch_add(1, Ordering::Relaxed);
+        self.update(|summary| summary.is_failing = true);
     }
 
     /// Zeros if there was none.
@@ -83,7 +108,9 @@ fn advice(error: &io::Error) -> &'static str {
 /// young enough.
 pub(crate) async fn run(replica: &NodeReplica, plan: &BackupPlan, stats: &BackupStats) {
     let own = OwnFiles { prefix: prefix(&replica.formed().await.to_string(), replica.node_id()) };
-    let mut pause = on_own_thread(plan, stats, move |plan| time_left(&own, plan)).await.unwrap_or_default();
+    let look = move |plan: &BackupPlan| (time_left(&own, plan), newest_time(&own, plan));
+    let (mut pause, newest) = on_own_thread(plan, stats, look).await.unwrap_or_default();
+    stats.update(|summary| (summary.every, summary.newest) = (Some(plan.every), summary.newest.max(newest)));
     loop {
         tokio::time::sleep(pause).await;
         let begun = Instant::now();
@@ -96,7 +123,7 @@ pub(crate) async fn run(replica: &NodeReplica, plan: &BackupPlan, stats: &Backup
                 plan.every.saturating_sub(took)
             }
             Err(error) => {
-                stats.failures.fetch_add(1, Ordering::Relaxed);
+                stats.count_failure();
                 tracing::error!(%error, folder = %plan.dir.display(), "a backup has failed");
                 plan.every.min(RETRY_AFTER)
             }
@@ -108,6 +135,7 @@ fn record_success(stats: &BackupStats, summary: &Summary, took: Duration) {
     let at_unix_s = summary.header.taken_unix_ms / 1_000;
     let last = LastBackup { at_unix_s, bytes: summary.bytes, took };
     *stats.last.lock().expect("no code panics while it holds this") = last;
+    stats.update(|summary| (summary.newest, summary.is_failing) = (Some(SystemTime::now()), false));
 }
 
 async fn take(
@@ -132,7 +160,7 @@ async fn on_own_thread<T: Send + 'static>(
         if let Ok(result) = tokio::time::timeout(OVERDUE_AFTER, &mut result).await {
             return result.map_err(|_| io::Error::other("the backup thread panicked"));
         }
-        stats.failures.fetch_add(1, Ordering::Relaxed);
+        stats.count_failure();
         tracing::error!(folder = %plan.dir.display(), "a backup does not finish: check the disk of its folder");
     }
 }
@@ -154,11 +182,13 @@ fn write(mut backup: Backup, plan: &BackupPlan) -> Result<(PathBuf, Summary), Ba
 
 /// The time until the next backup is due.
 fn time_left(own: &OwnFiles, plan: &BackupPlan) -> Duration {
-    let newest = own.files(plan).ok().and_then(|files| files.last().cloned());
-    let taken =
-        newest.and_then(|name| fs::metadata(plan.dir.join(name)).and_then(|file| file.modified()).ok());
-    let age = taken.and_then(|taken| SystemTime::now().duration_since(taken).ok());
+    let age = newest_time(own, plan).and_then(|taken| SystemTime::now().duration_since(taken).ok());
     age.map_or(Duration::ZERO, |age| plan.every.saturating_sub(age))
+}
+
+fn newest_time(own: &OwnFiles, plan: &BackupPlan) -> Option<SystemTime> {
+    let newest = own.files(plan).ok()?.pop()?;
+    fs::metadata(plan.dir.join(newest)).and_then(|file| file.modified()).ok()
 }
 
 fn prefix(cluster: &str, node: u64) -> String {

@@ -28,7 +28,7 @@ pub use holdfast_replica::backup;
 pub use holdfast_replica::requests::{Consistency, Delivery};
 pub use metrics::{MetricWriter, ServiceMetrics};
 pub use operation::{Operation, Requires, Scope};
-pub use operations::{Include, LockInfo, RankBy, StateLock, Update};
+pub use operations::{Include, ListOrder, LockInfo, StateLock, Update};
 pub use overview::{Sample, Selection};
 pub use service::Service;
 

@@ -16,7 +16,8 @@ pub enum Operation {
     OpenSession, RenewSession, EndSession, GetSession, ListSessions,
     Proclaim, HandOver, GetElection,
     GetLock, CheckFence, ExplainLock, GetLockDetails, GetHistory, ListLocks, GetActivity, Watch,
-    SetLimit, ForceRelease, ForceLeave,
+    GetOverview, ListHolds,
+    SetLimit, ForceRelease, ForceLeave, ForceReleaseAll, ForceEndSession,
     LockState, UnlockState,
     GetCluster, Join, RemoveMember, Transfer, BackUp,
     WhoAmI, GetAccess, ApplyAccess,
@@ -27,6 +28,11 @@ impl Operation {
     /// What the operation requires of its caller.
     pub fn requires(self) -> Requires {
         self.rule().0
+    }
+
+    /// Whether it needs its right for only a part of its selection, because it leaves the rest out.
+    pub(crate) fn narrows_selection(self) -> bool {
+        matches!(self, Self::GetOverview | Self::ListHolds | Self::ForceReleaseAll)
     }
 
     pub(crate) fn effect(self) -> Effect {
@@ -45,7 +51,10 @@ impl Operation {
                 (Requires::Read, Reads)
             }
             ListLocks | GetActivity | Watch | GetSession | ListSessions => (Requires::Read, Reads),
-            SetLimit | ForceRelease | ForceLeave => (Requires::Operate, Writes),
+            GetOverview | ListHolds => (Requires::Read, Reads),
+            SetLimit | ForceRelease | ForceLeave | ForceReleaseAll | ForceEndSession => {
+                (Requires::Operate, Writes)
+            }
             RemoveMember | Transfer | ApplyAccess => (Requires::Admin, Writes),
             BackUp | GetAccess => (Requires::Admin, Reads),
             Join => (Requires::Join, Writes),

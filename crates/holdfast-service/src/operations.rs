@@ -13,9 +13,12 @@ mod locks;
 mod many;
 mod node;
 mod overview;
+mod owners;
 mod sessions;
+mod survey;
 mod terraform;
+mod vitals;
 
 pub use self::events::{Include, Update};
-pub use self::overview::RankBy;
+pub use self::overview::ListOrder;
 pub use self::terraform::{LockInfo, StateLock};

@@ -1,22 +1,27 @@
-//! Results that all viewers of the web page share: cached scans, and samples of the cluster's status.
+//! Results that all viewers of the web page share: scans of the table, and samples of the cluster's status.
 
-mod cache;
 mod cluster_log;
 mod cluster_status;
+mod refusals;
+mod scans;
 mod selection;
 
 use std::time::Duration;
 
-use holdfast_core::{ActivityView, Rankings};
+use holdfast_api::latest::NodeReport;
+use holdfast_core::{Survey, SurveyQuery};
+use holdfast_replica::requests::Consistency;
 use holdfast_replica::start::NodeReplica;
 use holdfast_tls::Certificates;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use self::cache::ScanCache;
 use self::cluster_log::ClusterLog;
 pub use self::cluster_log::Sample;
 pub(crate) use self::cluster_status::cluster_status;
+use self::cluster_status::node_report;
+use self::refusals::Refusals;
+use self::scans::Scans;
 pub use self::selection::Selection;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,9 +29,18 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The shared results.
 #[derive(Debug, Default)]
 pub(crate) struct Overview {
-    pub(crate) rankings: ScanCache<Selection, Rankings>,
-    pub(crate) activity: ScanCache<Selection, ActivityView>,
+    pub(crate) scans: Scans<(SurveyQuery, Consistency), Surveyed>,
+    pub(crate) refusals: Refusals,
     pub(crate) cluster: watch::Sender<ClusterLog>,
+    pub(crate) nodes: watch::Sender<Vec<NodeReport>>,
+}
+
+/// A survey, with the last event and the time of its copy of the table.
+#[derive(Debug)]
+pub(crate) struct Surveyed {
+    pub(crate) survey: Survey,
+    pub(crate) seq: u64,
+    pub(crate) at: Instant,
 }
 
 impl Overview {
@@ -37,8 +51,10 @@ impl Overview {
         loop {
             interval.tick().await;
             let expiries = certificates.map(Certificates::expiries).unwrap_or_default();
+            let status = replica.cluster().await;
+            self.nodes.send_replace(status.members.iter().filter_map(node_report).collect());
             let sample = Sample {
-                cluster: cluster_status(replica).await,
+                cluster: cluster_status(status),
                 access_revision: replica.access().revision,
                 certificates: expiries.iter().map(|expiry| (expiry.file.to_owned(), expiry.at)).collect(),
             };

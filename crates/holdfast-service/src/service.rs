@@ -33,7 +33,7 @@ pub struct Service {
     pub(crate) backups: Arc<BackupStats>,
     /// Admits one search for the locks of a token at a time, because each hashes every lock's name.
     pub(crate) token_searches: Arc<Semaphore>,
-    certificates: Option<Certificates>,
+    pub(crate) certificates: Option<Certificates>,
     peer_stats: Arc<PeerStats>,
     disk_readers: Arc<Semaphore>,
     is_closing: AtomicBool,
@@ -61,7 +61,7 @@ impl Service {
         })
     }
 
-    /// Follows the access policy, samples the cluster and takes backups. Poll it while the node serves.
+    /// Follows the access policy, samples the cluster, reports refusals and takes backups. Poll it while the node serves.
     pub async fn maintain(&self, plan: Option<&BackupPlan>) -> Infallible {
         let backups = async {
             if let Some(plan) = plan {
@@ -71,6 +71,7 @@ impl Service {
         tokio::join!(
             self.access.run(),
             self.overview.sample(&self.replica, self.certificates.as_ref()),
+            self.overview.refusals.report(&self.replica),
             backups
         );
         std::future::pending().await

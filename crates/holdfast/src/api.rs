@@ -12,7 +12,7 @@ pub(crate) use self::args::{
     ClientArgs, ConnectionArgs, CredentialArgs, OutputArgs, ReadArgs, parse_list_limit,
 };
 use crate::output;
-use crate::output::exit::Failure;
+use crate::output::exit::{Failure, has_no_leader};
 use crate::process::runtime;
 
 const ACCESS_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -24,6 +24,21 @@ pub(crate) fn answer<T, U: DeserializeOwned>(
     text: impl Fn(&U) -> String,
 ) -> Result<(), Failure> {
     call(future, how, text)?.map_err(|error| Failure::of_call(&error))
+}
+
+/// Like [`answer`], for a read that has `--stale`.
+pub(crate) fn read<T, U: DeserializeOwned>(
+    future: impl Future<Output = Result<Answer<T>, CallError>>,
+    how: &OutputArgs,
+    text: impl Fn(&U) -> String,
+) -> Result<(), Failure> {
+    call(future, how, text)?.map_err(|error| {
+        let mut failure = Failure::of_call(&error);
+        if matches!(&error, CallError::Unanswered(unanswered) if has_no_leader(unanswered)) {
+            failure.message.push_str(". --stale reads the last state that one node knows");
+        }
+        failure
+    })
 }
 
 /// Makes the call and prints the answer. The caller explains the inner error.

@@ -10,7 +10,7 @@ use clap::{ArgMatches, CommandFactory, Parser, Subcommand};
 
 pub(crate) use self::parse::parse;
 use crate::commands::admin::{access, certs, cluster, whoami};
-use crate::commands::locks::{election, force, hold, inspect, list, many, session, watch};
+use crate::commands::locks::{election, force, hold, inspect, list, many, owners, session, watch};
 use crate::commands::node::{dev, healthcheck, recover, restore, serve};
 use crate::commands::tools::{bench, chaos, check, config_reference, generated};
 use crate::commands::{run, top};
@@ -86,6 +86,9 @@ pub(crate) enum Command {
     /// End another client's hold
     #[command(after_help = STATUSES_HELP)]
     ForceRelease(force::ForceReleaseArgs),
+    /// End all holds and waits of an owner, such as a dead host
+    #[command(after_help = STATUSES_HELP)]
+    ForceReleaseAll(owners::ForceReleaseAllArgs),
     /// Remove all waiters of an owner from a queue
     #[command(after_help = STATUSES_HELP)]
     ForceLeave(force::ForceLeaveArgs),
@@ -162,6 +165,7 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::Attempt(args) => inspect::attempt(args).map(done),
         Command::CheckFence(args) => inspect::check_fence(args).map(done),
         Command::ForceRelease(args) => force::force_release(args).map(done),
+        Command::ForceReleaseAll(args) => owners::force_release_all(&args).map(done),
         Command::ForceLeave(args) => force::force_leave(args).map(done),
         Command::History(args) => inspect::history(args).map(done),
         Command::Why(args) => inspect::why(args).map(done),

@@ -1,5 +1,6 @@
 //! What the program prints, and how it exits. Standard output has answers and nothing else.
 
+pub(crate) mod contention;
 pub(crate) mod duration;
 pub(crate) mod exit;
 pub(crate) mod print;

@@ -236,6 +236,8 @@ fn show_op(op: &Op) -> String {
         | Op::RecordWallClock { .. }
         | Op::Reopen { .. }
         | Op::SetAccess { .. }
+        | Op::ForceEndSession { .. }
+        | Op::CountRefusals(_)
         | Op::AsCaller { .. }
         | Op::Transact(_)
         | Op::Unreserve(_)

@@ -2,6 +2,7 @@
 
 mod audit;
 mod commands;
+mod owners;
 mod quotas;
 mod revocation;
 mod rights;

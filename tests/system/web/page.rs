@@ -6,11 +6,12 @@ mod hostile;
 mod questions;
 mod rights;
 mod scale;
+mod scenes;
 
 use std::time::Duration;
 
 use holdfast_tests::{Attempt, Client, PATIENCE, Reply, Setup, eventually};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 /// Longer than any test.
@@ -34,6 +35,15 @@ async fn hold(client: &Client, attempt: &Attempt) -> u64 {
 
 async fn post(client: &Client, path: &str, body: Value) -> Value {
     client.post(path, &body, Duration::from_millis(LONG_MS)).await.unwrap().ok().body
+}
+
+/// Holds `PREFIX/00000` and the names after it. `count` is a multiple of 50.
+async fn hold_many(client: &Client, prefix: &str, count: usize) {
+    for first in (0..count).step_by(50) {
+        let locks: Vec<_> =
+            (first..first + 50).map(|n| json!({"name": format!("{prefix}/{n:05}")})).collect();
+        post(client, "/v1/acquire", json!({"locks": locks, "ttl_ms": LONG_MS})).await;
+    }
 }
 
 /// Returns once the attempt is in the queue.

@@ -1,11 +1,12 @@
 //! An operator's changes of a lock: forced ends and limits.
 
 use holdfast_api::{
-    ForceLeaveRequest, ForceLeft, ForceReleaseRequest, ForceReleased, LimitSet, SetLimitRequest,
+    ForceEndSessionRequest, ForceLeaveRequest, ForceLeft, ForceReleaseAllRequest, ForceReleaseRequest,
+    ForceReleased, LimitSet, OwnerReleased, SessionEnded, SetLimitRequest,
 };
 
 use crate::client::Client;
-use crate::http::request::{Request, lock_name, lock_path};
+use crate::http::request::{Request, lock_name, lock_path, session_path};
 use crate::model::answer::Answer;
 use crate::model::error::CallError;
 
@@ -32,6 +33,25 @@ impl Client {
     ) -> Result<Answer<ForceLeft>, CallError> {
         let body = ForceLeaveRequest { owner: owner.into(), reason: reason.into(), by: by.map(Into::into) };
         self.call(Request::post(lock_path(&lock_name(name)?, "/force-leave"), &body)).await
+    }
+
+    /// Ends the waits of an owner, and its holds up to a fence. Repeat it while some are `remaining`.
+    pub async fn force_release_all(
+        &self,
+        request: &ForceReleaseAllRequest,
+    ) -> Result<Answer<OwnerReleased>, CallError> {
+        self.slow_call(Request::post("/v1/holds/force-release", request)).await
+    }
+
+    /// Ends a session with all its holds and waits, without its token.
+    pub async fn force_end_session(
+        &self,
+        id: &str,
+        by: Option<&str>,
+        reason: &str,
+    ) -> Result<Answer<SessionEnded>, CallError> {
+        let body = ForceEndSessionRequest { reason: reason.into(), by: by.map(Into::into) };
+        self.slow_call(Request::post(session_path(id, "/force-end"), &body)).await
     }
 
     /// Changes a lock's number of permits. `no_limit` means that nobody holds or waits for any.

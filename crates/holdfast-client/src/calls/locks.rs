@@ -116,12 +116,12 @@ impl Client {
     /// the same token.
     pub async fn look_up(&self, name: &str, token: &Token) -> Result<Answer<AttemptStatus>, CallError> {
         let body = AttemptRequest { token: token.expose().into() };
-        self.call(Request::post(lock_path(&lock_name(name)?, "/attempt"), &body)).await
+        self.call(Request::ask(lock_path(&lock_name(name)?, "/attempt"), &body)).await
     }
 
     /// Checks whether a fence belongs to a current hold. The answer also has the lock's highest known fence.
     pub async fn check_fence(&self, name: &str, fence: u64) -> Result<Answer<FenceCheck>, CallError> {
-        self.call(Request::post(lock_path(&lock_name(name)?, "/check"), &CheckRequest { fence })).await
+        self.call(Request::ask(lock_path(&lock_name(name)?, "/check"), &CheckRequest { fence })).await
     }
 
     /// Lists the past holds of a lock, newest first. With `before`, only those with a lower fence.

@@ -16,20 +16,27 @@ pub(crate) struct Request {
     /// Path and query, percent-encoded.
     pub(crate) path: String,
     pub(crate) json: Option<Bytes>,
+    /// Whether it changes nothing.
+    pub(crate) is_read: bool,
 }
 
 impl Request {
     pub(crate) fn get(path: impl Into<String>) -> Self {
-        Self { method: Method::GET, path: path.into(), json: None }
+        Self { method: Method::GET, path: path.into(), json: None, is_read: true }
     }
 
     pub(crate) fn post(path: impl Into<String>, body: &impl Serialize) -> Self {
         Self::new(Method::POST, path, body)
     }
 
+    /// A read that needs a body.
+    pub(crate) fn ask(path: impl Into<String>, body: &impl Serialize) -> Self {
+        Self { is_read: true, ..Self::post(path, body) }
+    }
+
     pub(crate) fn new(method: Method, path: impl Into<String>, body: &impl Serialize) -> Self {
         let json = serde_json::to_vec(body).expect("requests of the API have string keys only");
-        Self { method, path: path.into(), json: Some(json.into()) }
+        Self { method, path: path.into(), json: Some(json.into()), is_read: false }
     }
 
     /// Adds a query parameter, if it has a value.

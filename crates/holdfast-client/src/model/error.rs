@@ -31,6 +31,14 @@ impl CallError {
         matches!(self, Self::Refused(refusal) if refusal.is(code))
     }
 
+    /// The error of a read, which changes nothing whatever became of it.
+    pub(crate) fn without_effect(self) -> Self {
+        match self {
+            Self::Unanswered(read) => Self::Unanswered(Unanswered { may_have_happened: false, ..read }),
+            error => error,
+        }
+    }
+
     /// A refusal that the client makes without asking the service.
     pub(crate) fn local(problem: &Problem) -> Self {
         Self::from_json(problem.status, &json!(problem))

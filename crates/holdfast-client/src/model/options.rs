@@ -148,6 +148,17 @@ pub struct Page {
     pub limit: Option<usize>,
 }
 
+/// What locks must have to be listed or counted. The default asks for nothing.
+#[derive(Clone, Debug, Default)]
+pub struct Search {
+    /// A part of the name or of an owner, in any case.
+    pub text: Option<String>,
+    /// A holder with this label. `HOST` also matches `HOST:PID`.
+    pub owner: Option<String>,
+    /// Waiters.
+    pub has_waiters: bool,
+}
+
 /// A page of the list of sessions.
 #[derive(Clone, Debug, Default)]
 pub struct SessionPage {

@@ -196,6 +196,30 @@ pub enum Op {
     Transact(Box<Transaction>),
     /// Give up the reservation of a call that has ended without a commit.
     Unreserve(CallId),
+    /// An operator ends a session with all its holds and waits.
+    ForceEndSession {
+        /// The session.
+        id: SessionId,
+        /// Do nothing if the session has an attempt that is newer than this [`crate::LockTable::last_ticket`].
+        last_ticket: Option<u64>,
+        /// Who, and why.
+        by: Intervention,
+    },
+    /// Count refusals that a node has answered without a command. No lock changes.
+    CountRefusals(RefusalReport),
+}
+
+/// The refusals that a node has answered from its own state since its last report.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusalReport {
+    /// The node.
+    pub node: NodeId,
+    /// It differs from that of the node's previous report.
+    pub id: u64,
+    /// Each lock, who was refused last, and the number of refusals.
+    pub locks: Vec<(LockName, Owner, u64)>,
+    /// The refusals of locks for which the report had no room.
+    pub unnamed: u64,
 }
 
 /// An attempt that asks for more than a TTL.
@@ -300,7 +324,10 @@ impl Op {
             | Self::RaiseVersion { .. }
             | Self::Reopen { .. } => ClusterVersion::FIRST,
             Self::SetAccess { .. } | Self::AsCaller { .. } => ClusterVersion::SECOND,
-            Self::Transact(_) | Self::Unreserve(_) => ClusterVersion::THIRD,
+            Self::Transact(_)
+            | Self::Unreserve(_)
+            | Self::ForceEndSession { .. }
+            | Self::CountRefusals(_) => ClusterVersion::THIRD,
         }
     }
 

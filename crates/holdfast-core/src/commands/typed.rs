@@ -4,12 +4,12 @@
 
 #![allow(missing_docs, reason = "the fields are described at the variants of `Op`")]
 
-use crate::commands::op::{Op, Run, SessionRef};
+use crate::commands::op::{Op, RefusalReport, Run, SessionRef};
 use crate::commands::outcome::{Answer, Grant, ManyGrant, Rejection, SessionGrant};
 use crate::events::event::Intervention;
 use crate::time::units::Ttl;
 use crate::values::caller::Caller;
-use crate::values::ids::{AttemptKey, Fence, SessionKey};
+use crate::values::ids::{AttemptKey, Fence, SessionId, SessionKey};
 use crate::values::lock_list::{LockList, Place};
 use crate::values::owner::Owner;
 use crate::values::share::Limit;
@@ -183,4 +183,19 @@ command! {
     EndSession { session: SessionRef } -> u64;
     op: Op::EndSession(session);
     reply: Answer::SessionEnded { released } => released;
+}
+
+command! {
+    /// Ends a session by force. The reply is false if it has an attempt newer than `last_ticket`, and so has not ended.
+    ForceEndSession { id: SessionId, last_ticket: Option<u64>, by: Intervention } -> bool;
+    op: Op::ForceEndSession { id, last_ticket, by };
+    reply: Answer::SessionEnded { .. } | Answer::Left { .. } => true, Answer::Done => false;
+    const IF_DUPLICATE: Option<Rejection> = Some(Rejection::SessionNotFound);
+}
+
+command! {
+    /// Counts refusals that were answered without the log.
+    CountRefusals { report: RefusalReport } -> ();
+    op: Op::CountRefusals(report);
+    reply: Answer::Done => ();
 }

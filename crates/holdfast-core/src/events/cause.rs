@@ -79,6 +79,11 @@ impl Cause {
         }
     }
 
+    /// Whether a hold that ends that way was lost: its holder stopped renewing it.
+    pub fn is_loss(self) -> bool {
+        matches!(self, Self::Expired | Self::SessionExpired)
+    }
+
     /// Whether a wait can end that way.
     pub fn ends_waits(self) -> bool {
         match self {

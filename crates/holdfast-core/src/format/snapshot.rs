@@ -10,6 +10,7 @@ use imbl::{OrdMap, Vector};
 use serde::{Deserialize, Serialize};
 use triomphe::Arc;
 
+use crate::activity::recent::Activity;
 use crate::callers::Callers;
 use crate::events::event::Event;
 use crate::events::history::EventHistory;
@@ -69,6 +70,8 @@ enum Record {
     Key(Key, Arc<Entry>),
     /// From version 3 on, once a transaction was applied.
     KeyState(KeyState),
+    /// From version 3 on, unless nothing was counted.
+    Activity(Box<Activity>),
 }
 
 impl Record {
@@ -121,6 +124,7 @@ struct Body {
     hold_limits: OrdMap<CallerName, u64>,
     keys: Entries,
     key_state: KeyState,
+    activity: Option<Box<Activity>>,
     access: Option<AccessPolicy>,
     reopens_since: Option<u64>,
 }
@@ -230,6 +234,9 @@ impl SnapshotView {
                 if body.key_state != KeyState::default() {
                     write_record(piece, &Record::KeyState(body.key_state.clone()));
                 }
+                if let Some(activity) = &body.activity {
+                    write_record(piece, &Record::Activity(activity.clone()));
+                }
                 if let Some(unix_ms) = body.reopens_since {
                     write_record(piece, &Record::ReopensSince(unix_ms));
                 }
@@ -332,6 +339,7 @@ impl SnapshotReader {
             Record::HoldLimit(caller, limit) => drop(body.hold_limits.insert(caller, limit)),
             Record::Key(key, entry) => self.take_key(&key, entry)?,
             Record::KeyState(state) => self.keys.state = state,
+            Record::Activity(activity) => body.activity = Some(activity),
             Record::Access(access) => body.access = Some(access),
         }
         Ok(())
@@ -390,6 +398,10 @@ impl SnapshotReader {
         }
         let history = EventHistory::restore(body.events, header.seq).ok_or(SnapshotError::Malformed)?;
         sessions.forced = body.forced;
+        let activity = match header.version < ClusterVersion::THIRD {
+            true => Activity::after(header.seq, header.now),
+            false => *body.activity.unwrap_or_default(),
+        };
         let mut table = LockTable::restore(header, body.locks, tombstones, many, sessions);
         if !table.restore_pools() {
             return Err(SnapshotError::Malformed);
@@ -400,7 +412,7 @@ impl SnapshotReader {
         }
         table.keys = self.keys;
         let access = body.access.unwrap_or_default();
-        Ok(LockTable { history, access, reopens_since: body.reopens_since, ..table })
+        Ok(LockTable { history, activity, access, reopens_since: body.reopens_since, ..table })
     }
 }
 
@@ -461,6 +473,8 @@ impl LockTable {
             hold_limits: self.callers.hold_limits.clone(),
             keys: self.keys.entries.clone(),
             key_state: self.keys.state.clone(),
+            activity: (self.version >= ClusterVersion::THIRD && self.activity != Activity::default())
+                .then(|| Box::new(self.activity.clone())),
             access: (self.version >= ClusterVersion::SECOND).then(|| self.access.clone()),
         };
         SnapshotView { header, body, position: Position::Header }

@@ -2,6 +2,7 @@
 
 use triomphe::Arc;
 
+use crate::activity::recent::Activity;
 use crate::commands::op::{Batch, Op, Run};
 use crate::commands::outcome::{Answer, Outcome, Rejection};
 use crate::events::cause::Cause;
@@ -57,9 +58,10 @@ impl LockTable {
         }
         self.tombstones.prune(self.now, |_, _| {});
         self.sessions.prune(self.now);
-        let outcomes = batch.ops.iter().map(|op| self.run(op)).collect();
+        let outcomes = batch.ops.iter().map(|op| self.run_and_count(op)).collect();
         let events = std::mem::take(&mut self.events);
         self.history.extend(&events);
+        self.count_events(&events);
         Applied { outcomes, events, key_changes: std::mem::take(&mut self.keys.changes) }
     }
 
@@ -111,12 +113,16 @@ impl LockTable {
             Op::AsCaller { caller, op } => self.run_as(caller, op),
             Op::Transact(transaction) => self.transact(transaction),
             Op::Unreserve(call) => self.unreserve(*call),
+            Op::ForceEndSession { id, last_ticket, by } => self.force_end_session(*id, *last_ticket, by),
+            Op::CountRefusals(report) => self.count_report(report),
         }
     }
 
     fn raise_version(&mut self, to: ClusterVersion) {
         if self.version < ClusterVersion::THIRD && to >= ClusterVersion::THIRD {
             self.assign_slots_to_existing_holds();
+            // Until now each node has counted for itself, from its last snapshot on.
+            self.activity = Activity::after(self.seq, self.now);
         }
         self.version = self.version.max(to);
     }

@@ -9,7 +9,7 @@ use crate::locks::hold::Hold;
 use crate::locks::tombstone::TOMBSTONE_TTL_MS;
 use crate::planted::{Bug, planted};
 use crate::table::LockTable;
-use crate::values::ids::Fence;
+use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;
 use crate::values::text::LockName;
 
@@ -53,6 +53,35 @@ impl LockTable {
         self.grant_next(name);
         self.attribute_events(first, by);
         Ok(Answer::Left { count })
+    }
+
+    /// Ends a session, unless it has an attempt that the operator has not seen. Repetitions are answered as by
+    /// [`LockTable::force_release`].
+    pub(crate) fn force_end_session(
+        &mut self,
+        id: SessionId,
+        last_ticket: Option<u64>,
+        by: &Intervention,
+    ) -> Outcome {
+        if self.sessions.get(id).is_none() {
+            let ended = self.sessions.ended(id, self.now).filter(|ended| ended.cause == Cause::Forced);
+            return ended.map(|_| Answer::Left { count: 0 }).ok_or(Rejection::SessionNotFound);
+        }
+        let contents = self.sessions.contents(id);
+        let newest = contents.holds.keys().next_back().max(contents.waits.keys().next_back());
+        if newest.zip(last_ticket).is_some_and(|(newest, seen)| newest.0 > seen) {
+            return Ok(Answer::Done);
+        }
+        let first = self.events.len();
+        let released = self.close_session(id, Cause::Forced);
+        self.sessions.forced.remove(&id); // No renewal is left to report them.
+        self.attribute_events(first, by);
+        Ok(Answer::SessionEnded { released })
+    }
+
+    /// The number of the last attempt or session that was started.
+    pub fn last_ticket(&self) -> u64 {
+        self.ticket
     }
 
     /// Whether a recent event shows that the command is a repetition.

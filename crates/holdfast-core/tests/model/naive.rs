@@ -140,6 +140,9 @@ impl Naive {
             }
             Op::ForceRelease { .. } | Op::ForceLeave { .. } => self.intervene(op),
             Op::RecordWallClock { .. } | Op::Reopen { .. } => Ok(Answer::Done), // No rule reads the wall clock.
+            Op::Transact(_) | Op::Unreserve(_) | Op::ForceEndSession { .. } | Op::CountRefusals(_) => {
+                unreachable!("no script has these")
+            }
             Op::RaiseVersion { to } => {
                 if *to > self.version {
                     self.version = *to;

@@ -106,3 +106,25 @@ fn a_forced_run_does_not_count_as_done() {
     force_release(&mut story, 1_000, "daily", fence).unwrap();
     story.grants(2_000, acquire(BOB, "daily").once_ms(3_600_000));
 }
+
+#[test]
+fn a_session_is_ended_by_force_only_with_the_attempts_that_the_operator_has_seen() {
+    let mut story = Story::at_version_3();
+    let id = story.keeps(0, open_session(ALICE, 9_000)).id;
+    story.grants(0, acquire(ALICE, "a").session(id));
+    let seen = story.table.last_ticket();
+    story.grants(0, acquire(CAROL, "b"));
+    story.queues(0, acquire(ALICE, "b").session(id).wait_ms(9_000));
+    story.queues(0, acquire(BOB, "a").wait_ms(9_000));
+    let end = |last_ticket| Op::ForceEndSession { id, last_ticket, by: by("the host is dead") };
+    assert_eq!(story.leader_does(10, end(Some(seen))), Ok(Answer::Done));
+    assert_eq!(story.holder("a").as_deref(), Some("alice"));
+
+    assert_eq!(story.leader_does(20, end(None)), Ok(Answer::SessionEnded { released: 1 }));
+    assert_eq!((story.holder("a").as_deref(), story.queue("b").len()), (Some("bob"), 0));
+    let history = story.table.event_history();
+    let forced = history.rest_after(0).filter(|event| event.cause() == Some(Cause::Forced));
+    assert_eq!(forced.filter(|event| event.by.as_deref() == Some(&by("the host is dead"))).count(), 2);
+    assert!(story.leader_does(30, end(None)).unwrap().is_duplicate());
+    assert_eq!(story.leader_does(30, action::renew_session(ALICE, id)), Err(Rejection::SessionExpired));
+}

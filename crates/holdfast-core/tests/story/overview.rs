@@ -1,57 +1,243 @@
-//! Rankings of locks, and the summary of recent events.
+//! Counts and rankings over all locks.
 
-use holdfast_core::{ActivityView, ClusterTime, RANKED_MAX, Ranking};
+use holdfast_core::{
+    ClusterTime, ClusterVersion, Criteria, EVENTS_KEPT, Fence, Filter, HOUR_MS, LOCKS_COUNTED_MAX, LockName,
+    LockRow, LockTable, NameRange, Op, Order, Owner, RefusalReport, SnapshotReader, Survey, SurveyPage,
+    SurveyQuery,
+};
 
-use crate::action::{ALICE, BOB, CAROL, acquire};
+use crate::action::{ALICE, BOB, CAROL, acquire, release};
+use crate::many_action::acquire_many;
 use crate::story::Story;
 
-fn names(ranking: &Ranking) -> Vec<&str> {
-    ranking.first.iter().map(|name| name.as_str()).collect()
-}
+const DAY_MS: u64 = 86_400_000;
 
-#[test]
-fn a_ranking_has_the_oldest_holds_of_its_range_and_counts_all() {
-    let mut story = Story::default();
-    story.grants(0, acquire(ALICE, "a"));
-    story.grants(0, acquire(ALICE, "z"));
-    let by_age: Vec<_> = (0..120).map(|n| format!("job/{}", n * 37 % 120)).collect();
-    for (at_ms, name) in (1..).zip(&by_age) {
-        story.grants(at_ms, acquire(ALICE, name));
+fn query(prefix: &str, criteria: Criteria) -> SurveyQuery {
+    SurveyQuery {
+        filter: Filter::new(vec![NameRange::Prefix(prefix.into())], criteria),
+        parent: prefix.into(),
+        page: SurveyPage { order: Order::Contention, is_reversed: false, after: None, limit: 3 },
     }
-    let rankings = story.table.scan().rank("job/", |name| name.starts_with("job/"));
-    assert_eq!(names(&rankings.held), by_age[..RANKED_MAX]);
-    assert_eq!((rankings.held.total, rankings.waiting.total), (120, 0));
+}
+
+fn ask(table: &LockTable, query: &SurveyQuery) -> Survey {
+    table.scan(table.now()).survey(query)
+}
+
+fn survey(story: &Story, prefix: &str) -> Survey {
+    ask(&story.table, &query(prefix, Criteria::default()))
+}
+
+fn search(story: &Story, text: &str) -> Survey {
+    ask(&story.table, &query("", Criteria { search: Some(text.into()), ..Criteria::default() }))
+}
+
+fn names(rows: &[LockRow]) -> Vec<&str> {
+    rows.iter().map(|row| row.name.as_str()).collect()
+}
+
+fn restored(table: &LockTable) -> LockTable {
+    let (mut view, mut reader) = (table.snapshot(), SnapshotReader::default());
+    while let Some(piece) = view.next_piece() {
+        reader.push(&piece).unwrap();
+    }
+    reader.finish().unwrap()
+}
+
+fn report(id: u64, locks: impl Iterator<Item = String>, unnamed: u64) -> Op {
+    let locks = locks.map(|name| (LockName::new(&name).unwrap(), Owner::default(), 1)).collect();
+    Op::CountRefusals(RefusalReport { node: 1, id, locks, unnamed })
 }
 
 #[test]
-fn locks_are_ranked_by_their_first_waiter_that_is_present() {
-    let mut story = Story::default();
+fn every_order_has_the_first_of_all_locks_in_its_range() {
+    let mut story = Story::at_version_3();
     story.grants(0, acquire(ALICE, "a"));
-    story.grants(0, acquire(ALICE, "b"));
-    let first = acquire(BOB, "b").wait_ms(20_000);
-    story.queues(10, first.clone());
-    story.queues(20, acquire(CAROL, "a").wait_ms(20_000));
-    story.queues(30, acquire(CAROL, "b").wait_ms(20_000));
-    assert_eq!(names(&story.table.scan().rank("", |_| true).waiting), ["b", "a"]);
-    story.kill(story.last_call_of(&first).node);
-    story.tick(5_000);
-    assert_eq!(names(&story.table.scan().rank("", |_| true).waiting), ["a", "b"]);
+    for n in 0..120 {
+        story.grants(n, acquire(ALICE, &format!("job/{:03}", n * 37 % 120)).ttl_ms(60_000 - 2 * n));
+    }
+    let page = |order, is_reversed, after: Option<&str>| {
+        let page = SurveyPage { order, is_reversed, after: after.map(Into::into), limit: 2 };
+        let survey = ask(&story.table, &SurveyQuery { page, ..query("job/", Criteria::default()) });
+        assert_eq!(survey.totals.held, 120);
+        (names(&survey.locks).join(" "), survey.has_more)
+    };
+    assert_eq!(page(Order::Held, false, None), ("job/000 job/037".into(), true));
+    assert_eq!(page(Order::Held, true, None).0, "job/083 job/046");
+    assert_eq!(page(Order::Expiry, false, None).0, "job/083 job/046");
+    assert_eq!(page(Order::Name, false, Some("job/117")), ("job/118 job/119".into(), false));
+    assert_eq!(page(Order::Name, true, Some("job/117")).0, "job/116 job/115");
 }
 
 #[test]
-fn activity_counts_by_step_and_keeps_the_last_loss_of_a_lock_for_an_hour() {
-    let mut story = Story::default();
-    story.grants(0, acquire(ALICE, "db").ttl_ms(12_000));
-    story.grants(0, acquire(ALICE, "other").ttl_ms(1_000));
-    story.queues(5_000, acquire(BOB, "db").ttl_ms(1_000).wait_ms(20_000));
-    story.tick(12_000);
-    story.tick(13_000);
-    let at = |ms| ActivityView::of(&story.table.event_history(), ClusterTime(ms), |name| name == "db");
-    let soon = at(25_000);
-    assert_eq!((&soon.grants[56..], &soon.waits[56..]), (&[0, 1, 1, 0][..], &[0, 1, 0, 0][..]));
-    assert_eq!(soon.longest_wait_ms, 7_000);
-    let later = at(3_000_000);
-    assert_eq!((later.grants, later.losses_total), ([0; 60], 1));
-    assert_eq!((later.losses[0].0.owner.as_str(), later.losses[0].1), ("bob", 2));
-    assert_eq!(at(3_613_000).losses_total, 0);
+fn healthy_elections_do_not_hide_a_lock_with_one_waiter() {
+    let mut story = Story::at_version_3();
+    for name in (0..55).map(|n| format!("election/{n}")) {
+        story.grants(0, acquire(ALICE, &name).metadata("null").ttl_ms(10_000));
+        story.queues(0, acquire(BOB, &name).wait_ms(60_000));
+    }
+    story.grants(0, acquire(ALICE, "hung").ttl_ms(DAY_MS));
+    story.queues(1_000, acquire(CAROL, "hung").wait_ms(60_000));
+    let calm = survey(&story, "");
+    assert_eq!(names(&calm.contended), ["hung"]);
+    assert_eq!((calm.totals.waiting, calm.totals.standby, calm.totals.contended), (56, 55, 1));
+    story.tick(6_000);
+    assert_eq!(survey(&story, "").totals.contended, 56, "the leaders are silent");
+}
+
+#[test]
+fn waiters_of_a_dead_node_are_not_counted() {
+    let mut story = Story::at_version_3();
+    story.grants(0, acquire(ALICE, "a"));
+    story.queues(0, acquire(BOB, "a").wait_ms(20_000));
+    story.kill(2);
+    story.tick(5_000);
+    assert_eq!(survey(&story, "").totals.waiting, 0);
+}
+
+#[test]
+fn each_way_to_be_refused_counts_once_and_a_completed_run_does_not() {
+    let mut story = Story::at_version_3();
+    story.grants(0, acquire(ALICE, "db"));
+    story.refuses(0, acquire(BOB, "db"));
+    assert!(story.does_many(0, &acquire_many(BOB, &["a", "db"])).is_err());
+    story.queues(0, acquire(BOB, "db").wait_ms(100));
+    story.queues(0, acquire(CAROL, "db").wait_ms(9_000));
+    story.refuses(200, acquire(CAROL, "db"));
+    story.grants(200, acquire(ALICE, "daily").once_ms(DAY_MS));
+    story.does(200, &release(ALICE, "daily").done()).unwrap();
+    story.refuses(200, acquire(BOB, "daily").once_ms(DAY_MS));
+    let survey = survey(&story, "");
+    assert_eq!((names(&survey.contended), survey.totals.refused), (vec!["db"], 4));
+    assert_eq!(survey.contended[0].last_refusal, Some((Owner::new("carol").unwrap(), 0)));
+}
+
+#[test]
+fn a_refusal_keeps_a_lock_contended_until_the_hold_that_caused_it_ends() {
+    let mut story = Story::at_version_3();
+    story.grants(0, acquire(ALICE, "nightly").ttl_ms(DAY_MS));
+    story.refuses(0, acquire(BOB, "nightly"));
+    story.leap(5 * HOUR_MS);
+    let later = survey(&story, "");
+    assert_eq!((later.totals.refused, later.contended[0].demand.blocked_ms), (0, 5 * HOUR_MS));
+    story.releases(5 * HOUR_MS, release(ALICE, "nightly"));
+    story.grants(5 * HOUR_MS, acquire(BOB, "nightly"));
+    assert_eq!(survey(&story, "").totals.contended, 0);
+}
+
+#[test]
+fn ten_waiters_rank_above_one_poller_and_that_above_one_waiter() {
+    let mut story = Story::at_version_3();
+    for name in ["one", "polled", "ten"] {
+        story.grants(0, acquire(ALICE, name));
+    }
+    story.queues(0, acquire(BOB, "one").wait_ms(9_000));
+    for n in 0..100 {
+        story.refuses(n, acquire(BOB, "polled"));
+    }
+    for n in 0..10 {
+        story.queues(100, acquire(BOB, "ten").token(&n.to_string()).wait_ms(9_000));
+    }
+    assert_eq!(names(&survey(&story, "").contended), ["ten", "polled", "one"]);
+}
+
+#[test]
+fn a_search_finds_parts_of_names_and_of_owners_in_any_case() {
+    let mut story = Story::at_version_3();
+    story.grants(0, acquire(ALICE, "nightly-Invoices").owner("web-1:42"));
+    story.queues(0, acquire(BOB, "nightly-Invoices").wait_ms(9_000));
+    story.grants(0, acquire(ALICE, "Ärger").owner("web-10:42"));
+    for text in ["invoices", "B-1:", "bob"] {
+        assert_eq!(names(&search(&story, text).contended), ["nightly-Invoices"], "{text}");
+    }
+    assert_eq!(names(&search(&story, "ärg").locks), ["Ärger"]);
+    let of_host = query("", Criteria { owner: Owner::new("web-1").ok(), ..Criteria::default() });
+    assert_eq!(names(&ask(&story.table, &of_host).locks), ["nightly-Invoices"]);
+}
+
+#[test]
+fn prefixes_are_counted_one_segment_at_a_time_and_overlapping_ranges_once() {
+    let mut story = Story::at_version_3();
+    for name in ["a", "a/1", "a/b/1", "a/b/2", "a:1", "z/1"] {
+        story.grants(0, acquire(ALICE, name));
+    }
+    story.refuses(0, acquire(BOB, "z/1"));
+    let children = |prefix| {
+        let prefixes = survey(&story, prefix).prefixes.into_iter();
+        prefixes.map(|(child, totals)| format!("{child} {}", totals.held)).collect::<Vec<_>>()
+    };
+    assert_eq!(children(""), ["z/ 1", "a/ 3", "a: 1"]);
+    assert_eq!(children("a/"), ["a/b/ 2"]);
+    let ranges =
+        vec![NameRange::Name("a/1".into()), NameRange::Prefix("a/".into()), NameRange::Name("a".into())];
+    let filter = Filter::new(ranges, Criteria::default());
+    assert_eq!(ask(&story.table, &SurveyQuery { filter, ..query("", Criteria::default()) }).totals.held, 4);
+}
+
+#[test]
+fn counts_and_losses_outlast_the_events_and_a_snapshot_for_an_hour() {
+    let mut story = Story::at_version_3();
+    story.grants(0, acquire(ALICE, "jobs/lost").ttl_ms(1_000));
+    story.queues(500, acquire(BOB, "jobs/lost").ttl_ms(DAY_MS).wait_ms(9_000));
+    let flood: Vec<_> =
+        (0..EVENTS_KEPT).map(|n| acquire(CAROL, &format!("jobs/x/{n}")).ttl_ms(DAY_MS)).collect();
+    story.do_together(70_000, &flood);
+    let table = restored(&story.table);
+    for prefix in ["", "jobs/"] {
+        let survey = ask(&table, &query(prefix, Criteria::default()));
+        let [.., first, second] = survey.timeline.steps;
+        assert_eq!((first.grants, first.losses, second.grants), (2, 1, EVENTS_KEPT as u64));
+        assert_eq!((first.waited.longest_ms, first.held.longest_ms), (500, 1_000));
+        assert_eq!((survey.covers_ms, survey.timeline.covers_ms), (HOUR_MS, HOUR_MS));
+    }
+    let found = search(&story, "lost");
+    assert_eq!(
+        (found.totals.lost, found.losses[0].owner.as_str(), found.losses[0].is_held),
+        (1, "alice", true)
+    );
+    assert_eq!((found.covers_ms, found.timeline.covers_ms), (HOUR_MS, 0), "its grants come from the events");
+    let later = table.scan(ClusterTime(HOUR_MS + 1_000)).survey(&query("", Criteria::default()));
+    assert_eq!((later.totals.lost, later.losses_total), (0, 0));
+}
+
+#[test]
+fn too_many_refused_names_keep_the_total_and_the_hung_lock_and_are_admitted() {
+    let mut story = Story::at_version_3();
+    story.grants(0, acquire(ALICE, "hung"));
+    story.refuses(0, acquire(BOB, "hung"));
+    let flood = report(1, (0..3 * LOCKS_COUNTED_MAX).map(|n| format!("{n}/x")), 7);
+    for _repeat in 0..2 {
+        story.leader_does(1_000, flood.clone()).unwrap();
+    }
+    let survey = survey(&story, "");
+    assert_eq!((survey.totals.refused, survey.covers_ms), (3 * LOCKS_COUNTED_MAX as u64 + 8, 0));
+    assert_eq!(survey.contended[0].name, "hung");
+    assert!(survey.totals.locks <= LOCKS_COUNTED_MAX as u64);
+}
+
+#[test]
+fn replicas_with_different_counts_agree_from_version_3_on_and_say_what_they_lack() {
+    let mut story = Story::at_version_2();
+    story.grants(0, acquire(ALICE, "db"));
+    story.refuses(0, acquire(BOB, "db"));
+    let mut restarted = Story::at_version_2();
+    restarted.table = restored(&story.table);
+    assert_eq!((survey(&story, "").totals.refused, survey(&restarted, "").covers_ms), (1, 0));
+    for story in [&mut story, &mut restarted] {
+        story.leader_does(1_000, Op::RaiseVersion { to: ClusterVersion::THIRD }).unwrap();
+    }
+    assert_eq!(story.table.digest(), restarted.table.digest());
+}
+
+#[test]
+fn the_attempts_of_an_owner_leave_out_newer_holds_and_locks_that_are_not_allowed() {
+    let mut story = Story::at_version_3();
+    let fences =
+        ["a/1", "b/1", "a/2", "a/3"].map(|name| story.grants(0, acquire(ALICE, name).owner("host:1")).fence);
+    story.queues(0, acquire(BOB, "a/1").owner("host:2").wait_ms(9_000));
+    let of_host = query("", Criteria { owner: Owner::new("host").ok(), ..Criteria::default() }).filter;
+    let scan = story.table.scan(ClusterTime(0));
+    let found = scan.attempts(&of_host, fences[2], &[NameRange::Prefix("a/".into())], 1);
+    assert_eq!((found.holds.len(), found.holds_total, found.waits_total, found.skipped), (1, 2, 1, 1));
+    assert_eq!(scan.attempts(&of_host, Fence::MAX, &[NameRange::ALL], 1).highest_fence, Some(fences[3]));
 }

@@ -1,7 +1,7 @@
 //! Status reports that nodes ask of each other.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,9 +9,9 @@ use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
 use crate::apply::effects::Effects;
-use crate::leader::stalled_followers::FollowerProgress;
+use crate::leader::stalled_followers::{FollowerProgress, STALLED_AFTER};
 use crate::network::PeerStats;
-use crate::network::messages::{DiskHealth, NodeReport};
+use crate::network::messages::{DiskHealth, NodeReport, Stalled, Vitals};
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
@@ -29,6 +29,7 @@ pub(crate) struct Reports<R: Runtime> {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) peer_stats: Arc<PeerStats>,
     pub(crate) followers: FollowerProgress<R>,
+    pub(crate) vitals: Mutex<Option<Vitals>>,
 }
 
 impl<R: Runtime> Reports<R> {
@@ -45,6 +46,7 @@ impl<R: Runtime> Reports<R> {
             disk_health: Some(self.disk_health()),
             stalled: self.followers.stalled(),
             plain_callers: self.peer_stats.plain_callers.list(),
+            vitals: self.vitals.lock().expect("no holder panics").clone(),
         }
     }
 
@@ -74,6 +76,14 @@ impl<R: Runtime> Reports<R> {
         let Some(leading) = self.consensus.leadership.leading() else { return BTreeMap::new() };
         let heard = self.heard_ms().into_iter();
         heard.map(|(node, ms)| (node, ms.map_or_else(|| leading.span(), Duration::from_millis))).collect()
+    }
+
+    /// Leader only: a sentence for each follower that makes no progress.
+    pub(crate) fn describe_stalled(&self) -> Vec<String> {
+        let silence = self.follower_silence();
+        let is_silent = |node| silence.get(&node).is_some_and(|silence| *silence >= STALLED_AFTER / 2);
+        let describe = |it: &Stalled| if is_silent(it.node) { it.describe_silence() } else { it.describe() };
+        self.followers.stalled().iter().map(describe).collect()
     }
 
     pub(crate) fn disk_health(&self) -> DiskHealth {

@@ -12,7 +12,7 @@ use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, Runtime};
 
 /// A lagging follower is reported after this long without progress.
-const STALLED_AFTER: Duration = Duration::from_secs(10);
+pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(10);
 
 /// Each follower's match index, and when it last changed.
 pub(crate) struct FollowerProgress<R: Runtime> {

@@ -80,6 +80,26 @@ pub(crate) struct NodeReport {
     /// Who connects to it without TLS. Encoded after `stalled`.
     #[serde(skip)]
     pub(crate) plain_callers: Vec<PlainCaller>,
+    /// Encoded after `plain_callers`.
+    #[serde(skip)]
+    pub(crate) vitals: Option<Vitals>,
+}
+
+/// What a node reports about its machine, for operators.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Vitals {
+    /// Free bytes on the data directory's file system.
+    pub free_bytes: u64,
+    /// The size of that file system.
+    pub total_bytes: u64,
+    /// When the first of its certificates expires.
+    pub certificates_expire_in_ms: Option<u64>,
+    /// The age of its last backup.
+    pub last_backup_ms_ago: Option<u64>,
+    /// The interval of its scheduled backups.
+    pub backup_every_ms: Option<u64>,
+    /// The subject and the text of each warning and failed check.
+    pub warnings: Vec<(String, String)>,
 }
 
 /// The state of a node's log disk.
@@ -95,6 +115,7 @@ impl NodeReport {
     pub(crate) fn encode(&self) -> Bytes {
         let Some(disk_health) = &self.disk_health else { return encode(self) };
         let lists = match (self.stalled.is_empty(), self.plain_callers.is_empty()) {
+            _ if self.vitals.is_some() => encode(&(&self.stalled, &self.plain_callers, &self.vitals)),
             (true, true) => Bytes::new(),
             (false, true) => encode(&self.stalled),
             (_, false) => encode(&(&self.stalled, &self.plain_callers)),
@@ -108,12 +129,9 @@ impl NodeReport {
             return Some(report);
         };
         let (stalled, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-        Some(Self {
-            disk_health: Some(disk_health),
-            stalled,
-            plain_callers: decode(rest).unwrap_or_default(),
-            ..report
-        })
+        let (plain_callers, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        let vitals = decode(rest).unwrap_or_default();
+        Some(Self { disk_health: Some(disk_health), stalled, plain_callers, vitals, ..report })
     }
 }
 
@@ -198,6 +216,16 @@ pub(crate) struct Stalled {
 }
 
 impl Stalled {
+    /// For a follower that does not answer. The leader may not know how much of the log it has.
+    pub(crate) fn describe_silence(&self) -> String {
+        let Self { node, for_ms, .. } = self;
+        format!(
+            "node {node} does not answer the leader, and has taken no log entry for {} s: see whether it runs, what its log \
+             says, its disk, and the network between it and the leader",
+            for_ms / 1_000
+        )
+    }
+
     pub(crate) fn describe(&self) -> String {
         let Self { node, lacks, for_ms } = self;
         format!(
@@ -226,12 +254,14 @@ mod tests {
             disk_health: None,
             stalled: Vec::new(),
             plain_callers: Vec::new(),
+            vitals: None,
         };
         let disk_health = Some(DiskHealth { is_stuck: true, sync_us: 200_000 });
         let stalled = vec![Stalled { node: 3, lacks: 70, for_ms: 12_000 }];
         let plain_callers =
             vec![PlainCaller { address: [10, 0, 0, 1].into(), caller: None, last_seen_ms: 5 }];
-        let new = NodeReport { disk_health, stalled, plain_callers, ..old.clone() };
+        let vitals = Some(Vitals { free_bytes: 7, ..Vitals::default() });
+        let new = NodeReport { disk_health, stalled, plain_callers, vitals, ..old.clone() };
         assert_eq!(NodeReport::decode(&encode(&old)), Some(old.clone()));
         assert_eq!(decode::<NodeReport>(&new.encode()), Some(old));
         assert_eq!(NodeReport::decode(&new.encode()), Some(new));

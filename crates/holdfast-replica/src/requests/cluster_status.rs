@@ -7,7 +7,7 @@ use openraft::rt::WatchReceiver;
 use crate::leader::changes::Upgrade;
 use crate::membership::versions;
 use crate::network::PlainCaller;
-use crate::network::messages::{NodeReport, Stalled};
+use crate::network::messages::{NodeReport, Stalled, Vitals};
 use crate::raft::leadership::Leader;
 use crate::requests::readiness::LAG_WARNING;
 use crate::requests::replica::Replica;
@@ -59,6 +59,10 @@ pub struct Member {
     pub last_seen_ms: Option<u64>,
     /// Who connects to it without TLS although it has certificates.
     pub plain_callers: Vec<PlainCaller>,
+    /// The recent fsync time of its log, in microseconds; `None` if it did not answer.
+    pub fsync_us: Option<u64>,
+    /// What it reports about its machine; `None` if it did not answer, or reports nothing.
+    pub vitals: Option<Vitals>,
 }
 
 /// The role of a member.
@@ -95,6 +99,11 @@ pub enum HealthStatus {
 }
 
 impl<R: Runtime> Replica<R> {
+    /// Replaces what this node reports about its machine.
+    pub fn publish_vitals(&self, vitals: Vitals) {
+        *self.0.reports.vitals.lock().expect("no holder panics") = Some(vitals);
+    }
+
     /// The cluster status. Waits at most half a second for the members' reports.
     pub async fn cluster(&self) -> ClusterStatus {
         let inner = &self.0;
@@ -120,7 +129,10 @@ impl<R: Runtime> Replica<R> {
             })
             .collect();
         let mut others = inner.other_clusters.reasons();
-        others.extend(of_leader.iter().flat_map(|leader| &leader.stalled).map(Stalled::describe));
+        // What a dead member lacks is not the cause, and a new leader does not even know it.
+        let answers = |node| members.iter().any(|member| member.id == node && member.role.is_some());
+        let stalled = of_leader.iter().flat_map(|leader| &leader.stalled);
+        others.extend(stalled.filter(|stalled| answers(stalled.node)).map(Stalled::describe));
         let health = health(inner.obstacle(), leader_id, is_changing, others, &members, &reports);
         let cluster = inner.effects.progress.get().cluster;
         let spoken: Vec<_> = members.iter().map(|member| (member.id, member.supported_versions)).collect();
@@ -159,6 +171,8 @@ fn member(
         voter,
         peer_addr: peer.addr,
         plain_callers: report.map(|report| report.plain_callers.clone()).unwrap_or_default(),
+        fsync_us: report.and_then(|report| Some(report.disk_health?.sync_us)),
+        vitals: report.and_then(|report| report.vitals.clone()),
         client_url: report.map(|report| report.client_url.clone()),
         version: report.map(|report| report.version.clone()),
         supported_versions: report.map(|report| report.supported_versions),
@@ -181,10 +195,6 @@ fn health(
     if leader_id.is_none() {
         reasons.push(obstacle.unwrap_or_else(|| "no leader with a majority is known".into()));
     }
-    if is_changing {
-        reasons.push("a change of the members is under way".into());
-    }
-    reasons.extend(more);
     for (member, report) in members.iter().zip(reports) {
         let (id, what) = (member.id, if member.voter { "node" } else { "learner" });
         match report {
@@ -199,6 +209,10 @@ fn health(
             reasons.push(format!("{what} {id} is {lag} log entries behind the leader"));
         }
     }
+    if is_changing {
+        reasons.push("a change of the members is under way".into());
+    }
+    reasons.extend(more);
     let voters = || members.iter().filter(|member| member.voter);
     let answering = voters().filter(|member| member.role.is_some()).count();
     if answering < voters().count() && answering == voters().count() / 2 + 1 {

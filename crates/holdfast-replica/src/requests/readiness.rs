@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::network::messages::Stalled;
 use crate::raft::leadership::Leader;
 use crate::requests::components::Components;
 use crate::runtime::env::Runtime;
@@ -149,7 +148,7 @@ impl<R: Runtime> Components<R> {
 
     pub(crate) fn warnings(&self) -> Vec<Warning> {
         let others = self.other_clusters.reasons();
-        let stalled: Vec<_> = self.reports.followers.stalled().iter().map(Stalled::describe).collect();
+        let stalled = self.reports.describe_stalled();
         let found = [
             self.slow_syncs(),
             self.low_space(),

@@ -406,6 +406,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
         supported_versions: range(1, 1),
         stalled: Vec::new(),
         plain_callers: Vec::new(),
+        vitals: None,
     };
     let addr = || "127.0.0.1:7204".to_owned();
     let storage = StorageId(STORAGE);

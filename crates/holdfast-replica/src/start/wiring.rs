@@ -206,6 +206,7 @@ async fn assemble<R: Runtime>(
         transport: transport.clone(),
         peer_stats: parts.peer_stats.clone(),
         followers: FollowerProgress::new(consensus.clone()),
+        vitals: Mutex::default(),
     });
     let transfer = Arc::new(LeaderTransfer {
         consensus: consensus.clone(),

@@ -5,8 +5,8 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
 use holdfast_api::latest::{
-    Cluster, InvalidArgument, JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, TransferRequest,
-    Transferred,
+    Cluster, InvalidArgument, JoinRequest, Joined, MemberRemoved, NodeList, RemoveMemberRequest,
+    TransferRequest, Transferred,
 };
 use holdfast_service::node::Safety;
 
@@ -18,6 +18,13 @@ use crate::http::{ApiResult, AppState, Call, Id, Query, Valid, ValidOrDefault, t
     responses((status = OK, description = "The cluster.", body = Cluster)))]
 pub(super) async fn get_cluster(State(app): AppState, call: Call) -> ApiResult<Json<Cluster>> {
     Ok(Json(app.service.get_cluster(&call.context).await?))
+}
+
+/// Shows the disk, fsync time, certificates, last backup and warnings of each member.
+#[utoipa::path(get, path = "/v1/cluster/nodes",
+    responses((status = OK, description = "The members' reports, about two seconds old.", body = NodeList)))]
+pub(super) async fn list_nodes(State(app): AppState, call: Call) -> ApiResult<Json<NodeList>> {
+    Ok(Json(app.service.list_nodes(&call.context).await?))
 }
 
 /// Adds a node as a learner; `holdfast serve --join` calls it.

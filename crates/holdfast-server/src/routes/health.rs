@@ -97,7 +97,7 @@ fn warnings(app: &App, status: &NodeStatus) -> Vec<Warning> {
     status.warnings.iter().cloned().chain(of_process).chain(app.transport.warnings()).collect()
 }
 
-/// The node's failed checks and warnings.
+/// The node's failed checks and warnings. It also passes them on to the other members.
 pub(crate) fn problems(app: &App) -> Problems {
     let findings = Findings::at(app, app.service.status());
     let failed = findings
@@ -105,7 +105,11 @@ pub(crate) fn problems(app: &App) -> Problems {
         .into_iter()
         .filter_map(|check| check.failure.map(|failure| (("not ready", check.kind.as_str()), failure)));
     let warned = findings.warnings.into_iter().map(|warning| (("warning", warning.about), warning.detail));
-    failed.chain(warned).collect()
+    let problems: Problems = failed.chain(warned).collect();
+    app.service.publish_vitals(
+        problems.iter().map(|((_, about), detail)| ((*about).into(), detail.clone())).collect(),
+    );
+    problems
 }
 
 /// Browsers and curl accept everything, and get text.

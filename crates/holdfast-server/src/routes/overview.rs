@@ -1,31 +1,62 @@
-//! Lists of locks, recent activity, and the details of one lock.
+//! Lists and rankings of locks, recent activity, and the details of one lock.
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::latest::{Activity, LockDetails, LockList};
+use holdfast_api::latest::{Activity, LockDetails, LockList, Overview};
+use holdfast_core::SurveyPage;
+use holdfast_service::ListOrder;
 
 use super::params::{AfterLock, OneLock, Order, Page, Prefix, Read};
+use super::survey_params::{Search, Sort};
 use crate::http::{ApiResult, AppState, Call, Name, Query, Selected};
 
 /// Lists the locks that are held, waited for or delayed.
-#[utoipa::path(get, path = "/v1/locks", params(Prefix, OneLock, Order, Page, AfterLock, Read),
+#[utoipa::path(get, path = "/v1/locks", params(Prefix, OneLock, Search, Order, Page, AfterLock, Read),
     responses((status = OK, description = "One page of locks.", body = LockList)))]
+#[expect(clippy::too_many_arguments, reason = "one for each group of parameters")]
 pub(super) async fn list_locks(
     State(app): AppState,
     call: Call,
     Selected(selection): Selected,
     Query(Read { consistency }): Query<Read>,
     Query(Page { limit }): Query<Page>,
+    Query(search): Query<Search>,
     Query(Order { order }): Query<Order>,
     Query(AfterLock { after }): Query<AfterLock>,
 ) -> ApiResult<Json<LockList>> {
     let after = Some(after.as_str()).filter(|after| !after.is_empty());
-    Ok(Json(app.service.list_locks(&call.context, &selection, order, after, limit, consistency).await?))
+    let order = order.unwrap_or(ListOrder::Name(after));
+    Ok(Json(
+        app.service.list_locks(&call.context, &selection, search.into(), order, limit, consistency).await?,
+    ))
+}
+
+/// Counts and ranks all locks that the caller may read.
+#[utoipa::path(get, path = "/v1/overview", params(Prefix, OneLock, Search, Sort, Page, AfterLock, Read),
+    responses((status = OK, description = "Totals, rankings, prefixes, losses and the last hour.", body = Overview)))]
+#[expect(clippy::too_many_arguments, reason = "one for each group of parameters")]
+pub(super) async fn get_overview(
+    State(app): AppState,
+    call: Call,
+    Selected(selection): Selected,
+    Query(Read { consistency }): Query<Read>,
+    Query(Page { limit }): Query<Page>,
+    Query(search): Query<Search>,
+    Query(Sort { order, reverse }): Query<Sort>,
+    Query(AfterLock { after }): Query<AfterLock>,
+) -> ApiResult<Json<Overview>> {
+    let page = SurveyPage {
+        order,
+        is_reversed: reverse,
+        after: Some(after).filter(|after| !after.is_empty()),
+        limit,
+    };
+    Ok(Json(app.service.get_overview(&call.context, &selection, search.into(), page, consistency).await?))
 }
 
 /// Shows recent grants, waits and expired holds.
 #[utoipa::path(get, path = "/v1/activity", params(Prefix, OneLock, Read),
-    responses((status = OK, description = "A summary that is at most a second old.", body = Activity)))]
+    responses((status = OK, description = "The last ten minutes, and the losses of the last hour.", body = Activity)))]
 pub(super) async fn get_activity(
     State(app): AppState,
     call: Call,

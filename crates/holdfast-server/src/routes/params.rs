@@ -2,7 +2,7 @@
 
 use holdfast_api::latest::{LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, parse_session_id};
 use holdfast_core::{LockName, SessionId, Ttl, Wait};
-use holdfast_service::{Consistency, Include, RankBy};
+use holdfast_service::{Consistency, Include, ListOrder};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use utoipa::IntoParams;
@@ -46,7 +46,7 @@ pub(super) struct OneLock {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct AfterLock {
-    /// Only locks after this name, at most 512 bytes: `next` of the previous page. A ranking has one page and ignores it.
+    /// Only locks after this name, at most 512 bytes: `next` of the previous page. Only the order `name` has pages.
     #[serde(default, deserialize_with = "name_or_empty")]
     #[param(max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     pub(super) after: String,
@@ -119,7 +119,7 @@ pub(super) struct Verbosity {
 pub(super) struct Order {
     #[serde(default, deserialize_with = "order")]
     #[param(schema_with = orders, required = false)]
-    pub(super) order: Option<RankBy>,
+    pub(super) order: Option<ListOrder<'static>>,
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -130,8 +130,8 @@ pub(super) struct IncludeParam {
     pub(super) include: Include,
 }
 
-const ORDERS: [(&str, Option<RankBy>); 3] =
-    [("name", None), ("waiting", Some(RankBy::Waiting)), ("held", Some(RankBy::Held))];
+const ORDERS: [(&str, Option<ListOrder<'static>>); 3] =
+    [("name", None), ("waiting", Some(ListOrder::Waiting)), ("held", Some(ListOrder::Held))];
 const ADDITIONS: [(&str, Include); 4] = [
     ("age", Include { age: true, cluster: false }),
     ("cluster", Include { age: false, cluster: true }),
@@ -165,8 +165,7 @@ fn consistencies() -> Object {
 }
 
 fn orders() -> Object {
-    let description =
-        "`name` (default), or the 50 longest waits (`waiting`) or holds (`held`), ranked once a second.";
+    let description = "`name` (default), or the 50 longest waits (`waiting`) or holds (`held`).";
     ObjectBuilder::new()
         .description(Some(description))
         .schema_type(Type::String)
@@ -231,7 +230,7 @@ fn format<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Format>, D::Erro
     one_of(input, &[("text", Format::Text), ("json", Format::Json)]).map(Some)
 }
 
-fn order<'de, D: Deserializer<'de>>(input: D) -> Result<Option<RankBy>, D::Error> {
+fn order<'de, D: Deserializer<'de>>(input: D) -> Result<Option<ListOrder<'static>>, D::Error> {
     one_of(input, &ORDERS)
 }
 
@@ -239,7 +238,7 @@ fn additions<'de, D: Deserializer<'de>>(input: D) -> Result<Include, D::Error> {
     one_of(input, &ADDITIONS)
 }
 
-fn flag<'de, D: Deserializer<'de>>(input: D) -> Result<bool, D::Error> {
+pub(super) fn flag<'de, D: Deserializer<'de>>(input: D) -> Result<bool, D::Error> {
     one_of(input, &[("true", true), ("false", false)])
 }
 

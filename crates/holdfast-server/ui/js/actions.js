@@ -3,16 +3,17 @@
 import { Refusal, request } from './api.js';
 import { moveScope, reconnect, useKey } from './connection.js';
 import { byId, foreign, show } from './dom.js';
+import { ENDINGS } from './endings.js';
 import { fragment, linked } from './links.js';
 import { readSoon } from './reads.js';
 import { announce, render } from './render.js';
-import { state, TIMEOUT_MS } from './state.js';
-import { allEvents } from './views/board.js';
+import { LIST_MAX, ROWS_MAX, state, TIMEOUT_MS } from './state.js';
 import { endingCall, endingCommand, renderEnding } from './views/end_form.js';
+import { allEvents } from './views/events.js';
 
 /** The target is fixed here. Later reads change the consequences that are shown, and never the fence. */
-function openEnding({ fence, owner }) {
-  state.ending = { name: state.detail.lock.name, fence, owner, isSending: false };
+function openEnding(kind, target) {
+  state.ending = { kind, name: state.selected.lock, ...target, isSending: false };
   byId('reason').value = '';
   show('end-error');
   renderEnding();
@@ -20,17 +21,24 @@ function openEnding({ fence, owner }) {
   byId('reason').focus();
 }
 
+/** A call that ends very many holds is repeated until none remains. Returns the last answer, with the sums of all. */
+async function send({ path, query, body }, before = {}) {
+  const answer = await (await request(path, query, AbortSignal.timeout(TIMEOUT_MS), body)).json();
+  const total = { ...answer, released: answer.released + (before.released ?? 0), left: answer.left + (before.left ?? 0) };
+  return answer.remaining > 0 ? send({ path, query, body }, total) : total;
+}
+
 export async function submitEnding() {
   const { ending } = state;
-  const { verb, name, body } = endingCall();
-  show('end-error', !body.reason && 'Give a reason.');
-  if (!body.reason) return;
+  const call = endingCall();
+  show('end-error', !call.body.reason && 'Give a reason.');
+  if (!call.body.reason) return;
   ending.isSending = true;
   render();
   try {
-    await request(`/v1/locks/-/${verb}`, { name }, AbortSignal.timeout(TIMEOUT_MS), body);
+    const answer = await send(call);
     if (state.ending !== ending) return;
-    state.outcome = `You ended the ${ending.fence ? `hold with fence ${ending.fence}` : `wait of ${ending.owner}`}.`;
+    state.outcome = ENDINGS[ending.kind].outcome(ending, answer);
     byId('end').close();
     byId('detail').focus();
     announce(state.outcome);
@@ -68,8 +76,8 @@ export function openLink(hash) {
 }
 
 export function search() {
-  Object.assign(state, { find: byId('find').value, pages: [], seq: null, events: [], paused: null });
-  if (moveScope(state.find) || !linked()) Object.assign(state, { selected: null, detail: null, outcome: null });
+  Object.assign(state, { find: byId('find').value, overview: null, pages: [], seq: null, events: [], paused: null });
+  if (!linked()) Object.assign(state, { selected: null, detail: null, outcome: null });
   reconnect();
 }
 
@@ -86,19 +94,40 @@ async function writeClipboard(text) {
   return isCopied;
 }
 
-function showList(list, pages) {
-  Object.assign(state, { list, pages });
+function showList(choices) {
+  Object.assign(state, { pages: [], limit: ROWS_MAX, ...choices });
   byId('list').scrollTop = 0;
   readSoon();
 }
 
 export const ACTIONS = {
-  endHold: (fence) => openEnding(state.detail.lock.holders.find((holder) => holder.fence === Number(fence))),
-  endWait: (owner) => openEnding({ owner }),
+  endHold: (fence) => openEnding('hold', state.detail.lock.holders.find((holder) => holder.fence === Number(fence))),
+  endWait: (owner) => openEnding('wait', { owner }),
+  endOwner: () => openEnding('owner', { owner: state.selected.owner, seen: state.detail.holds }),
+  endSession: () => openEnding('session', state.detail.session),
   expand: (id) => state.expanded.delete(id) || state.expanded.add(id),
-  list: (list) => showList(list, []),
-  nextPage: (after) => showList(state.list, [...new Set([...state.pages, after])]),
-  previousPage: () => showList(state.list, state.pages.slice(0, -1)),
+  sort: (order) => showList({ order, isReversed: order === state.order && !state.isReversed }),
+  rank(order) {
+    showList(order === 'sessions' ? { list: order } : { list: 'locks', order, isReversed: false });
+    byId('list').scrollIntoView({ block: 'nearest' });
+  },
+  nextPage: (after) => showList({ pages: [...new Set([...state.pages, after])] }),
+  previousPage: () => showList({ pages: state.pages.slice(0, -1) }),
+  moreRows() {
+    state.limit = Math.min(LIST_MAX, 4 * state.limit);
+    readSoon();
+  },
+  prefix(prefix) {
+    state.prefix = prefix;
+    search();
+    byId('tree').focus();
+  },
+  showAll() {
+    state.prefix = '';
+    byId('find').value = '';
+    search();
+    byId('find').focus();
+  },
   eventFilter: (eventFilter) => Object.assign(state, { eventFilter }),
   pause: () => Object.assign(state, { paused: state.paused ? null : allEvents() }),
   signOut: () => useKey(null),
@@ -108,9 +137,8 @@ export const ACTIONS = {
     byId('key').focus();
   },
   scope(scope) {
-    Object.assign(state, { scope, selected: null, detail: null });
-    byId('find').value = '';
-    search();
+    Object.assign(state, { scope, seq: null, events: [], paused: null });
+    reconnect();
   },
   async copy(what) {
     const link = `${state.node}/ui${fragment(...Object.entries(state.selected)[0])}`;

@@ -6,7 +6,8 @@ import { linked } from './links.js';
 import { keepReading, pause, readAll, reads, scopeQuery } from './reads.js';
 import { render } from './render.js';
 import {
-  EVENTS_MAX, EVENTS_SEARCHED, hasNoLeader, LAG_SAMPLES, matches, mayRead, noData, now, READ_GAP_MS, state, TIMEOUT_MS,
+  EVENTS_MAX, EVENTS_SEARCHED, hasNoLeader, isNarrowed, LAG_SAMPLES, matches, mayRead, noData, now, READ_GAP_MS, state,
+  TIMEOUT_MS,
 } from './state.js';
 
 let connection = new AbortController();
@@ -44,10 +45,14 @@ function keep(events, event) {
   if (events.length > EVENTS_MAX) events.shift();
 }
 
+function isWanted({ name, owner }) {
+  return name.startsWith(state.prefix) && [name, owner].some((text) => text.toLowerCase().includes(state.find.toLowerCase()));
+}
+
 function noteLockEvent(event) {
   const isReset = event.event === 'reset';
   if (isReset && state.seq !== null) keep(state.events, { ...event, detail: `Events are missing: ${event.reason}.` });
-  if (!isReset && event.name.startsWith(state.find)) keep(state.events, event);
+  if (!isReset && isWanted(event)) keep(state.events, event);
   if (isReset || event.name === state.selected?.lock) reads.isHistoryOld = true;
   state.seq = event.seq;
   reads.eventAt = now();
@@ -62,8 +67,8 @@ function noteEvent(event) {
 
 /** Reads server-sent events with `fetch`, because `EventSource` cannot send a key. Ends only with an error. */
 async function streamEvents(controller) {
-  const past = state.find || state.scope !== '*' ? EVENTS_SEARCHED : EVENTS_MAX;
-  const since = state.seq ?? (state.overview.waiting && Math.max(0, state.overview.waiting.seq - past));
+  const past = isNarrowed() || state.scope !== '*' ? EVENTS_SEARCHED : EVENTS_MAX;
+  const since = state.seq ?? (state.overview.totals && Math.max(0, state.overview.seq - past));
   const query = { ...scopeQuery(), since, include: 'age,cluster' };
   const inTime = (promise) => {
     const timer = setTimeout(() => controller.abort(new Error('The node is silent.')), TIMEOUT_MS);
@@ -97,7 +102,7 @@ export function moveScope(name) {
   const candidates = read.includes('*') ? ['*'] : [...read.filter((pattern) => pattern === state.scope), ...read];
   const scope = candidates.find((pattern) => name && matches(pattern, name)) ?? candidates[0] ?? state.scope;
   const hasMoved = scope !== state.scope;
-  if (hasMoved) Object.assign(state, { scope, seq: null, events: [], pages: [] });
+  if (hasMoved) Object.assign(state, { scope, seq: null, events: [] });
   return hasMoved;
 }
 
@@ -107,7 +112,7 @@ async function followNode(controller) {
   state.rights = await get('/v1/whoami', {}, signal);
   state.status = null;
   if (state.rights.known) noteCluster(await get('/v1/cluster', {}, signal));
-  moveScope(state.selected?.lock);
+  moveScope(state.currentAt === null && state.selected?.lock);
   if (!mayRead()) {
     state.failure = null;
     render();

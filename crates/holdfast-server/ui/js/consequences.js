@@ -1,8 +1,11 @@
 // Says what follows if a hold or a wait is ended.
 
 import { foreign, h, t } from './dom.js';
+import { state } from './state.js';
 import { count, exactSpan, span, sum } from './text.js';
 import { isSilent, otherLocks } from './words.js';
+
+const UNAWARE = 'Until then it may go on working, and only a store that checks fences stops it.';
 
 /** The waiters at the front of the queue that fit beside these holders, up to one that also needs other locks. */
 function admitted({ limit, holders, queue }) {
@@ -45,7 +48,7 @@ export function holdConsequences(lock, holder, age) {
   const told = t`${owner} is told at its next renewal, usually within ${exactSpan(holder.ttl_ms / 3)}.`;
   return [
     afterHold(lock, holder, age),
-    !holder.releasing && t`${told} Until then it may go on working, and only a store that checks fences stops it.`,
+    !holder.releasing && t`${told} ${UNAWARE}`,
     isSilent(holder) && `The holder is silent. If you do nothing, the hold ends in ${span(holder.expires_in_ms - age)}.`,
     holder.session && 'Its session and the other locks of the session stay.',
     holder.together_count && t`It keeps the locks that it took with this one: ${otherLocks(holder)}.`,
@@ -62,5 +65,28 @@ export function waitConsequences(lock, owner, age) {
     t`Every wait of ${foreign(owner)} for this lock ends at once with the error lease_forced. It may ask again.`,
     many && t`It also stops waiting for ${otherLocks(many)}.`,
     isQueueKnown && successionWords({ ...lock, queue }, (lock.delay_ms ?? 0) - age),
+  ];
+}
+
+/** `seen` is what the owner had when the form was opened. */
+export function ownerConsequences(owner, seen) {
+  const labels = [...new Set([...seen.holds, ...seen.waits].map((attempt) => attempt.owner))];
+  return [
+    `${count(seen.holds_total, 'hold')} and ${count(seen.waits_total, 'wait')} end. Each lock goes to its next waiter, with a higher fence.`,
+    labels.some((label) => label !== owner) && t`This covers every label that starts with ${foreign(`${owner}:`)}.`,
+    `A holder that still runs is told at its next renewal. ${UNAWARE}`,
+    'Its sessions stay open, and it may acquire locks again.',
+    !state.rights.operate.includes('*') && 'Holds and waits of locks that you may not operate stay.',
+    seen.max_fence && `Only holds up to fence ${seen.max_fence} end. A newer hold is never hit.`,
+  ];
+}
+
+export function sessionConsequences(session, age) {
+  const owner = foreign(session.owner);
+  return [
+    `${count(session.holds.length, 'hold')} and ${count(session.waits.length, 'wait')} end at once, with any that it adds before you confirm.`,
+    'Each lock goes to its next waiter, with a higher fence.',
+    t`${owner} is told at its next renewal, usually within ${exactSpan(session.ttl_ms / 3)}. ${UNAWARE}`,
+    isSilent(session) && `The session is silent. If you do nothing, it ends in ${span(session.expires_in_ms - age)}.`,
   ];
 }

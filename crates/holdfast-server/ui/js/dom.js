@@ -10,7 +10,7 @@ export const t = (texts, ...values) => texts.map((text, at) => [text, values[at]
 /** Makes an element from `tag.class.class`, optional attributes, and children. Strings become text nodes. */
 export function h(selector, ...children) {
   const [tag, ...classes] = selector.split('.');
-  const isSvg = tag === 'svg' || tag === 'path';
+  const isSvg = ['svg', 'path', 'rect', 'title'].includes(tag);
   const element = document.createElementNS((isSvg ? byId('logo') : document.body).namespaceURI, tag);
   const attributes = children[0]?.constructor === Object ? children.shift() : {};
   if (classes.length > 0) element.classList.add(...classes.filter(Boolean));

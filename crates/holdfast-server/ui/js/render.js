@@ -2,28 +2,33 @@
 
 import { byId, foreign, quiet, show } from './dom.js';
 import { elapsed, isLive, isUnreachable, mayRead, state } from './state.js';
-import {
-  activityView, attentionView, eventsView, listView, membersView, pagesView, scopesView,
-} from './views/board.js';
+import { attentionView, hintsView, totalsView } from './views/attention.js';
+import { activityView } from './views/charts.js';
 import { button, choice } from './views/controls.js';
 import { detailView } from './views/detail.js';
 import { renderEnding } from './views/end_form.js';
+import { eventsView, scopesView } from './views/events.js';
 import { callerView, freshnessView, healthView, problemsView } from './views/header.js';
+import { membersView } from './views/members.js';
+import { listView, pagesView, treeView } from './views/table.js';
+
+/** The parts of the page that show the overview, by their ids. */
+const OVERVIEW = { totals: totalsView, attention: attentionView, activity: activityView, tree: treeView, list: listView };
 
 function renderBoard() {
-  const { overview, list, eventFilter, paused } = state;
+  const { overview, list, order, eventFilter, paused } = state;
+  show('hints', hintsView());
   show('scopes', scopesView());
-  for (const [id, view] of [['attention', attentionView], ['activity', activityView], ['list', listView]]) {
+  for (const [id, view] of Object.entries(OVERVIEW)) {
     const substitute = overview?.refusal ? foreign(overview.refusal) : 'Loading…';
-    show(id, overview?.waiting ? view(overview, elapsed(overview)) : quiet(substitute));
+    show(id, overview?.totals ? view(overview, elapsed(overview)) : quiet(substitute));
   }
-  show('list-pages', overview?.list && pagesView(overview.list));
+  show('list-pages', overview?.totals && pagesView(overview));
   show('detail', detailView());
   show('members', membersView());
   show('list-choice',
-    choice('Longest held', 'list', 'held', list),
-    choice('By name', 'list', 'name', list),
-    choice('Sessions', 'list', 'sessions', list));
+    choice('Most contended first', 'rank', 'contention', list === 'locks' && order),
+    choice('Sessions', 'rank', 'sessions', list));
   show('events-choice',
     choice('All', 'eventFilter', 'all', eventFilter),
     choice('Cluster', 'eventFilter', 'cluster', eventFilter),
@@ -54,7 +59,7 @@ export function render() {
   byId('board').hidden = !mayRead();
   byId('board').classList.toggle('stale', !isLive() && state.failure !== null);
   if (mayRead()) renderBoard();
-  else for (const id of ['scopes', 'attention', 'detail', 'activity', 'members', 'list', 'events']) show(id);
+  else for (const id of [...Object.keys(OVERVIEW), 'hints', 'scopes', 'detail', 'members', 'list-pages', 'events']) show(id);
   if (state.ending) renderEnding();
   // A row that moves loses the focus.
   if (focused?.isConnected && focused !== document.activeElement) focused.focus({ preventScroll: true });

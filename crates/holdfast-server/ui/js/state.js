@@ -2,13 +2,15 @@
 
 export const ROWS = 10;
 export const ROWS_MAX = 50;
+export const LIST_MAX = 1000;
+export const HOUR_MS = 3_600_000;
 export const EVENTS_MAX = 200;
 /** How many past events a search looks through. */
 export const EVENTS_SEARCHED = 5000;
 export const LAG_SAMPLES = 120;
 /** A wait of this length is highlighted. */
 export const LONG_WAIT_MS = 60_000;
-/** Events cause at most one read in this time. A node also caches its rankings for this long. */
+/** Events cause at most one read in this time. Refusals and renewals are no events, so two pass at most. */
 export const READ_GAP_MS = 1000;
 /** A node sends its status once a second. After this silence the page is not live. */
 const LIVE_MS = 3000;
@@ -23,6 +25,8 @@ export const noData = () => ({
   cluster: null,
   status: null,
   lag: new Map(),
+  /** What the members report about their machines. */
+  reports: [],
   overview: null,
   detail: null,
   /** The last lock event that has arrived. */
@@ -45,17 +49,21 @@ export const state = {
   heardAt: -Infinity,
   currentAt: null,
   failure: null,
-  /** The readable name or prefix that is shown, written as in the access policy. */
+  /** The readable name or prefix whose events are shown, written as in the access policy. */
   scope: '*',
   find: '',
-  list: 'held',
+  prefix: '',
+  list: 'locks',
+  order: 'contention',
+  isReversed: false,
+  limit: ROWS_MAX,
   /** The `after` of each page of the list up to the one that is shown. */
   pages: [],
   eventFilter: 'all',
-  /** `{lock}` or `{session}`. */
+  /** `{lock}`, `{session}` or `{owner}`. */
   selected: null,
   expanded: new Set(),
-  /** The hold or wait that the form is about to end. */
+  /** What the form is about to end: its kind in `ENDINGS`, and its target. */
   ending: null,
   outcome: null,
   copied: null,
@@ -64,6 +72,7 @@ export const state = {
 export const matches = (pattern, name) => (pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern);
 export const mayOperate = (name) => state.rights?.operate.some((pattern) => matches(pattern, name));
 export const mayRead = () => state.rights?.read.length > 0;
+export const isNarrowed = () => Boolean(state.find || state.prefix);
 export const hasNoLeader = () => state.cluster?.leader_id === null;
 export const isLive = () => state.isStreaming && now() - state.heardAt < LIVE_MS && !hasNoLeader();
 export const isUnreachable = () => !state.isStreaming && state.failure !== null && now() - state.heardAt > TIMEOUT_MS;

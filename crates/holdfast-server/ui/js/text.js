@@ -1,6 +1,7 @@
 // Numbers, times and durations as text.
 
 import { h } from './dom.js';
+import { HOUR_MS } from './state.js';
 
 export const number = new Intl.NumberFormat('en').format;
 export const count = (amount, singular, plural = `${singular}s`) => `${number(amount)} ${amount === 1 ? singular : plural}`;
@@ -22,3 +23,9 @@ export function span(ms, units = 2) {
 }
 
 export const exactSpan = (ms) => (ms < 1000 ? `${Math.round(ms)} ms` : span(ms));
+export const period = (ms) => (ms < HOUR_MS ? span(ms, 1) : 'hour');
+
+export function bytes(amount) {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, amount)) / 10));
+  return `${(amount / 1024 ** power).toFixed(power > 0 ? 1 : 0)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
+}

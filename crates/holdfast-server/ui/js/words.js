@@ -1,7 +1,8 @@
 // Describes locks, holders and events in sentences.
 
 import { foreign, h, joined, present, t, tag } from './dom.js';
-import { lockLink, sessionLink } from './links.js';
+import { lockLink, ownerLink, sessionLink } from './links.js';
+import { LONG_WAIT_MS } from './state.js';
 import { count, exactSpan, number, span } from './text.js';
 
 const CAUSES = new Map(Object.entries({
@@ -60,17 +61,22 @@ export const isSilent = (holder) => !holder.releasing && !isCutShort(holder) && 
 export function liveness(holder, age) {
   const left = span(holder.expires_in_ms - age);
   const silence = holder.ttl_ms - holder.expires_in_ms;
+  if (holder.metadata?.via === 'redis' && holder.metadata.expires === false) {
+    return { tone: 'warn', fact: 'never expires', meaning: 'its Redis key has no TTL' };
+  }
   if (holder.releasing) return { tone: 'quiet', fact: 'released', meaning: `its minimum hold ends in ${left}` };
   if (isCutShort(holder)) return { tone: 'warn', fact: 'near its maximum hold', meaning: `it ends in ${left}` };
   if (isSilent(holder)) {
     const fact = `silent for ${span(Math.min(silence + age, holder.ttl_ms))} of ${exactSpan(holder.ttl_ms)}`;
     return { tone: 'bad', fact, meaning: `free in ${left} by itself` };
   }
-  if (!holder.session && silence >= holder.held_ms) {
-    return { tone: 'quiet', fact: 'not renewed yet', meaning: `free in ${left} by itself unless it renews` };
-  }
+  const unless = `free in ${left} by itself unless it renews`;
+  // A session does not show whether it was ever renewed. A hold does, if the renewal came after its grant.
+  if (holder.held_ms === undefined) return { tone: 'quiet', fact: `opened or renewed ${span(silence + age)} ago`, meaning: unless };
+  if (silence >= holder.held_ms) return { tone: 'quiet', fact: 'not renewed yet', meaning: unless };
   // A short lease is renewed several times between two reads.
   const ago = span(age < holder.ttl_ms / 3 ? silence + age : silence);
+  if (silence >= LONG_WAIT_MS) return { tone: 'quiet', fact: `renewed ${ago} ago`, meaning: unless };
   return { tone: 'good', fact: `renewed ${ago} ago`, meaning: 'it lives, though its work may hang' };
 }
 
@@ -79,19 +85,39 @@ export function livenessLine(holder, age) {
   return h('p', h(`b.${tone}`, fact), `: ${meaning}`);
 }
 
+/** The kinds that a summary of the overview shows. */
+export function summaryKinds(lock) {
+  const kinds = [lock.election && 'election', lock.limit && 'permits', lock.hold?.session && 'session', lock.delay_ms && 'delay'];
+  return kinds.filter(Boolean).map((kind) => [' ', tag('quiet', kind)]);
+}
+
+export function refusalWords(lock, age) {
+  if (lock.last_refused_owner === null) return null;
+  const times = lock.refused_during_hold > 0 && lock.refused_during_hold >= lock.refused
+    ? `${count(lock.refused_during_hold, 'refusal')} during this hold`
+    : `${count(lock.refused, 'refusal')} in the last hour`;
+  return t`${times}, the last of ${foreign(lock.last_refused_owner)} ${span(lock.last_refused_ms_ago + age, 1)} ago`;
+}
+
+/** Describes a summary of the overview. */
 export function summaryWords(lock, age) {
-  const [first] = lock.holders;
-  const heldFor = first && span(lock.holders.reduce((most, holder) => Math.max(most, holder.held_ms), 0) + age);
-  const verb = isElection(lock) ? 'led' : 'held';
-  const waiting = isElection(lock) ? count(lock.queue_length, 'candidate') : `${number(lock.queue_length)} waiting`;
+  const { hold, holders } = lock;
+  const waiting = lock.election ? count(lock.waiting, 'candidate') : `${number(lock.waiting)} waiting`;
   return joined([
     lock.delay_ms && `granted to nobody for ${span(lock.delay_ms - age)} after a loss`,
     lock.limit && `${lock.permits_out} of ${lock.limit} permits out`,
-    lock.holders.length === 1 && t`${verb} ${heldFor} by ${foreign(first.owner)}, ${liveness(first, age).fact}`,
-    lock.holders.length > 1 && `${count(lock.holders.length, 'holder')}, the longest for ${heldFor}`,
-    !first && !lock.delay_ms && (lock.queue_length > 0 ? 'kept free for a waiter that needs many at once' : 'free'),
-    lock.queue.length > 0 && `${waiting}, the first for ${span(lock.queue[0].waiting_ms + age)}`,
+    holders === 1 && t`${lock.election ? 'led' : 'held'} ${span(hold.held_ms + age)} by ${foreign(hold.owner)}`,
+    holders > 1 && `${count(holders, 'holder')}, the longest for ${span(hold.held_ms + age)}`,
+    !hold && !lock.delay_ms && (lock.waiting > 0 ? 'kept free for a waiter that needs many at once' : 'free now'),
+    lock.waiting > 0 && `${waiting}, the first for ${span(lock.longest_wait_ms + age)}`,
+    refusalWords(lock, age),
   ]);
+}
+
+/** Links to all that an owner holds, and its host if the label is `HOST:PID`. */
+export function ownerWords(owner) {
+  const host = owner.match(/^(\[.*\]|[^:]+):/)?.[1];
+  return t`All holds of ${ownerLink(owner)}${host && t`, or of the host ${ownerLink(host)}`}`;
 }
 
 /** The other locks of an attempt at many at once. The API leaves out those that the caller may not read. */

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use holdfast_access::{Decision, Need, Principal, Right};
 use holdfast_api::latest::ErrorCode;
-use holdfast_core::LockName;
+use holdfast_core::{LockName, NameRange};
 use holdfast_replica::requests::Consistency;
 
 use super::refusal::{rate_limited, refusal};
@@ -101,6 +101,21 @@ impl Service {
         self.access.active().is_none_or(|revision| revision.rules.identify(context.credentials()).may(need))
     }
 
+    /// The parts of a selection for which the caller has a right.
+    pub(crate) fn ranges_with(
+        &self,
+        context: &RequestContext,
+        right: Right,
+        selection: &Selection,
+    ) -> Vec<NameRange> {
+        match self.access.active() {
+            Some(revision) => {
+                selection.within(revision.rules.identify(context.credentials()).patterns(right))
+            }
+            None => vec![selection.range()],
+        }
+    }
+
     /// Resolves when a new access policy no longer allows the call.
     pub(super) async fn revoked(
         &self,
@@ -129,6 +144,11 @@ fn check_operation(
         Scope::Any => check(Need::AnyLock(right)),
         Scope::Lock(lock) => check(Need::Lock(right, lock.as_str())),
         Scope::Locks(locks) => locks.iter().try_for_each(|lock| check(Need::Lock(right, lock.as_str()))),
+        Scope::Selection(selection)
+            if operation.narrows_selection() && !selection.within(principal.patterns(right)).is_empty() =>
+        {
+            check(Need::AnyLock(right))
+        }
         Scope::Selection(Selection::Name(name)) => check(Need::Lock(right, name)),
         Scope::Selection(Selection::Prefix(prefix)) => check(Need::Prefix(right, prefix)),
     };

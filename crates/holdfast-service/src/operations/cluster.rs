@@ -1,7 +1,8 @@
 //! The cluster: its status, changes of members and leader, and backups.
 
 use std::io;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
@@ -12,6 +13,7 @@ use holdfast_replica::leader::{Joiner, Safety};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use crate::backups::BackupStats;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
@@ -29,7 +31,7 @@ impl Service {
     /// Shows the members and the health of the cluster, as this node sees them.
     pub async fn get_cluster(&self, context: &RequestContext) -> ServiceResult<Cluster> {
         self.run(context, Operation::GetCluster, Scope::Any, || async move {
-            Ok(cluster_status(&self.replica).await)
+            Ok(cluster_status(self.replica.cluster().await))
         })
         .await
     }
@@ -83,7 +85,7 @@ impl Service {
     ) -> ServiceResult<BoxStream<'static, io::Result<Bytes>>> {
         self.run(context, Operation::BackUp, Scope::Any, || async move {
             let (sender, chunks) = mpsc::channel(BACKUP_CHUNKS_MAX);
-            tokio::spawn(send_backup(self.replica.backup().await?, sender));
+            tokio::spawn(send_backup(self.replica.backup().await?, sender, self.backups.clone()));
             Ok(download(chunks))
         })
         .await
@@ -91,13 +93,14 @@ impl Service {
 }
 
 /// Sends all chunks and then `None`. It ends early if the client disconnects or is too slow.
-async fn send_backup(mut backup: Backup, sender: mpsc::Sender<Option<Bytes>>) {
+async fn send_backup(mut backup: Backup, sender: mpsc::Sender<Option<Bytes>>, stats: Arc<BackupStats>) {
     let deadline = Instant::now() + BACKUP_TIMEOUT;
     while let Ok((chunk, rest)) = tokio::task::spawn_blocking(move || (backup.next_piece(), backup)).await {
         let (is_last, stalled_at) = (chunk.is_none(), Instant::now() + BACKUP_STALL_TIMEOUT);
         match tokio::time::timeout_at(deadline.min(stalled_at), sender.send(chunk)).await {
             Ok(Ok(())) if !is_last => backup = rest,
-            Ok(_) => return,
+            Ok(Ok(())) => return stats.update(|summary| summary.newest = Some(SystemTime::now())),
+            Ok(Err(_)) => return,
             Err(_) => return tracing::warn!("a backup was given up: its client was too slow"),
         }
     }

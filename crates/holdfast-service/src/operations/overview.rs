@@ -1,10 +1,11 @@
-//! Lists of locks, recent activity, and the details of one lock.
-
-use std::cmp::Reverse;
+//! Lists of locks, and the details of one lock.
 
 use holdfast_access::{Need, Right};
-use holdfast_api::latest::{Activity, AttemptOptions, LockDetails, LockList, LockState, LostHold};
-use holdfast_core::{ActivityView, LockName, LockPage, LockTable, LockView, OptionsView};
+use holdfast_api::latest::{AttemptOptions, LockDetails, LockList};
+use holdfast_core::{
+    ClusterTime, Criteria, LockName, LockPage, LockRow, LockTable, LockView, OptionsView, Order, RANKED_MAX,
+    SurveyPage, SurveyQuery,
+};
 use holdfast_replica::requests::Consistency;
 
 use super::answers::{self, rfc_3339};
@@ -14,43 +15,47 @@ use crate::operation::{Operation, Scope};
 use crate::overview::Selection;
 use crate::service::Service;
 
-/// What locks are ranked by.
+/// The order of a list of locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RankBy {
-    /// The time that the first waiter has waited.
+pub enum ListOrder<'a> {
+    /// By name, after this one.
+    Name(Option<&'a str>),
+    /// By the time that the first waiter has waited.
     Waiting,
-    /// The time that the oldest hold has lasted.
+    /// By the time that the oldest hold has lasted.
     Held,
 }
 
 impl Service {
-    /// Lists the locks that are held, waited for or delayed: ranked, or by name from `after` on.
+    /// Lists the locks that are held, waited for or delayed, and that meet the criteria.
     pub async fn list_locks(
         &self,
         context: &RequestContext,
         selection: &Selection,
-        order: Option<RankBy>,
-        after: Option<&str>,
+        criteria: Criteria,
+        order: ListOrder<'_>,
         limit: usize,
         consistency: Consistency,
     ) -> ServiceResult<LockList> {
         self.run(context, Operation::ListLocks, Scope::Selection(selection), || async move {
             let (page, total) = match order {
-                Some(order) => {
-                    let (page, total) = self.ranked(selection.clone(), order, limit, consistency).await?;
-                    (page, Some(total))
-                }
-                None => {
-                    let mut page = self
-                        .replica
-                        .read(consistency, |table, now| table.list(selection.start(), after, limit, now))
-                        .await?;
+                ListOrder::Name(after) if criteria == Criteria::default() => {
+                    let list = |table: &LockTable, now| table.list(selection.start(), after, limit, now);
+                    let mut page = self.replica.read(consistency, list).await?;
                     if let Selection::Name(name) = selection {
                         page.locks.retain(|lock| lock.name.as_str() == name);
                         page.next = None;
                     }
                     (page, None)
                 }
+                ListOrder::Name(after) => {
+                    (self.matching(selection, criteria, after, limit, consistency).await?, None)
+                }
+                ListOrder::Waiting => {
+                    let criteria = Criteria { is_waited_for: true, ..criteria };
+                    self.ranked(selection, criteria, Order::LongestWait, limit, consistency).await?
+                }
+                ListOrder::Held => self.ranked(selection, criteria, Order::Held, limit, consistency).await?,
             };
             Ok(LockList {
                 locks: page.locks.iter().map(|view| answers::lock(view, consistency)).collect(),
@@ -63,68 +68,55 @@ impl Service {
         .await
     }
 
-    /// Takes the names from the shared ranking, and reads their locks now. Also returns the total.
-    async fn ranked(
+    /// The page has the `seq` of the scan, so that a watch from there misses nothing.
+    async fn matching(
         &self,
-        selection: Selection,
-        order: RankBy,
+        selection: &Selection,
+        criteria: Criteria,
+        after: Option<&str>,
         limit: usize,
         consistency: Consistency,
-    ) -> ServiceResult<(LockPage, u64)> {
-        let (scan, now) = self.replica.read(consistency, |table, now| (table.scan(), now)).await?;
-        let rank = move |selection: &Selection| scan.rank(selection.start(), |lock| selection.contains(lock));
-        let rankings = self.overview.rankings.get(selection, rank).await?;
-        let (ranking, span): (_, fn(&LockView) -> Option<u64>) = match order {
-            RankBy::Waiting => (&rankings.waiting, |lock| Some(lock.queue.first()?.waiting_ms)),
-            RankBy::Held => (&rankings.held, |lock| lock.holders.iter().map(|holder| holder.held_ms).max()),
-        };
-        // The first read has made this node catch up.
-        let read = |table: &LockTable, _| {
-            (ranking.first.iter().map(|name| table.view(name, now)).collect(), table.seq())
-        };
-        let (mut locks, seq): (Vec<_>, _) = self.replica.read(Consistency::Stale, read).await?;
-        locks.retain(|lock| span(lock).is_some());
-        let total = ranking.total - (ranking.first.len() - locks.len()) as u64;
-        locks.sort_by_key(|lock| Reverse(span(lock)));
-        locks.truncate(limit);
-        Ok((LockPage { locks, next: None, seq }, total))
+    ) -> ServiceResult<LockPage> {
+        let scan = self.scan(consistency).await?;
+        let (seq, now, filter, after) =
+            (scan.seq(), scan.now(), selection.filter(criteria), after.map(str::to_owned));
+        let mut names =
+            self.overview.scans.fresh(move || scan.names(&filter, after.as_deref(), limit + 1)).await?;
+        let next = (names.len() > limit).then(|| names[limit - 1].clone());
+        names.truncate(limit);
+        Ok(LockPage { locks: self.views(&names, now).await?, next, seq })
     }
 
-    /// Shows recent grants, waits and expired holds.
-    pub async fn get_activity(
+    /// Also returns how many locks were ranked.
+    async fn ranked(
         &self,
-        context: &RequestContext,
         selection: &Selection,
+        criteria: Criteria,
+        order: Order,
+        limit: usize,
         consistency: Consistency,
-    ) -> ServiceResult<Activity> {
-        self.run(context, Operation::GetActivity, Scope::Selection(selection), || async move {
-            let (history, now) =
-                self.replica.read(consistency, |table, now| (table.event_history(), now)).await?;
-            let sum_up =
-                move |selection: &Selection| ActivityView::of(&history, now, |lock| selection.contains(lock));
-            let view = self.overview.activity.get(selection.clone(), sum_up).await?;
-            let losses = |table: &LockTable, _| {
-                let losses = view.losses.iter().map(|(event, count)| LostHold {
-                    name: event.lock.to_string(),
-                    owner: event.owner.to_string(),
-                    cause: event.cause().expect("a loss is an ending").as_str().into(),
-                    age_ms: now.since(event.at),
-                    count: *count,
-                    state: table.highest_of_holders(&event.lock).map_or(LockState::Free, |_| LockState::Held),
-                });
-                losses.collect()
-            };
-            Ok(Activity {
-                covers_ms: view.covers_ms,
-                step_ms: ActivityView::STEP_MS,
-                grants: view.grants.into(),
-                waits: view.waits.into(),
-                longest_wait_ms: view.longest_wait_ms,
-                losses: self.replica.read(Consistency::Stale, losses).await?,
-                losses_total: view.losses_total,
-            })
-        })
-        .await
+    ) -> ServiceResult<(LockPage, Option<u64>)> {
+        let scan = self.scan(consistency).await?;
+        let (now, filter) = (scan.now(), selection.filter(criteria));
+        let page = SurveyPage { order, is_reversed: false, after: None, limit: limit.min(RANKED_MAX) };
+        let surveyed =
+            self.survey(scan, SurveyQuery { filter, parent: String::new(), page }, consistency).await?;
+        let (rows, totals, is_held) = (&surveyed.survey.locks, surveyed.survey.totals, order == Order::Held);
+        let name = |row: &LockRow| LockName::new(&row.name).ok();
+        let names: Vec<_> = rows.iter().filter_map(name).collect();
+        let mut locks = self.views(&names, now).await?;
+        locks.retain(|lock| if is_held { !lock.holders.is_empty() } else { lock.queue_length > 0 });
+        let total = if is_held { totals.held } else { totals.waited_for };
+        Ok((LockPage { locks, next: None, seq: surveyed.seq }, Some(total)))
+    }
+
+    /// Reads those of the locks that are still in use. The scan before it has made this node catch up.
+    async fn views(&self, names: &[LockName], now: ClusterTime) -> ServiceResult<Vec<LockView>> {
+        let is_in_use =
+            |lock: &LockView| !lock.holders.is_empty() || lock.queue_length > 0 || lock.delay_ms.is_some();
+        let read =
+            |table: &LockTable, _| names.iter().map(|name| table.view(name, now)).filter(is_in_use).collect();
+        Ok(self.replica.read(Consistency::Stale, read).await?)
     }
 
     /// Shows a lock with the options of each holder and waiter.

@@ -183,7 +183,7 @@ impl Service {
     }
 
     /// A caller sees its own sessions, and those that hold or wait for a lock that it may read.
-    fn may_see(&self, context: &RequestContext, detail: &SessionDetail) -> bool {
+    pub(super) fn may_see(&self, context: &RequestContext, detail: &SessionDetail) -> bool {
         let is_own = context
             .caller()
             .is_some_and(|caller| detail.session.owner.caller() == Some(caller.name.as_str()));

@@ -1,11 +1,11 @@
 //! Converts the replica's view of the cluster into the answer of `holdfast_api`.
 
-use holdfast_api::latest::{Cluster, ClusterHealth, Member, PlainCaller, Upgrade, VersionRange};
-use holdfast_replica::requests::{HealthStatus, Role};
-use holdfast_replica::start::NodeReplica;
+use holdfast_api::latest::{
+    Cluster, ClusterHealth, Member, NodeReport, PlainCaller, ReadyWarning, Upgrade, VersionRange,
+};
+use holdfast_replica::requests::{ClusterStatus, HealthStatus, Role};
 
-pub(crate) async fn cluster_status(replica: &NodeReplica) -> Cluster {
-    let status = replica.cluster().await;
+pub(crate) fn cluster_status(status: ClusterStatus) -> Cluster {
     let plain_callers = status.members.iter().flat_map(plain_callers).collect();
     let members = status
         .members
@@ -36,6 +36,20 @@ pub(crate) async fn cluster_status(replica: &NodeReplica) -> Cluster {
         plain_callers,
         health: ClusterHealth { status: health(status.health.status).into(), reasons: status.health.reasons },
     }
+}
+
+pub(super) fn node_report(member: &holdfast_replica::requests::Member) -> Option<NodeReport> {
+    let vitals = member.vitals.clone()?;
+    Some(NodeReport {
+        id: member.id,
+        disk_free_bytes: vitals.free_bytes,
+        disk_total_bytes: vitals.total_bytes,
+        fsync_us: member.fsync_us?,
+        certificates_expire_in_ms: vitals.certificates_expire_in_ms,
+        last_backup_ms_ago: vitals.last_backup_ms_ago,
+        backup_every_ms: vitals.backup_every_ms,
+        warnings: vitals.warnings.into_iter().map(|(name, detail)| ReadyWarning { name, detail }).collect(),
+    })
 }
 
 fn plain_callers(member: &holdfast_replica::requests::Member) -> impl Iterator<Item = PlainCaller> {

@@ -1,6 +1,8 @@
 //! Which locks a list or a summary is about.
 
+use holdfast_access::Pattern;
 use holdfast_api::latest::{InvalidArgument, parse_lock_name};
+use holdfast_core::{Criteria, Filter, NameRange};
 
 /// A contiguous range of lock names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,10 +32,23 @@ impl Selection {
         start
     }
 
-    pub(crate) fn contains(&self, lock: &str) -> bool {
-        match self {
-            Self::Prefix(prefix) => lock.starts_with(prefix),
-            Self::Name(name) => lock == name,
+    pub(crate) fn range(&self) -> NameRange {
+        match self.clone() {
+            Self::Prefix(prefix) => NameRange::Prefix(prefix),
+            Self::Name(name) => NameRange::Name(name),
         }
+    }
+
+    pub(crate) fn filter(&self, criteria: Criteria) -> Filter {
+        Filter::new(vec![self.range()], criteria)
+    }
+
+    /// The parts of it that the patterns match.
+    pub(crate) fn within(&self, patterns: Vec<Pattern>) -> Vec<NameRange> {
+        let ranges = patterns.into_iter().map(|pattern| match pattern {
+            Pattern::Prefix(prefix) => NameRange::Prefix(prefix),
+            Pattern::Exact(name) => NameRange::Name(name),
+        });
+        ranges.filter_map(|range| range.intersection(&self.range())).collect()
     }
 }

@@ -12,14 +12,15 @@ const GROUPS: [(&str, &[&str]); 7] = [
         &["acquire", "renew", "release", "acquire-many", "renew-many", "release-many", "session", "election"],
     ),
     ("Inspect locks", &["list", "get", "why", "history", "watch", "top", "attempt", "check-fence"]),
-    ("Intervene", &["force-release", "force-leave", "limit"]),
+    ("Intervene", &["force-release", "force-release-all", "force-leave", "limit"]),
     ("Run nodes", &["dev", "serve", "healthcheck", "restore", "recover"]),
     ("Manage a cluster", &["cluster", "access", "whoami", "certs"]),
     ("Tools", &["bench", "chaos", "check", "completions", "man", "version"]),
 ];
 
 /// The examples of the program as a whole.
-const FIRST_EXAMPLES: [&str; 4] = ["dev", "lock nightly -- ./backup.sh", "list --waiting", "cluster status"];
+const FIRST_EXAMPLES: [&str; 4] =
+    ["dev", "lock nightly -- ./backup.sh", "list --contended", "cluster status"];
 
 /// The examples of each command, which is their first word.
 const EXAMPLES: &[&str] = &[
@@ -35,11 +36,15 @@ const EXAMPLES: &[&str] = &[
     "election get scheduler",
     "list jobs/",
     "list --waiting",
+    "list --contended",
     "list --owner web-1",
+    "list --search invoices",
     "get db --wait 30s",
     "history db --limit 10",
     "watch jobs/ --json",
     "force-release db --fence 460331241442817 --reason hung",
+    "force-release-all web-1 --reason dead --dry-run",
+    "session force-end 17 --reason dead",
     "force-leave db --owner web-1:4242 --reason retired",
     "dev --nodes 1",
     "serve --node-id 1 --data-dir /var/lib/holdfast",
@@ -72,7 +77,7 @@ fn template(program: &Command) -> String {
         for name in names {
             let about = program.find_subcommand(name).and_then(Command::get_about);
             let _ =
-                writeln!(text, "  {literal}{name:15}{literal:#}{}", about.expect("a test checks the names"));
+                writeln!(text, "  {literal}{name:19}{literal:#}{}", about.expect("a test checks the names"));
         }
     }
     text + &format!("\n{heading}Options:{heading:#}\n{{options}}{{after-help}}")

@@ -7,5 +7,6 @@ pub(crate) mod inspect;
 pub(crate) mod list;
 pub(crate) mod many;
 pub(crate) mod options;
+pub(crate) mod owners;
 pub(crate) mod session;
 pub(crate) mod watch;

@@ -240,7 +240,7 @@ fn not_acquired(
         ),
         AcquireError::Lost(reason) => Failure::new(LOST, lost_before_start(name, reason)),
         AcquireError::Refused(refusal) => refused(&refusal),
-        AcquireError::Unreachable(unanswered) => Failure::unreachable(unanswered),
+        AcquireError::Unreachable(unanswered) => Failure::unanswered(&unanswered),
         AcquireError::AlreadyDone(done) => Failure::new(BUSY, already_done(name, &done)),
         AcquireError::Protocol(what) => Failure::unreachable(format!("unexpected answer: {what}")),
     }

@@ -3,7 +3,6 @@
 mod input;
 mod metrics;
 mod model;
-mod ranking;
 mod sampler;
 mod screen;
 mod view;
@@ -17,10 +16,10 @@ use clap::Args;
 use clap::builder::FalseyValueParser;
 use holdfast_client::{CallError, Client, Consistency, Page};
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use self::input::Action;
-use self::model::{Model, Sample};
+use self::model::{Model, Order, Sample};
 use self::sampler::Sampler;
 use self::screen::Screen;
 use crate::api::{self, ClientArgs};
@@ -66,8 +65,9 @@ pub(crate) fn run(mut args: TopArgs) -> Result<ExitCode, Failure> {
     runtime::for_client()?.block_on(async {
         // Without the right to read all locks, the view would look like that of an idle cluster.
         let one_lock = Page { limit: Some(1), ..Page::default() };
-        let mut sampler = Sampler::new(client.clone());
-        let (first, list) = tokio::join!(sampler.take(), client.list(&one_lock, Consistency::Stale));
+        let sampler = Sampler::new(client.clone());
+        let (first, list) =
+            tokio::join!(sampler.take(Order::default()), client.list(&one_lock, Consistency::Stale));
         if let Err(CallError::Refused(refusal)) = list {
             return Err(Failure::of_refusal(&refusal));
         }
@@ -82,11 +82,11 @@ pub(crate) fn run(mut args: TopArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Rates need two samples.
-async fn once(mut sampler: Sampler, first: Sample, interval: Duration) -> Result<ExitCode, Failure> {
+async fn once(sampler: Sampler, first: Sample, interval: Duration) -> Result<ExitCode, Failure> {
     let mut model = Model::default();
     model.take_sample(first);
     tokio::time::sleep(interval).await;
-    model.take_sample(sampler.take().await);
+    model.take_sample(sampler.take(Order::default()).await);
     if let Err(why) = model.cluster() {
         return Err(Failure::unreachable(why));
     }
@@ -141,7 +141,8 @@ async fn live(
     let (event_sender, mut events) = mpsc::channel(EVENTS_MAX);
     let (sample_sender, mut samples) = mpsc::channel(1);
     let mut following = pin!(sampler::follow(client, event_sender));
-    let mut sampling = pin!(sample_forever(sampler, interval, sample_sender));
+    let (order_sender, order) = watch::channel(Order::default());
+    let mut sampling = pin!(sample_forever(sampler, interval, order, sample_sender));
     let mut model = Model::default();
     model.take_sample(first);
     let mut screen = Screen::enter().map_err(of_terminal)?;
@@ -162,7 +163,7 @@ async fn live(
                 Action::Quit => return Ok(ExitCode::SUCCESS),
                 Action::Suspend => screen.suspend().map_err(of_terminal)?,
                 Action::Pause => model.is_paused = !model.is_paused,
-                Action::SortBy(order) => model.order = order,
+                Action::SortBy(order) => _ = order_sender.send_replace(order),
                 Action::Select(by) => model.select(by),
                 Action::Redraw => screen.invalidate().map_err(of_terminal)?,
             },
@@ -183,14 +184,23 @@ async fn live(
     }
 }
 
-/// Takes samples until the receiver is dropped.
-async fn sample_forever(mut sampler: Sampler, interval: Duration, sender: mpsc::Sender<Sample>) {
+/// Takes samples until the receiver is dropped, and one at once for a new order.
+async fn sample_forever(
+    sampler: Sampler,
+    interval: Duration,
+    mut order: watch::Receiver<Order>,
+    sender: mpsc::Sender<Sample>,
+) {
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     ticks.tick().await; // The first one is at once, and that look was made.
     loop {
-        ticks.tick().await;
-        if sender.send(sampler.take().await).await.is_err() {
+        tokio::select! {
+            _ = ticks.tick() => {}
+            Ok(()) = order.changed() => {}
+        }
+        let order = *order.borrow_and_update();
+        if sender.send(sampler.take(order).await).await.is_err() {
             return;
         }
     }

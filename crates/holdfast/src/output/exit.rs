@@ -3,9 +3,10 @@
 use std::fmt;
 use std::io::Write;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use holdfast_api::latest::ErrorCode;
-use holdfast_client::{AlreadyDone, CallError, Refusal};
+use holdfast_client::{AlreadyDone, CallError, Refusal, Unanswered};
 
 use super::duration;
 
@@ -87,12 +88,22 @@ impl Failure {
     pub(crate) fn of_call(error: &CallError) -> Self {
         match error {
             CallError::Refused(refusal) => Self::of_refusal(refusal),
-            CallError::Unanswered(unanswered) => Self::unreachable(unanswered),
+            CallError::Unanswered(unanswered) => Self::unanswered(unanswered),
             CallError::Protocol(_) => Self::new(
                 UNREACHABLE,
                 format!("{error}. Do --endpoints (HOLDFAST_ENDPOINTS) name Holdfast nodes?"),
             ),
         }
+    }
+
+    /// A node that answers without a leader shows that the endpoints are right.
+    pub(crate) fn unanswered(unanswered: &Unanswered) -> Self {
+        if !has_no_leader(unanswered) {
+            return Self::unreachable(unanswered);
+        }
+        let cause = "the cluster has no leader; it needs a majority of its nodes to run and reach each other";
+        let advice = "`holdfast cluster status` shows which nodes answer";
+        Self::new(UNREACHABLE, format!("{cause}: {unanswered}. {advice}"))
     }
 
     pub(crate) fn unreachable(what: impl fmt::Display) -> Self {
@@ -101,8 +112,9 @@ impl Failure {
     }
 
     pub(crate) fn of_refusal(refusal: &Refusal) -> Self {
+        let wait = format!(". {}", wait_advice(refusal.delay.unwrap_or_default()));
         let advice = match refusal.latest_code() {
-            Some(ErrorCode::Held) => ". Wait for it with --wait 30s",
+            Some(ErrorCode::Held) => wait.as_str(),
             Some(ErrorCode::WaitTimeout) => ". Try again, or give a longer --wait",
             Some(ErrorCode::LeaseExpired) => ". Acquire it again with a new token; a longer --ttl may help",
             Some(ErrorCode::Deadlock) => return Self::new(BUSY, deadlock(&refusal.cycle)),
@@ -114,6 +126,19 @@ impl Failure {
         };
         let detail = refusal.detail.trim_end_matches('.');
         Self::new(refusal_status(refusal), format!("{detail} ({}){advice}", refusal.code_text))
+    }
+}
+
+/// Whether a node has answered that it knows no leader.
+pub(crate) fn has_no_leader(unanswered: &Unanswered) -> bool {
+    unanswered.said.iter().any(|(_, said)| said.ends_with("(no_leader)"))
+}
+
+/// Suggests a wait that outlasts a delay.
+pub(crate) fn wait_advice(delay: Duration) -> String {
+    match delay.as_secs() + 5 {
+        ..30 => "Wait for it with --wait 30s".into(),
+        seconds => format!("Wait for it with --wait {}m", seconds.div_ceil(60)),
     }
 }
 

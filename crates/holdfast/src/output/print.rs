@@ -135,6 +135,7 @@ pub(crate) fn limit(set: &LimitSet) -> String {
 pub(crate) fn lock(lock: &Lock) -> String {
     let state = match lock.state {
         LockState::Held => "held",
+        LockState::Free if lock.delay_ms.is_some() => "delayed",
         LockState::Free => "free",
     };
     let stale = if lock.stale { " (stale)" } else { "" };
@@ -234,17 +235,17 @@ pub(crate) fn list(list: &LockList) -> String {
 fn list_row(lock: &Lock) -> Vec<String> {
     let waiting = lock.queue_length.to_string();
     match lock.holders.as_slice() {
-        [] => row([&lock.name, "free", "-", "-", "-", &waiting]),
+        [] => match lock.delay_ms {
+            Some(delay_ms) => row([&lock.name, "delayed", "-", "-", &text(delay_ms), &waiting]),
+            None => row([&lock.name, "free", "-", "-", "-", &waiting]),
+        },
         [holder, ..] => {
             let (fence, left) = (holder.fence.to_string(), text(holder.expires_in_ms));
-            row([
-                &lock.name,
-                "held",
-                &with_caller(&holder.owner, holder.caller.as_deref()),
-                &fence,
-                &left,
-                &waiting,
-            ])
+            let mut owner = with_caller(&holder.owner, holder.caller.as_deref());
+            if lock.holders.len() > 1 {
+                owner += &format!(" and {} more", lock.holders.len() - 1);
+            }
+            row([&lock.name, "held", &owner, &fence, &left, &waiting])
         }
     }
 }

@@ -1,10 +1,8 @@
 //! The program takes what people type.
 
-use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::dev::Dev;
-use crate::fake::{Fake, Reply};
 use crate::processes::{Notes, agreeing, holdfast, run, signal, status, stderr};
 
 /// The exit status and both outputs of a command line.
@@ -35,6 +33,7 @@ async fn short_forms_and_leading_endpoints_work_on_a_real_cluster() {
         ("list jobs/", &["jobs/a"]),
         ("list --owner web-1", &["jobs/a"]),
         ("list --owner web-10:42", &["other"]),
+        ("list --search OBS/", &["jobs/a"]),
         ("list --waiting", &[]),
     ] {
         let (status, text) = typed(&dev.urls[0], line).await;
@@ -42,32 +41,6 @@ async fn short_forms_and_leading_endpoints_work_on_a_real_cluster() {
         assert_eq!((status, &names[..]), (0, expected), "{line}: {text}");
     }
     assert_eq!(dev.stop(libc::SIGTERM).await, 0);
-}
-
-#[tokio::test]
-async fn list_waiting_searches_all_pages_and_says_where_to_go_on() {
-    let fake = Fake::start(|seen| {
-        let (locks, next, seq) = match seen.query.as_deref().unwrap_or_default() {
-            query if query.contains("after=b") => ([("c", 0), ("d", 3)], Some("d"), 2),
-            query if query.contains("after=d") => ([("e", 1), ("f", 0)], None, 3),
-            _ => ([("a", 0), ("b", 0)], Some("b"), 1),
-        };
-        let locks = locks.map(|(name, waiters)| {
-            json!({"name": name, "state": "held", "holders": [], "queue": [], "queue_length": waiters, "seq": seq})
-        });
-        Reply::Body(200, json!({"locks": locks, "next": next, "seq": seq}).to_string())
-    })
-    .await;
-    for (options, expected) in [
-        ("--limit 2", json!([["d", "e"], null, 1])),
-        ("--limit 1", json!([["d"], "d", 1])),
-        ("--after d", json!([["e"], null, 3])),
-    ] {
-        let (_, text) = typed(&fake.url(), &format!("list --waiting --json {options}")).await;
-        let list: Value = serde_json::from_str(&text).expect(&text);
-        let names: Vec<_> = list["locks"].as_array().unwrap().iter().map(|lock| &lock["name"]).collect();
-        assert_eq!(json!([names, list["next"], list["seq"]]), expected, "{options}");
-    }
 }
 
 #[tokio::test]

@@ -167,6 +167,8 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::RecordWallClock { .. }
         | Op::Reopen { .. }
         | Op::SetAccess { .. }
+        | Op::ForceEndSession { .. }
+        | Op::CountRefusals(_)
         | Op::AsCaller { .. }
         | Op::Transact(_)
         | Op::Unreserve(_)

@@ -21,12 +21,13 @@ enum Class {
     Hold,
     HoldAny,
     Operate,
+    OperateAny,
     Admin,
     Join,
 }
 
 const EVERYTHING: &[Class] =
-    &[WhoAmI, Known, Metrics, Release, Read, ReadAny, Hold, HoldAny, Operate, Admin, Join];
+    &[WhoAmI, Known, Metrics, Release, Read, ReadAny, Hold, HoldAny, Operate, OperateAny, Admin, Join];
 /// What a caller may do just because it has a section.
 const LISTED: &[Class] = &[WhoAmI, Known, Metrics, Release];
 
@@ -36,9 +37,13 @@ const RIGHTS: [(&str, &str, &[Class]); 7] = [
     ("scraper", "metrics = true", &[Metrics]),
     ("reader", "read = ['a/*']", &[Known, Read, ReadAny]),
     ("holder", "hold = ['a/*']", &[Known, Release, Read, ReadAny, Hold, HoldAny]),
-    ("oncall", "operate = ['a/*']", &[Known, Release, Read, ReadAny, Operate]),
+    ("oncall", "operate = ['a/*']", &[Known, Release, Read, ReadAny, Operate, OperateAny]),
     ("admin", "admin = true", &[Known, Admin, Join]),
-    ("neighbour", "read = ['a']\nhold = ['a/']\noperate = ['a/10*']", &[Known, Release, ReadAny, HoldAny]),
+    (
+        "neighbour",
+        "read = ['a']\nhold = ['a/']\noperate = ['a/10*']",
+        &[Known, Release, ReadAny, HoldAny, OperateAny],
+    ),
 ];
 
 const TOKEN: &str = r#"{"token":"a-token-of-this-table"}"#;
@@ -54,6 +59,7 @@ const ROUTES: &[(&str, &str, Class)] = &[
     ("GET /readyz?verbose", "", Known),
     ("GET /readyz?format=text", "", Known),
     ("GET /v1/cluster", "", Known),
+    ("GET /v1/cluster/nodes", "", Known),
     ("GET /debug/digest", "", Known),
     ("GET /metrics", "", Metrics),
     ("GET /v1/locks?prefix=a/", "", Read),
@@ -69,6 +75,9 @@ const ROUTES: &[(&str, &str, Class)] = &[
     ("GET /v1/activity?prefix=a/", "", Read),
     ("POST /v1/locks/{name}/check", r#"{"fence":1}"#, Read),
     ("GET /v1/elections/{name}", "", Read),
+    ("GET /v1/overview?name=a/1", "", Read),
+    ("GET /v1/overview", "", ReadAny),
+    ("GET /v1/holds?owner=x", "", ReadAny),
     ("GET /v1/sessions", "", ReadAny),
     ("GET /v1/sessions/{id}", "", ReadAny),
     ("POST /v1/locks/{name}/acquire", TOKEN, Hold),
@@ -90,6 +99,8 @@ const ROUTES: &[(&str, &str, Class)] = &[
     ("POST /v1/locks/{name}/limit", r#"{"limit":2}"#, Operate),
     ("POST /v1/locks/{name}/force-release", r#"{"fence":1,"reason":"x"}"#, Operate),
     ("POST /v1/locks/{name}/force-leave", r#"{"owner":"x","reason":"x"}"#, Operate),
+    ("POST /v1/holds/force-release", r#"{"owner":"x","reason":"x"}"#, OperateAny),
+    ("POST /v1/sessions/{id}/force-end", r#"{"reason":"x"}"#, OperateAny),
     ("UNLOCK /v1/terraform/{name}", "", Operate),
     ("POST /v1/cluster/members", "[]", Join),
     ("DELETE /v1/cluster/members/{id}", "[]", Admin),

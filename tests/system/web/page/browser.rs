@@ -135,6 +135,18 @@ impl Browser {
         self.devtools("Input.insertText", json!({"text": text})).await;
     }
 
+    pub(super) async fn become_a_phone(&self) {
+        let phone = json!({"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false});
+        self.devtools("Emulation.setDeviceMetricsOverride", phone).await;
+    }
+
+    /// Whether anything has to be scrolled sideways.
+    pub(super) async fn overflows(&self) -> bool {
+        let overflows = "[...document.querySelectorAll('html, dialog, #tree, #list, #events')]
+            .some(element => element.scrollWidth > element.clientWidth)";
+        self.value(overflows).await.as_bool().unwrap()
+    }
+
     /// Fails on script errors and on violations of the content policy.
     pub(super) async fn assert_no_errors(&self) {
         let mut log = self.log().await;

@@ -49,6 +49,8 @@ async fn the_page_fails_over_and_marks_stale_data() {
     cluster.node(others[0]).kill();
     cluster.node(others[1]).resume();
     page.shows("header", &["down", "no leader", "old"]).await;
+    page.shows("#problems", &["There is no leader", "What to do: start node", "needs 2 voters"]).await;
+    assert_eq!(page.count("#attention .good").await, 0);
     page.shows_lock("before", &["held by a"]).await;
 
     cluster.start_all();

@@ -36,8 +36,7 @@ async fn hostile_names_cause_no_xss_and_can_be_force_released() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     let page = Browser::open(client.url()).await;
-    let phone = json!({"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false});
-    page.devtools("Emulation.setDeviceMetricsOverride", phone).await;
+    page.become_a_phone().await;
     page.value("performance.setResourceTimingBufferSize(100000)").await;
     let long = "W".repeat(512);
     for text in [long.as_str()].into_iter().chain(TEXTS) {
@@ -51,9 +50,7 @@ async fn hostile_names_cause_no_xss_and_can_be_force_released() {
             .await;
         page.activate(END_HOLD).await;
         page.write(text).await;
-        let overflows = "[...document.querySelectorAll('html, dialog, #list, #events')]
-            .some(element => element.scrollWidth > element.clientWidth)";
-        assert_eq!(page.value(overflows).await, false, "{text}");
+        assert!(!page.overflows().await, "{text}");
 
         let command = page.text("#command").await;
         for shell in

@@ -37,7 +37,7 @@ async fn the_page_explains_a_stuck_lock_and_ends_its_hold_by_keyboard() {
     hold(&client, &attempt("other", "worker-7")).await;
     page.shows("#detail", &["renewed", "ago: it lives"]).await;
     page.shows("#events", &["acquired other", "queued nightly · worker-5", "acquired nightly"]).await;
-    page.shows("#activity", &["3 grants", "2 waits"]).await;
+    page.shows("#activity", &["3 grants", "0 refusals", "1 loss"]).await;
     assert_controls_have_names(&page).await;
 
     // May I break it?
@@ -169,7 +169,7 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     page.shows_lock("part", &["in session"]).await;
     page.activate("#detail a").await;
     page.shows("#detail", &["Session", "keeper keeps these locks with one renewal", "part"]).await;
-    page.activate("[value=sessions]").await;
+    page.activate("#list-choice [value=sessions]").await;
     page.shows("#list", &["of keeper", "holds 1 lock"]).await;
 
     hold(&client, &attempt("crashed", "a").ttl_ms(30_000)).await;

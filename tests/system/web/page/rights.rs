@@ -11,7 +11,7 @@ use super::{END_HOLD, LONG_MS, three_nodes};
 use crate::security::access::secured::{Secured, key, section};
 
 async fn sign_in(page: &Browser, name: &str) {
-    page.shows("#sign-in", &["API key"]).await;
+    page.shows("#sign-in", &["API key", "holdfast access key"]).await;
     page.focus("#key").await;
     page.write(key(name).expose()).await;
     page.press(ENTER).await;
@@ -34,7 +34,9 @@ async fn the_page_shows_locks_and_buttons_by_the_callers_rights() {
     sign_in(&page, "piet").await;
     page.shows("header", &["certificates end in 89 d", "live", "as piet (view only)"]).await;
     page.shows_lock("single", &["caller billing", "at once with jobs/1, 1 other lock"]).await;
-    page.shows("#list", &["single"]).await;
+    page.shows("#list", &["jobs/1", "single"]).await;
+    page.shows("#hints", &["only what you may read"]).await;
+    assert_eq!(page.count("#attention .good").await, 0);
     page.shows("#events", &["acquired single"]).await;
     assert!(!page.text("body").await.contains("secret"));
     page.shows_lock("jobs/1", &["caller billing"]).await;

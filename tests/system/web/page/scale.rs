@@ -3,13 +3,12 @@
 use std::time::Instant;
 
 use holdfast_tests::Cluster;
-use serde_json::json;
 
 use super::browser::Browser;
-use super::{LONG_MS, attempt, hold, post, queue};
+use super::{attempt, hold, hold_many, queue};
 
 #[tokio::test]
-async fn the_page_stays_small_with_100_000_locks() {
+async fn the_page_stays_small_and_right_with_100_000_locks() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
@@ -17,19 +16,21 @@ async fn the_page_stays_small_with_100_000_locks() {
     page.shows("header", &["live"]).await;
     let begun = Instant::now();
     page.value("performance.clearResourceTimings(), performance.setResourceTimingBufferSize(100000)").await;
-    for batch in 0..2_000 {
-        let locks: Vec<_> = (0..50).map(|n| json!({"name": format!("bulk/{:05}", batch * 50 + n)})).collect();
-        post(&client, "/v1/acquire", json!({"locks": locks, "ttl_ms": LONG_MS})).await;
+    for n in 0..5 {
+        hold(&client, &attempt(&format!("lost/{n}"), "a").ttl_ms(100)).await;
     }
+    page.shows("#totals", &["Lost\n5"]).await;
+    hold_many(&client, "bulk", 100_000).await;
     hold(&client, &attempt("stuck", "a")).await;
     queue(&client, attempt("stuck", "b")).await;
-    page.shows("#attention", &["stuck", "1 waiting"]).await;
-    page.shows("#list-pages", &["50 of 100,001"]).await;
-    page.shows("#activity", &["reach back"]).await;
+    page.shows("#attention", &["stuck", "1 waiting", "Lost holds", "lost/0"]).await;
+    page.shows("#list-pages", &["50 of 100,006"]).await;
+    page.shows("#activity", &["100,006 grants", "5 losses"]).await;
     assert_eq!(page.count("#events li").await, 200);
     assert!(page.count("*").await < 4_000);
-    let reads =
-        page.value("performance.getEntries().filter(it => it.name.includes('order=held')).length").await;
+    let reads = page
+        .value("performance.getEntries().filter(it => it.name.includes('order=contention')).length")
+        .await;
     assert!(
         reads.as_u64().unwrap() <= begun.elapsed().as_secs() + 5,
         "{reads} reads in {:?}",
@@ -38,7 +39,7 @@ async fn the_page_stays_small_with_100_000_locks() {
 
     page.activate("[data-action=pause]").await;
     hold(&client, &attempt("unseen", "a")).await;
-    page.shows("#list-pages", &["50 of 100,002"]).await;
+    page.shows("#list-pages", &["50 of 100,007"]).await;
     assert!(!page.text("#events").await.contains("unseen"));
     page.activate("[data-action=pause]").await;
     page.shows("#events", &["acquired unseen"]).await;
@@ -46,7 +47,8 @@ async fn the_page_stays_small_with_100_000_locks() {
     page.press("/").await;
     page.write("bulk/777").await;
     page.shows("#list-pages", &["50 of 100 "]).await;
-    page.activate("[value=name]").await;
+    page.shows("#activity", &["complete for the last", "only"]).await;
+    page.activate("th [value=name]").await;
     page.shows("#list-pages", &["Next page"]).await;
     page.activate("[data-action=nextPage]").await;
     page.shows("#list", &["bulk/77750", "bulk/77799"]).await;

@@ -1,4 +1,4 @@
-// Buttons, long lists and charts, which several views use.
+// Buttons, long lists and tables, which several views use.
 
 import { h } from '../dom.js';
 import { ROWS, ROWS_MAX, state } from '../state.js';
@@ -23,10 +23,9 @@ export function limited(id, items, total, toRow) {
     h('p.more', rest, items.length > ROWS && toggle));
 }
 
-/** A bar chart with `slots` bars. The last value is at the right edge. */
-export function chart(values, slots, top, label, tone = '') {
-  const bar = (value, at) => `M${slots - values.length + at} 100v-${Math.max(4, (100 * value) / top)}h.8V100z`;
-  const bars = values.map((value, at) => (value > 0 ? bar(value, at) : '')).join('');
-  const attributes = { viewBox: `0 0 ${slots} 100`, preserveAspectRatio: 'none', role: 'img', 'aria-label': label };
-  return h(`svg.chart.${tone}`, attributes, h('path', { d: bars }));
+/** A row is its key and its cells, and a cell its title and its content. On a phone each cell shows its title. */
+export function table(name, headings, rows, currentKey) {
+  const cell = ([title, content]) => h(content ? 'td' : 'td.empty', { 'data-label': title }, content);
+  const toRow = ([key, cells]) => h('tr', { 'data-key': key, 'aria-current': key === currentKey ? 'true' : null }, cells.map(cell));
+  return h(`table.${name}`, h('thead', h('tr', headings)), h('tbody', rows.map(toRow)));
 }

@@ -1,4 +1,4 @@
-// The selected lock or session.
+// The selected lock, session or owner.
 
 import { writeJson } from '../api.js';
 import { afterHold } from '../consequences.js';
@@ -6,8 +6,12 @@ import { foreign, h, INVISIBLE, joined, markOf, quiet, row, t, tag } from '../do
 import { lockLink } from '../links.js';
 import { elapsed, mayOperate, state } from '../state.js';
 import { count, exactSpan, moment, span } from '../text.js';
-import { endingWords, isElection, isSilent, kindsOf, livenessLine, optionWords, slotWords, who, whyWords } from '../words.js';
+import {
+  endingWords, isElection, isSilent, kindsOf, livenessLine, optionWords, ownerWords, refusalWords, slotWords, who, whyWords,
+} from '../words.js';
 import { button, copyButton, limited } from './controls.js';
+
+const DANGEROUS = { 'aria-haspopup': 'dialog', class: 'danger' };
 
 function endButton(lock, kind, value, owner) {
   const label = `End this ${kind} of ${owner.replace(INVISIBLE, markOf)}`;
@@ -26,7 +30,8 @@ function holderRow(lock, holder, age) {
       ...optionWords(holder, age),
     ])),
     !['{}', 'null'].includes(metadata) && quiet(isElection(lock) ? 'value ' : 'metadata ', h('code', foreign(metadata))),
-    h('p', h('span.quiet', 'If it is ended: '), afterHold(lock, holder, age)));
+    h('p', h('span.quiet', 'If it is ended: '), afterHold(lock, holder, age)),
+    quiet(ownerWords(holder.owner)));
 }
 
 function waiterRow(lock, waiter, at, age) {
@@ -42,13 +47,14 @@ function pastRow(hold) {
     quiet(joined([`after ${exactSpan(hold.held_ms)}`, hold.at && moment(hold.at), `fence ${hold.fence}`, slotWords(hold)])));
 }
 
-function lockView({ lock, history }, age) {
+function lockView({ lock, history, summary }, age) {
+  const refusals = summary && refusalWords(summary, age);
   const { holders, queue } = lock;
   const [holding, waiting] = isElection(lock) ? ['Leader', 'Candidates'] : [holders.length > 1 ? 'Holders' : 'Holder', 'Waiting'];
   const silentFirst = holders.toSorted((a, b) => isSilent(b) - isSilent(a));
   const endings = history?.endings ?? [];
   return [
-    h('p.why', { 'data-key': 'why' }, whyWords(lock, age)),
+    h('p.why', { 'data-key': 'why' }, whyWords(lock, age), refusals && h('b.warn', t` ${refusals}.`)),
     holders.length > 0 && h('h3', holding),
     limited('holders', silentFirst, holders.length, (holder) => holderRow(lock, holder, age)),
     queue.length > 0 && h('h3', waiting),
@@ -61,6 +67,8 @@ function lockView({ lock, history }, age) {
 }
 
 function sessionView({ session }, age) {
+  const locks = [...session.holds, ...session.waits];
+  const mayEnd = state.rights.operate.includes('*') || (locks.length > 0 && !session.hidden && locks.every(mayOperate));
   const names = (title, list) => list.length > 0 && [
     h('h3', title),
     limited(title, list, list.length, (name) => row(name, lockLink(name))),
@@ -71,6 +79,24 @@ function sessionView({ session }, age) {
     names('Holds', session.holds),
     names('Waits for', session.waits),
     session.hidden > 0 && quiet(`You may not read ${count(session.hidden, 'more lock')}.`),
+    quiet(ownerWords(session.owner)),
+    mayEnd && h('p', button('End this session…', 'endSession', '', DANGEROUS)),
+  ];
+}
+
+function ownerView({ holds: { holds, waits, holds_total: held, waits_total: waiting } }) {
+  const { owner } = state.selected;
+  const toRow = ({ name, owner: label, fence }) => row(`${name} ${fence ?? label}`,
+    h('div.title', h('span.name', lockLink(name)), h('span.quiet', joined([foreign(label), fence && `fence ${fence}`]))));
+  const mayEnd = [...holds, ...waits].some(({ name }) => mayOperate(name));
+  const among = state.rights.read.includes('*') ? '' : ', among the locks that you may read';
+  return [
+    h('p.why', t`${foreign(owner)} has ${count(held, 'hold')} and ${count(waiting, 'wait')}${among}.`),
+    mayEnd && h('p', button('End all holds and waits…', 'endOwner', '', DANGEROUS)),
+    held > 0 && h('h3', 'Holds'),
+    limited('owned', holds, held, toRow),
+    waiting > 0 && h('h3', 'Waits for'),
+    limited('awaited', waits, waiting, toRow),
   ];
 }
 
@@ -78,13 +104,15 @@ export function detailView() {
   const { selected, detail, outcome } = state;
   const title = (...text) => h('h2', { id: 'detail-title' }, text);
   if (!selected) return [title('Details'), quiet('Choose a lock to see who holds it, who waits, and how earlier holds ended.')];
-  const name = selected.session ? t`Session ${foreign(selected.session)}` : foreign(selected.lock);
+  const [[kind, value]] = Object.entries(selected);
+  const name = [{ session: 'Session ', owner: 'Owner ' }[kind], foreign(value)];
   return [
     h('div.title', title(name, detail?.lock && kindsOf(detail.lock)), copyButton('link')),
     outcome && h('p.banner.good', foreign(outcome)),
     !detail && quiet('Loading…'),
-    detail?.refusal && h('p.banner.warn', foreign(detail.refusal)),
+    detail?.refusal && !outcome && h('p.banner.warn', foreign(detail.refusal)),
     detail?.lock && lockView(detail, elapsed(detail)),
+    detail?.holds && ownerView(detail),
     detail?.session && sessionView(detail, elapsed(detail)),
   ];
 }

@@ -1,7 +1,7 @@
-// The form that ends a hold or a wait.
+// The form that ends a hold, a wait, a session, or all that an owner has.
 
-import { holdConsequences, waitConsequences } from '../consequences.js';
-import { byId, foreign, h, INVISIBLE, show, t } from '../dom.js';
+import { byId, h, INVISIBLE, show } from '../dom.js';
+import { ENDINGS } from '../endings.js';
 import { elapsed, isLive, state } from '../state.js';
 import { copyButton } from './controls.js';
 
@@ -14,44 +14,35 @@ function shellWord(text) {
   return `'${escaped.replace(INVISIBLE, (character) => `'"$(printf '${octal(character)}')"'`)}'`;
 }
 
-/** The form as a call. The fields of the body and the options of the command have the same names. */
+/** The form as a call. */
 export function endingCall() {
-  const { name, fence, owner } = state.ending;
+  const call = ENDINGS[state.ending.kind].call(state.ending);
   const by = state.rights?.caller ? '' : byId('by').value.trim();
-  const body = { ...(fence ? { fence } : { owner }), reason: byId('reason').value.trim(), ...(by && { by }) };
-  return { verb: fence ? 'force-release' : 'force-leave', name, body };
+  return { query: {}, ...call, body: { ...call.body, reason: byId('reason').value.trim(), ...(by && { by }) } };
 }
 
 export function endingCommand() {
-  const { verb, name, body } = endingCall();
-  const option = ([flag, value]) => `--${flag}${String(value).startsWith('-') ? '=' : ' '}${shellWord(String(value))}`;
-  const options = Object.entries({ ...body, endpoints: state.node }).map(option);
+  const [verb, name, fieldOfName] = ENDINGS[state.ending.kind].command(state.ending);
+  const option = ([field, value]) => `--${field.replace('_', '-')}${String(value).startsWith('-') ? '=' : ' '}${shellWord(String(value))}`;
+  const fields = Object.entries({ ...endingCall().body, endpoints: state.node });
+  const options = fields.filter(([field]) => field !== fieldOfName).map(option);
   const words = name.startsWith('-') ? [...options, '--', shellWord(name)] : [shellWord(name), ...options];
   return ['holdfast', verb, ...words].join(' ');
 }
 
-/** What the form would do now; null if its hold or wait is over. */
-function endingConsequences() {
-  const { ending: { fence, owner }, detail } = state;
-  const holder = detail?.lock?.holders.find((candidate) => candidate.fence === fence);
-  if (holder) return holdConsequences(detail.lock, holder, elapsed(detail));
-  const isWaiting = !fence && detail?.lock?.queue.some((waiter) => waiter.owner === owner);
-  return isWaiting ? waitConsequences(detail.lock, owner, elapsed(detail)) : null;
-}
-
 export function renderEnding() {
-  const { name, fence, owner, isSending } = state.ending;
-  const kind = fence ? 'hold' : 'wait';
-  const consequences = endingConsequences();
-  show('end-title', t`End the ${kind} of ${foreign(owner)} ${fence ? 'on' : 'for'} ${foreign(name)}?`);
+  const { ending, detail } = state;
+  const kind = ENDINGS[ending.kind];
+  const consequences = detail && kind.consequences(ending, detail, elapsed(detail));
+  show('end-title', kind.title(ending));
   show('end-consequences',
-    !isLive() && h('p.banner.warn', 'The page is not current. The queue may have changed.'),
+    !isLive() && h('p.banner.warn', 'The page is not current. The locks may have changed.'),
     consequences
       ? h('ul', consequences.filter(Boolean).map((line) => h('li', line)))
-      : h('p.banner.warn', { role: 'alert' }, `This ${kind} has already ended.`));
+      : h('p.banner.warn', { role: 'alert' }, 'This has already ended.'));
   show('command', endingCommand());
   show('end-copy', copyButton('command'));
-  show('end-confirm', `End the ${kind}`);
-  byId('end-confirm').disabled = isSending || !consequences;
+  show('end-confirm', `End ${kind.noun}`);
+  byId('end-confirm').disabled = ending.isSending || !consequences;
   byId('by-field').hidden = Boolean(state.rights?.caller);
 }

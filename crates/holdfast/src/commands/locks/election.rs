@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::hold::ReleaseArgs;
 use super::inspect::GetArgs;
-use crate::api::{ClientArgs, OutputArgs, answer, client, consistency, required_token};
+use crate::api::{ClientArgs, OutputArgs, answer, client, consistency, read, required_token};
 use crate::output::exit::Failure;
 use crate::output::print;
 
@@ -64,7 +64,7 @@ pub(crate) fn run(command: ElectionCommand) -> Result<(), Failure> {
 
 fn get(args: &GetArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    answer(client.get_election(&args.name, consistency(&args.read)), &args.output, print::election)
+    read(client.get_election(&args.name, consistency(&args.read)), &args.output, print::election)
 }
 
 fn proclaim(args: ProclaimArgs) -> Result<(), Failure> {

@@ -54,17 +54,17 @@ pub(crate) struct LimitArgs {
 
 /// Who intervenes, and why.
 #[derive(Debug, Args)]
-struct InterventionArgs {
+pub(super) struct InterventionArgs {
     /// The reason, shown in events and in the history
     #[arg(long, env = "HOLDFAST_REASON", value_name = "TEXT")]
-    reason: String,
+    pub(super) reason: String,
     /// The operator, shown in events and in the history; default: USER@HOST
     #[arg(long, env = "HOLDFAST_BY", value_name = "LABEL")]
     by: Option<String>,
 }
 
 impl InterventionArgs {
-    fn by(&self) -> String {
+    pub(super) fn by(&self) -> String {
         self.by.clone().unwrap_or_else(|| {
             let user = std::env::var("USER").ok().filter(|user| !user.is_empty());
             match (user, host_name()) {

@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use super::options::{HoldOptionArgs, ShareArgs, WaitArgs};
 use super::session;
 use crate::api::{ClientArgs, OutputArgs, answer, call, client, given, required_token, token};
-use crate::output::exit::{Failure, already_done};
+use crate::output::exit::{Failure, already_done, wait_advice};
 use crate::output::{duration, print};
 
 #[derive(Debug, Args)]
@@ -145,10 +145,9 @@ fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Fail
             format!("{}; next in {}", already_done(name, done), duration::text_of(done.next_in));
     }
     if let Refusal { delay: Some(delay), .. } = &**refusal {
-        let delay = duration::text_of(*delay);
-        failure.message = format!(
-            "{name:?} is granted to nobody for {delay}, after its holder was lost. Wait for it with --wait 30s"
-        );
+        let (delay, advice) = (duration::text_of(*delay), wait_advice(*delay));
+        failure.message =
+            format!("{name:?} is granted to nobody for {delay}, after its holder was lost. {advice}");
     }
     let is_used_up = matches!(
         refusal.latest_code(),

@@ -6,7 +6,7 @@ use clap::Args;
 use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
 
 use crate::api::{
-    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, parse_list_limit, required_token,
+    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, parse_list_limit, read, required_token,
 };
 use crate::output::exit::{Failure, LOST};
 use crate::output::{duration, print};
@@ -84,7 +84,7 @@ pub(crate) fn get(args: GetArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
     match args.wait {
         Some(wait) => answer(client.get_after(&args.name, args.since, wait), &args.output, print::lock),
-        None => answer(client.get(&args.name, consistency(&args.read)), &args.output, print::lock),
+        None => read(client.get(&args.name, consistency(&args.read)), &args.output, print::lock),
     }
 }
 

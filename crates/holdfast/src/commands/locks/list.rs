@@ -2,13 +2,12 @@
 
 use clap::Args;
 use clap::builder::{FalseyValueParser, NonEmptyStringValueParser};
-use holdfast_client::api::{LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, Lock, LockList};
-use holdfast_client::{Answer, CallError, Client, Page};
-use serde_json::Value;
+use holdfast_api::latest::Overview;
+use holdfast_client::{Page, Search};
 
-use crate::api::{ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, given, parse_list_limit};
-use crate::output::exit::Failure;
-use crate::output::print;
+use crate::api::{ClientArgs, OutputArgs, ReadArgs, client, consistency, given, parse_list_limit, read};
+use crate::output::exit::{Failure, note};
+use crate::output::{contention, print};
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
@@ -22,6 +21,12 @@ pub(crate) struct ListArgs {
     /// Only locks that have waiters
     #[arg(long, env = "HOLDFAST_WAITING", value_parser = FalseyValueParser::new())]
     waiting: bool,
+    /// Rank the contended locks by waiters, refusals and time waited, as the web page and `top` do
+    #[arg(long, env = "HOLDFAST_CONTENDED", value_parser = FalseyValueParser::new(), conflicts_with = "after")]
+    contended: bool,
+    /// Only locks with this text in their name or in an owner, in any case
+    #[arg(long, env = "HOLDFAST_SEARCH", value_name = "TEXT")]
+    search: Option<String>,
     /// Only names with this prefix
     #[arg(long, env = "HOLDFAST_PREFIX", value_name = "TEXT")]
     prefix: Option<String>,
@@ -43,43 +48,38 @@ pub(crate) fn run(args: &ListArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
     let prefix = given(args.leading_prefix.clone().or_else(|| args.prefix.clone()));
     let page = Page { prefix, after: given(args.after.clone()), limit: args.limit };
-    match args.waiting || args.owner.is_some() {
-        true => answer(search(&client, page, args), &args.output, print::list),
-        false => answer(client.list(&page, consistency(&args.read)), &args.output, print::list),
+    let search =
+        Search { text: given(args.search.clone()), owner: args.owner.clone(), has_waiters: args.waiting };
+    let consistency = consistency(&args.read);
+    if args.contended {
+        return read(client.overview(&page, &search, "contention", consistency), &args.output, ranking);
     }
-}
-
-/// Reads pages until it has one page of matches, or has seen every lock. The answer's JSON has only the matches, and the
-/// `seq` of the first page, so that a watch from there misses nothing.
-async fn search(client: &Client, page: Page, args: &ListArgs) -> Result<Answer<LockList>, CallError> {
-    let limit = page.limit.unwrap_or(LIST_LIMIT_DEFAULT);
-    let mut page = Page { limit: Some(LIST_LIMIT_MAX), ..page };
-    let (mut found, mut first_seq) = (Vec::new(), None);
-    loop {
-        let mut answer = client.list(&page, consistency(&args.read)).await?;
-        let seq = *first_seq.get_or_insert(answer.seq);
-        let mut json: Value = answer.parse()?;
-        let matches = answer.locks.iter().enumerate().filter(|(_, lock)| args.matches(lock));
-        found.extend(matches.map(|(at, _)| json["locks"][at].take()));
-        page.after = answer.next.clone();
-        if found.len() > limit || page.after.is_none() {
-            json["next"] = if found.len() > limit { found[limit - 1]["name"].clone() } else { Value::Null };
-            found.truncate(limit);
-            json["locks"] = found.into();
-            json["seq"] = seq.into();
-            answer.json = json.to_string().into();
-            answer.value = answer.parse()?;
-            return Ok(answer);
+    let mut unlisted = 0;
+    let list = async {
+        if search.text.is_none() && search.owner.is_none() && !search.has_waiters {
+            return client.list(&page, consistency).await;
         }
+        let list = client.search(&page, &search, consistency).await?;
+        if args.waiting && !args.output.json {
+            let all = Search { has_waiters: false, ..search.clone() };
+            let overview = client.overview(&page, &all, "contention", consistency).await;
+            let contended = overview.iter().flat_map(|overview| &overview.contended);
+            unlisted = contended.filter(|lock| lock.waiting == 0).count();
+        }
+        Ok(list)
+    };
+    read(list, &args.output, print::list)?;
+    if unlisted > 0 {
+        note("other locks refuse callers that do not wait: see `holdfast list --contended`");
     }
+    Ok(())
 }
 
-impl ListArgs {
-    fn matches(&self, lock: &Lock) -> bool {
-        let is_held_by = |owner: &String| {
-            let mut rests = lock.holders.iter().filter_map(|holder| holder.owner.strip_prefix(owner));
-            rests.any(|rest| rest.is_empty() || rest.starts_with(':'))
-        };
-        (!self.waiting || lock.queue_length > 0) && self.owner.as_ref().is_none_or(is_held_by)
-    }
+fn ranking(overview: &Overview) -> String {
+    let mut rows = vec![["NAME"].into_iter().chain(contention::HEADINGS).map(String::from).collect()];
+    rows.extend(
+        overview.locks.iter().filter(|lock| lock.contended).map(|lock| contention::cells(lock).to_vec()),
+    );
+    let verdict = contention::verdict(overview, rows.len() - 1).map(|verdict| format!("\n{verdict}"));
+    print::table(&rows) + &verdict.unwrap_or_default()
 }

@@ -6,7 +6,10 @@ use clap::{Args, Subcommand};
 use holdfast_client::api::Token;
 use holdfast_client::{SessionPage, SessionRef, fresh_token};
 
-use crate::api::{ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, given, parse_list_limit};
+use super::force::InterventionArgs;
+use crate::api::{
+    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, given, parse_list_limit, read,
+};
 use crate::output::exit::{Failure, STATUSES_HELP};
 use crate::output::{duration, print};
 
@@ -21,6 +24,9 @@ pub(crate) enum SessionCommand {
     /// End a session with all its holds and waits
     #[command(after_help = STATUSES_HELP)]
     End(KnownSessionArgs),
+    /// End another client's session with all its holds and waits
+    #[command(after_help = STATUSES_HELP)]
+    ForceEnd(ForceEndArgs),
     /// Show a session, what it holds and what it waits for
     #[command(after_help = STATUSES_HELP)]
     Get(GetSessionArgs),
@@ -73,6 +79,18 @@ pub(crate) struct KnownSessionArgs {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct ForceEndArgs {
+    /// The session's id
+    id: String,
+    #[command(flatten)]
+    intervention: InterventionArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct GetSessionArgs {
     /// The session's id
     #[arg(env = "HOLDFAST_SESSION")]
@@ -106,6 +124,7 @@ pub(crate) fn run(command: SessionCommand) -> Result<(), Failure> {
         SessionCommand::Open(args) => open(args),
         SessionCommand::Renew(args) => renew(args),
         SessionCommand::End(args) => end(args),
+        SessionCommand::ForceEnd(args) => force_end(&args),
         SessionCommand::Get(args) => get(&args),
         SessionCommand::List(args) => list(args),
     }
@@ -127,15 +146,21 @@ fn end(args: KnownSessionArgs) -> Result<(), Failure> {
     answer(client.end_session(&session), &args.output, print::ended_session)
 }
 
+fn force_end(args: &ForceEndArgs) -> Result<(), Failure> {
+    let (client, by) = (client(&args.client)?, args.intervention.by());
+    let call = client.force_end_session(&args.id, Some(&by), &args.intervention.reason);
+    answer(call, &args.output, print::ended_session)
+}
+
 fn get(args: &GetSessionArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    answer(client.get_session(&args.id, consistency(&args.read)), &args.output, print::session_info)
+    read(client.get_session(&args.id, consistency(&args.read)), &args.output, print::session_info)
 }
 
 fn list(args: ListSessionsArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
     let page = SessionPage { after: given(args.after), limit: args.limit };
-    answer(client.list_sessions(&page, consistency(&args.read)), &args.output, print::sessions)
+    read(client.list_sessions(&page, consistency(&args.read)), &args.output, print::sessions)
 }
 
 /// The session of an acquire, if one is given.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ratatui_crossterm::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 use tokio::sync::mpsc;
 
-use super::ranking::Order;
+use super::model::Order;
 
 /// The timeout of one poll for a key.
 const POLL: Duration = Duration::from_millis(200);

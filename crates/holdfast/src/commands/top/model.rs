@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use holdfast_api::latest::{Cluster, LockEvent, LockList};
+use holdfast_api::latest::{Cluster, LockEvent, LockSummary, Overview};
 
 use super::metrics::{Fsyncs, Metrics};
-use super::ranking::{Order, Ranked, Ranking};
 
 /// Events that are kept.
 const EVENTS_MAX: usize = 200;
@@ -20,8 +19,22 @@ pub(super) struct Sample {
     pub(super) cluster: Result<Cluster, String>,
     /// The metrics of the members that answered.
     pub(super) nodes: BTreeMap<u64, Metrics>,
-    /// The cursor and the page of locks, if a node answered.
-    pub(super) page: Option<(Option<String>, LockList)>,
+    /// A node's counts and rankings over all locks, or the error.
+    pub(super) overview: Result<Overview, String>,
+    /// The order of its locks.
+    pub(super) order: Order,
+}
+
+/// What the locks that are held are sorted by.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Order {
+    /// Longest held first.
+    #[default]
+    Held,
+    /// Earliest expiry first.
+    Left,
+    /// By name.
+    Name,
 }
 
 /// An event, as the view shows it.
@@ -63,9 +76,7 @@ pub(super) enum FsyncTime {
 pub(super) struct Model {
     last: Option<Sample>,
     before: Option<Sample>,
-    pub(super) ranking: Ranking,
     pub(super) events: VecDeque<EventRow>,
-    pub(super) order: Order,
     /// The index of the selected held lock.
     pub(super) selected: Option<usize>,
     pub(super) is_paused: bool,
@@ -73,9 +84,6 @@ pub(super) struct Model {
 
 impl Model {
     pub(super) fn take_sample(&mut self, sample: Sample) {
-        if let Some((after, page)) = &sample.page {
-            self.ranking.take_page(after.as_deref(), page, sample.at);
-        }
         self.before = self.last.replace(sample);
         if self.selected.is_some() {
             self.select(0);
@@ -83,7 +91,6 @@ impl Model {
     }
 
     pub(super) fn take_event(&mut self, kind: &str, event: &LockEvent) {
-        self.ranking.take_event(kind, event);
         self.events.push_front(EventRow {
             seq: event.seq,
             kind: kind.into(),
@@ -94,9 +101,14 @@ impl Model {
         self.events.truncate(EVENTS_MAX);
     }
 
-    /// The time of the last sample.
-    pub(super) fn now(&self) -> Duration {
-        self.last.as_ref().map_or(Duration::ZERO, |sample| sample.at)
+    pub(super) fn order(&self) -> Order {
+        self.last.as_ref().map(|sample| sample.order).unwrap_or_default()
+    }
+
+    /// The counts and rankings, or the error.
+    pub(super) fn overview(&self) -> Result<&Overview, &str> {
+        let sample = self.last.as_ref().ok_or("nothing is known yet")?;
+        sample.overview.as_ref().map_err(String::as_str)
     }
 
     /// The cluster's status, or the error.
@@ -108,8 +120,12 @@ impl Model {
         }
     }
 
-    pub(super) fn held(&self) -> Vec<&Ranked> {
-        self.ranking.held(self.order)
+    pub(super) fn held(&self) -> Vec<&LockSummary> {
+        self.overview()
+            .into_iter()
+            .flat_map(|overview| &overview.locks)
+            .filter(|lock| lock.holders > 0)
+            .collect()
     }
 
     /// Moves the selection. The first move selects the first lock.
@@ -220,7 +236,8 @@ mod tests {
             at: Duration::from_secs(at_s),
             cluster: Err("not asked".into()),
             nodes: nodes.iter().cloned().collect(),
-            page: None,
+            overview: Err("not asked".into()),
+            order: Order::Held,
         }
     }
 
@@ -270,15 +287,11 @@ mod tests {
         let mut model = Model::default();
         model.select(5);
         assert_eq!(model.selected, None);
-        let locks = ["a", "b"].map(|name| {
-            let holder = serde_json::json!({"owner": "me", "fence": 1, "ttl_ms": 9, "expires_in_ms": 9, "held_ms": 1,
-                "metadata": {}});
-            serde_json::json!({"name": name, "state": "held", "seq": 1, "queue_length": 0, "queue": [],
-                "holders": [holder]})
+        let locks = vec![LockSummary { holders: 1, ..LockSummary::default() }; 2];
+        model.take_sample(Sample {
+            overview: Ok(Overview { locks, ..Overview::default() }),
+            ..sample(1, &[])
         });
-        let page = serde_json::json!({"locks": locks, "next": null, "seq": 1});
-        let page = Some((None, serde_json::from_value(page).unwrap()));
-        model.take_sample(Sample { page, ..sample(1, &[]) });
         for (by, selected) in [(-1, 0), (1, 1), (5, 1), (isize::MIN, 0), (isize::MAX, 1)] {
             model.select(by);
             assert_eq!(model.selected, Some(selected), "{by}");

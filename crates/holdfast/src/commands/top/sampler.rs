@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use holdfast_api::latest::{Cluster, LockEvent, LockList};
-use holdfast_client::{Client, Consistency, Page, WatchItem};
+use holdfast_api::latest::{Cluster, LockEvent, Overview};
+use holdfast_client::{CallError, Client, Consistency, Page, Search, WatchItem};
 use tokio::sync::mpsc;
 
 use super::metrics::Metrics;
-use super::model::Sample;
+use super::model::{Order, Sample};
 
-/// The number of locks in each sample.
-const PAGE_LEN: usize = 500;
+/// The number of held locks in each sample.
+const PAGE_LEN: usize = 100;
 /// A slower node is shown without its metrics.
 const METRICS_TIMEOUT: Duration = Duration::from_millis(900);
 /// A refusal comes back at once, so a retry needs a pause.
@@ -23,33 +23,40 @@ const WATCH_RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Sampler {
     client: Client,
     begun: Instant,
-    /// Where the next page of locks begins.
-    after: Option<String>,
 }
 
 impl Sampler {
     pub(super) fn new(client: Client) -> Self {
-        Self { client, begun: Instant::now(), after: None }
+        Self { client, begun: Instant::now() }
     }
 
     /// Takes one sample.
-    pub(super) async fn take(&mut self) -> Sample {
+    pub(super) async fn take(&self, order: Order) -> Sample {
         let cluster = self.client.cluster().await;
         let cluster = cluster.and_then(|answer| answer.parse::<Cluster>()).map_err(|error| error.to_string());
-        let (mut nodes, mut page) = (BTreeMap::new(), None);
-        if let Ok(cluster) = &cluster {
-            nodes = metrics(&self.client, cluster).await;
-            page = self.page().await;
-        }
-        Sample { at: self.begun.elapsed(), cluster, nodes, page }
+        let (nodes, overview) = match &cluster {
+            Ok(cluster) => tokio::join!(metrics(&self.client, cluster), self.overview(cluster, order)),
+            Err(_) => (BTreeMap::new(), Err("no node answers".into())),
+        };
+        Sample { at: self.begun.elapsed(), cluster, nodes, overview, order }
     }
 
-    async fn page(&mut self) -> Option<(Option<String>, LockList)> {
-        let page = Page { prefix: None, after: self.after.clone(), limit: Some(PAGE_LEN) };
-        // A stale read causes no traffic between the nodes.
-        let list: LockList = self.client.list(&page, Consistency::Stale).await.ok()?.parse().ok()?;
-        let after = std::mem::replace(&mut self.after, list.next.clone());
-        Some((after, list))
+    async fn overview(&self, cluster: &Cluster, order: Order) -> Result<Overview, String> {
+        let consistency =
+            if cluster.leader_id.is_some() { Consistency::Linearizable } else { Consistency::Stale };
+        let order = match order {
+            Order::Held => "held",
+            Order::Left => "expiry",
+            Order::Name => "name",
+        };
+        let page = Page { limit: Some(PAGE_LEN), ..Page::default() };
+        match self.client.overview(&page, &Search::default(), order, consistency).await {
+            Ok(answer) => Ok(answer.value),
+            Err(CallError::Refused(refusal)) if refusal.status == 404 => {
+                Err("this node is older than 0.3 and ranks no locks; use `holdfast list`".into())
+            }
+            Err(error) => Err(error.to_string()),
+        }
     }
 }
 

@@ -1,19 +1,20 @@
 //! The view: from the model to the cells of a screen, and to plain text.
 
+use holdfast_api::latest::{LockSummary, LockTotals};
 use ratatui_core::buffer::Buffer;
 use ratatui_core::layout::Rect;
 use ratatui_core::style::{Color, Modifier, Style};
 use ratatui_core::text::Span;
 
-use super::model::{FsyncTime, Model, Rate};
-use super::ranking::{Order, Ranked, ms};
-use crate::output::duration;
+use super::model::{FsyncTime, Model, Order, Rate};
+use crate::output::{contention, duration};
 
 /// A screen of this height has room for empty lines and for all members.
 const HIGH: u16 = 30;
 /// Most members and groups that are shown on a low screen.
 const MEMBERS_MAX: usize = 7;
 const GROUPS_MAX: usize = 6;
+const HOUR_MS: u64 = 3_600_000;
 const KEYS: &str = "q quit  p pause  sort: h held longest, l least left, n name  up/down choose";
 
 /// Draws everything.
@@ -26,9 +27,8 @@ pub(super) fn draw(model: &Model, buffer: &mut Buffer, area: Rect) {
     page.groups(model);
     // Each of the three lists has a heading.
     let entries = page.room().saturating_sub(3 + 2 * gap);
-    let queues = entries / 4;
-    page.held(model, entries / 2);
-    page.queues(model, queues);
+    page.contended(model, (entries / 3).max(2));
+    page.held(model, entries / 3);
     page.events(model);
     page.last_line(model);
 }
@@ -138,8 +138,25 @@ impl Page<'_> {
             .map(|(cause, rate)| format!("{cause} {}", per_second(Some(*rate))))
             .collect();
         let causes = if causes.is_empty() { String::new() } else { format!(" ({})", causes.join(", ")) };
-        let counts =
-            format!("held {}  waiting {}  sessions {}", totals.held, totals.waiting, totals.sessions);
+        let counts = match model.overview() {
+            Ok(overview) => {
+                let (LockTotals { held, waiting, refused, lost, .. }, sessions) =
+                    (overview.totals, overview.sessions);
+                let covers_ms = overview.timeline.covers_ms;
+                let period = if covers_ms < HOUR_MS { duration::text(covers_ms) } else { "hour".into() };
+                format!(
+                    "held {held}  waiting {waiting}  sessions {sessions}  last {period}: refused {refused}  lost {lost}"
+                )
+            }
+            Err(_)
+                if model
+                    .cluster()
+                    .is_ok_and(|it| it.members.iter().any(|it| model.metrics(it.id).is_some())) =>
+            {
+                format!("held {}  waiting {}  sessions {}", totals.held, totals.waiting, totals.sessions)
+            }
+            Err(_) => "held -  waiting -  sessions -".into(),
+        };
         self.text(&counts, Style::new());
         let (grants, endings) = (per_second(totals.grants), per_second(totals.endings));
         self.text(&format!("grants/s {grants}  endings/s {endings}{causes}"), Style::new());
@@ -209,19 +226,13 @@ impl Page<'_> {
 
     fn held(&mut self, model: &Model, entries: u16) {
         let held = model.held();
-        let by = match model.order {
+        let by = match model.order() {
             Order::Held => "HELD LONGEST",
             Order::Left => "LEAST LEFT",
             Order::Name => "HELD, BY NAME",
         };
-        let scanned = model.ranking.scanned();
-        let by = match scanned {
-            Some(count) => format!("{by}, {count} looked at so far"),
-            None => by.into(),
-        };
         let widths = [self.name_width(50), 20, 10, 8, 8];
-        self.heading(&[&by, "OWNER", "FENCE", "HELD", "LEFT"], &widths);
-        let now = ms(model.now());
+        self.heading(&[by, "OWNER", "FENCE", "HELD", "LEFT"], &widths);
         let end = usize::from(entries).max(1);
         let from = model.selected.map_or(0, |at| (at + 1).saturating_sub(end));
         for (at, lock) in held.iter().enumerate().skip(from).take(entries.into()) {
@@ -229,28 +240,37 @@ impl Page<'_> {
             if model.selected == Some(at) {
                 style = style.add_modifier(Modifier::REVERSED);
             }
-            let [owner, fence, held, left] = holding(lock, now);
+            let [owner, fence, held, left] = holding(lock);
             self.row(&[&lock.name, &owner, &fence, &held, &left], &widths, style);
         }
         if held.is_empty() && entries > 0 {
-            self.text("no lock is held", Style::new().add_modifier(Modifier::DIM));
+            let why = match model.overview().map(|overview| overview.totals.held) {
+                Ok(0) => "no lock is held",
+                Ok(_) => "none of the first names is held",
+                Err(_) => "unknown",
+            };
+            self.text(why, Style::new().add_modifier(Modifier::DIM));
         }
         self.y += self.gap;
     }
 
-    fn queues(&mut self, model: &Model, entries: u16) {
-        let widths = [self.name_width(50), 9, 10, 28];
-        self.heading(&["LONGEST QUEUES", "WAITING", "FIRST FOR", "HELD BY"], &widths);
-        let now = ms(model.now());
-        let mut count = 0;
-        for lock in model.ranking.longest_queues().take(entries.into()) {
-            let first = lock.waiting_since_ms.map_or_else(|| "-".into(), |since| span(now - since));
-            let holder = lock.holders.first().map_or("-", |holder| holder.owner.as_str());
-            self.row(&[&lock.name, &lock.queue_length.to_string(), &first, holder], &widths, Style::new());
-            count += 1;
-        }
-        if count == 0 && entries > 0 {
-            self.text("nobody waits", Style::new().add_modifier(Modifier::DIM));
+    fn contended(&mut self, model: &Model, lines: u16) {
+        let widths = [self.name_width(54), 7, 7, 7, 8, 20];
+        self.heading(&[&["MOST CONTENDED"][..], &contention::HEADINGS].concat(), &widths);
+        match model.overview() {
+            Ok(overview) => {
+                let fits = |shown| {
+                    shown + usize::from(contention::verdict(overview, shown).is_some()) <= lines.into()
+                };
+                let shown = (0..=overview.contended.len()).rfind(|shown| fits(*shown)).unwrap_or(0);
+                for lock in &overview.contended[..shown] {
+                    self.row(&contention::cells(lock).each_ref().map(String::as_str), &widths, Style::new());
+                }
+                if let Some(verdict) = contention::verdict(overview, shown) {
+                    self.text(&verdict, Style::new().add_modifier(Modifier::DIM));
+                }
+            }
+            Err(why) => self.text(&format!("unknown: {why}"), Style::new().fg(Color::Yellow)),
         }
         self.y += self.gap;
     }
@@ -270,10 +290,10 @@ impl Page<'_> {
     fn last_line(&mut self, model: &Model) {
         let y = self.area.bottom().saturating_sub(1);
         let held = model.held();
-        let chosen = model.selected.and_then(|at| held.get(at)).map(|lock| {
-            let holder = lock.holders.first().map_or("", |holder| &holder.owner);
-            format!("{}  {holder}", lock.name)
-        });
+        let chosen = model
+            .selected
+            .and_then(|at| held.get(at))
+            .map(|lock| format!("{}  {}", lock.name, contention::holder(lock)));
         let text = chosen.unwrap_or_else(|| KEYS.into());
         let text = if model.is_paused { format!("PAUSED  {text}") } else { text };
         put(self.buffer, self.area.x, y, &text, self.area.width, Style::new().add_modifier(Modifier::BOLD));
@@ -281,16 +301,10 @@ impl Page<'_> {
 }
 
 /// Owner, fence, how long, how much is left.
-fn holding(lock: &Ranked, now_ms: i64) -> [String; 4] {
-    let Some(first) = lock.holders.iter().min_by_key(|holder| holder.since_ms) else {
-        return Default::default();
-    };
-    let owner = match lock.holders.len() {
-        1 => first.owner.clone(),
-        several => format!("{} and {} more", first.owner, several - 1),
-    };
-    let left = lock.ends_ms().map_or_else(|| "-".into(), |ends| span(ends - now_ms));
-    [owner, first.fence.to_string(), span(now_ms - first.since_ms), left]
+fn holding(lock: &LockSummary) -> [String; 4] {
+    let Some(hold) = &lock.hold else { return Default::default() };
+    let left = hold.expires_in_ms.map_or_else(|| "-".into(), duration::text);
+    [contention::holder(lock), hold.fence.to_string(), duration::text(hold.held_ms), left]
 }
 
 /// Writes a text into a number of cells, and marks a truncation.
@@ -308,10 +322,6 @@ fn put(buffer: &mut Buffer, x: u16, y: u16, text: &str, width: u16, style: Style
 
 fn cells(width: usize) -> u16 {
     u16::try_from(width).unwrap_or(u16::MAX)
-}
-
-fn span(ms: i64) -> String {
-    duration::text(u64::try_from(ms).unwrap_or(0))
 }
 
 fn per_second(rate: Rate) -> String {

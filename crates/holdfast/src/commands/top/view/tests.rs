@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_api::latest::{Cluster, LockEvent, LockList};
+use holdfast_api::latest::{Cluster, HoldSummary, Overview, Timeline};
 use serde_json::json;
 
 use super::*;
@@ -48,20 +48,38 @@ fn metrics(round: f64, groups: &[&str]) -> Metrics {
     }
 }
 
-fn lock(name: &str, owner: &str, fence: u64, held_ms: u64, waiting: u64) -> serde_json::Value {
-    json!({
-        "name": name, "state": "held", "seq": 9, "queue_length": waiting,
-        "holders": [{"owner": owner, "fence": fence, "ttl_ms": 60_000, "expires_in_ms": 41_200, "held_ms": held_ms,
-            "metadata": {}}],
-        "queue": if waiting > 0 { json!([{"owner": "first", "waiting_ms": 8_300}]) } else { json!([]) },
-    })
+fn lock(name: &str, owner: &str, fence: u64, held_ms: u64, waiting: u64) -> LockSummary {
+    let hold = HoldSummary {
+        owner: owner.into(),
+        fence,
+        held_ms,
+        expires_in_ms: Some(41_200),
+        ..HoldSummary::default()
+    };
+    LockSummary {
+        name: name.into(),
+        holders: 1,
+        hold: Some(hold),
+        contended: waiting > 0,
+        waiting,
+        waited_ms: waiting * 8_300,
+        ..LockSummary::default()
+    }
 }
 
-fn page(locks: &[serde_json::Value], next: Option<&str>) -> LockList {
-    serde_json::from_value(json!({"locks": locks, "next": next, "seq": 9})).unwrap()
+fn overview(locks: &[LockSummary]) -> Overview {
+    let contended: Vec<_> = locks.iter().filter(|lock| lock.contended).cloned().collect();
+    let totals = LockTotals {
+        held: locks.len() as u64,
+        contended: contended.len() as u64,
+        waiting: locks.iter().map(|lock| lock.waiting).sum(),
+        ..LockTotals::default()
+    };
+    let timeline = Timeline { covers_ms: HOUR_MS, ..Timeline::default() };
+    Overview { totals, contended, locks: locks.to_vec(), timeline, complete: true, ..Overview::default() }
 }
 
-fn model(cluster: &Cluster, groups: &[&str], page: &LockList) -> Model {
+fn model(cluster: &Cluster, groups: &[&str], overview: &Overview) -> Model {
     let mut model = Model::default();
     for round in [1_u8, 2] {
         let nodes = cluster.members.iter().filter(|member| member.client_url.is_some());
@@ -69,7 +87,8 @@ fn model(cluster: &Cluster, groups: &[&str], page: &LockList) -> Model {
             at: Duration::from_secs(u64::from(round)),
             cluster: Ok(cluster.clone()),
             nodes: nodes.map(|member| (member.id, metrics(f64::from(round), groups))).collect(),
-            page: Some((None, page.clone())),
+            overview: Ok(overview.clone()),
+            order: Order::Held,
         });
     }
     model
@@ -101,7 +120,7 @@ fn busy() -> Model {
         ),
     ];
     let cluster = cluster(Some(1), "ok", &[]);
-    let mut model = model(&cluster, &["invoices/", "jobs/", "other"], &page(&locks, None));
+    let mut model = model(&cluster, &["invoices/", "jobs/", "other"], &overview(&locks));
     for (seq, kind) in [(7, "acquired"), (8, "queued"), (9, "handed_over")] {
         let event =
             json!({"seq": seq, "name": "jobs/nightly", "owner": "host-c", "fence": seq, "cause": null});
@@ -124,14 +143,15 @@ fn a_busy_cluster_fits_into_80_by_24_and_120_by_40() {
 
 #[test]
 fn an_empty_cluster_says_that_nothing_is_held() {
-    let model = model(&cluster(Some(1), "ok", &[]), &["other"], &page(&[], None));
+    let model = model(&cluster(Some(1), "ok", &[]), &["other"], &overview(&[]));
     assert_looks_like(&model, 80, 24, include_str!("../golden/empty-80x24.txt"));
 }
 
 #[test]
 fn a_cluster_without_a_leader_says_so_and_why() {
     let reasons = ["no leader with a majority is known", "node 3 does not answer, last heard of 12 s ago"];
-    let model = model(&cluster(None, "down", &reasons), &["other"], &page(&[], None));
+    let model =
+        model(&cluster(None, "down", &reasons), &["other"], &Overview { stale: true, ..overview(&[]) });
     assert_looks_like(&model, 80, 24, include_str!("../golden/leaderless-80x24.txt"));
 }
 
@@ -142,7 +162,8 @@ fn no_answer_at_all_is_shown_as_such() {
         at: Duration::ZERO,
         cluster: Err("no node has answered within 2 s".into()),
         nodes: BTreeMap::new(),
-        page: None,
+        overview: Err("no node answers".into()),
+        order: Order::Held,
     });
     assert_looks_like(&model, 80, 24, include_str!("../golden/silent-80x24.txt"));
 }
@@ -168,12 +189,11 @@ fn no_size_of_the_screen_is_too_small_and_none_is_left_out_of_a_line() {
 }
 
 #[test]
-fn an_event_takes_the_hold_that_it_ended_off_the_list() {
-    let mut model = busy();
-    let event = json!({"seq": 10, "name": "invoices/2024/12", "owner": "host-a:4711", "fence": 12, "cause": "released"});
-    let event: LockEvent = serde_json::from_value(event).unwrap();
-    model.take_event("released", &event);
-    let text = plain(&model, 120, 40);
-    assert_eq!(text.matches("invoices/2024/12").count(), 1, "as an event alone:\n{text}");
-    assert!(!text.contains(KEYS));
+fn a_list_that_is_cut_or_incomplete_says_so() {
+    let text =
+        |overview: &Overview| plain(&model(&cluster(Some(1), "ok", &[]), &["other"], overview), 120, 24);
+    let many = text(&overview(&vec![lock("a", "b", 1, 1, 1); 50]));
+    assert!(many.contains("… 47 more contended locks") && !many.contains(KEYS), "{many}");
+    let short = text(&Overview { complete: false, covers_ms: 14_000, ..overview(&[]) });
+    assert!(short.contains("for the last 14s only") && !short.contains("last hour\n"), "{short}");
 }

@@ -1,0 +1,196 @@
+//! Counts and rankings over all locks, and the state of each node.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::answer::ReadyWarning;
+use crate::overview::LostHold;
+
+/// Counts and rankings over all selected locks that the caller may read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Overview {
+    /// Sums over all of them.
+    pub totals: LockTotals,
+    /// The sessions that hold or wait for them. Without a prefix, also the sessions that have no lock.
+    pub sessions: u64,
+    /// The 50 most contended locks.
+    pub contended: Vec<LockSummary>,
+    /// The first locks in the order that was asked for.
+    pub locks: Vec<LockSummary>,
+    /// With `order=name`: give this as `after` to get the next page.
+    pub next: Option<String>,
+    /// The next segments of the names, up to `/` or `:`. The 50 with the most contended locks, then with the most locks.
+    pub prefixes: Vec<PrefixTotals>,
+    /// How many such segments there are.
+    pub prefixes_total: u64,
+    /// The last 50 locks at which a hold expired, newest first.
+    pub losses: Vec<LostHold>,
+    /// At how many locks a hold expired.
+    pub losses_total: u64,
+    /// The last hour by minutes.
+    pub timeline: Timeline,
+    /// False if refusals or losses of the last hour are missing from the locks and the prefixes.
+    pub complete: bool,
+    /// How far back none is missing: one hour at most.
+    pub covers_ms: u64,
+    /// True if the caller may read only some of the selected locks.
+    pub restricted: bool,
+    /// How old the answer is. A node shares a slow scan among the requests that follow it.
+    pub age_ms: u64,
+    /// The number of the last event that this answer reflects.
+    pub seq: u64,
+    /// True if a stale answer was asked for.
+    pub stale: bool,
+}
+
+/// Sums over some locks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LockTotals {
+    /// Locks that are in use, or had a refusal, a wait or a loss in the last hour.
+    pub locks: u64,
+    /// Locks that are held.
+    pub held: u64,
+    /// Locks that are contended.
+    pub contended: u64,
+    /// Waiters.
+    pub waiting: u64,
+    /// Those of the waiters that are candidates of an election whose leader renews.
+    pub standby: u64,
+    /// Attempts of the last hour that found the lock busy and did not wait, or waited in vain.
+    pub refused: u64,
+    /// Holds that expired in the last hour.
+    pub lost: u64,
+}
+
+/// Sums over the locks with one prefix.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PrefixTotals {
+    /// The prefix.
+    pub prefix: String,
+    /// The sums.
+    pub totals: LockTotals,
+}
+
+/// One lock, and who is kept from it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LockSummary {
+    /// Its name.
+    pub name: String,
+    /// How many hold it.
+    pub holders: u64,
+    /// The oldest hold, of the owner that was asked for if one was.
+    pub hold: Option<HoldSummary>,
+    /// Whether it looks like an election.
+    pub election: bool,
+    /// Whether a holder has let half of its TTL pass without a renewal.
+    pub silent: bool,
+    /// How many permits there are.
+    pub limit: Option<u32>,
+    /// How many permits are held.
+    pub permits_out: Option<u64>,
+    /// For how long nobody is granted it, after a loss.
+    pub delay_ms: Option<u64>,
+    /// Whether somebody waits, was refused in the last 5 minutes, or was refused during the current hold. False for an
+    /// election whose leader renews.
+    pub contended: bool,
+    /// How many wait.
+    pub waiting: u64,
+    /// How long the first of them has waited.
+    pub longest_wait_ms: u64,
+    /// The sum of the current waits, and of those that ended with a grant in the last hour.
+    pub waited_ms: u64,
+    /// Refusals in the last hour.
+    pub refused: u64,
+    /// Refusals since the oldest current hold began, however long ago.
+    pub refused_during_hold: u64,
+    /// Who was refused last.
+    pub last_refused_owner: Option<String>,
+    /// How long ago.
+    pub last_refused_ms_ago: Option<u64>,
+    /// Holds that expired in the last hour.
+    pub lost: u64,
+}
+
+/// One hold of a lock.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct HoldSummary {
+    /// Public label.
+    pub owner: String,
+    /// The name of the caller, if a certificate or a key proved one.
+    pub caller: Option<String>,
+    /// The fencing token of the hold.
+    pub fence: u64,
+    /// The time since the grant.
+    pub held_ms: u64,
+    /// The length of the lease; null if the hold does not expire.
+    pub ttl_ms: Option<u64>,
+    /// What is left of the lease.
+    pub expires_in_ms: Option<u64>,
+    /// The id of the session that keeps it.
+    pub session: Option<String>,
+}
+
+/// Counts over time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Timeline {
+    /// The length of a step.
+    pub step_ms: u64,
+    /// How far back no grant is missing: one hour at most.
+    pub covers_ms: u64,
+    /// The current step is the last.
+    pub steps: Vec<TimelineStep>,
+}
+
+/// What has happened in one step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct TimelineStep {
+    /// Holds that began.
+    pub grants: u64,
+    /// Attempts that were refused.
+    pub refusals: u64,
+    /// Holds that expired.
+    pub losses: u64,
+    /// The waits that ended with a grant.
+    pub waited: Durations,
+    /// The holds that ended.
+    pub held: Durations,
+}
+
+/// A summary of durations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Durations {
+    /// How many there were.
+    pub count: u64,
+    /// Their sum.
+    pub total_ms: u64,
+    /// The longest.
+    pub longest_ms: u64,
+}
+
+/// What the members report about their machines.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NodeList {
+    /// By id. A member that does not answer, has just started, or runs a program before 0.3 is left out.
+    pub nodes: Vec<NodeReport>,
+}
+
+/// What one member reports about its machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NodeReport {
+    /// The node's id.
+    pub id: u64,
+    /// Free bytes on the file system of its data directory.
+    pub disk_free_bytes: u64,
+    /// The size of that file system.
+    pub disk_total_bytes: u64,
+    /// The recent fsync time of its log, in microseconds.
+    pub fsync_us: u64,
+    /// When the first of its certificates expires; null without certificates.
+    pub certificates_expire_in_ms: Option<u64>,
+    /// The age of its last scheduled backup, or of the last one that was downloaded from it since its start.
+    pub last_backup_ms_ago: Option<u64>,
+    /// The interval of its scheduled backups; null without a schedule.
+    pub backup_every_ms: Option<u64>,
+    /// Its warnings and failed checks, as in `GET /readyz?verbose`, and `backups` if its last scheduled backup has failed.
+    pub warnings: Vec<ReadyWarning>,
+}

@@ -1,0 +1,189 @@
+//! How contended one lock is, and the orders of locks.
+
+use crate::activity::by_lock::Tally;
+use crate::locks::lock::Lock;
+use crate::values::ids::{Fence, SessionId};
+use crate::values::owner::Owner;
+use crate::views::filter::Filter;
+use crate::views::scan::{Entry, Holder, LockScan};
+
+/// A refusal makes a lock contended for this long, and beyond that while the hold that caused it lasts.
+const RECENT_REFUSAL_MS: u64 = 5 * 60_000;
+
+/// What locks are sorted by. Ties are in the order of the names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Order {
+    /// The contended locks first: by their waiters, plus one for each doubling of the refusals during the current hold.
+    /// Then by how long the first of those has been blocked, by refusals, and by time waited.
+    #[default]
+    Contention,
+    /// Byte by byte.
+    Name,
+    /// The longest queue first.
+    Waiters,
+    /// The longest current wait first.
+    LongestWait,
+    /// The most refusals first.
+    Refused,
+    /// The most time waited first.
+    Waited,
+    /// The oldest hold first.
+    Held,
+    /// The earliest expiry first.
+    Expiry,
+    /// The most losses first.
+    Lost,
+}
+
+/// Who is kept from a lock. Counts are those of the last hour.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Demand {
+    /// Whether somebody waits or was refused lately. The candidates of an election whose leader renews do not count.
+    pub is_contended: bool,
+    /// Present waiters.
+    pub waiters: u64,
+    /// How long the first of them has waited.
+    pub longest_wait_ms: u64,
+    /// The sum of the current waits, and of those that ended with a grant.
+    pub waited_ms: u64,
+    /// Refusals.
+    pub refused: u64,
+    /// Refusals since the oldest current hold began, however long ago.
+    pub refused_during_hold: u64,
+    /// The time since the first waiter came, or since the first of those refusals.
+    pub blocked_ms: u64,
+    /// Expired holds.
+    pub lost: u64,
+}
+
+/// One lock in a survey.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LockRow {
+    /// Its name.
+    pub name: String,
+    /// How many hold it.
+    pub holders: u64,
+    /// The oldest hold, of the owner that was asked for if one was.
+    pub hold: Option<HoldRow>,
+    /// Whether it looks like an election.
+    pub is_election: bool,
+    /// Whether a holder has let half of its TTL pass without a renewal.
+    pub is_silent: bool,
+    /// The permits that are out, and the limit.
+    pub permits: Option<(u64, u32)>,
+    /// For how long nobody is granted it.
+    pub delay_ms: Option<u64>,
+    /// Who is kept from it.
+    pub demand: Demand,
+    /// Who was refused last, and how long ago.
+    pub last_refusal: Option<(Owner, u64)>,
+}
+
+/// One hold in a survey.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HoldRow {
+    /// Public label.
+    pub owner: Owner,
+    /// The grant's fence.
+    pub fence: Fence,
+    /// The time since the grant.
+    pub held_ms: u64,
+    /// The TTL and what is left of it, in milliseconds. None if the hold does not expire.
+    pub lease: Option<(u64, u64)>,
+    /// The session that keeps it.
+    pub session: Option<SessionId>,
+}
+
+/// A place in an order. Higher ranks come first.
+pub(super) type Rank = [u64; 4];
+
+impl LockScan {
+    pub(super) fn demand(&self, entry: &Entry<'_>) -> Demand {
+        let (now, past) = (self.now, entry.past);
+        let mut demand = Demand {
+            waited_ms: past.waits.map_or(0, |tally| tally.total(now)),
+            lost: past.losses.map_or(0, |tally| tally.total(now)),
+            ..Demand::default()
+        };
+        for waiting_ms in self.waiters(entry).map(|waiter| now.since(waiter.waiting.since)) {
+            demand.waiters += 1;
+            demand.longest_wait_ms = demand.longest_wait_ms.max(waiting_ms);
+            demand.waited_ms = demand.waited_ms.saturating_add(waiting_ms);
+        }
+        (demand.is_contended, demand.blocked_ms) = (demand.waiters > 0, demand.longest_wait_ms);
+        if let Some(refusals @ Tally { last_at, note, .. }) = past.refusals {
+            demand.refused = refusals.total(now);
+            if entry.holders().next().is_some_and(|oldest| Some(oldest.fence) == note.blocker) {
+                demand.refused_during_hold = note.streak.0;
+                demand.blocked_ms = demand.blocked_ms.max(now.since(note.streak.1));
+            }
+            demand.is_contended |= demand.refused_during_hold > 0 || now.since(*last_at) < RECENT_REFUSAL_MS;
+        }
+        if demand.is_contended && entry.lock.is_some_and(is_election) {
+            demand.is_contended = self.is_silent(entry);
+        }
+        demand
+    }
+
+    /// Clients renew after a third of the TTL. After half of it, a renewal is overdue.
+    fn is_silent(&self, entry: &Entry<'_>) -> bool {
+        let mut spans = entry.holders().filter(|holder| holder.should_renew).filter_map(|it| self.span(&it));
+        spans.any(|span| span.left_ms(self.now) < span.ttl.ms() / 2)
+    }
+
+    /// `position` counts the entries in the order of their names.
+    pub(super) fn rank(&self, order: Order, entry: &Entry<'_>, demand: &Demand, position: u64) -> Rank {
+        let Demand { waiters, longest_wait_ms, waited_ms, refused, blocked_ms, .. } = *demand;
+        let if_held = |value: Option<u64>| value.map_or([0; 4], |value| [1, value, 0, 0]);
+        match order {
+            // A client that polls is refused many times, and a client that waits stands in the queue once.
+            Order::Contention if demand.is_contended => {
+                let pollers = demand.refused_during_hold.saturating_add(1).ilog2();
+                [1 + waiters + u64::from(pollers), blocked_ms, refused, waited_ms]
+            }
+            Order::Contention => [0, 0, refused, waited_ms],
+            Order::Name => [!position, 0, 0, 0],
+            Order::Waiters => [waiters, longest_wait_ms, 0, 0],
+            Order::LongestWait => [longest_wait_ms, waiters, 0, 0],
+            Order::Refused => [refused, 0, 0, 0],
+            Order::Waited => [waited_ms, 0, 0, 0],
+            Order::Lost => [demand.lost, 0, 0, 0],
+            Order::Held => if_held(entry.holders().next().map(|oldest| self.now.since(oldest.granted_at))),
+            Order::Expiry => {
+                let deadline = |holder| self.span(&holder).map_or(u64::MAX, |span| span.deadline.0);
+                if_held(entry.holders().map(deadline).min().map(|deadline| !deadline))
+            }
+        }
+    }
+
+    pub(super) fn row(&self, filter: &Filter, entry: &Entry<'_>) -> LockRow {
+        let (now, demand) = (self.now, self.demand(entry));
+        let hold = |holder: Holder<'_>| HoldRow {
+            owner: holder.owner.clone(),
+            fence: holder.fence,
+            held_ms: now.since(holder.granted_at),
+            lease: self.span(&holder).map(|span| (span.ttl.ms(), span.left_ms(now))),
+            session: holder.lease.and_then(|lease| lease.session()),
+        };
+        let refusals = entry.past.refusals.filter(|_| demand.refused > 0 || demand.refused_during_hold > 0);
+        LockRow {
+            name: entry.name.to_owned(),
+            holders: entry.holders().count() as u64,
+            hold: entry.holders().find(|holder| filter.is_owner(holder.owner)).map(hold),
+            is_election: entry.lock.is_some_and(is_election),
+            is_silent: self.is_silent(entry),
+            permits: entry.lock.and_then(|lock| Some((lock.permits_out(), lock.extras.limit?))),
+            delay_ms: entry.lock.and_then(Lock::delayed_until).map(|until| until.since(now)),
+            demand,
+            last_refusal: refusals.map(|last| (last.note.owner.clone(), now.since(last.last_at))),
+        }
+    }
+}
+
+/// An election is stored as a lock. Only a campaign can set a value that is no JSON object, or proclaim a new one.
+fn is_election(lock: &Lock) -> bool {
+    lock.holders.first().is_some_and(|leader| {
+        let [requested, current] = leader.known_metadata();
+        requested != current || !current.as_json().starts_with('{')
+    })
+}

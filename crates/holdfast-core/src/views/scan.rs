@@ -1,0 +1,266 @@
+//! Walks over all locks on a copy of the table, so that grants go on meanwhile.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use imbl::OrdMap;
+use triomphe::Arc;
+
+use crate::activity::by_lock::Tally;
+use crate::activity::recent::{Activity, Lost, Refused};
+use crate::events::history::EventHistory;
+use crate::keys::space::{TakeView, Takes};
+use crate::locks::lock::Lock;
+use crate::locks::presence::Nodes;
+use crate::locks::waiter::Waiter;
+use crate::sessions::session::Session;
+use crate::table::LockTable;
+use crate::time::lease::{Lease, LeaseSpan};
+use crate::time::units::ClusterTime;
+use crate::values::ids::{Fence, SessionId};
+use crate::values::owner::Owner;
+use crate::values::text::LockName;
+use crate::views::filter::{Filter, NameRange};
+
+/// A copy of the table that shares its memory.
+#[derive(Debug)]
+pub struct LockScan {
+    locks: OrdMap<LockName, Arc<Lock>>,
+    takes: Takes,
+    nodes: Nodes,
+    pub(super) sessions: OrdMap<SessionId, Session>,
+    pub(super) activity: Activity,
+    pub(super) events: EventHistory,
+    /// The table's time decides who is present, as in [`LockTable::view`].
+    applied_at: ClusterTime,
+    pub(super) now: ClusterTime,
+}
+
+/// A name, with all that is known of it.
+#[derive(Clone, Copy)]
+pub(super) struct Entry<'a> {
+    pub(super) name: &'a str,
+    pub(super) lock: Option<&'a Lock>,
+    /// The key of the Redis port that is taken under this name.
+    take: Option<TakeView<'a>>,
+    pub(super) past: Past<'a>,
+}
+
+/// The counts of one lock.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Past<'a> {
+    pub(super) refusals: Option<&'a Tally<Refused>>,
+    pub(super) losses: Option<&'a Tally<Lost>>,
+    pub(super) waits: Option<&'a Tally<()>>,
+}
+
+/// What a scan needs to know of a hold.
+#[derive(Clone, Copy)]
+pub(super) struct Holder<'a> {
+    pub(super) owner: &'a Owner,
+    pub(super) fence: Fence,
+    pub(super) granted_at: ClusterTime,
+    /// None if the hold does not expire.
+    pub(super) lease: Option<Lease>,
+    /// Whether half of the TTL without a renewal is a bad sign.
+    pub(super) should_renew: bool,
+}
+
+/// The holds and waits of one owner.
+#[derive(Debug, Default)]
+pub struct Attempts {
+    /// The first holds, by name.
+    pub holds: Vec<(LockName, Owner, Fence)>,
+    /// The first queues in which it waits, by name, once for each label.
+    pub waits: Vec<(LockName, Owner)>,
+    /// How many holds there are.
+    pub holds_total: u64,
+    /// How many waiters there are.
+    pub waits_total: u64,
+    /// The highest fence of all those holds.
+    pub highest_fence: Option<Fence>,
+    /// How many holds and waits were left out because their lock is not allowed.
+    pub skipped: u64,
+}
+
+impl LockTable {
+    /// Copies the table in constant time. `now` is as for [`LockTable::view`].
+    pub fn scan(&self, now: ClusterTime) -> LockScan {
+        LockScan {
+            locks: self.locks.clone(),
+            takes: self.takes(),
+            nodes: self.nodes.clone(),
+            sessions: self.sessions.live().clone(),
+            activity: self.activity.clone(),
+            events: self.history.clone(),
+            applied_at: self.now,
+            now: now.max(self.now),
+        }
+    }
+}
+
+impl<'a> Entry<'a> {
+    /// The oldest hold first.
+    pub(super) fn holders(&self) -> impl Iterator<Item = Holder<'a>> + use<'a> {
+        let take = self.take.map(|take| Holder {
+            owner: take.owner,
+            fence: take.fence,
+            granted_at: take.granted_at,
+            lease: take.deadline.map(|deadline| Lease::Own { ttl: take.ttl, deadline }),
+            should_renew: true,
+        });
+        let holds = self.lock.into_iter().flat_map(|lock| lock.holders.iter()).map(|hold| Holder {
+            owner: &hold.owner,
+            fence: hold.fence,
+            granted_at: hold.granted_at,
+            lease: Some(hold.lease),
+            should_renew: !hold.is_releasing() && hold.options().is_none_or(|it| it.max_hold_ms().is_none()),
+        });
+        holds.chain(take)
+    }
+
+    /// Whether it is held, waited for or delayed.
+    pub(super) fn is_in_use(&self) -> bool {
+        self.take.is_some() || self.lock.is_some_and(|lock| !lock.is_unused() || lock.is_delayed())
+    }
+}
+
+impl LockScan {
+    /// The number of the last event that the copy includes.
+    pub fn seq(&self) -> u64 {
+        self.events.seq()
+    }
+
+    /// The time of the copy.
+    pub fn now(&self) -> ClusterTime {
+        self.now
+    }
+
+    pub(super) fn is_held(&self, name: &LockName) -> bool {
+        self.locks.get(name).is_some_and(|lock| !lock.holders.is_empty())
+            || self.takes.from(name.as_str()).next().is_some_and(|take| take.name == name.as_str())
+    }
+
+    /// The first `limit` names after `after` of the locks in use that pass the filter.
+    pub fn names(&self, filter: &Filter, after: Option<&str>, limit: usize) -> Vec<LockName> {
+        let entries = self.entries(filter, after).filter(Entry::is_in_use);
+        entries.filter_map(|entry| LockName::new(entry.name).ok()).take(limit).collect()
+    }
+
+    /// What the filter's owner holds, up to a fence, and what it waits for. Each list has at most `limit` entries.
+    pub fn attempts(
+        &self,
+        filter: &Filter,
+        max_fence: Fence,
+        allowed: &[NameRange],
+        limit: usize,
+    ) -> Attempts {
+        let mut found = Attempts::default();
+        for entry in filter.ranges.iter().flat_map(|range| self.range(range, None)) {
+            let holds = entry.holders().filter(|hold| hold.fence <= max_fence && filter.is_owner(hold.owner));
+            let waiters = entry.lock.into_iter().flat_map(Lock::waiters);
+            let waits = waiters.map(|waiter| &waiter.owner).filter(|owner| filter.is_owner(owner));
+            if !allowed.iter().any(|range| range.contains(entry.name)) {
+                found.skipped += (holds.count() + waits.count()) as u64;
+                continue;
+            }
+            let name = || LockName::new(entry.name).expect("a scan has valid names only");
+            for hold in holds {
+                found.holds_total += 1;
+                found.highest_fence = found.highest_fence.max(Some(hold.fence));
+                found
+                    .holds
+                    .extend((found.holds.len() < limit).then(|| (name(), hold.owner.clone(), hold.fence)));
+            }
+            let mut owners: Vec<_> = waits.collect();
+            found.waits_total += owners.len() as u64;
+            owners.sort_unstable();
+            owners.dedup();
+            let room = limit - found.waits.len();
+            found.waits.extend(owners.into_iter().take(room).map(|owner| (name(), owner.clone())));
+        }
+        found
+    }
+
+    /// The names after `after` that have a record or counts and pass the filter, in order.
+    pub(super) fn entries<'a>(
+        &'a self,
+        filter: &'a Filter,
+        after: Option<&'a str>,
+    ) -> impl Iterator<Item = Entry<'a>> {
+        let entries = filter.ranges.iter().flat_map(move |range| self.range(range, after));
+        entries.filter(|entry| self.passes(filter, entry))
+    }
+
+    fn passes(&self, filter: &Filter, entry: &Entry<'_>) -> bool {
+        let criteria = &filter.criteria;
+        let has_owner = || {
+            let holders = entry.holders().map(|holder| holder.owner);
+            let waiters = self.waiters(entry).map(|waiter| &waiter.owner);
+            let refused = entry.past.refusals.map(|last| &last.note.owner);
+            let lost = entry.past.losses.map(|last| &last.note.owner);
+            holders.chain(waiters).chain(refused).chain(lost).any(|owner| filter.finds(owner.as_str()))
+        };
+        (!criteria.is_waited_for || self.waiters(entry).next().is_some())
+            && (criteria.owner.is_none() || entry.holders().any(|holder| filter.is_owner(holder.owner)))
+            && (filter.finds(entry.name) || has_owner())
+    }
+
+    /// Merges the locks, the takes and the counts of a range.
+    fn range<'a>(&'a self, range: &'a NameRange, after: Option<&'a str>) -> impl Iterator<Item = Entry<'a>> {
+        let from = match after {
+            Some(after) if after >= range.start() => Bound::Excluded(after),
+            _ => Bound::Included(range.start()),
+        };
+        let mut past = BTreeMap::<&str, Past<'a>>::new();
+        for (name, tally) in within(&self.activity.refusals.locks, range, from) {
+            past.entry(name).or_default().refusals = Some(tally);
+        }
+        for (name, tally) in within(&self.activity.losses.locks, range, from) {
+            past.entry(name).or_default().losses = Some(tally);
+        }
+        for (name, tally) in within(&self.activity.waits.locks, range, from) {
+            past.entry(name).or_default().waits = Some(tally);
+        }
+        let (mut locks, mut past) =
+            (within(&self.locks, range, from).peekable(), past.into_iter().peekable());
+        let takes = self.takes.from(after.unwrap_or_default().max(range.start()));
+        let takes = takes.skip_while(move |take| Some(take.name) == after);
+        let mut takes = takes.take_while(|take| range.contains(take.name)).peekable();
+        std::iter::from_fn(move || {
+            let heads = [
+                locks.peek().map(|next| next.0),
+                takes.peek().map(|next| next.name),
+                past.peek().map(|next| next.0),
+            ];
+            let name = heads.into_iter().flatten().min()?;
+            Some(Entry {
+                name,
+                lock: locks.next_if(|next| next.0 == name).map(|next| next.1),
+                take: takes.next_if(|next| next.name == name),
+                past: past.next_if(|next| next.0 == name).map(|next| next.1).unwrap_or_default(),
+            })
+        })
+    }
+
+    /// The present waiters, in order.
+    pub(super) fn waiters<'a>(&'a self, entry: &Entry<'a>) -> impl Iterator<Item = &'a Waiter> + use<'a> {
+        let is_present = |at| self.nodes.is_present(at, self.applied_at);
+        let waiters = entry.lock.into_iter().flat_map(Lock::waiters);
+        waiters.filter(move |waiter| waiter.origins.iter().any(is_present))
+    }
+
+    pub(super) fn span(&self, holder: &Holder<'_>) -> Option<LeaseSpan> {
+        let lease = holder.lease?;
+        lease.own().or_else(|| Some(self.sessions.get(&lease.session()?)?.span))
+    }
+}
+
+fn within<'a, V>(
+    map: &'a OrdMap<LockName, Arc<V>>,
+    range: &'a NameRange,
+    from: Bound<&'a str>,
+) -> impl Iterator<Item = (&'a str, &'a V)> {
+    let all = map.range::<_, str>((from, Bound::Unbounded)).map(|(name, value)| (name.as_str(), &**value));
+    all.take_while(|(name, _)| range.contains(name))
+}

@@ -1,0 +1,258 @@
+//! Counts and ranks all locks that pass a filter, in one pass and in the memory of its answer.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use crate::activity::recent::first_segment;
+use crate::activity::series::{Counts, MINUTE_MS};
+use crate::values::ids::SessionId;
+use crate::views::contention::{Demand, LockRow, Order, Rank};
+use crate::views::filter::Filter;
+use crate::views::scan::{Entry, LockScan};
+use crate::views::timeline::{LossRow, Losses, RANKED_MAX, Timeline};
+
+/// What a survey is about.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SurveyQuery {
+    /// Which locks.
+    pub filter: Filter,
+    /// The prefix whose children are counted.
+    pub parent: String,
+    /// Which locks [`Survey::locks`] has.
+    pub page: SurveyPage,
+}
+
+/// One page of an order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SurveyPage {
+    /// The order.
+    pub order: Order,
+    /// Whether it runs backwards.
+    pub is_reversed: bool,
+    /// For [`Order::Name`]: the name at which the previous page ended.
+    pub after: Option<String>,
+    /// At least one.
+    pub limit: usize,
+}
+
+/// The result of a survey.
+#[derive(Debug)]
+pub struct Survey {
+    /// Over all locks. Refusals and losses are exact even if `covers_ms` is short, if the filter has no criteria and is
+    /// for all names or for whole first segments.
+    pub totals: Totals,
+    /// The sessions that hold or wait for these locks. With all names, also those without a lock.
+    pub sessions: u64,
+    /// How far back no refusal and no loss is missing from the rows: one hour at most.
+    pub covers_ms: u64,
+    /// The most contended locks.
+    pub contended: Vec<LockRow>,
+    /// The page that was asked for.
+    pub locks: Vec<LockRow>,
+    /// Whether more locks follow the page.
+    pub has_more: bool,
+    /// The children of the parent with the most contended locks, and then with the most locks.
+    pub prefixes: Vec<(String, Totals)>,
+    /// How many children there are.
+    pub prefixes_total: u64,
+    /// The latest losses.
+    pub losses: Vec<LossRow>,
+    /// How many locks had a loss.
+    pub losses_total: u64,
+    /// The last hour by minutes.
+    pub timeline: Timeline,
+}
+
+/// Sums over some locks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Locks that are in use, or had a refusal, a wait or a loss in the last hour.
+    pub locks: u64,
+    /// Locks that are held.
+    pub held: u64,
+    /// Locks with a present waiter.
+    pub waited_for: u64,
+    /// Locks that are contended.
+    pub contended: u64,
+    /// Present waiters.
+    pub waiting: u64,
+    /// Those of them that are candidates of an election whose leader renews.
+    pub standby: u64,
+    /// Refusals in the last hour.
+    pub refused: u64,
+    /// Expired holds in the last hour.
+    pub lost: u64,
+}
+
+impl Totals {
+    fn add(&mut self, entry: &Entry<'_>, demand: &Demand) {
+        self.locks += 1;
+        self.held += u64::from(entry.holders().next().is_some());
+        self.waited_for += u64::from(demand.waiters > 0);
+        self.contended += u64::from(demand.is_contended);
+        self.waiting += demand.waiters;
+        self.standby += if demand.is_contended { 0 } else { demand.waiters };
+        self.refused = self.refused.saturating_add(demand.refused);
+        self.lost = self.lost.saturating_add(demand.lost);
+    }
+}
+
+impl LockScan {
+    /// Looks at every lock that passes the filter.
+    pub fn survey(&self, query: &SurveyQuery) -> Survey {
+        let SurveyQuery { filter, parent, page } = query;
+        let (mut contended, mut locks) = (Top::new(RANKED_MAX), Top::new(page.limit + 1));
+        let (mut totals, mut children) = (Totals::default(), Children::of(parent));
+        let Losses { latest: losses, locks: losses_total, timeline: mut by_lock } = self.losses(filter);
+        let mut sessions = BTreeSet::new();
+        let is_everything = filter.has_all_names() && !filter.has_criteria();
+        for entry in self.entries(filter, None) {
+            let demand = self.demand(&entry);
+            if !entry.is_in_use() && demand == Demand::default() {
+                continue;
+            }
+            totals.add(&entry, &demand);
+            children.add(&entry, &demand);
+            if demand.is_contended {
+                contended.offer(self.rank(Order::Contention, &entry, &demand, 0), entry);
+            }
+            if page.may_have(entry.name) {
+                let rank = self.rank(page.order, &entry, &demand, totals.locks);
+                locks.offer(if page.is_reversed { rank.map(|part| !part) } else { rank }, entry);
+            }
+            for (at, refusals) in entry.past.refusals.into_iter().flat_map(|tally| tally.last_hour(self.now))
+            {
+                by_lock.add(at, &Counts { refusals, ..Counts::default() });
+            }
+            if !is_everything {
+                sessions.extend(self.sessions_at(filter, &entry));
+            }
+        }
+        by_lock.miss(self.activity.refusals.gap);
+        let timeline = self.complete_timeline(filter, &by_lock);
+        let Counts { refusals: refused, losses: lost, .. } = timeline.total();
+        let rows = |entries: &[Entry<'_>]| entries.iter().map(|entry| self.row(filter, entry)).collect();
+        let (locks, (prefixes, prefixes_total)) = (locks.finish(), children.finish());
+        Survey {
+            totals: Totals { refused, lost, ..totals },
+            sessions: (sessions.len() + self.other_sessions(filter, &sessions)) as u64,
+            covers_ms: by_lock.covers_ms,
+            contended: rows(&contended.finish()),
+            locks: rows(&locks[..locks.len().min(page.limit)]),
+            has_more: locks.len() > page.limit,
+            prefixes,
+            prefixes_total,
+            losses,
+            losses_total,
+            timeline,
+        }
+    }
+
+    /// The counted timeline, or else that of the events with the refusals and losses of the counts by lock.
+    fn complete_timeline(&self, filter: &Filter, by_lock: &Timeline) -> Timeline {
+        self.counted_timeline(filter, MINUTE_MS).unwrap_or_else(|| {
+            let mut timeline = self.timeline_of_events(filter, MINUTE_MS);
+            for (step, counted) in timeline.steps.iter_mut().zip(&by_lock.steps) {
+                (step.refusals, step.losses) = (counted.refusals, counted.losses);
+            }
+            timeline
+        })
+    }
+
+    fn sessions_at<'a>(&'a self, filter: &'a Filter, entry: &Entry<'a>) -> impl Iterator<Item = SessionId> {
+        let holds = entry.holders().map(|hold| (hold.owner, hold.lease.and_then(|lease| lease.session())));
+        let waits = self.waiters(entry).map(|waiter| (&waiter.owner, waiter.requested.session()));
+        holds.chain(waits).filter_map(|(owner, session)| session.filter(|_| filter.is_owner(owner)))
+    }
+
+    /// How many more sessions pass the filter by their own label. A range of names says nothing about those.
+    fn other_sessions(&self, filter: &Filter, counted: &BTreeSet<SessionId>) -> usize {
+        let owners = self.sessions.iter().filter(|(id, _)| !counted.contains(id)).map(|(_, it)| &it.owner);
+        match filter.has_all_names() && !filter.criteria.is_waited_for {
+            true => owners.filter(|owner| filter.is_owner(owner) && filter.finds(owner.as_str())).count(),
+            false => 0,
+        }
+    }
+}
+
+impl SurveyPage {
+    fn may_have(&self, name: &str) -> bool {
+        match self.after.as_deref().filter(|_| self.order == Order::Name) {
+            Some(after) if self.is_reversed => name < after,
+            Some(after) => name > after,
+            None => true,
+        }
+    }
+}
+
+/// Keeps the items with the highest ranks. Of equal ones, the first that was offered wins.
+struct Top<T> {
+    limit: usize,
+    items: Vec<(Rank, T)>,
+    /// The rank that a new item has to beat.
+    floor: Option<Rank>,
+}
+
+impl<T> Top<T> {
+    fn new(limit: usize) -> Self {
+        Self { limit, items: Vec::new(), floor: None }
+    }
+
+    fn offer(&mut self, rank: Rank, item: T) {
+        if Some(rank) > self.floor {
+            self.items.push((rank, item));
+            if self.items.len() == 2 * self.limit {
+                self.trim();
+                self.floor = self.items.last().map(|(rank, _)| *rank);
+            }
+        }
+    }
+
+    fn trim(&mut self) {
+        self.items.sort_by_key(|(rank, _)| Reverse(*rank));
+        self.items.truncate(self.limit);
+    }
+
+    fn finish(mut self) -> Vec<T> {
+        self.trim();
+        self.items.into_iter().map(|(_, item)| item).collect()
+    }
+}
+
+/// Sums up the locks by the segment that follows a prefix. Names come in order, so each child is one run of them.
+struct Children<'a> {
+    parent: &'a str,
+    current: Option<(&'a str, Totals)>,
+    top: Top<(&'a str, Totals)>,
+    total: u64,
+}
+
+impl<'a> Children<'a> {
+    fn of(parent: &'a str) -> Self {
+        Self { parent, current: None, top: Top::new(RANKED_MAX), total: 0 }
+    }
+
+    fn add(&mut self, entry: &Entry<'a>, demand: &Demand) {
+        let Some(segment) = entry.name.strip_prefix(self.parent).and_then(first_segment) else { return };
+        let child = &entry.name[..self.parent.len() + segment.len()];
+        if self.current.is_some_and(|(current, _)| current != child) {
+            self.end_run();
+        }
+        self.current.get_or_insert((child, Totals::default())).1.add(entry, demand);
+    }
+
+    fn end_run(&mut self) {
+        if let Some((child, totals)) = self.current.take() {
+            self.total += 1;
+            self.top.offer([totals.contended, totals.locks, 0, 0], (child, totals));
+        }
+    }
+
+    fn finish(mut self) -> (Vec<(String, Totals)>, u64) {
+        self.end_run();
+        (
+            self.top.finish().into_iter().map(|(child, totals)| (child.to_owned(), totals)).collect(),
+            self.total,
+        )
+    }
+}

@@ -1,0 +1,151 @@
+//! The counts of the last hour over time, and the holds that were lost.
+
+use std::cmp::Reverse;
+
+use crate::activity::recent::first_segment;
+use crate::activity::series::{Counts, HOUR_MS, MINUTE_MS, Series, is_in_last_hour};
+use crate::events::cause::Cause;
+use crate::events::history::EVENTS_KEPT;
+use crate::time::units::ClusterTime;
+use crate::values::owner::Owner;
+use crate::views::filter::{Filter, NameRange};
+use crate::views::scan::LockScan;
+
+/// The most entries in the lists of contended locks, of prefixes and of losses.
+pub const RANKED_MAX: usize = 50;
+const STEPS: usize = 60;
+
+/// Counts by step.
+#[derive(Clone, Debug)]
+pub struct Timeline {
+    /// The current step is the last.
+    pub steps: [Counts; STEPS],
+    /// The length of a step.
+    pub step_ms: u64,
+    /// How far back nothing is missing: one hour at most.
+    pub covers_ms: u64,
+    now: ClusterTime,
+}
+
+/// The holds that expired in the last hour.
+#[derive(Debug)]
+pub struct Losses {
+    /// The last locks that had one, newest first.
+    pub latest: Vec<LossRow>,
+    /// How many locks had one.
+    pub locks: u64,
+    /// Their numbers by minute.
+    pub timeline: Timeline,
+}
+
+/// The last expired hold of a lock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LossRow {
+    /// The lock.
+    pub name: String,
+    /// The holder's label.
+    pub owner: Owner,
+    /// Whether its lease or its session expired.
+    pub cause: Cause,
+    /// How long ago.
+    pub age_ms: u64,
+    /// How many holds of the lock expired in the last hour.
+    pub count: u64,
+    /// Whether anybody holds the lock now.
+    pub is_held: bool,
+}
+
+impl Timeline {
+    pub(super) fn empty(now: ClusterTime, step_ms: u64) -> Self {
+        Self { steps: [Counts::default(); STEPS], step_ms, covers_ms: HOUR_MS, now }
+    }
+
+    pub(super) fn add(&mut self, at: ClusterTime, counts: &Counts) {
+        let steps_ago = (self.now.0 / self.step_ms).saturating_sub(at.0 / self.step_ms);
+        if let Some(step) = usize::try_from(steps_ago).ok().and_then(|ago| (STEPS - 1).checked_sub(ago)) {
+            self.steps[step].add(counts);
+        }
+    }
+
+    /// Records that something at this time is missing.
+    pub(super) fn miss(&mut self, gap: Option<ClusterTime>) {
+        if let Some(gap) = gap.filter(|gap| is_in_last_hour(*gap, self.now)) {
+            self.covers_ms = self.covers_ms.min(self.now.since(gap));
+        }
+    }
+
+    fn add_series(&mut self, series: &Series) {
+        series.steps.iter().for_each(|(at, counts)| self.add(*at, counts));
+        self.miss(series.gap);
+    }
+
+    /// The sum of all steps.
+    pub fn total(&self) -> Counts {
+        let mut total = Counts::default();
+        self.steps.iter().for_each(|counts| total.add(counts));
+        total
+    }
+}
+
+impl LockScan {
+    /// The counts of the locks that pass the filter. `step_ms` is a multiple of [`crate::STEP_MS`], up to a minute.
+    pub fn timeline(&self, filter: &Filter, step_ms: u64) -> Timeline {
+        self.counted_timeline(filter, step_ms).unwrap_or_else(|| self.timeline_of_events(filter, step_ms))
+    }
+
+    /// None unless the filter is for all locks, or for whole first segments that have been counted for the whole hour.
+    pub(super) fn counted_timeline(&self, filter: &Filter, step_ms: u64) -> Option<Timeline> {
+        let mut timeline = Timeline::empty(self.now, step_ms);
+        if filter.has_criteria() {
+            return None;
+        } else if filter.has_all_names() {
+            timeline.add_series(&self.activity.all);
+            return Some(timeline);
+        }
+        for range in &filter.ranges {
+            let NameRange::Prefix(prefix) = range else { return None };
+            let group = first_segment(prefix).filter(|group| group == prefix)?;
+            match self.activity.groups.get(group) {
+                Some(series) => timeline.add_series(series),
+                None => timeline.miss(self.activity.groups_gap),
+            }
+        }
+        Some(timeline).filter(|timeline| timeline.covers_ms == HOUR_MS)
+    }
+
+    /// Reaches back as far as the kept events do. Of the refusals it has only the waits that timed out.
+    pub(super) fn timeline_of_events(&self, filter: &Filter, step_ms: u64) -> Timeline {
+        let (mut timeline, kept) = (Timeline::empty(self.now, step_ms), self.events.kept());
+        let recent = kept.iter().rev().take_while(|event| is_in_last_hour(event.at, self.now));
+        for event in recent.filter(|event| filter.accepts(event.lock.as_str(), &event.owner)) {
+            timeline.add(event.at, &Counts::of_event(&event.what));
+        }
+        timeline.miss(kept.front().filter(|_| kept.len() == EVENTS_KEPT).map(|oldest| oldest.at));
+        timeline
+    }
+
+    /// The losses of the last hour that pass the filter.
+    pub fn losses(&self, filter: &Filter) -> Losses {
+        let (mut losses, mut timeline) = (Vec::new(), Timeline::empty(self.now, MINUTE_MS));
+        timeline.miss(self.activity.losses.gap);
+        for (name, tally) in &self.activity.losses.locks {
+            if is_in_last_hour(tally.last_at, self.now) && filter.accepts(name.as_str(), &tally.note.owner) {
+                for (at, losses) in tally.last_hour(self.now) {
+                    timeline.add(at, &Counts { losses, ..Counts::default() });
+                }
+                losses.push(LossRow {
+                    name: name.to_string(),
+                    owner: tally.note.owner.clone(),
+                    cause: tally.note.cause,
+                    age_ms: self.now.since(tally.last_at),
+                    count: tally.total(self.now),
+                    is_held: self.is_held(name),
+                });
+            }
+        }
+        losses.sort_by_key(|loss| (loss.age_ms, Reverse(loss.count)));
+        let locks = losses.len() as u64;
+        losses.truncate(RANKED_MAX);
+        Losses { latest: losses, locks, timeline }
+    }
+}

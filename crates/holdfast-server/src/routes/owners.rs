@@ -1,0 +1,51 @@
+//! All that one client has: the holds of an owner, and ending them or a session by force.
+
+use axum::Json;
+use axum::extract::State;
+use holdfast_api::latest::{
+    ForceEndSessionRequest, ForceReleaseAllRequest, OwnerHolds, OwnerReleased, SessionEnded,
+};
+use holdfast_service::Selection;
+
+use super::params::{Page, Prefix, Read};
+use super::survey_params::OfOwner;
+use crate::http::{ApiResult, AppState, Call, Id, Query, Selected, Valid};
+
+/// Lists what an owner holds and waits for.
+#[utoipa::path(get, path = "/v1/holds", params(OfOwner, Prefix, Page, Read),
+    responses((status = OK, description = "Its first holds and waits, and their numbers.", body = OwnerHolds)))]
+pub(super) async fn list_holds(
+    State(app): AppState,
+    call: Call,
+    Selected(selection): Selected,
+    Query(OfOwner { owner }): Query<OfOwner>,
+    Query(Page { limit }): Query<Page>,
+    Query(Read { consistency }): Query<Read>,
+) -> ApiResult<Json<OwnerHolds>> {
+    Ok(Json(app.service.list_holds(&call.context, &selection, owner, limit, consistency).await?))
+}
+
+/// Ends all holds and waits of an owner.
+#[utoipa::path(post, path = "/v1/holds/force-release", request_body = ForceReleaseAllRequest,
+    responses((status = OK, description = "What has ended, and what has not.", body = OwnerReleased)))]
+pub(super) async fn force_release_all(
+    State(app): AppState,
+    call: Call,
+    Valid((owner, prefix, max_fence, by)): Valid<ForceReleaseAllRequest>,
+) -> ApiResult<Json<OwnerReleased>> {
+    let selection = Selection::Prefix(prefix);
+    Ok(Json(app.service.force_release_all(&call.context, &selection, owner, max_fence, by).await?))
+}
+
+/// Ends a session with all its holds and waits, without its token.
+#[utoipa::path(post, path = "/v1/sessions/{id}/force-end", request_body = ForceEndSessionRequest,
+    params(("id" = String, Path, min_length = 1, description = "The id of the session.")),
+    responses((status = OK, description = "The session has ended.", body = SessionEnded)))]
+pub(super) async fn force_end_session(
+    State(app): AppState,
+    call: Call,
+    Id(id): Id,
+    Valid(by): Valid<ForceEndSessionRequest>,
+) -> ApiResult<Json<SessionEnded>> {
+    Ok(Json(app.service.force_end_session(&call.context, id, by).await?))
+}

@@ -1,0 +1,91 @@
+//! The query parameters that search and sort locks.
+
+use holdfast_core::{Criteria, LockName, Order, Owner};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
+use utoipa::IntoParams;
+use utoipa::openapi::{Object, ObjectBuilder, Type};
+
+use super::params::{flag, one_of};
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Search {
+    /// Only locks with this text in their name or in an owner that holds them, waits for them, was refused last or lost
+    /// them last. Case does not matter. At most 512 bytes.
+    #[serde(default, deserialize_with = "text")]
+    #[param(value_type = Option<String>, max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
+    search: Option<String>,
+    /// Only locks that this owner holds. `HOST` also matches `HOST:PID`.
+    #[serde(default, deserialize_with = "some_owner")]
+    #[param(value_type = Option<String>, min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
+    owner: Option<Owner>,
+    /// Only locks that have waiters.
+    #[serde(default, deserialize_with = "flag")]
+    waiting: bool,
+}
+
+impl From<Search> for Criteria {
+    fn from(Search { search, owner, waiting }: Search) -> Self {
+        Self { search, owner, is_waited_for: waiting }
+    }
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct OfOwner {
+    /// The owner. `HOST` also matches `HOST:PID`.
+    #[serde(deserialize_with = "owner")]
+    #[param(value_type = String, min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
+    pub(super) owner: Owner,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Sort {
+    #[serde(default, deserialize_with = "order")]
+    #[param(schema_with = orders, required = false)]
+    pub(super) order: Order,
+    /// Sorts backwards.
+    #[serde(default, deserialize_with = "flag")]
+    pub(super) reverse: bool,
+}
+
+const ORDERS: [(&str, Order); 8] = [
+    ("contention", Order::Contention),
+    ("name", Order::Name),
+    ("waiting", Order::Waiters),
+    ("refused", Order::Refused),
+    ("waited", Order::Waited),
+    ("lost", Order::Lost),
+    ("held", Order::Held),
+    ("expiry", Order::Expiry),
+];
+
+fn orders() -> Object {
+    let description = "The order of `locks`: the most contended first (default), by name, the most waiters, refusals, time \
+                       waited or losses first, the oldest hold first, or the earliest expiry first.";
+    ObjectBuilder::new()
+        .description(Some(description))
+        .schema_type(Type::String)
+        .enum_values(Some(ORDERS.map(|(word, _)| word)))
+        .build()
+}
+
+fn order<'de, D: Deserializer<'de>>(input: D) -> Result<Order, D::Error> {
+    one_of(input, &ORDERS)
+}
+
+fn text<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    let text = String::deserialize(input)?;
+    let checked = (!text.is_empty()).then(|| LockName::new(&text).map(|_| text.clone()));
+    checked.transpose().map_err(Error::custom)
+}
+
+fn owner<'de, D: Deserializer<'de>>(input: D) -> Result<Owner, D::Error> {
+    Owner::new(&String::deserialize(input)?).map_err(Error::custom)
+}
+
+fn some_owner<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Owner>, D::Error> {
+    owner(input).map(Some)
+}

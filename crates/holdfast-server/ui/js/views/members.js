@@ -1,0 +1,57 @@
+// The members: their roles, disks, certificates and backups.
+
+import { foreign, h, joined, quiet } from '../dom.js';
+import { LAG_SAMPLES, state } from '../state.js';
+import { bytes, count, number, span } from '../text.js';
+import { chart } from './charts.js';
+import { table } from './controls.js';
+
+const TITLES = ['Node', 'Lag', 'Disk', 'Fsync', 'Certificates', 'Last backup'];
+
+function identity(member) {
+  const role = { leader: 'leads', follower: 'follows', learner: 'learns, without a vote' }[member.role];
+  const words = member.version === null
+    ? h('b.bad', 'does not answer', member.last_seen_ms !== null && ` for ${span(member.last_seen_ms)}`)
+    : role ?? foreign(member.role);
+  return [
+    h('p', h('b', `Node ${member.id} `), words),
+    quiet(joined([member.client_url ?? member.peer_addr, member.version].filter(Boolean).map(foreign))),
+  ];
+}
+
+function lagOf(member) {
+  const lag = state.lag.get(member.id) ?? [];
+  const peak = Math.max(0, ...lag);
+  const label = `Lag of node ${member.id}: at most ${count(peak, 'log entry', 'log entries')}`;
+  return member.lag !== null && [`${number(member.lag)}, peak ${number(peak)}`, chart(lag, LAG_SAMPLES, Math.max(10, peak), label)];
+}
+
+/** Disk, fsync time, certificates and last backup. */
+function vitals(report) {
+  if (!report) return Array.from({ length: 4 }, () => h('span.quiet', 'unknown'));
+  const { certificates_expire_in_ms: expiresMs, last_backup_ms_ago: backupMs, backup_every_ms: everyMs } = report;
+  const warned = (names, ...text) => h(report.warnings.some(({ name }) => names.includes(name)) ? 'b.warn' : 'span', text);
+  const expiry = expiresMs > 0 ? `expire in ${span(expiresMs, 1)}` : 'expired';
+  return [
+    warned(['disk'], `${bytes(report.disk_free_bytes)} free of ${bytes(report.disk_total_bytes)}`),
+    warned(['syncs'], `${(report.fsync_us / 1000).toFixed(1)} ms`),
+    warned(['certificates'], expiresMs === null ? 'no TLS' : expiry),
+    warned(['backups'], joined([
+      backupMs === null ? 'none' : `${span(backupMs, 1)} ago`,
+      h('span.quiet', everyMs ? `every ${span(everyMs)}` : 'no schedule'),
+    ])),
+  ];
+}
+
+export function membersView() {
+  if (!state.cluster) return quiet('Loading…');
+  const { members, term, cluster_version: version, upgrade } = state.cluster;
+  const cells = (member) => [identity(member), lagOf(member), ...vitals(state.reports.find(({ id }) => id === member.id))];
+  const rows = members.map((member) => [member.id, cells(member).map((cell, at) => [TITLES[at], cell])]);
+  return [table('members', TITLES.map((title) => h('th', { scope: 'col' }, title)), rows), h('p.more', joined([
+    `Term ${term}`,
+    `cluster version ${version}`,
+    upgrade && `upgrade to ${upgrade.to} pending`,
+    ...(upgrade?.waits_for ?? []).map(foreign),
+  ]))];
+}

@@ -1,0 +1,228 @@
+//! All that one client has: listing the holds of an owner, and ending them or a session by force.
+
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use holdfast_access::{Need, Right};
+use holdfast_api::latest::{
+    ErrorCode, OwnerHold, OwnerHolds, OwnerReleased, OwnerWait, SessionEnded, parse_session_id,
+};
+use holdfast_core::command::{ForceEndSession, ForceLeave, ForceRelease};
+use holdfast_core::{
+    Attempts, Criteria, Fence, Filter, Intervention, LockName, LockTable, Owner, Rejection, SessionDetail,
+};
+use holdfast_replica::requests::{CallFailure, Consistency};
+use tokio::time::Instant;
+
+use crate::context::RequestContext;
+use crate::error::{ServiceError, ServiceResult};
+use crate::operation::{Operation, Scope};
+use crate::overview::Selection;
+use crate::service::Service;
+
+/// Most holds, and most queues, that one call looks at.
+const ENDED_MAX: usize = 10_000;
+/// How many commands are proposed together. Other calls get their turn in between.
+const STEP_LEN: usize = 250;
+/// A call starts no further step after this time, and reports the rest.
+const ENDING_TIME_MAX: Duration = Duration::from_secs(1);
+/// How often the locks of a session are checked again because it has taken more.
+const SESSION_CHECKS_MAX: usize = 5;
+
+impl Service {
+    /// Lists what an owner holds and waits for, among the selected locks that the caller may read.
+    pub async fn list_holds(
+        &self,
+        context: &RequestContext,
+        selection: &Selection,
+        owner: Owner,
+        limit: usize,
+        consistency: Consistency,
+    ) -> ServiceResult<OwnerHolds> {
+        self.run(context, Operation::ListHolds, Scope::Selection(selection), || async move {
+            let wanted = Wanted { selection, owner: &owner, max_fence: Fence::MAX, limit };
+            let found = self.attempts(context, Right::Read, wanted, consistency).await?;
+            let hold = |(lock, owner, fence): &(LockName, Owner, Fence)| OwnerHold {
+                name: lock.to_string(),
+                owner: owner.to_string(),
+                fence: fence.0,
+            };
+            let wait = |(lock, owner): &(LockName, Owner)| OwnerWait {
+                name: lock.to_string(),
+                owner: owner.to_string(),
+            };
+            Ok(OwnerHolds {
+                holds: found.holds.iter().map(hold).collect(),
+                holds_total: found.holds_total,
+                waits: found.waits.iter().map(wait).collect(),
+                waits_total: found.waits_total,
+                max_fence: found.highest_fence.map(|fence| fence.0),
+            })
+        })
+        .await
+    }
+
+    /// Ends the waits of an owner, and then each of its holds by its fence, where the caller may operate.
+    pub async fn force_release_all(
+        &self,
+        context: &RequestContext,
+        selection: &Selection,
+        owner: Owner,
+        max_fence: Option<Fence>,
+        by: Intervention,
+    ) -> ServiceResult<OwnerReleased> {
+        self.run(context, Operation::ForceReleaseAll, Scope::Selection(selection), || async move {
+            context.audit_field("owner", owner.as_str());
+            context.audit_field("prefix", selection.start());
+            context.audit_field("fence", max_fence.map(|fence| fence.0));
+            let by = context.intervention(by);
+            let max_fence = max_fence.unwrap_or(Fence::MAX);
+            let wanted = Wanted { selection, owner: &owner, max_fence, limit: ENDED_MAX };
+            let found = self.attempts(context, Right::Operate, wanted, Consistency::Linearizable).await?;
+            let ended = self.end_attempts(context, &found, &by).await?;
+            let (of, who, why) = (owner.as_str(), by.by.as_str(), by.reason.as_str());
+            let OwnerReleased { released, left, .. } = ended;
+            tracing::warn!(
+                owner = of,
+                released,
+                left,
+                by = who,
+                reason = why,
+                "an owner's holds were ended by force"
+            );
+            Ok(ended)
+        })
+        .await
+    }
+
+    /// Finds an owner's attempts at readable locks. Those for which the caller lacks `right` are only counted.
+    async fn attempts(
+        &self,
+        context: &RequestContext,
+        right: Right,
+        Wanted { selection, owner, max_fence, limit }: Wanted<'_>,
+        consistency: Consistency,
+    ) -> ServiceResult<Attempts> {
+        let scan = self.scan(consistency).await?;
+        let criteria = Criteria { owner: Some(owner.clone()), ..Criteria::default() };
+        let filter = Filter::new(self.ranges_with(context, Right::Read, selection), criteria);
+        let allowed = self.ranges_with(context, right, selection);
+        Ok(self.overview.scans.fresh(move || scan.attempts(&filter, max_fence, &allowed, limit)).await?)
+    }
+
+    /// The waits go first, so that none of them is granted one of the holds.
+    async fn end_attempts(
+        &self,
+        context: &RequestContext,
+        found: &Attempts,
+        by: &Intervention,
+    ) -> ServiceResult<OwnerReleased> {
+        let deadline = Instant::now() + ENDING_TIME_MAX;
+        let mut ended =
+            OwnerReleased { released: 0, left: 0, remaining: found.holds_total, skipped: found.skipped };
+        for step in found.waits.chunks(STEP_LEN) {
+            let leave = |(lock, owner): &(LockName, Owner)| {
+                let command = ForceLeave { lock: lock.clone(), owner: owner.clone(), by: by.clone() };
+                unless_over(self.replica.propose(command))
+            };
+            ended.left += try_join_all(step.iter().map(leave)).await?.into_iter().flatten().sum::<u64>();
+            context.audit_field("left", ended.left);
+            if Instant::now() > deadline {
+                break;
+            }
+        }
+        if !found.waits.is_empty() && (Instant::now() > deadline || found.waits.len() == ENDED_MAX) {
+            ended.remaining += found.waits_total.saturating_sub(ended.left);
+            return Ok(ended);
+        }
+        for step in found.holds.chunks(STEP_LEN) {
+            // A command for a hold that is over searches the events, which is slow.
+            let still_held = |table: &LockTable, _| {
+                step.iter().filter(|(lock, _, fence)| table.is_held_by(lock, *fence)).collect::<Vec<_>>()
+            };
+            let held = self.replica.read(Consistency::Stale, still_held).await?;
+            let mut calls = Vec::new();
+            for (lock, _, fence) in held {
+                let command = ForceRelease { lock: lock.clone(), fence: *fence, by: by.clone() };
+                calls.push(unless_over(self.replica.propose(command)));
+            }
+            ended.released += try_join_all(calls).await?.into_iter().flatten().count() as u64;
+            ended.remaining -= step.len() as u64;
+            context.audit_field("released", ended.released);
+            if Instant::now() > deadline {
+                break;
+            }
+        }
+        Ok(ended)
+    }
+
+    /// Ends a session with all its holds and waits, without its token. The caller must be allowed to operate them all.
+    pub async fn force_end_session(
+        &self,
+        context: &RequestContext,
+        id: String,
+        by: Intervention,
+    ) -> ServiceResult<SessionEnded> {
+        self.run(context, Operation::ForceEndSession, Scope::Any, || async move {
+            let number = parse_session_id(&id).ok_or_else(no_such_session)?;
+            context.audit_field("session", id.as_str());
+            let by = context.intervention(by);
+            for _ in 0..SESSION_CHECKS_MAX {
+                let read = |table: &LockTable, now| (table.session(number, now), table.last_ticket());
+                let (detail, seen) = self.replica.read(Consistency::Linearizable, read).await?;
+                let detail = detail.filter(|detail| self.may_see(context, detail)).ok_or_else(no_such_session)?;
+                context.audit_field("owner", detail.session.owner.as_str());
+                self.require_operate(context, &detail)?;
+                let last_ticket = (!self.may(context, Need::Prefix(Right::Operate, ""))).then_some(seen);
+                let command = ForceEndSession { id: number, last_ticket, by: by.clone() };
+                if unless_over(self.replica.propose(command)).await?.ok_or_else(no_such_session)? {
+                    let (released, who, why) = (detail.session.held, by.by.as_str(), by.reason.as_str());
+                    context.audit_field("released", released);
+                    tracing::warn!(session = id, released, by = who, reason = why, "a session was ended by force");
+                    return Ok(SessionEnded { id, ended: true, released });
+                }
+            }
+            let detail = "The session keeps taking other locks, so your right for them cannot be checked. Nothing was done. \
+                          Try again, or ask somebody who may operate all locks.";
+            Err(ServiceError::new(ErrorCode::ChangeInProgress, detail))
+        })
+        .await
+    }
+
+    /// The refusal names no lock that the caller may not read.
+    fn require_operate(&self, context: &RequestContext, detail: &SessionDetail) -> ServiceResult<()> {
+        let mut locks = detail.holds.iter().chain(&detail.waits).map(LockName::as_str).peekable();
+        let all_locks = Need::Prefix(Right::Operate, "");
+        if locks.peek().is_none() {
+            return self.require(context, all_locks);
+        }
+        locks.try_for_each(|lock| match self.may(context, Need::Lock(Right::Read, lock)) {
+            true => self.require(context, Need::Lock(Right::Operate, lock)),
+            false => self.require(context, all_locks),
+        })
+    }
+}
+
+/// Which attempts to find.
+struct Wanted<'a> {
+    selection: &'a Selection,
+    owner: &'a Owner,
+    max_fence: Fence,
+    limit: usize,
+}
+
+/// None if what the command was to end is over already.
+async fn unless_over<T>(call: impl Future<Output = Result<T, CallFailure>>) -> ServiceResult<Option<T>> {
+    match call.await {
+        Ok(reply) => Ok(Some(reply)),
+        Err(CallFailure::Rejected(
+            Rejection::NotHolder | Rejection::NoSuchWaiter | Rejection::SessionNotFound,
+        )) => Ok(None),
+        Err(failure) => Err(failure.into()),
+    }
+}
+
+fn no_such_session() -> ServiceError {
+    let detail = "No open session has this id: it is over, or never was. See GET /v1/sessions for those that are open.";
+    ServiceError::new(ErrorCode::SessionNotFound, detail)
+}

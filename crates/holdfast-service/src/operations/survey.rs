@@ -1,0 +1,176 @@
+//! Counts and rankings over all locks.
+
+use std::sync::Arc;
+
+use holdfast_access::Right;
+use holdfast_api::latest::{
+    Activity, Durations, HoldSummary, LockState, LockSummary, LockTotals, LostHold, Overview, PrefixTotals,
+    Timeline, TimelineStep,
+};
+use holdfast_core::{
+    Counts, Criteria, Filter, HOUR_MS, HoldRow, LockName, LockRow, LockScan, LossRow, Order, Owner, STEP_MS,
+    SurveyPage, SurveyQuery, Totals,
+};
+use holdfast_replica::requests::Consistency;
+use tokio::time::Instant;
+
+use crate::context::RequestContext;
+use crate::error::ServiceResult;
+use crate::operation::{Operation, Scope};
+use crate::overview::{Selection, Surveyed};
+use crate::service::Service;
+
+impl Service {
+    /// Counts and ranks the selected locks that the caller may read.
+    pub async fn get_overview(
+        &self,
+        context: &RequestContext,
+        selection: &Selection,
+        criteria: Criteria,
+        page: SurveyPage,
+        consistency: Consistency,
+    ) -> ServiceResult<Overview> {
+        self.run(context, Operation::GetOverview, Scope::Selection(selection), || async move {
+            let scan = self.scan(consistency).await?;
+            let ranges = self.ranges_with(context, Right::Read, selection);
+            let (restricted, is_by_name) = (!ranges.contains(&selection.range()), page.order == Order::Name);
+            let query =
+                SurveyQuery { filter: Filter::new(ranges, criteria), parent: selection.start().into(), page };
+            let Surveyed { survey, seq, at } = &*self.survey(scan, query, consistency).await?;
+            let prefix = |(prefix, sums): &(String, Totals)| PrefixTotals {
+                prefix: prefix.clone(),
+                totals: totals(sums),
+            };
+            Ok(Overview {
+                totals: totals(&survey.totals),
+                sessions: survey.sessions,
+                contended: survey.contended.iter().map(summary).collect(),
+                locks: survey.locks.iter().map(summary).collect(),
+                next: survey
+                    .locks
+                    .last()
+                    .filter(|_| survey.has_more && is_by_name)
+                    .map(|last| last.name.clone()),
+                prefixes: survey.prefixes.iter().map(prefix).collect(),
+                prefixes_total: survey.prefixes_total,
+                losses: survey.losses.iter().map(lost_hold).collect(),
+                losses_total: survey.losses_total,
+                timeline: Timeline {
+                    step_ms: survey.timeline.step_ms,
+                    covers_ms: survey.timeline.covers_ms,
+                    steps: survey.timeline.steps.iter().map(step).collect(),
+                },
+                complete: survey.covers_ms == HOUR_MS,
+                covers_ms: survey.covers_ms,
+                restricted,
+                age_ms: at.elapsed().as_millis() as u64,
+                seq: *seq,
+                stale: consistency == Consistency::Stale,
+            })
+        })
+        .await
+    }
+
+    /// Shows the grants and waits of the last ten minutes, and the expired holds of the last hour.
+    pub async fn get_activity(
+        &self,
+        context: &RequestContext,
+        selection: &Selection,
+        consistency: Consistency,
+    ) -> ServiceResult<Activity> {
+        self.run(context, Operation::GetActivity, Scope::Selection(selection), || async move {
+            let (scan, filter) = (self.scan(consistency).await?, selection.filter(Criteria::default()));
+            let sum_up = move || (scan.timeline(&filter, STEP_MS), scan.losses(&filter));
+            let (timeline, losses) = self.overview.scans.fresh(sum_up).await?;
+            Ok(Activity {
+                covers_ms: timeline.covers_ms.min(losses.timeline.covers_ms),
+                step_ms: timeline.step_ms,
+                grants: timeline.steps.iter().map(|step| step.grants).collect(),
+                waits: timeline.steps.iter().map(|step| step.waits).collect(),
+                longest_wait_ms: timeline.total().waited.longest_ms,
+                losses: losses.latest.iter().map(lost_hold).collect(),
+                losses_total: losses.locks,
+            })
+        })
+        .await
+    }
+
+    /// Counts a refusal that a protocol has answered from this node's state, without a log entry.
+    pub fn count_refusal(&self, lock: &LockName, owner: &Owner) {
+        self.overview.refusals.count(lock, owner);
+    }
+
+    pub(super) async fn scan(&self, consistency: Consistency) -> ServiceResult<LockScan> {
+        Ok(self.replica.read(consistency, |table, now| table.scan(now)).await?)
+    }
+
+    pub(super) async fn survey(
+        &self,
+        scan: LockScan,
+        query: SurveyQuery,
+        consistency: Consistency,
+    ) -> ServiceResult<Arc<Surveyed>> {
+        let at = Instant::now();
+        let survey = move |(query, _): &(_, _)| Surveyed { survey: scan.survey(query), seq: scan.seq(), at };
+        Ok(self.overview.scans.shared((query, consistency), survey).await?)
+    }
+}
+
+fn totals(totals: &Totals) -> LockTotals {
+    let Totals { locks, held, contended, waiting, standby, refused, lost, .. } = *totals;
+    LockTotals { locks, held, contended, waiting, standby, refused, lost }
+}
+
+fn summary(row: &LockRow) -> LockSummary {
+    LockSummary {
+        name: row.name.clone(),
+        holders: row.holders,
+        hold: row.hold.as_ref().map(hold),
+        election: row.is_election,
+        silent: row.is_silent,
+        limit: row.permits.map(|(_, limit)| limit),
+        permits_out: row.permits.map(|(out, _)| out),
+        delay_ms: row.delay_ms,
+        contended: row.demand.is_contended,
+        waiting: row.demand.waiters,
+        longest_wait_ms: row.demand.longest_wait_ms,
+        waited_ms: row.demand.waited_ms,
+        refused: row.demand.refused,
+        refused_during_hold: row.demand.refused_during_hold,
+        last_refused_owner: row.last_refusal.as_ref().map(|(owner, _)| owner.to_string()),
+        last_refused_ms_ago: row.last_refusal.as_ref().map(|(_, ago_ms)| *ago_ms),
+        lost: row.demand.lost,
+    }
+}
+
+fn hold(hold: &HoldRow) -> HoldSummary {
+    HoldSummary {
+        owner: hold.owner.to_string(),
+        caller: hold.owner.caller().map(Into::into),
+        fence: hold.fence.0,
+        held_ms: hold.held_ms,
+        ttl_ms: hold.lease.map(|(ttl_ms, _)| ttl_ms),
+        expires_in_ms: hold.lease.map(|(_, left_ms)| left_ms),
+        session: hold.session.map(|id| id.to_string()),
+    }
+}
+
+fn lost_hold(loss: &LossRow) -> LostHold {
+    LostHold {
+        name: loss.name.clone(),
+        owner: loss.owner.to_string(),
+        cause: loss.cause.as_str().into(),
+        age_ms: loss.age_ms,
+        count: loss.count,
+        state: if loss.is_held { LockState::Held } else { LockState::Free },
+    }
+}
+
+fn step(counts: &Counts) -> TimelineStep {
+    let [waited, held] = [counts.waited, counts.held].map(|spans| Durations {
+        count: spans.count,
+        total_ms: spans.total_ms,
+        longest_ms: spans.longest_ms,
+    });
+    TimelineStep { grants: counts.grants, refusals: counts.refusals, losses: counts.losses, waited, held }
+}

@@ -1,0 +1,98 @@
+//! `holdfast force-release-all`: ends what a dead client holds and waits for.
+
+use clap::Args;
+use clap::builder::{FalseyValueParser, NonEmptyStringValueParser};
+use holdfast_api::latest::{ForceReleaseAllRequest, OwnerHolds, OwnerReleased};
+use holdfast_client::{Answer, CallError, Client};
+
+use super::force::InterventionArgs;
+use crate::api::{ClientArgs, OutputArgs, answer, client, given};
+use crate::output::exit::{DENIED, Failure};
+use crate::output::print::{row, table};
+
+#[derive(Debug, Args)]
+pub(crate) struct ForceReleaseAllArgs {
+    /// The owner label; HOST also matches the owners HOST:PID
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    owner: String,
+    /// Only list what would end
+    #[arg(long, env = "HOLDFAST_DRY_RUN", value_parser = FalseyValueParser::new())]
+    dry_run: bool,
+    /// Only holds up to this fence, as --dry-run shows it; default: the holds that exist now
+    #[arg(long, env = "HOLDFAST_MAX_FENCE", value_name = "N")]
+    max_fence: Option<u64>,
+    /// Only names with this prefix
+    #[arg(long, env = "HOLDFAST_PREFIX", value_name = "TEXT")]
+    prefix: Option<String>,
+    #[command(flatten)]
+    intervention: InterventionArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+pub(crate) fn force_release_all(args: &ForceReleaseAllArgs) -> Result<(), Failure> {
+    let (client, prefix) = (client(&args.client)?, given(args.prefix.clone()));
+    if args.dry_run {
+        return answer(client.holds_of(&args.owner, prefix.as_deref()), &args.output, preview);
+    }
+    let request = ForceReleaseAllRequest {
+        owner: args.owner.clone(),
+        reason: args.intervention.reason.clone(),
+        max_fence: args.max_fence,
+        prefix,
+        by: Some(args.intervention.by()),
+    };
+    let mut skipped = 0;
+    let ending = async { end_all(&client, request).await.inspect(|ended| skipped = ended.skipped) };
+    answer(ending, &args.output, |ended: &OwnerReleased| match (ended.released, ended.left) {
+        (0, 0) => format!("no hold and no wait of {} was ended", args.owner),
+        (holds, waits) => {
+            let ended = holds_and_waits(holds, waits);
+            format!("ended {ended} of {}; a holder is told when it renews", args.owner)
+        }
+    })?;
+    match skipped {
+        0 => Ok(()),
+        _ => {
+            Err(Failure::new(DENIED, format!("{skipped} more stay, because you may not operate their locks")))
+        }
+    }
+}
+
+/// Repeats the call until nothing remains, and sums up the answers. The fence is fixed first, so that no repeat hits a
+/// newer hold.
+async fn end_all(
+    client: &Client,
+    mut request: ForceReleaseAllRequest,
+) -> Result<Answer<OwnerReleased>, CallError> {
+    if request.max_fence.is_none() {
+        let seen = client.holds_of(&request.owner, request.prefix.as_deref()).await?;
+        request.max_fence = Some(seen.max_fence.unwrap_or(1));
+    }
+    let (mut released, mut left) = (0, 0);
+    loop {
+        let mut answer = client.force_release_all(&request).await?;
+        (released, left) = (released + answer.released, left + answer.left);
+        if answer.remaining == 0 {
+            answer.value = OwnerReleased { released, left, ..answer.value };
+            answer.json = serde_json::json!(answer.value).to_string().into();
+            return Ok(answer);
+        }
+    }
+}
+
+fn preview(found: &OwnerHolds) -> String {
+    let mut rows = vec![row(["NAME", "OWNER", "FENCE"])];
+    rows.extend(found.holds.iter().map(|hold| row([&hold.name, &hold.owner, &hold.fence.to_string()])));
+    rows.extend(found.waits.iter().map(|wait| row([&wait.name, &wait.owner, "waiting"])));
+    let all = holds_and_waits(found.holds_total, found.waits_total);
+    let exactly = found.max_fence.map(|fence| format!("; --max-fence {fence} spares newer holds"));
+    format!("{}\n{all} would end{}", table(&rows), exactly.unwrap_or_default())
+}
+
+fn holds_and_waits(holds: u64, waits: u64) -> String {
+    let plural = |count| if count == 1 { "" } else { "s" };
+    format!("{holds} hold{} and {waits} wait{}", plural(holds), plural(waits))
+}

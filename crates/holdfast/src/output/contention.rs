@@ -1,0 +1,52 @@
+//! The words for contended locks, which `list` and `top` share.
+
+use holdfast_api::latest::{LockSummary, Overview};
+
+use super::duration::text;
+use super::print::with_caller;
+
+/// The headings of [`cells`], behind that of the name.
+pub(crate) const HEADINGS: [&str; 5] = ["WAITING", "REFUSED", "WAITED", "HELD FOR", "HELD BY"];
+
+/// The name of a lock, and one cell for each of [`HEADINGS`].
+pub(crate) fn cells(lock: &LockSummary) -> [String; 6] {
+    let held_for = lock.hold.as_ref().map_or_else(|| "-".into(), |hold| text(hold.held_ms));
+    let refused = lock.refused.max(lock.refused_during_hold);
+    [
+        lock.name.clone(),
+        lock.waiting.to_string(),
+        refused.to_string(),
+        text(lock.waited_ms),
+        held_for,
+        holder(lock),
+    ]
+}
+
+pub(crate) fn holder(lock: &LockSummary) -> String {
+    let Some(hold) = &lock.hold else {
+        return lock.delay_ms.map_or_else(|| "-".into(), |ms| format!("nobody for {}", text(ms)));
+    };
+    let owner = with_caller(&hold.owner, hold.caller.as_deref());
+    let others = if lock.holders > 1 { format!(" and {} more", lock.holders - 1) } else { String::new() };
+    format!("{owner}{others}{}", if lock.silent { ", silent" } else { "" })
+}
+
+/// The sentence below the first `shown` contended locks. It says what they leave out.
+pub(crate) fn verdict(overview: &Overview, shown: usize) -> Option<String> {
+    let totals = &overview.totals;
+    let more = totals.contended.saturating_sub(shown as u64);
+    let parts = [
+        (more > 0).then(|| format!("… {more} more contended locks")),
+        (totals.contended == 0).then(|| match (totals.standby, totals.refused) {
+            (0, 0) if overview.complete => "nobody waits, and nobody was refused in the last hour".into(),
+            (0, _) => "nobody waits, and no refusal of the last 5 minutes is known".into(),
+            (standby, _) => format!("only {standby} candidates of elections wait, and their leaders renew"),
+        }),
+        (!overview.complete)
+            .then(|| format!("refusals by lock are complete for the last {} only", text(overview.covers_ms))),
+        overview.restricted.then(|| "you may read only some of these locks".into()),
+        overview.stale.then(|| "this is one node's state, which may be old".into()),
+    ];
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    (!parts.is_empty()).then(|| parts.join("; "))
+}

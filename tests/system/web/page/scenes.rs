@@ -1,0 +1,134 @@
+//! Trouble that a sample of the locks would miss. The page, `top` and `list` all find it.
+
+use holdfast_tests::{Client, Cluster};
+use serde_json::json;
+
+use super::browser::{Browser, ENTER};
+use super::{LONG_MS, attempt, hold, hold_many, post, queue};
+use crate::observability::overview::typed;
+
+/// Asserts that the lock leads the ranking everywhere, and that nothing says that all is well.
+async fn assert_found(page: &Browser, client: &Client, lock: &str, words: &[&str]) {
+    page.shows("#attention li", &[&[lock], words].concat()).await;
+    assert_eq!(page.count("#attention .good").await, 0);
+    for (line, heading) in [("top --once --interval 100ms", "MOST CONTENDED"), ("list --contended", "NAME")] {
+        let text = typed(client.url(), line).await.ok();
+        let first = text.lines().skip_while(|line| !line.starts_with(heading)).nth(1);
+        assert!(first.unwrap().starts_with(&format!("{lock} ")) && !text.contains("nobody waits"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn each_kind_of_contention_comes_first_however_many_locks_are_calm() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    page.visit(client.url()).await;
+    page.shows("#attention .good", &["Nobody waits"]).await;
+
+    // The rivals of a hung holder do not wait. A refusal is no event, so the page has to ask.
+    hold(&client, &attempt("backup", "db-1:7")).await;
+    page.shows("#list", &["backup"]).await;
+    assert_eq!(typed(client.url(), "lock backup --no-wait --owner db-2:9 -- true").await.status, 75);
+    assert_found(&page, &client, "backup", &["by db-1:7", "1 refusal during this hold", "db-2:9"]).await;
+    assert!(typed(client.url(), "list --waiting").await.ok().contains("list --contended"));
+
+    // The contended lock sorts behind thousands of others.
+    hold_many(&client, "bulk", 2_050).await;
+    hold(&client, &attempt("payroll-export", "a")).await;
+    for n in 0..3 {
+        queue(&client, attempt("payroll-export", &format!("waiter-{n}"))).await;
+    }
+    assert_found(&page, &client, "payroll-export", &["3 waiting"]).await;
+    assert!(typed(client.url(), "list --waiting").await.ok().contains("payroll-export"));
+
+    // The standbys of healthy elections have waited longer.
+    for name in (0..55).map(|n| format!("election-{n}")) {
+        post(&client, &format!("/v1/elections/{name}/campaign"), json!({"owner": "a", "ttl_ms": LONG_MS}))
+            .await;
+        queue(&client, attempt(&name, "standby")).await;
+    }
+    hold(&client, &attempt("nightly-invoices", "billing-3:41")).await;
+    for n in 0..10 {
+        queue(&client, attempt("nightly-invoices", &format!("waiter-{n}"))).await;
+    }
+    assert_found(&page, &client, "nightly-invoices", &["10 waiting"]).await;
+    page.shows("#totals", &["Held", "2,108", "Waiting", "68", "55 in elections", "Refused", "1"]).await;
+    assert_eq!(page.count("#attention li").await, 3);
+
+    // A search is for a part of a name or of an owner, and its result says nothing about the other locks.
+    for (text, shown) in [
+        ("invoices", ["nightly-invoices", "10 waiting"]),
+        ("DB-1", ["backup", "1 refusal"]),
+        ("bulk", ["Of these 2,050 locks", "none has a waiter"]),
+        ("nothing", ["No lock matches", "not shown"]),
+    ] {
+        page.focus("#find").await;
+        page.write(text).await;
+        page.shows("#hints", &[&format!("match {text}")]).await;
+        page.shows("#attention", &shown).await;
+        assert_eq!(page.count("#attention .good").await, 0, "{text}");
+        page.activate("[data-action=showAll]").await;
+    }
+
+    page.shows("#tree", &["All locks", "2,108 held", "bulk/", "2,050 held"]).await;
+    page.activate("th [value=refused]").await;
+    page.shows("#list tbody tr", &["backup"]).await;
+    page.activate("th [value=name]").await;
+    page.press(ENTER).await;
+    page.shows("#list tbody tr", &["payroll-export"]).await;
+    page.activate("#tree [value='bulk/']").await;
+    page.shows("#list tbody tr", &["bulk/02049"]).await;
+    page.shows("#members", &["Node 1", "free of", " ms", "no TLS", "none", "no schedule"]).await;
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn an_operator_ends_what_a_dead_host_holds_and_a_session_on_a_phone() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    for (lock, owner) in [("a", "web-1:10"), ("b", "web-1:11"), ("c", "web-10:10")] {
+        hold(&client, &attempt(lock, owner)).await;
+    }
+    let (next, dead) =
+        (queue(&client, attempt("a", "web-2:5")).await, queue(&client, attempt("c", "web-1:12")).await);
+    page.become_a_phone().await;
+    page.visit(client.url()).await;
+    page.shows("#detail", &["All holds of web-1:10, or of the host web-1"]).await;
+    page.activate("#detail a[href='#owner=web-1']").await;
+    page.shows("#detail", &["web-1 has 2 holds and 1 wait", "web-1:10", "web-1:11", "Waits for", "web-1:12"])
+        .await;
+    page.activate("[data-action=endOwner]").await;
+    page.write("dead").await;
+    page.shows("dialog", &["2 holds and 1 wait end", "force-release-all web-1 --max-fence", "--reason dead"])
+        .await;
+    assert!(!page.overflows().await);
+    let newer = hold(&client, &attempt("d", "web-1:13")).await;
+    page.press(ENTER).await;
+    page.shows("#detail", &["You ended 2 holds and 1 wait of web-1", "has 1 hold and 0 waits"]).await;
+    assert_eq!(client.lock("d").await.unwrap().held_fence(), Some(newer));
+    assert_eq!(dead.await.unwrap().unwrap().code(), "lease_forced");
+    next.await.unwrap().unwrap().ok();
+
+    let session = post(&client, "/v1/sessions", json!({"owner": "keeper", "ttl_ms": LONG_MS})).await;
+    post(
+        &client,
+        "/v1/locks/e/acquire",
+        json!({"session": session["id"], "session_token": session["token"]}),
+    )
+    .await;
+    page.shows_lock("e", &["not renewed yet", "in session"]).await;
+    page.activate("#detail a").await;
+    page.shows("#detail", &["Session", "opened or renewed", "End this session"]).await;
+    assert!(!page.text("#detail").await.contains("lives"), "it was never renewed");
+    page.activate("[data-action=endSession]").await;
+    page.write("hung").await;
+    page.shows("dialog", &["1 hold and 0 waits end", "holdfast session force-end"]).await;
+    page.press(ENTER).await;
+    page.shows("#detail", &["You ended session", "which held 1 lock"]).await;
+    page.shows_lock("e", &["The lock is free", "forced by anonymous: “hung”"]).await;
+    page.assert_no_errors().await;
+}
