@@ -1,6 +1,6 @@
 //! Measures what a lock costs in memory: run it with `--release`.
 //!
-//! Prints the bytes of heap per held lock, per waiter and per tombstone, counted by the allocator, and what a million
+//! Prints the bytes of heap per held lock, per waiter, per tombstone and per key, counted by the allocator, and what a million
 //! held locks keep resident: in the table that granted them, and in one that was read from its snapshot.
 
 #![allow(clippy::print_stdout, reason = "a report for whoever runs it")]
@@ -10,6 +10,7 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use holdfast_core::keys::{Author, CallId, Change, Effect, Expiry, Key, Transaction, TransactionId};
 use holdfast_core::{
     Acquire, AttemptKey, Batch, ClusterTime, LockName, LockTable, Metadata, Op, Origin, Owner,
     SnapshotReader, Ttl, Wait,
@@ -137,8 +138,33 @@ fn report_resident() {
     );
 }
 
+/// Takes of the Redis port, with a TTL and a token of 36 bytes.
+fn report_keys(name_len: usize) {
+    let (mut table, before) = (LockTable::default(), LIVE.load(Relaxed));
+    for number in 0..MANY_LOCKS as u64 {
+        let mut draft = table.draft(table.now(), u64::MAX);
+        let key = Key::new(0, padded(number as usize, name_len).as_bytes()).expect("it is short");
+        draft.get(&key);
+        let token = Change::Set(padded(number as usize, 36).as_str().into(), Expiry::AfterMs(30_000));
+        draft.apply(Effect::Write(key, token)).expect("it is absent");
+        let id = TransactionId { call: CallId { node: 1, boot: 1, number }, number, oldest_awaited: number };
+        let author = Author { owner: Owner::default(), connection: 1 };
+        let proposal = draft.into_proposal().expect("it is small");
+        apply(
+            &mut table,
+            number / 100,
+            Op::Transact(Box::new(Transaction { id, reserves: false, author, proposal })),
+        );
+    }
+    assert_eq!(table.key_usage().takes, MANY_LOCKS as u64);
+    let each = (LIVE.load(Relaxed) - before) / MANY_LOCKS;
+    println!("a million taken keys, names of {name_len} bytes, values of 36: {each} B each");
+}
+
 fn main() {
     report_resident();
     report(20, 9);
     report(64, 32);
+    report_keys(32);
+    report_keys(64);
 }

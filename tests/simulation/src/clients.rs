@@ -5,6 +5,7 @@
 mod connection;
 mod elections;
 mod force;
+mod keys;
 mod many;
 mod nested;
 mod sessions;

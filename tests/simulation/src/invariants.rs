@@ -11,6 +11,7 @@ mod gone_waiters;
 mod grants;
 mod healing;
 mod hold_options;
+mod increments;
 mod many;
 mod outcomes;
 mod presence;
@@ -23,12 +24,14 @@ mod session_leases;
 mod sessions;
 pub(super) mod shares;
 mod slots;
+mod takes;
 
 use std::fmt;
 
 use super::executor::Nanos;
 use super::history::CallRecord;
 use super::journal::Journal;
+use super::key_history::KeyCalls;
 use super::run::Probe;
 use super::watchers::Watching;
 
@@ -75,7 +78,24 @@ pub(crate) fn check(
     violations.extend(hold_options::check(journal));
     violations.extend(forced::check(journal, lines));
     violations.extend(gone_waiters::check(journal, probes));
-    violations.extend(healing::check(probes));
+    violations.extend(check_state(journal, probes));
+    violations
+}
+
+/// Checks a run with clients of the key space. The models of the locks know no takes, so they are left out.
+pub(crate) fn check_with_keys(journal: &Journal, calls: &KeyCalls, probes: &[Probe]) -> Vec<Violation> {
+    let mut violations = increments::check(&calls.records);
+    violations.extend(takes::check(journal, &calls.records));
+    if calls.unfinished > 0 {
+        violations.push(Violation::new(healing::NAME, "a read of a key got no answer after the faults"));
+    }
+    violations.extend(check_state(journal, probes));
+    violations
+}
+
+fn check_state(journal: &Journal, probes: &[Probe]) -> Vec<Violation> {
+    let mut violations = healing::check(probes);
+    violations.extend(journal.unserved.iter().map(|what| Violation::new(takes::SERVES_WAITERS, what)));
     let usage = journal.usage.finding.iter();
     violations.extend(
         usage.map(|what| Violation::new("callers are counted exactly and stay within their quotas", what)),

@@ -9,7 +9,7 @@ use holdfast_replica::runtime::env::NodeId;
 
 use super::coverage::saw;
 use super::executor::{self, Nanos, now};
-use super::usage::UsageCheck;
+use super::usage::{UsageCheck, unserved_waiter};
 
 /// One entry of the log, as the first replica that came to it applied it.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,6 +48,8 @@ pub(crate) struct Journal {
     /// The term and last index of each leader that a fault hit with uncommitted entries.
     pub(crate) in_flight: Vec<(u64, u64)>,
     pub(crate) usage: UsageCheck,
+    /// The first lock that was left free for no reason.
+    pub(crate) unserved: Option<String>,
 }
 
 /// A hash of the state is taken once in this many entries, because it costs more than the entry.
@@ -137,6 +139,7 @@ impl Journal {
             events: events.to_vec(),
         };
         tell(node, &entry);
+        self.unserved = self.unserved.take().or_else(|| unserved_waiter(events, table));
         if self.in_flight.iter().any(|(term, last)| *term < entry.term && entry.index <= *last) {
             saw("a leader deposed with proposals in flight");
             self.in_flight.clear();

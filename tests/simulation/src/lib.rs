@@ -18,6 +18,7 @@ mod faults;
 mod history;
 mod invariants;
 mod journal;
+mod key_history;
 mod lock_kind;
 mod network;
 mod operator;

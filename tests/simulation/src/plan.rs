@@ -24,12 +24,14 @@ pub enum Profile {
     Operator,
     /// An operator who restores and recovers at the wrong moments. See `operator/recovery.rs`.
     Recovery,
+    /// All faults, with clients of the key space beside those of the locks.
+    Keys,
 }
 
 impl Profile {
     /// By its name.
     pub fn named(name: &str) -> Option<Self> {
-        [Self::Mixed, Self::Storage, Self::Network, Self::Operator, Self::Recovery]
+        [Self::Mixed, Self::Storage, Self::Network, Self::Operator, Self::Recovery, Self::Keys]
             .into_iter()
             .find(|profile| profile.to_string() == name)
     }
@@ -43,6 +45,7 @@ impl fmt::Display for Profile {
             Self::Network => "network",
             Self::Operator => "operator",
             Self::Recovery => "recovery",
+            Self::Keys => "keys",
         })
     }
 }
@@ -275,7 +278,9 @@ impl Draw {
     fn fault(&mut self, profile: Profile, is_long: bool) -> Fault {
         // Percentages of: partitions, link quality, crashes, pauses, clocks, disks, hand-overs. The rest are triggers.
         let weights = match profile {
-            Profile::Mixed | Profile::Operator | Profile::Recovery => [22, 10, 14, 8, 5, 9, 6],
+            Profile::Mixed | Profile::Operator | Profile::Recovery | Profile::Keys => {
+                [22, 10, 14, 8, 5, 9, 6]
+            }
             Profile::Storage => [8, 3, 26, 3, 2, 16, 4],
             Profile::Network => [40, 14, 6, 14, 10, 0, 6],
         };

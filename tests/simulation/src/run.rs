@@ -9,6 +9,7 @@ use super::executor::{self, MS, Nanos, Trace};
 use super::faults::Fault;
 use super::history::CallResult;
 use super::invariants::{self, Violation, events};
+use super::key_history::{KeyCalls, KeyHistory};
 use super::lock_kind::LockKind;
 use super::operator;
 use super::plan::{Plan, Profile};
@@ -111,8 +112,15 @@ fn run(plan: &Plan) -> Report {
     }
     world.advance(FORMING);
     let faults_end = FORMING + plan.faults_ms * MS;
+    let keys = KeyHistory::default();
     for (id, workload) in (FIRST_CLIENT..FIRST_CLIENT + plan.clients).zip(&plan.workloads) {
-        executor::spawn_on(id, world.client(id).run(*workload, plan.lock_kinds(), faults_end));
+        // Lock clients queue, and would leave the names to no key if there were many.
+        if plan.profile == Profile::Keys && !(id - FIRST_CLIENT).is_multiple_of(5) {
+            keys.lock().expect("one thread").unfinished += 1;
+            executor::spawn_on(id, world.client(id).use_keys(keys.clone(), plan.locks, faults_end));
+        } else {
+            executor::spawn_on(id, world.client(id).run(*workload, plan.lock_kinds(), faults_end));
+        }
     }
     let watchers = watchers::spawn(&world);
     for step in &plan.steps {
@@ -124,8 +132,11 @@ fn run(plan: &Plan) -> Report {
     world.heal();
     let probes = probe(&mut world, plan);
     let (watchers, last) = catch_up(&mut world, &watchers);
+    while keys.lock().expect("one thread").unfinished > 0 && executor::now() < faults_end + 2 * HEALING {
+        world.advance(executor::now() + POLL_EVERY);
+    }
     world.note_digests();
-    let mut report = judge(&world, plan, &probes, (&watchers, last));
+    let mut report = judge(&world, plan, &probes, (&watchers, last), &keys.lock().expect("one thread"));
     report.coverage = coverage::take();
     report.trace = world.end(plan.clients + plan.locks * PROBES_PER_LOCK + PROBES_PER_LOCK);
     report.totals.polls = report.trace.polls;
@@ -194,18 +205,28 @@ fn catch_up(world: &mut World, watchers: &[SharedWatching]) -> (Vec<Watching>, u
     }
 }
 
-fn judge(world: &World, plan: &Plan, probes: &[Probe], (watchers, last): (&[Watching], u64)) -> Report {
+fn judge(
+    world: &World,
+    plan: &Plan,
+    probes: &[Probe],
+    (watchers, last): (&[Watching], u64),
+    keys: &KeyCalls,
+) -> Report {
     let (journal, lines) = (world.journal.lock(), world.history.lock().expect("one thread"));
     let mut report = Report::default();
     report.violations.extend(world.failures.lock().expect("one thread").iter().cloned());
     let doubled = world.network.with(|links| links.doubled.clone());
-    report.violations.extend(invariants::check(&journal, &lines, probes, &doubled, (watchers, last)));
-    situations::note(&journal, watchers);
+    if plan.profile == Profile::Keys {
+        report.violations.extend(invariants::check_with_keys(&journal, keys, probes));
+    } else {
+        report.violations.extend(invariants::check(&journal, &lines, probes, &doubled, (watchers, last)));
+        situations::note(&journal, watchers);
+    }
     report.totals = Totals {
         runs: 1,
         simulated_ms: executor::now() / MS,
         nodes: plan.nodes,
-        calls: lines.len() as u64,
+        calls: (lines.len() + keys.records.len()) as u64,
         unknown: lines.iter().filter(|line| line.result == CallResult::Unknown).count() as u64,
         grants: lines.iter().filter(|line| matches!(line.result, CallResult::Granted(..))).count() as u64,
         faults: plan.steps.len() as u64,

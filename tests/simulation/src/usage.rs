@@ -1,8 +1,9 @@
-//! After every entry and every snapshot, the usage of each caller equals what it has, and its holds are within its quota.
+//! Checks that need the table. After every entry and every snapshot, the usage of each caller equals what it has, and
+//! its holds are within its quota. No lock stays free for no reason.
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{LockTable, Op, Quota, Usage};
+use holdfast_core::{Event, EventKind, LockTable, Op, Quota, Usage};
 use holdfast_replica::raft::StateChange;
 
 /// The one caller that has a quota.
@@ -62,4 +63,14 @@ impl UsageCheck {
             })
         })
     }
+}
+
+/// A lock whose hold or take has ended in these events, and which is free although its first waiter needs no other lock.
+pub(crate) fn unserved_waiter(events: &[Event], table: &LockTable) -> Option<String> {
+    events.iter().filter(|event| matches!(event.what, EventKind::Ended { .. })).find_map(|event| {
+        let (view, waiters) = (table.view(&event.lock, table.now()), table.waiter_options(&event.lock));
+        let is_free = view.holders.is_empty() && view.delay_ms.is_none();
+        let is_unserved = is_free && waiters.first()?.together_with.is_empty();
+        is_unserved.then(|| format!("{} is free after event {}, and has a waiter", event.lock, event.seq))
+    })
 }

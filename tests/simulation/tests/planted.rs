@@ -91,6 +91,14 @@ found! {
     a_restored_cluster_whose_fences_ignore_the_clock: RestoredClusterSkipsClock in Recovery;
     slots_that_a_snapshot_forgets: SlotsLostInSnapshot in Storage;
     existing_holds_that_get_no_slots_in_an_upgrade: ExistingHoldsGetNoSlots in Mixed;
+    a_key_that_is_taken_beside_a_hold: KeyIgnoresLock in Keys;
+    a_lock_that_is_granted_beside_a_key: LockIgnoresKey in Keys;
+    a_key_whose_end_serves_no_waiter: KeyLeavesWaiters in Keys;
+    a_write_that_keeps_the_version_of_its_key: KeyKeepsVersion in Keys;
+    a_take_whose_key_is_not_checked_for_absence: AbsenceNotChecked in Keys;
+    a_repeated_transaction_that_is_not_recognised: TransactionAppliedTwice in Keys;
+    a_read_of_a_key_without_a_read_index: KeyReadNotConfirmed in Keys;
+    a_ttl_that_a_snapshot_forgets: KeyTtlLostInSnapshot in Keys;
 }
 
 fn find(bug: Bug, profile: Profile) {

@@ -31,6 +31,11 @@ fn seeds_of_the_recovery_profile_show_no_violation() {
     no_violation_in(Profile::Recovery);
 }
 
+#[test]
+fn seeds_of_the_keys_profile_show_no_violation() {
+    no_violation_in(Profile::Keys);
+}
+
 fn no_violation_in(profile: Profile) {
     let (from, count) = (number("HOLDFAST_SEED", 1), number("HOLDFAST_SEEDS", 4));
     for seed in from..from + count {

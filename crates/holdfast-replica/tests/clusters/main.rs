@@ -10,6 +10,7 @@ mod access;
 mod alone;
 mod distance;
 mod in_memory;
+mod keys;
 mod locks;
 mod machines;
 mod mixed_versions;

@@ -4,7 +4,7 @@ use super::Violation;
 use crate::executor::MS;
 use crate::run::{HEALING, Probe};
 
-const NAME: &str = "the cluster heals";
+pub(super) const NAME: &str = "the cluster heals";
 
 pub(crate) fn check(probes: &[Probe]) -> Vec<Violation> {
     let unserved = probes.iter().filter(|probe| probe.granted.is_none_or(|at| at > probe.asked + HEALING));

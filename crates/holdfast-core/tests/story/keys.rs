@@ -1,0 +1,204 @@
+//! Transactions, their repetitions and reservations, TTLs, limits and scans.
+
+use std::collections::BTreeSet;
+
+use holdfast_core::keys::{
+    Blob, Change, Draft, EFFECTS_MAX, Effect, Expiry, Found, KEY_BYTES_DEFAULT, Key, KeyChange,
+    RESERVATION_MS, Refusal, TimeLeft, Transaction, VALUE_LEN_MAX,
+};
+use holdfast_core::{Batch, ClusterTime, Op};
+
+use crate::action::{ALICE, acquire};
+use crate::key_client::{key, restored, set, string, take, transaction, write};
+use crate::story::Story;
+
+/// Reads the key and replaces its value.
+fn update(value: &str) -> impl Fn(&mut Draft) {
+    move |draft| {
+        draft.peek(&key("k"));
+        write(draft, "k", Change::SetCounter(value.into())).unwrap();
+    }
+}
+
+/// The next try of the same call.
+fn again(story: &Story, first: &Transaction, value: &str) -> Transaction {
+    let mut next = story.drafts(first.id.call.node, update(value));
+    next.id.call = first.id.call;
+    next
+}
+
+#[test]
+fn of_two_takes_from_the_same_state_only_the_first_has_any_effect() {
+    let mut story = Story::at_version_3();
+    let first = story.drafts(1, take(key("k"), "a", 1_000));
+    let second = story.drafts(2, |draft| {
+        write(draft, "other", set("b")).unwrap();
+        take(key("k"), "b", 1_000)(draft);
+    });
+    assert!(story.proposes(0, &first) && !story.proposes(0, &second));
+    assert_eq!((story.found("k"), story.found("other")), (string("a"), Found::Absent));
+}
+
+#[test]
+fn a_ttl_counts_from_the_commit_and_a_late_renewal_fails() {
+    let mut story = Story::at_version_3();
+    let taking = story.drafts(1, take(key("k"), "a", 50));
+    assert!(story.proposes(1_000, &taking));
+    story.tick(1_049);
+    assert_eq!(story.draft().time_left(&key("k")), TimeLeft::Ms(1));
+    let renewal = story.drafts(1, |draft| write(draft, "k", Change::Expire(Expiry::AfterMs(50))).unwrap());
+    assert!(!story.proposes(1_050, &renewal));
+    assert_eq!((story.found("k"), story.table.next_due()), (Found::Absent, None));
+}
+
+#[test]
+fn a_repeated_transaction_is_answered_alike_and_has_no_second_effect() {
+    let mut story = Story::at_version_3();
+    let won = story.drafts(1, take(key("k"), "a", 100));
+    let lost = story.drafts(2, take(key("k"), "b", 100));
+    assert!(story.proposes(0, &won) && !story.proposes(0, &lost));
+    story.table = restored(&story.table);
+    // Their condition holds again.
+    assert!(story.proposes(200, &won) && !story.proposes(200, &lost));
+    assert_eq!(story.found("k"), Found::Absent);
+}
+
+#[test]
+fn a_transaction_that_its_node_no_longer_waits_for_is_refused() {
+    for (boot, oldest_awaited) in [(1, 7), (2, 0)] {
+        let mut story = Story::at_version_3();
+        let late = story.drafts(1, take(key("k"), "a", 100));
+        let mut next = story.drafts(1, |draft| write(draft, "other", set("b")).unwrap());
+        (next.id.call.boot, next.id.number, next.id.oldest_awaited) = (boot, 7, oldest_awaited);
+        assert!(story.proposes(0, &next) && !story.proposes(0, &late));
+    }
+}
+
+/// Node 2 has lost against node 1, and has reserved the key.
+fn with_reservation() -> (Story, Transaction) {
+    let mut story = Story::at_version_3();
+    let slow = Transaction { reserves: true, ..story.drafts(2, update("slow")) };
+    story.commits(0, 1, update("fast"));
+    assert!(!story.proposes(0, &slow));
+    (story, slow)
+}
+
+#[test]
+fn a_call_that_has_lost_goes_first_and_the_others_follow_in_order() {
+    let (mut story, slow) = with_reservation();
+    let second = story.drafts(1, update("second"));
+    assert!(!story.proposes(1, &second));
+    story.writes(1, 3, "other", set("free"));
+    assert!(story.proposes(2, &again(&story, &slow, "slow")));
+    assert!(!story.proposes(3, &story.drafts(3, update("third"))));
+    assert!(story.proposes(4, &again(&story, &second, "second")));
+}
+
+#[test]
+fn a_reservation_ends_when_it_is_given_up_or_its_node_is_silent() {
+    let (mut story, slow) = with_reservation();
+    story.leader_does(1, Op::Unreserve(slow.id.call)).unwrap();
+    story.commits(1, 1, update("next"));
+    let (mut story, _) = with_reservation();
+    story.commits(RESERVATION_MS, 1, update("next"));
+}
+
+#[test]
+fn a_transaction_that_has_read_a_time_ahead_of_its_commit_fails() {
+    let mut story = Story::at_version_3();
+    let mut draft = story.table.draft(ClusterTime(500), KEY_BYTES_DEFAULT);
+    draft.now_unix_ms();
+    write(&mut draft, "k", set("a")).unwrap();
+    assert!(!story.proposes(499, &transaction(1, 1, draft.clone())));
+    assert!(story.proposes(500, &transaction(1, 2, draft)));
+}
+
+#[test]
+fn the_time_does_not_follow_the_wall_clock_after_the_first_transaction() {
+    let mut story = Story::at_version_3();
+    story.leader_does(100, Op::RecordWallClock { unix_ms: 50_000 }).unwrap();
+    story.writes(200, 1, "k", set("a"));
+    story.leader_does(300, Op::RecordWallClock { unix_ms: 900_000 }).unwrap();
+    assert_eq!(story.draft().now_unix_ms(), 50_200);
+}
+
+#[test]
+fn a_full_key_space_refuses_growth_only() {
+    let mut story = Story::at_version_3();
+    story.writes(0, 1, "k", set("value"));
+    let full = story.table.key_usage().bytes;
+    let mut draft = story.table.draft(ClusterTime(0), full);
+    assert_eq!(write(&mut draft, "k", set("longer")), Err(Refusal::SpaceFull(full)));
+    write(&mut draft, "k", Change::Expire(Expiry::AfterMs(5))).unwrap();
+    write(&mut draft, "k", Change::Delete).unwrap();
+    write(&mut draft, "j", set("value")).unwrap();
+    assert!(!draft.adds_state());
+    story.writes(0, 2, "other", set("value"));
+    assert!(!story.proposes(0, &transaction(1, 9, draft)), "the space was taken meanwhile");
+    assert_eq!(story.found("k"), string("value"));
+}
+
+#[test]
+fn values_and_transactions_beyond_their_limits_are_refused() {
+    let mut draft = Story::at_version_3().draft();
+    let long = Change::Set(Blob::new(&vec![0; VALUE_LEN_MAX + 1]), Expiry::Never);
+    assert_eq!(write(&mut draft, "k", long), Err(Refusal::ValueTooLong(VALUE_LEN_MAX + 1)));
+    let start = draft.checkpoint();
+    (0..EFFECTS_MAX).for_each(|_| write(&mut draft, "k", set("a")).unwrap());
+    assert_eq!(write(&mut draft, "k", set("a")), Err(Refusal::TransactionTooLarge));
+    draft.roll_back(start);
+    assert_eq!((draft.has_effects(), draft.get(&key("k"))), (false, Found::Absent));
+}
+
+#[test]
+fn an_entry_reports_its_changed_keys_and_messages_and_a_conflict_none() {
+    let mut story = Story::at_version_3();
+    let run = |draft: &mut Draft| {
+        take(key("k"), "a", 10)(draft);
+        draft.apply(Effect::Publish { channel: "c".into(), message: "m".into() }).unwrap();
+    };
+    let ops = [1, 2].map(|node| Op::Transact(Box::new(story.drafts(node, run)))).to_vec();
+    let message = KeyChange::Message { channel: "c".into(), message: "m".into() };
+    let changes = story.table.apply(&Batch { now: ClusterTime(0), ops }).key_changes;
+    assert_eq!(changes, [(1, KeyChange::Key(key("k"))), (1, message)]);
+    let changes = story.table.apply(&Batch { now: ClusterTime(10), ops: Vec::new() }).key_changes;
+    assert_eq!(changes, [(3, KeyChange::Key(key("k")))]);
+}
+
+#[test]
+fn a_scan_returns_each_lasting_key_and_lock_of_its_database_once() {
+    let mut story = Story::at_version_3();
+    story.grants(0, acquire(ALICE, "lock"));
+    story.commits(0, 1, |draft| {
+        (0..50).for_each(|number| write(draft, &format!("lasting-{number}"), set("a")).unwrap());
+        draft.apply(Effect::Write(Key::new(1, b"elsewhere").unwrap(), set("a"))).unwrap();
+    });
+    assert_eq!((story.draft().count(0), story.draft().count(1)), (51, 1));
+    let (mut cursor, mut names) = (0, Vec::new());
+    for round in 0.. {
+        let page = story.draft().scan(0, cursor, 4);
+        assert!(page.keys.len() <= 4);
+        names.extend(page.keys.iter().map(|(key, _)| key.shown().to_string()));
+        story.writes(0, 1, &format!("new-{round}"), set("a"));
+        cursor = page.next;
+        if cursor == 0 {
+            break;
+        }
+    }
+    names.retain(|name| !name.starts_with("new-"));
+    assert_eq!((names.len(), BTreeSet::from_iter(&names).len()), (51, 51));
+    assert!(names.contains(&"lock".to_owned()));
+}
+
+#[test]
+fn many_expiries_are_applied_in_steps_with_the_same_result() {
+    let mut story = Story::at_version_3();
+    story.commits(0, 1, |draft| (0..100).for_each(|number| take(key(&number.to_string()), "a", 10)(draft)));
+    let batch = Batch { now: ClusterTime(10), ops: Vec::new() };
+    let mut steps = story.table.apply_in_steps(&batch, 10).unwrap();
+    assert_eq!(std::iter::from_fn(|| steps.step().then_some(())).count(), 10);
+    let (table, applied) = steps.finish(&batch);
+    let at_once = story.table.apply(&batch);
+    assert_eq!((applied.events, applied.key_changes), (at_once.events, at_once.key_changes));
+    assert_eq!((table.digest(), table.key_usage().keys), (story.table.digest(), 0));
+}

@@ -1,0 +1,211 @@
+//! One name has one holder, whether it came as a key or as a lock.
+
+use holdfast_core::keys::{Change, Effect, End, Expiry, Found, Key, Refusal, TimeLeft};
+use holdfast_core::{
+    Answer, Caller, CallerName, Cause, ClusterId, ClusterTime, EventKind, Fence, Holds, Intervention,
+    LockName, Op, Owner, Quota, QuotaKind, Reason, Rejection, Reseed,
+};
+
+use crate::action::{ALICE, BOB, acquire, force_release, release};
+use crate::key_client::{key, restored, set, string, take, write};
+use crate::many_action::acquire_many;
+use crate::story::Story;
+
+fn taken() -> Story {
+    let mut story = Story::at_version_3();
+    story.commits(0, 1, take(key("db"), "token", 1_000));
+    story
+}
+
+fn causes(story: &Story) -> Vec<Cause> {
+    story.so_far().0.iter().filter_map(|(_, event)| event.cause()).collect()
+}
+
+#[test]
+fn a_key_blocks_every_kind_of_acquire_and_names_its_holder() {
+    let mut story = taken();
+    let attempt = || acquire(ALICE, "db").wait_ms(0);
+    for attempt in [attempt(), attempt().shared(), attempt().permits(1, 3), attempt().delay_ms(500)] {
+        let Rejection::Held { holder: Some(holder), .. } = story.refuses(400, attempt) else { panic!() };
+        assert_eq!((holder.owner.as_str(), holder.fence, holder.expires_in_ms), ("redis-1", Fence(1), 600));
+    }
+    assert!(story.does_many(400, &acquire_many(ALICE, &["web", "db"]).wait_ms(0)).is_err());
+    story.writes(400, 1, "counter", Change::SetCounter("1".into()));
+    story.refuses(400, acquire(ALICE, "counter").wait_ms(0));
+    assert_eq!(story.names(), ["db"], "a counter is not listed");
+}
+
+#[test]
+fn a_waiter_is_granted_when_the_key_expires_with_a_higher_fence() {
+    let mut story = taken();
+    story.queues(0, acquire(ALICE, "db").wait_ms(5_000));
+    story.does_many(0, &acquire_many(BOB, &["web", "db"]).wait_ms(5_000)).unwrap();
+    assert!(story.tick(999).is_empty());
+    assert_eq!((story.holder("db").unwrap(), story.table.counts()), ("redis-1".to_owned(), (1, 2)));
+    assert_eq!(story.found("web"), Found::Locked, "it is owed to a waiter");
+    assert_eq!(story.tick(1_000).grant_to(ALICE).fence, Fence(2));
+}
+
+#[test]
+fn a_waiter_for_many_locks_is_not_granted_through_its_other_lock() {
+    let mut story = taken();
+    story.grants(0, acquire(ALICE, "web"));
+    story.does_many(0, &acquire_many(BOB, &["web", "db"]).wait_ms(5_000)).unwrap();
+    story.releases(10, release(ALICE, "web"));
+    assert_eq!(story.holder("web"), None);
+    story.writes(20, 1, "db", Change::Delete);
+    assert_eq!((story.holder("web").unwrap(), story.holder("db").unwrap()), ("bob".into(), "bob".into()));
+}
+
+#[test]
+fn a_release_and_a_take_in_one_transaction_do_not_pass_a_waiter() {
+    let mut story = taken();
+    let unaware = story.drafts(2, |draft| {
+        write(draft, "db", Change::Delete).unwrap();
+        take(key("db"), "next", 1_000)(draft);
+    });
+    story.queues(0, acquire(ALICE, "db").wait_ms(5_000));
+    assert!(!story.proposes(0, &unaware));
+    story.commits(0, 1, |draft| {
+        write(draft, "db", Change::Delete).unwrap();
+        assert_eq!(draft.get(&key("db")), Found::Locked);
+    });
+    assert_eq!(story.holder("db").unwrap(), "alice");
+}
+
+#[test]
+fn an_absent_waiter_does_not_keep_a_key_out_and_waits_for_it_when_it_returns() {
+    let mut story = taken();
+    story.writes(0, 1, "db", Change::Expire(Expiry::AfterMs(3_000)));
+    story.queues(0, acquire(ALICE, "db").wait_ms(60_000).through(3));
+    story.kill(3);
+    story.commits(3_000, 2, take(key("db"), "next", 2_000));
+    story.reconnect(3);
+    assert!(story.tick(4_999).is_empty());
+    assert_eq!(story.tick(5_000).grant_to(ALICE).fence, Fence(3));
+}
+
+#[test]
+fn no_effect_changes_a_hold_or_its_delay() {
+    let mut story = Story::at_version_3();
+    let blind = story.drafts(1, |draft| write(draft, "db", set("a")).unwrap());
+    story.grants(0, acquire(ALICE, "db").ttl_ms(1_000).delay_ms(500));
+    assert!(!story.proposes(0, &blind));
+    story.commits(0, 1, |draft| draft.apply(Effect::Flush(None)).unwrap());
+    for (at_ms, left_ms) in [(100, 900), (1_100, 400)] {
+        story.tick(at_ms);
+        for change in
+            [set("a"), Change::Delete, Change::Expire(Expiry::AfterMs(1)), Change::SetAdd("a".into())]
+        {
+            assert_eq!(write(&mut story.draft(), "db", change), Err(Refusal::Locked));
+        }
+        assert_eq!(story.draft().time_left(&key("db")), TimeLeft::Ms(left_ms));
+    }
+    story.commits(1_100, 1, take(Key::new(1, b"db").unwrap(), "a", 1_000));
+    story.commits(1_500, 1, take(key("db"), "a", 1_000));
+}
+
+#[test]
+fn only_a_key_that_was_looked_for_is_a_take() {
+    let mut story = Story::at_version_3();
+    story.commits(0, 1, |draft| {
+        let hash = Change::HashSet("thread".into(), "1".into());
+        let (counter, list) = (Change::SetCounter("1".into()), Change::ListPush(End::Back, "a".into()));
+        for (name, change) in
+            [("hash", hash), ("n", counter), ("list", list), ("redisson_unlock_latch:1", set("1"))]
+        {
+            draft.get(&key(name));
+            write(draft, name, change).unwrap();
+        }
+        write(draft, "hash", Change::Expire(Expiry::AfterMs(30_000))).unwrap();
+        draft.get(&key("blind"));
+        draft.begin_command();
+        write(draft, "blind", set("a")).unwrap();
+    });
+    assert_eq!(story.names(), ["hash"]);
+    let [(_, event)] = &story.so_far().0[..] else { panic!("one take has one event") };
+    assert!(matches!(event.what, EventKind::Acquired { expires_in_ms: 30_000, .. }));
+}
+
+#[test]
+fn a_take_counts_as_deleted_if_another_connection_ends_it_unread() {
+    let end = |node, looks, change: Change| {
+        let mut story = taken();
+        story.commits(0, node, |draft| {
+            if looks {
+                draft.get(&key("db"));
+            }
+            write(draft, "db", change).unwrap();
+        });
+        (causes(&story), story.lock("db").holders.first().map(|holder| holder.fence.0))
+    };
+    assert_eq!(end(1, false, Change::Delete), (vec![Cause::Released], None));
+    assert_eq!(end(2, true, Change::Delete), (vec![Cause::Released], None));
+    assert_eq!(end(2, false, Change::Delete), (vec![Cause::Deleted], None));
+    assert_eq!(end(2, false, set("other")), (vec![Cause::Deleted], Some(2)));
+    assert_eq!(end(2, false, set("token")), (vec![], Some(1)));
+}
+
+#[test]
+fn takes_and_locks_are_listed_together_in_pages() {
+    let mut story = taken();
+    story.queues(0, acquire(BOB, "db").wait_ms(5_000));
+    story.grants(0, acquire(ALICE, "cache"));
+    story.grants(0, acquire(ALICE, "web"));
+    story.commits(0, 1, take(Key::new(1, b"db").unwrap(), "a", 1_000));
+    story.commits(0, 1, take(Key::new(0, b"d\xff").unwrap(), "a", 1_000));
+    let page = |after: Option<&str>| story.table.list("", after, 1, ClusterTime(0));
+    let pages =
+        std::iter::successors(Some(page(None)), |last| Some(page(Some(last.next.as_ref()?.as_str()))));
+    let names: Vec<_> = pages.map(|page| page.locks[0].name.to_string()).collect();
+    assert_eq!(names, ["cache", r"d\xff", "db", "db (db 1)", "web"]);
+    assert_eq!(story.table.list("db", None, 9, ClusterTime(0)).locks.len(), 2);
+}
+
+#[test]
+fn an_operator_ends_a_take_by_its_fence() {
+    let mut story = taken();
+    story.queues(0, acquire(ALICE, "db").wait_ms(5_000));
+    assert!(story.table.is_held_by(&LockName::new("db").unwrap(), Fence(1)));
+    assert_eq!(story.leader_does(0, force_release("db", Fence(2))), Err(Rejection::NotHolder));
+    assert_eq!(
+        story.leader_does(0, force_release("db", Fence(1))),
+        Ok(Answer::Released { fence: Some(Fence(1)) })
+    );
+    assert!(story.leader_does(0, force_release("db", Fence(1))).unwrap().is_duplicate());
+    assert_eq!((causes(&story), story.holder("db").unwrap()), (vec![Cause::Forced], "alice".to_owned()));
+}
+
+#[test]
+fn takes_and_holds_share_the_quota_of_their_caller() {
+    let mut story = Story::at_version_3();
+    let quota = Quota { holds: Some(2), ..Quota::default() };
+    story.caller = Some(Caller { name: CallerName::new("billing").unwrap(), quota });
+    story.grants(0, acquire(ALICE, "web"));
+    story.commits(0, 1, take(key("db"), "a", 1_000));
+    story.table = restored(&story.table);
+    let third = Op::Transact(Box::new(story.drafts(1, take(key("more"), "a", 1_000))));
+    let full = Rejection::QuotaFull { which: QuotaKind::Holds, limit: 2, used: 2 };
+    assert_eq!((story.leader_does(0, third), story.found("more")), (Err(full), Found::Absent));
+    story.writes(0, 1, "db", Change::Set("b".into(), Expiry::Keep));
+    story.commits(1_000, 1, take(key("more"), "a", 1_000));
+}
+
+#[test]
+fn a_new_cluster_keeps_keys_and_restarts_or_ends_takes() {
+    let reseeded = |holds| {
+        let mut story = taken();
+        story.writes(900, 1, "counter", Change::SetCounter("7".into()));
+        let reseed =
+            Reseed { cluster: ClusterId(2), since_unix_ms: 0, last_known_fence: Some(Fence(0)), holds };
+        story.table.reseed(&reseed).unwrap();
+        story.table = restored(&story.table);
+        assert_eq!(story.found("counter"), string("7"));
+        story
+    };
+    let kept = reseeded(Holds::Kept);
+    assert_eq!(kept.draft().time_left(&key("db")), TimeLeft::Ms(1_000));
+    assert!(kept.lock("db").holders[0].fence > Fence(1), "the old cluster may have granted that fence again");
+    let by = Intervention { by: Owner::default(), reason: Reason::new("restore").unwrap() };
+    assert_eq!(reseeded(Holds::Ended(by)).found("db"), Found::Absent);
+}

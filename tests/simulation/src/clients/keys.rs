@@ -1,0 +1,144 @@
+//! Clients of the key space: they take the names of the locks, and increment one counter.
+
+use std::future::ready;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use holdfast_core::Owner;
+use holdfast_core::keys::{
+    Change, Draft, Effect, End, Expiry, Found, KEY_BYTES_DEFAULT, Key, TimeLeft, Value,
+};
+use holdfast_replica::requests::{CallFailure, KeyCall, TRANSACT_TIMEOUT, TransactFailure, Unanswered};
+
+use super::{CALL_TIMEOUT, Call, Client, NoReply, caller_of, pause_ms, pick};
+use crate::executor::{self, Nanos, below, now, one_in};
+use crate::history::{label, name};
+use crate::key_history::{KeyAction, KeyHistory, KeyRecord, KeyResult};
+
+impl Client {
+    /// Uses keys until this time, then reads the increments once more.
+    pub(crate) async fn use_keys(mut self, history: KeyHistory, locks: u64, until: Nanos) {
+        while now() < until {
+            let (lock, token) = (below(locks), label(&self.new_attempt()));
+            match below(8) {
+                0 => drop(self.call_keys(&history, KeyAction::ReadIncrements).await),
+                1 => drop(self.call_keys(&history, KeyAction::Get { lock }).await),
+                2..5 => drop(self.call_keys(&history, KeyAction::Increment { token }).await),
+                _ => self.hold_key(&history, lock, token).await,
+            }
+            pause_ms(below(30)).await;
+        }
+        while !matches!(self.call_keys(&history, KeyAction::ReadIncrements).await, KeyResult::Increments(_)) {
+            pause_ms(100).await;
+        }
+        history.lock().expect("one thread").unfinished -= 1;
+    }
+
+    /// Takes a key and holds it for a while. One holder in six lets it expire.
+    async fn hold_key(&self, history: &KeyHistory, lock: u64, token: String) {
+        let ttl_ms = pick(&[1, 150, 600, 1_500]);
+        let taken = self.call_keys(history, KeyAction::Take { lock, token: token.clone(), ttl_ms }).await;
+        if matches!(taken, KeyResult::Done(false) | KeyResult::NotDone) {
+            return;
+        }
+        for _ in 0..below(3) {
+            pause_ms(below(200)).await;
+            let extend = KeyAction::Extend { lock, token: token.clone(), ttl_ms };
+            self.call_keys(history, if one_in(2) { extend } else { KeyAction::Get { lock } }).await;
+        }
+        if !one_in(6) {
+            self.call_keys(history, KeyAction::Release { lock, token }).await;
+        }
+    }
+
+    async fn call_keys(&self, history: &KeyHistory, action: KeyAction) -> KeyResult {
+        let (invoked, node) = (now(), self.any_node());
+        let call = Call { node, wait: TRANSACT_TIMEOUT, lines: 0..0, is_doubled: AtomicBool::new(false) };
+        let owner = match &action {
+            KeyAction::Take { token, .. } => Owner::new(token).expect("a short label"),
+            _ => Owner::default(),
+        };
+        let client =
+            KeyCall { owner, connection: self.id, caller: caller_of(self.id), bytes_max: KEY_BYTES_DEFAULT };
+        let at = {
+            let records = &mut history.lock().expect("one thread").records;
+            records.push(KeyRecord {
+                action: action.clone(),
+                invoked,
+                returned: Nanos::MAX,
+                result: KeyResult::Unknown,
+            });
+            records.len() - 1
+        };
+        // A command arrives once on a connection, so the network's copy of the call does nothing.
+        let (asked, has_arrived) = (action.clone(), AtomicBool::new(false));
+        let ask = move |replica: super::SimReplica| {
+            let (client, action, is_copy) =
+                (client.clone(), asked.clone(), has_arrived.swap(true, Ordering::Relaxed));
+            async move {
+                let run = |mut draft| {
+                    let result = run(&mut draft, &action);
+                    ready((draft, result))
+                };
+                if is_copy { Ok(KeyResult::NotDone) } else { replica.transact(&client, run).await }
+            }
+        };
+        let result = match self.ask(&call, CALL_TIMEOUT, ask).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(TransactFailure::Failed(CallFailure::Unanswered(Unanswered::UnknownOutcome(_)))))
+            | Err(NoReply::Lost) => return KeyResult::Unknown,
+            Ok(Err(_)) | Err(NoReply::NotConnected) => KeyResult::NotDone,
+        };
+        executor::trace(|| {
+            format!("client {} at node {node}: {action:?} => {:.80}", self.id, format!("{result:?}"))
+        });
+        let record = &mut history.lock().expect("one thread").records[at];
+        (record.returned, record.result) = (now(), result.clone());
+        result
+    }
+}
+
+fn run(draft: &mut Draft, action: &KeyAction) -> KeyResult {
+    let key_of = |lock: &u64| Key::of_lock(&name(*lock));
+    let write = |draft: &mut Draft, key, change| draft.apply(Effect::Write(key, change)).is_ok();
+    let (counter, list) =
+        (Key::new(0, b"counter").expect("short"), Key::new(1, b"increments").expect("short"));
+    match action {
+        KeyAction::Take { lock, token, ttl_ms } => {
+            let set = Change::Set(token.as_str().into(), Expiry::AfterMs(*ttl_ms));
+            KeyResult::Done(draft.get(&key_of(lock)) == Found::Absent && write(draft, key_of(lock), set))
+        }
+        KeyAction::Extend { lock, token, ttl_ms } => {
+            let is_mine = text(draft, &key_of(lock)).as_ref() == Some(token);
+            KeyResult::Done(match draft.time_left(&key_of(lock)) {
+                TimeLeft::Ms(left_ms) if is_mine => {
+                    write(draft, key_of(lock), Change::Expire(Expiry::AfterMs(left_ms + ttl_ms)))
+                }
+                _ => false,
+            })
+        }
+        KeyAction::Release { lock, token } => {
+            let is_mine = text(draft, &key_of(lock)).as_ref() == Some(token);
+            KeyResult::Done(is_mine && write(draft, key_of(lock), Change::Delete))
+        }
+        KeyAction::Get { lock } => KeyResult::Token(text(draft, &key_of(lock))),
+        KeyAction::Increment { token } => {
+            let count = 1 + text(draft, &counter).map_or(0, |count| count.parse().expect("a number"));
+            write(draft, counter, Change::SetCounter(count.to_string().as_str().into()));
+            write(draft, list, Change::ListPush(End::Back, token.as_str().into()));
+            KeyResult::Count(count)
+        }
+        KeyAction::ReadIncrements => KeyResult::Increments(match draft.get(&list) {
+            Found::Value(Value::List(list)) => {
+                list.iter().map(|token| String::from_utf8_lossy(token).into()).collect()
+            }
+            _ => Vec::new(),
+        }),
+    }
+}
+
+fn text(draft: &mut Draft, key: &Key) -> Option<String> {
+    match draft.get(key) {
+        Found::Value(Value::String(bytes)) => Some(String::from_utf8_lossy(&bytes).into()),
+        _ => None,
+    }
+}

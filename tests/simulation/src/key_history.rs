@@ -1,0 +1,53 @@
+//! The calls to the key space, as the simulated clients saw them.
+
+use std::sync::{Arc, Mutex};
+
+use super::executor::Nanos;
+
+/// What a client asked. A token is also the owner of its take.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum KeyAction {
+    /// `SET NX PX` on the name of a lock.
+    Take { lock: u64, token: String, ttl_ms: u64 },
+    /// Adds to the TTL if the key has the token. It reads the clock.
+    Extend { lock: u64, token: String, ttl_ms: u64 },
+    /// Deletes the key if it has the token.
+    Release { lock: u64, token: String },
+    /// Reads the key.
+    Get { lock: u64 },
+    /// Increments the counter, and appends the token to the list of increments.
+    Increment { token: String },
+    /// Reads the list of increments.
+    ReadIncrements,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum KeyResult {
+    /// Whether it took, extended or released the key.
+    Done(bool),
+    /// The token in the key; none if the key is absent or a lock.
+    Token(Option<String>),
+    Count(usize),
+    Increments(Vec<String>),
+    /// Nothing was done.
+    NotDone,
+    Unknown,
+}
+
+/// One call; times are true ones.
+#[derive(Clone, Debug)]
+pub(crate) struct KeyRecord {
+    pub(crate) action: KeyAction,
+    pub(crate) invoked: Nanos,
+    pub(crate) returned: Nanos,
+    pub(crate) result: KeyResult,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct KeyCalls {
+    pub(crate) records: Vec<KeyRecord>,
+    /// The clients that have not yet read the increments after the faults.
+    pub(crate) unfinished: u64,
+}
+
+pub(crate) type KeyHistory = Arc<Mutex<KeyCalls>>;
