@@ -9,6 +9,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("holdfast-core", &[]),
     ("holdfast-access", &[]),
     ("holdfast-api", &["holdfast-core"]),
+    ("holdfast-redis", &["holdfast-core"]),
+    ("holdfast-lua", &["holdfast-core", "holdfast-redis"]),
     ("holdfast-replica", &["holdfast-core", "holdfast-tls"]),
     (
         "holdfast-server",

@@ -1,1 +1,13 @@
-//! Runs Redis scripts on Luau, sandboxed and bounded.
+//! Runs Redis scripts on Luau, sandboxed and bounded (docs/decisions/0030-scripts.md).
+//!
+//! A script reaches the key space by one function, from a command to its reply.
+
+mod budget;
+mod convert;
+mod engine;
+mod library;
+mod sandbox;
+mod script;
+
+pub use crate::engine::{Engine, Outcome};
+pub use crate::script::{SCRIPT_BYTES_MAX, Script, sha1_hex};

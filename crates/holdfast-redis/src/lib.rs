@@ -1,1 +1,24 @@
 //! Redis' protocol and commands, as functions of a view of the key space. No clock, no IO.
+//!
+//! A [`Parser`] reads a command, [`lookup`] finds it in the table, and [`execute`] runs it on a draft.
+
+mod commands;
+mod environment;
+mod execute;
+mod protocol;
+mod scripts;
+mod table;
+
+pub use crate::commands::lists::blpop_timeout;
+pub use crate::environment::{Access, Environment, Rights, Subscribers};
+pub use crate::execute::{execute, execute_stateless};
+pub use crate::protocol::errors;
+pub use crate::protocol::glob::glob_matches;
+pub use crate::protocol::numbers::{format_double, parse_integer};
+pub use crate::protocol::parser::{COMMAND_BYTES_MAX, COMMAND_PARTS_MAX, ParseError, Parser};
+pub use crate::protocol::reply::{Protocol, REPLY_BYTES_MAX, Reply};
+pub use crate::scripts::{Eval, ScriptHost, Source};
+pub use crate::table::{Command, Kind, lookup};
+
+/// The version of Redis that clients are told. From this one on they use `DELEX` and `IFEQ`.
+pub const REDIS_VERSION: &str = "8.4.0";

@@ -1,0 +1,160 @@
+//! One Luau state, and one bounded run of a script in it. No run leaves anything for the next.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_redis::{Eval, Protocol, Reply, ScriptHost};
+use mlua::chunk::ChunkMode;
+use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value, VmState};
+
+use crate::budget::Budget;
+use crate::convert;
+use crate::library::{self, Context, SharedContext};
+use crate::script::Script;
+
+/// The memory of one run, its garbage included.
+pub(crate) const MEMORY_BYTES_MAX: usize = 1_024 * 1_024;
+/// More garbage than this is collected between two runs.
+const GARBAGE_BYTES_MAX: usize = 512 * 1_024;
+/// The name of a script in error messages, as in Redis.
+const CHUNK_NAME: &str = "@user_script";
+
+pub(crate) struct Sandbox {
+    lua: Lua,
+    globals: Table,
+    xpcall: Function,
+    /// The error handler, which sees the stack of a failure.
+    note_line: Function,
+    context: SharedContext,
+    budget: Rc<RefCell<Budget>>,
+    empty_bytes: usize,
+}
+
+pub(crate) struct Run {
+    pub(crate) end: End,
+    /// Processor time.
+    pub(crate) time: Duration,
+}
+
+pub(crate) enum End {
+    /// The script returned, or failed by itself.
+    Finished(Reply, Box<ScriptHost>),
+    OutOfTime,
+    OutOfMemory,
+}
+
+impl Sandbox {
+    pub(crate) fn new() -> mlua::Result<Self> {
+        let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, LuaOptions::default())?;
+        let context = SharedContext::default();
+        let globals = library::globals(&lua, &context)?;
+        let xpcall = lua.globals().get("xpcall")?;
+        let note_line = lua.create_function({
+            let context = context.clone();
+            move |lua, error: Value| {
+                context.with(|context| context.failed_line = current_line(lua));
+                Ok(error)
+            }
+        })?;
+        let budget = Rc::new(RefCell::new(Budget::start(Duration::MAX)));
+        // A spent budget stays spent, so every later interrupt fails too. That gets a script out of `pcall`.
+        lua.set_interrupt({
+            let budget = budget.clone();
+            move |_| match budget.borrow_mut().is_spent() {
+                true => Err(mlua::Error::runtime("out of time")),
+                false => Ok(VmState::Continue),
+            }
+        });
+        lua.gc_collect()?;
+        let empty_bytes = lua.used_memory();
+        Ok(Self { lua, globals, xpcall, note_line, context, budget, empty_bytes })
+    }
+
+    pub(crate) fn run(&self, script: &Script, eval: &Eval, host: ScriptHost, limit: Duration) -> Run {
+        self.context.begin(Context { host, protocol: Protocol::Resp2, failed_line: None });
+        self.budget.replace(Budget::start(limit));
+        self.limit_memory(self.lua.used_memory() + MEMORY_BYTES_MAX);
+        let returned = self.call(script, eval);
+        self.limit_memory(0);
+        let Context { host, protocol, failed_line } = self.context.end();
+
+        let is_spent = self.budget.borrow_mut().is_spent();
+        let end = match returned {
+            _ if is_spent => End::OutOfTime,
+            Ok(value) => End::Finished(convert::to_reply(&value, protocol), Box::new(host)),
+            Err(error) if is_out_of_memory(&error) => End::OutOfMemory,
+            Err(error) => End::Finished(failure(&error, script, failed_line), Box::new(host)),
+        };
+        let time = self.budget.borrow_mut().used();
+        if self.lua.used_memory() > self.empty_bytes + GARBAGE_BYTES_MAX {
+            self.lua.gc_collect().expect("no finaliser can fail, and the memory has no limit now");
+        }
+        Run { end, time }
+    }
+
+    /// Returns what the script returned, or what it threw.
+    fn call(&self, script: &Script, eval: &Eval) -> Result<Value, Value> {
+        let list = |items: &[Bytes]| {
+            let table = self.lua.create_table_with_capacity(items.len(), 0)?;
+            items.iter().try_for_each(|item| table.raw_push(self.lua.create_string(item)?))?;
+            mlua::Result::Ok(table)
+        };
+        // Loading for each run is cheap, and no cache takes the room of the script that runs.
+        let chunk = self.lua.load(script.bytecode()).set_mode(ChunkMode::Binary).set_name(CHUNK_NAME);
+        let called = chunk.set_environment(self.globals.clone()).into_function().and_then(|function| {
+            self.xpcall.call((function, &self.note_line, list(&eval.keys)?, list(&eval.arguments)?))
+        });
+        match called {
+            Ok((true, value)) => Ok(value),
+            Ok((false, error)) => Err(error),
+            Err(error) => Err(Value::Error(Box::new(error))),
+        }
+    }
+
+    /// 0 lifts the limit.
+    fn limit_memory(&self, bytes: usize) {
+        self.lua.set_memory_limit(bytes).expect("the state has mlua's allocator");
+    }
+}
+
+/// The line of the script that runs, below the frames of the library.
+fn current_line(lua: &Lua) -> Option<usize> {
+    let line_at = |level| {
+        lua.inspect_stack(level, |frame| {
+            frame.current_line().filter(|_| frame.source().source.as_deref() == Some(CHUNK_NAME))
+        })
+    };
+    (0..8).map_while(line_at).flatten().next()
+}
+
+fn is_out_of_memory(error: &Value) -> bool {
+    fn is_memory_error(error: &mlua::Error) -> bool {
+        match error {
+            mlua::Error::CallbackError { cause, .. } => is_memory_error(cause),
+            other => matches!(other, mlua::Error::MemoryError(_)),
+        }
+    }
+    match error {
+        Value::String(text) => *text == "not enough memory",
+        Value::Error(error) => is_memory_error(error),
+        _ => false,
+    }
+}
+
+/// The reply to an error that the script did not catch.
+fn failure(error: &Value, script: &Script, line: Option<usize>) -> Reply {
+    let mut message = match error {
+        Value::Table(table) => match table.raw_get("err") {
+            Ok(Value::String(text)) => text.as_bytes().to_vec(),
+            _ => b"ERR unknown error".to_vec(),
+        },
+        Value::String(text) => [b"ERR ", &text.as_bytes()[..]].concat(),
+        other => format!("ERR {}", other.to_string().unwrap_or_default()).into_bytes(),
+    };
+    if let Some(line) = line {
+        message.extend(format!(" script: {}, on {CHUNK_NAME}:{line}.", script.sha()).into_bytes());
+    }
+    Reply::error(message)
+}

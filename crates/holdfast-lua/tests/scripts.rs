@@ -1,0 +1,239 @@
+//! The sandbox and its bounds. `tests/system/redis/oracle.rs` compares the language and its conversions with Redis.
+#![allow(clippy::unwrap_used, reason = "a helper of a test fails the test")]
+
+use std::pin::pin;
+use std::sync::{Arc, Barrier};
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::join_all;
+use holdfast_core::keys::{Draft, KEY_BYTES_DEFAULT};
+use holdfast_core::{ClusterTime, LockTable};
+use holdfast_lua::{Engine, SCRIPT_BYTES_MAX, Script};
+use holdfast_redis::{Environment, Eval, Reply, Source};
+
+#[derive(Clone)]
+struct Client {
+    engine: Engine,
+    draft: Draft,
+    environment: Environment,
+}
+
+impl Client {
+    fn new() -> Self {
+        let draft = LockTable::default().draft(ClusterTime(0), KEY_BYTES_DEFAULT);
+        Self { engine: Engine::start().unwrap(), draft, environment: Environment::unrestricted(0) }
+    }
+
+    async fn compile(&self, text: &str) -> Result<Script, Reply> {
+        self.engine.compile(Bytes::copy_from_slice(text.as_bytes())).await
+    }
+
+    /// Runs a script with the key `lock` and one argument.
+    async fn run(&mut self, script: &Script, argument: &'static str) -> Reply {
+        let source = Source::Text(script.text().clone());
+        let eval = Eval { source, keys: vec!["lock".into()], arguments: vec![argument.into()], read_only: false };
+        self.engine.eval(script, &eval, &mut self.draft, &self.environment).await.reply
+    }
+
+    async fn eval(&mut self, text: &str) -> Reply {
+        match self.compile(text).await {
+            Ok(script) => self.run(&script, "token").await,
+            Err(error) => error,
+        }
+    }
+
+    /// Each script gets an error with its words, and the engine works afterwards.
+    async fn fails(&mut self, cases: &[(&str, &str)]) {
+        for (text, words) in cases {
+            let reply = self.eval(text).await;
+            let has_words = matches!(&reply, Reply::Error(line) if String::from_utf8_lossy(line).contains(words));
+            assert!(has_words, "{text:.200}: {:.300}", format!("{reply:?}"));
+            assert_eq!(self.eval("return #string.rep('x', 300000)").await, Reply::Integer(300_000));
+        }
+    }
+}
+
+const OUT_OF_TIME: &str = "needs more than 500 ms of processor time";
+const OUT_OF_MEMORY: &str = "needs more than 1048576 bytes of memory";
+
+#[tokio::test]
+async fn compare_and_delete_releases_only_its_own_lock() {
+    let mut client = Client::new();
+    assert_eq!(client.eval("return redis.call('set', KEYS[1], ARGV[1], 'nx', 'px', 3e4)").await, Reply::OK);
+    let text = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
+    let release = client.compile(text).await.unwrap();
+    for (token, released) in [("other", 0), ("token", 1), ("token", 0)] {
+        assert_eq!(client.run(&release, token).await, Reply::Integer(released));
+    }
+}
+
+#[tokio::test]
+async fn an_endless_script_is_stopped_wherever_it_hides() {
+    let scripts = [
+        "while true do end",
+        "while true do pcall(function() while true do end end) end",
+        "local function spin() while true do end end while true do xpcall(spin, spin) end",
+        "while true do redis.pcall('get', KEYS[1]) end",
+        "return string.find(string.rep('a', 60), string.rep('a*', 40) .. 'b')",
+        "local a, t = string.rep('a', 2e5), {} local b = a .. 'b' for i = 1, 2e4 do t[i] = i % 3 == 0 and a or b end\n\
+         while true do table.sort(t) end",
+        "return tostring(setmetatable({}, {__tostring = function() while true do end end}))",
+    ];
+    Client::new().fails(&scripts.map(|text| (text, OUT_OF_TIME))).await;
+}
+
+#[tokio::test]
+async fn a_greedy_script_is_stopped() {
+    let scripts = [
+        "return string.rep('x', 2^30)",
+        "local s = 'x' for i = 1, 29 do s = s .. s end",
+        "local t = {} for i = 1, 1e9 do t[i] = {} end",
+        "redis.call('set', 'k', string.rep('v', 6e4)) local t = {}\n\
+         for i = 1, 1e9 do t[i] = redis.call('getrange', 'k', 0, 5e4 + i) end",
+    ];
+    Client::new().fails(&scripts.map(|text| (text, OUT_OF_MEMORY))).await;
+}
+
+#[tokio::test]
+async fn work_that_cannot_be_interrupted_is_refused_before_it_starts() {
+    let huge = "local s = string.rep('a', 2e5) ";
+    Client::new()
+        .fails(&[
+            (&format!("{huge}return string.find(s, s:sub(1e5) .. 'b', 1, true)"), "length of the text"),
+            (&format!("{huge}return s:match('[' .. s:sub(1e5) .. ']*b')"), "length of the text"),
+            (&format!("{huge}return redis.call('echo', s)"), "more than 65536 bytes"),
+            (&format!("{huge}local t = {{}} for i = 1, 99 do t[i] = s end return t"), "script's reply"),
+            ("return redis.call('del', unpack({}, 1, 2000))", "more than 1024 parts"),
+            ("return unpack({}, 1, 1e8)", "too many results"),
+            ("local t = {} t[1] = t return t", "script's reply"),
+            ("local t = {} for i = 1, 50 do t = {t, t} end return t", "script's reply"),
+        ])
+        .await;
+}
+
+#[tokio::test]
+async fn deep_nesting_is_an_error_and_no_crash() {
+    let nested = |open: &str, close: &str| {
+        let depth = (SCRIPT_BYTES_MAX - 20) / (open.len() + close.len());
+        format!("return {}1{}", open.repeat(depth), close.repeat(depth))
+    };
+    Client::new()
+        .fails(&[
+            (&nested("(", ")"), "Error compiling script"),
+            (&nested("{", "}"), "Error compiling script"),
+            (&nested("1+", ""), "Error compiling script"),
+            (&nested("1 ..", ""), "Error compiling script"),
+            (&nested("function() return ", " end"), "Error compiling script"),
+            ("local function f() return 1 + f() end return f()", "ERR"),
+            ("local function f() return string.gsub('a', 'a', f) end return f()", "stack overflow"),
+            ("local function f() table.sort({1, 2}, f) end return f()", "stack overflow"),
+            ("return string.find(string.rep('a', 900), string.rep('a?', 900))", "pattern too complex"),
+        ])
+        .await;
+}
+
+#[tokio::test]
+async fn only_short_text_is_compiled() {
+    let bytecode = mlua::chunk::Compiler::new().compile("return 1").unwrap();
+    let mut client = Client::new();
+    assert!(client.engine.compile(bytecode.into()).await.is_err());
+    assert_eq!(client.eval(&format!("{:SCRIPT_BYTES_MAX$}", "return 1")).await, Reply::Integer(1));
+    client.fails(&[(&" ".repeat(SCRIPT_BYTES_MAX + 1), "the limit is 16384")]).await;
+}
+
+#[tokio::test]
+async fn a_script_has_no_way_out_of_the_sandbox() {
+    let mut client = Client::new();
+    let names = "os io debug require loadstring load dofile getfenv setfenv print newproxy collectgarbage coroutine";
+    for name in names.split(' ') {
+        client.fails(&[(&format!("return {name}"), "nonexistent global variable")]).await;
+    }
+    let missing = "return {type(math.randomseed), type(table.move), type(('').split)}";
+    assert_eq!(client.eval(missing).await, Reply::Array(vec![Reply::bulk("nil"); 3]));
+}
+
+#[tokio::test]
+async fn a_script_leaves_nothing_for_the_next() {
+    let scripts = [
+        "left = 1",
+        "_G.left = 1",
+        "rawset(_G, 'left', 1)",
+        "redis.call = nil",
+        "string.left = 1",
+        "table.insert(math, 1)",
+        "getmetatable('').__index = nil",
+        "getmetatable('').__index.left = 1",
+        "getmetatable(_G).__index = nil",
+        "setmetatable(redis, {})",
+    ];
+    let mut client = Client::new();
+    client.fails(&scripts.map(|text| (text, "readonly table"))).await;
+    client.eval("redis.setresp(3)").await;
+    assert_eq!(client.eval("return true").await, Reply::Integer(1));
+}
+
+#[tokio::test]
+async fn garbage_takes_no_room_from_this_script_or_the_next() {
+    let mut client = Client::new();
+    let text = "local s for i = 1, 3000 do s = string.rep('x', 1000) .. i end return #string.rep(s, 300)";
+    for _ in 0..20 {
+        assert_eq!(client.eval(text).await, Reply::Integer(301_200));
+    }
+}
+
+#[tokio::test]
+async fn a_stopped_script_changes_nothing_and_a_failed_one_keeps_its_writes() {
+    let mut client = Client::new();
+    let count = "redis.call('incr', 'n') ";
+    client.fails(&[(&format!("{count}while true do end"), OUT_OF_TIME)]).await;
+    client.fails(&[(&format!("{count}string.rep('x', 2^30)"), OUT_OF_MEMORY)]).await;
+    assert!(!client.draft.has_effects());
+    client.fails(&[(&format!("{count}error('mine')"), "mine")]).await;
+    assert_eq!(client.eval("return redis.call('get', 'n')").await, Reply::bulk("1"));
+}
+
+#[tokio::test]
+async fn a_script_that_needs_the_long_budget_has_its_effects_once() {
+    let text = "local n = redis.call('incr', 'n') for i = 1, 30 do string.rep('x', 2e5):upper() end return n";
+    assert_eq!(Client::new().eval(text).await, Reply::Integer(1));
+}
+
+#[tokio::test]
+async fn a_key_that_a_script_names_by_itself_needs_its_right() {
+    let mut client = Client::new();
+    client.environment.rights = Arc::new(|_, name| name == b"lock");
+    client.fails(&[("return redis.call('incr', KEYS[1] .. ':fence')", "NOPERM")]).await;
+}
+
+#[tokio::test]
+async fn a_new_script_does_not_wait_for_runaways_to_end() {
+    let mut client = Client::new();
+    let runaway = client.compile("while true do end").await.unwrap();
+    let mut others = vec![client.clone(); 20];
+    let runaways = join_all(others.iter_mut().map(|other| other.run(&runaway, "")));
+    tokio::select! {
+        biased;
+        _ = runaways => panic!("the runaways came first"),
+        reply = client.eval("return 1") => assert_eq!(reply, Reply::Integer(1)),
+    }
+}
+
+#[tokio::test]
+async fn a_quick_script_runs_while_an_unknown_one_blocks_its_thread() {
+    let (mut client, gate) = (Client::new(), Arc::new(Barrier::new(2)));
+    let renewal = client.compile("return 1").await.unwrap();
+    client.run(&renewal, "").await;
+
+    let (mut other, inside) = (client.clone(), gate.clone());
+    other.environment.rights = Arc::new(move |_, _| {
+        inside.wait();
+        true
+    });
+    let blocker = other.compile("return redis.call('exists', 'a', 'b')").await.unwrap();
+    let mut blocked = pin!(other.run(&blocker, ""));
+    assert!(blocked.as_mut().now_or_never().is_none());
+    gate.wait();
+    assert_eq!(client.run(&renewal, "").await, Reply::Integer(1));
+    gate.wait();
+}

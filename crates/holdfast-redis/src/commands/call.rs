@@ -1,0 +1,121 @@
+//! One command in progress, and the readers of arguments that several commands share.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use holdfast_core::keys::{Blob, Change, Draft, Effect, Key, Refusal};
+
+use crate::environment::{Access, Environment};
+use crate::protocol::errors;
+use crate::protocol::numbers::parse_integer;
+use crate::protocol::reply::Reply;
+
+/// A reply, or an error after which the command's effects are undone.
+pub(crate) type Answer = Result<Reply, Reply>;
+
+pub(crate) struct Call<'a> {
+    pub(crate) name: &'static str,
+    /// The name, then as many arguments as the table allows.
+    pub(crate) parts: &'a [Bytes],
+    pub(crate) draft: &'a mut Draft,
+    pub(crate) environment: &'a Environment,
+    pub(crate) clock: Clock,
+}
+
+/// What an absolute time in a command is compared with.
+#[derive(Clone, Copy)]
+pub(crate) enum Clock {
+    /// A client has computed the time from its own wall clock.
+    Wall,
+    /// A script has computed it from `TIME`.
+    Cluster,
+}
+
+impl<'a> Call<'a> {
+    /// The first argument, as a key.
+    pub(crate) fn key(&self) -> Result<Key, Reply> {
+        self.key_named(&self.parts[1])
+    }
+
+    pub(crate) fn key_named(&self, name: &[u8]) -> Result<Key, Reply> {
+        Key::new(self.environment.db, name).map_err(|error| Reply::error(format!("ERR {error}")))
+    }
+
+    pub(crate) fn write(&mut self, key: &Key, change: Change) -> Result<(), Reply> {
+        self.apply(Effect::Write(key.clone(), change))
+    }
+
+    pub(crate) fn apply(&mut self, effect: Effect) -> Result<(), Reply> {
+        self.draft.apply(effect).map_err(refused)
+    }
+
+    /// The parts from `first` on, two by two.
+    pub(crate) fn pairs(&self, first: usize) -> Result<&'a [[Bytes; 2]], Reply> {
+        match self.parts[first..].as_chunks() {
+            (pairs, []) => Ok(pairs),
+            _ => Err(errors::wrong_arity(self.name)),
+        }
+    }
+}
+
+pub(crate) fn refused(refusal: Refusal) -> Reply {
+    let code = match refusal {
+        Refusal::WrongType => return errors::WRONG_TYPE,
+        Refusal::Locked => "LOCKED",
+        Refusal::SpaceFull(_) => "OOM",
+        Refusal::ValueTooLong(_) | Refusal::CollectionFull | Refusal::TransactionTooLarge => "ERR",
+    };
+    Reply::error(format!("{code} {refusal}"))
+}
+
+pub(crate) fn check_right(environment: &Environment, access: Access, name: &[u8]) -> Result<(), Reply> {
+    if (environment.rights)(access, name) {
+        return Ok(());
+    }
+    let name = name[..name.len().min(Key::LEN_MAX)].escape_ascii();
+    Err(Reply::error(match access {
+        Access::Read | Access::List => format!("NOPERM No permissions to access a key: reading '{name}'"),
+        Access::Write => format!("NOPERM No permissions to access a key: writing '{name}'"),
+        Access::Publish => format!("NOPERM No permissions to access a channel: publishing on '{name}'"),
+        Access::Flush => "NOPERM No permissions to delete all keys".to_owned(),
+    }))
+}
+
+pub(crate) fn integer(text: &[u8]) -> Result<i64, Reply> {
+    parse_integer(text).ok_or(errors::NOT_AN_INTEGER)
+}
+
+/// Whether an argument is this option, in any case.
+pub(crate) fn is(argument: &[u8], option: &str) -> bool {
+    argument.eq_ignore_ascii_case(option.as_bytes())
+}
+
+/// The indexes from `first` to `last`, both included, where negative ones count from the end.
+pub(crate) fn index_range(first: i64, last: i64, len: usize) -> Range<usize> {
+    let len = len as i64;
+    let from_front = |index: i64| if index < 0 { index + len } else { index };
+    let start = from_front(first).clamp(0, len);
+    start as usize..from_front(last).saturating_add(1).clamp(start, len) as usize
+}
+
+/// A bulk string that shares the memory of the key space.
+pub(crate) fn bulk(blob: &Blob) -> Reply {
+    Reply::Bulk(Bytes::from_owner(blob.clone()))
+}
+
+pub(crate) fn bulk_or_null(blob: Option<&Blob>) -> Reply {
+    blob.map_or(Reply::Null, bulk)
+}
+
+/// 1 or 0, in both protocols.
+pub(crate) fn flag(is_so: bool) -> Reply {
+    Reply::Integer(is_so.into())
+}
+
+pub(crate) fn counter(count: i64) -> Blob {
+    itoa::Buffer::new().format(count).into()
+}
+
+pub(crate) fn add(count: i64, increment: i64) -> Result<i64, Reply> {
+    count.checked_add(increment).ok_or(errors::fixed("ERR increment or decrement would overflow"))
+}

@@ -1,0 +1,74 @@
+//! Hashes.
+
+use holdfast_core::keys::{Blob, Change, Found, Value};
+use imbl::OrdMap;
+use triomphe::Arc;
+
+use super::call::{Answer, Call, add, bulk, bulk_or_null, counter, flag, integer};
+use crate::protocol::errors::{self, fixed};
+use crate::protocol::numbers::parse_integer;
+use crate::protocol::reply::Reply;
+
+type Hash = Arc<OrdMap<Blob, Blob>>;
+
+fn hash(found: Found) -> Result<Hash, Reply> {
+    match found {
+        Found::Absent => Ok(Arc::default()),
+        // Redisson's read-write lock asks for this field alone, and takes a hash without it for a free lock.
+        Found::Locked => Ok(Arc::new(OrdMap::unit("mode".into(), "write".into()))),
+        Found::Value(Value::Hash(hash)) => Ok(hash),
+        Found::Value(_) => Err(errors::WRONG_TYPE),
+    }
+}
+
+fn look(call: &mut Call<'_>) -> Result<Hash, Reply> {
+    hash(call.draft.get(&call.key()?))
+}
+
+pub(crate) fn hset(call: &mut Call<'_>) -> Answer {
+    let (key, pairs) = (call.key()?, call.pairs(2)?);
+    let former_len = hash(call.draft.peek(&key))?.len();
+    for [field, value] in pairs {
+        call.write(&key, Change::HashSet(Blob::new(field), Blob::new(value)))?;
+    }
+    Ok(Reply::count(hash(call.draft.peek(&key))?.len() - former_len))
+}
+
+pub(crate) fn hincrby(call: &mut Call<'_>) -> Answer {
+    let (key, field, increment) = (call.key()?, Blob::new(&call.parts[2]), integer(&call.parts[3])?);
+    let former = hash(call.draft.peek(&key))?.get(&field).map_or(Some(0), |text| parse_integer(text));
+    let sum = add(former.ok_or(fixed("ERR hash value is not an integer"))?, increment)?;
+    call.write(&key, Change::HashSet(field, counter(sum)))?;
+    Ok(Reply::Integer(sum))
+}
+
+pub(crate) fn hdel(call: &mut Call<'_>) -> Answer {
+    let (key, mut deleted) = (call.key()?, 0);
+    for field in &call.parts[2..] {
+        if hash(call.draft.peek(&key))?.contains_key(&field[..]) {
+            call.write(&key, Change::HashDelete(Blob::new(field)))?;
+            deleted += 1;
+        }
+    }
+    Ok(Reply::Integer(deleted))
+}
+
+pub(crate) fn hget(call: &mut Call<'_>) -> Answer {
+    Ok(bulk_or_null(look(call)?.get(&call.parts[2][..])))
+}
+
+pub(crate) fn hexists(call: &mut Call<'_>) -> Answer {
+    Ok(flag(look(call)?.contains_key(&call.parts[2][..])))
+}
+
+pub(crate) fn hlen(call: &mut Call<'_>) -> Answer {
+    Ok(Reply::count(look(call)?.len()))
+}
+
+pub(crate) fn hkeys(call: &mut Call<'_>) -> Answer {
+    Ok(Reply::Array(look(call)?.keys().map(bulk).collect()))
+}
+
+pub(crate) fn hgetall(call: &mut Call<'_>) -> Answer {
+    Ok(Reply::Map(look(call)?.iter().map(|(field, value)| (bulk(field), bulk(value))).collect()))
+}

@@ -1,0 +1,64 @@
+//! Commands that name no key.
+
+use bytes::Bytes;
+use holdfast_core::keys::{Blob, DATABASES, Effect};
+
+use super::call::{Answer, Call, check_right, integer, is};
+use crate::environment::{Access, Environment};
+use crate::protocol::errors::{self, fixed};
+use crate::protocol::reply::Reply;
+
+pub(crate) fn ping(parts: &[Bytes], _: &mut Environment) -> Answer {
+    match parts {
+        [_] => Ok(Reply::status("PONG")),
+        [_, message] => Ok(Reply::Bulk(message.clone())),
+        _ => Err(errors::wrong_arity("ping")),
+    }
+}
+
+pub(crate) fn echo(parts: &[Bytes], _: &mut Environment) -> Answer {
+    Ok(Reply::Bulk(parts[1].clone()))
+}
+
+pub(crate) fn select(parts: &[Bytes], environment: &mut Environment) -> Answer {
+    let db = u8::try_from(integer(&parts[1])?).ok().filter(|db| *db < DATABASES);
+    environment.db = db.ok_or(fixed("ERR DB index is out of range"))?;
+    Ok(Reply::OK)
+}
+
+pub(crate) fn time(call: &mut Call<'_>) -> Answer {
+    let now_ms = call.draft.now_unix_ms();
+    let (seconds, microseconds) = (now_ms / 1_000, now_ms % 1_000 * 1_000);
+    Ok(Reply::Array(vec![Reply::bulk(seconds.to_string()), Reply::bulk(microseconds.to_string())]))
+}
+
+pub(crate) fn publish(call: &mut Call<'_>) -> Answer {
+    let (channel, message) = (&call.parts[1], &call.parts[2]);
+    check_right(call.environment, Access::Publish, channel)?;
+    call.apply(Effect::Publish { channel: Blob::new(channel), message: Blob::new(message) })?;
+    Ok(Reply::count((call.environment.subscribers)(channel)))
+}
+
+pub(crate) fn flushdb(call: &mut Call<'_>) -> Answer {
+    flush(call, Some(call.environment.db))
+}
+
+pub(crate) fn flushall(call: &mut Call<'_>) -> Answer {
+    flush(call, None)
+}
+
+fn flush(call: &mut Call<'_>, db: Option<u8>) -> Answer {
+    if !call.environment.may_flush {
+        let name = call.name.to_uppercase();
+        return Err(Reply::error(format!(
+            "ERR {name} would end other programs' locks, and works only in `holdfast dev`: delete keys with DEL"
+        )));
+    }
+    check_right(call.environment, Access::Flush, b"")?;
+    match &call.parts[1..] {
+        [] => {}
+        [mode] if is(mode, "sync") || is(mode, "async") => {}
+        _ => return Err(errors::SYNTAX),
+    }
+    call.apply(Effect::Flush(db)).map(|()| Reply::OK)
+}

@@ -1,0 +1,51 @@
+//! Sets.
+
+use holdfast_core::keys::{Blob, Change, Found, Value};
+use imbl::OrdSet;
+use triomphe::Arc;
+
+use super::call::{Answer, Call, flag};
+use crate::protocol::errors;
+use crate::protocol::reply::Reply;
+
+fn set(found: Found) -> Result<Arc<OrdSet<Blob>>, Reply> {
+    match found {
+        Found::Absent | Found::Locked => Ok(Arc::default()),
+        Found::Value(Value::Set(set)) => Ok(set),
+        Found::Value(_) => Err(errors::WRONG_TYPE),
+    }
+}
+
+pub(crate) fn sadd(call: &mut Call<'_>) -> Answer {
+    let (key, mut added) = (call.key()?, 0);
+    for member in &call.parts[2..] {
+        if !set(call.draft.peek(&key))?.contains(&member[..]) {
+            call.write(&key, Change::SetAdd(Blob::new(member)))?;
+            added += 1;
+        }
+    }
+    Ok(Reply::Integer(added))
+}
+
+pub(crate) fn srem(call: &mut Call<'_>) -> Answer {
+    let (key, mut removed) = (call.key()?, 0);
+    for member in &call.parts[2..] {
+        if set(call.draft.peek(&key))?.contains(&member[..]) {
+            call.write(&key, Change::SetRemove(Blob::new(member)))?;
+            removed += 1;
+        }
+    }
+    Ok(Reply::Integer(removed))
+}
+
+pub(crate) fn sismember(call: &mut Call<'_>) -> Answer {
+    Ok(flag(set(call.draft.get(&call.key()?))?.contains(&call.parts[2][..])))
+}
+
+pub(crate) fn scard(call: &mut Call<'_>) -> Answer {
+    match call.draft.get(&call.key()?) {
+        // A key that exists is never empty.
+        Found::Locked => Ok(Reply::Integer(1)),
+        found => Ok(Reply::count(set(found)?.len())),
+    }
+}

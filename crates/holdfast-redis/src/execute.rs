@@ -1,0 +1,56 @@
+//! Runs one command: rights first, then all its effects or none.
+
+use bytes::Bytes;
+use holdfast_core::keys::Draft;
+
+use crate::commands::call::{Answer, Call, Clock, check_right};
+use crate::environment::{Access, Environment};
+use crate::protocol::reply::{REPLY_BYTES_MAX, Reply};
+use crate::table::{Command, Handler, Kind, lookup};
+
+/// Runs a command of the kind [`Kind::Read`] or [`Kind::Write`]. If it fails, it has no effect.
+///
+/// `BLPOP` does not wait: it answers [`Reply::NullArray`] if all its lists are empty.
+pub fn execute(draft: &mut Draft, parts: &[Bytes], environment: &mut Environment) -> Reply {
+    let answer = lookup(parts).and_then(|command| run(command, draft, parts, environment, Clock::Wall));
+    answer.unwrap_or_else(|error| error)
+}
+
+/// Runs a command for which [`Command::needs_state`] is false.
+pub fn execute_stateless(parts: &[Bytes], environment: &mut Environment) -> Reply {
+    let answer = lookup(parts).and_then(|command| match command.handler {
+        Handler::Stateless(handler) => handler(parts, environment),
+        Handler::OnDraft(_) | Handler::Caller => Err(not_here(command)),
+    });
+    answer.unwrap_or_else(|error| error)
+}
+
+pub(crate) fn run(
+    command: &'static Command,
+    draft: &mut Draft,
+    parts: &[Bytes],
+    environment: &mut Environment,
+    clock: Clock,
+) -> Answer {
+    let handler = match command.handler {
+        Handler::OnDraft(handler) => handler,
+        Handler::Stateless(handler) => return handler(parts, environment),
+        Handler::Caller => return Err(not_here(command)),
+    };
+    let access = if command.kind == Kind::Write { Access::Write } else { Access::Read };
+    command.keys(parts).try_for_each(|key| check_right(environment, access, key))?;
+    let checkpoint = draft.checkpoint();
+    let answer = handler(&mut Call { name: command.name, parts, draft, environment, clock });
+    answer.and_then(within_limit).inspect_err(|_| draft.roll_back(checkpoint))
+}
+
+fn within_limit(reply: Reply) -> Answer {
+    if reply.size() > REPLY_BYTES_MAX {
+        return Err(Reply::error(format!("ERR the reply has more than {REPLY_BYTES_MAX} bytes: ask for less")));
+    }
+    Ok(reply)
+}
+
+fn not_here(command: &Command) -> Reply {
+    Reply::error(format!("ERR the command '{}' is not allowed here", command.name))
+}

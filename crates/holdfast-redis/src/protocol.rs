@@ -1,0 +1,8 @@
+//! RESP, the wire format: commands in, replies out, and the numbers and patterns inside arguments.
+
+pub mod errors;
+pub(crate) mod glob;
+mod inline;
+pub(crate) mod numbers;
+pub(crate) mod parser;
+pub(crate) mod reply;

@@ -1,0 +1,211 @@
+//! Reads commands from a stream of bytes. Each limit is checked on a header, before its data is kept.
+
+use bytes::{Buf, Bytes, BytesMut};
+
+use super::inline;
+use super::numbers::parse_integer;
+use super::reply::Reply;
+
+/// The most parts of a command, its name included.
+pub const COMMAND_PARTS_MAX: usize = 1_024;
+/// The most bytes in all parts of a command together.
+pub const COMMAND_BYTES_MAX: usize = 64 * 1_024;
+
+/// A command past a limit is skipped if it announces no more than this, and ends the connection otherwise.
+const SKIPPED_PARTS_MAX: usize = 64 * 1_024;
+const SKIPPED_BYTES_MAX: usize = 16 * 1_024 * 1_024;
+/// A marker, the longest integer, and the line's end.
+const HEADER_BYTES_MAX: usize = 1 + 20 + 2;
+
+/// The parser of one connection.
+///
+/// It remembers how far it has read, so a command that arrives byte by byte costs linear time.
+#[derive(Debug, Default)]
+pub struct Parser {
+    state: State,
+    parts: Vec<Bytes>,
+    parts_left: usize,
+    /// What the headers of this command have announced so far.
+    bytes: usize,
+    /// This command was refused, and its rest is thrown away.
+    is_skipping: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum State {
+    #[default]
+    Start,
+    Inline {
+        scanned: usize,
+    },
+    PartHeader,
+    Part {
+        len: usize,
+    },
+}
+
+/// Why bytes are no command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseError {
+    /// The command has more than [`COMMAND_PARTS_MAX`] parts.
+    #[error("the command has more than {COMMAND_PARTS_MAX} parts: send several commands")]
+    TooManyParts,
+    /// The command has more than [`COMMAND_BYTES_MAX`] bytes.
+    #[error("the command has more than {COMMAND_BYTES_MAX} bytes: send shorter values")]
+    TooManyBytes,
+    /// An array's length is no number, or far past the limit.
+    #[error("Protocol error: invalid multibulk length (a command has at most {COMMAND_PARTS_MAX} parts)")]
+    InvalidCount,
+    /// A part's length is no number, far past the limit, or not that of its data.
+    #[error("Protocol error: invalid bulk length (a command has at most {COMMAND_BYTES_MAX} bytes)")]
+    InvalidLength,
+    /// A part is no bulk string, and begins with this byte.
+    #[error("Protocol error: expected '$', got '{}'", .0.escape_ascii())]
+    NoBulkString(u8),
+    /// An inline command is past a limit.
+    #[error(
+        "Protocol error: too big inline request (at most {COMMAND_PARTS_MAX} parts and {COMMAND_BYTES_MAX} bytes)"
+    )]
+    InlineTooBig,
+    /// An inline command has a quote that is not closed.
+    #[error("Protocol error: unbalanced quotes in request")]
+    UnbalancedQuotes,
+    /// An inline command has control bytes, as the first message of TLS or TURN has. Browsers send both.
+    #[error("Protocol error: binary data in an inline request: does the client use TLS, and this port not?")]
+    Binary,
+    /// The bytes are an HTTP request. Its body could have commands from any web page.
+    #[error("Protocol error: this port speaks Redis' protocol, not HTTP")]
+    Http,
+}
+
+impl ParseError {
+    /// What the client is told.
+    pub fn reply(&self) -> Reply {
+        Reply::error(format!("ERR {self}"))
+    }
+
+    /// Whether the connection must end. Otherwise the parser goes on with the next command.
+    pub fn is_fatal(&self) -> bool {
+        !matches!(self, Self::TooManyParts | Self::TooManyBytes)
+    }
+}
+
+impl Parser {
+    /// Takes the next command from `input`, or returns `None` if more bytes are needed.
+    ///
+    /// A command has at least one part. Its parts share the memory of `input`.
+    pub fn parse(&mut self, input: &mut BytesMut) -> Result<Option<Vec<Bytes>>, ParseError> {
+        while let Some(&first) = input.first() {
+            let has_advanced = match self.state {
+                State::Start if first == b'*' => self.read_count(input)?,
+                State::Start => self.read_inline(input, 0)?,
+                State::Inline { scanned } => self.read_inline(input, scanned)?,
+                State::PartHeader if first == b'$' => self.read_length(input)?,
+                State::PartHeader => return Err(ParseError::NoBulkString(first)),
+                State::Part { len } => self.read_part(input, len)?,
+            };
+            if !has_advanced {
+                break;
+            }
+            if matches!(self.state, State::Start) && !self.parts.is_empty() {
+                return Ok(Some(std::mem::take(&mut self.parts)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether the beginning of a command has been read, and its end has not.
+    pub fn is_inside_command(&self) -> bool {
+        !matches!(self.state, State::Start)
+    }
+
+    fn read_count(&mut self, input: &mut BytesMut) -> Result<bool, ParseError> {
+        let Some(count) = take_header(input, ParseError::InvalidCount)? else { return Ok(false) };
+        let Ok(count @ 1..) = usize::try_from(count) else { return Ok(true) };
+        if count > SKIPPED_PARTS_MAX {
+            return Err(ParseError::InvalidCount);
+        }
+        *self = Self { state: State::PartHeader, parts_left: count, ..Self::default() };
+        if count > COMMAND_PARTS_MAX {
+            self.is_skipping = true;
+            return Err(ParseError::TooManyParts);
+        }
+        self.parts.reserve_exact(count.min(8));
+        Ok(true)
+    }
+
+    fn read_length(&mut self, input: &mut BytesMut) -> Result<bool, ParseError> {
+        let Some(len) = take_header(input, ParseError::InvalidLength)? else { return Ok(false) };
+        let len = usize::try_from(len).ok().filter(|len| *len <= SKIPPED_BYTES_MAX - self.bytes);
+        let len = len.ok_or(ParseError::InvalidLength)?;
+        self.bytes += len;
+        self.state = State::Part { len };
+        if self.bytes > COMMAND_BYTES_MAX && !self.is_skipping {
+            self.is_skipping = true;
+            self.parts.clear();
+            return Err(ParseError::TooManyBytes);
+        }
+        Ok(true)
+    }
+
+    fn read_part(&mut self, input: &mut BytesMut, mut len: usize) -> Result<bool, ParseError> {
+        if self.is_skipping {
+            let skipped = len.min(input.len());
+            input.advance(skipped);
+            len -= skipped;
+            self.state = State::Part { len };
+        }
+        let Some(end) = input.get(len..len + 2) else { return Ok(false) };
+        if end != b"\r\n" {
+            return Err(ParseError::InvalidLength);
+        }
+        if !self.is_skipping {
+            self.parts.push(input.split_to(len).freeze());
+        }
+        input.advance(2);
+        self.parts_left -= 1;
+        self.state = if self.parts_left == 0 { State::Start } else { State::PartHeader };
+        Ok(true)
+    }
+
+    fn read_inline(&mut self, input: &mut BytesMut, scanned: usize) -> Result<bool, ParseError> {
+        let window = &input[..input.len().min(COMMAND_BYTES_MAX)];
+        let is_control = |byte: &u8| *byte < b' ' && !matches!(byte, b'\t' | b'\r');
+        let end = match window[scanned..].iter().position(is_control) {
+            Some(offset) if window[scanned + offset] == b'\n' => scanned + offset,
+            Some(_) => return Err(ParseError::Binary),
+            None if window.len() == COMMAND_BYTES_MAX => return Err(ParseError::InlineTooBig),
+            None => {
+                self.state = State::Inline { scanned: window.len() };
+                return Ok(false);
+            }
+        };
+        let words = inline::split(&window[..end]).ok_or(ParseError::UnbalancedQuotes)?;
+        if is_http(&words) {
+            return Err(ParseError::Http);
+        }
+        if words.len() > COMMAND_PARTS_MAX {
+            return Err(ParseError::InlineTooBig);
+        }
+        input.advance(end + 1);
+        *self = Self { parts: words, ..Self::default() };
+        Ok(true)
+    }
+}
+
+/// Takes a line with a marker and an integer, if all of it is there.
+fn take_header(input: &mut BytesMut, invalid: ParseError) -> Result<Option<i64>, ParseError> {
+    let Some(end) = input.iter().take(HEADER_BYTES_MAX).position(|byte| *byte == b'\n') else {
+        return if input.len() < HEADER_BYTES_MAX { Ok(None) } else { Err(invalid) };
+    };
+    let number = input[1..end].strip_suffix(b"\r").and_then(parse_integer).ok_or(invalid)?;
+    input.advance(end + 1);
+    Ok(Some(number))
+}
+
+fn is_http(words: &[Bytes]) -> bool {
+    let begins_with = |word: &[u8]| words.first().is_some_and(|first| first.eq_ignore_ascii_case(word));
+    begins_with(b"POST")
+        || begins_with(b"Host:")
+        || matches!(words, [_, _, version] if version.starts_with(b"HTTP/"))
+}

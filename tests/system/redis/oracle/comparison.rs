@@ -1,0 +1,148 @@
+//! Sends the same commands to both sides, and compares replies and keys.
+
+use std::collections::BTreeSet;
+
+use rand::RngExt;
+
+use super::commands::{Generator, KEYS};
+use super::scripts::{PROBES, random_eval};
+use super::wire::{Connection, Frame};
+
+const STEPS_PER_SEED: usize = 100;
+/// How far the two sides may be apart in what is left of a TTL. Different deadlines are a day apart.
+const TTL_TOLERANCE_S: u64 = 60;
+
+pub(super) struct Comparison {
+    ours: [Connection; 2],
+    theirs: [Connection; 2],
+    /// What was sent since the keys were empty, for the message of a failure.
+    history: String,
+}
+
+fn words(text: &str) -> Vec<String> {
+    text.split(' ').map(str::to_owned).collect()
+}
+
+impl Comparison {
+    pub(super) fn new(mut ours: [Connection; 2], mut theirs: [Connection; 2], protocol: &str) -> Self {
+        for connection in ours.iter_mut().chain(&mut theirs) {
+            connection.pipeline(&[words(&format!("HELLO {protocol}"))]);
+        }
+        Self { ours, theirs, history: String::new() }
+    }
+
+    pub(super) fn run_probes(&mut self) {
+        for probe in PROBES {
+            self.compare(0, &[["EVAL", probe, "1", "s1", "token", "30000"].map(str::to_owned).into()]);
+        }
+    }
+
+    /// Plays one seed from empty databases, and empties them again.
+    pub(super) fn play(&mut self, seed: u64) {
+        self.history = format!("seed {seed}\n");
+        let generator = &mut Generator::new(seed);
+        for _ in 0..STEPS_PER_SEED {
+            let client = generator.random.random_range(0..2);
+            match generator.random.random_range(0..10) {
+                0 => self.transaction(client, generator),
+                1 => self.compare(client, &some_commands(generator)),
+                _ => self.compare(client, &[command_or_script(generator)]),
+            }
+        }
+        self.compare(1, &[words("SELECT 0")]);
+        for database in [1, 0] {
+            self.compare(0, &[words(&format!("SELECT {database}"))]);
+            self.compare_keys();
+            self.compare(0, &[["DEL"].iter().chain(&KEYS).map(|&word| word.to_owned()).collect()]);
+        }
+    }
+
+    fn transaction(&mut self, client: usize, generator: &mut Generator) {
+        if generator.random.random() {
+            self.compare(client, &[generator.fill("WATCH key key key key?")]);
+            let writer = generator.random.random_range(0..2);
+            self.compare(writer, &some_commands(generator));
+        }
+        let mut commands = [vec![words("MULTI")], some_commands(generator)].concat();
+        if generator.random.random_ratio(1, 5) {
+            let extra = generator.pick(&["MULTI", "WATCH key", "UNWATCH", "DISCARD", "EXEC"]);
+            commands.push(generator.fill(extra));
+        }
+        commands.push(words("EXEC"));
+        self.compare(client, &commands);
+    }
+
+    fn compare_keys(&mut self) {
+        let reads = ["TYPE", "PTTL", "GET", "SCARD", "LRANGE 0 -1", "ZRANGE 0 -1 WITHSCORES", "HKEYS", "HGETALL"];
+        let read_of = |key: &str, read| {
+            let mut command = words(read);
+            command.insert(1, key.to_owned());
+            command
+        };
+        for key in KEYS {
+            self.compare(0, &reads.map(|read| read_of(key, read)));
+        }
+        for options in ["COUNT 2", "MATCH [hz]?", "TYPE string MATCH s*"] {
+            let (ours, theirs) = (scan(&mut self.ours[0], options), scan(&mut self.theirs[0], options));
+            assert_eq!(ours, theirs, "{}SCAN {options}", self.history);
+        }
+    }
+
+    fn compare(&mut self, client: usize, commands: &[Vec<String>]) {
+        let (ours, theirs) = (self.ours[client].pipeline(commands), self.theirs[client].pipeline(commands));
+        let has = |name: &str| commands.iter().flatten().any(|part| part.eq_ignore_ascii_case(name));
+        let tolerance = TTL_TOLERANCE_S * if has("PTTL") { 1_000 } else { has("TTL").into() };
+        for ((command, mut ours), mut theirs) in commands.iter().zip(ours).zip(theirs) {
+            self.history += &format!("{client}: {command:?}\n");
+            sort_fields(&command[0], &mut ours);
+            sort_fields(&command[0], &mut theirs);
+            assert!(are_equal(&ours, &theirs, tolerance), "{}ours:  {ours:?}\nRedis: {theirs:?}", self.history);
+        }
+    }
+}
+
+fn command_or_script(generator: &mut Generator) -> Vec<String> {
+    if generator.random.random_ratio(1, 6) { random_eval(generator) } else { generator.command() }
+}
+
+fn some_commands(generator: &mut Generator) -> Vec<Vec<String>> {
+    (0..generator.random.random_range(1..6)).map(|_| command_or_script(generator)).collect()
+}
+
+fn scan(connection: &mut Connection, options: &str) -> BTreeSet<Frame> {
+    let (mut keys, mut cursor) = (BTreeSet::new(), "0".to_owned());
+    loop {
+        let reply = connection.pipeline(&[words(&format!("SCAN {cursor} {options}"))]).remove(0);
+        let Frame::Nested('*', parts) = &reply else { panic!("{reply:?}") };
+        let [Frame::Text('$', next), Frame::Nested('*', page)] = &parts[..] else { panic!("{reply:?}") };
+        keys.extend(page.iter().cloned());
+        cursor.clone_from(next);
+        if cursor == "0" {
+            return keys;
+        }
+    }
+}
+
+/// Redis promises no order of a hash's fields.
+fn sort_fields(command: &str, reply: &mut Frame) {
+    match (command, reply) {
+        ("HKEYS", Frame::Nested(_, fields)) => fields.sort(),
+        ("HGETALL", Frame::Nested(_, items)) => items.as_chunks_mut::<2>().0.sort(),
+        _ => {}
+    }
+}
+
+/// Integers that are large enough for a TTL may differ by `tolerance`.
+fn are_equal(ours: &Frame, theirs: &Frame, tolerance: u64) -> bool {
+    match (ours, theirs) {
+        (Frame::Text(':', ours), Frame::Text(':', theirs)) => {
+            let (ours, theirs): (i64, i64) = (ours.parse().unwrap(), theirs.parse().unwrap());
+            ours.abs_diff(theirs) <= if ours.min(theirs) > 80_000 { tolerance } else { 0 }
+        }
+        (Frame::Nested(our_marker, ours), Frame::Nested(their_marker, theirs)) => {
+            (our_marker, ours.len()) == (their_marker, theirs.len())
+                && ours.iter().zip(theirs).all(|(ours, theirs)| are_equal(ours, theirs, tolerance))
+        }
+        _ => ours == theirs,
+    }
+}
