@@ -24,6 +24,8 @@ pub struct Setup {
     pub args: Vec<String>,
     /// Where each node's data lies, in order; the rest lies in the cluster's own folder.
     pub data_dirs: Vec<PathBuf>,
+    /// Whether each node opens a Redis port and a Sentinel port.
+    pub has_redis: bool,
 }
 
 impl Setup {
@@ -31,7 +33,13 @@ impl Setup {
     pub fn nodes(nodes: usize) -> Self {
         // The consensus library is left out: its chatter would bury what the nodes say about themselves.
         let log_level = "info,openraft=error".into();
-        Self { nodes, log_level, args: Vec::new(), data_dirs: Vec::new() }
+        Self { nodes, log_level, args: Vec::new(), data_dirs: Vec::new(), has_redis: false }
+    }
+
+    /// Each node opens a Redis port and a Sentinel port.
+    #[must_use]
+    pub fn with_redis(self) -> Self {
+        Self { has_redis: true, ..self }
     }
 
     /// Makes the cluster, without starting a node.
@@ -41,7 +49,8 @@ impl Setup {
     pub fn make(&self) -> Cluster {
         let folder = TempDir::with_prefix("holdfast-test-").expect("there is a folder for temporary files");
         let host = LoopbackHost::choose();
-        let addresses = host.reserve(self.nodes);
+        let mut addresses = host.reserve(2 * self.nodes);
+        let spare = addresses.split_off(self.nodes);
         let members = addresses.iter().zip(1..).map(|(at, id)| format!("{id}={}", at.peer));
         let members = members.collect::<Vec<_>>().join(",");
         let mut args =
@@ -51,7 +60,9 @@ impl Setup {
             let index = usize::try_from(id).expect("there are few nodes") - 1;
             let own = || folder.path().join(format!("node-{id}"));
             let data_dir = self.data_dirs.get(index).cloned().unwrap_or_else(own);
-            Node::new(id, at, data_dir, folder.path().join(format!("node-{id}.log")), args.clone())
+            let node =
+                Node::new(id, at, data_dir, folder.path().join(format!("node-{id}.log")), args.clone());
+            if self.has_redis { node.with_redis(spare[index].client, spare[index].peer) } else { node }
         };
         let nodes = addresses.into_iter().zip(1..).map(node).collect();
         Cluster { nodes, folder, host, log_level: self.log_level.clone() }

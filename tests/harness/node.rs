@@ -1,6 +1,7 @@
 //! One `holdfast serve` process.
 
 use std::fs::{self, File, OpenOptions};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard};
@@ -10,6 +11,7 @@ use test_support::{PATIENCE, eventually};
 use crate::binary::holdfast;
 use crate::client::Client;
 use crate::ports::Addresses;
+use crate::redis::RedisConnection;
 use crate::signal::{self, Signal};
 
 /// Lines of a node's log that are shown when a test fails.
@@ -23,6 +25,8 @@ pub struct Node {
     data_dir: PathBuf,
     log_file: PathBuf,
     args: Vec<String>,
+    /// The Redis port and the Sentinel port.
+    redis: Option<(SocketAddr, SocketAddr)>,
     client: Client,
     child: Mutex<Option<Child>>,
 }
@@ -37,7 +41,35 @@ impl Node {
         args: Vec<String>,
     ) -> Self {
         let client = Client::new(format!("http://{}", addresses.client));
-        Self { id, addresses, data_dir, log_file, args, client, child: Mutex::new(None) }
+        Self { id, addresses, data_dir, log_file, args, redis: None, client, child: Mutex::new(None) }
+    }
+
+    /// The same node with a Redis port and a Sentinel port.
+    #[must_use]
+    pub fn with_redis(mut self, redis: SocketAddr, sentinel: SocketAddr) -> Self {
+        self.redis = Some((redis, sentinel));
+        self
+    }
+
+    /// Its Redis port.
+    ///
+    /// # Panics
+    /// If it has none.
+    pub fn redis_addr(&self) -> SocketAddr {
+        self.redis.expect("the node was set up with Redis").0
+    }
+
+    /// Its Sentinel port.
+    ///
+    /// # Panics
+    /// If it has none.
+    pub fn sentinel_addr(&self) -> SocketAddr {
+        self.redis.expect("the node was set up with Redis").1
+    }
+
+    /// A new connection to its Redis port.
+    pub async fn redis(&self) -> RedisConnection {
+        RedisConnection::open(self.redis_addr()).await
     }
 
     /// Its id.
@@ -63,7 +95,9 @@ impl Node {
     /// The same node and log with another folder and other arguments, not started yet.
     #[must_use]
     pub fn again(&self, data_dir: PathBuf, args: Vec<String>) -> Self {
-        Self::new(self.id, self.addresses, data_dir, self.log_file.clone(), args)
+        let mut node = Self::new(self.id, self.addresses, data_dir, self.log_file.clone(), args);
+        node.redis = self.redis;
+        node
     }
 
     /// The same node, folder and log at other addresses with other arguments, not started yet.
@@ -106,6 +140,9 @@ impl Node {
         command.args(["--listen", &self.addresses.client.to_string()]);
         command.args(["--peer-listen", &self.addresses.peer.to_string()]);
         command.arg("--data-dir").arg(&self.data_dir);
+        if let Some((redis, sentinel)) = self.redis {
+            command.args(["--redis-listen", &redis.to_string(), "--sentinel-listen", &sentinel.to_string()]);
+        }
         command.args(&self.args);
         command.stdin(Stdio::null()).stdout(self.log_to()).stderr(self.log_to());
         *child = Some(command.spawn().expect("the program can be started"));

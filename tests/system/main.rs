@@ -4,6 +4,7 @@
 mod cluster;
 mod locks;
 mod observability;
+mod redis;
 mod security;
 mod storage;
 mod web;

@@ -84,7 +84,8 @@ impl KeyHash {
         Some(Self(hash))
     }
 
-    fn of_key(text: &[u8]) -> Option<Self> {
+    /// The hash of a bare key; none if the text is no key.
+    pub fn of_key(text: &[u8]) -> Option<Self> {
         let key = text.trim_ascii();
         key.starts_with(KEY_PREFIX.as_bytes()).then(|| Self::of(key))
     }

@@ -5,6 +5,7 @@ mod audit;
 mod duration;
 mod options;
 mod otel;
+mod redis;
 mod tls;
 mod traces;
 
@@ -20,6 +21,7 @@ use holdfast_tls::NodeTls;
 pub use self::duration::parse_duration;
 pub use self::options::ServeOptions;
 pub use self::otel::OtelVariables;
+pub use self::redis::{PortConfig, RedisConfig};
 pub use self::traces::TraceConfig;
 
 /// The default client address: loopback, over IPv4 and IPv6.
@@ -112,6 +114,10 @@ pub struct ServeConfig {
     pub tls: Option<NodeTls>,
     /// `HOST:PORT` for probes and metrics over plain HTTP.
     pub health_listen: Option<String>,
+    /// The Redis port and the Sentinel port.
+    pub redis: RedisConfig,
+    /// Whether `FLUSHDB` and `FLUSHALL` work. No option sets it: only a development cluster has it.
+    pub allows_flush: bool,
 }
 
 /// Parses the initial members, `ID=HOST:PORT,…`, which must include this node. Without a list, the node is the only

@@ -3,6 +3,7 @@
 mod certs;
 mod stored;
 
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -17,12 +18,15 @@ use self::certs::DevCerts;
 use self::stored::PortLayout;
 use crate::config::ServeOptions;
 use crate::error::ServeError;
-use crate::listener::sockets::{Listeners, bind, bind_all, listen_error};
+use crate::listener::sockets::{Listeners, bind, bind_all, bind_optional, listen_error};
 use crate::listener::stop_requested;
 use crate::node::Node;
 
 /// A node's peer port is this much above its client port.
 const PEER_PORT_OFFSET: u16 = 100;
+/// A node's Redis port and Sentinel port are this much above its client port: far from the ports of a second cluster.
+const REDIS_PORT_OFFSET: u16 = 10_200;
+const SENTINEL_PORT_OFFSET: u16 = 20_200;
 /// Most nodes: with more, client ports would run into peer ports.
 const NODES_MAX: u16 = 99;
 /// How often a free pair of ports is looked for.
@@ -62,6 +66,7 @@ impl Default for DevOptions {
 #[derive(Debug)]
 pub struct DevCluster {
     urls: Vec<String>,
+    redis_urls: Vec<String>,
     services: Vec<Arc<Service>>,
     nodes: JoinSet<Result<(), ServeError>>,
     stop: watch::Sender<bool>,
@@ -120,22 +125,41 @@ fn prepare(options: &DevOptions) -> Result<Prepared, ServeError> {
 }
 
 fn listeners(nodes: u16, base_port: u16) -> Result<Vec<Listeners>, ServeError> {
-    (0..nodes)
-        .map(|at| match base_port {
-            0 => free_listeners(),
-            base => pair(base.checked_add(at).ok_or_else(no_such_port)?),
-        })
-        .collect()
+    let required = (0..nodes).map(|at| match base_port {
+        0 => free_listeners(),
+        base => pair(base.checked_add(at).ok_or_else(no_such_port)?),
+    });
+    // These come last, so that a free port is none that another node needs.
+    let mut all = required.collect::<Result<Vec<_>, _>>()?;
+    for (listeners, at) in all.iter_mut().zip(0..) {
+        let preferred = |offset: u16| base_port.checked_add(offset + at).filter(|_| base_port != 0);
+        listeners.redis = preferred_or_free(preferred(REDIS_PORT_OFFSET))?;
+        listeners.sentinel = preferred_or_free(preferred(SENTINEL_PORT_OFFSET))?;
+    }
+    Ok(all)
+}
+
+fn preferred_or_free(port: Option<u16>) -> Result<Vec<TcpListener>, ServeError> {
+    let bind_at = |port: u16| bind_optional(Some(&format!("localhost:{port}")));
+    port.and_then(|port| bind_at(port).ok()).map_or_else(|| bind_at(0), Ok)
+}
+
+fn without_optional_ports(
+    client: TcpListener,
+    extra_client: Vec<TcpListener>,
+    peer: TcpListener,
+) -> Listeners {
+    Listeners { client, extra_client, peer, health: Vec::new(), redis: Vec::new(), sentinel: Vec::new() }
 }
 
 /// Both listeners of the node with this client port.
 fn pair(port: u16) -> Result<Listeners, ServeError> {
     let peer_port = port.checked_add(PEER_PORT_OFFSET).ok_or_else(no_such_port)?;
     let (client, extra_client) = bind_all(&format!("localhost:{port}"))?;
-    Ok(Listeners { client, extra_client, peer: loopback(peer_port)?, health: Vec::new() })
+    Ok(without_optional_ports(client, extra_client, loopback(peer_port)?))
 }
 
-fn loopback(port: u16) -> Result<std::net::TcpListener, ServeError> {
+fn loopback(port: u16) -> Result<TcpListener, ServeError> {
     bind(&format!("127.0.0.1:{port}"))
 }
 
@@ -150,7 +174,7 @@ fn free_listeners() -> Result<Listeners, ServeError> {
         let (client, extra_client) = bind_all("localhost:0")?;
         let port = client.local_addr().map_err(no_address)?.port();
         match port.checked_add(PEER_PORT_OFFSET).ok_or_else(no_such_port).and_then(loopback) {
-            Ok(peer) => return Ok(Listeners { client, extra_client, peer, health: Vec::new() }),
+            Ok(peer) => return Ok(without_optional_ports(client, extra_client, peer)),
             Err(error) => last = Some(error),
         }
     }
@@ -182,6 +206,7 @@ async fn start_all(
         let mut config = options.resolve().map_err(|error| ServeError::Refused(error.to_string()))?;
         config.initial_cluster.clone_from(&members);
         config.timing = timing;
+        config.allows_flush = true;
         starts.push(Node::start(config, listeners));
     }
     try_join_all(starts).await
@@ -189,6 +214,11 @@ async fn start_all(
 
 fn run_all(all: Vec<Node>, temporary: Option<TempDir>, certs: Option<DevCerts>) -> DevCluster {
     let urls = all.iter().map(|node| node.client_url().to_owned()).collect();
+    let scheme = if certs.is_some() { "rediss" } else { "redis" };
+    let addresses = || all.iter().map(Node::redis_addresses);
+    let redis = addresses().filter_map(|own| Some(format!("{scheme}://{}", own.redis?)));
+    let sentinels = addresses().filter_map(|own| Some(format!("{scheme}+sentinel://{}", own.sentinel?)));
+    let redis_urls = redis.chain(sentinels).collect();
     let services = all.iter().map(|node| node.service().clone()).collect();
     let (stop, stopped) = watch::channel(false);
     let mut nodes = JoinSet::new();
@@ -196,13 +226,18 @@ fn run_all(all: Vec<Node>, temporary: Option<TempDir>, certs: Option<DevCerts>) 
         let mut stopped = stopped.clone();
         nodes.spawn(async move { node.run(stop_requested(&mut stopped)).await });
     }
-    DevCluster { urls, services, nodes, stop, temporary, certs }
+    DevCluster { urls, redis_urls, services, nodes, stop, temporary, certs }
 }
 
 impl DevCluster {
     /// Base URLs for clients, in the order of the node ids.
     pub fn urls(&self) -> &[String] {
         &self.urls
+    }
+
+    /// The URLs of the nodes' Redis ports, then those of their Sentinel ports.
+    pub fn redis_urls(&self) -> &[String] {
+        &self.redis_urls
     }
 
     /// An operator's certificate folder, if the cluster is secure. The CA is in the folder above it.
@@ -256,5 +291,17 @@ async fn ready(service: &Arc<Service>) -> Result<(), ServeError> {
     tokio::select! {
         () = service.ready() => Ok(()),
         reason = service.failed() => Err(ServeError::Failed(reason)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_free_port_replaces_a_redis_port_that_is_taken() {
+        let port_of = |sockets: &[TcpListener]| sockets[0].local_addr().unwrap().port();
+        let taken = preferred_or_free(None).unwrap();
+        assert_ne!(port_of(&preferred_or_free(Some(port_of(&taken))).unwrap()), port_of(&taken));
     }
 }

@@ -12,14 +12,15 @@ mod listener;
 mod metrics;
 mod node;
 mod process;
+mod redis;
 mod routes;
 mod tls;
 mod traces;
 
 pub use config::{
     AuditConfig, AuditLevel, BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat,
-    OtelVariables, PEER_LISTEN_DEFAULT, ServeConfig, ServeOptions, TraceConfig, first_members,
-    parse_duration,
+    OtelVariables, PEER_LISTEN_DEFAULT, PortConfig, RedisConfig, ServeConfig, ServeOptions, TraceConfig,
+    first_members, parse_duration,
 };
 pub use dev::{DevCluster, DevOptions, dev_cluster};
 pub use error::ServeError;

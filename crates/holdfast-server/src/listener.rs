@@ -24,13 +24,13 @@ use tokio::task::JoinSet;
 
 use self::acceptor::Acceptor;
 pub(crate) use self::acceptor::KEEPALIVE_TIME;
-pub(crate) use self::connection::{Connection, Flag};
+pub(crate) use self::connection::{Connection, Flag, InFlight, PortKind};
 use self::limits::ConnectionLimits;
 pub(crate) use self::port::{ClientStream, Ended, Port, Protocol, stop_requested};
 pub(crate) use self::probe::{AcceptLoopProbe, ProbeResponder};
 use self::registry::ConnectionRegistry;
 use self::sockets::ClientListeners;
-pub(crate) use self::waiting::WaitingConnections;
+pub(crate) use self::waiting::{Waiting, WaitingConnections};
 use crate::metrics::{CloseReason, ConnectionMetrics};
 
 /// How often idle connections are closed and the limits of the process are read.
@@ -76,8 +76,8 @@ impl<P: Protocol> Listener<P> {
                     self.metrics.count_closed(CloseReason::Limit, registry.evict(batch.max(self.excess(&tasks))));
                 }
                 // One connection over the limit is accepted. An idle one is then closed for it.
-                stream = acceptor.next(), if self.excess(&tasks) == 0 => {
-                    let connection = Arc::new(Connection::of(&stream));
+                (stream, port) = acceptor.next(), if self.excess(&tasks) == 0 => {
+                    let connection = Arc::new(Connection::of(&stream, port));
                     let (this, mut stop) = (self.clone(), stop.clone());
                     registry.register(connection.clone(), |registration| tasks.spawn(async move {
                         let _open = (registration, this.metrics.connected());

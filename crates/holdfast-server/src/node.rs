@@ -1,6 +1,7 @@
 //! One node: its replica, its listeners, and its life from start to stop.
 
 mod liveness;
+mod ports;
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -12,17 +13,20 @@ use axum::Router;
 use holdfast_api::latest::JoinRequest;
 use holdfast_core::VersionRange;
 use holdfast_service::node::{NodeOptions, StartMode};
+use holdfast_service::redis::{RedisAddresses, RedisOptions, RedisService};
 use holdfast_service::{AuditLog, Service};
 use holdfast_tls::Certificates;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub use self::liveness::Liveness;
+use self::ports::{ClientPorts, RedisSockets};
 use crate::config::{BackupPlan, ServeConfig};
 use crate::error::ServeError;
 use crate::http::{App, Http, PageHosts, RequestLog};
 use crate::listener::sockets::{ClientListeners, Listeners, listen_error};
-use crate::listener::{AcceptLoopProbe, DRAIN_TIMEOUT, Listener, Port, ProbeResponder, auxiliary};
+use crate::listener::{AcceptLoopProbe, DRAIN_TIMEOUT, Listener, Port, PortKind, ProbeResponder, auxiliary};
+use crate::redis::RedisPort;
 use crate::tls::Transport;
 use crate::traces::Traces;
 use crate::{health, routes};
@@ -41,13 +45,15 @@ pub struct Node {
     app: Arc<App>,
     client_listeners: ClientListeners,
     client_url: String,
+    /// None if the Redis port is closed.
+    redis: Option<Arc<RedisService>>,
     peer_addr: String,
     join: Vec<String>,
     backups: Option<BackupPlan>,
     idle_timeout: Duration,
     probe: AcceptLoopProbe,
     probes: ProbeResponder,
-    /// Reload the certificates and serve the health port, until the node is dropped.
+    /// Reload the certificates, serve the health port and follow the keys, until the node is dropped.
     tasks: JoinSet<Infallible>,
 }
 
@@ -76,13 +82,18 @@ impl Node {
             listeners.peer.local_addr().map_err(|source| listen_error(&config.peer_listen, source))?;
         let peer_addr = config.peer_addr(peer_bound);
         let client_url = config.client_url(bound, &peer_addr);
-        let client_listeners =
-            ClientListeners::new([listeners.client].into_iter().chain(listeners.extra_client));
+        let client_listeners = ClientListeners::new(
+            PortKind::Http,
+            [listeners.client].into_iter().chain(listeners.extra_client),
+        );
         let client_listeners = client_listeners.map_err(|source| listen_error(&config.listen, source))?;
-        let health_listeners = ClientListeners::new(listeners.health);
+        let health_listeners = ClientListeners::new(PortKind::Health, listeners.health);
         let health_listeners =
             Arc::new(health_listeners.map_err(|source| listen_error("the health port", source))?);
-        let transport = Arc::new(Transport::new(config.tls.clone(), &[bound, peer_bound]));
+        let redis_sockets = RedisSockets { redis: listeners.redis, sentinel: listeners.sentinel };
+        let addresses = redis_sockets.advertised(&config.redis, &client_url);
+        let all_bound: Vec<_> = [bound, peer_bound].into_iter().chain(redis_sockets.bound()).collect();
+        let transport = Arc::new(Transport::new(config.tls.clone(), &all_bound));
         let mut tasks = JoinSet::new();
         tasks.spawn(transport.clone().watch_certificates());
         let audit = AuditLog::open(config.node_id, &config.audit).map_err(ServeError::Audit)?;
@@ -101,7 +112,7 @@ impl Node {
         let mut startup_server = JoinSet::new();
         let opening = || http_port(routes::startup_router(), &transport);
         startup_server.spawn(auxiliary::serve_while_opening(client_listeners.clone(), opening()));
-        startup_server.spawn(auxiliary::serve_health_port(health_listeners.clone(), opening()));
+        startup_server.spawn(auxiliary::serve(health_listeners.clone(), opening()));
         let options = NodeOptions {
             node_id: config.node_id,
             skip_entries: config.skip_entries.clone(),
@@ -122,18 +133,30 @@ impl Node {
         let service = Service::open(options, audit).await?;
         startup_server.shutdown().await;
         let client_listeners = Arc::into_inner(client_listeners).expect("the task that shared it has ended");
+        let client_listeners = redis_sockets.add_to(client_listeners)?;
         let log = RequestLog::new(config.slow_request);
         let certified = transport.certificates().map(Certificates::dns_names).unwrap_or_default();
         let page_hosts = PageHosts::of_node(&client_url, &[config.page_hosts, certified].concat()).await;
         let page_hosts = page_hosts.with_page_urls(config.page_urls);
         let app = Arc::new(App::new(service, version, transport.clone(), page_hosts, log, traces));
         let health_port = http_port(routes::health_router(&app), &transport);
-        tasks.spawn(auxiliary::serve_health_port(health_listeners, health_port));
+        tasks.spawn(auxiliary::serve(health_listeners, health_port));
+        let redis = addresses.redis.is_some().then(|| {
+            let (key_bytes_max, allows_flush) = (config.redis.key_bytes_max, config.allows_flush);
+            RedisService::start(app.service.clone(), RedisOptions { addresses, key_bytes_max, allows_flush })
+        });
+        let redis = redis
+            .transpose()
+            .map_err(|error| ServeError::Failed(format!("cannot start the script threads: {error}")))?;
+        if let Some(redis) = redis.clone() {
+            tasks.spawn(async move { redis.maintain().await });
+        }
         let (probe, probes) = AcceptLoopProbe::new();
         Ok(Self {
             app,
             client_listeners,
             client_url,
+            redis,
             peer_addr,
             join: config.join,
             backups: config.backups,
@@ -147,6 +170,11 @@ impl Node {
     /// Base URL that clients reach the node by.
     pub fn client_url(&self) -> &str {
         &self.client_url
+    }
+
+    /// The addresses that clients reach the Redis port and the Sentinel port by.
+    pub(crate) fn redis_addresses(&self) -> RedisAddresses {
+        self.redis.as_ref().map(|redis| redis.addresses().clone()).unwrap_or_default()
     }
 
     /// The node's service.
@@ -176,11 +204,25 @@ impl Node {
     /// # Errors
     /// The replica has stopped by itself: the process has to exit.
     pub async fn run(self, shutdown: impl Future<Output = ()>) -> Result<(), ServeError> {
-        let Self { app, client_listeners, client_url, probes, backups, idle_timeout, tasks: _tasks, .. } =
-            self;
+        let Self {
+            app,
+            client_listeners,
+            client_url,
+            redis,
+            probes,
+            backups,
+            idle_timeout,
+            tasks: _tasks,
+            ..
+        } = self;
         let (service, (stop, stopped)) = (&app.service, watch::channel(false));
+        let redis_address = redis.as_ref().and_then(|redis| redis.addresses().redis.clone());
+        let protocol = ClientPorts {
+            http: Http::new(routes::router(&app)),
+            redis: redis.map(|redis| RedisPort::new(redis, app.transport.mode(), app.waiting.clone())),
+        };
         let listener = Arc::new(Listener {
-            port: http_port(routes::router(&app), &app.transport),
+            port: Port { protocol, transport: app.transport.clone() },
             metrics: app.metrics.connections.clone(),
             waiting: app.waiting.clone(),
             idle_timeout,
@@ -190,7 +232,7 @@ impl Node {
             let app = app.clone();
             move || routes::problems(&app)
         };
-        tracing::info!(node_id = service.node_id(), url = client_url, "serving");
+        tracing::info!(node_id = service.node_id(), url = client_url, redis = redis_address, "serving");
         tokio::select! {
             () = shutdown => {}
             reason = service.failed() => {

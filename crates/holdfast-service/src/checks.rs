@@ -2,6 +2,7 @@
 
 mod authorize;
 mod caller;
+mod commands;
 mod refusal;
 
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt};
 use holdfast_replica::requests::Delivery;
 
+pub(crate) use self::commands::CommandCheck;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Effect, Operation, Scope};

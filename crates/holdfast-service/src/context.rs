@@ -38,6 +38,8 @@ pub enum Protocol {
     Http,
     /// Over HTTP at the health port, where probes and metrics need no credentials.
     HealthPort,
+    /// At the Redis port or the Sentinel port.
+    Redis,
 }
 
 /// What a request shows of an API key. The secret itself gets no further than the protocol.
@@ -49,6 +51,13 @@ pub enum Authorization {
     Key(KeyHash),
     /// Something in the place of a key that is none.
     Malformed,
+}
+
+impl Authorization {
+    /// What a password shows.
+    pub fn from_secret(secret: &[u8]) -> Self {
+        KeyHash::of_key(secret).map_or(Self::Malformed, Self::Key)
+    }
 }
 
 #[derive(Debug)]
@@ -89,6 +98,11 @@ impl RequestContext {
     /// The id that logs and audit lines show.
     pub fn id(&self) -> &str {
         &self.0.id
+    }
+
+    /// The rules that are in force now.
+    pub(crate) fn current_revision(&self) -> Arc<Revision> {
+        self.0.access.current()
     }
 
     pub(crate) fn credentials(&self) -> Credentials<'_> {

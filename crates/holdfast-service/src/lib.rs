@@ -4,7 +4,7 @@
 //! limit, hashes tokens, applies quotas, counts, and writes the audit line. A protocol parses a request, calls one of these
 //! functions, and renders the result. It cannot reach the replica.
 //!
-//! Each module imports only those after it: `operations`, `checks`, `service`, `context`, and the rest.
+//! Each module imports only those after it: `redis`, `operations`, `checks`, `service`, `context`, and the rest.
 
 mod access;
 mod backups;
@@ -16,6 +16,7 @@ mod metrics;
 mod operation;
 mod operations;
 mod overview;
+pub mod redis;
 mod service;
 
 pub use access::{AuditConfig, AuditLevel, AuditLog};

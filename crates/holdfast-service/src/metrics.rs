@@ -4,6 +4,7 @@ mod access;
 mod backups;
 mod locks;
 mod out;
+mod redis;
 
 use prometheus_client::registry::Registry;
 
@@ -11,6 +12,8 @@ pub(crate) use self::access::{AccessMetrics, CALLER_SERIES_MAX, Refusals};
 pub(crate) use self::backups::BackupMetrics;
 pub(crate) use self::locks::{AcquireCounter, LockMetrics, LockScrape};
 pub use self::out::MetricWriter;
+pub use self::redis::RedisMetrics;
+pub(crate) use self::redis::RedisScrape;
 
 /// The values of one scrape.
 #[derive(Debug)]
@@ -18,6 +21,7 @@ pub struct ServiceMetrics {
     pub(crate) locks: LockScrape,
     pub(crate) backups: BackupMetrics,
     pub(crate) access: AccessMetrics,
+    pub(crate) redis: RedisScrape,
 }
 
 impl ServiceMetrics {
@@ -26,5 +30,6 @@ impl ServiceMetrics {
         registry.register_collector(Box::new(self.locks));
         registry.register_collector(Box::new(self.backups));
         registry.register_collector(Box::new(self.access));
+        registry.register_collector(Box::new(self.redis));
     }
 }

@@ -22,6 +22,8 @@ pub enum Operation {
     GetCluster, Join, RemoveMember, Transfer, BackUp,
     WhoAmI, GetAccess, ApplyAccess,
     Readiness, Metrics, Digest,
+    // Those of the Redis port.
+    Connect, RunCommands, ManageClients,
 }
 
 impl Operation {
@@ -61,6 +63,9 @@ impl Operation {
             GetCluster | Digest => (Requires::Known, Reads),
             Metrics => (Requires::Metrics, Reads),
             WhoAmI => (Requires::ValidKey, Reads),
+            Connect => (Requires::ByName, Reads),
+            RunCommands => (Requires::ByName, Writes),
+            ManageClients => (Requires::Admin, Writes),
             Readiness => (Requires::Nothing, Reads),
         }
     }
@@ -97,6 +102,8 @@ pub enum Requires {
     Known,
     /// A known caller, or `metrics = true` in `[anybody]`.
     Metrics,
+    /// A known caller. Rights and the rate limit depend on what its commands turn out to do.
+    ByName,
     /// `read` for the [`Scope`].
     Read,
     /// `hold` for the [`Scope`].
@@ -118,7 +125,13 @@ impl Requires {
     pub fn is_throttled(self) -> bool {
         match self {
             Self::Known | Self::Metrics | Self::Read | Self::Hold | Self::Operate => true,
-            Self::Nothing | Self::ValidKey | Self::Renew | Self::Release | Self::Admin | Self::Join => false,
+            Self::Nothing
+            | Self::ValidKey
+            | Self::ByName
+            | Self::Renew
+            | Self::Release
+            | Self::Admin
+            | Self::Join => false,
         }
     }
 

@@ -16,7 +16,7 @@ use crate::access::{AccessControl, AuditLog};
 use crate::backups::{self, BackupPlan, BackupStats};
 use crate::context::{Client, RequestContext};
 use crate::error::ServiceResult;
-use crate::metrics::LockMetrics;
+use crate::metrics::{LockMetrics, RedisMetrics};
 use crate::overview::Overview;
 
 /// How many threads may read the data directory for requests. A hung disk must leave threads for metrics and probes.
@@ -30,6 +30,7 @@ pub struct Service {
     pub(crate) access: Arc<AccessControl>,
     pub(crate) overview: Overview,
     pub(crate) lock_metrics: Arc<LockMetrics>,
+    pub(crate) redis_metrics: Arc<RedisMetrics>,
     pub(crate) backups: Arc<BackupStats>,
     /// Admits one search for the locks of a token at a time, because each hashes every lock's name.
     pub(crate) token_searches: Arc<Semaphore>,
@@ -51,6 +52,7 @@ impl Service {
             access: Arc::new(AccessControl::new(replica.clone(), tls.as_ref().map(NodeTls::mode), audit)),
             overview: Overview::default(),
             lock_metrics: Arc::new(LockMetrics::new(replica.metric_prefixes().clone())),
+            redis_metrics: Arc::default(),
             backups: Arc::default(),
             token_searches: Arc::new(Semaphore::new(1)),
             certificates: tls.as_ref().map(NodeTls::certificates).cloned(),

@@ -81,7 +81,7 @@ async fn the_cluster_forms_in_any_order_of_starts_once_all_are_up() {
 }
 
 /// Changes how many files a process may have open; says how many it could have before.
-fn limit_files(pid: u32, files: u64) -> u64 {
+pub(crate) fn limit_files(pid: u32, files: u64) -> u64 {
     let pid = i32::try_from(pid).unwrap();
     let mut old = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: `old` outlives the call, and no new limit is given.

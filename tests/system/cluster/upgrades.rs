@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use holdfast_client::Client;
-use holdfast_tests::{Attempt, Cluster, Node, PATIENCE, Setup, eventually, holdfast};
+use holdfast_tests::{Attempt, Cluster, LoopbackHost, Node, PATIENCE, Setup, eventually, holdfast};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -99,11 +99,40 @@ async fn a_rolling_upgrade_from_version_2_fails_no_call_under_load() {
     rolling_upgrade("holdfast-3edb4ab", 2).await;
 }
 
-/// Upgrades a cluster of the released `program`, which is at version `from`. Afterwards that program is refused.
-async fn rolling_upgrade(program: &str, from: u64) {
+#[tokio::test]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn the_redis_port_refuses_keys_until_the_last_node_is_upgraded() {
+    let (released, cluster) = (released_program("holdfast-3edb4ab"), Setup::nodes(3).make());
+    cluster.nodes().iter().for_each(|node| node.start_with(&released));
+    cluster.ready().await;
+    assert!(cluster.node(1).terminate().await.success());
+    let spare = LoopbackHost::choose().reserve(1)[0];
+    let first = cluster.node(1).again(cluster.node(1).data_dir().into(), Vec::new());
+    let first = first.with_redis(spare.client, spare.peer);
+    first.start();
+    first.ready(PATIENCE).await;
+    let mut redis = first.redis().await;
+    assert_eq!(redis.ask("PING").await, "PONG");
+    for command in ["SET job t NX", "TIME", "EVAL return 0"] {
+        redis.ask(command).await.has("-ERR upgrade_pending");
+    }
+    for id in [2, 3] {
+        restart(cluster.node(id), &holdfast()).await;
+    }
+    all_are_at(&cluster, newest_version(&cluster, 1).await).await;
+    assert_eq!(redis.ask("SET job t NX").await, "OK");
+}
+
+fn released_program(program: &str) -> PathBuf {
     let released =
         std::env::current_exe().unwrap().ancestors().nth(3).unwrap().join("released").join(program);
     assert!(released.is_file(), "there is no {}: run scripts/build-released", released.display());
+    released
+}
+
+/// Upgrades a cluster of the released `program`, which is at version `from`. Afterwards that program is refused.
+async fn rolling_upgrade(program: &str, from: u64) {
+    let released = released_program(program);
     let (next, cluster) = (holdfast(), Setup::nodes(3).make());
     cluster.nodes().iter().for_each(|node| node.start_with(&released));
     cluster.ready().await;

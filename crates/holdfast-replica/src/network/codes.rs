@@ -16,7 +16,7 @@ pub(super) fn lane_from_number(number: u8) -> Option<PeerLane> {
 }
 
 pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
-    const KINDS: [CallKind; 12] = [
+    const KINDS: [CallKind; 13] = [
         CallKind::Append,
         CallKind::Vote,
         CallKind::PreVote,
@@ -29,6 +29,7 @@ pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
         CallKind::Operate,
         CallKind::Introduce,
         CallKind::FetchEntries,
+        CallKind::Question,
     ];
     KINDS.into_iter().find(|kind| *kind as u8 == number)
 }

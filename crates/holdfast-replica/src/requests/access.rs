@@ -5,7 +5,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use holdfast_core::{AccessPolicy, AccessText, Caller, ClusterVersion, Op};
 
-use crate::propose::error::CallFailure;
+use crate::propose::error::{CallFailure, Unanswered};
+use crate::requests::calls::Consistency;
 use crate::requests::components::Components;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
@@ -13,7 +14,7 @@ use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 /// How long a change waits for the members to apply it.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 const CONFIRM_EVERY: Duration = Duration::from_millis(20);
-/// How long a change waits for version 2. The leader raises a cluster within a second of its upgrade or restore.
+/// How long a change waits for its cluster version. The leader raises a cluster within a second of its upgrade or restore.
 const UPGRADE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// A committed change of the access policy.
@@ -44,6 +45,17 @@ impl<R: Runtime> Replica<R> {
     /// Resolves once [`Self::has_recovered`] is true.
     pub async fn recovered(&self) {
         self.0.node.has_recovered.wait_for(|recovered| *recovered).await;
+    }
+
+    /// Fails if the cluster is below this version, and is not raised to it in a moment.
+    pub async fn require_version(&self, needs: ClusterVersion) -> Result<(), Unanswered> {
+        let version = &self.0.effects.version;
+        if version.get() < needs {
+            Box::pin(self.read(Consistency::Linearizable, |_, _| ())).await?;
+            let upgraded = Box::pin(R::timeout(UPGRADE_TIMEOUT, version.wait_for(|at| *at >= needs))).await;
+            upgraded.map_err(|_| Unanswered::UpgradePending { at: version.get(), needs })?;
+        }
+        Ok(())
     }
 
     /// Replaces the access policy if it is still at revision `replaces`, and waits for the members to apply it. Safe to repeat.

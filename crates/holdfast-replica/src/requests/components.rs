@@ -1,8 +1,9 @@
 //! The components that requests use, and the checks that all requests share.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
+use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{Answer, AttemptState, ClusterTime, Op, Rejection};
 use tokio::sync::Semaphore;
@@ -33,11 +34,15 @@ use crate::runtime::settings::CALL_TIMEOUT;
 use crate::runtime::tasks::Tasks;
 use crate::storage::stores::Storage;
 
+/// Answers a question of another member. It must not block.
+pub type Answerer = Arc<dyn Fn(&[u8]) -> Bytes + Send + Sync>;
+
 /// Handles to the lower layers. Only `requests` and `start` see all of them.
 pub(crate) struct Components<R: Runtime> {
     pub(crate) node: Arc<LocalNode>,
     pub(crate) storage: Arc<Storage>,
     pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) answerer: OnceLock<Answerer>,
     pub(crate) consensus: Arc<Consensus<R>>,
     pub(crate) effects: Arc<Effects>,
     pub(crate) proposals: Proposals<R>,

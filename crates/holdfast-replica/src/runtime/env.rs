@@ -154,6 +154,8 @@ pub enum CallKind {
     Introduce = 21,
     /// Committed entries, for a follower that cannot write its log.
     FetchEntries = 22,
+    /// A question between the Redis ports, since cluster version 3.
+    Question = 23,
 }
 
 /// Why a call brought no answer.

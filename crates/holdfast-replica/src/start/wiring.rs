@@ -271,6 +271,7 @@ async fn assemble<R: Runtime>(
         node,
         storage,
         transport,
+        answerer: Default::default(),
         consensus,
         effects,
         proposals,

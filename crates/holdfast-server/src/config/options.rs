@@ -12,7 +12,7 @@ use super::duration::parse_duration;
 use super::tls::{self, list_or_text, upgrade_url};
 use super::{
     BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat, OtelVariables,
-    PEER_LISTEN_DEFAULT, ServeConfig, TraceConfig, given,
+    PEER_LISTEN_DEFAULT, PortConfig, RedisConfig, ServeConfig, TraceConfig, given,
 };
 
 /// The default threshold for logging slow requests.
@@ -102,6 +102,16 @@ pub struct ServeOptions {
     pub operator_names: Option<String>,
     /// `HOST:PORT` for probes and metrics over plain HTTP.
     pub health_listen: Option<String>,
+    /// `HOST:PORT` for Redis clients.
+    pub redis_listen: Option<String>,
+    /// `HOST:PORT` that clients reach the Redis port by.
+    pub redis_advertise: Option<String>,
+    /// `HOST:PORT` for clients of Redis Sentinel.
+    pub sentinel_listen: Option<String>,
+    /// `HOST:PORT` that clients reach the Sentinel port by.
+    pub sentinel_advertise: Option<String>,
+    /// The limit of all keys together, like `512MiB`.
+    pub redis_max_memory: Option<String>,
 }
 
 impl ServeOptions {
@@ -149,6 +159,11 @@ impl ServeOptions {
             peer_names: given(self.peer_names).or(fallback.peer_names),
             operator_names: given(self.operator_names).or(fallback.operator_names),
             health_listen: given(self.health_listen).or(fallback.health_listen),
+            redis_listen: given(self.redis_listen).or(fallback.redis_listen),
+            redis_advertise: given(self.redis_advertise).or(fallback.redis_advertise),
+            sentinel_listen: given(self.sentinel_listen).or(fallback.sentinel_listen),
+            sentinel_advertise: given(self.sentinel_advertise).or(fallback.sentinel_advertise),
+            redis_max_memory: given(self.redis_max_memory).or(fallback.redis_max_memory),
         }
     }
 
@@ -207,6 +222,18 @@ impl ServeOptions {
             page_urls: page_urls(self.page_urls)?,
             tls,
             health_listen: host_port("health_listen", self.health_listen)?,
+            redis: RedisConfig::new(
+                PortConfig {
+                    listen: host_port("redis_listen", self.redis_listen)?,
+                    advertise: host_port("redis_advertise", self.redis_advertise)?,
+                },
+                PortConfig {
+                    listen: host_port("sentinel_listen", self.sentinel_listen)?,
+                    advertise: host_port("sentinel_advertise", self.sentinel_advertise)?,
+                },
+                given(self.redis_max_memory),
+            )?,
+            allows_flush: false,
         })
     }
 }

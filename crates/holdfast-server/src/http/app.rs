@@ -73,7 +73,7 @@ impl App {
     /// Refuses a plain request under `tls = "only"`. Under `tls = "both"`, lists its sender.
     pub(super) fn check_tls(&self, call: &Call) -> ServiceResult<()> {
         let connection = &call.connection.shared;
-        match self.transport.mode().filter(|_| !connection.is_tls() && !connection.is_health_port) {
+        match self.transport.mode().filter(|_| !connection.is_tls() && !connection.is_health_port()) {
             None => {}
             Some(TlsMode::Both) => self.service.record_plain_call(&call.context),
             Some(TlsMode::Only) => {

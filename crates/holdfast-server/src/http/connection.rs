@@ -29,7 +29,7 @@ pub(crate) struct HttpConnection {
 impl HttpConnection {
     fn new(shared: Arc<Connection>) -> Self {
         let must_close = Flag::default();
-        must_close.set(shared.is_health_port);
+        must_close.set(shared.is_health_port());
         Self {
             shared,
             must_close,

@@ -132,7 +132,7 @@ impl Endpoint {
         let connection =
             request.extensions_mut().remove::<Arc<HttpConnection>>().expect("the driver adds it");
         let client = Client {
-            protocol: if connection.shared.is_health_port { Protocol::HealthPort } else { Protocol::Http },
+            protocol: if connection.shared.is_health_port() { Protocol::HealthPort } else { Protocol::Http },
             address: connection.shared.peer,
             certificate: connection.shared.certificate().cloned(),
             authorization: take_authorization(request.headers_mut(), self.route.schemes),

@@ -8,6 +8,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
+use super::connection::PortKind;
 use super::sockets::ClientListeners;
 
 /// The first and the longest pause after `accept` has failed.
@@ -48,15 +49,15 @@ impl Acceptor {
     }
 
     /// Accepts the next client. Cancel-safe.
-    pub(super) async fn next(&mut self) -> TcpStream {
+    pub(super) async fn next(&mut self) -> (TcpStream, PortKind) {
         loop {
             match self.listeners.accept().await {
-                Ok(stream) => {
+                Ok((stream, port)) => {
                     if !self.is_out_of_descriptors() {
                         self.pause = None;
                     }
                     set_socket_options(&stream);
-                    return stream;
+                    return (stream, port);
                 }
                 Err(error) if is_about_descriptors(&error) && self.spare.take().is_some() => {
                     self.log_failure(&error)
@@ -133,7 +134,7 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let connect = || std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let _clients = [connect(), connect()];
-        let mut acceptor = Acceptor::new(ClientListeners::new([listener]).unwrap());
+        let mut acceptor = Acceptor::new(ClientListeners::new(PortKind::Http, [listener]).unwrap());
         let full = limit();
         // The lowest descriptor that is free: all below are in use.
         let free = File::open("/dev/null").unwrap().as_raw_fd();

@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -26,22 +25,11 @@ pub(crate) async fn serve_while_opening(
 ) -> Infallible {
     tokio::time::sleep(GRACE).await;
     tracing::warn!("the data directory is not open yet: clients are told that this node cannot serve");
-    serve(listeners, port, Connection::of).await
+    serve(listeners, port).await
 }
 
-/// Serves the port of `health_listen`.
-pub(crate) async fn serve_health_port(
-    listeners: Arc<ClientListeners>,
-    port: Port<impl Protocol>,
-) -> Infallible {
-    serve(listeners, port, Connection::at_health_port).await
-}
-
-async fn serve(
-    listeners: Arc<ClientListeners>,
-    port: Port<impl Protocol>,
-    connection_of: fn(&TcpStream) -> Connection,
-) -> Infallible {
+/// Serves a port, such as that of `health_listen`.
+pub(crate) async fn serve(listeners: Arc<ClientListeners>, port: Port<impl Protocol>) -> Infallible {
     let (port, never_stop) = (Arc::new(port), watch::Sender::new(false));
     let mut tasks = JoinSet::new();
     loop {
@@ -49,13 +37,13 @@ async fn serve(
             Some(_) = tasks.join_next() => continue,
             accepted = listeners.accept(), if tasks.len() < CONNECTIONS_MAX => accepted,
         };
-        let Ok(stream) = accepted else {
+        let Ok((stream, kind)) = accepted else {
             tokio::time::sleep(BACKOFF).await;
             continue;
         };
         let (port, mut stop) = (port.clone(), never_stop.subscribe());
         tasks.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, async move {
-            let connection = Arc::new(connection_of(&stream));
+            let connection = Arc::new(Connection::of(&stream, kind));
             port.serve(stream, &connection, &mut stop).await
         }));
     }

@@ -16,8 +16,7 @@ use super::waiting::{Waiting, WaitingConnections};
 pub(crate) struct Connection {
     /// None if the client disconnected before it was accepted.
     pub(crate) peer: Option<SocketAddr>,
-    /// It came in at the port of `health_listen`, which needs neither TLS nor credentials.
-    pub(crate) is_health_port: bool,
+    pub(crate) port: PortKind,
     /// Set by a TLS handshake, with the client's certificate if it has shown one.
     pub(super) tls: OnceLock<Option<Box<AcceptedCertificate>>>,
     /// It carries several requests at a time, as HTTP/2 does. Its protocol must heed `go_away`.
@@ -31,13 +30,24 @@ pub(crate) struct Connection {
     waiting: Mutex<Option<Waiting>>,
 }
 
+/// The port at which a connection came in.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum PortKind {
+    #[default]
+    Http,
+    /// That of `health_listen`, which needs neither TLS nor credentials.
+    Health,
+    Redis,
+    Sentinel,
+}
+
 impl Connection {
-    pub(crate) fn of(stream: &TcpStream) -> Self {
-        Self { peer: stream.peer_addr().ok(), ..Self::default() }
+    pub(crate) fn of(stream: &TcpStream, port: PortKind) -> Self {
+        Self { peer: stream.peer_addr().ok(), port, ..Self::default() }
     }
 
-    pub(crate) fn at_health_port(stream: &TcpStream) -> Self {
-        Self { is_health_port: true, ..Self::of(stream) }
+    pub(crate) fn is_health_port(&self) -> bool {
+        self.port == PortKind::Health
     }
 
     pub(crate) fn is_tls(&self) -> bool {

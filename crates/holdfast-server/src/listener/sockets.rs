@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::TcpStream;
 
+use super::connection::PortKind;
 use crate::config::ServeConfig;
 use crate::error::ServeError;
 
@@ -26,6 +27,10 @@ pub struct Listeners {
     pub peer: TcpListener,
     /// For probes and metrics over plain HTTP. Usually empty.
     pub health: Vec<TcpListener>,
+    /// For Redis clients. Empty if that port is closed.
+    pub redis: Vec<TcpListener>,
+    /// For clients of Redis Sentinel. Empty if that port is closed.
+    pub sentinel: Vec<TcpListener>,
 }
 
 impl Listeners {
@@ -35,11 +40,21 @@ impl Listeners {
     /// An address that is taken, unknown or not allowed.
     pub fn bind(config: &ServeConfig) -> Result<Self, ServeError> {
         let (client, extra_client) = bind_all(&config.listen)?;
-        let health = config.health_listen.as_deref().map(bind_all).transpose()?;
-        let health =
-            health.into_iter().flat_map(|(first, others)| [first].into_iter().chain(others)).collect();
-        Ok(Self { client, extra_client, peer: bind(&config.peer_listen)?, health })
+        Ok(Self {
+            client,
+            extra_client,
+            peer: bind(&config.peer_listen)?,
+            health: bind_optional(config.health_listen.as_deref())?,
+            redis: bind_optional(config.redis.redis.listen.as_deref())?,
+            sentinel: bind_optional(config.redis.sentinel.listen.as_deref())?,
+        })
     }
+}
+
+/// Like [`bind_all`], for a port that may be closed.
+pub(crate) fn bind_optional(addr: Option<&str>) -> Result<Vec<TcpListener>, ServeError> {
+    let bound = addr.map(bind_all).transpose()?;
+    Ok(bound.into_iter().flat_map(|(first, others)| [first].into_iter().chain(others)).collect())
 }
 
 pub(crate) fn listen_error(addr: &str, source: io::Error) -> ServeError {
@@ -133,36 +148,45 @@ fn bind_socket(address: SocketAddr) -> io::Result<TcpListener> {
     Ok(socket.into())
 }
 
-/// Accepts clients at one port of one or several addresses.
+/// Accepts clients at several sockets.
 #[derive(Debug)]
 pub(crate) struct ClientListeners {
-    listeners: Vec<tokio::net::TcpListener>,
+    listeners: Vec<(tokio::net::TcpListener, PortKind)>,
     /// The listener that has accepted the last client. The others are asked first for the next one.
     last: AtomicUsize,
 }
 
 impl ClientListeners {
     /// Must be called inside a runtime.
-    pub(crate) fn new(listeners: impl IntoIterator<Item = TcpListener>) -> io::Result<Self> {
-        let into_tokio = |listener: TcpListener| {
+    pub(crate) fn new(kind: PortKind, listeners: impl IntoIterator<Item = TcpListener>) -> io::Result<Self> {
+        Self { listeners: Vec::new(), last: AtomicUsize::new(0) }.with(kind, listeners)
+    }
+
+    /// Adds the sockets of another port.
+    pub(crate) fn with(
+        mut self,
+        kind: PortKind,
+        listeners: impl IntoIterator<Item = TcpListener>,
+    ) -> io::Result<Self> {
+        for listener in listeners {
             listener.set_nonblocking(true)?;
-            tokio::net::TcpListener::from_std(listener)
-        };
-        let listeners = listeners.into_iter().map(into_tokio).collect::<io::Result<_>>()?;
-        Ok(Self { listeners, last: AtomicUsize::new(0) })
+            self.listeners.push((tokio::net::TcpListener::from_std(listener)?, kind));
+        }
+        Ok(self)
     }
 
     /// Accepts the next client. Dropping the future loses no client. Only one task may wait here at a time.
-    pub(crate) async fn accept(&self) -> io::Result<TcpStream> {
+    pub(crate) async fn accept(&self) -> io::Result<(TcpStream, PortKind)> {
         poll_fn(|context| self.poll_accept(context)).await
     }
 
-    fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<TcpStream>> {
+    fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<(TcpStream, PortKind)>> {
         let (last, count) = (self.last.load(Ordering::Relaxed), self.listeners.len());
         for at in (1..=count).map(|step| (last + step) % count) {
-            if let Poll::Ready(accepted) = self.listeners[at].poll_accept(context) {
+            let (listener, kind) = &self.listeners[at];
+            if let Poll::Ready(accepted) = listener.poll_accept(context) {
                 self.last.store(at, Ordering::Relaxed);
-                return Poll::Ready(accepted.map(|(stream, _)| stream));
+                return Poll::Ready(accepted.map(|(stream, _)| (stream, *kind)));
             }
         }
         Poll::Pending
@@ -186,7 +210,8 @@ mod tests {
         for addr in ["localhost:0", "[::]:0"] {
             let (client, extra_client) = bind_all(addr).unwrap();
             let port = client.local_addr().unwrap().port();
-            let listeners = ClientListeners::new([client].into_iter().chain(extra_client)).unwrap();
+            let listeners =
+                ClientListeners::new(PortKind::Http, [client].into_iter().chain(extra_client)).unwrap();
             assert!(serves(&listeners, "127.0.0.1", port).await, "{addr}");
             assert!(serves(&listeners, "[::1]", port).await, "{addr}");
             assert!(serves(&listeners, "127.0.0.1", port).await, "{addr} a second time");

@@ -46,6 +46,9 @@ async fn any_protocol_is_served_counted_and_drained() {
         stream.read_u8().await.unwrap_err();
         stop.send_replace(true);
     };
-    tokio::join!(listener.run(ClientListeners::new([socket]).unwrap(), probes, stopped), client);
+    tokio::join!(
+        listener.run(ClientListeners::new(PortKind::Http, [socket]).unwrap(), probes, stopped),
+        client
+    );
     assert_eq!((metrics.closed(CloseReason::Malformed), metrics.connections().0), (1, 0));
 }

@@ -155,7 +155,7 @@ fn check_operation(
     match operation.requires() {
         Requires::Nothing => Ok(()),
         Requires::ValidKey if !context.0.client.has_authorization() => Ok(()),
-        Requires::ValidKey | Requires::Known => check(Need::Known),
+        Requires::ValidKey | Requires::Known | Requires::ByName => check(Need::Known),
         Requires::Metrics => check(Need::Metrics),
         Requires::Read => in_scope(Right::Read),
         Requires::Hold | Requires::Renew => in_scope(Right::Hold),
@@ -166,7 +166,11 @@ fn check_operation(
     }
 }
 
-fn check(context: &RequestContext, principal: &Principal<'_>, need: Need<'_>) -> ServiceResult<()> {
+pub(super) fn check(
+    context: &RequestContext,
+    principal: &Principal<'_>,
+    need: Need<'_>,
+) -> ServiceResult<()> {
     let decision = principal.decide(need);
     if let Decision::Allowed(_) = decision {
         return Ok(());
@@ -184,7 +188,11 @@ fn check(context: &RequestContext, principal: &Principal<'_>, need: Need<'_>) ->
     Ok(())
 }
 
-fn throttle(context: &RequestContext, revision: &Revision, principal: &Principal<'_>) -> ServiceResult<()> {
+pub(super) fn throttle(
+    context: &RequestContext,
+    revision: &Revision,
+    principal: &Principal<'_>,
+) -> ServiceResult<()> {
     let Some(section) = principal.quota_section() else { return Ok(()) };
     let Err(wait) = revision.count_call(section) else { return Ok(()) };
     if revision.rules.enforces_text() {

@@ -7,7 +7,9 @@ use holdfast_replica::requests::{Consistency, NodeStatus};
 
 use crate::context::{Protocol, RequestContext};
 use crate::error::{ServiceError, ServiceResult};
-use crate::metrics::{AccessMetrics, BackupMetrics, CALLER_SERIES_MAX, LockScrape, ServiceMetrics};
+use crate::metrics::{
+    AccessMetrics, BackupMetrics, CALLER_SERIES_MAX, LockScrape, RedisScrape, ServiceMetrics,
+};
 use crate::operation::{Operation, Scope};
 use crate::service::Service;
 
@@ -69,7 +71,9 @@ impl Service {
                 usage: self.replica.read(Consistency::Stale, usage).await.unwrap_or_default(),
             };
             let locks = LockScrape { calls: self.lock_metrics.clone(), groups: self.replica.lock_metrics() };
-            Ok(ServiceMetrics { locks, backups: BackupMetrics(self.backups.clone()), access })
+            let keys = self.replica.read(Consistency::Stale, |table, _| table.key_usage()).await;
+            let redis = RedisScrape { port: self.redis_metrics.clone(), keys: keys.unwrap_or_default() };
+            Ok(ServiceMetrics { locks, backups: BackupMetrics(self.backups.clone()), access, redis })
         })
         .await
     }

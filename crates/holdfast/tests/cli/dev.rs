@@ -4,7 +4,8 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use holdfast_client::{Client, Consistency};
-use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
 use tokio::process::Child;
 use tokio::task::JoinSet;
 
@@ -78,6 +79,27 @@ async fn dev_refuses_free_ports_for_an_existing_data_directory() {
     let again = run(start()).await;
     assert_eq!(again.status.code(), Some(64));
     assert!(stderr(&again).contains("use another folder"), "{}", stderr(&again));
+}
+
+#[tokio::test]
+async fn dev_prints_a_redis_port_for_each_node_where_flush_works() {
+    let mut dev = holdfast("").args(["dev", "--nodes", "2", "--base-port", "0"]).spawn().unwrap();
+    let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
+    while lines.next_line().await.unwrap().expect("it gets ready") != "ready" {}
+    let flush = ("SET k v\r\nFLUSHALL\r\nEXISTS k\r\nQUIT\r\n", "+OK\r\n+OK\r\n:0\r\n+OK\r\n");
+    let role = ("ROLE\r\nQUIT\r\n", "*2\r\n$8\r\nsentinel\r\n");
+    for (scheme, (commands, expected)) in [("redis://", flush), ("redis+sentinel://", role)] {
+        for _ in 0..2 {
+            let line = lines.next_line().await.unwrap().unwrap();
+            let mut stream = TcpStream::connect(line.strip_prefix(scheme).unwrap()).await.unwrap();
+            stream.write_all(commands.as_bytes()).await.unwrap();
+            let mut replies = String::new();
+            stream.read_to_string(&mut replies).await.unwrap();
+            assert!(replies.starts_with(expected), "{line}: {replies}");
+        }
+    }
+    signal(dev.id().unwrap(), libc::SIGTERM);
+    assert_eq!(status(dev).await, 0);
 }
 
 #[tokio::test]

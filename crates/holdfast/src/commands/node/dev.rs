@@ -26,6 +26,8 @@ pub(crate) struct DevArgs {
     #[arg(long, env = "HOLDFAST_NODES", value_name = "N", default_value_t = 3)]
     nodes: u16,
     /// Client port of the first node; the others follow, peer ports are 100 above. 0 takes free ports
+    ///
+    /// Redis ports are 10200 above, and Sentinel ports 20200. A free port replaces one of these that is taken.
     #[arg(long, env = "HOLDFAST_BASE_PORT", value_name = "PORT", default_value_t = 7101)]
     base_port: u16,
     /// Take only TLS, with a throw-away CA, and print the two variables that clients need
@@ -68,7 +70,8 @@ fn serve_all(args: DevArgs) -> Result<(), Failure> {
             ready = ready(&cluster) => ready.map_err(explain)?,
             () = &mut stop => return cluster.shutdown().await.map_err(explain),
         }
-        output::line("ready")?;
+        // Scripts take each line before `ready` for an HTTP URL, and may close the pipe after it.
+        output::line(&format!("ready\n{}", cluster.redis_urls().join("\n")))?;
         say(&usage_hint(&cluster.urls()[0]));
         tokio::select! {
             error = cluster.failed() => Err(explain(error)),

@@ -101,6 +101,11 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         peer_names: args.peer_names,
         operator_names: args.operator_names,
         health_listen: args.health_listen,
+        redis_listen: args.redis_listen,
+        redis_advertise: args.redis_advertise,
+        sentinel_listen: args.sentinel_listen,
+        sentinel_advertise: args.sentinel_advertise,
+        redis_max_memory: args.redis_max_memory,
     };
     Ok(given.merge(file))
 }

@@ -127,4 +127,25 @@ pub(crate) struct ServeArgs {
     /// HOST:PORT to serve /livez, /readyz and /metrics on, in plain HTTP and without credentials
     #[arg(long, env = "HOLDFAST_HEALTH_LISTEN", value_name = "ADDR")]
     pub(crate) health_listen: Option<String>,
+    /// HOST:PORT for Redis clients
+    ///
+    /// It has the TLS and the access policy of --listen.
+    #[arg(long, env = "HOLDFAST_REDIS_LISTEN", value_name = "ADDR")]
+    pub(crate) redis_listen: Option<String>,
+    /// The address of the Redis port that Sentinel clients are told [default: from --redis-listen and --advertise]
+    #[arg(long, env = "HOLDFAST_REDIS_ADVERTISE", value_name = "HOST:PORT")]
+    pub(crate) redis_advertise: Option<String>,
+    /// The limit of all Redis keys together, in KiB, MiB or GiB [default: 512MiB]
+    ///
+    /// Above it, commands that add data are refused. Nothing is evicted. Give all nodes the same.
+    #[arg(long, env = "HOLDFAST_REDIS_MAX_MEMORY", value_name = "SIZE")]
+    pub(crate) redis_max_memory: Option<String>,
+    /// HOST:PORT for clients of Redis Sentinel
+    ///
+    /// It needs --redis-listen. The master's name is `holdfast` or `mymaster`.
+    #[arg(long, env = "HOLDFAST_SENTINEL_LISTEN", value_name = "ADDR")]
+    pub(crate) sentinel_listen: Option<String>,
+    /// The address of the Sentinel port that Sentinel clients are told [default: from --sentinel-listen and --advertise]
+    #[arg(long, env = "HOLDFAST_SENTINEL_ADVERTISE", value_name = "HOST:PORT")]
+    pub(crate) sentinel_advertise: Option<String>,
 }

@@ -1,0 +1,41 @@
+//! Lets the layer above the replica ask the other members. The replica does not read these messages.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, Stream};
+use holdfast_core::ClusterVersion;
+
+use crate::requests::components::Answerer;
+use crate::requests::replica::Replica;
+use crate::runtime::env::{CallKind, NodeId, PeerLane, Runtime};
+
+impl<R: Runtime> Replica<R> {
+    /// Sets who answers the other members, once. Until then their questions get an empty answer.
+    pub fn answer_peers(&self, answerer: Answerer) {
+        self.0.answerer.get_or_init(|| answerer);
+    }
+
+    /// Asks the other members but the `skipped` ones, and yields their answers as they come; none for a member that
+    /// gives none within `timeout`. Below cluster version 3 it asks nobody.
+    pub fn ask_peers(
+        &self,
+        question: Bytes,
+        timeout: Duration,
+        skipped: &BTreeSet<NodeId>,
+    ) -> impl Stream<Item = (NodeId, Option<Bytes>)> + Unpin + Send + use<R> {
+        let is_understood = self.0.effects.version.get() >= ClusterVersion::THIRD;
+        let members: Vec<_> = self.0.consensus.membership().peers().collect();
+        let asked =
+            members.iter().filter(|peer| is_understood && peer.node != self.0.node.id && !skipped.contains(&peer.node));
+        let calls = asked.map(|peer| {
+            let node = peer.node;
+            let call =
+                self.0.transport.call(peer, PeerLane::Forward, CallKind::Question, question.clone(), timeout);
+            call.map(move |answer| (node, answer.ok()))
+        });
+        calls.collect::<FuturesUnordered<_>>()
+    }
+}

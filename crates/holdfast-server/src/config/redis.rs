@@ -1,0 +1,96 @@
+//! The options of the Redis port and the Sentinel port.
+
+use std::net::SocketAddr;
+
+use holdfast_service::redis::KEY_BYTES_DEFAULT;
+
+use super::ConfigError;
+
+/// Where a node speaks the protocol of Redis.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RedisConfig {
+    /// The Redis port.
+    pub redis: PortConfig,
+    /// The Sentinel port.
+    pub sentinel: PortConfig,
+    /// The limit of all keys together, in bytes.
+    pub key_bytes_max: u64,
+}
+
+/// One optional port.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PortConfig {
+    /// `HOST:PORT`; none: the port is closed.
+    pub listen: Option<String>,
+    /// `HOST:PORT` that clients reach it by; none: derived from the listener.
+    pub advertise: Option<String>,
+}
+
+impl RedisConfig {
+    pub(super) fn new(
+        redis: PortConfig,
+        sentinel: PortConfig,
+        memory: Option<String>,
+    ) -> Result<Self, ConfigError> {
+        if sentinel.listen.is_some() && redis.listen.is_none() {
+            let what =
+                "is missing, and sentinel_listen is given: a Sentinel sends its clients to a Redis port";
+            return Err(ConfigError::new("redis_listen", what));
+        }
+        let key_bytes_max = memory.as_deref().map(parse_size).transpose()?.unwrap_or(KEY_BYTES_DEFAULT);
+        Ok(Self { redis, sentinel, key_bytes_max })
+    }
+}
+
+fn parse_size(text: &str) -> Result<u64, ConfigError> {
+    let bytes =
+        [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30)].into_iter().find_map(|(unit, factor)| {
+            text.trim().strip_suffix(unit)?.trim_end().parse::<u64>().ok()?.checked_mul(factor)
+        });
+    let what = format_args!("must be a whole number above 0 with KiB, MiB or GiB, like 512MiB, got `{text}`");
+    bytes.filter(|bytes| *bytes > 0).ok_or_else(|| ConfigError::new("redis_max_memory", what))
+}
+
+impl PortConfig {
+    /// `HOST:PORT` that clients reach the port by. A listener on all addresses takes the host of the node's URL.
+    pub(crate) fn advertised(&self, bound: SocketAddr, client_url: &str) -> String {
+        match &self.advertise {
+            Some(address) => address.clone(),
+            None if bound.ip().is_unspecified() => format!("{}:{}", host_of(client_url), bound.port()),
+            None => bound.to_string(),
+        }
+    }
+}
+
+fn host_of(url: &str) -> &str {
+    let authority = url.split_once("://").map_or(url, |(_, authority)| authority);
+    authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(authority, |(host, _)| host)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listener_on_all_addresses_advertises_the_host_of_the_nodes_url() {
+        let advertised = |bound: &str, url| PortConfig::default().advertised(bound.parse().unwrap(), url);
+        assert_eq!(advertised("[::]:6379", "https://n1:7101"), "n1:6379");
+        assert_eq!(advertised("0.0.0.0:6379", "https://locks.example"), "locks.example:6379");
+        assert_eq!(advertised("[::]:6379", "http://[fd00::1]"), "[fd00::1]:6379");
+        assert_eq!(advertised("10.0.0.1:6379", "https://n1:7101"), "10.0.0.1:6379");
+    }
+
+    #[test]
+    fn a_size_needs_a_unit() {
+        assert_eq!(parse_size("64 MiB"), Ok(64 << 20));
+        for text in ["64", "0MiB", "1.5GiB", "64mb", "99999999999999999GiB"] {
+            assert_eq!(parse_size(text).unwrap_err().key, "redis_max_memory", "{text}");
+        }
+    }
+
+    #[test]
+    fn a_sentinel_port_needs_a_redis_port() {
+        let sentinel = PortConfig { listen: Some("localhost:26379".into()), advertise: None };
+        assert_eq!(RedisConfig::new(PortConfig::default(), sentinel, None).unwrap_err().key, "redis_listen");
+    }
+}

@@ -1,0 +1,45 @@
+//! The Redis port and the Sentinel port: the state of a connection, and the commands that concern only it.
+//!
+//! Everything about keys, scripts and channels is done by [`RedisService`].
+
+mod client_command;
+mod clients;
+mod conversation;
+mod dispatch;
+mod handshake;
+mod info;
+mod multi;
+mod port;
+mod sentinel;
+mod session;
+mod subscribe;
+mod wire;
+
+use std::sync::Arc;
+
+#[cfg(doc)]
+use holdfast_service::redis::RedisService;
+use tokio::sync::watch;
+
+use self::conversation::Conversation;
+pub(crate) use self::port::RedisPort;
+use self::session::Session;
+use crate::listener::{ClientStream, Connection, Ended, Protocol};
+
+impl Protocol for RedisPort {
+    async fn serve<S: ClientStream>(
+        &self,
+        stream: S,
+        connection: &Arc<Connection>,
+        stop: &mut watch::Receiver<bool>,
+    ) -> Ended {
+        let listed = self.clients.list(connection.peer);
+        let _open = self.redis.metrics().connected();
+        let conversation = Conversation::new(Session::new(self, connection, &listed), stream);
+        tokio::select! {
+            biased;
+            ended = conversation.run(stop) => ended,
+            () = listed.killed() => Ended::Closed,
+        }
+    }
+}

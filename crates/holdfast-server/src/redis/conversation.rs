@@ -1,0 +1,243 @@
+//! Reads the commands of one connection, and answers them in order.
+//!
+//! Commands on keys that have arrived together run as one batch, so that a pipeline does not pay a commit for each.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_redis::{ParseError, Parser, Reply, lookup};
+use holdfast_service::redis::{BATCH_LEN_MAX, Presence, Request};
+use holdfast_tls::TlsMode;
+use tokio::sync::watch;
+
+use super::dispatch::Route;
+use super::session::{Session, TOO_MANY_CLIENTS};
+use super::wire::{UNREAD_BYTES_MAX, Wire};
+use crate::listener::{ClientStream, Ended, stop_requested};
+
+/// `nc` closes its side right after its commands, and then reads. A client that has closed its side and is not
+/// answered within this time counts as gone.
+const HALF_CLOSE_GRACE: Duration = Duration::from_millis(250);
+
+pub(super) struct Conversation<'a, S> {
+    session: Session<'a>,
+    wire: Wire<'a, S>,
+    parser: Parser,
+    batch: Vec<Request>,
+    presence: Presence,
+    ended: Ended,
+}
+
+impl<'a, S: ClientStream> Conversation<'a, S> {
+    pub(super) fn new(session: Session<'a>, stream: S) -> Self {
+        Self {
+            wire: Wire::new(stream, &session.port.unread_bytes),
+            session,
+            parser: Parser::default(),
+            batch: Vec::new(),
+            presence: Presence::default(),
+            ended: Ended::Closed,
+        }
+    }
+
+    /// Serves until the client leaves or is refused, or the node stops.
+    pub(super) async fn run(mut self, stop: &mut watch::Receiver<bool>) -> Ended {
+        let mut stop_of_waits = stop.clone();
+        let mut stopped = pin!(stop_requested(stop));
+        while !self.session.must_close {
+            tokio::select! {
+                () = &mut stopped => break,
+                () = self.session.next_message() => self.deliver_messages().await,
+                () = self.wire.next_input() => match self.wire.has_new_input {
+                    true => self.answer_input(&mut stop_of_waits).await,
+                    false => break,
+                },
+            }
+        }
+        self.session.subscriber = None;
+        self.wire.close().await;
+        if self.session.must_close {
+            self.wire.linger().await;
+        }
+        self.ended
+    }
+
+    async fn answer_input(&mut self, stop: &mut watch::Receiver<bool>) {
+        let _in_flight = (!self.session.is_established()).then(|| self.session.connection.begin());
+        self.check_tls();
+        while self.has_room().await {
+            match self.parser.parse(&mut self.wire.input) {
+                Ok(Some(args)) => self.answer(args, stop).await,
+                Ok(None) => break,
+                Err(error) => self.refuse_input(&error).await,
+            }
+        }
+        self.wire.has_new_input = false;
+        self.run_batch().await;
+        self.session.show();
+    }
+
+    fn check_tls(&mut self) {
+        match self.session.port.tls.filter(|_| !self.session.connection.is_tls()) {
+            None => {}
+            Some(TlsMode::Both) => self.session.redis.record_plain_call(&self.session.caller),
+            Some(TlsMode::Only) => self.close_with(&Reply::error(
+                "ERR this port speaks only TLS. Use rediss:// and the cluster's ca.crt",
+            )),
+        }
+    }
+
+    /// Whether the next command may run. It waits for a client that is behind with its replies.
+    async fn has_room(&mut self) -> bool {
+        if !self.session.must_close && !self.wire.has_room() && !self.wire.make_room().await {
+            self.batch.clear();
+            self.close_with(&Reply::error(format!(
+                "ERR the client does not read its replies (limit: {UNREAD_BYTES_MAX} bytes). No later command was \
+                 run. Send shorter pipelines"
+            )));
+        }
+        !self.session.must_close
+    }
+
+    async fn refuse_input(&mut self, error: &ParseError) {
+        self.run_batch().await;
+        if matches!(error, ParseError::Http) {
+            self.session.redis.refuse_browser(&self.session.caller);
+        }
+        if error.is_fatal() {
+            self.ended = Ended::Malformed;
+            self.close_with(&error.reply());
+        } else {
+            self.refuse(&error.reply());
+        }
+    }
+
+    async fn answer(&mut self, args: Vec<Bytes>, stop: &mut watch::Receiver<bool>) {
+        let routed = match lookup(&args) {
+            Ok(command) => {
+                let request = Request { command, args };
+                self.session.route(&request).await.map(|route| (route, request))
+            }
+            Err(reply) => Err(reply),
+        };
+        if !matches!(routed, Ok((Route::Batch, _))) || self.batch.len() == BATCH_LEN_MAX {
+            self.run_batch().await;
+            if self.session.must_close {
+                return;
+            }
+        }
+        match routed {
+            Ok((Route::Batch, request)) => self.batch.push(request),
+            // Boxed, so that a connection does not reserve memory for each kind of command.
+            Ok((route, request)) => Box::pin(self.answer_alone(route, request, stop)).await,
+            Err(reply) => self.refuse(&reply),
+        }
+    }
+
+    async fn answer_alone(&mut self, route: Route, request: Request, stop: &mut watch::Receiver<bool>) {
+        let reply = match route {
+            Route::Batch => return self.batch.push(request),
+            Route::Queue => match self.session.queue(request).await {
+                Ok(()) => Reply::status("QUEUED"),
+                Err(reply) => return self.refuse(&reply),
+            },
+            Route::Exec => attend(&mut self.wire, &self.presence, self.session.exec(&self.presence))
+                .await
+                .unwrap_or_else(abandoned),
+            Route::Blocking => self.pop(&request, stop).await,
+            Route::Subscriptions => {
+                let replies = self.session.change_subscriptions(&request).await;
+                self.session.show();
+                return replies.iter().for_each(|reply| self.send(reply));
+            }
+            Route::Connection => self.session.answer(&request).await,
+        };
+        self.send(&reply);
+    }
+
+    async fn run_batch(&mut self) {
+        while !self.batch.is_empty() && self.has_room().await {
+            let Session { redis, caller, .. } = &self.session;
+            let run = redis.run_batch(caller, &self.batch, &self.presence);
+            let Some(answered) = attend(&mut self.wire, &self.presence, run).await else {
+                return self.close_with(&abandoned());
+            };
+            self.batch.drain(..answered.replies.len());
+            answered.replies.iter().for_each(|reply| self.send(reply));
+            self.session.must_close |= answered.must_close;
+        }
+    }
+
+    /// Runs `BLPOP`. It ends when its client leaves, so that an abandoned call takes no element.
+    async fn pop(&mut self, request: &Request, stop: &mut watch::Receiver<bool>) -> Reply {
+        self.session.show();
+        self.session.entry.details().is_blocked = true;
+        let popped = self.session.redis.blocking_pop(&self.session.caller, request, stop_requested(stop));
+        let reply = tokio::select! {
+            biased;
+            () = self.wire.input_closed() => Reply::NullArray,
+            reply = popped => reply,
+        };
+        self.session.entry.details().is_blocked = false;
+        reply
+    }
+
+    async fn deliver_messages(&mut self) {
+        if self.has_room().await {
+            self.session.take_messages().iter().for_each(|message| self.send(message));
+        }
+    }
+
+    /// Answers a command that was not run. That spoils a transaction.
+    fn refuse(&mut self, reply: &Reply) {
+        if let Some(queue) = &mut self.session.multi {
+            queue.has_failed = true;
+        }
+        self.send(reply);
+    }
+
+    fn close_with(&mut self, reply: &Reply) {
+        self.send(reply);
+        self.session.must_close = true;
+    }
+
+    fn send(&mut self, reply: &Reply) {
+        if let Reply::Error(line) = reply {
+            self.session.redis.metrics().count_error(line);
+            // The pool of an outdated connection then connects again, with its newest credentials.
+            let is_outdated = line.starts_with(b"NOAUTH") && self.session.caller.has_password();
+            self.session.must_close |= is_outdated || line == TOO_MANY_CLIENTS;
+        }
+        reply.encode(self.session.protocol, &mut self.wire.output);
+    }
+}
+
+/// Awaits `work`. None if it was given up, because it would take a lock for a client that has gone.
+async fn attend<S: ClientStream, T>(
+    wire: &mut Wire<'_, S>,
+    presence: &Presence,
+    work: impl Future<Output = T>,
+) -> Option<T> {
+    let mut work = pin!(work);
+    presence.begin_call();
+    let gone = async {
+        wire.input_closed().await;
+        if !wire.is_broken {
+            tokio::time::sleep(HALF_CLOSE_GRACE).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = gone => {}
+        result = &mut work => return Some(result),
+    }
+    presence.leave();
+    if presence.is_taking() { None } else { Some(work.await) }
+}
+
+fn abandoned() -> Reply {
+    Reply::error(
+        "ERR the client closed the connection before the answer. The command may or may not have run",
+    )
+}

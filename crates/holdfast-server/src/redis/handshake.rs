@@ -1,0 +1,57 @@
+//! `HELLO` and `AUTH`.
+
+use bytes::Bytes;
+use holdfast_redis::{Protocol, REDIS_VERSION, Reply, errors, parse_integer};
+
+use super::session::{Session, text, word};
+
+impl Session<'_> {
+    pub(super) async fn hello(&mut self, args: &[Bytes]) -> Result<Reply, Reply> {
+        let protocol = match args.get(1).map(|number| parse_integer(number)) {
+            None => self.protocol,
+            Some(Some(2)) => Protocol::Resp2,
+            Some(Some(3)) => Protocol::Resp3,
+            Some(Some(_)) => return Err(Reply::error("NOPROTO unsupported protocol version")),
+            Some(None) => return Err(Reply::error("ERR Protocol version is not an integer or out of range")),
+        };
+        let (mut options, mut password, mut name) = (args.get(2..).unwrap_or_default(), None, None);
+        while let [option, rest @ ..] = options {
+            match (word(option).as_str(), rest) {
+                ("auth", [_user, given, rest @ ..]) => (password, options) = (Some(given), rest),
+                ("setname", [given, rest @ ..]) => (name, options) = (Some(given), rest),
+                // The option is not repeated, because it may be a misplaced password.
+                _ => return Err(Reply::error("ERR Syntax error in HELLO option")),
+            }
+        }
+        if let Some(password) = password {
+            self.redis.authenticate(&mut self.caller, password).await?;
+        }
+        self.admit("hello").await?;
+        if let Some(name) = name {
+            self.set_name(name)?;
+        }
+        self.protocol = protocol;
+        Ok(self.greeting())
+    }
+
+    fn greeting(&self) -> Reply {
+        let role = (!self.is_sentinel()).then(|| ("role", text("master")));
+        let fields = [
+            ("server", text("redis")),
+            ("version", text(REDIS_VERSION)),
+            ("proto", Reply::Integer(self.protocol_number())),
+            ("id", Reply::Integer(self.entry.id.cast_signed())),
+            ("mode", text(self.mode())),
+        ];
+        let fields = fields.into_iter().chain(role).chain([("modules", Reply::Array(Vec::new()))]);
+        Reply::Map(fields.map(|(name, value)| (text(name), value)).collect())
+    }
+
+    /// The password alone says who the caller is. A user name is ignored.
+    pub(super) async fn auth(&mut self, args: &[Bytes]) -> Result<Reply, Reply> {
+        let ([_, password] | [_, _, password]) = args else { return Err(errors::SYNTAX) };
+        self.redis.authenticate(&mut self.caller, password).await?;
+        self.establish()?;
+        Ok(Reply::OK)
+    }
+}

@@ -1,0 +1,121 @@
+//! What the server says about itself: every node is a standalone master without replicas.
+
+use std::fmt::Write;
+
+use bytes::Bytes;
+use holdfast_redis::{REDIS_VERSION, Reply, errors, glob_matches, parse_integer};
+use holdfast_service::redis::MASTER_NAMES;
+
+use super::session::{Session, text, word};
+
+/// The settings that clients ask for.
+const SETTINGS: [(&str, &str); 6] = [
+    ("databases", "16"),
+    ("timeout", "0"),
+    ("maxmemory-policy", "noeviction"),
+    ("notify-keyspace-events", ""),
+    ("appendonly", "no"),
+    ("save", ""),
+];
+
+impl Session<'_> {
+    pub(super) fn describe_server(&self, command: &str, args: &[Bytes]) -> Result<Reply, Reply> {
+        match command {
+            "info" => Ok(self.info(&args[1..])),
+            "role" if self.is_sentinel() => {
+                Ok(Reply::Array(vec![text("sentinel"), Reply::Array(MASTER_NAMES.map(text).into())]))
+            }
+            "role" => Ok(Reply::Array(vec![text("master"), Reply::Integer(0), Reply::Array(Vec::new())])),
+            "config" => self.config(args),
+            "command" => Ok(match args.get(1).map(|subcommand| word(subcommand)).as_deref() {
+                Some("count") => Reply::Integer(0),
+                Some("docs") => Reply::Map(Vec::new()),
+                _ => Reply::Array(Vec::new()),
+            }),
+            // An answered write is on a quorum of disks, so there is nothing to wait for.
+            "wait" => integers(&args[1..]).map(|()| Reply::Integer(0)),
+            "waitaof" => {
+                integers(&args[1..]).map(|()| Reply::Array(vec![Reply::Integer(0), Reply::Integer(0)]))
+            }
+            "cluster" => Err(Reply::error("ERR This instance has cluster support disabled")),
+            "function"
+                if self.redis.allows_flush() && args.get(1).is_some_and(|arg| word(arg) == "flush") =>
+            {
+                Ok(Reply::OK)
+            }
+            _ => Err(errors::unknown_command(&args[0], &args[1..])),
+        }
+    }
+
+    pub(super) fn mode(&self) -> &'static str {
+        if self.is_sentinel() { "sentinel" } else { "standalone" }
+    }
+
+    fn config(&self, args: &[Bytes]) -> Result<Reply, Reply> {
+        match (word(&args[1]).as_str(), &args[2..]) {
+            ("get", []) => Err(errors::wrong_arity("config|get")),
+            ("get", patterns) => {
+                let is_asked = |name: &str| {
+                    patterns
+                        .iter()
+                        .any(|pattern| glob_matches(&pattern.to_ascii_lowercase(), name.as_bytes()))
+                };
+                let asked = SETTINGS.into_iter().filter(|(name, _)| is_asked(name));
+                Ok(Reply::Map(asked.map(|(name, value)| (text(name), text(value))).collect()))
+            }
+            // Test suites set options that mean nothing here.
+            ("set" | "resetstat", _) if self.redis.allows_flush() => Ok(Reply::OK),
+            _ => Err(errors::unknown_subcommand("CONFIG", &args[1])),
+        }
+    }
+
+    fn info(&self, asked: &[Bytes]) -> Reply {
+        let asked: Vec<_> = asked.iter().map(|section| word(section)).collect();
+        let wants_all = asked.is_empty()
+            || asked.iter().any(|word| matches!(&word[..], "all" | "default" | "everything"));
+        let mut info = String::new();
+        for (title, lines) in self.sections() {
+            if wants_all || asked.contains(&title.to_ascii_lowercase()) {
+                let gap = if info.is_empty() { "" } else { "\r\n" };
+                let _ = write!(info, "{gap}# {title}\r\n{}\r\n", lines.replace(' ', "\r\n"));
+            }
+        }
+        Reply::Verbatim(info.into())
+    }
+
+    /// Each section's title, and its lines separated by blanks.
+    fn sections(&self) -> Vec<(&'static str, String)> {
+        let server =
+            format!("redis_version:{REDIS_VERSION} redis_mode:{} arch_bits:{}", self.mode(), usize::BITS);
+        if self.is_sentinel() {
+            return vec![
+                ("Server", server),
+                ("Sentinel", format!("sentinel_masters:{}", MASTER_NAMES.len())),
+            ];
+        }
+        let own = format!(
+            "uptime_in_seconds:{} server_name:holdfast holdfast_version:{} holdfast_node_id:{}",
+            self.port.started.elapsed().as_secs(),
+            env!("CARGO_PKG_VERSION"),
+            self.redis.node_id(),
+        );
+        let clients = format!(
+            "connected_clients:{} maxclients:{} blocked_clients:{}",
+            self.port.clients.count(),
+            self.port.connections_max(),
+            self.redis.metrics().blocked_clients(),
+        );
+        vec![
+            ("Server", format!("{server} {own}")),
+            ("Clients", clients),
+            ("Memory", "maxmemory_policy:noeviction".into()),
+            ("Persistence", "loading:0 async_loading:0 aof_enabled:0".into()),
+            ("Replication", "role:master connected_slaves:0".into()),
+            ("Cluster", "cluster_enabled:0".into()),
+        ]
+    }
+}
+
+fn integers(args: &[Bytes]) -> Result<(), Reply> {
+    args.iter().try_for_each(|arg| parse_integer(arg).map(drop).ok_or(errors::NOT_AN_INTEGER))
+}

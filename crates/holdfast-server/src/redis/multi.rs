@@ -1,0 +1,82 @@
+//! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
+
+use bytes::Bytes;
+use holdfast_redis::{Kind, Reply};
+use holdfast_service::redis::{Presence, Request, Watches};
+
+use super::session::{Queue, Session};
+
+/// The most commands of a transaction, and the most bytes of their arguments.
+const QUEUE_LEN_MAX: usize = 1_024;
+const QUEUE_BYTES_MAX: usize = 256 << 10;
+/// What each argument counts beyond its length.
+const ARGUMENT_OVERHEAD_BYTES: usize = 32;
+
+impl Session<'_> {
+    pub(super) fn begin_multi(&mut self) -> Result<Reply, Reply> {
+        if self.multi.is_some() {
+            return Err(Reply::error("ERR MULTI calls can not be nested"));
+        }
+        self.multi = Some(Queue::default());
+        Ok(Reply::OK)
+    }
+
+    pub(super) async fn queue(&mut self, request: Request) -> Result<(), Reply> {
+        if matches!(request.command.name, "subscribe" | "unsubscribe" | "psubscribe" | "punsubscribe") {
+            return Err(Reply::error("ERR Command not allowed inside a transaction"));
+        }
+        self.redis.check_declared_keys(&self.caller, &request).await?;
+        let queue = self.multi.get_or_insert_default();
+        queue.bytes += request.args.iter().map(|arg| arg.len() + ARGUMENT_OVERHEAD_BYTES).sum::<usize>();
+        if queue.requests.len() == QUEUE_LEN_MAX || queue.bytes > QUEUE_BYTES_MAX {
+            return Err(Reply::error(format!(
+                "ERR the transaction is too large (limits: {QUEUE_LEN_MAX} commands, {QUEUE_BYTES_MAX} bytes)"
+            )));
+        }
+        // Copies, because an argument would keep the whole read buffer alive.
+        let args = request.args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
+        queue.requests.push(Request { args, ..request });
+        Ok(())
+    }
+
+    pub(super) fn discard(&mut self) -> Result<Reply, Reply> {
+        self.multi.take().ok_or(Reply::error("ERR DISCARD without MULTI"))?;
+        Ok(self.unwatch())
+    }
+
+    pub(super) async fn watch(&mut self, args: &[Bytes]) -> Result<Reply, Reply> {
+        if self.multi.is_some() {
+            return Err(Reply::error("ERR WATCH inside MULTI is not allowed"));
+        }
+        self.redis.watch(&self.caller, &mut self.watches, &args[1..]).await.map(|()| Reply::OK)
+    }
+
+    pub(super) fn unwatch(&mut self) -> Reply {
+        self.watches = Watches::default();
+        Reply::OK
+    }
+
+    /// Runs the commands on keys as one transaction, and then those that concern only the connection.
+    pub(super) async fn exec(&mut self, presence: &Presence) -> Reply {
+        let Some(queue) = self.multi.take() else { return Reply::error("ERR EXEC without MULTI") };
+        let watches = std::mem::take(&mut self.watches);
+        if queue.has_failed {
+            return Reply::error("EXECABORT Transaction discarded because of previous errors.");
+        }
+        let is_atomic = |request: &Request| request.command.kind != Kind::Connection;
+        let atomic: Vec<_> = queue.requests.iter().filter(|request| is_atomic(request)).cloned().collect();
+        let answered = match self.redis.run_transaction(&mut self.caller, &atomic, &watches, presence).await {
+            Ok(answered) => answered,
+            Err(reply) => return reply,
+        };
+        self.must_close |= answered.must_close;
+        let (mut atomic_replies, mut replies) = (answered.replies.into_iter(), Vec::new());
+        for request in &queue.requests {
+            match is_atomic(request) {
+                true => replies.extend(atomic_replies.next()),
+                false => replies.push(self.answer(request).await),
+            }
+        }
+        Reply::Array(replies)
+    }
+}

@@ -1,0 +1,63 @@
+//! What all connections of the Redis port and the Sentinel port share.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::time::Instant;
+
+use holdfast_service::redis::RedisService;
+use holdfast_tls::TlsMode;
+
+use super::clients::Clients;
+use crate::listener::{Connection, InFlight, Waiting, WaitingConnections};
+
+/// The protocol of both ports.
+#[derive(Debug)]
+pub(crate) struct RedisPort {
+    pub(super) redis: Arc<RedisService>,
+    pub(super) tls: Option<TlsMode>,
+    pub(super) clients: Clients,
+    pub(super) started: Instant,
+    /// The bytes of large replies that clients have not read yet.
+    pub(super) unread_bytes: AtomicUsize,
+    /// The node's connections that are never closed for being idle, of any protocol.
+    waiting: Arc<WaitingConnections>,
+    /// Those of these two ports.
+    established: Arc<WaitingConnections>,
+}
+
+/// Keeps a connection open however long it is idle, as Redis clients expect.
+#[derive(Debug)]
+pub(super) struct Established {
+    _busy: InFlight,
+    _counted: Waiting,
+}
+
+impl RedisPort {
+    pub(crate) fn new(
+        redis: Arc<RedisService>,
+        tls: Option<TlsMode>,
+        waiting: Arc<WaitingConnections>,
+    ) -> Self {
+        Self {
+            redis,
+            tls,
+            clients: Clients::default(),
+            started: Instant::now(),
+            unread_bytes: AtomicUsize::new(0),
+            waiting,
+            established: Arc::default(),
+        }
+    }
+
+    /// Redis clients leave a quarter of the waiting connections to those who wait over HTTP.
+    pub(super) fn connections_max(&self) -> usize {
+        self.waiting.max() - self.waiting.max() / 4
+    }
+
+    /// None if the node has no room for one more.
+    pub(super) fn establish(&self, connection: &Arc<Connection>) -> Option<Established> {
+        self.established.set_max(self.connections_max());
+        let established = Established { _counted: self.established.begin()?, _busy: connection.begin() };
+        connection.begin_wait(&self.waiting).then_some(established)
+    }
+}

@@ -1,0 +1,129 @@
+//! The state of one connection.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use holdfast_redis::{Protocol, Reply};
+use holdfast_service::redis::{RedisCaller, RedisService, Request, Subscriber, Watches};
+use holdfast_service::{Authorization, Client};
+
+use super::clients::ClientEntry;
+use super::port::{Established, RedisPort};
+use crate::listener::{Connection, PortKind};
+
+/// Clients compare the whole line with that of Redis.
+pub(super) const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
+
+pub(super) struct Session<'a> {
+    pub(super) port: &'a RedisPort,
+    pub(super) redis: &'a RedisService,
+    pub(super) connection: &'a Arc<Connection>,
+    pub(super) entry: &'a ClientEntry,
+    pub(super) caller: RedisCaller,
+    pub(super) protocol: Protocol,
+    /// Some between `MULTI` and `EXEC`.
+    pub(super) multi: Option<Queue>,
+    pub(super) watches: Watches,
+    pub(super) subscriber: Option<Subscriber>,
+    /// The connection ends after the replies so far.
+    pub(super) must_close: bool,
+    pub(super) last_command: &'static str,
+    /// None until the caller is known.
+    established: Option<Established>,
+}
+
+/// The commands of a transaction.
+#[derive(Default)]
+pub(super) struct Queue {
+    pub(super) requests: Vec<Request>,
+    pub(super) bytes: usize,
+    /// A command was refused, so `EXEC` runs none.
+    pub(super) has_failed: bool,
+}
+
+impl<'a> Session<'a> {
+    pub(super) fn new(port: &'a RedisPort, connection: &'a Arc<Connection>, entry: &'a ClientEntry) -> Self {
+        Self {
+            port,
+            redis: &port.redis,
+            connection,
+            entry,
+            caller: new_caller(connection, entry),
+            protocol: Protocol::Resp2,
+            multi: None,
+            watches: Watches::default(),
+            subscriber: None,
+            must_close: false,
+            last_command: "NULL",
+            established: None,
+        }
+    }
+
+    /// Returns to the state of a new connection.
+    pub(super) fn reset(&mut self) {
+        self.caller = new_caller(self.connection, self.entry);
+        (self.protocol, self.multi, self.subscriber) = (Protocol::Resp2, None, None);
+        self.watches = Watches::default();
+        self.entry.details().name.clear();
+    }
+
+    pub(super) fn is_sentinel(&self) -> bool {
+        self.connection.port == PortKind::Sentinel
+    }
+
+    pub(super) fn is_established(&self) -> bool {
+        self.established.is_some()
+    }
+
+    /// Counts the connection of a known caller against the limit.
+    pub(super) fn establish(&mut self) -> Result<(), Reply> {
+        if self.established.is_none() {
+            self.established = self.port.establish(self.connection);
+        }
+        if self.established.is_some() { Ok(()) } else { Err(Reply::error(TOO_MANY_CLIENTS)) }
+    }
+
+    pub(super) fn subscriptions(&self) -> usize {
+        self.subscriber.as_ref().map_or(0, Subscriber::count)
+    }
+
+    /// A RESP2 client cannot tell a message from a reply, so it may only change its subscriptions.
+    pub(super) fn is_in_subscribe_mode(&self) -> bool {
+        self.protocol == Protocol::Resp2 && self.subscriptions() > 0
+    }
+
+    pub(super) fn protocol_number(&self) -> i64 {
+        match self.protocol {
+            Protocol::Resp2 => 2,
+            Protocol::Resp3 => 3,
+        }
+    }
+
+    /// Updates what `CLIENT LIST` shows.
+    pub(super) fn show(&self) {
+        let mut details = self.entry.details();
+        (details.db, details.protocol) = (self.caller.db, self.protocol_number());
+        (details.channels, details.patterns) = self.subscriber.as_ref().map_or((0, 0), Subscriber::counts);
+        details.last_command = Some((self.last_command, Instant::now()));
+    }
+}
+
+fn new_caller(connection: &Connection, entry: &ClientEntry) -> RedisCaller {
+    let client = Client {
+        protocol: holdfast_service::Protocol::Redis,
+        address: connection.peer,
+        certificate: connection.certificate().cloned(),
+        authorization: Authorization::Absent,
+    };
+    RedisCaller::new(client, entry.id)
+}
+
+/// The name of a subcommand or an option, in lower case.
+pub(super) fn word(arg: &[u8]) -> String {
+    String::from_utf8_lossy(arg).to_ascii_lowercase()
+}
+
+/// A bulk string with a copy of this text.
+pub(super) fn text(text: impl Into<String>) -> Reply {
+    Reply::bulk(text.into())
+}

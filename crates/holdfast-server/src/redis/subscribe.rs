@@ -1,0 +1,79 @@
+//! The subscriptions of a connection, and `PUBSUB`.
+
+use bytes::Bytes;
+use holdfast_redis::{Reply, errors};
+use holdfast_service::redis::{Request, Topic};
+
+use super::session::{Session, text, word};
+
+impl Session<'_> {
+    /// Runs one of the four commands that begin and end subscriptions. Each name gets a reply of its own.
+    pub(super) async fn change_subscriptions(&mut self, request: &Request) -> Vec<Reply> {
+        let (command, names) = (request.command.name, &request.args[1..]);
+        let topic = if command.starts_with('p') { Topic::Pattern } else { Topic::Channel };
+        let confirmation = |name: Reply, count: usize| {
+            Reply::Push(vec![text(command), name, Reply::Integer(count.try_into().unwrap_or(i64::MAX))])
+        };
+        if !command.ends_with("unsubscribe") {
+            return match self.subscribe(topic, names).await {
+                Ok(counts) => names
+                    .iter()
+                    .zip(counts)
+                    .map(|(name, count)| confirmation(Reply::Bulk(name.clone()), count))
+                    .collect(),
+                Err(reply) => vec![reply],
+            };
+        }
+        let names = match (&self.subscriber, names) {
+            (Some(subscriber), []) => subscriber.names(topic),
+            _ => names.to_vec(),
+        };
+        let mut confirmations = Vec::new();
+        for name in names {
+            self.subscriber.iter_mut().for_each(|subscriber| subscriber.unsubscribe(topic, &name));
+            confirmations.push(confirmation(Reply::Bulk(name), self.subscriptions()));
+        }
+        if confirmations.is_empty() {
+            confirmations.push(confirmation(Reply::Null, self.subscriptions()));
+        }
+        // No message may follow the end of its subscription.
+        let mut replies = self.take_messages();
+        self.subscriber.take_if(|subscriber| subscriber.count() == 0);
+        replies.append(&mut confirmations);
+        replies
+    }
+
+    async fn subscribe(&mut self, topic: Topic, names: &[Bytes]) -> Result<Vec<usize>, Reply> {
+        match self.is_sentinel() {
+            true => self.redis.subscribe_to_sentinel(&mut self.subscriber, topic, names),
+            false => self.redis.subscribe(&self.caller, &mut self.subscriber, topic, names).await,
+        }
+    }
+
+    /// Resolves when [`Self::take_messages`] has something. Cancel-safe.
+    pub(super) async fn next_message(&self) {
+        match &self.subscriber {
+            Some(subscriber) => subscriber.next_message().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// The messages that wait. An error comes last if the subscriber has missed some or lost its right.
+    pub(super) fn take_messages(&mut self) -> Vec<Reply> {
+        let Some(subscriber) = &self.subscriber else { return Vec::new() };
+        let messages = self.redis.take_messages(&self.caller, subscriber);
+        self.must_close |= messages.last().is_some_and(Reply::is_error);
+        messages
+    }
+
+    pub(super) fn pubsub(&self, args: &[Bytes]) -> Result<Reply, Reply> {
+        let (redis, caller) = (self.redis, &self.caller);
+        match (word(&args[1]).as_str(), &args[2..]) {
+            ("channels", pattern @ ([] | [_])) => Ok(redis.list_channels(caller, pattern.first())),
+            ("numsub", channels) => redis.count_subscribers(caller, channels),
+            ("numpat", []) => Ok(redis.count_patterns()),
+            (name @ ("channels" | "numpat"), _) => Err(errors::wrong_arity(&format!("pubsub|{name}"))),
+            _ => Err(errors::unknown_subcommand("PUBSUB", &args[1])),
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! The buffers of a connection. It reads and writes while commands run, so that it notices a client that leaves, and
+//! serves one that sends a whole pipeline before it reads.
+
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::{Buf, BytesMut};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+use crate::listener::ClientStream;
+
+const READ_BYTES: usize = 8 << 10;
+/// How much is read ahead while a command runs.
+const READ_AHEAD_BYTES_MAX: usize = 64 << 10;
+/// So many bytes of unread replies are always allowed.
+const UNREAD_BYTES_FREE: usize = 16 << 10;
+/// Above these, no further command runs: for one connection, and for all together.
+pub(super) const UNREAD_BYTES_MAX: usize = 4 << 20;
+const UNREAD_BYTES_TOTAL_MAX: usize = 64 << 20;
+/// How long a client may read nothing while its commands wait for that.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a refused client may go on sending. Closing earlier would reset the connection and hide the error.
+const LINGER: Duration = Duration::from_secs(2);
+
+pub(super) struct Wire<'a, S> {
+    stream: S,
+    pub(super) input: BytesMut,
+    pub(super) output: BytesMut,
+    /// Bytes have arrived that the parser has not seen.
+    pub(super) has_new_input: bool,
+    /// The client sends no more. It may still read.
+    pub(super) is_input_closed: bool,
+    /// The client reads no more either.
+    pub(super) is_broken: bool,
+    needs_flush: bool,
+    unread_total: &'a AtomicUsize,
+    /// This connection's part of `unread_total`.
+    unread_counted: usize,
+}
+
+impl<'a, S: ClientStream> Wire<'a, S> {
+    pub(super) fn new(stream: S, unread_total: &'a AtomicUsize) -> Self {
+        Self {
+            stream,
+            input: BytesMut::new(),
+            output: BytesMut::new(),
+            has_new_input: false,
+            is_input_closed: false,
+            is_broken: false,
+            needs_flush: false,
+            unread_total,
+            unread_counted: 0,
+        }
+    }
+
+    /// Writes, and resolves when there is new input, or there will be none. Cancel-safe.
+    pub(super) async fn next_input(&mut self) {
+        poll_fn(|cx| {
+            let _ = self.poll_write(cx);
+            match self.has_new_input || self.is_input_closed {
+                true => Poll::Ready(()),
+                false => self.poll_read(cx),
+            }
+        })
+        .await;
+    }
+
+    /// Writes and reads ahead, and resolves when the client sends no more. Cancel-safe.
+    pub(super) async fn input_closed(&mut self) {
+        poll_fn(|cx| {
+            let _ = self.poll_write(cx);
+            while !self.is_input_closed {
+                if self.input.len() >= READ_AHEAD_BYTES_MAX {
+                    return Poll::Pending;
+                }
+                ready!(self.poll_read(cx));
+            }
+            Poll::Ready(())
+        })
+        .await;
+    }
+
+    /// Whether the client has read enough of its replies for one more command to run.
+    pub(super) fn has_room(&mut self) -> bool {
+        self.count_unread();
+        self.unread_counted == 0
+            || (self.unread_counted < UNREAD_BYTES_MAX
+                && self.unread_total.load(Relaxed) < UNREAD_BYTES_TOTAL_MAX)
+    }
+
+    /// Writes until there is room. False if the client stops reading before.
+    pub(super) async fn make_room(&mut self) -> bool {
+        while !self.has_room() {
+            let before = self.output.len();
+            let progress = poll_fn(|cx| {
+                let _ = self.poll_write(cx);
+                if self.output.len() < before { Poll::Ready(()) } else { Poll::Pending }
+            });
+            if timeout(WRITE_TIMEOUT, progress).await.is_err() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Writes the last replies, and discards what the client still sends.
+    pub(super) async fn close(&mut self) {
+        let written = poll_fn(|cx| {
+            let _ = self.poll_discard(cx);
+            self.poll_write(cx)
+        });
+        let _ = timeout(WRITE_TIMEOUT, written).await;
+        let _ = timeout(LINGER, self.stream.shutdown()).await;
+    }
+
+    /// After [`Self::close`], waits for a refused client to stop sending.
+    pub(super) async fn linger(&mut self) {
+        let _ = timeout(LINGER, poll_fn(|cx| self.poll_discard(cx))).await;
+    }
+
+    fn poll_discard(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        while !self.is_input_closed {
+            self.input.clear();
+            ready!(self.poll_read(cx));
+        }
+        Poll::Ready(())
+    }
+
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.input.capacity() - self.input.len() < READ_BYTES / 4 {
+            self.input.reserve(READ_BYTES);
+        }
+        let read = ready!(pin!(self.stream.read_buf(&mut self.input)).poll(cx));
+        match read {
+            Ok(0) => self.is_input_closed = true,
+            Ok(_) => self.has_new_input = true,
+            Err(_) => (self.is_input_closed, self.is_broken) = (true, true),
+        }
+        Poll::Ready(())
+    }
+
+    /// Ready when all is written, or can never be.
+    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        while !self.output.is_empty() {
+            self.count_unread();
+            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.output)) {
+                Ok(written @ 1..) => self.output.advance(written),
+                Ok(0) | Err(_) => {
+                    self.is_broken = true;
+                    self.output.clear();
+                }
+            }
+            self.needs_flush = true;
+        }
+        if self.needs_flush {
+            self.is_broken |= ready!(Pin::new(&mut self.stream).poll_flush(cx)).is_err();
+            self.needs_flush = false;
+            self.count_unread();
+            if self.output.try_reclaim(UNREAD_BYTES_FREE) {
+                self.output = BytesMut::new(); // An idle connection keeps no large buffer.
+            }
+        }
+        Poll::Ready(())
+    }
+
+    fn count_unread(&mut self) {
+        let unread = self.output.len().saturating_sub(UNREAD_BYTES_FREE);
+        if unread != self.unread_counted {
+            self.unread_total.fetch_add(unread, Relaxed);
+            self.unread_total.fetch_sub(std::mem::replace(&mut self.unread_counted, unread), Relaxed);
+        }
+    }
+}
+
+impl<S> Drop for Wire<'_, S> {
+    fn drop(&mut self) {
+        self.unread_total.fetch_sub(self.unread_counted, Relaxed);
+    }
+}

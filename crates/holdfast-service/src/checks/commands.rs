@@ -1,0 +1,104 @@
+//! Checks one command of the Redis port. Which keys it touches shows only while it runs.
+
+use std::sync::{Arc, OnceLock};
+
+use holdfast_access::{Need, Right};
+use holdfast_api::latest::{ErrorCode, Problem};
+use holdfast_redis::Access;
+
+use super::authorize::{check, throttle};
+use crate::access::Revision;
+use crate::context::RequestContext;
+use crate::error::{ServiceError, ServiceResult};
+
+/// The checks of one command, over all its runs. It writes at most one audit line.
+#[derive(Debug)]
+pub(crate) struct CommandCheck {
+    context: RequestContext,
+    revision: Arc<Revision>,
+    refusal: OnceLock<Box<Problem>>,
+    /// The result of the rate limit.
+    counted: OnceLock<Result<(), Box<Problem>>>,
+}
+
+impl CommandCheck {
+    pub(crate) fn new(context: RequestContext, revision: Arc<Revision>) -> Self {
+        context.0.admitted_under.get_or_init(|| revision.clone());
+        Self { context, revision, refusal: OnceLock::new(), counted: OnceLock::new() }
+    }
+
+    /// Checks one access to a key or a channel. The rights of a name hold in every database.
+    pub(crate) fn require(&self, access: Access, name: &[u8]) -> ServiceResult<()> {
+        self.require_need(match access {
+            Access::Read | Access::List => need_for(Right::Read, name),
+            Access::Write | Access::Publish => need_for(Right::Hold, name),
+            Access::Flush => Need::Prefix(Right::Operate, ""),
+        })
+    }
+
+    /// Like [`Self::require`]. A name that a listing leaves out is no refusal.
+    pub(crate) fn allows(&self, access: Access, name: &[u8]) -> bool {
+        match access {
+            Access::List => self.may(need_for(Right::Read, name)),
+            _ => self.require(access, name).is_ok(),
+        }
+    }
+
+    /// Requires `read` for all names that begin with these bytes.
+    pub(crate) fn require_prefix(&self, prefix: &[u8]) -> ServiceResult<()> {
+        self.require_need(Need::Prefix(Right::Read, valid_start(prefix)))
+    }
+
+    /// It uses the current policy: a node that catches up for a command may learn of a newer one.
+    pub(crate) fn require_need(&self, need: Need<'_>) -> ServiceResult<()> {
+        let revision = self.context.current_revision();
+        let principal = revision.rules.identify(self.context.credentials());
+        check(&self.context, &principal, need).inspect_err(|error| {
+            self.refusal.get_or_init(|| error.0.clone());
+        })
+    }
+
+    /// Counts the command against the caller's rate limit, once.
+    pub(crate) fn count_call(&self) -> ServiceResult<()> {
+        let counted = self.counted.get_or_init(|| {
+            let principal = self.revision.rules.identify(self.context.credentials());
+            throttle(&self.context, &self.revision, &principal).map_err(|error| error.0)
+        });
+        counted.clone().map_err(|problem| {
+            self.refusal.get_or_init(|| problem.clone());
+            ServiceError(problem)
+        })
+    }
+
+    /// The number of the access policy under which the command began.
+    pub(crate) fn revision(&self) -> u64 {
+        self.revision.number
+    }
+
+    /// The first refusal.
+    pub(crate) fn refusal(&self) -> Option<ServiceError> {
+        self.refusal.get().cloned().map(ServiceError)
+    }
+
+    /// Audits the command, which has failed with this code or not at all.
+    pub(crate) fn finish(&self, failure: Option<ErrorCode>) {
+        match failure.or(self.refusal.get().map(|problem| problem.code)) {
+            Some(code) => self.context.refuse(None, code),
+            None => drop(self.context.finish(Ok(()))),
+        }
+    }
+
+    fn may(&self, need: Need<'_>) -> bool {
+        self.context.current_revision().rules.identify(self.context.credentials()).may(need)
+    }
+}
+
+/// Only a prefix rule can cover a name that is no UTF-8.
+fn need_for(right: Right, name: &[u8]) -> Need<'_> {
+    str::from_utf8(name)
+        .map_or_else(|_| Need::Prefix(right, valid_start(name)), |name| Need::Lock(right, name))
+}
+
+fn valid_start(bytes: &[u8]) -> &str {
+    bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid())
+}

@@ -1,0 +1,161 @@
+//! Metrics of the Redis port and the key space. No label carries a key or a value.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fmt;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use holdfast_core::CallerName;
+use holdfast_core::keys::KeyUsage;
+use holdfast_redis::Command;
+use holdfast_replica::runtime::histogram::LatencyHistogram;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+
+use super::out::MetricWriter;
+
+/// The first words of errors that are counted by themselves. A script can make up any other.
+const ERRORS: [&str; 10] =
+    ["ERR", "EXECABORT", "LOADING", "NOAUTH", "NOPERM", "NOSCRIPT", "OOM", "WRONGPASS", "WRONGTYPE", "other"];
+
+/// The counters of the Redis port and the Sentinel port.
+#[derive(Debug, Default)]
+pub struct RedisMetrics {
+    connections: AtomicU64,
+    commands: Mutex<BTreeMap<&'static str, u64>>,
+    errors: [AtomicU64; ERRORS.len()],
+    batches: LatencyHistogram,
+    blocked: AtomicU64,
+    /// Only callers with a quota of waits.
+    blocked_by_caller: Mutex<HashMap<String, u64>>,
+    subscriptions: AtomicU64,
+    redlock: AtomicU64,
+    key_bytes_max: AtomicU64,
+}
+
+struct Connected<'a>(&'a RedisMetrics);
+
+struct Blocked<'a>(&'a RedisMetrics, Option<String>);
+
+impl RedisMetrics {
+    /// Counts an open connection until the guard is dropped.
+    pub fn connected(&self) -> impl Drop + use<'_> {
+        self.connections.fetch_add(1, Relaxed);
+        Connected(self)
+    }
+
+    /// Counts a known command, whatever its answer.
+    pub fn count_command(&self, command: &Command) {
+        *lock(&self.commands).entry(command.name).or_default() += 1;
+    }
+
+    /// Counts an error reply by its first word.
+    pub fn count_error(&self, line: &[u8]) {
+        let word = line.split(|byte| *byte == b' ').next().unwrap_or_default();
+        let at = ERRORS.iter().position(|known| known.as_bytes() == word).unwrap_or(ERRORS.len() - 1);
+        self.errors[at].fetch_add(1, Relaxed);
+    }
+
+    /// How many clients wait in `BLPOP`.
+    pub fn blocked_clients(&self) -> u64 {
+        self.blocked.load(Relaxed)
+    }
+
+    /// Counts a blocked client until the guard is dropped. The error is the limit that its caller has reached.
+    pub(crate) fn block(&self, limited: Option<(&CallerName, u64)>) -> Result<impl Drop + use<'_>, u64> {
+        if let Some((name, limit)) = limited {
+            let mut callers = lock(&self.blocked_by_caller);
+            let blocked = callers.entry(name.to_string()).or_default();
+            if *blocked >= limit {
+                return Err(limit);
+            }
+            *blocked += 1;
+        }
+        self.blocked.fetch_add(1, Relaxed);
+        Ok(Blocked(self, limited.map(|(name, _)| name.to_string())))
+    }
+
+    pub(crate) fn count_batch(&self, took: Duration) {
+        self.batches.count_span(took);
+    }
+
+    pub(crate) fn count_redlock(&self) {
+        self.redlock.fetch_add(1, Relaxed);
+    }
+
+    pub(crate) fn set_subscriptions(&self, count: usize) {
+        self.subscriptions.store(count as u64, Relaxed);
+    }
+
+    pub(crate) fn set_key_bytes_max(&self, bytes: u64) {
+        self.key_bytes_max.store(bytes, Relaxed);
+    }
+}
+
+impl Drop for Connected<'_> {
+    fn drop(&mut self) {
+        self.0.connections.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Drop for Blocked<'_> {
+    fn drop(&mut self) {
+        self.0.blocked.fetch_sub(1, Relaxed);
+        if let Some(name) = self.1.take() {
+            lock(&self.0.blocked_by_caller).entry(name).and_modify(|blocked| *blocked -= 1);
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The values of one scrape.
+#[derive(Debug)]
+pub(crate) struct RedisScrape {
+    pub(crate) port: Arc<RedisMetrics>,
+    pub(crate) keys: KeyUsage,
+}
+
+impl Collector for RedisScrape {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let (mut out, Self { port, keys }) = (MetricWriter(encoder), self);
+        let gauges = [
+            (
+                "holdfast_redis_connections",
+                "Open connections of the Redis and Sentinel ports.",
+                port.connections.load(Relaxed),
+            ),
+            (
+                "holdfast_redis_blocked_clients",
+                "Clients that wait in BLPOP at this node.",
+                port.blocked_clients(),
+            ),
+            ("holdfast_redis_subscriptions", "Subscriptions at this node.", port.subscriptions.load(Relaxed)),
+            ("holdfast_redis_keys", "Keys of all databases.", keys.keys),
+            ("holdfast_redis_keys_expiring", "Keys with a TTL.", keys.expiring),
+            ("holdfast_redis_keys_taken", "Keys that were taken as locks.", keys.takes),
+            ("holdfast_redis_key_bytes", "Bytes of all keys.", keys.bytes),
+            (
+                "holdfast_redis_key_bytes_max",
+                "Limit of the bytes of all keys; 0 without a Redis port.",
+                port.key_bytes_max.load(Relaxed),
+            ),
+        ];
+        gauges.into_iter().try_for_each(|(name, help, value)| out.gauge(name, help, value))?;
+        let commands = lock(&port.commands).clone();
+        let commands = commands.into_iter().map(|(name, count)| ([("command", name)], count));
+        out.counters("holdfast_redis_commands", "Commands that clients have sent.", commands)?;
+        let errors =
+            ERRORS.iter().zip(&port.errors).map(|(word, count)| ([("error", *word)], count.load(Relaxed)));
+        out.counters("holdfast_redis_errors", "Error replies, by their first word.", errors)?;
+        let help = "Time to answer the commands on keys that have arrived together.";
+        out.histogram("holdfast_redis_batch_duration_seconds", help, &port.batches.read())?;
+        let help =
+            "Takes that repeated another node's, as a Redlock client with several addresses makes them.";
+        out.counter("holdfast_redis_redlock_takes", help, port.redlock.load(Relaxed))
+    }
+}

@@ -1,0 +1,128 @@
+//! Who may use the port: passwords, and the checks that come before a command.
+
+use std::sync::Arc;
+
+use holdfast_access::Need;
+use holdfast_api::latest::ErrorCode;
+use holdfast_core::ClusterVersion;
+use holdfast_redis::{Access, Kind, Reply};
+use holdfast_replica::requests::KeyCall;
+
+use super::caller::{RedisCaller, Request};
+use super::errors::reply_of;
+use super::state::{RedisService, is_warning_due};
+use crate::checks::CommandCheck;
+use crate::context::{Authorization, RequestContext};
+use crate::operation::{Operation, Scope};
+
+const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+
+impl RedisService {
+    /// Makes an API key or a token the caller's credentials. A cluster that enforces no access policy ignores any other
+    /// password, because programs that move from Redis have one in their URL.
+    pub async fn authenticate(&self, caller: &mut RedisCaller, password: &[u8]) -> Result<(), Reply> {
+        let mut candidate = caller.clone();
+        candidate.client.authorization = Authorization::from_secret(password);
+        let is_enforced = self.service.access.current().rules.enforces_text();
+        if !is_enforced && matches!(candidate.client.authorization, Authorization::Malformed) {
+            candidate.client.authorization = Authorization::Absent;
+        }
+        let context = self.context(&candidate, "auth");
+        match context.finish(self.service.admit(&context, Operation::Connect, &Scope::Any).await) {
+            Err(error) if error.code() == ErrorCode::Unauthenticated => {
+                return Err(Reply::error(WRONG_PASSWORD));
+            }
+            result => result.map_err(|error| reply_of(&error))?,
+        }
+        if !is_enforced && self.password_logged.set(()).is_ok() {
+            tracing::warn!(
+                "a Redis client has sent a password: no access policy is enforced, so any is accepted"
+            );
+        }
+        *caller = candidate;
+        Ok(())
+    }
+
+    /// Requires a known caller, for a command that touches no key.
+    pub async fn admit(&self, caller: &RedisCaller, command: &str) -> Result<(), Reply> {
+        self.admit_as(caller, Operation::Connect, command).await.map(drop)
+    }
+
+    /// Requires `admin`, for a command that concerns other clients. It is audited.
+    pub async fn admit_admin(&self, caller: &RedisCaller, command: &str) -> Result<(), Reply> {
+        self.admit_as(caller, Operation::ManageClients, command).await.map(drop)
+    }
+
+    /// Whether [`Self::admit`] would succeed. Nothing is audited.
+    pub fn is_known(&self, caller: &RedisCaller) -> bool {
+        self.service.may(&self.context(caller, ""), Need::Known)
+    }
+
+    /// Checks the keys of a command that `MULTI` queues, so that a transaction does not run in part.
+    pub async fn check_declared_keys(&self, caller: &RedisCaller, request: &Request) -> Result<(), Reply> {
+        let access = match request.command.kind {
+            Kind::Write => Access::Write,
+            Kind::Read | Kind::Script => Access::Read,
+            Kind::Connection => return Ok(()),
+        };
+        self.admit_as(caller, Operation::RunCommands, request.command.name).await?;
+        let Some(check) = self.command_check(caller, request.command.name) else { return Ok(()) };
+        let checked = request.command.keys(&request.args).try_for_each(|key| check.require(access, key));
+        check.finish(None);
+        checked.map_err(|error| reply_of(&error))
+    }
+
+    /// Lists a connection without TLS in the cluster's status.
+    pub fn record_plain_call(&self, caller: &RedisCaller) {
+        self.service.record_plain_call(&self.context(caller, ""));
+    }
+
+    /// Logs and audits an HTTP request, which a web page may have made a browser send.
+    pub fn refuse_browser(&self, caller: &RedisCaller) {
+        self.context(caller, "http").refuse(None, ErrorCode::ForeignOrigin);
+        if is_warning_due(&self.browser_logged) {
+            tracing::warn!(
+                client = caller.client.address.map(|address| address.to_string()),
+                "an HTTP request came to the Redis port and was refused: a wrong address, or an attack by a web page"
+            );
+        }
+    }
+
+    /// Checks the caller, and returns who its commands are counted under.
+    pub(super) async fn admit_as(
+        &self,
+        caller: &RedisCaller,
+        operation: Operation,
+        command: &str,
+    ) -> Result<KeyCall, Reply> {
+        let mut call = KeyCall {
+            owner: caller.owner.clone(),
+            connection: caller.connection,
+            caller: None,
+            bytes_max: self.options.key_bytes_max,
+        };
+        let is_open = self.service.replica.has_recovered() && self.service.access.active().is_none();
+        if !is_open || operation.requires().is_privileged() {
+            let context = self.context(caller, command);
+            let admitted = Box::pin(self.service.admit(&context, operation, &Scope::Any)).await;
+            context.finish(admitted).map_err(|error| reply_of(&error))?;
+            call.caller = context.caller();
+        }
+        if operation == Operation::RunCommands {
+            let upgraded = self.service.replica.require_version(ClusterVersion::THIRD).await;
+            upgraded.map_err(|unanswered| reply_of(&unanswered.into()))?;
+        }
+        Ok(call)
+    }
+
+    /// None if there is nothing to check.
+    pub(super) fn command_check(&self, caller: &RedisCaller, command: &str) -> Option<Arc<CommandCheck>> {
+        let revision = self.service.access.active()?;
+        Some(Arc::new(CommandCheck::new(self.context(caller, command), revision)))
+    }
+
+    fn context(&self, caller: &RedisCaller, command: &str) -> RequestContext {
+        let label = format!("redis {command}").into();
+        self.service.context(caller.client.clone(), format!("redis-{}", caller.connection), Some(label))
+    }
+}

@@ -1,0 +1,37 @@
+//! The service's errors in the words that Redis clients read.
+
+use holdfast_api::latest::ErrorCode;
+use holdfast_redis::Reply;
+use holdfast_replica::requests::TransactFailure;
+
+use crate::error::ServiceError;
+
+/// Clients repeat a command after `LOADING`, so only an error that has done nothing begins with it.
+pub(super) fn reply_of(error: &ServiceError) -> Reply {
+    let detail = &error.0.detail;
+    Reply::error(match error.code() {
+        ErrorCode::NoLeader => format!("LOADING {detail}"),
+        ErrorCode::Unauthenticated => "NOAUTH Authentication required.".into(),
+        ErrorCode::Forbidden => format!("NOPERM {detail}"),
+        ErrorCode::NoSpace => format!("OOM {detail}"),
+        // The advice for HTTP does not hold here: a repeated command runs twice.
+        ErrorCode::UnknownOutcome => {
+            "ERR the outcome is unknown: the cluster did not answer in time. The command may or may not have run"
+                .into()
+        }
+        code => format!("ERR {}: {detail}", code.as_str()),
+    })
+}
+
+pub(super) fn error_of(failure: TransactFailure) -> ServiceError {
+    match failure {
+        TransactFailure::Refused(refusal) => {
+            ServiceError::new(ErrorCode::InvalidArgument, refusal.to_string())
+        }
+        TransactFailure::Failed(failure) => failure.into(),
+    }
+}
+
+pub(super) fn integer(count: usize) -> Reply {
+    Reply::Integer(count.try_into().unwrap_or(i64::MAX))
+}

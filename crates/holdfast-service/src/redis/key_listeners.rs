@@ -1,0 +1,163 @@
+//! The keys that clients of this node watch or wait for.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use holdfast_core::keys::{Draft, Found, Key, Stamp};
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
+
+/// The state machine reports every change here before a draft can see it.
+#[derive(Debug, Default)]
+pub(super) struct KeyListeners(Mutex<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    keys: HashMap<Key, Listeners>,
+    /// Counts the snapshots that were installed. Any key may have changed in one.
+    snapshots: u64,
+}
+
+#[derive(Debug, Default)]
+struct Listeners {
+    count: usize,
+    /// The revision of the last change since somebody listens.
+    changed: u64,
+    waiters: BTreeMap<Ticket, Arc<Notify>>,
+}
+
+/// The place of a `BLPOP` in the order of the whole cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Ticket {
+    /// The cluster time of its arrival.
+    pub(super) at_ms: u64,
+    pub(super) node: u64,
+    pub(super) connection: u64,
+}
+
+/// One listener of one key, until it is dropped.
+#[derive(Debug)]
+pub(super) struct Listening {
+    listeners: Arc<KeyListeners>,
+    key: Key,
+    snapshots: u64,
+    ticket: Option<Ticket>,
+}
+
+impl KeyListeners {
+    pub(super) fn listen(self: &Arc<Self>, key: &Key) -> Listening {
+        let mut table = self.table();
+        table.keys.entry(key.clone()).or_default().count += 1;
+        Listening { listeners: self.clone(), key: key.clone(), snapshots: table.snapshots, ticket: None }
+    }
+
+    /// Joins the queue of a list. The first in the queue is woken when the list changes, or when it becomes the first.
+    pub(super) fn wait(self: &Arc<Self>, key: &Key, ticket: Ticket, wake: &Arc<Notify>) -> Listening {
+        let mut listening = self.listen(key);
+        listening.ticket = Some(ticket);
+        self.table().keys.entry(key.clone()).or_default().waiters.insert(ticket, wake.clone());
+        listening
+    }
+
+    pub(super) fn first_waiter(&self, key: &Key) -> Option<Ticket> {
+        self.table().keys.get(key)?.waiters.keys().next().copied()
+    }
+
+    pub(super) fn changed<'a>(&self, changes: impl Iterator<Item = (u64, &'a Key)>) {
+        let mut table = self.table();
+        if table.keys.is_empty() {
+            return;
+        }
+        for (revision, key) in changes {
+            if let Some(listeners) = table.keys.get_mut(key) {
+                listeners.changed = revision;
+                listeners.wake_first();
+            }
+        }
+    }
+
+    pub(super) fn snapshot_installed(&self) {
+        let mut table = self.table();
+        table.snapshots += 1;
+        table.keys.values().for_each(Listeners::wake_first);
+    }
+
+    pub(super) fn wake_all(&self) {
+        self.table().keys.values().flat_map(|key| key.waiters.values()).for_each(|wake| wake.notify_one());
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Listeners {
+    fn wake_first(&self) {
+        self.waiters.values().next().inspect(|wake| wake.notify_one());
+    }
+}
+
+impl Listening {
+    fn has_changed_after(&self, revision: u64) -> bool {
+        let table = self.listeners.table();
+        table.snapshots != self.snapshots || table.keys[&self.key].changed > revision
+    }
+}
+
+impl Drop for Listening {
+    fn drop(&mut self) {
+        let mut table = self.listeners.table();
+        let Some(listeners) = table.keys.get_mut(&self.key) else { return };
+        if let Some(ticket) = self.ticket {
+            let was_first = listeners.waiters.keys().next() == Some(&ticket);
+            listeners.waiters.remove(&ticket);
+            if was_first {
+                listeners.wake_first();
+            }
+        }
+        listeners.count -= 1;
+        if listeners.count == 0 {
+            table.keys.remove(&self.key);
+        }
+    }
+}
+
+/// The keys that a connection watches.
+#[derive(Debug, Default)]
+pub struct Watches(BTreeMap<Key, Watch>);
+
+#[derive(Debug)]
+struct Watch {
+    listening: Listening,
+    stamp: Stamp,
+    revision: u64,
+}
+
+impl Watches {
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn contains(&self, key: &Key) -> bool {
+        self.0.contains_key(key)
+    }
+
+    pub(super) fn add(&mut self, listening: Listening, stamp: Stamp, revision: u64) {
+        self.0.insert(listening.key.clone(), Watch { listening, stamp, revision });
+    }
+
+    /// It makes each key a condition of the draft.
+    pub(super) fn are_unchanged(&self, draft: &mut Draft) -> bool {
+        self.0.iter().all(|(key, watch)| {
+            if draft.stamp(key) != watch.stamp {
+                return false;
+            }
+            if draft.peek(key) != Found::Absent {
+                return true;
+            }
+            // Only the feed shows a key that came and went. Reading the clock makes the draft, and so the feed, current.
+            draft.now_unix_ms();
+            !watch.listening.has_changed_after(watch.revision)
+        })
+    }
+}

@@ -1,0 +1,159 @@
+//! The start of the service, and its background work.
+
+use std::convert::Infallible;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_core::keys::KeyChange;
+use holdfast_lua::Engine;
+use holdfast_redis::Reply;
+use holdfast_replica::apply::KeyFeed;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep};
+
+use super::channels::{Channels, Message};
+use super::key_listeners::KeyListeners;
+use super::peers::Peers;
+use super::script_cache::ScriptCache;
+use super::state::{RedisOptions, RedisService};
+use crate::service::Service;
+
+/// How many applied entries with messages may wait for their delivery.
+const FEED_LEN_MAX: usize = 4_096;
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// After so long without a leader, subscribers and waiters are sent away, so that they find a node that has one.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(10);
+
+impl RedisService {
+    /// Starts the script threads, and begins to follow the keys and to answer peers.
+    ///
+    /// # Errors
+    /// The operating system refuses a thread.
+    pub fn start(service: Arc<Service>, options: RedisOptions) -> io::Result<Arc<Self>> {
+        let (scripts, key_listeners) = (Arc::<ScriptCache>::default(), Arc::<KeyListeners>::default());
+        let (channels, (sender, messages)) = (Arc::<Channels>::default(), mpsc::channel(FEED_LEN_MAX));
+        let has_missed_messages = Arc::<AtomicBool>::default();
+        let feed = Feed {
+            key_listeners: key_listeners.clone(),
+            channels: channels.clone(),
+            messages: sender,
+            has_missed_messages: has_missed_messages.clone(),
+        };
+        service.replica.on_key_changes(Arc::new(move |item| feed.report(item)));
+        service.redis_metrics.set_key_bytes_max(options.key_bytes_max);
+        let replica = service.replica.clone();
+        Ok(Arc::new(Self {
+            peers: Peers::new(replica, options.addresses.clone(), scripts.clone(), key_listeners.clone()),
+            engine: Engine::start()?,
+            messages: messages.into(),
+            sentinel_channels: Arc::default(),
+            master: watch::Sender::new(None),
+            redlock_logged: Mutex::default(),
+            browser_logged: Mutex::default(),
+            password_logged: OnceLock::new(),
+            service,
+            options,
+            scripts,
+            key_listeners,
+            channels,
+            has_missed_messages,
+        }))
+    }
+
+    /// Delivers messages, and follows the peers and the access policy. Poll it while the node serves.
+    pub async fn maintain(&self) -> Infallible {
+        tokio::select! {
+            never = self.deliver_messages() => never,
+            never = self.follow_peers() => never,
+            never = self.follow_policy() => never,
+            never = self.follow_master(), if self.addresses().sentinel.is_some() => never,
+        }
+    }
+
+    async fn deliver_messages(&self) -> Infallible {
+        let mut messages = self.messages.lock().await;
+        while let Some(entry) = messages.recv().await {
+            if self.has_missed_messages.swap(false, Ordering::Relaxed) {
+                self.channels.close_all(&Reply::error("ERR this node has missed messages. Subscribe again"));
+            }
+            for message in &entry {
+                self.channels.deliver(message);
+                tokio::task::consume_budget().await;
+            }
+        }
+        std::future::pending().await
+    }
+
+    async fn follow_peers(&self) -> Infallible {
+        let mut in_touch = Instant::now();
+        loop {
+            self.peers.refresh().await;
+            self.metrics().set_subscriptions(self.channels.subscriptions());
+            if self.serving_leader().is_some() {
+                in_touch = Instant::now();
+            } else if in_touch.elapsed() >= CUT_OFF_AFTER {
+                in_touch = Instant::now();
+                self.channels
+                    .close_all(&Reply::error("LOADING This node has no leader, and gets no messages."));
+                self.key_listeners.wake_all();
+            }
+            sleep(REFRESH_INTERVAL).await;
+        }
+    }
+
+    /// Subscribers and waiters check their rights when they are woken.
+    async fn follow_policy(&self) -> Infallible {
+        let mut revisions = self.service.access.subscribe();
+        loop {
+            revisions.changed().await.expect("`self` owns the sender");
+            self.channels.wake_all();
+            self.key_listeners.wake_all();
+        }
+    }
+}
+
+/// Hears of applied changes. It runs inside the state machine's lock, so it leaves the delivery to a task.
+struct Feed {
+    key_listeners: Arc<KeyListeners>,
+    channels: Arc<Channels>,
+    messages: mpsc::Sender<Vec<Message>>,
+    has_missed_messages: Arc<AtomicBool>,
+}
+
+impl Feed {
+    fn report(&self, item: KeyFeed<'_>) {
+        let KeyFeed::Changes(changes) = item else {
+            self.key_listeners.snapshot_installed();
+            self.has_missed_messages.store(true, Ordering::Relaxed);
+            return self.send(Vec::new());
+        };
+        self.key_listeners.changed(changes.iter().filter_map(|(revision, change)| match change {
+            KeyChange::Key(key) => Some((*revision, key)),
+            KeyChange::Message { .. } => None,
+        }));
+        if self.channels.subscriptions() == 0 {
+            return;
+        }
+        let messages = changes.iter().filter_map(|(revision, change)| match change {
+            KeyChange::Key(_) => None,
+            KeyChange::Message { channel, message } => Some(Message {
+                revision: *revision,
+                channel: Bytes::copy_from_slice(channel),
+                payload: Bytes::copy_from_slice(message),
+            }),
+        });
+        let messages: Vec<_> = messages.collect();
+        if !messages.is_empty() {
+            self.send(messages);
+        }
+    }
+
+    fn send(&self, messages: Vec<Message>) {
+        if self.messages.try_send(messages).is_err() {
+            self.has_missed_messages.store(true, Ordering::Relaxed);
+        }
+    }
+}

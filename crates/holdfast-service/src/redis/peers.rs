@@ -1,0 +1,181 @@
+//! What the Redis ports of a cluster ask each other outside the log: scripts, addresses, and who waits first.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::ready;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
+use holdfast_core::keys::Key;
+use holdfast_replica::start::NodeReplica;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::key_listeners::{KeyListeners, Ticket};
+use super::script_cache::ScriptCache;
+
+const TIMEOUT: Duration = Duration::from_millis(500);
+/// A member counts as down, and is forgotten, when it has not told its addresses for so long.
+const DOWN_AFTER: Duration = Duration::from_secs(3);
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
+
+/// `HOST:PORT` that clients reach a node's ports by; none for a port that is closed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RedisAddresses {
+    /// The Redis port.
+    pub redis: Option<String>,
+    /// The Sentinel port.
+    pub sentinel: Option<String>,
+}
+
+/// The Sentinel port of another member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OtherSentinel {
+    /// The member.
+    pub node_id: u64,
+    /// `HOST:PORT`.
+    pub address: String,
+    /// Whether it has answered lately.
+    pub is_up: bool,
+}
+
+/// The order of the variants is the encoding: append, never insert or reorder.
+#[derive(Serialize, Deserialize)]
+enum Question {
+    /// Answered with [`RedisAddresses`].
+    Addresses,
+    /// The text of the script with this hash, if any.
+    Script(Vec<u8>),
+    /// Whether the member has the script of each hash.
+    HasScripts(Vec<Vec<u8>>),
+    LoadScript(Vec<u8>),
+    FlushScripts,
+    /// The ticket of the member's first waiter for this list, if any.
+    FirstWaiter(Key),
+}
+
+pub(super) struct Peers {
+    replica: NodeReplica,
+    directory: Mutex<Directory>,
+}
+
+#[derive(Default)]
+struct Directory {
+    addresses: BTreeMap<u64, (RedisAddresses, Instant)>,
+    /// The members that let the last question about their addresses time out. No client waits for those.
+    silent: BTreeSet<u64>,
+}
+
+impl Peers {
+    /// Begins to answer the other members.
+    pub(super) fn new(
+        replica: NodeReplica,
+        own: RedisAddresses,
+        scripts: Arc<ScriptCache>,
+        listeners: Arc<KeyListeners>,
+    ) -> Self {
+        replica.answer_peers(Arc::new(move |question| match postcard::from_bytes(question) {
+            Ok(Question::Addresses) => encode(&own),
+            Ok(Question::Script(sha)) => encode(&scripts.get(&sha).map(|known| known.text().to_vec())),
+            Ok(Question::HasScripts(hashes)) => {
+                encode(&hashes.iter().map(|sha| scripts.get(sha).is_some()).collect::<Vec<_>>())
+            }
+            Ok(Question::LoadScript(text)) => {
+                scripts.add_text(text.into());
+                Bytes::new()
+            }
+            Ok(Question::FlushScripts) => {
+                scripts.clear();
+                Bytes::new()
+            }
+            Ok(Question::FirstWaiter(key)) => encode(&listeners.first_waiter(&key)),
+            Err(_) => Bytes::new(),
+        }));
+        Self { replica, directory: Mutex::default() }
+    }
+
+    pub(super) async fn share_script(&self, text: &[u8]) {
+        self.ask::<()>(&Question::LoadScript(text.into())).count().await;
+    }
+
+    pub(super) async fn flush_scripts(&self) {
+        self.ask::<()>(&Question::FlushScripts).count().await;
+    }
+
+    pub(super) async fn fetch_script(&self, sha: &[u8]) -> Option<Bytes> {
+        self.ask::<Option<Vec<u8>>>(&Question::Script(sha.into()))
+            .filter_map(ready)
+            .next()
+            .await
+            .map(Bytes::from)
+    }
+
+    /// Sets the flag of each hash whose script another member has.
+    pub(super) async fn find_scripts(&self, hashes: Vec<Vec<u8>>, exist: &mut [bool]) {
+        let mut answers = self.ask::<Vec<bool>>(&Question::HasScripts(hashes));
+        while let Some(answer) = answers.next().await {
+            exist.iter_mut().zip(answer).for_each(|(exists, there)| *exists |= there);
+        }
+    }
+
+    pub(super) async fn have_earlier_waiter(&self, key: &Key, ticket: Ticket) -> bool {
+        let firsts = self.ask::<Option<Ticket>>(&Question::FirstWaiter(key.clone()));
+        firsts.any(|first| ready(first.is_some_and(|first| first < ticket))).await
+    }
+
+    /// Asks all members for their addresses.
+    pub(super) async fn refresh(&self) {
+        let (asked, mut answers) =
+            (Instant::now(), self.replica.ask_peers(encode(&Question::Addresses), TIMEOUT, &BTreeSet::new()));
+        while let Some((node, answer)) = answers.next().await {
+            let mut directory = self.directory();
+            match answer.is_none() && asked.elapsed() >= TIMEOUT / 2 {
+                true => directory.silent.insert(node),
+                false => directory.silent.remove(&node),
+            };
+            if let Some(answer) = answer {
+                directory
+                    .addresses
+                    .insert(node, (postcard::from_bytes(&answer).unwrap_or_default(), Instant::now()));
+            }
+        }
+        self.directory().addresses.retain(|_, (_, seen)| seen.elapsed() < FORGOTTEN_AFTER);
+    }
+
+    /// None if the member has not told them yet.
+    pub(super) fn addresses_of(&self, node: u64) -> Option<RedisAddresses> {
+        self.directory().addresses.get(&node).map(|(addresses, _)| addresses.clone())
+    }
+
+    /// The Redis port of the lowest member that is up and has one.
+    pub(super) fn first_redis_port(&self) -> Option<(u64, String)> {
+        let directory = self.directory();
+        let mut up = directory.addresses.iter().filter(|(_, (_, seen))| seen.elapsed() < DOWN_AFTER);
+        up.find_map(|(node, (addresses, _))| Some((*node, addresses.redis.clone()?)))
+    }
+
+    pub(super) fn sentinels(&self) -> Vec<OtherSentinel> {
+        let sentinel = |(node, (addresses, seen)): (&u64, &(RedisAddresses, Instant))| {
+            let (address, is_up) = (addresses.sentinel.clone()?, seen.elapsed() < DOWN_AFTER);
+            Some(OtherSentinel { node_id: *node, address, is_up })
+        };
+        self.directory().addresses.iter().filter_map(sentinel).collect()
+    }
+
+    /// The answers that arrive in time. A member without a Redis port gives none.
+    fn ask<T: DeserializeOwned>(&self, question: &Question) -> impl Stream<Item = T> + Unpin + use<T> {
+        let silent = self.directory().silent.clone();
+        let answers = self.replica.ask_peers(encode(question), TIMEOUT, &silent);
+        answers.filter_map(|(_, answer)| ready(answer.and_then(|answer| postcard::from_bytes(&answer).ok())))
+    }
+
+    fn directory(&self) -> MutexGuard<'_, Directory> {
+        self.directory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn encode(message: &impl Serialize) -> Bytes {
+    postcard::to_allocvec(message).expect("these types have an encoding").into()
+}

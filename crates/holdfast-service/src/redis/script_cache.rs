@@ -1,0 +1,101 @@
+//! The scripts that this node knows, by their hash.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use holdfast_lua::{Script, sha1_hex};
+
+/// How many scripts a node keeps. The one that was unused for longest makes room.
+const SCRIPTS_MAX: usize = 1_000;
+
+#[derive(Debug, Default)]
+pub(super) struct ScriptCache(Mutex<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    /// With the time of the last use.
+    scripts: HashMap<Box<[u8]>, (Known, u64)>,
+    clock: u64,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Known {
+    /// A peer has sent it, and no client of this node has run it yet.
+    Text(Bytes),
+    Compiled(CachedScript),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct CachedScript {
+    pub(super) script: Script,
+    /// Whether the text has the words of a take. Only counters and warnings depend on this guess.
+    pub(super) may_take: bool,
+}
+
+impl Known {
+    pub(super) fn text(&self) -> &Bytes {
+        match self {
+            Self::Text(text) => text,
+            Self::Compiled(cached) => cached.script.text(),
+        }
+    }
+}
+
+impl ScriptCache {
+    pub(super) fn get(&self, sha: &[u8]) -> Option<Known> {
+        let table = &mut *self.table();
+        let (known, used) = table.scripts.get_mut(sha)?;
+        table.clock += 1;
+        *used = table.clock;
+        Some(known.clone())
+    }
+
+    pub(super) fn add_text(&self, text: Bytes) {
+        let sha = sha1_hex(&text);
+        if self.get(sha.as_bytes()).is_none() {
+            self.insert(&sha, Known::Text(text));
+        }
+    }
+
+    pub(super) fn add(&self, script: Script) -> CachedScript {
+        let text = String::from_utf8_lossy(script.text()).to_ascii_lowercase();
+        let may_take = ["nx'", "nx\"", "exists", "zadd"].iter().any(|word| text.contains(word));
+        let cached = CachedScript { script, may_take };
+        self.insert(cached.script.sha(), Known::Compiled(cached.clone()));
+        cached
+    }
+
+    pub(super) fn clear(&self) {
+        self.table().scripts.clear();
+    }
+
+    fn insert(&self, sha: &str, known: Known) {
+        let table = &mut *self.table();
+        table.clock += 1;
+        table.scripts.insert(sha.as_bytes().into(), (known, table.clock));
+        if table.scripts.len() > SCRIPTS_MAX {
+            let oldest = table.scripts.values().map(|(_, used)| *used).min();
+            table.scripts.retain(|_, (_, used)| Some(*used) != oldest);
+        }
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_script_that_was_unused_for_longest_makes_room() {
+        let (cache, text) = (ScriptCache::default(), |number| Bytes::from(format!("return {number}")));
+        let has = |number| cache.get(sha1_hex(&text(number)).as_bytes()).is_some();
+        (0..SCRIPTS_MAX).for_each(|number| cache.add_text(text(number)));
+        assert!(has(0));
+        cache.add_text(text(SCRIPTS_MAX));
+        assert_eq!([0, 1, 2, SCRIPTS_MAX].map(has), [true, false, true, true]);
+    }
+}

@@ -1,0 +1,89 @@
+//! The parts that the operations of the Redis port share.
+
+use std::fmt;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use holdfast_lua::Engine;
+use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+
+use super::channels::{Channels, Message};
+use super::key_listeners::KeyListeners;
+use super::peers::{Peers, RedisAddresses};
+use super::script_cache::ScriptCache;
+use crate::metrics::RedisMetrics;
+use crate::service::Service;
+
+/// How the Redis port of a node is set up.
+#[derive(Clone, Debug)]
+pub struct RedisOptions {
+    /// What Sentinel clients are told about this node.
+    pub addresses: RedisAddresses,
+    /// The limit of all keys together, in bytes.
+    pub key_bytes_max: u64,
+    /// Whether `FLUSHDB` and `FLUSHALL` work.
+    pub allows_flush: bool,
+}
+
+/// The service behind the Redis port and the Sentinel port of one node.
+pub struct RedisService {
+    pub(super) service: Arc<Service>,
+    pub(super) options: RedisOptions,
+    pub(super) engine: Engine,
+    pub(super) scripts: Arc<ScriptCache>,
+    pub(super) key_listeners: Arc<KeyListeners>,
+    pub(super) channels: Arc<Channels>,
+    /// The published messages on their way from the state machine to `channels`.
+    pub(super) messages: tokio::sync::Mutex<mpsc::Receiver<Vec<Message>>>,
+    /// The subscribers must be disconnected, because the node has skipped messages.
+    pub(super) has_missed_messages: Arc<AtomicBool>,
+    /// The channels of the Sentinel port.
+    pub(super) sentinel_channels: Arc<Channels>,
+    pub(super) peers: Peers,
+    /// The Redis port that Sentinel clients are sent to.
+    pub(super) master: watch::Sender<Option<String>>,
+    pub(super) redlock_logged: Mutex<Option<Instant>>,
+    pub(super) browser_logged: Mutex<Option<Instant>>,
+    pub(super) password_logged: OnceLock<()>,
+}
+
+impl RedisService {
+    /// This node's id.
+    pub fn node_id(&self) -> u64 {
+        self.service.node_id()
+    }
+
+    /// What Sentinel clients are told about this node.
+    pub fn addresses(&self) -> &RedisAddresses {
+        &self.options.addresses
+    }
+
+    /// Whether this is a node of a development cluster.
+    pub fn allows_flush(&self) -> bool {
+        self.options.allows_flush
+    }
+
+    /// The counters of the port.
+    pub fn metrics(&self) -> &RedisMetrics {
+        &self.service.redis_metrics
+    }
+}
+
+impl fmt::Debug for RedisService {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RedisService").field("options", &self.options).finish_non_exhaustive()
+    }
+}
+
+/// Whether a warning that was last logged at this time is due again. If so, it counts as logged.
+pub(super) fn is_warning_due(logged: &Mutex<Option<Instant>>) -> bool {
+    const INTERVAL: Duration = Duration::from_secs(600);
+    let mut logged = logged.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_due = logged.is_none_or(|at| at.elapsed() >= INTERVAL);
+    if is_due {
+        *logged = Some(Instant::now());
+    }
+    is_due
+}

@@ -1,0 +1,98 @@
+//! Counts granted and refused takes, and recognises a Redlock client that uses the nodes as independent servers.
+
+use bytes::Bytes;
+use holdfast_api::latest::ErrorCode;
+use holdfast_core::keys::{Checkpoint, Draft, Found, Key, Value};
+use holdfast_redis::Reply;
+
+use super::caller::{Presence, RedisCaller};
+use super::state::{RedisService, is_warning_due};
+use super::step::Step;
+
+/// Redlock sends a random value of at least this length to all its servers, within this time.
+const REDLOCK_VALUE_LEN_MIN: usize = 16;
+const REDLOCK_WINDOW_MS: u64 = 1_000;
+
+/// The takes of one run of a batch or a transaction.
+#[derive(Default)]
+pub(super) struct Takes {
+    granted: Vec<Key>,
+    refused: Vec<Key>,
+    /// A key that was refused although it has just been taken with the same value, and the taker's connection.
+    repeated: Option<(Key, u64)>,
+}
+
+impl Takes {
+    pub(super) fn note_granted(&mut self, draft: &Draft, presence: &Presence) {
+        self.granted.extend(draft.taken().cloned());
+        presence.set_taking(!self.granted.is_empty());
+    }
+
+    /// Notes a command that has tried to take a lock and found it held.
+    pub(super) fn note_refused(
+        &mut self,
+        draft: &mut Draft,
+        db: u8,
+        step: &Step<'_>,
+        reply: &Reply,
+        before: Checkpoint,
+    ) {
+        if draft.checkpoint() != before || step.check.as_ref().is_some_and(|check| check.refusal().is_some())
+        {
+            return;
+        }
+        let Some((name, values)) = refused_take(step, reply) else { return };
+        let Ok(key) = Key::new(db, name) else { return };
+        match (draft.peek(&key), draft.taker(&key)) {
+            (Found::Locked, _) => {}
+            (Found::Value(value), Some((_, connection, age_ms))) => {
+                let is_repeated = matches!(&value, Value::String(held)
+                    if held.len() >= REDLOCK_VALUE_LEN_MIN && values.iter().any(|value| **value == **held));
+                if is_repeated && age_ms < REDLOCK_WINDOW_MS && !matches!(reply, Reply::Integer(1..)) {
+                    self.repeated = Some((key.clone(), connection));
+                }
+            }
+            (Found::Absent | Found::Value(_), _) => return,
+        }
+        self.refused.push(key);
+    }
+}
+
+/// The key and the possible values of a command without effects, if it is a take.
+fn refused_take<'a>(step: &'a Step<'_>, reply: &Reply) -> Option<(&'a Bytes, &'a [Bytes])> {
+    let args = &step.request.args;
+    match (&step.script, step.request.command.name) {
+        (Some(Ok((cached, eval))), _) if cached.may_take => Some((eval.keys.first()?, &eval.arguments)),
+        (None, "set")
+            if !reply.is_error() && args[3..].iter().any(|option| option.eq_ignore_ascii_case(b"nx")) =>
+        {
+            Some((&args[1], &args[2..3]))
+        }
+        (None, "setnx" | "msetnx") if !reply.is_error() => Some((&args[1], &args[2..3])),
+        _ => None,
+    }
+}
+
+impl RedisService {
+    /// Counts the takes of the run whose replies the client gets.
+    pub(super) fn count_takes(&self, takes: Takes, caller: &RedisCaller) {
+        let count = |key: &Key, code| {
+            self.service.lock_metrics.begin_acquire(key.twin().unwrap_or_default()).answered(code);
+        };
+        takes.granted.iter().for_each(|key| count(key, None));
+        takes.refused.iter().for_each(|key| count(key, Some(ErrorCode::Held)));
+        if let Some((key, connection)) = takes.repeated
+            && !self.service.replica.is_local_connection(connection)
+        {
+            self.metrics().count_redlock();
+            if is_warning_due(&self.redlock_logged) {
+                tracing::warn!(
+                    lock = key.shown().as_str(),
+                    client = caller.client.address.map(|address| address.to_string()),
+                    "a Redlock client seems to use the nodes of this cluster as independent masters, and will never \
+                     get its majority: change its list of Redis servers to one address"
+                );
+            }
+        }
+    }
+}

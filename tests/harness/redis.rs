@@ -1,0 +1,190 @@
+//! A bare connection in the protocol of Redis. It repeats nothing and hides nothing.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use test_support::PATIENCE;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+/// One connection.
+pub struct RedisConnection(BufReader<Box<dyn Stream>>);
+
+/// A reply. It equals its short text: `OK`, `7`, `nil`, `-ERR why`, `[a, b]`, `{name, value}` or `>[push]`.
+#[derive(Clone, PartialEq)]
+pub enum RedisReply {
+    /// A status, a string or a number.
+    Text(String),
+    /// An error's line.
+    Error(String),
+    /// Any kind of null.
+    Nil,
+    /// An array, a set, a map or a push, by its marker.
+    Parts(char, Vec<RedisReply>),
+    /// The server has closed the connection.
+    Closed,
+}
+
+impl RedisConnection {
+    /// Connects.
+    ///
+    /// # Panics
+    /// If nobody listens.
+    pub async fn open(address: SocketAddr) -> Self {
+        let stream = TcpStream::connect(address).await.expect("the port is open");
+        stream.set_nodelay(true).expect("it is a TCP socket");
+        Self::over(stream)
+    }
+
+    /// Speaks over a stream that is open, such as one with TLS.
+    pub fn over(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Self {
+        Self(BufReader::new(Box::new(stream)))
+    }
+
+    /// Runs a command whose parts are separated by blanks.
+    pub async fn ask(&mut self, command: &str) -> RedisReply {
+        self.send(&[command]).await;
+        self.reply().await
+    }
+
+    /// Runs a command with any parts.
+    pub async fn call(&mut self, parts: &[impl AsRef<[u8]>]) -> RedisReply {
+        self.write(&encode(parts)).await;
+        self.reply().await
+    }
+
+    /// Sends commands with one write, and reads their replies.
+    pub async fn pipeline(&mut self, commands: &[impl AsRef<str>]) -> RedisReply {
+        self.send(commands).await;
+        let mut replies = Vec::new();
+        for _ in commands {
+            replies.push(self.reply().await);
+        }
+        RedisReply::Parts('*', replies)
+    }
+
+    /// Sends commands with one write, and reads nothing.
+    pub async fn send(&mut self, commands: &[impl AsRef<str>]) {
+        let encoded =
+            commands.iter().flat_map(|command| encode(&command.as_ref().split(' ').collect::<Vec<_>>()));
+        self.write(&encoded.collect::<Vec<_>>()).await;
+    }
+
+    /// Sends any bytes. If the server has closed the connection, the next reply shows it.
+    pub async fn write(&mut self, bytes: &[u8]) {
+        let _ = self.0.write_all(bytes).await;
+        let _ = self.0.flush().await;
+    }
+
+    /// Closes the sending side, as `nc` does.
+    pub async fn close_output(&mut self) {
+        let _ = self.0.shutdown().await;
+    }
+
+    /// Reads the next reply.
+    ///
+    /// # Panics
+    /// If none comes within [`PATIENCE`], or it is malformed.
+    pub async fn reply(&mut self) -> RedisReply {
+        tokio::time::timeout(PATIENCE, self.read())
+            .await
+            .expect("a reply comes")
+            .unwrap_or(RedisReply::Closed)
+    }
+
+    async fn read(&mut self) -> Option<RedisReply> {
+        let mut line = Vec::new();
+        self.0.read_until(b'\n', &mut line).await.ok()?;
+        let (marker, text) = line.strip_suffix(b"\r\n")?.split_first()?;
+        let text = String::from_utf8_lossy(text).into_owned();
+        Some(match (char::from(*marker), text.parse::<usize>()) {
+            ('+' | ':' | ',', _) => RedisReply::Text(text),
+            ('-', _) => RedisReply::Error(text),
+            ('_', _) | ('$' | '*', Err(_)) => RedisReply::Nil,
+            ('$' | '=', Ok(len)) => {
+                let mut bytes = vec![0; len + 2];
+                self.0.read_exact(&mut bytes).await.ok()?;
+                RedisReply::Text(String::from_utf8_lossy(&bytes[..len]).into_owned())
+            }
+            (marker @ ('*' | '~' | '>' | '%'), Ok(len)) => {
+                let mut parts = Vec::new();
+                for _ in 0..if marker == '%' { 2 * len } else { len } {
+                    parts.push(Box::pin(self.read()).await?);
+                }
+                RedisReply::Parts(marker, parts)
+            }
+            (marker, _) => panic!("no reply begins with {marker}{text}"),
+        })
+    }
+}
+
+fn encode(parts: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    let mut bytes = format!("*{}\r\n", parts.len()).into_bytes();
+    for part in parts.iter().map(AsRef::as_ref) {
+        bytes.extend([format!("${}\r\n", part.len()).as_bytes(), part, b"\r\n"].concat());
+    }
+    bytes
+}
+
+impl RedisReply {
+    /// The number.
+    ///
+    /// # Panics
+    /// If it is none.
+    #[track_caller]
+    pub fn number(&self) -> i64 {
+        self.to_string().parse().unwrap_or_else(|_| panic!("expected a number: {self}"))
+    }
+
+    /// The parts of an array or a map.
+    ///
+    /// # Panics
+    /// If it is neither.
+    #[track_caller]
+    pub fn parts(&self) -> &[Self] {
+        let Self::Parts(_, parts) = self else { panic!("expected an array: {self}") };
+        parts
+    }
+
+    /// Asserts that its short text has these words.
+    #[track_caller]
+    pub fn has(&self, words: &str) {
+        assert!(self.to_string().contains(words), "expected {words:?} in {self}");
+    }
+}
+
+impl fmt::Display for RedisReply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Text(text) => f.write_str(text),
+            Self::Error(line) => write!(f, "-{line}"),
+            Self::Nil => f.write_str("nil"),
+            Self::Closed => f.write_str("(closed)"),
+            Self::Parts(marker, parts) => {
+                let parts = parts.iter().map(Self::to_string).collect::<Vec<_>>().join(", ");
+                match marker {
+                    '%' => write!(f, "{{{parts}}}"),
+                    '>' => write!(f, ">[{parts}]"),
+                    _ => write!(f, "[{parts}]"),
+                }
+            }
+        }
+    }
+}
+
+impl fmt::Debug for RedisReply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}", self.to_string())
+    }
+}
+
+impl PartialEq<&str> for RedisReply {
+    fn eq(&self, text: &&str) -> bool {
+        let own = self.to_string();
+        own == *text
+    }
+}

@@ -1,0 +1,101 @@
+//! Killed leaders, lost quorums, restarts and restores.
+
+use futures_util::future::join_all;
+use holdfast_tests::{PATIENCE, RedisReply, Setup, eventually};
+
+use super::{ask_until_served, metric_becomes, start};
+use crate::storage::backups::{back_up, restore_node, told};
+
+#[tokio::test]
+async fn a_killed_leader_loses_no_lock_and_no_command_counts_twice() {
+    let cluster = start(3).await;
+    let leader = cluster.leader().await;
+    let others = cluster.others(leader);
+    assert_eq!(cluster.node(leader).redis().await.ask("SET job token NX PX 600000").await, "OK");
+    let count = async |node: u64| {
+        let (mut redis, mut drawn) = (cluster.node(node).redis().await, Vec::new());
+        while drawn.len() < 40 {
+            drawn.push(ask_until_served(&mut redis, "INCR n").await.number());
+            if drawn.len() == 10 {
+                cluster.node(leader).kill();
+            }
+        }
+        drawn
+    };
+    let mut drawn = join_all(others.iter().cycle().take(4).map(|node| count(*node))).await.concat();
+    drawn.sort_unstable();
+    assert_eq!(drawn, Vec::from_iter(1..=160));
+    let mut redis = cluster.node(others[0]).redis().await;
+    assert_eq!(redis.pipeline(&["SET job other NX", "GET job"]).await, "[nil, token]");
+}
+
+#[tokio::test]
+async fn without_a_quorum_commands_get_loading_and_an_abandoned_take_is_never_made() {
+    let cluster = start(3).await;
+    let node = cluster.node(cluster.others(cluster.leader().await)[0]);
+    cluster.others(node.id()).into_iter().for_each(|other| cluster.node(other).kill());
+    eventually(PATIENCE, "the node has no leader", async || (!node.is_ready().await).then_some(())).await;
+    let mut redis = node.redis().await;
+    assert_eq!(redis.ask("PING").await, "PONG");
+    for reply in redis.pipeline(&["SET refused t NX", "GET k"]).await.parts() {
+        reply.has("-LOADING ");
+    }
+    let mut impatient = node.redis().await;
+    impatient.send(&["SET abandoned t NX"]).await;
+    impatient.close_output().await;
+    assert!(matches!(impatient.reply().await, RedisReply::Error(_)));
+
+    cluster.start_all();
+    assert_eq!(ask_until_served(&mut redis, "EXISTS refused abandoned").await, "0");
+}
+
+#[tokio::test]
+async fn a_node_that_stops_answers_its_waiters_and_closes_its_connections() {
+    let cluster = start(1).await;
+    let node = cluster.node(1);
+    let (mut idle, mut waiter, mut subscriber) = (node.redis().await, node.redis().await, node.redis().await);
+    assert_eq!(idle.ask("SET job token NX").await, "OK");
+    subscriber.ask("SUBSCRIBE jobs").await;
+    waiter.send(&["BLPOP signal 0"]).await;
+    metric_becomes(node, "holdfast_redis_blocked_clients", 1).await;
+    assert!(node.terminate().await.success());
+    waiter.reply().await.has("-LOADING ");
+    assert_eq!([idle.reply().await, subscriber.reply().await], ["(closed)"; 2]);
+    assert!(!node.log().contains("did not drain"));
+
+    node.start();
+    cluster.ready().await;
+    assert_eq!(node.redis().await.ask("GET job").await, "token");
+}
+
+#[tokio::test]
+async fn a_restored_cluster_has_the_keys_of_all_types_and_databases() {
+    let old = start(1).await;
+    let writes = [
+        "SET job t NX PX 600000",
+        "INCR n",
+        "HSET h f 1",
+        "SADD s m",
+        "ZADD z 2 m",
+        "SELECT 3",
+        "RPUSH l a b",
+    ];
+    let mut redis = old.node(1).redis().await;
+    assert_eq!(redis.call(&[&b"SET"[..], b"\xac\xed\x00", b"raw"]).await, "OK");
+    assert_eq!(redis.pipeline(&writes).await, "[OK, 1, 1, 1, 1, OK, 2]");
+    let file = old.folder().join("backup");
+    told(&back_up(old.client(1).url(), &file));
+    old.kill_all();
+
+    let new = Setup::nodes(1).with_redis().make();
+    restore_node(&file, &new, 1, &[]);
+    new.start_all();
+    new.ready().await;
+    let mut redis = new.node(1).redis().await;
+    assert_eq!(ask_until_served(&mut redis, "GET job").await, "t");
+    assert!((1..=600_000).contains(&redis.ask("PTTL job").await.number()));
+    assert_eq!(redis.call(&[&b"GET"[..], b"\xac\xed\x00"]).await, "raw");
+    let reads = ["INCR n", "HGET h f", "SISMEMBER s m", "ZSCORE z m", "SELECT 3", "LRANGE l 0 -1"];
+    assert_eq!(redis.pipeline(&reads).await, "[2, 1, 1, 2, OK, [a, b]]");
+    assert!(new.retrying_client(0).lock("job").await.ok().held_fence().is_some());
+}

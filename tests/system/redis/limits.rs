@@ -1,0 +1,98 @@
+//! Past a limit comes a clear error, and nothing is lost.
+
+use holdfast_tests::{Attempt, PATIENCE, RedisReply, Setup, eventually};
+
+use super::{metric_becomes, start};
+use crate::cluster::startup::limit_files;
+
+#[tokio::test]
+async fn an_oversized_command_or_transaction_is_refused_and_the_connection_goes_on() {
+    let cluster = start(1).await;
+    let mut redis = cluster.node(1).redis().await;
+    redis.call(&["SET", "k", &"v".repeat(1 << 20)]).await.has("more than 65536 bytes");
+    redis.call(&["GET", &"k".repeat(513)]).await.has("512 bytes");
+    redis.call(&["SUBSCRIBE", &"c".repeat(513)]).await.has("512 bytes");
+    redis.call(&["CLIENT", "SETNAME", &"n".repeat(257)]).await.has("256 bytes");
+    redis.ask("MULTI").await;
+    redis.pipeline(&["INCR n"; 1_025]).await.parts()[1_024].has("1024 commands");
+    redis.ask("EXEC").await.has("-EXECABORT");
+    assert_eq!(redis.ask("EXISTS k n").await, "0");
+    redis.write(b"*1\r\n$9999999999\r\n").await;
+    redis.reply().await.has("-ERR Protocol error");
+    assert_eq!(redis.reply().await, "(closed)");
+}
+
+#[tokio::test]
+async fn a_pipeline_may_write_more_than_one_transaction_can() {
+    let cluster = start(1).await;
+    let mut redis = cluster.node(1).redis().await;
+    let fill = "for i=1,40 do redis.call('set',KEYS[1]..i,string.rep('v',4000)) end return 1";
+    let sha = redis.call(&["SCRIPT", "LOAD", fill]).await;
+    let fills: Vec<_> = (0..8).map(|at| format!("EVALSHA {sha} 1 k{at}:")).collect();
+    assert_eq!(redis.pipeline(&fills).await, "[1, 1, 1, 1, 1, 1, 1, 1]");
+    redis.pipeline(&["MULTI", "SET first 1"]).await;
+    redis.pipeline(&fills).await;
+    redis.ask("EXEC").await.has("-EXECABORT");
+    assert_eq!(redis.ask("EXISTS first k7:40").await, "1");
+}
+
+#[tokio::test]
+async fn a_full_key_space_refuses_new_keys_and_evicts_none() {
+    let setup = Setup { args: vec!["--redis-max-memory=64KiB".into()], ..Setup::nodes(1) };
+    let cluster = setup.with_redis().start().await;
+    let mut redis = cluster.node(1).redis().await;
+    let sets: Vec<_> = (0..100).map(|at| format!("SET k{at} {} NX", "v".repeat(1_000))).collect();
+    let replies = redis.pipeline(&sets).await;
+    replies.parts()[99].has("65536 bytes");
+    let stored = replies.parts().iter().take_while(|reply| **reply == "OK").count();
+    metric_becomes(cluster.node(1), "holdfast_redis_keys", stored.try_into().unwrap()).await;
+    assert_eq!(redis.pipeline(&["PEXPIRE k1 60000", "DEL k0", &sets[99]]).await, "[1, 1, OK]");
+}
+
+#[tokio::test]
+async fn clients_that_do_not_read_are_disconnected_with_an_error_and_disturb_nobody() {
+    let cluster = start(1).await;
+    let node = cluster.node(1);
+    let (mut redis, mut subscriber, mut greedy) =
+        (node.redis().await, node.redis().await, node.redis().await);
+    assert_eq!(redis.call(&["SET", "k", &"v".repeat(4_000)]).await, "OK");
+    let patterns: Vec<_> = (1..=50).map(|stars| format!("PSUBSCRIBE {}", "*".repeat(stars))).collect();
+    subscriber.pipeline(&patterns).await;
+    greedy.send(&vec![format!("MGET{}", " k".repeat(100)); 100]).await;
+    redis.pipeline(&vec![format!("PUBLISH c {}", "m".repeat(4_000)); 200]).await;
+    let errors = r#"holdfast_redis_errors_total{error="ERR"}"#;
+    metric_becomes(node, errors, 2).await;
+    for (mut client, words) in [(greedy, "does not read"), (subscriber, "")] {
+        let mut last = client.reply().await;
+        while matches!(last, RedisReply::Parts(..)) {
+            last = client.reply().await;
+        }
+        last.has("-ERR");
+        last.has(words);
+        assert_eq!(client.reply().await, "(closed)");
+    }
+    assert_eq!(redis.ask("EXISTS k").await, "1");
+}
+
+#[tokio::test]
+async fn connections_past_the_limit_get_an_error_and_leave_room_for_http() {
+    let cluster = start(1).await;
+    let node = cluster.node(1);
+    limit_files(node.pid(), 256);
+    metric_becomes(node, "holdfast_http_connections_max", 128).await;
+    let mut served = Vec::new();
+    let refusal = loop {
+        let mut redis = node.redis().await;
+        match redis.ask("PING").await {
+            reply if reply == "PONG" => served.push(redis),
+            reply => break reply,
+        }
+    };
+    assert_eq!((refusal.to_string().as_str(), served.len()), ("-ERR max number of clients reached", 84));
+    cluster.retrying_client(0).acquire(&Attempt::at("job").wait_ms(1_000)).await.ok();
+    assert_eq!(served.remove(0).ask("EXISTS job").await, "1");
+    eventually(PATIENCE, "there is room again", async || {
+        (node.redis().await.ask("PING").await == "PONG").then_some(())
+    })
+    .await;
+}

@@ -1,0 +1,41 @@
+//! Messages between nodes.
+
+use super::{connect_to_each, metric_becomes, start};
+
+#[tokio::test]
+async fn subscribers_at_all_nodes_get_each_message_once_and_in_order() {
+    let cluster = start(3).await;
+    let [mut publisher, mut exact, mut matching] = connect_to_each(&cluster).await;
+    assert_eq!(publisher.ask("PUBLISH jobs:1 early").await, "0");
+    assert_eq!(exact.ask("SUBSCRIBE jobs:1").await, "[subscribe, jobs:1, 1]");
+    matching.ask("HELLO 3").await;
+    assert_eq!(matching.ask("PSUBSCRIBE jobs:*").await, ">[psubscribe, jobs:*, 1]");
+
+    publisher
+        .pipeline(&["PUBLISH jobs:1 a", "PUBLISH other x", "MULTI", "PUBLISH jobs:1 never", "DISCARD"])
+        .await;
+    publisher.call(&["EVAL", "redis.call('publish', 'jobs:1', 'b')", "0"]).await;
+    for payload in ["a", "b"] {
+        assert_eq!(exact.reply().await.to_string(), format!("[message, jobs:1, {payload}]"));
+        assert_eq!(matching.reply().await.to_string(), format!(">[pmessage, jobs:*, jobs:1, {payload}]"));
+    }
+    assert_eq!(matching.ask("GET k").await, "nil", "RESP3 allows all commands");
+    assert_eq!(exact.ask("PING").await, "[pong, ]");
+    exact.ask("GET k").await.has("-ERR Can't execute 'get'");
+    assert_eq!(
+        exact.pipeline(&["UNSUBSCRIBE", "UNSUBSCRIBE", "PING"]).await,
+        "[[unsubscribe, jobs:1, 0], [unsubscribe, nil, 0], PONG]"
+    );
+}
+
+#[tokio::test]
+async fn a_node_counts_its_own_subscribers_until_they_leave() {
+    let cluster = start(1).await;
+    let (mut redis, mut subscriber) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
+    subscriber.pipeline(&["SUBSCRIBE a", "PSUBSCRIBE a*"]).await;
+    let counts = ["PUBLISH a x", "PUBSUB NUMSUB a b", "PUBSUB NUMPAT", "PUBSUB CHANNELS"];
+    assert_eq!(redis.pipeline(&counts).await, "[2, [a, 1, b, 0], 1, [a]]");
+    drop(subscriber);
+    metric_becomes(cluster.node(1), "holdfast_redis_connections", 1).await;
+    assert_eq!(redis.pipeline(&counts).await, "[0, [a, 0, b, 0], 0, []]");
+}

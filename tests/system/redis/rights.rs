@@ -1,0 +1,152 @@
+//! TLS, passwords, rights, quotas and audit.
+
+use std::sync::Arc;
+
+use holdfast_tests::{PATIENCE, RedisConnection, Setup, eventually};
+use holdfast_tls::Certificates;
+use serde_json::json;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use super::RELEASE;
+use crate::security::access::secured::{Secured, key, section};
+
+const NO_AUTH: &str = "-NOAUTH Authentication required.";
+
+async fn secured(policy: &str) -> Secured {
+    let secured = Secured::start(Setup::nodes(1).with_redis(), &[]).await;
+    secured.apply(policy).await;
+    secured
+}
+
+/// The CA's folder has no certificate to show.
+async fn with_certificate(secured: &Secured, name: &str) -> RedisConnection {
+    let mut config = Certificates::open(&secured.certs(name)).unwrap().client_config();
+    config.alpn_protocols.clear();
+    let address = secured.cluster.node(1).redis_addr();
+    let stream = TcpStream::connect(address).await.unwrap();
+    RedisConnection::over(
+        TlsConnector::from(Arc::new(config)).connect(address.ip().into(), stream).await.unwrap(),
+    )
+}
+
+#[tokio::test]
+async fn a_caller_needs_tls_and_a_key_or_a_certificate() {
+    let secured = secured(&section("billing", "hold = ['invoices:*']")).await;
+    let mut plain = secured.cluster.node(1).redis().await;
+    plain.ask("PING").await.has("-ERR this port speaks only TLS");
+    assert_eq!(plain.reply().await, "(closed)");
+
+    let mut redis = with_certificate(&secured, "ca").await;
+    for command in [
+        "PING",
+        "HELLO 3",
+        "GET invoices:1",
+        "INFO",
+        "SUBSCRIBE c",
+        "MULTI",
+        "SCRIPT LOAD return",
+        "EVAL return 0",
+    ] {
+        assert_eq!(redis.ask(command).await, NO_AUTH, "{command}");
+    }
+    for password in ["hunter2", key("nobody").expose()] {
+        redis.call(&["AUTH", password]).await.has("-WRONGPASS");
+    }
+    secured.audited(json!({"route": "redis auth", "answer": "unauthenticated"})).await;
+    redis.call(&["HELLO", "3", "AUTH", "default", key("billing").expose()]).await.has("proto, 3");
+    assert_eq!(redis.ask("SET invoices:1 t NX").await, "OK");
+    assert_eq!(secured.olga.get("/v1/locks/invoices:1").await.ok()["holders"][0]["caller"], "billing");
+    assert_eq!(redis.pipeline(&["RESET", "GET invoices:1"]).await.parts()[1], NO_AUTH);
+
+    assert_eq!(with_certificate(&secured, "billing").await.ask("GET invoices:1").await, "t");
+    with_certificate(&secured, "stranger").await.ask("GET invoices:1").await.has("-NOPERM");
+    assert!(!secured.cluster.node(1).log().contains("hunter2"));
+}
+
+#[tokio::test]
+async fn rights_hold_for_every_key_and_channel_also_inside_scripts() {
+    let secured = secured(&section("billing", "hold = ['invoices:*']\nread = ['jobs:*']")).await;
+    let mut olga = with_certificate(&secured, "olga").await;
+    assert_eq!(olga.ask("MSET jobs:1 a payroll b").await, "OK");
+    let mut redis = with_certificate(&secured, "billing").await;
+    for command in [
+        "GET payroll",
+        "MGET jobs:1 payroll",
+        "DEL jobs:1",
+        "MSET invoices:1 x jobs:1 x",
+        "WATCH payroll",
+        "BLPOP jobs:list 0",
+        "PUBLISH jobs:done x",
+        "SUBSCRIBE jobs:done payroll",
+        "PSUBSCRIBE job*",
+        "PUBSUB NUMSUB payroll",
+        "EVAL return(redis.call('get','payroll')) 0",
+        "EVAL return(redis.call('del','jobs:'..1)) 0",
+        "EVAL return(redis.call('publish','payroll','x')) 0",
+        "CLIENT LIST",
+        "SCRIPT FLUSH",
+    ] {
+        let reply = redis.ask(command).await.to_string();
+        assert!(reply.starts_with('-') && reply.contains("NOPERM"), "{command}: {reply}");
+    }
+    redis.pipeline(&["MULTI", "SET invoices:1 x", "SET jobs:1 x", "EXEC"]).await.parts()[3].has("-EXECABORT");
+    redis.pipeline(&["SELECT 1", "SET payroll x", "SELECT 0"]).await.has("[OK, -NOPERM");
+    redis.pipeline(&["GET payroll", "GET jobs:1"]).await.has("policy., a]");
+    assert_eq!(redis.ask("SCAN 0 COUNT 100").await, "[0, [jobs:1]]");
+    assert_eq!(redis.call(&[&b"SET"[..], b"invoices:\xff", b"t"]).await, "OK");
+    assert_eq!(olga.ask("MGET jobs:1 payroll invoices:1").await, "[a, b, nil]");
+    assert_eq!(redis.ask("PSUBSCRIBE jobs:*").await, "[psubscribe, jobs:*, 1]");
+    secured
+        .audited(json!({"event": "refused", "caller": "billing", "route": "redis eval", "lock": "jobs:1"}))
+        .await;
+}
+
+#[tokio::test]
+async fn a_new_policy_ends_the_waits_and_subscriptions_that_it_forbids() {
+    let secured = secured(&section("billing", "hold = ['a', 'b']")).await;
+    let connect = async || with_certificate(&secured, "billing").await;
+    let (mut kept, mut subscriber, mut waiter) = (connect().await, connect().await, connect().await);
+    kept.ask("SUBSCRIBE a").await;
+    subscriber.ask("SUBSCRIBE b").await;
+    waiter.send(&["BLPOP b 0"]).await;
+    let mut olga = with_certificate(&secured, "olga").await;
+    eventually(PATIENCE, "the client waits", async || {
+        olga.ask("INFO clients").await.to_string().contains("blocked_clients:1").then_some(())
+    })
+    .await;
+    secured.apply(&section("billing", "hold = ['a']")).await;
+    waiter.reply().await.has("-NOPERM");
+    subscriber.reply().await.has("-NOPERM");
+    assert_eq!(subscriber.reply().await, "(closed)");
+    assert_eq!(olga.ask("PUBLISH a x").await, "1");
+    assert_eq!(kept.reply().await, "[message, a, x]");
+}
+
+#[tokio::test]
+async fn a_quota_refuses_only_the_take_that_exceeds_it() {
+    let secured = secured(&section("billing", "hold = ['*']\nmost = { holds = 2, waits = 0 }")).await;
+    let mut redis = with_certificate(&secured, "billing").await;
+    let replies = redis.pipeline(&["SET a t NX", "SET b t NX", "SET c t NX", "GET a"]).await;
+    replies.has("[OK, OK, -ERR quota_full");
+    assert_eq!(replies.parts()[3], "t");
+    secured.certificate("billing").acquire("d").await.is(409, json!({"code": "quota_full"}));
+    redis.ask("BLPOP signal 0").await.has("-ERR quota_full");
+    assert_eq!(redis.pipeline(&["DEL a", "SET c t NX"]).await, "[1, OK]");
+    secured.audited(json!({"route": "redis set", "answer": "quota_full"})).await;
+}
+
+#[tokio::test]
+async fn the_rate_limit_spares_renewals_and_releases() {
+    let secured = secured(&section("billing", "hold = ['*']\nmost = { calls_per_s = 1 }")).await;
+    let mut redis = with_certificate(&secured, "billing").await;
+    assert_eq!(redis.ask("SET job t NX PX 60000").await, "OK");
+    let sha = redis.call(&["SCRIPT", "LOAD", RELEASE]).await;
+    let release = format!("EVALSHA {sha} 1 job t");
+    let commands =
+        ["GET a", "GET a", "SET b t NX", "PEXPIRE job 60000", "SET job t PX 60000 IFEQ t", &release];
+    let replies = redis.pipeline(&commands).await;
+    replies.parts()[1..3].iter().for_each(|reply| reply.has("-ERR rate_limited"));
+    assert_eq!(replies.parts()[3..], ["1", "OK", "1"]);
+    assert_eq!(with_certificate(&secured, "olga").await.ask("EXISTS b job").await, "0");
+}

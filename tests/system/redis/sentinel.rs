@@ -1,0 +1,85 @@
+//! What clients ask of a Sentinel.
+
+use holdfast_tests::{Cluster, PATIENCE, RedisConnection, eventually};
+
+use super::{ask_until_served, start};
+
+async fn sentinel(cluster: &Cluster, node: u64) -> RedisConnection {
+    RedisConnection::open(cluster.node(node).sentinel_addr()).await
+}
+
+async fn all_name_the_leader(cluster: &Cluster, nodes: &[u64]) -> u64 {
+    eventually(PATIENCE, "all Sentinels name the leader", async || {
+        let leader = cluster.leader_among(nodes).await;
+        let address = cluster.node(leader).redis_addr();
+        for node in nodes {
+            let named = sentinel(cluster, *node).await.ask("SENTINEL get-master-addr-by-name holdfast").await;
+            (named.to_string() == format!("[{}, {}]", address.ip(), address.port())).then_some(())?;
+        }
+        Some(leader)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_sentinel_knows_the_master_and_the_other_sentinels_and_has_no_keys() {
+    let cluster = start(3).await;
+    all_name_the_leader(&cluster, &cluster.ids()).await;
+    let mut sentinel = sentinel(&cluster, 1).await;
+    let others = sentinel.ask("SENTINEL SENTINELS mymaster").await;
+    assert_eq!(others.parts().len(), 2);
+    [2, 3].map(|node| others.has(&format!("port, {}", cluster.node(node).sentinel_addr().port())));
+    let masters = sentinel.ask("SENTINEL MASTERS").await;
+    ["name, holdfast,", "name, mymaster,", "flags, master,", "num-other-sentinels, 2,"]
+        .map(|field| masters.has(field));
+    for (command, answer) in [
+        ("SENTINEL REPLICAS holdfast", "[]"),
+        ("SENTINEL GET-MASTER-ADDR-BY-NAME other", "nil"),
+        ("SENTINEL MASTER other", "-ERR No such master with that name"),
+        ("ROLE", "[sentinel, [holdfast, mymaster]]"),
+        ("PING", "PONG"),
+    ] {
+        assert_eq!(sentinel.ask(command).await, answer, "{command}");
+    }
+    sentinel.ask("INFO server").await.has("redis_mode:sentinel");
+    sentinel.ask("HELLO 3").await.has("mode, sentinel");
+    sentinel.ask("SET k v").await.has("-ERR unknown command");
+}
+
+#[tokio::test]
+async fn sentinels_announce_the_next_leader_and_name_none_without_a_quorum() {
+    let cluster = start(3).await;
+    let old = all_name_the_leader(&cluster, &cluster.ids()).await;
+    let others = cluster.others(old);
+    assert_eq!(cluster.node(old).redis().await.ask("SET job token NX").await, "OK");
+    let mut subscriber = sentinel(&cluster, others[0]).await;
+    assert_eq!(subscriber.ask("SUBSCRIBE +switch-master").await, "[subscribe, +switch-master, 1]");
+    cluster.node(old).kill();
+    let new = all_name_the_leader(&cluster, &others).await;
+    let address = cluster.node(new).redis_addr();
+    let ending = format!(" {} {}]", address.ip(), address.port());
+    let switch = loop {
+        let message = subscriber.reply().await.to_string();
+        if message.ends_with(&ending) {
+            break message;
+        }
+    };
+    assert!(
+        switch.starts_with("[message, +switch-master, holdfast ") && switch.split(' ').count() == 7,
+        "{switch}"
+    );
+    assert_eq!(ask_until_served(&mut cluster.node(new).redis().await, "GET job").await, "token");
+
+    cluster.node(others[1]).kill();
+    let mut alone = sentinel(&cluster, others[0]).await;
+    eventually(PATIENCE, "the Sentinel names no master", async || {
+        alone
+            .ask("SENTINEL get-master-addr-by-name holdfast")
+            .await
+            .to_string()
+            .starts_with("-LOADING")
+            .then_some(())
+    })
+    .await;
+    alone.ask("SENTINEL MASTERS").await.has("s_down");
+}
