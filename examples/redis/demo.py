@@ -1,0 +1,83 @@
+"""Runs worker.py through the same failure twice: against Redis with a replica, and against Holdfast."""
+
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+from servers import HoldfastCluster, RedisWithReplica, Servers, find_redis
+
+HOLDS = "holds the lock"
+RELEASED = "has released the lock"
+
+
+class Worker:
+    def __init__(self, name: str, servers: Servers) -> None:
+        command = [sys.executable, str(Path(__file__).with_name("worker.py")), *map(str, servers.sentinels)]
+        self.name = name
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        servers.enter_context(self.process)
+        servers.callback(self.process.kill)
+
+    def report(self) -> str:
+        assert self.process.stdout is not None
+        line: str = self.process.stdout.readline().strip()
+        if not line:
+            raise ChildProcessError(f"worker {self.name} has failed")
+        say(f"worker {self.name} {line}")
+        return line
+
+    def finish(self) -> str:
+        assert self.process.stdin is not None
+        self.process.stdin.close()
+        return self.report()
+
+
+def say(text: str) -> None:
+    print(f"  {text}", flush=True)
+
+
+def play(servers: Servers) -> tuple[int, bool]:
+    """Returns how many workers held the lock at once, and whether the first one kept it to the end."""
+    leader = servers.leader()
+    follower = servers.freeze_follower(leader)
+    say(f"{leader} leads; the follower {follower} freezes")
+    first = Worker("A", servers)
+    holders = int(first.report() == HOLDS)
+    servers.kill(leader)
+    servers.thaw(follower)
+    say("the leader is killed; the follower runs again")
+    say(f"{servers.leader()} leads now")
+    holders += Worker("B", servers).report() == HOLDS
+    return holders, first.finish() == RELEASED
+
+
+def main(holdfast: str) -> int:
+    redis_server = find_redis()
+    if redis_server is None:
+        print(
+            "demo: there is no redis-server: install it first (Debian: apt-get install redis-server)", file=sys.stderr
+        )
+        return 69
+    print("Redis with a replica and a Sentinel:", flush=True)
+    with RedisWithReplica() as pair:
+        pair.start(redis_server)
+        at_redis, _ = play(pair)
+    print("Holdfast with three nodes, the same program:", flush=True)
+    with HoldfastCluster() as cluster:
+        cluster.start(holdfast)
+        at_holdfast, was_kept = play(cluster)
+        was_passed_on = Worker("B", cluster).report() == HOLDS
+    passed = (at_redis, at_holdfast) == (2, 1) and was_kept and was_passed_on
+    print(f"{'PASSED' if passed else 'FAILED'}: holders at once: {at_redis} with Redis, {at_holdfast} with Holdfast")
+    return 0 if passed else 1
+
+
+if __name__ == "__main__":
+    # Exiting unwinds the stack, which stops the servers.
+    for ending in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+        signal.signal(ending, lambda number, _: sys.exit(128 + number))
+    try:
+        sys.exit(main(str(Path(sys.argv[1]).resolve())))
+    except (TimeoutError, ChildProcessError) as error:
+        sys.exit(f"FAILED: {error}")

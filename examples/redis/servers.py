@@ -1,0 +1,158 @@
+"""Redis with a replica, and a Holdfast cluster, as processes of this machine. Both have Sentinel ports."""
+
+import os
+import random
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any, NamedTuple, TypeVar
+
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+PATIENCE_S = 90
+MASTER = "mymaster"
+T = TypeVar("T")
+
+
+class Address(NamedTuple):
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        return f"{self.host}:{self.port}"
+
+    def ask(self, *command: str | int) -> Any:
+        """Sends one command on a connection of its own."""
+        once = Retry(NoBackoff(), 0)
+        with redis.Redis(*self, protocol=2, decode_responses=True, socket_timeout=10, retry=once) as client:
+            return client.execute_command(*command)
+
+
+def eventually(what: str, attempt: Callable[[], T | None]) -> T:
+    """Returns the first result that is true. A server that does not answer counts as "not yet"."""
+    deadline = time.monotonic() + PATIENCE_S
+    while time.monotonic() < deadline:
+        with suppress(redis.RedisError):
+            if result := attempt():
+                return result
+        time.sleep(0.02)
+    raise TimeoutError(f"waited {PATIENCE_S} s for {what}")
+
+
+def free_addresses(count: int) -> list[Address]:
+    """The host is a loopback address of its own, so that no outgoing connection takes one of the ports meanwhile."""
+    host = "127." + ".".join(str(random.randint(2, 254)) for _ in range(3))
+    with ExitStack() as stack:
+        listeners = [stack.enter_context(socket.create_server((host, 0))) for _ in range(count)]
+        return [Address(*listener.getsockname()) for listener in listeners]
+
+
+def find_redis() -> str | None:
+    return shutil.which("redis-server", path=f"/opt/holdfast-redis/bin:{os.environ['PATH']}")
+
+
+class Servers(ExitStack):
+    """Servers of which one leads. Closing kills them and removes their folder."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-redis-")))
+        self.nodes: dict[Address, subprocess.Popen[bytes]] = {}
+        self.sentinels: list[Address] = []
+
+    def spawn(self, name: str, *command: object) -> subprocess.Popen[bytes]:
+        environment = {key: value for key, value in os.environ.items() if not key.startswith("HOLDFAST_")}
+        with (self.folder / f"{name}.log").open("w") as log:
+            process = subprocess.Popen(
+                list(map(str, command)), cwd=self.folder, env=environment, stdout=log, stderr=log
+            )
+        self.callback(process.wait)
+        self.callback(process.kill)
+        return process
+
+    def leader(self) -> Address:
+        """Waits until a Sentinel names a living node that takes writes."""
+
+        def named_by(sentinel: Address) -> Address | None:
+            with suppress(redis.RedisError):
+                host, port = sentinel.ask("SENTINEL", "get-master-addr-by-name", MASTER) or ("", 0)
+                address = Address(host, int(port))
+                if address in self.nodes and address.ask("SET", "ready", "yes", "PX", 1):
+                    return address
+            return None
+
+        return eventually("a leader", lambda: next(filter(None, map(named_by, self.sentinels)), None))
+
+    def kill(self, node: Address) -> None:
+        process = self.nodes.pop(node)
+        process.kill()
+        process.wait()
+
+    def freeze_follower(self, leader: Address) -> Address:
+        """Makes one follower miss what the leader writes from now on."""
+        follower = next(node for node in self.nodes if node != leader)
+        self.nodes[follower].send_signal(signal.SIGSTOP)
+        return follower
+
+    def thaw(self, node: Address) -> None:
+        self.nodes[node].send_signal(signal.SIGCONT)
+
+
+class RedisWithReplica(Servers):
+    """A primary that fsyncs every write, its replica, and a Sentinel."""
+
+    def start(self, program: str) -> None:
+        primary, replica, sentinel = free_addresses(3)
+        follow = f"replicaof {primary.host} {primary.port}", f"replica-announce-ip {replica.host}"
+        self.nodes[primary] = self._server(program, primary, "appendonly yes", "appendfsync always")
+        eventually("the primary", lambda: primary.ask("PING"))
+        self.nodes[replica] = self._server(program, replica, *follow)
+        eventually("the replica", lambda: replica.ask("INFO")["master_link_status"] == "up")
+        watch = f"sentinel monitor {MASTER} {primary.host} {primary.port} 1"
+        self._server(program, sentinel, watch, f"sentinel down-after-milliseconds {MASTER} 2000")
+        self.sentinels = [sentinel]
+        eventually("the Sentinel", lambda: any("ok" in it for it in sentinel.ask("SENTINEL", "replicas", MASTER)))
+
+    def _server(self, program: str, address: Address, *lines: str) -> subprocess.Popen[bytes]:
+        folder = self.folder / str(address.port)
+        folder.mkdir()
+        common = f"bind {address.host}", f"port {address.port}", f'dir "{folder}"', "repl-diskless-sync-delay 0"
+        (folder / "redis.conf").write_text("\n".join([*common, *lines, ""]))
+        mode = ["--sentinel"] if lines[0].startswith("sentinel") else []
+        return self.spawn(folder.name, program, folder / "redis.conf", *mode)
+
+    def freeze_follower(self, leader: Address) -> Address:
+        follower = super().freeze_follower(leader)
+        # Otherwise the kernel would keep the writes for the frozen process.
+        leader.ask("CLIENT", "KILL", "TYPE", "replica")
+        return follower
+
+
+class HoldfastCluster(Servers):
+    """Three nodes."""
+
+    def start(self, program: str) -> None:
+        addresses = free_addresses(12)
+        clients, peers, ports, self.sentinels = (addresses[first::4] for first in range(4))
+        members = ",".join(f"{number}={peer}" for number, peer in enumerate(peers, 1))
+        for index, port in enumerate(ports):
+            options = {
+                "node-id": index + 1,
+                "data-dir": f"data-{index + 1}",
+                "initial-cluster": members,
+                "listen": clients[index],
+                "peer-listen": peers[index],
+                "redis-listen": port,
+                "sentinel-listen": self.sentinels[index],
+            }
+            arguments = [f"--{name}={value}" for name, value in options.items()]
+            self.nodes[port] = self.spawn(f"node-{index + 1}", program, "serve", *arguments)
+        eventually("all nodes", lambda: all(port.ask("SET", "ready", "yes", "PX", 1) for port in ports))

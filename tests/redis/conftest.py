@@ -1,0 +1,86 @@
+"""The servers. HOLDFAST_BINARY names the program; without it, the tests run against Redis, which checks the tests."""
+
+import os
+import subprocess
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from typing import NamedTuple
+
+import pytest
+
+from servers import Address, HoldfastCluster, RedisWithReplica, find_redis
+
+BINARY = os.environ.get("HOLDFAST_BINARY")
+
+
+class Cluster(NamedTuple):
+    nodes: list[Address]
+    urls: list[str]
+
+
+def pytest_runtest_setup(item):
+    if not BINARY and item.get_closest_marker("holdfast_only"):
+        pytest.skip("Redis differs here")
+
+
+@contextmanager
+def development_cluster():
+    if not BINARY:
+        with RedisWithReplica() as pair:
+            pair.start(find_redis())
+            yield Cluster([pair.leader()] * 3, [])
+        return
+    with subprocess.Popen([BINARY, "dev", "--base-port", "0"], stdout=subprocess.PIPE, text=True) as process:
+        try:
+            lines = (line.strip() for line in process.stdout)
+            urls = list(iter(lines.__next__, "ready"))
+            ports = [next(lines).removeprefix("redis://").split(":") for _ in urls]
+            yield Cluster([Address(host, int(port)) for host, port in ports], urls)
+        finally:
+            process.terminate()
+
+
+@pytest.fixture(scope="session")
+def cluster():
+    with development_cluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def nodes(cluster):
+    return cluster.nodes
+
+
+@pytest.fixture
+def own_node():
+    """A node of a cluster that the test may flush."""
+    with development_cluster() as cluster:
+        yield cluster.nodes[1]
+
+
+@pytest.fixture
+def processes():
+    """Servers that the test may kill."""
+    with HoldfastCluster() if BINARY else RedisWithReplica() as servers:
+        servers.start(BINARY or find_redis())
+        yield servers
+
+
+@pytest.fixture
+def name():
+    return f"test:{uuid.uuid4()}"
+
+
+@pytest.fixture
+def keep():
+    """Closes its argument after the test."""
+    with ExitStack() as stack:
+        yield stack.enter_context
+
+
+@pytest.fixture
+def threads():
+    pool = ThreadPoolExecutor(4)
+    yield pool
+    pool.shutdown(wait=False)

@@ -1,0 +1,71 @@
+"""docs/clients/redis.md, and redis-cli."""
+
+import re
+import subprocess
+import uuid
+
+import pytest
+
+from libraries import HERE
+from replays import DOTNET_RESP3
+from replays.connection import Connection
+from replays.strings import StackExchange
+
+PAGE = (HERE / "../../docs/clients/redis.md").read_text()
+
+
+def block(language):
+    return PAGE.split(f"```{language}\n")[1].split("```")[0]
+
+
+def shell(lines):
+    return subprocess.run(["bash", "-ec", lines], stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
+
+
+def test_the_first_example_prints_what_the_page_shows(nodes):
+    lines = block("console").splitlines()
+    commands = "\n".join(line.removeprefix("$ ") for line in lines if line.startswith("$ "))
+    for port, node in enumerate(nodes, 17301):
+        # --no-raw prints as in a terminal.
+        commands = commands.replace(f"-p {port}", f"--no-raw -h {node.host} -p {node.port}")
+    assert "1730" not in re.sub(r"-h \S+ -p \d+", "", commands)
+    assert shell(commands) == [line for line in lines if not line.startswith("$ ")]
+
+
+def test_the_script_of_the_invoice_job_draws_a_fence_only_with_the_lock(nodes, keep):
+    script = block("csharp").split('"""')[1]
+    first, second = (keep(StackExchange([node], "invoice-job", 60, connect=DOTNET_RESP3)) for node in nodes[:2])
+
+    def take(job):
+        return job.redis.eval(script, ["invoice-job", "invoice-job:fence"], job.token)
+
+    assert [take(first), take(second)] == [1, 0]
+    assert first.extend()
+    first.release()
+    assert take(second) == 2
+    assert not first.extend()
+
+
+def test_the_port_has_the_commands_that_the_page_lists(nodes):
+    table = PAGE.split("| | commands |")[1].split("\n\n")[0]
+    commands = re.findall(r"`([A-Z_]+)`", table)
+    assert len(commands) > 80
+    for command in commands:
+        # Inside MULTI, a command is looked up and not run.
+        with Connection(nodes[0]) as connection:
+            assert "unknown command" not in str(connection.pipeline(("MULTI",), (command,))[1]), command
+
+
+@pytest.mark.holdfast_only
+def test_the_port_lacks_the_commands_that_the_page_names(nodes):
+    with Connection(nodes[0]) as connection:
+        for reply in connection.pipeline(("KEYS", "*"), ("MONITOR",), ("XLEN", "stream"), ("FCALL", "f", 0)):
+            assert str(reply).startswith("ERR unknown command")
+
+
+@pytest.mark.parametrize("protocol", ["-2", "-3"])
+def test_redis_cli_scans_for_locks(nodes, protocol):
+    prefix = uuid.uuid4()
+    names = {f"{prefix}:{number}" for number in range(30)}
+    assert nodes[0].ask("MSET", *(word for name in names for word in (name, "held")))
+    assert set(shell(f"redis-cli {protocol} -u redis://{nodes[1]} --scan --pattern '{prefix}:*'")) == names
