@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -95,10 +96,13 @@ func (c *connections) close() {
 	pool.CloseIdleConnections()
 }
 
+// keyOrToken matches an API key or an identity token.
+var keyOrToken = regexp.MustCompile(`^(hfk_[!-~]+|eyJ[\w-]+\.[\w-]+\.[\w-]+)$`)
+
 func readAPIKey(file string) (string, error) {
 	text, err := os.ReadFile(file)
 	switch {
-	case err != nil && strings.HasPrefix(filepath.Base(file), "hfk_"):
+	case err != nil && keyOrToken.MatchString(strings.TrimSpace(filepath.Base(file))):
 		return "", errors.New("the API key file must be a path, not the key itself")
 	case err != nil:
 		return "", fmt.Errorf("cannot read the API key file: %w", err)
@@ -112,8 +116,8 @@ func readAPIKey(file string) (string, error) {
 
 func parseAPIKey(text, source string) (string, error) {
 	key := strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
-	if text != "" && (!strings.HasPrefix(key, "hfk_") || strings.ContainsFunc(key, func(r rune) bool { return r < '!' || r > '~' })) {
-		return "", fmt.Errorf("%s must be one key that begins with hfk_; `holdfast access key` makes one", source)
+	if text != "" && !keyOrToken.MatchString(key) {
+		return "", fmt.Errorf("%s must be one key that begins with hfk_, or one identity token (JWT); `holdfast access key` makes a key", source)
 	}
 	return key, nil
 }

@@ -10,16 +10,17 @@ import (
 
 // Test for these errors with [errors.Is]. Most have a type with details for [errors.As].
 var (
-	ErrBusy         = errors.New("holdfast: the lock is busy")             // [BusyError]
-	ErrWaitTimeout  = errors.New("holdfast: the wait is over")             // [BusyError] after a wait
-	ErrLost         = errors.New("holdfast: the lock is lost")             // [LostError]
-	ErrDeadlock     = errors.New("holdfast: the wait would never end")     // [DeadlockError]
-	ErrAlreadyDone  = errors.New("holdfast: the run is already done")      // [AlreadyDoneError]
-	ErrUnreachable  = errors.New("holdfast: the cluster is unreachable")   // [UnreachableError]
-	ErrAccessDenied = errors.New("holdfast: access is denied")             // [RefusedError] or [CertificateError]
-	ErrInvalid      = errors.New("holdfast: invalid argument")             // a bad name, option or setting
-	ErrReleased     = errors.New("holdfast: the holder released the lock") // the regular end of a hold or session
-	ErrClosed       = errors.New("holdfast: the client is closed")         // a call during or after [Client.Close]
+	ErrBusy         = errors.New("holdfast: the lock is busy")              // [BusyError]
+	ErrWaitTimeout  = errors.New("holdfast: the wait is over")              // [BusyError] after a wait
+	ErrLost         = errors.New("holdfast: the lock is lost")              // [LostError]
+	ErrDeadlock     = errors.New("holdfast: the wait would never end")      // [DeadlockError]
+	ErrAlreadyDone  = errors.New("holdfast: the run is already done")       // [AlreadyDoneError]
+	ErrUnreachable  = errors.New("holdfast: the cluster is unreachable")    // [UnreachableError]
+	ErrAccessDenied = errors.New("holdfast: access is denied")              // [RefusedError] or [CertificateError]
+	ErrWrongCluster = errors.New("holdfast: another cluster owns the name") // [RefusedError]
+	ErrInvalid      = errors.New("holdfast: invalid argument")              // a bad name, option or setting
+	ErrReleased     = errors.New("holdfast: the holder released the lock")  // the regular end of a hold or session
+	ErrClosed       = errors.New("holdfast: the client is closed")          // a call during or after [Client.Close]
 )
 
 // BusyError means that somebody else has the lock.
@@ -145,9 +146,10 @@ type RefusedError struct {
 
 func (e *RefusedError) Error() string { return fmt.Sprintf("holdfast: %s: %s", e.Code, e.Detail) }
 
-// Is matches [ErrAccessDenied] or [ErrInvalid], according to the code.
+// Is matches [ErrAccessDenied], [ErrWrongCluster] or [ErrInvalid], according to the code.
 func (e *RefusedError) Is(target error) bool {
 	return target == ErrAccessDenied && (e.Code == "unauthenticated" || e.Code == "forbidden") ||
+		target == ErrWrongCluster && e.Code == "wrong_cluster" ||
 		target == ErrInvalid && e.Code == "invalid_argument"
 }
 

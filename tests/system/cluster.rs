@@ -6,6 +6,7 @@ mod leader_change;
 mod members;
 mod operator_mistakes;
 mod poison;
+mod prefixes;
 mod quorum;
 mod recovery;
 mod restart;

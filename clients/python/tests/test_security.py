@@ -3,12 +3,13 @@
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 import holdfast
-from support import BINARY, HOUR, PATIENCE, eventually, free_address
+from support import BINARY, HOUR, PATIENCE, ROOT, eventually, free_address
 
 
 def command(line):
@@ -150,6 +151,33 @@ def test_a_key_has_the_rights_of_its_caller(node, apply_access, tmp_path, monkey
         for call in (locks.try_lock, locks.watch):
             with pytest.raises(holdfast.AccessDenied, match="forbidden"):
                 call("payroll")
+
+
+def test_a_holder_keeps_its_lock_when_its_identity_token_rotates(node, apply_access, clock):
+    program = [sys.executable, ROOT / "clients/conformance/issuer.py", "first", "second"]
+    with subprocess.Popen(program, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as issuer:
+        url, first, second = issuer.stdout.readline().split()
+
+        def rotate(subject, token):
+            Path("token").write_text(token)
+            entry = f'issuer = "{url}", audience = "holdfast", claims.sub = "{subject}"'
+            apply_access(f'[pods]\ntokens = [{{ {entry} }}]\nhold = ["*"]')
+
+        rotate("first", first)
+        with holdfast.Client(node, certs="trust", api_key_file="token", clock=clock) as locks:
+            held = locks.lock("db", ttl=HOUR).acquire()
+            rotate("second", second)
+            clock.jump(HOUR / 2)
+            eventually(lambda: held.time_left > 0.9 * HOUR)
+            held.release()
+        with pytest.raises(holdfast.AccessDenied, match="first"):
+            holdfast.Client(node, certs="trust", api_key=first).get("db")
+
+
+def test_a_name_of_another_cluster_has_its_own_error(node):
+    command(f"prefixes set eu/ --certs olga --endpoints https://{node}")
+    with holdfast.Client(node, certs="billing") as locks, pytest.raises(holdfast.WrongCluster, match="us/db"):
+        locks.try_lock("us/db")
 
 
 def test_a_holder_that_loses_its_right_is_told_why_at_its_deadline(node, apply_access, clock):

@@ -75,6 +75,30 @@ test("a secured node", async (t) => {
     await assert.rejects(connect(t, { endpoints, certs: at("trust"), apiKey: key }).get(held.name), AccessDeniedError);
   });
 
+  await t.test("a holder keeps its lock when its identity token rotates", async (t) => {
+    const issuer = start("python3", [join(ROOT, "clients/conformance/issuer.py"), "first", "second"]);
+    t.after(() => issuer.stdin.end() && issuer.status);
+    const [url, first, second] = (await issuer.line()).split(" ");
+    const rotate = (subject, token) => {
+      writeFileSync(at("token"), token);
+      const entry = `issuer = "${url}", audience = "holdfast", claims.sub = "${subject}"`;
+      writeFileSync(at("access.toml"), `[billing]\ncertificates = ["billing"]\ntokens = [{ ${entry} }]\nhold = ["*"]`);
+      return cli("access apply", at("access.toml"));
+    };
+    await rotate("first", first);
+    const locks = connect(t, { endpoints, certs: at("trust"), apiKeyFile: at("token") });
+    const held = await locks.lock("rotated", { ttlMs: 4000 });
+    await rotate("second", second);
+    await outlive(operator, held, 4000);
+    await held.release();
+    await assert.rejects(connect(t, { endpoints, certs: at("trust"), apiKey: first }).list(), AccessDeniedError);
+  });
+
+  await t.test("a name of another cluster has its own error", async () => {
+    await cli("prefixes remove", "us/");
+    await assert.rejects(operator.lock("us/db"), { name: "WrongClusterError", code: "wrong_cluster" });
+  });
+
   await t.test("a holder whose certificate was renewed keeps its lock", async (t) => {
     await holdfast("certs operator oscar --out next");
     await holdfast("certs operator oscar --valid-for 6s");

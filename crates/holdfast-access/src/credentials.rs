@@ -1,6 +1,7 @@
 //! What a request shows to prove who makes it.
 
 use crate::key::KeyHash;
+use crate::token::IdentityToken;
 
 /// The proof that a request comes with.
 #[derive(Clone, Copy, Debug)]
@@ -11,7 +12,9 @@ pub enum Credentials<'a> {
     Certificate(Certificate<'a>),
     /// An API key.
     Key(KeyHash),
-    /// An `Authorization` header without an API key, or a certificate that has expired since the handshake.
+    /// An identity token whose signature and time of validity were checked.
+    Token(&'a IdentityToken),
+    /// An `Authorization` header without an API key or a valid token, or a certificate that has expired since the handshake.
     Invalid,
 }
 

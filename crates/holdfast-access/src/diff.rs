@@ -40,6 +40,7 @@ fn statements(policy: &Policy) -> BTreeSet<String> {
         policy.by_certificate.iter().map(|(name, index)| format!("[{}] certificate {name:?}", caller(index))),
     );
     all.extend(policy.by_key.iter().map(|(hash, index)| format!("[{}] key {hash}", caller(index))));
+    all.extend(policy.by_token.iter().map(|(rule, index)| format!("[{}] token {rule}", caller(index))));
     for section in &policy.sections {
         let name = &section.name;
         for rule in &section.rules {
@@ -69,5 +70,16 @@ mod tests {
         let new = parse("# New\n[a]\nadmin = ['*']\nhold = ['y', 'x', 'z*']\nmost.waits = 2").unwrap();
         let lines: Vec<_> = diff(Some(&old), &new).iter().map(Change::to_string).collect();
         assert_eq!(lines, [r#"+ [a] hold "z*""#, "+ [a] most.waits = 2", r#"- [a] read "r""#]);
+    }
+
+    #[test]
+    fn a_diff_shows_the_issuer_the_audience_and_the_claims_of_tokens() {
+        let new = parse("[a.tokens]\nissuer = 'i'\naudience = 'h'\nclaims = { sub = ['y', 'x*'], k.n = 1 }")
+            .unwrap();
+        let line = r#"+ [a] token of "i" for "h", "k"."n" = "1", "sub" = "x*" or "y""#;
+        assert_eq!(
+            diff(Some(&Policy::empty()), &new).iter().map(Change::to_string).collect::<Vec<_>>(),
+            [line]
+        );
     }
 }

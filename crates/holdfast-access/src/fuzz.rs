@@ -1,11 +1,16 @@
-//! Seeded mutation fuzzing of the access policy and the key header. `HOLDFAST_FUZZ_CASES` makes a run longer.
+//! Seeded mutation fuzzing of the access policy, the key header, tokens and key sets. `HOLDFAST_FUZZ_CASES` makes a run longer.
 
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use serde_json::{Value, json};
+use test_issuer::{SigningKey, key_set, tokens_line};
 
-use crate::{ANYBODY, ApiKey, Baseline, Basis, Decision, KeyHash, Need, Right, Rules, Schemes, parse};
+use crate::{
+    ANYBODY, ApiKey, Baseline, Basis, Decision, IdentityToken, IssuerKey, KeyHash, Need, Right, Rules,
+    basic_password, bearer_secret, parse,
+};
 
 const PIECES: [&str; 16] = [
     "*",
@@ -25,6 +30,13 @@ const PIECES: [&str; 16] = [
     "hfk_",
     "\n[anybody]\n",
 ];
+
+/// A token without a signature.
+pub(crate) fn unsigned(algorithm: &str, claims: &Value) -> IdentityToken {
+    let [header, claims] =
+        [&json!({"alg": algorithm}), claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
+    IdentityToken::parse(format!("{header}.{claims}.").as_bytes()).unwrap()
+}
 
 fn mutations(valid: &str) -> impl Iterator<Item = Vec<u8>> {
     let cases = std::env::var("HOLDFAST_FUZZ_CASES").map_or(3_000, |cases| cases.parse().unwrap());
@@ -50,8 +62,9 @@ fn mutations(valid: &str) -> impl Iterator<Item = Vec<u8>> {
 fn a_damaged_text_is_refused_with_a_line_or_allows_only_what_it_says() {
     let valid = format!(
         "enforce = true\n[billing] # Invoices\ncertificates = [\"b\"]\nkeys = [\"{}\"]\nhold = [\"invoices/*\", \"nightly\"]\n\
-         admin = false\nmost = {{ holds = 10, calls_per_s = 5 }}\n\n[anybody]\nmetrics = true\n",
-        ApiKey::from_random([1; 32]).hash()
+         admin = false\nmost = {{ holds = 10, calls_per_s = 5 }}\n{}\n[anybody]\nmetrics = true\n",
+        ApiKey::from_random([1; 32]).hash(),
+        tokens_line("https://ci.example", "repo:a/*"),
     );
     let (mut allowed, mut refused) = (0, 0);
     for bytes in mutations(&valid) {
@@ -82,8 +95,10 @@ fn a_damaged_header_proves_a_key_only_if_it_still_has_all_of_it() {
     let key = ApiKey::from_random(std::array::from_fn(|index| index as u8));
     let basic = format!("Basic {}", STANDARD.encode(format!("user:{}", key.expose())));
     for valid in [format!("Bearer {}", key.expose()), basic] {
-        let proves =
-            |header: &Vec<u8>| KeyHash::from_header(header, Schemes::BearerOrBasic) == Some(key.hash());
+        let proves = |header: &Vec<u8>| {
+            let secret = bearer_secret(header).map(Vec::from).or_else(|| basic_password(header));
+            secret.and_then(|secret| KeyHash::from_secret(&secret)) == Some(key.hash())
+        };
         let accepted: Vec<_> = mutations(&valid).filter(proves).collect();
         assert!(!accepted.is_empty());
         for header in accepted {
@@ -92,4 +107,24 @@ fn a_damaged_header_proves_a_key_only_if_it_still_has_all_of_it() {
             assert!(plain.trim_ascii().ends_with(key.expose().as_bytes()), "{header:?}");
         }
     }
+}
+
+#[test]
+fn a_damaged_token_is_never_verified() {
+    let key = SigningKey::new("1");
+    let (valid, keys) = (key.token("i", "s", 60), IssuerKey::parse_set(key_set(&[&key]).as_bytes()).unwrap());
+    for text in mutations(&valid) {
+        let token = IdentityToken::parse(&text);
+        let is_verified = token.is_some_and(|token| token.check_form().is_ok() && keys[0].has_signed(&token));
+        assert_eq!(is_verified, text.trim_ascii() == valid.as_bytes(), "{text:?}");
+    }
+}
+
+#[test]
+fn a_damaged_key_set_verifies_no_token_of_another_key() {
+    let token = IdentityToken::parse(SigningKey::new("1").token("i", "s", 60).as_bytes()).unwrap();
+    let valid = key_set(&[&SigningKey::new("1")]);
+    let keys: Vec<_> =
+        mutations(&valid).flat_map(|document| IssuerKey::parse_set(&document).unwrap_or_default()).collect();
+    assert!(!keys.is_empty() && !keys.iter().any(|key| key.has_signed(&token)));
 }

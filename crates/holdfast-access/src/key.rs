@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 
 const KEY_PREFIX: &str = "hfk_";
 const HASH_PREFIX: &str = "sha256:";
-const HEADER_LEN_MAX: usize = 1024;
+const KEY_LEN_MAX: usize = 1024;
 /// The prefix counts as the start of a key if this many letters and digits follow it.
 const KEY_LIKE_LEN: usize = 32;
 
@@ -41,33 +41,15 @@ impl fmt::Debug for ApiKey {
     }
 }
 
-/// The authentication schemes that a route accepts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Schemes {
-    /// `Bearer KEY`.
-    Bearer,
-    /// Also `Basic`, with any user name and the key as the password.
-    BearerOrBasic,
-}
-
 /// The SHA-256 of a key, including its prefix. It is written as `sha256:` and 64 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct KeyHash([u8; 32]);
 
 impl KeyHash {
-    /// The hash of the key in the value of an `Authorization` header; none if the value has no key.
-    pub fn from_header(value: &[u8], schemes: Schemes) -> Option<Self> {
-        if value.len() > HEADER_LEN_MAX {
-            return None;
-        }
-        let (scheme, parameter) = split_once(value.trim_ascii(), b' ')?;
-        if scheme.eq_ignore_ascii_case(b"bearer") {
-            Self::of_key(parameter)
-        } else if scheme.eq_ignore_ascii_case(b"basic") && schemes == Schemes::BearerOrBasic {
-            Self::of_key(&basic_password(parameter)?)
-        } else {
-            None
-        }
+    /// The hash of a secret; none if that is no API key.
+    pub fn from_secret(secret: &[u8]) -> Option<Self> {
+        let key = secret.trim_ascii();
+        (key.starts_with(KEY_PREFIX.as_bytes()) && key.len() <= KEY_LEN_MAX).then(|| Self::of(key))
     }
 
     /// Reads the written form.
@@ -84,30 +66,25 @@ impl KeyHash {
         Some(Self(hash))
     }
 
-    /// The hash of a bare key; none if the text is no key.
-    pub fn of_key(text: &[u8]) -> Option<Self> {
-        let key = text.trim_ascii();
-        key.starts_with(KEY_PREFIX.as_bytes()).then(|| Self::of(key))
-    }
-
     fn of(key: &[u8]) -> Self {
         Self(Sha256::digest(key).into())
     }
 }
 
-/// Whether an `Authorization` header has a `Basic` password that is no API key. It is meant for somebody else, such as a
-/// proxy or Terraform's state server.
-pub fn is_foreign_password(value: &[u8]) -> bool {
-    let basic =
-        split_once(value.trim_ascii(), b' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"basic"));
-    basic
-        .and_then(|(_, parameter)| basic_password(parameter))
-        .is_some_and(|password| KeyHash::of_key(&password).is_none())
+/// The secret in the value of an `Authorization: Bearer` header.
+pub fn bearer_secret(header: &[u8]) -> Option<&[u8]> {
+    parameter(header, b"bearer")
 }
 
-fn basic_password(parameter: &[u8]) -> Option<Vec<u8>> {
-    let decoded = STANDARD.decode(parameter.trim_ascii()).ok()?;
+/// The password in the value of an `Authorization: Basic` header.
+pub fn basic_password(header: &[u8]) -> Option<Vec<u8>> {
+    let decoded = STANDARD.decode(parameter(header, b"basic")?).ok()?;
     split_once(&decoded, b':').map(|(_user, password)| password.to_vec())
+}
+
+fn parameter<'a>(header: &'a [u8], wanted: &[u8]) -> Option<&'a [u8]> {
+    let (scheme, parameter) = split_once(header.trim_ascii(), b' ')?;
+    scheme.eq_ignore_ascii_case(wanted).then(|| parameter.trim_ascii())
 }
 
 impl fmt::Display for KeyHash {
@@ -147,17 +124,9 @@ mod tests {
     }
 
     #[test]
-    fn basic_carries_a_key_only_where_it_is_accepted() {
-        let key = ApiKey::from_random([7; 32]);
-        let basic = format!("Basic {}", STANDARD.encode(format!("terraform:{}", key.expose())));
-        assert_eq!(KeyHash::from_header(basic.as_bytes(), Schemes::BearerOrBasic), Some(key.hash()));
-        assert_eq!(KeyHash::from_header(basic.as_bytes(), Schemes::Bearer), None);
-    }
-
-    #[test]
     fn a_header_needs_a_scheme_and_a_key() {
         let key = ApiKey::from_random([7; 32]);
-        let read = |header: &str| KeyHash::from_header(header.as_bytes(), Schemes::BearerOrBasic);
+        let read = |header: &str| bearer_secret(header.as_bytes()).and_then(KeyHash::from_secret);
         assert_eq!(read(&format!("bEARER  {} ", key.expose())), Some(key.hash()));
         for header in ["", "Bearer", "Bearer ", "Basic !", key.expose(), &format!("Bearer {}", key.hash())] {
             assert_eq!(read(header), None, "{header}");

@@ -1,38 +1,26 @@
 //! Reads an access policy. The `toml` crate parses the syntax; this module checks the fields and keeps their lines.
 
+mod source;
+mod tokens;
+
 use std::num::NonZeroU32;
 
-use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+pub use self::source::TextError;
+use self::source::{Field, Source, shown};
 use crate::key::{KeyHash, find_key};
 use crate::pattern::Pattern;
-use crate::policy::{ANYBODY, Policy, Quotas, Right, Rule, Section};
+use crate::policy::{ANYBODY, Policy, Quotas, Right, Rule, Section, check_caller_name};
 
 /// The longest access policy, in bytes.
 pub const TEXT_LEN_MAX: usize = 64 * 1024;
-const CALLER_LEN_MAX: usize = 64;
-const QUOTA_MAX: u32 = 1_000_000_000;
-/// How many characters of a name or a value an error repeats.
-const SHOWN_MAX: usize = 80;
 
-const FIELDS: &str = "certificates, keys, read, hold, operate, admin, metrics, most";
+const FIELDS: &str = "certificates, keys, tokens, read, hold, operate, admin, metrics, most";
 const QUOTAS: &str = "holds, waits, sessions, calls_per_s";
 const PATTERNS: &str = r#"lock names and prefixes that end in *, such as ["nightly", "jobs/*"]"#;
 const CERTIFICATES: &str = r#"whole names of certificates, such as ["billing"]"#;
 const HASHES: &str = "key hashes as `holdfast access key` prints them: sha256: and 64 hexadecimal digits";
-
-/// What is wrong with an access policy. It never repeats a key.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line}: {field}: {problem}")]
-pub struct TextError {
-    /// Counted from 1.
-    pub line: usize,
-    /// The path of the field, such as `billing.most.holds`.
-    pub field: String,
-    /// What is wrong, and what is allowed.
-    pub problem: String,
-}
 
 /// Reads an access policy.
 ///
@@ -60,18 +48,6 @@ pub fn parse(text: &str) -> Result<Policy, TextError> {
     Ok(policy)
 }
 
-/// Checks the name of a section.
-///
-/// # Errors
-/// The rule for names.
-pub fn check_caller_name(name: &str) -> Result<(), &'static str> {
-    let is_allowed = |c: char| c.is_alphanumeric() || "-_.@".contains(c);
-    match (1..=CALLER_LEN_MAX).contains(&name.len()) && name.chars().all(is_allowed) {
-        true => Ok(()),
-        false => Err("the name of a caller has 1 to 64 bytes of letters, digits and - _ . @"),
-    }
-}
-
 fn add_section(policy: &mut Policy, name: &str, header: &Field<'_>) -> Result<(), TextError> {
     let fields = header
         .table("is unknown here; allowed are `enforce` and one section for each caller, such as [billing]")?;
@@ -85,13 +61,17 @@ fn add_section(policy: &mut Policy, name: &str, header: &Field<'_>) -> Result<()
     let mut section = Section { name: name.into(), line: header.line, ..Section::default() };
     for (key, field) in fields {
         match key {
-            "certificates" | "keys" if name == ANYBODY => {
+            "certificates" | "keys" | "tokens" if name == ANYBODY => {
                 return Err(field.error(
                     "is not allowed in [anybody], which needs no proof; give the caller its own section",
                 ));
             }
             "certificates" => add_certificates(policy, index, &field)?,
             "keys" => add_keys(policy, index, &field)?,
+            "tokens" => {
+                section.has_tokens = true;
+                tokens::add_tokens(policy, index, &field)?;
+            }
             "read" => section.rules.extend(rules(Right::Read, &field)?),
             "hold" => section.rules.extend(rules(Right::Hold, &field)?),
             "operate" => section.rules.extend(rules(Right::Operate, &field)?),
@@ -120,7 +100,7 @@ fn add_certificates(policy: &mut Policy, section: usize, field: &Field<'_>) -> R
         if let Some(other) =
             policy.by_certificate.insert(name.into(), section).filter(|other| *other != section)
         {
-            return Err(field.error_at(line, taken(&format!("\"{}\"", shown(name)), &policy.sections[other])));
+            return Err(field.error_at(line, policy.sections[other].taken(&format!("\"{}\"", shown(name)))));
         }
     }
     Ok(())
@@ -132,17 +112,10 @@ fn add_keys(policy: &mut Policy, section: usize, field: &Field<'_>) -> Result<()
             field.error_at(line, format!("has an entry that is no hash; allowed are {HASHES}"))
         })?;
         if let Some(other) = policy.by_key.insert(hash, section).filter(|other| *other != section) {
-            return Err(field.error_at(line, taken("this key", &policy.sections[other])));
+            return Err(field.error_at(line, policy.sections[other].taken("this key")));
         }
     }
     Ok(())
-}
-
-fn taken(what: &str, other: &Section) -> String {
-    format!(
-        "{what} already belongs to [{}] of line {}; it is allowed in one section only",
-        other.name, other.line
-    )
 }
 
 fn rules(right: Right, field: &Field<'_>) -> Result<Vec<Rule>, TextError> {
@@ -180,102 +153,6 @@ fn quotas(most: &Field<'_>) -> Result<Quotas, TextError> {
         }
     }
     Ok(quotas)
-}
-
-/// A part of the text, shortened and safe to print on a terminal.
-fn shown(text: &str) -> String {
-    text.chars().take(SHOWN_MAX).flat_map(char::escape_debug).collect()
-}
-
-/// The text and the offsets of its line feeds.
-struct Source<'a> {
-    text: &'a str,
-    line_ends: Vec<usize>,
-}
-
-impl<'a> Source<'a> {
-    fn new(text: &'a str) -> Self {
-        Self { text, line_ends: text.match_indices('\n').map(|(offset, _)| offset).collect() }
-    }
-
-    fn line(&self, offset: usize) -> usize {
-        1 + self.line_ends.partition_point(|end| *end < offset)
-    }
-
-    /// The fields of a table, in the order of the text.
-    fn fields(&'a self, parent: &str, table: &'a DeTable<'a>) -> Vec<(&'a str, Field<'a>)> {
-        let mut fields = Vec::new();
-        for (key, value) in table {
-            let name: &str = key.get_ref();
-            let path = format!("{parent}{}", shown(name));
-            fields.push((
-                name,
-                Field { source: self, path, line: self.line(key.span().start), value: value.get_ref() },
-            ));
-        }
-        fields.sort_by_key(|(_, field)| field.line);
-        fields
-    }
-
-    /// The parser knows no field, so the error names the word that the line starts with.
-    fn syntax_error(&self, error: &toml::de::Error) -> TextError {
-        let line = self.line(error.span().map_or(0, |span| span.start));
-        let content =
-            self.text.lines().nth(line - 1).unwrap_or_default().trim_start_matches([' ', '\t', '[']);
-        let word = content.split(['=', ']', ' ']).next().filter(|word| check_caller_name(word).is_ok());
-        TextError {
-            line,
-            field: word.unwrap_or("the text").into(),
-            problem: format!("is not valid TOML: {}", error.message()),
-        }
-    }
-}
-
-/// A value and its place in the text.
-struct Field<'a> {
-    source: &'a Source<'a>,
-    path: String,
-    line: usize,
-    value: &'a DeValue<'a>,
-}
-
-impl<'a> Field<'a> {
-    fn flag(&self) -> Result<bool, TextError> {
-        self.value.as_bool().ok_or_else(|| self.error("must be true or false, without quotes"))
-    }
-
-    fn count(&self, min: u32) -> Result<u32, TextError> {
-        let number = self
-            .value
-            .as_integer()
-            .and_then(|number| u32::from_str_radix(number.as_str(), number.radix()).ok());
-        number.filter(|number| (min..=QUOTA_MAX).contains(number)).ok_or_else(|| {
-            self.error(format!("must be a whole number from {min} to {QUOTA_MAX}; leave it out for no limit"))
-        })
-    }
-
-    /// The strings of a list, each with its line.
-    fn strings(&self, allowed: &str) -> Result<Vec<(&'a str, usize)>, TextError> {
-        let wrong = |line| self.error_at(line, format!("must be a list of {allowed}"));
-        let string = |item: &'a Spanned<DeValue<'a>>| {
-            let line = self.source.line(item.span().start);
-            item.get_ref().as_str().map(|text| (text, line)).ok_or_else(|| wrong(line))
-        };
-        self.value.as_array().ok_or_else(|| wrong(self.line))?.iter().map(string).collect()
-    }
-
-    fn table(&self, problem: &str) -> Result<Vec<(&'a str, Field<'a>)>, TextError> {
-        let table = self.value.as_table().ok_or_else(|| self.error(problem))?;
-        Ok(self.source.fields(&format!("{}.", self.path), table))
-    }
-
-    fn error(&self, problem: impl Into<String>) -> TextError {
-        self.error_at(self.line, problem)
-    }
-
-    fn error_at(&self, line: usize, problem: impl Into<String>) -> TextError {
-        TextError { line, field: self.path.clone(), problem: problem.into() }
-    }
 }
 
 #[cfg(test)]

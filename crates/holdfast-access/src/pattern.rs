@@ -1,4 +1,4 @@
-//! The locks that a rule is about.
+//! The locks, or the values of a claim, that a rule is about.
 
 use std::fmt;
 

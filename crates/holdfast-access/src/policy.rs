@@ -1,23 +1,29 @@
 //! What an access policy says.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::num::NonZeroU32;
 
 use crate::key::KeyHash;
 use crate::pattern::Pattern;
+use crate::token::IdentityToken;
+use crate::token_rule::TokenRule;
 
 /// The name of the section whose rights everybody has, also without a certificate or a key.
 pub const ANYBODY: &str = "anybody";
+const CALLER_LEN_MAX: usize = 64;
 
 /// A valid access policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
     pub(crate) enforce: bool,
     pub(crate) sections: Vec<Section>,
-    /// The values of these three are indexes into `sections`.
+    /// The values of these four are indexes into `sections`.
     pub(crate) by_certificate: HashMap<String, usize>,
     pub(crate) by_key: HashMap<KeyHash, usize>,
+    /// In the order of the text.
+    pub(crate) by_token: Vec<(TokenRule, usize)>,
     pub(crate) anybody: Option<usize>,
+    pub(crate) issuers: BTreeSet<String>,
 }
 
 impl Policy {
@@ -28,7 +34,9 @@ impl Policy {
             sections: Vec::new(),
             by_certificate: HashMap::new(),
             by_key: HashMap::new(),
+            by_token: Vec::new(),
             anybody: None,
+            issuers: BTreeSet::new(),
         }
     }
 
@@ -40,6 +48,33 @@ impl Policy {
     /// The sections, in the order of the text.
     pub fn sections(&self) -> &[Section] {
         &self.sections
+    }
+
+    /// The issuers of identity tokens that it names.
+    pub fn issuers(&self) -> impl Iterator<Item = &str> {
+        self.issuers.iter().map(String::as_str)
+    }
+
+    /// Whether it names the token's issuer together with one of the token's audiences.
+    pub fn has_audience_of(&self, token: &IdentityToken) -> bool {
+        self.by_token.iter().any(|(rule, _)| rule.has_issuer_and_audience_of(token))
+    }
+
+    /// Whether a section has the field `tokens`, even an empty one. Programs before cluster version 3 cannot read it.
+    pub fn has_tokens(&self) -> bool {
+        self.sections.iter().any(|section| section.has_tokens)
+    }
+}
+
+/// Checks the name of a section.
+///
+/// # Errors
+/// The rule for names.
+pub fn check_caller_name(name: &str) -> Result<(), &'static str> {
+    let is_allowed = |c: char| c.is_alphanumeric() || "-_.@".contains(c);
+    match (1..=CALLER_LEN_MAX).contains(&name.len()) && name.chars().all(is_allowed) {
+        true => Ok(()),
+        false => Err("the name of a caller has 1 to 64 bytes of letters, digits and - _ . @"),
     }
 }
 
@@ -56,9 +91,18 @@ pub struct Section {
     pub(crate) admin: Option<usize>,
     /// The line of `metrics = true`.
     pub(crate) metrics: Option<usize>,
+    pub(crate) has_tokens: bool,
 }
 
 impl Section {
+    /// The error for a proof that another section names after this one.
+    pub(crate) fn taken(&self, what: &str) -> String {
+        format!(
+            "{what} already belongs to [{}] of line {}; it is allowed in one section only",
+            self.name, self.line
+        )
+    }
+
     /// The rules that give this right.
     pub(crate) fn rules_for(&self, right: Right) -> impl Iterator<Item = &Rule> {
         self.rules.iter().filter(move |rule| rule.right == right || right == Right::Read)

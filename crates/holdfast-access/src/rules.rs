@@ -78,6 +78,14 @@ impl Rules {
                 let section = policy.and_then(|policy| Some(&policy.sections[*policy.by_key.get(&hash)?]));
                 section.map_or(Kind::Invalid, Kind::Listed)
             }
+            // Everybody can get a token of a public issuer, so one that matches no section proves nothing.
+            Credentials::Token(token) => {
+                let section = policy.and_then(|policy| {
+                    let (_, index) = policy.by_token.iter().find(|(rule, _)| rule.matches(token))?;
+                    Some(&policy.sections[*index])
+                });
+                section.map_or(Kind::Invalid, Kind::Listed)
+            }
             Credentials::Certificate(certificate) => match certificate.role {
                 Role::Operator => Kind::Operator(certificate.name),
                 Role::Node => Kind::Node(certificate.name),

@@ -7,8 +7,8 @@ use crate::body::InvalidArgument;
 use crate::declare::{Spec, request_body};
 use crate::validate::Validate;
 
-const REVISION_MAX: u64 = (1 << 53) - 1;
-const REVISION: Spec = Spec::count(0, REVISION_MAX);
+pub(crate) const REVISION_MAX: u64 = (1 << 53) - 1;
+pub(crate) const REVISION: Spec = Spec::count(0, REVISION_MAX);
 const TEXT: Spec = Spec::text("TOML, at most 65536 bytes").len(0, holdfast_core::AccessText::LEN_MAX);
 
 /// Who the caller is, and what the node lets it do. A pattern that ends in `*` is a prefix; any other is one lock.
@@ -17,7 +17,7 @@ pub struct WhoAmI {
     /// The name of the caller; null if none was proven.
     #[schema(required)]
     pub caller: Option<String>,
-    /// `certificate`, `key` or `none`.
+    /// `certificate`, `key`, `token` or `none`.
     pub proof: String,
     /// False while the node lets everybody do everything.
     pub enforced: bool,

@@ -331,6 +331,7 @@ impl FieldValue for bool {
 impl FieldValue for String {}
 impl FieldValue for Value {}
 impl FieldValue for Option<String> {}
+impl FieldValue for Vec<String> {}
 impl FieldValue for Option<Vec<String>> {}
 impl FieldValue for Option<Map<String, Value>> {}
 

@@ -78,15 +78,17 @@ pub enum ErrorCode {
     QuotaFull,
     /// The caller makes more calls per second than its quota allows; nothing was done.
     RateLimited,
-    /// The access policy is not at the revision that the request replaces; nothing was done.
+    /// The access policy or the prefixes are not at the revision that the request replaces; nothing was done.
     RevisionConflict,
     /// Plain HTTP came to a port that takes only TLS; nothing was done.
     TlsRequired,
+    /// The name is outside of the prefixes that this cluster owns; nothing was done.
+    WrongCluster,
 }
 
 impl ErrorCode {
     /// Every code, for documentation and tests.
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 39] = [
         Self::InvalidArgument,
         Self::ForeignOrigin,
         Self::NotFound,
@@ -125,6 +127,7 @@ impl ErrorCode {
         Self::RateLimited,
         Self::RevisionConflict,
         Self::TlsRequired,
+        Self::WrongCluster,
     ];
 
     /// The code's JSON string.
@@ -168,6 +171,7 @@ impl ErrorCode {
             Self::RateLimited => "rate_limited",
             Self::RevisionConflict => "revision_conflict",
             Self::TlsRequired => "tls_required",
+            Self::WrongCluster => "wrong_cluster",
         }
     }
 
@@ -204,6 +208,7 @@ impl ErrorCode {
             | Self::UpgradePending => 409,
             Self::TooLarge => 413,
             Self::UnsupportedMediaType => 415,
+            Self::WrongCluster => 421,
             Self::RateLimited => 429,
             Self::Internal => 500,
             Self::NoLeader | Self::NoSpace => 503,
@@ -250,8 +255,9 @@ impl ErrorCode {
             Self::Forbidden => "The caller may not do this",
             Self::QuotaFull => "The quota of the caller is full",
             Self::RateLimited => "The caller makes too many calls",
-            Self::RevisionConflict => "The access policy has changed",
+            Self::RevisionConflict => "The revision has changed",
             Self::TlsRequired => "This port takes only TLS",
+            Self::WrongCluster => "The name belongs to another cluster",
         }
     }
 
@@ -262,6 +268,7 @@ impl ErrorCode {
             Self::InvalidArgument
             | Self::ForeignOrigin
             | Self::TlsRequired
+            | Self::WrongCluster
             | Self::NotFound
             | Self::MethodNotAllowed
             | Self::RequestTimeout

@@ -28,6 +28,7 @@ pub use crate::membership::{
     JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, TransferRequest, Transferred,
 };
 pub use crate::overview::{Activity, AttemptOptions, ClusterEvent, LockDetails, LostHold, StatusEvent};
+pub use crate::prefixes::{ClusterPrefixes, PrefixChange, SetPrefixesRequest, parse_prefix};
 pub use crate::problem::Problem;
 pub use crate::request::{AcquireRequest, ReleaseRequest, RenewRequest, SetLimitRequest};
 pub use crate::session::{

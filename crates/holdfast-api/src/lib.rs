@@ -16,6 +16,7 @@ mod limits;
 mod many;
 mod membership;
 mod overview;
+mod prefixes;
 mod problem;
 mod request;
 mod session;

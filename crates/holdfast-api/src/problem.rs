@@ -36,7 +36,7 @@ pub struct Problem {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub limit: Option<u32>,
-    /// Of a call about many locks: the one that it failed for.
+    /// Of a call about many locks: the one that it failed for. With `wrong_cluster`: the foreign lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub name: Option<String>,

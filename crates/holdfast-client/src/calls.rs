@@ -10,6 +10,7 @@ mod force;
 pub(crate) mod grant;
 pub(crate) mod locks;
 mod overview;
+mod prefixes;
 pub(crate) mod probe;
 pub(crate) mod sessions;
 pub(crate) mod target;

@@ -14,6 +14,7 @@ pub(crate) mod incremental;
 pub(crate) mod keys;
 pub(crate) mod many;
 pub(crate) mod planted_bugs;
+pub(crate) mod prefixes;
 pub(crate) mod queue;
 pub(crate) mod release;
 pub(crate) mod release_many;

@@ -31,6 +31,7 @@ use crate::values::caller::Usage;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, StorageId, Ticket};
 use crate::values::lock_list::Place;
 use crate::values::owner_pool::OwnerPool;
+use crate::values::prefixes::OwnedPrefixes;
 use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
 
@@ -54,6 +55,7 @@ pub struct LockTable {
     pub(crate) sessions: Sessions,
     pub(crate) keys: KeySpace,
     pub(crate) access: AccessPolicy,
+    pub(crate) prefixes: OwnedPrefixes,
     pub(crate) callers: Callers,
     pub(crate) history: EventHistory,
     pub(crate) activity: Activity,

@@ -6,6 +6,7 @@ pub(crate) mod ids;
 pub(crate) mod lock_list;
 pub(crate) mod owner;
 pub(crate) mod owner_pool;
+pub(crate) mod prefixes;
 pub(crate) mod share;
 pub(crate) mod slots;
 pub(crate) mod text;

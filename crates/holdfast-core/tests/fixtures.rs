@@ -12,9 +12,9 @@ use std::fmt::Write;
 use holdfast_core::{
     AccessText, Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, AttemptState, Batch,
     BatchEncoder, Caller, CallerName, ClusterId, ClusterTime, ClusterVersion, EncodedOp, Fence, HoldOptions,
-    Intervention, Item, LockList, LockName, LockTable, Metadata, Op, Origin, Owner, Permits, Place, Quota,
-    Reason, RefusalReport, SessionId, SessionKey, SessionRef, Share, SnapshotError, SnapshotReader,
-    StorageId, Ttl, Usage, Wait,
+    Intervention, Item, LockList, LockName, LockTable, Metadata, Op, Origin, Owner, Ownership, Permits,
+    Place, Prefix, Prefixes, Quota, Reason, RefusalReport, SessionId, SessionKey, SessionRef, Share,
+    SnapshotError, SnapshotReader, StorageId, Ttl, Usage, Wait,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-1.log");
@@ -505,5 +505,42 @@ fn a_snapshot_with_a_shared_or_missing_slot_is_refused() {
         let mut reader = SnapshotReader::default();
         reader.push(&snapshot).unwrap();
         assert_eq!(reader.finish().err(), Some(SnapshotError::Malformed));
+    }
+}
+
+/// Every command, outcome, cause and record of owned prefixes.
+fn history_of_prefixes() -> Batch {
+    let acquire = |n: u8| {
+        Op::Acquire(Acquire {
+            lock: LockName::new("eu/pay/1").unwrap(),
+            key: AttemptKey([n; 16]),
+            owner: Owner::default(),
+            ttl: Ttl::default(),
+            wait: Wait::from_ms(9_000).unwrap(),
+            metadata: Metadata::NONE,
+            origin: Origin { node: 1, boot: 1, call: n.into() },
+        })
+    };
+    let entries = [("eu/", Ownership::Own), ("eu/pay/", Ownership::Foreign)];
+    let prefixes = Prefixes::new(entries.map(|(text, of)| (Prefix::parse(text).unwrap(), of))).unwrap();
+    let set = |replaces| Op::SetPrefixes { replaces, prefixes: prefixes.clone(), fences_above: Fence(700) };
+    let raise = Op::RaiseVersion { to: ClusterVersion::THIRD };
+    Batch { now: ClusterTime(10), ops: vec![raise, acquire(1), acquire(2), set(0), set(5), acquire(3)] }
+}
+
+#[test]
+fn owned_prefixes_are_written_as_they_always_were_and_keep_their_meaning() {
+    let log = include_bytes!("fixtures/format-3-prefixes.log");
+    let snapshot = include_bytes!("fixtures/format-3-prefixes.snapshot");
+    let mut replayed = LockTable::default();
+    let outcomes = postcard::to_stdvec(&replayed.apply(&history_of_prefixes()).outcomes).unwrap();
+    assert_eq!(read(log), [history_of_prefixes()]);
+    assert_eq!(outcomes, include_bytes!("fixtures/format-3-prefixes.outcomes"));
+    let mut reader = SnapshotReader::default();
+    reader.push(snapshot).unwrap();
+    for table in [replayed, reader.finish().unwrap()] {
+        assert_eq!(snapshot_of(&table), snapshot);
+        let owned = ["eu/jobs", "eu/pay/1", "us"].map(|name| table.prefixes().prefixes.owns(name));
+        assert_eq!((owned, table.last_fence()), ([true, false, false], 700));
     }
 }

@@ -61,7 +61,9 @@ impl Engine {
     pub async fn compile(&self, text: Bytes) -> Result<Script, Reply> {
         if text.len() > SCRIPT_BYTES_MAX {
             let len = text.len();
-            return Err(Reply::error(format!("ERR the script has {len} bytes: the limit is {SCRIPT_BYTES_MAX}")));
+            return Err(Reply::error(format!(
+                "ERR the script has {len} bytes: the limit is {SCRIPT_BYTES_MAX}"
+            )));
         }
         self.trial.call(move |_| Script::compile(&text)).await
     }
@@ -112,7 +114,10 @@ impl Engine {
 }
 
 fn stopped(script: &Script, limit: &str) -> Reply {
-    Reply::error(format!("ERR script {} was stopped and changed nothing: it needs more than {limit}", script.sha()))
+    Reply::error(format!(
+        "ERR script {} was stopped and changed nothing: it needs more than {limit}",
+        script.sha()
+    ))
 }
 
 struct Call<'a> {

@@ -55,7 +55,8 @@ pub(crate) fn globals(lua: &Lua, context: &SharedContext) -> mlua::Result<Table>
 
     let shared = context.clone();
     let set_protocol = move |_: &Lua, version: u8| {
-        shared.with(|context| context.protocol = if version == 3 { Protocol::Resp3 } else { Protocol::Resp2 });
+        shared
+            .with(|context| context.protocol = if version == 3 { Protocol::Resp3 } else { Protocol::Resp2 });
         Ok(())
     };
     native.set("set_protocol", lua.create_function(set_protocol)?)?;

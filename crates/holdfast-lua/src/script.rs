@@ -79,7 +79,8 @@ fn split_shebang(text: &[u8]) -> Result<(bool, &[u8]), Reply> {
     if !text.starts_with(b"#!") {
         return Ok((false, text));
     }
-    let end = text.iter().position(|byte| *byte == b'\n').ok_or(Reply::error("ERR Invalid script shebang"))?;
+    let end =
+        text.iter().position(|byte| *byte == b'\n').ok_or(Reply::error("ERR Invalid script shebang"))?;
     let line = String::from_utf8_lossy(&text[..end]);
     let mut words = line.split_ascii_whitespace();
     if let Some(engine) = words.next().filter(|engine| *engine != "#!lua") {

@@ -32,7 +32,8 @@ impl Client {
     /// Runs a script with the key `lock` and one argument.
     async fn run(&mut self, script: &Script, argument: &'static str) -> Reply {
         let source = Source::Text(script.text().clone());
-        let eval = Eval { source, keys: vec!["lock".into()], arguments: vec![argument.into()], read_only: false };
+        let eval =
+            Eval { source, keys: vec!["lock".into()], arguments: vec![argument.into()], read_only: false };
         self.engine.eval(script, &eval, &mut self.draft, &self.environment).await.reply
     }
 
@@ -47,7 +48,8 @@ impl Client {
     async fn fails(&mut self, cases: &[(&str, &str)]) {
         for (text, words) in cases {
             let reply = self.eval(text).await;
-            let has_words = matches!(&reply, Reply::Error(line) if String::from_utf8_lossy(line).contains(words));
+            let has_words =
+                matches!(&reply, Reply::Error(line) if String::from_utf8_lossy(line).contains(words));
             assert!(has_words, "{text:.200}: {:.300}", format!("{reply:?}"));
             assert_eq!(self.eval("return #string.rep('x', 300000)").await, Reply::Integer(300_000));
         }
@@ -145,7 +147,8 @@ async fn only_short_text_is_compiled() {
 #[tokio::test]
 async fn a_script_has_no_way_out_of_the_sandbox() {
     let mut client = Client::new();
-    let names = "os io debug require loadstring load dofile getfenv setfenv print newproxy collectgarbage coroutine";
+    let names =
+        "os io debug require loadstring load dofile getfenv setfenv print newproxy collectgarbage coroutine";
     for name in names.split(' ') {
         client.fails(&[(&format!("return {name}"), "nonexistent global variable")]).await;
     }

@@ -46,7 +46,9 @@ pub(crate) fn run(
 
 fn within_limit(reply: Reply) -> Answer {
     if reply.size() > REPLY_BYTES_MAX {
-        return Err(Reply::error(format!("ERR the reply has more than {REPLY_BYTES_MAX} bytes: ask for less")));
+        return Err(Reply::error(format!(
+            "ERR the reply has more than {REPLY_BYTES_MAX} bytes: ask for less"
+        )));
     }
     Ok(reply)
 }

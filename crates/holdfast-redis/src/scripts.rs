@@ -49,7 +49,12 @@ impl Eval {
         let (keys, arguments) = rest
             .split_at_checked(key_count)
             .ok_or(fixed("ERR Number of keys can't be greater than number of args"))?;
-        Ok(Self { source, keys: keys.to_vec(), arguments: arguments.to_vec(), read_only: name.ends_with("_ro") })
+        Ok(Self {
+            source,
+            keys: keys.to_vec(),
+            arguments: arguments.to_vec(),
+            read_only: name.ends_with("_ro"),
+        })
     }
 }
 
@@ -73,9 +78,13 @@ impl ScriptHost {
         };
         let Some(command) = find(name) else { return fixed("ERR Unknown Redis command called from script") };
         match command.kind {
-            _ if !command.takes(parts.len()) => fixed("ERR Wrong number of args calling Redis command from script"),
+            _ if !command.takes(parts.len()) => {
+                fixed("ERR Wrong number of args calling Redis command from script")
+            }
             Kind::Script | Kind::Connection => fixed("ERR This Redis command is not allowed from script"),
-            Kind::Write if self.read_only => fixed("ERR Write commands are not allowed from read-only scripts."),
+            Kind::Write if self.read_only => {
+                fixed("ERR Write commands are not allowed from read-only scripts.")
+            }
             Kind::Read | Kind::Write => {
                 run(command, &mut self.draft, parts, &mut self.environment, Clock::Cluster)
                     .unwrap_or_else(|error| error)

@@ -3,6 +3,7 @@
 mod address;
 mod audit;
 mod duration;
+mod issuers;
 mod options;
 mod otel;
 mod redis;
@@ -19,6 +20,8 @@ pub use holdfast_service::{AuditConfig, AuditLevel, BackupPlan};
 use holdfast_tls::NodeTls;
 
 pub use self::duration::parse_duration;
+pub(crate) use self::issuers::parse_key_url;
+pub use self::issuers::{IssuerConfig, KeyLocation};
 pub use self::options::ServeOptions;
 pub use self::otel::OtelVariables;
 pub use self::redis::{PortConfig, RedisConfig};
@@ -96,6 +99,8 @@ pub struct ServeConfig {
     pub slow_request: Duration,
     /// What is audited, and where to.
     pub audit: AuditConfig,
+    /// How the keys of issuers are loaded, by issuer. Others are found by public discovery.
+    pub issuers: BTreeMap<String, IssuerConfig>,
     /// Where traces are sent; none: there are none.
     pub traces: Option<TraceConfig>,
     /// The name prefixes by which metrics group locks.

@@ -22,6 +22,7 @@ pub use self::call::with_request;
 pub(crate) use self::connection::Http;
 #[cfg(test)]
 pub(crate) use self::connection::HttpConnection;
+pub(crate) use self::credentials::Schemes;
 pub(crate) use self::error::{ApiError, ApiResult, PROBLEM_JSON, RETRY_AFTER_MAX_S};
 pub(crate) use self::extract::{Id, Name, Query, Selected};
 pub(crate) use self::middleware::RouteLayer;

@@ -8,6 +8,7 @@ mod dev;
 mod error;
 mod health;
 mod http;
+mod issuer_keys;
 mod listener;
 mod metrics;
 mod node;
@@ -18,9 +19,9 @@ mod tls;
 mod traces;
 
 pub use config::{
-    AuditConfig, AuditLevel, BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat,
-    OtelVariables, PEER_LISTEN_DEFAULT, PortConfig, RedisConfig, ServeConfig, ServeOptions, TraceConfig,
-    first_members, parse_duration,
+    AuditConfig, AuditLevel, BackupPlan, ConfigError, IssuerConfig, KeyLocation, LISTEN_DEFAULT,
+    LOG_LEVEL_DEFAULT, LogFormat, OtelVariables, PEER_LISTEN_DEFAULT, PortConfig, RedisConfig, ServeConfig,
+    ServeOptions, TraceConfig, first_members, parse_duration,
 };
 pub use dev::{DevCluster, DevOptions, dev_cluster};
 pub use error::ServeError;

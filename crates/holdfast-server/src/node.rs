@@ -24,6 +24,7 @@ use self::ports::{ClientPorts, RedisSockets};
 use crate::config::{BackupPlan, ServeConfig};
 use crate::error::ServeError;
 use crate::http::{App, Http, PageHosts, RequestLog};
+use crate::issuer_keys::IssuerKeys;
 use crate::listener::sockets::{ClientListeners, Listeners, listen_error};
 use crate::listener::{AcceptLoopProbe, DRAIN_TIMEOUT, Listener, Port, PortKind, ProbeResponder, auxiliary};
 use crate::redis::RedisPort;
@@ -113,6 +114,8 @@ impl Node {
         let opening = || http_port(routes::startup_router(), &transport);
         startup_server.spawn(auxiliary::serve_while_opening(client_listeners.clone(), opening()));
         startup_server.spawn(auxiliary::serve(health_listeners.clone(), opening()));
+        let issuer_keys =
+            IssuerKeys::new(config.issuers, transport.certificates().cloned(), &config.data_dir);
         let options = NodeOptions {
             node_id: config.node_id,
             skip_entries: config.skip_entries.clone(),
@@ -139,6 +142,8 @@ impl Node {
         let page_hosts = PageHosts::of_node(&client_url, &[config.page_hosts, certified].concat()).await;
         let page_hosts = page_hosts.with_page_urls(config.page_urls);
         let app = Arc::new(App::new(service, version, transport.clone(), page_hosts, log, traces));
+        let service = app.service.clone();
+        tasks.spawn(async move { match service.follow_issuers(issuer_keys).await {} });
         let health_port = http_port(routes::health_router(&app), &transport);
         tasks.spawn(auxiliary::serve(health_listeners, health_port));
         let redis = addresses.redis.is_some().then(|| {

@@ -13,6 +13,7 @@ mod overview;
 mod owners;
 mod page;
 mod params;
+mod prefixes;
 mod router;
 mod schema_rules;
 mod sessions;
@@ -39,7 +40,8 @@ use crate::http::{ApiError, App, JSON, typed};
 const READ: &[ErrorCode] = &[NoLeader];
 const WRITE: &[ErrorCode] = &[NoLeader, NoSpace, UpgradePending, UnknownOutcome];
 const LEASE: &[ErrorCode] = &[LeaseExpired, LeaseReleased, LeaseForced, NotHolder];
-const ACQUIRE: &[ErrorCode] = &[Held, WaitTimeout, QueueFull, Deadlock, TokenConflict, LimitConflict];
+const ACQUIRE: &[ErrorCode] =
+    &[Held, WaitTimeout, QueueFull, Deadlock, TokenConflict, LimitConflict, WrongCluster];
 const SESSION: &[ErrorCode] = &[SessionExpired, SessionNotFound, SessionNotYours];
 
 /// Each entry registers a handler, the operation that it calls, and its OpenAPI description.
@@ -73,7 +75,7 @@ fn table() -> Vec<Entry> {
         Entry::new(Operation::Renew, routes!(elections::renew_lead), &[WRITE, LEASE]),
         Entry::new(Operation::Proclaim, routes!(elections::proclaim), &[WRITE, LEASE]),
         Entry::new(Operation::Release, routes!(elections::resign), &[WRITE, LEASE, &[SessionExpired]]),
-        Entry::new(Operation::HandOver, routes!(elections::hand_over), &[WRITE, LEASE, &[NoSuchCandidate]]),
+        Entry::new(Operation::HandOver, routes!(elections::hand_over), &[WRITE, LEASE, &[NoSuchCandidate, WrongCluster]]),
         Entry::new(Operation::GetElection, routes!(elections::get_election), &[READ]),
 
         Entry::new(Operation::Watch, routes!(events::watch_events), &[READ]),
@@ -86,7 +88,7 @@ fn table() -> Vec<Entry> {
         Entry::new(Operation::ForceReleaseAll, routes!(owners::force_release_all), &[WRITE]),
         Entry::new(Operation::ForceEndSession, routes!(owners::force_end_session), &[WRITE, &[SessionNotFound, ChangeInProgress]]),
 
-        Entry::new(Operation::LockState, routes!(terraform::lock_terraform), &[WRITE, LEASE, &[TokenConflict, LimitConflict]])
+        Entry::new(Operation::LockState, routes!(terraform::lock_terraform), &[WRITE, LEASE, &[TokenConflict, LimitConflict, WrongCluster]])
             .with_custom_method("LOCK", any(terraform::lock_terraform)).with_basic_authentication(),
         Entry::new(Operation::UnlockState, routes!(terraform::unlock_terraform), &[WRITE, LEASE])
             .with_custom_method("UNLOCK", any(terraform::unlock_terraform)).with_basic_authentication(),
@@ -102,6 +104,9 @@ fn table() -> Vec<Entry> {
         Entry::new(Operation::GetAccess, routes!(access::get_access), &[READ]),
         Entry::new(Operation::ApplyAccess, routes!(access::apply_access), &[WRITE, &[RevisionConflict, Unsafe]])
             .with_body_limit(access::BODY_LEN_MAX),
+
+        Entry::new(Operation::GetPrefixes, routes!(prefixes::get_prefixes), &[READ]),
+        Entry::new(Operation::SetPrefixes, routes!(prefixes::set_prefixes), &[WRITE, &[RevisionConflict]]),
 
         Entry::new(None, routes!(health::livez), &[]),
         // HAProxy's default health check uses OPTIONS.

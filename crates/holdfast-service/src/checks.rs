@@ -4,6 +4,7 @@ mod authorize;
 mod caller;
 mod commands;
 mod refusal;
+mod token;
 
 use std::sync::Arc;
 
@@ -82,7 +83,8 @@ impl Service {
         result
     }
 
-    /// Waits, unless a new access policy takes the caller's right away. A grant that comes too late for it is given up.
+    /// Waits, unless a new access policy takes the caller's right away, or its identity token ends. A grant that comes too
+    /// late for it is given up.
     pub(crate) async fn until_revoked<T>(
         &self,
         context: &RequestContext,
@@ -92,7 +94,7 @@ impl Service {
     ) -> ServiceResult<T> {
         tokio::select! {
             biased;
-            result = wait => self.authorize(context, operation, scope).and(result),
+            result = wait => self.authorize(context, operation, scope).and(token::time_left(context, operation)).and(result),
             error = self.revoked(context, operation, scope) => Err(error),
         }
     }

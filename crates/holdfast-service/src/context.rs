@@ -1,17 +1,20 @@
 //! Who makes a request, and what access control keeps of it until it is answered.
 
 mod audit;
+mod token;
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::SystemTime;
 
-use holdfast_access::{Certificate, Credentials, KeyHash, Role};
+use holdfast_access::{Certificate, Credentials, IdentityToken, KeyHash, Role};
 use holdfast_core::LockName;
 use holdfast_tls::Identity;
 
 use self::audit::AuditNotes;
+pub use self::token::PresentedToken;
+pub(crate) use self::token::Verdict;
 use crate::access::{AccessControl, Revision};
 
 /// The context of one request. [`Service::context`](crate::Service::context) makes it. Cheap to clone.
@@ -27,7 +30,7 @@ pub struct Client {
     pub address: Option<SocketAddr>,
     /// The certificate that the TLS handshake has verified.
     pub certificate: Option<Arc<Identity>>,
-    /// The API key.
+    /// The API key or the identity token.
     pub authorization: Authorization,
 }
 
@@ -42,21 +45,36 @@ pub enum Protocol {
     Redis,
 }
 
-/// What a request shows of an API key. The secret itself gets no further than the protocol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What a request shows of an API key or an identity token. A key itself gets no further than the protocol.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Authorization {
     /// Nothing.
     Absent,
     /// The hash of a key.
     Key(KeyHash),
+    /// An identity token.
+    Token(Arc<PresentedToken>),
     /// Something in the place of a key that is none.
     Malformed,
 }
 
 impl Authorization {
-    /// What a password shows.
+    /// Reads a secret that is meant for this service.
     pub fn from_secret(secret: &[u8]) -> Self {
-        KeyHash::of_key(secret).map_or(Self::Malformed, Self::Key)
+        Self::parse(secret, false).unwrap_or(Self::Malformed)
+    }
+
+    /// Reads a password that may be meant for a proxy or for Terraform's state server. It is ignored unless it is an API
+    /// key, or a token whose issuer and audience the access policy names.
+    pub fn from_shared_password(password: &[u8]) -> Self {
+        Self::parse(password, true).unwrap_or(Self::Absent)
+    }
+
+    fn parse(secret: &[u8], may_be_foreign: bool) -> Option<Self> {
+        KeyHash::from_secret(secret).map(Self::Key).or_else(|| {
+            let token = IdentityToken::parse(secret)?;
+            Some(Self::Token(Arc::new(PresentedToken { token, may_be_foreign, signer: OnceLock::new() })))
+        })
     }
 }
 
@@ -71,6 +89,8 @@ pub(crate) struct Request {
     /// The rules under which the call began. The audit line takes the caller's name from them, even if its key has
     /// been removed since.
     pub(crate) admitted_under: OnceLock<Arc<Revision>>,
+    /// What its identity token is worth. Until this is set, the token proves nothing.
+    pub(crate) verdict: OnceLock<Verdict>,
     notes: Mutex<Option<Box<AuditNotes>>>,
     is_audited: AtomicBool,
     access: Arc<AccessControl>,
@@ -83,7 +103,9 @@ impl RequestContext {
         id: String,
         label: Option<Arc<str>>,
     ) -> Self {
+        let verdict = client.token().and_then(|token| verify_with_known_keys(token, &access.current()));
         Self(Arc::new(Request {
+            verdict: verdict.map_or_else(OnceLock::new, OnceLock::from),
             client,
             id,
             label,
@@ -106,22 +128,35 @@ impl RequestContext {
     }
 
     pub(crate) fn credentials(&self) -> Credentials<'_> {
-        self.0.client.credentials()
+        self.0.credentials()
+    }
+
+    /// The identity token, until there is a verdict on it.
+    pub(crate) fn unjudged_token(&self) -> Option<&PresentedToken> {
+        self.0.client.token().filter(|_| self.0.verdict.get().is_none())
+    }
+
+    /// The identity token, if it was valid when the request began.
+    pub(crate) fn valid_token(&self) -> Option<&PresentedToken> {
+        self.0.client.token().filter(|_| self.0.verdict.get() == Some(&Verdict::Valid))
     }
 }
 
-impl Client {
-    /// A key takes precedence over the connection's certificate, which may be that of a proxy.
+impl Request {
+    /// A key or a token takes precedence over the connection's certificate, which may be that of a proxy.
     fn credentials(&self) -> Credentials<'_> {
-        match self.authorization {
-            Authorization::Key(hash) => Credentials::Key(hash),
-            Authorization::Malformed => Credentials::Invalid,
-            Authorization::Absent => self.certificate.as_deref().map_or(Credentials::None, credentials_of),
+        let by_certificate = || self.client.certificate.as_deref().map_or(Credentials::None, credentials_of);
+        match (&self.client.authorization, self.verdict.get()) {
+            (Authorization::Key(hash), _) => Credentials::Key(*hash),
+            (Authorization::Token(presented), Some(Verdict::Valid)) => Credentials::Token(&presented.token),
+            (Authorization::Token(presented), None | Some(Verdict::UnknownIssuer))
+                if presented.may_be_foreign =>
+            {
+                by_certificate()
+            }
+            (Authorization::Token(_) | Authorization::Malformed, _) => Credentials::Invalid,
+            (Authorization::Absent, _) => by_certificate(),
         }
-    }
-
-    pub(crate) fn has_authorization(&self) -> bool {
-        self.authorization != Authorization::Absent
     }
 
     /// The kind of its credentials, as answers and audit lines name it.
@@ -129,9 +164,31 @@ impl Client {
         match self.credentials() {
             Credentials::Certificate(_) => "certificate",
             Credentials::Key(_) => "key",
+            Credentials::Token(_) => "token",
             Credentials::None | Credentials::Invalid => "none",
         }
     }
+}
+
+impl Client {
+    pub(crate) fn has_authorization(&self) -> bool {
+        self.authorization != Authorization::Absent
+    }
+
+    pub(crate) fn token(&self) -> Option<&PresentedToken> {
+        let Authorization::Token(presented) = &self.authorization else { return None };
+        Some(presented)
+    }
+}
+
+/// The verdict in the usual case, which needs no wait. [`Service::admit`](crate::Service::admit) decides the others.
+fn verify_with_known_keys(presented: &PresentedToken, revision: &Revision) -> Option<Verdict> {
+    let token = &presented.token;
+    if presented.signer.get().is_none() && token.check_form().is_ok() {
+        let signer = presented.issuer_in(revision)?.known_signer_of(token)?;
+        presented.signer.get_or_init(|| signer);
+    }
+    presented.verdict()
 }
 
 fn credentials_of(identity: &Identity) -> Credentials<'_> {

@@ -44,7 +44,10 @@ impl ServiceError {
                 (problem.which, problem.used) = (Some(which.as_str().into()), Some(*used));
                 problem.limit = u32::try_from(*limit).ok();
             }
-            Rejection::RevisionConflict { current } => problem.revision = Some(*current),
+            Rejection::RevisionConflict { current } | Rejection::PrefixesChanged { current } => {
+                problem.revision = Some(*current)
+            }
+            Rejection::WrongCluster { lock } => problem.name = Some(lock.to_string()),
             Rejection::Deadlock { cycle } => {
                 problem.cycle = Some(cycle.iter().map(ToString::to_string).collect())
             }
@@ -88,7 +91,10 @@ fn code_of(failure: &CallFailure) -> ErrorCode {
             Rejection::SessionNotYours => ErrorCode::SessionNotYours,
             Rejection::SessionFull => ErrorCode::SessionFull,
             Rejection::QuotaFull { .. } => ErrorCode::QuotaFull,
-            Rejection::RevisionConflict { .. } => ErrorCode::RevisionConflict,
+            Rejection::RevisionConflict { .. } | Rejection::PrefixesChanged { .. } => {
+                ErrorCode::RevisionConflict
+            }
+            Rejection::WrongCluster { .. } => ErrorCode::WrongCluster,
             Rejection::Delayed { .. } => ErrorCode::Held,
             Rejection::AlreadyDone { .. } => ErrorCode::AlreadyDone,
             Rejection::FencesExhausted | Rejection::ForeignStorage => ErrorCode::Internal,
@@ -137,7 +143,10 @@ fn advice(code: ErrorCode) -> &'static str {
             "One session holds and waits for at most 10000 locks. Release some, or open another one."
         }
         ErrorCode::QuotaFull => "Release something, or ask for a higher quota in the access policy.",
-        ErrorCode::RevisionConflict => "Nothing was done. Compare with the current policy and apply again.",
+        ErrorCode::RevisionConflict => "Nothing was done. Compare with the current revision and apply again.",
+        ErrorCode::WrongCluster => {
+            "Nothing was granted. Check the client's endpoints, and ask the cluster that owns the name: `holdfast prefixes show` lists a cluster's prefixes."
+        }
         ErrorCode::Unsafe => "Nothing was done.",
         ErrorCode::ChangeInProgress => "Nothing was done; try again once it is over.",
         ErrorCode::QueueFull | ErrorCode::NoSpace => "Nothing was done; try again later.",

@@ -19,10 +19,10 @@ mod overview;
 pub mod redis;
 mod service;
 
-pub use access::{AuditConfig, AuditLevel, AuditLog};
+pub use access::{AuditConfig, AuditLevel, AuditLog, KeySource};
 pub use backups::BackupPlan;
 pub use checks::{Acquired, Granted, Queued};
-pub use context::{Authorization, Client, Protocol, RequestContext};
+pub use context::{Authorization, Client, PresentedToken, Protocol, RequestContext};
 pub use error::{ServiceError, ServiceResult};
 /// Backups as files, and what is made of them while no node runs.
 pub use holdfast_replica::backup;

@@ -8,7 +8,7 @@ mod redis;
 
 use prometheus_client::registry::Registry;
 
-pub(crate) use self::access::{AccessMetrics, CALLER_SERIES_MAX, Refusals};
+pub(crate) use self::access::{AccessMetrics, CALLER_SERIES_MAX, IssuerStatus, Refusals};
 pub(crate) use self::backups::BackupMetrics;
 pub(crate) use self::locks::{AcquireCounter, LockMetrics, LockScrape};
 pub use self::out::MetricWriter;

@@ -21,6 +21,7 @@ pub enum Operation {
     LockState, UnlockState,
     GetCluster, Join, RemoveMember, Transfer, BackUp,
     WhoAmI, GetAccess, ApplyAccess,
+    GetPrefixes, SetPrefixes,
     Readiness, Metrics, Digest,
     // Those of the Redis port.
     Connect, RunCommands, ManageClients,
@@ -59,6 +60,8 @@ impl Operation {
             }
             RemoveMember | Transfer | ApplyAccess => (Requires::Admin, Writes),
             BackUp | GetAccess => (Requires::Admin, Reads),
+            SetPrefixes => (Requires::Admin, Writes),
+            GetPrefixes => (Requires::Known, Reads),
             Join => (Requires::Join, Writes),
             GetCluster | Digest => (Requires::Known, Reads),
             Metrics => (Requires::Metrics, Reads),

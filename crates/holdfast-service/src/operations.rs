@@ -14,6 +14,7 @@ mod many;
 mod node;
 mod overview;
 mod owners;
+mod prefixes;
 mod sessions;
 mod survey;
 mod terraform;

@@ -12,7 +12,7 @@ use holdfast_replica::start::{NodeOptions, NodeReplica, OpenError, open};
 use holdfast_tls::{Certificates, NodeTls};
 use tokio::sync::Semaphore;
 
-use crate::access::{AccessControl, AuditLog};
+use crate::access::{AccessControl, AuditLog, KeySource};
 use crate::backups::{self, BackupPlan, BackupStats};
 use crate::context::{Client, RequestContext};
 use crate::error::ServiceResult;
@@ -77,6 +77,11 @@ impl Service {
             backups
         );
         std::future::pending().await
+    }
+
+    /// Loads the keys of the issuers that the access policy names. Poll it while the node serves.
+    pub async fn follow_issuers(&self, source: impl KeySource) -> Infallible {
+        self.access.follow_issuers(Arc::new(source)).await
     }
 
     /// Begins a request. `label` is the protocol's name for the call in audit lines.

@@ -8,6 +8,7 @@ use rustls_platform_verifier::{BuilderVerifierExt, Verifier};
 use crate::certificates::Certificates;
 use crate::handshake::{AnyServer, Handshake, Port, tls13_client};
 use crate::material::PROVIDER;
+use crate::pem;
 
 impl Certificates {
     /// Trusts `ca.crt` alone, and shows `tls.crt` if there is one. It follows changes of the files by itself.
@@ -50,4 +51,21 @@ pub fn service_client_config(certificates: Option<&Certificates>) -> ClientConfi
 /// Accepts **any** server. It is only for health probes, which send no secret.
 pub fn probe_client_config() -> ClientConfig {
     tls13_client(Arc::new(AnyServer)).with_no_client_auth()
+}
+
+/// For a service outside the cluster: trusts only the CAs in the content of this PEM file.
+///
+/// # Errors
+/// What is wrong with the file.
+pub fn ca_file_client_config(file: &[u8]) -> Result<ClientConfig, &'static str> {
+    let blocks = pem::blocks(file, &["CERTIFICATE"]).map_err(|_| "is not PEM in UTF-8")?;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(blocks.into_iter().map(|(_, der)| der.into()));
+    if roots.is_empty() {
+        return Err("has no certificate");
+    }
+    let builder = ClientConfig::builder_with_provider(PROVIDER.clone())
+        .with_safe_default_protocol_versions()
+        .expect("the provider supports the default versions");
+    Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }

@@ -24,7 +24,7 @@ mod tests;
 
 pub use accepted::{AcceptedCertificate, CHECK_INTERVAL};
 pub use certificates::Certificates;
-pub use client::{probe_client_config, service_client_config, system_client_config};
+pub use client::{ca_file_client_config, probe_client_config, service_client_config, system_client_config};
 pub use expiry::{EXPIRY_WARNING, Expiry};
 pub use explain::explain;
 pub use files::{CA_CRT, CA_KEY, FolderError, REVOKED_CRL, TLS_CRT, TLS_KEY};

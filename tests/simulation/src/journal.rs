@@ -241,6 +241,7 @@ fn show_op(op: &Op) -> String {
         | Op::SetAccess { .. }
         | Op::ForceEndSession { .. }
         | Op::CountRefusals(_)
+        | Op::SetPrefixes { .. }
         | Op::AsCaller { .. }
         | Op::Transact(_)
         | Op::Unreserve(_)

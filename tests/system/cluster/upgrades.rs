@@ -154,6 +154,18 @@ async fn rolling_upgrade(program: &str, from: u64) {
     })
     .await;
 
+    // The old program could read neither of these.
+    let tokens = format!("enforce = false\n[ci]\n{}", test_issuer::tokens_line("issuer", "ci"));
+    for (path, body) in [
+        ("/v1/access", json!({"text": tokens, "replaces": 0})),
+        ("/v1/prefixes", json!({"own": ["*"], "replaces": 0})),
+    ] {
+        let (client, json) = (cluster.client(1), [("content-type", "application/json")]);
+        let answer =
+            client.send_with(hyper::Method::PUT, path, &json, body.to_string().into(), PATIENCE).await;
+        assert_eq!(answer.unwrap().code(), "upgrade_pending");
+    }
+
     // A downgrade is possible until the last node is upgraded.
     restart(cluster.node(2), &released).await;
     restart(cluster.node(2), &next).await;

@@ -8,3 +8,4 @@ mod revocation;
 mod rights;
 mod routes;
 pub(crate) mod secured;
+pub(crate) mod tokens;

@@ -11,6 +11,7 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
 use super::access::secured::{Secured, key, section};
+use super::access::tokens::issuer::Issuer;
 
 const APPLY: [&str; 2] = ["apply", "-auto-approve"];
 
@@ -103,4 +104,12 @@ async fn opentofu_locks_with_an_api_key_and_needs_both_cas() {
     ]);
     let refusal = project.run(&["plan", "-lock=false"]).await.unwrap_err();
     assert!(refusal.contains("unknown authority"), "{refusal}");
+}
+
+#[tokio::test]
+async fn opentofu_locks_with_an_identity_token() {
+    let issuer = Issuer::start().await;
+    let Some(mut project) = Project::new(&issuer.token("deploy:main", 3_600)).await else { return };
+    project.secured.apply(&issuer.section("deploy", "hold = ['prod']")).await;
+    project.applies_under_the_lock().await;
 }

@@ -132,3 +132,29 @@ func TestAPIKeyFileIsReadAgain(t *testing.T) {
 	ok(t, held.Release(t.Context()))
 	is(t, errorOf(s.connect("trust", holdfast.WithAPIKey(first)).Lock(t.Context(), "invoices/7")), holdfast.ErrAccessDenied)
 }
+
+func TestHolderKeepsItsLockWhenItsIdentityTokenRotates(t *testing.T) {
+	s := startSecured(t)
+	s.write("trust/ca.crt", string(must(os.ReadFile(s.path("ca.crt")))))
+	_, output := start(t, process("python3", "../../../conformance/issuer.py", "first", "second"))
+	var url, first, second string
+	must(fmt.Fscan(output, &url, &first, &second))
+	rotate := func(subject, token string) {
+		s.write("token", token)
+		entry := fmt.Sprintf(`issuer = %q, audience = "holdfast", claims.sub = %q`, url, subject)
+		s.write("access.toml", "[pods]\ntokens = [{ "+entry+" }]\nhold = [\"*\"]\n")
+		s.holdfast("access", "apply", "access.toml", "--certs", "olga", "--endpoints", "https://"+s.address)
+	}
+	rotate("first", first)
+	held := must(s.connect("trust", holdfast.WithAPIKeyFile(s.path("token"))).Lock(t.Context(), "job", holdfast.TTL(shortTTL)))
+	rotate("second", second)
+	outlive(t, held, 2*shortTTL)
+	ok(t, held.Release(t.Context()))
+	is(t, errorOf(s.connect("trust", holdfast.WithAPIKey(first)).Get(t.Context(), "job")), holdfast.ErrAccessDenied)
+}
+
+func TestNameOfAnotherClusterHasItsOwnError(t *testing.T) {
+	s := startSecured(t)
+	s.holdfast("prefixes", "set", "eu/", "--certs", "olga", "--endpoints", "https://"+s.address)
+	is(t, errorOf(s.connect("olga").Lock(t.Context(), "us/db")), holdfast.ErrWrongCluster)
+}

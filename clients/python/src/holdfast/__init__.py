@@ -28,6 +28,7 @@ from .errors import (
     Refused,
     Unreachable,
     WaitTimeout,
+    WrongCluster,
 )
 from .models import Event, HeldBy, Holder, Leader, LockInfo
 
@@ -65,5 +66,6 @@ __all__ = [
     "Unreachable",
     "WaitTimeout",
     "Watch",
+    "WrongCluster",
     "current",
 ]

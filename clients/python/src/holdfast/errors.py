@@ -91,5 +91,9 @@ class NestedWait(Deadlock, WaitTimeout):
     """A wait with a limit for a lock of an enclosing block. It could only time out, so it is a `WaitTimeout` too."""
 
 
+class WrongCluster(Refused):
+    """The name is outside of the prefixes that this cluster owns. Another cluster grants it."""
+
+
 class AccessDenied(Refused):
     """The cluster does not know this caller, or the caller lacks the right."""

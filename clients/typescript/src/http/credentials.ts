@@ -1,9 +1,11 @@
-/** API keys, and files that are read again when they change, so that they can be replaced without a restart. */
+/** API keys and identity tokens, and files that are read again when they change, so that they can rotate. */
 
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { HoldfastError } from "../model/errors.js";
 import type { ClientOptions } from "../model/options.js";
+
+const KEY_OR_TOKEN = /^(hfk_[!-~]+|eyJ[\w-]+\.[\w-]+\.[\w-]+)$/;
 
 export type Reloading<T> = () => T;
 
@@ -54,8 +56,9 @@ export function apiKeySource(options: ClientOptions, warn: (message: string) => 
   const { HOLDFAST_API_KEY, HOLDFAST_API_KEY_FILE } = process.env;
   const { apiKey, apiKeyFile } =
     options.apiKey || options.apiKeyFile ? options : { apiKey: HOLDFAST_API_KEY, apiKeyFile: HOLDFAST_API_KEY_FILE };
-  if (apiKeyFile?.startsWith("hfk_")) throw new HoldfastError("the name of the API key file is a key, not a path");
   if (apiKeyFile) {
+    if (KEY_OR_TOKEN.test(apiKeyFile.trim()))
+      throw new HoldfastError("the name of the API key file is a key, not a path");
     const file = resolve(apiKeyFile);
     return reloading([file], () => checkKey(readText(file), file), warn);
   }
@@ -64,6 +67,8 @@ export function apiKeySource(options: ClientOptions, warn: (message: string) => 
 }
 
 function checkKey(text: string, source: string): string {
-  if (/^hfk_[!-~]+$/.test(text.trim())) return text.trim();
-  throw new HoldfastError(`${source} must be one API key, which begins with hfk_; \`holdfast access key\` makes one`);
+  if (KEY_OR_TOKEN.test(text.trim())) return text.trim();
+  throw new HoldfastError(
+    `${source} must be one API key, which begins with hfk_, or one identity token (JWT); \`holdfast access key\` makes a key`,
+  );
 }

@@ -10,6 +10,7 @@ import {
   type Problem,
   RefusedError,
   WaitTimeoutError,
+  WrongClusterError,
 } from "../model/errors.js";
 
 export type Fields = Record<string, unknown>;
@@ -60,6 +61,7 @@ const REFUSALS = new Map<string, typeof RefusedError>([
   ["already_done", AlreadyDoneError],
   ["unauthenticated", AccessDeniedError],
   ["forbidden", AccessDeniedError],
+  ["wrong_cluster", WrongClusterError],
 ]);
 
 const LOSSES = new Map<string, LossReason>([

@@ -49,6 +49,9 @@ export class AlreadyDoneError extends RefusedError {
 /** A right is missing, or a key or certificate was refused. The code of a failed handshake is `tls_failed`. */
 export class AccessDeniedError extends RefusedError {}
 
+/** The name is outside of the prefixes that this cluster owns. Another cluster grants it. */
+export class WrongClusterError extends RefusedError {}
+
 /** No node gave a usable answer in time. The message has the last failure of each. */
 export class UnreachableError extends HoldfastError {}
 

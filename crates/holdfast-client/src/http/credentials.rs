@@ -5,13 +5,13 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use holdfast_tls::Certificates;
 use holdfast_tls::rustls::{self, ClientConfig};
 
 /// Longer text is no key. The limit also ends the read of a file that was named by mistake.
-const KEY_LEN_MAX: usize = 1024;
+const KEY_LEN_MAX: usize = 8 * 1024;
 const KEY_RELOAD_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What a client needs for a secured cluster. The default has nothing.
@@ -63,7 +63,7 @@ impl Credentials {
     }
 }
 
-/// An API key, as `holdfast access key` prints it. `Debug` does not show it.
+/// An API key, as `holdfast access key` prints it, or an identity token of an issuer such as Kubernetes. `Debug` does not show it.
 #[derive(Clone)]
 pub struct ApiKey {
     text: String,
@@ -72,8 +72,8 @@ pub struct ApiKey {
 
 struct KeyFile {
     path: PathBuf,
-    /// When it was last read, and the last valid key in it.
-    latest: Mutex<(Instant, String)>,
+    /// When it was last read, its time of modification then, and the last valid key in it.
+    latest: Mutex<(Instant, Option<SystemTime>, String)>,
 }
 
 impl ApiKey {
@@ -86,9 +86,10 @@ impl ApiKey {
     pub fn from_file(path: &Path) -> Result<Self, CredentialsError> {
         let Self { text, .. } = Self::read(path)?;
         // A pipe can be read only once.
-        let file = path
-            .is_file()
-            .then(|| KeyFile { path: path.to_owned(), latest: Mutex::new((Instant::now(), text.clone())) });
+        let file = path.is_file().then(|| KeyFile {
+            path: path.to_owned(),
+            latest: Mutex::new((Instant::now(), None, text.clone())),
+        });
         Ok(Self { text, file: file.map(Arc::new) })
     }
 
@@ -97,7 +98,7 @@ impl ApiKey {
         let name = path.to_string_lossy();
         match File::open(path).and_then(|file| file.take(2 * KEY_LEN_MAX as u64).read_to_end(&mut bytes)) {
             Ok(_) => Self::parse(&String::from_utf8_lossy(&bytes), &name),
-            Err(_) if name.contains("hfk_") => Err(CredentialsError(
+            Err(_) if name.contains("hfk_") || is_identity_token(&name) => Err(CredentialsError(
                 "the name of the API key file looks like a key. Put the key into a file, or into HOLDFAST_API_KEY".into(),
             )),
             Err(error) => Err(CredentialsError(format!("cannot read the API key file {name}: {error}"))),
@@ -112,9 +113,11 @@ impl ApiKey {
     /// The key to send now.
     pub(crate) fn latest(&self) -> String {
         let Some(file) = &self.file else { return self.text.clone() };
-        let (read_at, text) = &mut *file.latest.lock().expect("no holder panics");
-        if read_at.elapsed() >= KEY_RELOAD_INTERVAL {
-            *read_at = Instant::now();
+        let modified = file.path.metadata().and_then(|metadata| metadata.modified()).ok();
+        let (read_at, version, text) = &mut *file.latest.lock().expect("no holder panics");
+        // Two writes can have the same time of modification.
+        if modified != *version || read_at.elapsed() >= KEY_RELOAD_INTERVAL {
+            (*read_at, *version) = (Instant::now(), modified);
             if let Ok(key) = Self::read(&file.path) {
                 *text = key.text;
             }
@@ -128,16 +131,24 @@ impl ApiKey {
             "" => "it is empty",
             _ if key.contains('\0') => "it is binary or UTF-16, not UTF-8",
             _ if key.starts_with("sha256:") => "it is the hash of a key, which belongs in the access policy",
-            _ if !key.starts_with("hfk_") => "it does not begin with hfk_",
+            _ if !key.starts_with("hfk_") && !is_identity_token(key) => "it does not begin with hfk_",
             _ if key.len() > KEY_LEN_MAX || !key.bytes().all(|byte| byte.is_ascii_graphic()) => {
                 "it has more text than the key"
             }
             _ => return Ok(Self { text: key.into(), file: None }),
         };
         Err(CredentialsError(format!(
-            "{source} is no API key: {problem}. Use only the key that `holdfast access key NAME` printed"
+            "{source} is no API key: {problem}. Use only the key that `holdfast access key NAME` printed, or an identity token (JWT)"
         )))
     }
+}
+
+/// A JSON Web Token has three parts in Base64url, of which the first is a JSON object.
+fn is_identity_token(text: &str) -> bool {
+    let is_part = |part: &str| {
+        !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    text.starts_with("eyJ") && text.split('.').count() == 3 && text.split('.').all(is_part)
 }
 
 impl fmt::Debug for ApiKey {

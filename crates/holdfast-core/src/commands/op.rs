@@ -11,6 +11,7 @@ use crate::values::caller::Caller;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};
 use crate::values::lock_list::{Item, LockList, Place};
 use crate::values::owner::Owner;
+use crate::values::prefixes::Prefixes;
 use crate::values::share::{Limit, Share};
 use crate::values::text::{LockName, Metadata};
 use crate::values::version::ClusterVersion;
@@ -207,6 +208,15 @@ pub enum Op {
     },
     /// Count refusals that a node has answered without a command. No lock changes.
     CountRefusals(RefusalReport),
+    /// Replace the prefixes that the cluster owns, if they are still at this revision.
+    SetPrefixes {
+        /// The revision that the new prefixes replace.
+        replaces: u64,
+        /// The new prefixes.
+        prefixes: Prefixes,
+        /// All later fences are higher.
+        fences_above: Fence,
+    },
 }
 
 /// The refusals that a node has answered from its own state since its last report.
@@ -327,7 +337,8 @@ impl Op {
             Self::Transact(_)
             | Self::Unreserve(_)
             | Self::ForceEndSession { .. }
-            | Self::CountRefusals(_) => ClusterVersion::THIRD,
+            | Self::CountRefusals(_)
+            | Self::SetPrefixes { .. } => ClusterVersion::THIRD,
         }
     }
 

@@ -277,6 +277,18 @@ pub enum Rejection {
         /// The current revision.
         current: u64,
     },
+    /// The name is outside of the prefixes that the cluster owns.
+    #[error("this cluster does not own the name {lock:?}")]
+    WrongCluster {
+        /// The lock.
+        lock: LockName,
+    },
+    /// The prefixes are not at the revision that the command replaces.
+    #[error("the prefixes have changed: they are at revision {current}")]
+    PrefixesChanged {
+        /// The current revision.
+        current: u64,
+    },
 }
 
 fn in_use(limit: &Option<u32>) -> String {

@@ -12,6 +12,7 @@ use crate::values::caller::Caller;
 use crate::values::ids::{AttemptKey, Fence, SessionId, SessionKey};
 use crate::values::lock_list::{LockList, Place};
 use crate::values::owner::Owner;
+use crate::values::prefixes::Prefixes;
 use crate::values::share::Limit;
 use crate::values::text::{LockName, Metadata};
 
@@ -139,6 +140,13 @@ command! {
     /// Changes the number of permits of a lock that is in use.
     SetLimit { lock: LockName, limit: Limit } -> ();
     op: Op::SetLimit { lock, limit };
+    reply: Answer::Done => ();
+}
+
+command! {
+    /// Replaces the prefixes that the cluster owns.
+    SetPrefixes { replaces: u64, prefixes: Prefixes, fences_above: Fence } -> ();
+    op: Op::SetPrefixes { replaces, prefixes, fences_above };
     reply: Answer::Done => ();
 }
 

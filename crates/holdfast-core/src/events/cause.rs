@@ -31,11 +31,13 @@ pub enum Cause {
     QuotaFull,
     /// Another connection to the Redis port deleted or overwrote the key, without a look at its value.
     Deleted,
+    /// The cluster has given up a name that the attempt waited for.
+    WrongCluster,
 }
 
 impl Cause {
     /// All of them.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Released,
         Self::Expired,
         Self::Forced,
@@ -49,6 +51,7 @@ impl Cause {
         Self::AlreadyDone,
         Self::QuotaFull,
         Self::Deleted,
+        Self::WrongCluster,
     ];
 
     /// The name in the API, in logs and in metrics.
@@ -67,6 +70,7 @@ impl Cause {
             Self::AlreadyDone => "already_done",
             Self::QuotaFull => "quota_full",
             Self::Deleted => "deleted",
+            Self::WrongCluster => "wrong_cluster",
         }
     }
 
@@ -76,6 +80,7 @@ impl Cause {
             Self::Released | Self::Expired | Self::Forced | Self::Abandoned | Self::Unclaimed => true,
             Self::HandedOver | Self::SessionExpired | Self::SessionEnded | Self::Deleted => true,
             Self::WaitTimeout | Self::LimitChanged | Self::AlreadyDone | Self::QuotaFull => false,
+            Self::WrongCluster => false,
         }
     }
 
@@ -89,6 +94,7 @@ impl Cause {
         match self {
             Self::Released | Self::Forced | Self::Abandoned | Self::WaitTimeout | Self::LimitChanged => true,
             Self::SessionExpired | Self::SessionEnded | Self::AlreadyDone | Self::QuotaFull => true,
+            Self::WrongCluster => true,
             Self::Expired | Self::Unclaimed | Self::HandedOver | Self::Deleted => false,
         }
     }

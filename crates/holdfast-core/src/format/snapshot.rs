@@ -35,6 +35,7 @@ use crate::values::access::AccessPolicy;
 use crate::values::caller::CallerName;
 use crate::values::ids::{AttemptKey, ClusterId, SessionId};
 use crate::values::owner_pool::OwnerPool;
+use crate::values::prefixes::OwnedPrefixes;
 use crate::values::slots::Slots;
 use crate::values::text::LockName;
 use crate::values::version::{ClusterVersion, VersionRange};
@@ -72,6 +73,8 @@ enum Record {
     KeyState(KeyState),
     /// From version 3 on, unless nothing was counted.
     Activity(Box<Activity>),
+    /// From version 3 on, once an operator has set them.
+    Prefixes(OwnedPrefixes),
 }
 
 impl Record {
@@ -126,6 +129,7 @@ struct Body {
     key_state: KeyState,
     activity: Option<Box<Activity>>,
     access: Option<AccessPolicy>,
+    prefixes: OwnedPrefixes,
     reopens_since: Option<u64>,
 }
 
@@ -240,6 +244,9 @@ impl SnapshotView {
                 if let Some(unix_ms) = body.reopens_since {
                     write_record(piece, &Record::ReopensSince(unix_ms));
                 }
+                if body.prefixes.revision > 0 {
+                    write_record(piece, &Record::Prefixes(body.prefixes.clone()));
+                }
                 if let Some(access) = &body.access {
                     write_record(piece, &Record::Access(access.clone()));
                 }
@@ -341,6 +348,7 @@ impl SnapshotReader {
             Record::KeyState(state) => self.keys.state = state,
             Record::Activity(activity) => body.activity = Some(activity),
             Record::Access(access) => body.access = Some(access),
+            Record::Prefixes(prefixes) => body.prefixes = prefixes,
         }
         Ok(())
     }
@@ -411,6 +419,7 @@ impl SnapshotReader {
             table.callers.count(take.owner, |usage| usage.holds += 1);
         }
         table.keys = self.keys;
+        table.prefixes = body.prefixes;
         let access = body.access.unwrap_or_default();
         Ok(LockTable { history, activity, access, reopens_since: body.reopens_since, ..table })
     }
@@ -476,6 +485,7 @@ impl LockTable {
             activity: (self.version >= ClusterVersion::THIRD && self.activity != Activity::default())
                 .then(|| Box::new(self.activity.clone())),
             access: (self.version >= ClusterVersion::SECOND).then(|| self.access.clone()),
+            prefixes: self.prefixes.clone(),
         };
         SnapshotView { header, body, position: Position::Header }
     }

@@ -21,6 +21,7 @@ use crate::transactions::transaction::{
 use crate::transactions::value::Value;
 use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;
+use crate::values::prefixes::Prefixes;
 use crate::values::text::LockName;
 
 /// What a read or an effect counts towards [`TRANSACTION_BYTES_MAX`] beside its bytes.
@@ -55,6 +56,7 @@ pub(crate) struct Source {
     pub(crate) locks: OrdMap<LockName, Arc<Lock>>,
     pub(crate) sessions: OrdMap<SessionId, Session>,
     pub(crate) nodes: Nodes,
+    pub(crate) prefixes: Prefixes,
     pub(crate) now: ClusterTime,
     pub(crate) epoch_unix_ms: u64,
     pub(crate) revision: u64,
@@ -102,7 +104,13 @@ pub struct Checkpoint(usize);
 
 impl Source {
     pub(super) fn base(&self) -> Base<'_> {
-        Base { entries: &self.entries, locks: &self.locks, nodes: &self.nodes, now: self.now }
+        Base {
+            entries: &self.entries,
+            locks: &self.locks,
+            nodes: &self.nodes,
+            prefixes: &self.prefixes,
+            now: self.now,
+        }
     }
 }
 
@@ -175,7 +183,7 @@ impl Draft {
         let read = key.as_ref().and_then(|key| self.reads.get(key));
         let step = Step { effect, has_looked: read.is_some_and(|read| read.looked_in == Some(self.command)) };
         if let Err(refusal) = self.stage(&step) {
-            self.reads_all |= matches!(refusal, Refusal::SpaceFull(_));
+            self.reads_all |= matches!(refusal, Refusal::SpaceFull(_) | Refusal::WrongCluster);
             key.inspect(|key| drop(self.peek(key)));
             return Err(refusal);
         }

@@ -15,6 +15,7 @@ use crate::transactions::entry::{Entry, Take, VALUE_LEN_MAX};
 use crate::transactions::key::Key;
 use crate::transactions::transaction::Step;
 use crate::transactions::value::Value;
+use crate::values::prefixes::Prefixes;
 use crate::values::text::LockName;
 
 /// Redisson looks for these keys and then creates them, but they are no locks.
@@ -26,6 +27,7 @@ pub(crate) struct Base<'a> {
     pub(crate) entries: &'a Entries,
     pub(crate) locks: &'a OrdMap<LockName, Arc<Lock>>,
     pub(crate) nodes: &'a Nodes,
+    pub(crate) prefixes: &'a Prefixes,
     pub(crate) now: ClusterTime,
 }
 
@@ -116,6 +118,9 @@ impl Overlay {
             if matches!(change, Change::SetCounter(_)) {
                 entry.take = None;
             } else if is_take(key, former, entry, change, has_looked) {
+                if !base.prefixes.owns(key.name()) {
+                    return Err(Refusal::WrongCluster);
+                }
                 entry.take = Some(self.next_take.clone());
                 self.next_take.fence.0 += 1;
             }

@@ -56,7 +56,8 @@ impl Tombstone {
             | Cause::SessionEnded
             | Cause::AlreadyDone
             | Cause::QuotaFull
-            | Cause::Deleted => Rejection::LeaseReleased,
+            | Cause::Deleted
+            | Cause::WrongCluster => Rejection::LeaseReleased,
         }
     }
 }

@@ -58,6 +58,7 @@ impl LockTable {
             return Err(tombstone.rejection());
         }
         let (is_restart, last_ticket) = (tombstone.is_some(), self.ticket);
+        self.check_owned(&attempt.lock)?;
         self.check_not_done(&attempt.lock, options.as_ref())?;
         self.check_room_in(requested)?;
         let has_room = lock.map_or(Ok(true), |lock| self.can_grant_now(lock, share))?;

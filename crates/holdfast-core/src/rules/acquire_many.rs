@@ -28,6 +28,7 @@ impl LockTable {
         }
         for item in attempt.items.iter() {
             self.check_new(&attempt.key, item).map_err(|rejection| rejection.at(&item.place.lock))?;
+            self.check_owned(&item.place.lock)?;
         }
         let last_ticket = self.ticket;
         let outcome = match attempt.items.iter().find(|item| !self.is_free_for(item)) {

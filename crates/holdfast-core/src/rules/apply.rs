@@ -115,6 +115,9 @@ impl LockTable {
             Op::Unreserve(call) => self.unreserve(*call),
             Op::ForceEndSession { id, last_ticket, by } => self.force_end_session(*id, *last_ticket, by),
             Op::CountRefusals(report) => self.count_report(report),
+            Op::SetPrefixes { replaces, prefixes, fences_above } => {
+                self.set_prefixes(*replaces, prefixes, *fences_above)
+            }
         }
     }
 

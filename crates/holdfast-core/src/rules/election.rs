@@ -44,6 +44,7 @@ impl LockTable {
         let Some((lock, hold)) = lock.and_then(|lock| Some((lock, lock.hold(key)?))) else {
             return self.repeat_hand_over(key, to);
         };
+        self.check_owned(name)?;
         let fence = hold.fence;
         let candidate = self.candidate(lock, hold, to).ok_or(Rejection::NoSuchCandidate)?;
         if self.fence >= Fence::MAX.0 {

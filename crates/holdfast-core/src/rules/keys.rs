@@ -87,7 +87,13 @@ impl LockTable {
     }
 
     fn key_base(&self) -> Base<'_> {
-        Base { entries: &self.keys.entries, locks: &self.locks, nodes: &self.nodes, now: self.now }
+        Base {
+            entries: &self.keys.entries,
+            locks: &self.locks,
+            nodes: &self.nodes,
+            prefixes: &self.prefixes.prefixes,
+            now: self.now,
+        }
     }
 
     fn verdict(&self, call: CallId, is_committed: bool) -> Answer {

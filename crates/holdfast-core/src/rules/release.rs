@@ -125,10 +125,13 @@ impl LockTable {
         }
         let waiter = hold.to_waiter(waiting, origins);
         self.end_hold(lock, hold, Cause::Unclaimed);
-        // Meanwhile its wait may have run out, the limit may have been lowered, and its run may have been made.
+        // Meanwhile its wait may have run out, the limit may have been lowered, its run may have been made, and the
+        // cluster may have given up the name.
         let is_too_large = self.limit_of(lock).is_some_and(|limit| waiter.share.permits() > limit);
         if waiter.waiting.until <= self.now {
             self.end_wait(lock, waiter, Cause::WaitTimeout);
+        } else if self.check_owned(lock).is_err() {
+            self.end_wait(lock, waiter, Cause::WrongCluster);
         } else if is_too_large {
             self.end_wait(lock, waiter, Cause::LimitChanged);
         } else if self.check_not_done(lock, waiter.options.as_deref()).is_err() {

@@ -114,9 +114,11 @@ impl LockTable {
             self.enqueue(&place.lock, waiter);
             self.grant_pending.push_back(place.lock.clone());
         }
-        // Meanwhile its wait may have run out, and a limit may have been lowered.
+        // Meanwhile its wait may have run out, a name may have been given up, and a limit may have been lowered.
         if waiting.until <= self.now {
             self.leave(&many.places[0], Cause::WaitTimeout);
+        } else if many.places.iter().any(|place| self.check_owned(&place.lock).is_err()) {
+            self.leave(&many.places[0], Cause::WrongCluster);
         } else if many.places.iter().any(|place| self.exceeds_limit(place)) {
             self.leave(&many.places[0], Cause::LimitChanged);
         }

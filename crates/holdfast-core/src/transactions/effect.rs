@@ -118,6 +118,9 @@ pub enum Refusal {
     /// All keys together would exceed this many bytes.
     #[error("the keys would take more than the limit of {0} bytes; delete some, or let them expire")]
     SpaceFull(u64),
+    /// The effect would take a name outside of the prefixes that the cluster owns.
+    #[error("this cluster does not own the name of the key; ask the cluster that does")]
+    WrongCluster,
 }
 
 impl Effect {

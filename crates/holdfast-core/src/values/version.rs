@@ -19,7 +19,7 @@ impl ClusterVersion {
     /// Adds the access policy, callers and their quotas, forced ends in a session's renewal, and a new start for an
     /// attempt whose grant was abandoned.
     pub const SECOND: Self = Self(2);
-    /// Adds the slots of permits, and the key space.
+    /// Adds the slots of permits, the key space, the prefixes that a cluster owns, and tokens in the access policy.
     pub const THIRD: Self = Self(3);
 }
 

@@ -20,6 +20,7 @@ impl LockTable {
             locks: self.locks.clone(),
             sessions: self.sessions.live().clone(),
             nodes: self.nodes.clone(),
+            prefixes: self.prefixes.prefixes.clone(),
             now: self.now,
             epoch_unix_ms: self.key_epoch().unwrap_or(0),
             revision: self.key_revision(),

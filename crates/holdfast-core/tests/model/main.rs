@@ -10,6 +10,7 @@ mod invariants;
 mod many;
 mod naive;
 mod options;
+mod prefixes;
 mod replay;
 mod script;
 mod sessions;

@@ -65,6 +65,7 @@ impl Naive {
             if let Some(why) = refused {
                 return Err(at(lock, why));
             }
+            self.check_owned(lock)?;
         }
         self.acquire_many_new(new)
     }

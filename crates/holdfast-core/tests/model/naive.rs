@@ -12,7 +12,7 @@ use std::sync::Arc;
 use holdfast_core::{
     AccessPolicy, Acquire, Answer, AttemptKey, Batch, Caller, Cause, ClusterId, ClusterTime, ClusterVersion,
     Event, EventKind, Fence, Grant, HoldOptions, Intervention, LockName, Metadata, NodeId, Op, Origin,
-    Outcome, Owner, Rejection, SessionId, Share, Slots, StorageId, Ttl,
+    Outcome, OwnedPrefixes, Owner, Rejection, SessionId, Share, Slots, StorageId, Ttl,
 };
 
 use crate::options::{Delay, Done};
@@ -79,6 +79,7 @@ pub(crate) struct Naive {
     pub(crate) attempts: Vec<Attempt>,
     pub(crate) numbers: u64,
     pub(crate) access: AccessPolicy,
+    pub(crate) prefixes: OwnedPrefixes,
     /// The callers of all commands so far.
     pub(crate) callers: Vec<Caller>,
     /// For a waiter, all its calls. For a hold, the call that delivered the grant, or none if several may have.
@@ -151,6 +152,9 @@ impl Naive {
                 Ok(Answer::Done)
             }
             Op::SetAccess { replaces, text } => self.set_access(*replaces, text),
+            Op::SetPrefixes { replaces, prefixes, fences_above } => {
+                self.set_prefixes(*replaces, prefixes, *fences_above)
+            }
             Op::AsCaller { caller, op } => self.run_as(caller, op),
             Op::AcquireWithOptions(new) => {
                 new.session.map_or(Ok(()), |session| self.check_session(&session))?;

@@ -9,7 +9,8 @@ pub(crate) mod strategies;
 use holdfast_core::{
     AccessText, Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, Caller, ClusterId, ClusterTime,
     ClusterVersion, Fence, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, Op, Origin,
-    Owner, Permits, Place, Reason, SessionId, SessionKey, SessionRef, Share, StorageId, Ttl, Wait,
+    Owner, Ownership, Permits, Place, Prefix, Prefixes, Reason, SessionId, SessionKey, SessionRef, Share,
+    StorageId, Ttl, Wait,
 };
 
 use crate::naive::Naive;
@@ -147,6 +148,12 @@ pub(crate) enum Action {
     SetAccess {
         replaces: u64,
         text: usize,
+    },
+    /// The cluster owns all names but that of `foreign`, if that is a lock. `age` is that of the replaced revision.
+    SetPrefixes {
+        foreign: usize,
+        age: u64,
+        fences_above: u64,
     },
     /// The caller is left out at version 1, as a node does it.
     AsCaller(Caller, Box<Action>),
@@ -359,6 +366,17 @@ impl Action {
             Self::SetAccess { .. } if naive.version.0 < 2 => Op::RaiseVersion { to: ClusterVersion::SECOND },
             Self::SetAccess { replaces, text } => {
                 Op::SetAccess { replaces: *replaces, text: AccessText::new(VALUES[*text]).unwrap() }
+            }
+            Self::SetPrefixes { .. } if naive.version.0 < 3 => Op::RaiseVersion { to: ClusterVersion::THIRD },
+            Self::SetPrefixes { foreign, age, fences_above } => {
+                let except =
+                    LOCKS.get(*foreign).map(|name| (Prefix::parse(name).unwrap(), Ownership::Foreign));
+                Op::SetPrefixes {
+                    replaces: naive.prefixes.revision.saturating_sub(*age),
+                    prefixes: Prefixes::new(except.into_iter().chain([(Prefix::default(), Ownership::Own)]))
+                        .unwrap(),
+                    fences_above: Fence(*fences_above),
+                }
             }
             Self::AsCaller(_, action) if naive.version.0 < 2 => action.op(naive),
             Self::AsCaller(caller, action) => {

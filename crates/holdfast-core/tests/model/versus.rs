@@ -57,6 +57,7 @@ fn same_state(at: &str, table: &LockTable, naive: &Naive) -> Result<(), TestCase
     same(at, "next deadline", &table.next_due().map(|due| due.0), &naive.next_due())?;
     same(at, "(held, waiting)", &table.counts(), &naive.counts())?;
     same(at, "access policy", table.access(), &naive.access)?;
+    same(at, "prefixes", table.prefixes(), &naive.prefixes)?;
     for caller in CALLERS {
         same(at, "usage", &table.usage(caller), &naive.usage(caller))?;
     }

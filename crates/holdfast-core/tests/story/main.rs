@@ -22,6 +22,7 @@ mod names_and_limits;
 mod once;
 mod options;
 mod overview;
+mod prefixes;
 mod presence;
 mod queue;
 mod reseed;

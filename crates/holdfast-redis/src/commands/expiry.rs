@@ -39,7 +39,9 @@ impl Unit {
     fn span_ms(self, call: &mut Call<'_>, amount: i64) -> Result<i64, Reply> {
         let wall_clock_ms = call.environment.wall_clock_ms;
         let ms = match self {
-            Self::Seconds | Self::UnixSeconds => amount.checked_mul(1_000).ok_or_else(|| invalid_time(call))?,
+            Self::Seconds | Self::UnixSeconds => {
+                amount.checked_mul(1_000).ok_or_else(|| invalid_time(call))?
+            }
             Self::Milliseconds | Self::UnixMilliseconds => amount,
         };
         match (self, call.clock) {

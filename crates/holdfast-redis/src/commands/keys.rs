@@ -56,7 +56,8 @@ pub(crate) fn scan(call: &mut Call<'_>) -> Answer {
     for option in call.parts[2..].chunks(2) {
         match option {
             [name, value] if is(name, "count") => {
-                count = usize::try_from(integer(value)?).ok().filter(|count| *count > 0).ok_or(errors::SYNTAX)?;
+                count =
+                    usize::try_from(integer(value)?).ok().filter(|count| *count > 0).ok_or(errors::SYNTAX)?;
             }
             [name, value] if is(name, "match") => pattern = value,
             [name, value] if is(name, "type") => wanted_type = Some(value),
@@ -70,6 +71,7 @@ pub(crate) fn scan(call: &mut Call<'_>) -> Answer {
             && glob_matches(pattern, key.name())
             && (call.environment.rights)(Access::List, key.name())
     };
-    let names = page.keys.iter().filter(is_listed).map(|(key, _)| Reply::Bulk(Bytes::copy_from_slice(key.name())));
+    let names =
+        page.keys.iter().filter(is_listed).map(|(key, _)| Reply::Bulk(Bytes::copy_from_slice(key.name())));
     Ok(Reply::Array(vec![Reply::bulk(page.next.to_string()), Reply::Array(names.collect())]))
 }

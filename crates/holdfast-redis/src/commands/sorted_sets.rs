@@ -232,10 +232,17 @@ impl RangeOptions {
         Ok(self)
     }
 
-    fn reply<'a>(&self, members: impl Iterator<Item = (Score, &'a Blob)>, skip: usize, count: usize) -> Reply {
+    fn reply<'a>(
+        &self,
+        members: impl Iterator<Item = (Score, &'a Blob)>,
+        skip: usize,
+        count: usize,
+    ) -> Reply {
         let members = members.skip(skip).take(count);
         match self.with_scores {
-            true => Reply::Pairs(members.map(|(score, name)| (bulk(name), Reply::Double(score.get()))).collect()),
+            true => {
+                Reply::Pairs(members.map(|(score, name)| (bulk(name), Reply::Double(score.get()))).collect())
+            }
             false => Reply::Array(members.map(|(_, name)| bulk(name)).collect()),
         }
     }

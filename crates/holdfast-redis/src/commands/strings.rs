@@ -77,7 +77,9 @@ impl<'a> SetOptions<'a> {
     }
 
     fn allow(&self, found: &Found) -> Result<bool, Reply> {
-        if (self.if_absent && *found != Found::Absent) || (self.if_present && !matches!(found, Found::Value(_))) {
+        if (self.if_absent && *found != Found::Absent)
+            || (self.if_present && !matches!(found, Found::Value(_)))
+        {
             return Ok(false);
         }
         match (self.if_equal, self.if_different) {
@@ -111,7 +113,9 @@ pub(crate) fn set(call: &mut Call<'_>) -> Answer {
 
 pub(crate) fn setnx(call: &mut Call<'_>) -> Answer {
     let parts = call.parts;
-    Ok(flag(set_with(call, &parts[2], &SetOptions { if_absent: true, ..SetOptions::default() })? == Reply::OK))
+    Ok(flag(
+        set_with(call, &parts[2], &SetOptions { if_absent: true, ..SetOptions::default() })? == Reply::OK,
+    ))
 }
 
 pub(crate) fn setex(call: &mut Call<'_>) -> Answer {
@@ -161,7 +165,9 @@ pub(crate) fn delex(call: &mut Call<'_>) -> Answer {
             Found::Value(Value::String(value)) if is(condition, "ifeq") => *value == **expected,
             Found::Value(Value::String(value)) if is(condition, "ifne") => *value != **expected,
             Found::Value(Value::String(_)) => return Err(fixed("ERR Invalid condition. Use IFEQ or IFNE")),
-            Found::Value(_) => return Err(fixed("ERR Key should be of string type if conditions are specified")),
+            Found::Value(_) => {
+                return Err(fixed("ERR Key should be of string type if conditions are specified"));
+            }
         },
         _ => return Err(errors::wrong_arity(call.name)),
     };

@@ -95,13 +95,25 @@ fn every_kind_of_lock_library_finds_a_lock_of_http_taken() {
 #[test]
 fn no_command_ends_or_changes_a_lock_of_http() {
     let mut client = Client::new();
-    for line in ["DEL http", "UNLINK http", "DELEX http IFNE x", "EXPIRE http 0", "PEXPIRE http 5", "PERSIST http"] {
+    for line in
+        ["DEL http", "UNLINK http", "DELEX http IFNE x", "EXPIRE http 0", "PEXPIRE http 5", "PERSIST http"]
+    {
         client.gets(&[(line, ":0")]);
     }
     client.gets(&[("SET http x XX", "_"), ("LTRIM http 1 0", "+OK"), ("ZREMRANGEBYSCORE http 0 1", ":0")]);
     let writes = [
-        "SET http x", "SET http x IFNE y", "SET http x PXAT 1", "GETSET http x", "GETDEL http", "MSET a x http x",
-        "INCR http", "HSET http a 1", "HINCRBY http a 1", "HDEL http mode", "ZADD http 1 a", "RPUSH http a",
+        "SET http x",
+        "SET http x IFNE y",
+        "SET http x PXAT 1",
+        "GETSET http x",
+        "GETDEL http",
+        "MSET a x http x",
+        "INCR http",
+        "HSET http a 1",
+        "HINCRBY http a 1",
+        "HDEL http mode",
+        "ZADD http 1 a",
+        "RPUSH http a",
         "SADD http a",
     ];
     writes.iter().for_each(|line| client.is_refused(line, "-LOCKED "));
@@ -128,9 +140,23 @@ fn a_command_that_changes_nothing_writes_nothing() {
     }
     let before = client.draft.checkpoint();
     let lines = [
-        "SET s a NX", "SET s b IFEQ b", "DELEX s IFEQ b", "DEL none", "PERSIST s", "EXPIRE none 1", "EXPIRE s 1 XX",
-        "ZADD z 1 a", "ZADD z XX 1 b", "ZREM z b", "ZREMRANGEBYSCORE z -inf (1", "SADD set a", "SREM set b",
-        "LREM l 0 b", "LPOP l 0", "BLPOP none 0", "HDEL h b",
+        "SET s a NX",
+        "SET s b IFEQ b",
+        "DELEX s IFEQ b",
+        "DEL none",
+        "PERSIST s",
+        "EXPIRE none 1",
+        "EXPIRE s 1 XX",
+        "ZADD z 1 a",
+        "ZADD z XX 1 b",
+        "ZREM z b",
+        "ZREMRANGEBYSCORE z -inf (1",
+        "SADD set a",
+        "SREM set b",
+        "LREM l 0 b",
+        "LPOP l 0",
+        "BLPOP none 0",
+        "HDEL h b",
     ];
     for line in lines {
         assert!(!client.ask(line).starts_with('-'), "{line}");
@@ -148,7 +174,8 @@ fn a_take_and_its_renewal_and_release_do_not_read_the_clock() {
 #[test]
 fn only_a_write_after_a_look_is_a_take() {
     let mut client = Client::new();
-    for line in ["SET plain 1", "INCR counter", "HSET hash a 1", "SETNX lock 1", "EXISTS h", "HINCRBY h a 1"] {
+    for line in ["SET plain 1", "INCR counter", "HSET hash a 1", "SETNX lock 1", "EXISTS h", "HINCRBY h a 1"]
+    {
         client.ask(line);
     }
     let mut taken: Vec<_> = client.draft.taken().map(|key| key.name()).collect();
@@ -179,8 +206,15 @@ fn every_key_and_channel_of_a_command_needs_its_right() {
     client.environment.rights =
         Arc::new(|access, name| name == b"mine" || (name == b"readable" && access == Access::Read));
     let lines = [
-        "GET secret", "MGET mine secret", "EXISTS mine secret", "DEL mine readable", "MSET mine 1 readable 1",
-        "BLPOP mine secret 0", "PEXPIRE readable 1", "PUBLISH secret hello", "FLUSHALL",
+        "GET secret",
+        "MGET mine secret",
+        "EXISTS mine secret",
+        "DEL mine readable",
+        "MSET mine 1 readable 1",
+        "BLPOP mine secret 0",
+        "PEXPIRE readable 1",
+        "PUBLISH secret hello",
+        "FLUSHALL",
     ];
     lines.iter().for_each(|line| client.is_refused(line, "-NOPERM "));
     assert_eq!(client.draft.checkpoint(), before);

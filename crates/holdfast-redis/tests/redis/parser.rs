@@ -130,12 +130,32 @@ fn fuzzed_commands_are_read_as_they_were_written() {
 #[test]
 fn fuzzed_damage_gives_the_same_result_in_any_pieces_and_stays_within_the_limits() {
     let splices = [
-        "", "*", "$", "-", "\r", "\n", "\r\n", "0", "9", "1025", "65537", "99999999999999999999", "\"", "'",
-        "\\x4", "\\", " ", "\0", "GET a\r\n", "*2000\r\n", "$70000\r\n",
+        "",
+        "*",
+        "$",
+        "-",
+        "\r",
+        "\n",
+        "\r\n",
+        "0",
+        "9",
+        "1025",
+        "65537",
+        "99999999999999999999",
+        "\"",
+        "'",
+        "\\x4",
+        "\\",
+        " ",
+        "\0",
+        "GET a\r\n",
+        "*2000\r\n",
+        "$70000\r\n",
     ];
     let mut random = StdRng::seed_from_u64(2);
     for _ in 0..20_000 {
-        let mut bytes: Vec<u8> = random_commands(&mut random).iter().flat_map(|parts| encode(parts)).collect();
+        let mut bytes: Vec<u8> =
+            random_commands(&mut random).iter().flat_map(|parts| encode(parts)).collect();
         for _ in 0..random.random_range(1..5) {
             let start = random.random_range(0..=bytes.len());
             let end = bytes.len().min(start + random.random_range(0..3));

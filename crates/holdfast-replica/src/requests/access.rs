@@ -61,8 +61,7 @@ impl<R: Runtime> Replica<R> {
     /// Replaces the access policy if it is still at revision `replaces`, and waits for the members to apply it. Safe to repeat.
     pub async fn set_access(&self, replaces: u64, text: AccessText) -> Result<AccessApplied, CallFailure> {
         let op = Op::SetAccess { replaces, text };
-        let upgraded = self.0.effects.version.wait_for(|version| *version >= op.since());
-        let _ = R::timeout(UPGRADE_TIMEOUT, upgraded).await; // The proposal reports a version that is too old.
+        self.reach_version(op.since()).await?;
         self.0.commit(&op, None).await?;
         let revision = replaces + 1;
         let members: Vec<_> = self.0.consensus.membership().peers().collect();
@@ -72,6 +71,13 @@ impl<R: Runtime> Replica<R> {
         .await;
         let lagging = members.iter().zip(confirmed).filter(|(_, confirmed)| confirmed.is_err());
         Ok(AccessApplied { revision, lagging: lagging.map(|(member, _)| member.node).collect() })
+    }
+
+    /// Waits a moment for the cluster to be at this version or a later one.
+    pub async fn reach_version(&self, needs: ClusterVersion) -> Result<(), Unanswered> {
+        let version = &self.0.effects.version;
+        let reached = R::timeout(UPGRADE_TIMEOUT, version.wait_for(|version| *version >= needs)).await;
+        reached.map(drop).map_err(|_| Unanswered::UpgradePending { at: version.get(), needs })
     }
 
     /// Resolves once a member reports a log index that includes this revision.

@@ -117,6 +117,8 @@ enum Step {
     AlreadyDone,
     /// Its turn came while its caller had no quota left for the hold.
     QuotaFull,
+    /// The cluster has given up a name that it waited for.
+    WrongCluster,
     /// A snapshot has hidden events, so the call must catch up and look at the table.
     Recheck,
     /// A grant that has to be claimed first.
@@ -242,6 +244,13 @@ pub(crate) async fn start_many<R: Runtime>(
         Acquired::Ended(Rejection::LimitConflict { .. }) => {
             Acquired::Ended(inner.consensus.machine.read(|state| changed_limit(&state.table, &items)))
         }
+        Acquired::Ended(of_first @ Rejection::WrongCluster { .. }) => {
+            let foreign = inner
+                .consensus
+                .machine
+                .read(|state| items.iter().find_map(|item| state.table.check_owned(&item.place.lock).err()));
+            Acquired::Ended(foreign.unwrap_or(of_first))
+        }
         Acquired::Ended(rejection) => Acquired::Ended(rejection),
     };
     start(call, &op, notices, RenewMany::reply, after_wait).await
@@ -351,6 +360,9 @@ async fn wait_in_queue<R: Runtime>(
                 let full = call.inner.consensus.machine.read(|state| state.table.quota_rejection(&call.key));
                 return Ok(Acquired::Ended(full));
             }
+            Step::WrongCluster => {
+                return Ok(Acquired::Ended(Rejection::WrongCluster { lock: call.lock.clone() }));
+            }
             Step::AlreadyDone => {
                 let done = call.inner.consensus.machine.read(|state| state.table.already_done(&call.lock));
                 // Its period may be over by now; the attempt has left the queue anyway.
@@ -399,6 +411,7 @@ fn on_notice(notice: Notice) -> Step {
         Notice::Left(Cause::LimitChanged) => Step::LimitChanged,
         Notice::Left(Cause::AlreadyDone) => Step::AlreadyDone,
         Notice::Left(Cause::QuotaFull) => Step::QuotaFull,
+        Notice::Left(Cause::WrongCluster) => Step::WrongCluster,
         // The client has not seen a grant yet.
         Notice::Left(Cause::SessionExpired | Cause::SessionEnded)
         | Notice::Ended(Cause::SessionExpired | Cause::SessionEnded) => {
@@ -419,7 +432,8 @@ fn on_notice(notice: Notice) -> Step {
             | Cause::LimitChanged
             | Cause::AlreadyDone
             | Cause::Deleted
-            | Cause::QuotaFull,
+            | Cause::QuotaFull
+            | Cause::WrongCluster,
         ) => Step::Over(Acquired::Ended(Rejection::LeaseReleased)),
     }
 }

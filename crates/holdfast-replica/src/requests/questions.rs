@@ -28,8 +28,9 @@ impl<R: Runtime> Replica<R> {
     ) -> impl Stream<Item = (NodeId, Option<Bytes>)> + Unpin + Send + use<R> {
         let is_understood = self.0.effects.version.get() >= ClusterVersion::THIRD;
         let members: Vec<_> = self.0.consensus.membership().peers().collect();
-        let asked =
-            members.iter().filter(|peer| is_understood && peer.node != self.0.node.id && !skipped.contains(&peer.node));
+        let asked = members
+            .iter()
+            .filter(|peer| is_understood && peer.node != self.0.node.id && !skipped.contains(&peer.node));
         let calls = asked.map(|peer| {
             let node = peer.node;
             let call =

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::address::{check_host_port, parse_base_url, parse_initial_cluster};
 use super::audit;
 use super::duration::parse_duration;
+use super::issuers;
 use super::tls::{self, list_or_text, upgrade_url};
 use super::{
     BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat, OtelVariables,
@@ -70,6 +71,9 @@ pub struct ServeOptions {
     pub audit: Option<String>,
     /// The file for audit lines.
     pub audit_file: Option<PathBuf>,
+    /// `ISSUER NAME=VALUE …,…`: where the keys of issuers are.
+    #[serde(default, deserialize_with = "list_or_text")]
+    pub issuers: Option<String>,
     /// Base URL of a collector of traces.
     pub otlp_endpoint: Option<String>,
     /// The fraction of requests to trace, 0 to 1.
@@ -144,6 +148,7 @@ impl ServeOptions {
             slow_request: given(self.slow_request).or(fallback.slow_request),
             audit: given(self.audit).or(fallback.audit),
             audit_file: given_path(self.audit_file).or(fallback.audit_file),
+            issuers: given(self.issuers).or(fallback.issuers),
             otlp_endpoint: given(self.otlp_endpoint).or(fallback.otlp_endpoint),
             trace_sample_ratio: given(self.trace_sample_ratio).or(fallback.trace_sample_ratio),
             metrics_prefixes: given(self.metrics_prefixes).or(fallback.metrics_prefixes),
@@ -213,6 +218,7 @@ impl ServeOptions {
             slow_request: duration_ms("slow_request", self.slow_request)?
                 .map_or(SLOW_REQUEST_DEFAULT, Duration::from_millis),
             audit: audit::resolve(given(self.audit), given_path(self.audit_file))?,
+            issuers: issuers::resolve(self.issuers)?,
             traces: TraceConfig::resolve(self.otlp_endpoint, self.trace_sample_ratio, otel)?,
             metric_prefixes: metric_prefixes(self.metrics_prefixes)?,
             backups: backups(self.backup_every, self.backup_dir, self.backup_keep)?,

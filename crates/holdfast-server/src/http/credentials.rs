@@ -1,22 +1,41 @@
-//! Reads the API key of a request.
+//! Reads the API key or the identity token of a request.
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
-use holdfast_access::{KeyHash, Schemes, is_foreign_password};
+use holdfast_access::{KeyHash, basic_password, bearer_secret};
 use holdfast_service::Authorization;
 
-/// Hashes the key and removes its header, so that no other code sees the secret.
+/// The authentication schemes that a route accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Schemes {
+    /// `Bearer SECRET`.
+    Bearer,
+    /// Also `Basic`, with any user name and the secret as the password.
+    BearerOrBasic,
+}
+
+/// Reads the header and removes it, so that no other code sees the secret.
 pub(super) fn take_authorization(headers: &mut HeaderMap, schemes: Schemes) -> Authorization {
     let mut values = headers.get_all(AUTHORIZATION).iter();
     let authorization = match (values.next(), values.next()) {
         (None, _) => return Authorization::Absent,
-        (Some(value), None) if is_foreign_password(value.as_bytes()) => Authorization::Absent,
-        (Some(value), None) => KeyHash::from_header(value.as_bytes(), schemes)
-            .map_or(Authorization::Malformed, Authorization::Key),
+        (Some(value), None) => read(value.as_bytes(), schemes),
         (Some(_), Some(_)) => Authorization::Malformed,
     };
     headers.remove(AUTHORIZATION);
     authorization
+}
+
+fn read(header: &[u8], schemes: Schemes) -> Authorization {
+    match (basic_password(header), schemes) {
+        (None, _) => bearer_secret(header).map_or(Authorization::Malformed, Authorization::from_secret),
+        (Some(password), Schemes::BearerOrBasic) => Authorization::from_shared_password(&password),
+        (Some(password), Schemes::Bearer) if KeyHash::from_secret(&password).is_some() => {
+            Authorization::Malformed
+        }
+        // It is meant for a proxy.
+        (Some(_), Schemes::Bearer) => Authorization::Absent,
+    }
 }
 
 #[cfg(test)]

@@ -4,11 +4,12 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use axum::http::Uri;
-use holdfast_access::Schemes;
 use holdfast_api::latest::{BODY_LEN_MAX, InvalidArgument, parse_lock_name};
 use holdfast_core::LockName;
 use holdfast_service::Operation;
 use percent_encoding::percent_decode_str;
+
+use super::credentials::Schemes;
 
 /// How many characters of an unknown parameter's name an error repeats.
 const NAME_SHOWN_MAX: usize = 64;

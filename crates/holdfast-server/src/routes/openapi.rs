@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_access::Schemes;
 use holdfast_api::latest::{ClusterEvent, ErrorCode, EventReset, LockEvent, Problem, StatusEvent};
 use holdfast_service::Requires;
 use serde_json::{Value, json};
@@ -10,7 +9,7 @@ use utoipa::OpenApi;
 
 use super::router::Entry;
 use super::schema_rules;
-use crate::http::{JSON, PROBLEM_JSON, REQUEST_ID_LEN_MAX, RETRY_AFTER_MAX_S};
+use crate::http::{JSON, PROBLEM_JSON, REQUEST_ID_LEN_MAX, RETRY_AFTER_MAX_S, Schemes};
 
 /// The key for operations with custom methods. OpenAPI 3.2 calls it `additionalOperations`.
 const OTHER_METHODS: &str = "x-additional-operations";
@@ -43,8 +42,8 @@ pub(super) fn describe(table: &[Entry]) -> Value {
         }
     }
     api["components"]["securitySchemes"] = json!({
-        "key": {"type": "http", "scheme": "bearer", "description": "An API key from `holdfast access key`."},
-        "keyAsPassword": {"type": "http", "scheme": "basic", "description": "Any user name, and an API key."},
+        "key": {"type": "http", "scheme": "bearer", "description": "An API key from `holdfast access key`, or an identity token."},
+        "keyAsPassword": {"type": "http", "scheme": "basic", "description": "Any user name, and an API key or an identity token."},
         "certificate": {"type": "mutualTLS", "description": "A client certificate of the cluster's CA."},
     });
     schema_rules::complete(&mut api);

@@ -54,6 +54,15 @@ pub(super) struct AfterLock {
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
+pub(super) struct ForeignLocks {
+    /// `foreign_locks` has only names that start with this, at most 512 bytes.
+    #[serde(default, deserialize_with = "name_or_empty")]
+    #[param(max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
+    pub(super) prefix: String,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
 pub(super) struct AfterSession {
     /// Only sessions after this id: `next` of the previous page.
     #[serde(default, deserialize_with = "session")]

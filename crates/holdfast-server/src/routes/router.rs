@@ -10,7 +10,6 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any};
-use holdfast_access::Schemes;
 use holdfast_api::latest::{BODY_LEN_MAX, ErrorCode};
 use holdfast_service::{Operation, Requires};
 use tower::ServiceExt;
@@ -19,7 +18,7 @@ use utoipa::openapi::{RefOr, Schema};
 use utoipa_axum::router::UtoipaMethodRouter;
 
 use super::page;
-use crate::http::{ApiError, App, Parameters, Route, RouteLayer};
+use crate::http::{ApiError, App, Parameters, Route, RouteLayer, Schemes};
 
 /// One method of one path.
 pub(super) struct Entry {

@@ -54,9 +54,9 @@ export async function submitEnding() {
 
 export function submitKey() {
   const key = byId('key').value.trim();
-  const isKey = /^hfk_[!-~]+$/.test(key);
+  const isKey = /^(hfk_[!-~]+|eyJ[\w-]+\.[\w-]+\.[\w-]+)$/.test(key);
   byId('key').value = '';
-  show('key-error', !isKey && 'That is not an API key. A key begins with hfk_.');
+  show('key-error', !isKey && 'That is not an API key or an identity token. They begin with hfk_ or eyJ.');
   if (isKey) useKey(key);
 }
 

@@ -18,6 +18,7 @@ const CAUSES = new Map(Object.entries({
   wait_timeout: 'its wait timed out',
   limit_changed: 'the limit was lowered',
   quota_full: 'the quota of its caller is full',
+  wrong_cluster: 'the cluster no longer owns the name',
   already_done: 'the run of this period is done',
 }));
 const isLoss = (cause) => ['expired', 'session_expired', 'forced'].includes(cause);

@@ -1,6 +1,7 @@
 //! The audit log. A thread writes JSON lines from a bounded queue, so a slow disk or reader never blocks a call.
 
-use std::hash::{BuildHasher, RandomState};
+use std::collections::HashSet;
+use std::hash::{BuildHasher, Hash, RandomState};
 use std::io::{self, Write};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
@@ -23,6 +24,8 @@ const QUEUE_BYTES_MAX: usize = 2 << 20;
 const REFUSALS_PER_S: NonZeroU32 = NonZeroU32::new(1_000).expect("it is not zero");
 /// Addresses are hashed to this many buckets, so that unauthenticated clients cannot fill the memory.
 const ADDRESS_BUCKETS: usize = 256;
+/// How many things [`AuditLog::is_new`] remembers.
+const SEEN_MAX: usize = 100_000;
 /// How often dropped lines are reported.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -40,7 +43,7 @@ pub struct AuditConfig {
 /// Which lines the audit log has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuditLevel {
-    /// Refusals, calls that need `operate` or `admin`, and new access policies.
+    /// Refusals, calls that need `operate` or `admin`, new access policies, and the first call with each identity token.
     Security,
     /// Also grants and endings.
     All,
@@ -61,6 +64,7 @@ pub struct AuditLog {
     shared: Arc<Shared>,
     queue: mpsc::Sender<Message>,
     by_address: Vec<Mutex<TokenBucket>>,
+    seen: Mutex<HashSet<u64>>,
     hasher: RandomState,
     started: Instant,
 }
@@ -97,7 +101,15 @@ impl AuditLog {
         let ((queue, messages), writer) = (mpsc::channel(), shared.clone());
         std::thread::Builder::new().name("audit".into()).spawn(move || writer.drain(&messages, output))?;
         let by_address = (0..ADDRESS_BUCKETS).map(|_| Mutex::new(TokenBucket::new(REFUSALS_PER_S))).collect();
-        Ok(Self { level, shared, queue, by_address, hasher: RandomState::new(), started: Instant::now() })
+        Ok(Self {
+            level,
+            shared,
+            queue,
+            by_address,
+            seen: Mutex::default(),
+            hasher: RandomState::new(),
+            started: Instant::now(),
+        })
     }
 
     /// Queues one line, or counts it as dropped. `fields` is an object.
@@ -124,6 +136,15 @@ impl AuditLog {
             Ok(()) => self.write(event, Priority::Low, fields()),
             Err(_) => self.count_dropped(1),
         }
+    }
+
+    /// Whether this is the first time that the log sees this. When its memory is full, it forgets everything.
+    pub(crate) fn is_new(&self, what: impl Hash) -> bool {
+        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        if seen.len() >= SEEN_MAX {
+            seen.clear();
+        }
+        seen.insert(self.hasher.hash_one(what))
     }
 
     pub(super) fn count_dropped(&self, lines: u64) {

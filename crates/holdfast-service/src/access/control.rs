@@ -1,6 +1,7 @@
 //! Keeps the rules of a node in step with the replicated access policy.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -11,9 +12,11 @@ use holdfast_tls::TlsMode;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
+use tokio::task::{AbortHandle, JoinSet};
 
 use super::audit::{AuditLevel, AuditLog, Priority};
 use super::audit_events;
+use super::issuer::{Issuer, KeySource};
 use crate::metrics::Refusals;
 
 /// The access control of one node.
@@ -32,7 +35,8 @@ impl AccessControl {
             Some(TlsMode::Only) => Baseline::Proven,
             Some(TlsMode::Both) | None => Baseline::Open,
         };
-        let current = watch::Sender::new(Arc::new(Revision::new(&replica.access(), baseline)));
+        let current =
+            watch::Sender::new(Arc::new(Revision::new(&replica.access(), baseline, &BTreeMap::new())));
         Self { audit, refusals: Arc::default(), replica, tls, current }
     }
 
@@ -55,7 +59,7 @@ impl AccessControl {
         self.tls.is_some()
     }
 
-    /// Notifies of each new revision.
+    /// Notifies of each new revision, and of each key that an issuer has withdrawn.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<Revision>> {
         self.current.subscribe()
     }
@@ -73,11 +77,33 @@ impl AccessControl {
         }
     }
 
+    /// Keeps the keys of the current policy's issuers up to date.
+    pub(crate) async fn follow_issuers(&self, source: Arc<impl KeySource>) -> Infallible {
+        let (mut revisions, mut tasks) = (self.subscribe(), JoinSet::new());
+        let mut followed: Vec<(Arc<Issuer>, AbortHandle)> = Vec::new();
+        loop {
+            let revision = revisions.borrow_and_update().clone();
+            let is_named =
+                |issuer: &Arc<Issuer>| revision.issuers.values().any(|named| Arc::ptr_eq(named, issuer));
+            followed.extract_if(.., |(issuer, _)| !is_named(issuer)).for_each(|(_, task)| task.abort());
+            while tasks.try_join_next().is_some() {}
+            for issuer in revision.issuers.values() {
+                if !followed.iter().any(|(known, _)| Arc::ptr_eq(known, issuer)) {
+                    let (own, source, current) = (issuer.clone(), source.clone(), self.current.clone());
+                    let task = tasks
+                        .spawn(async move { own.follow(&*source, || current.send_modify(|_| ())).await });
+                    followed.push((issuer.clone(), task));
+                }
+            }
+            revisions.changed().await.expect("`self` owns the sender");
+        }
+    }
+
     fn install(&self, applied: &AccessPolicy) {
         self.current.send_if_modified(|current| {
             let is_newer = current.number < applied.revision;
             if is_newer {
-                *current = Arc::new(Revision::new(applied, current.rules.baseline));
+                *current = Arc::new(Revision::new(applied, current.rules.baseline, &current.issuers));
                 let hash = format!("{:x}", Sha256::digest(applied.text.as_str()));
                 let line = json!({"revision": current.number, "enforced": current.rules.enforces_text(), "text_sha256": hash});
                 self.audit.write("access_changed", Priority::High, line);
@@ -93,12 +119,18 @@ pub(crate) struct Revision {
     /// 0 before the first policy.
     pub(crate) number: u64,
     pub(crate) rules: Rules,
+    /// By their names. An issuer keeps its keys from one revision to the next.
+    pub(crate) issuers: BTreeMap<String, Arc<Issuer>>,
     buckets: HashMap<String, Mutex<TokenBucket>>,
     since: Instant,
 }
 
 impl Revision {
-    fn new(applied: &AccessPolicy, baseline: Baseline) -> Self {
+    fn new(
+        applied: &AccessPolicy,
+        baseline: Baseline,
+        former_issuers: &BTreeMap<String, Arc<Issuer>>,
+    ) -> Self {
         let policy = (applied.revision > 0).then(|| {
             holdfast_access::parse(applied.text.as_str()).unwrap_or_else(|error| {
                 tracing::error!(%error, "this program cannot read the access policy and serves only operators; apply another policy");
@@ -109,7 +141,17 @@ impl Revision {
             Some((section.name.clone(), Mutex::new(TokenBucket::new(section.quotas.calls_per_s?))))
         };
         let buckets = policy.iter().flat_map(Policy::sections).filter_map(bucket).collect();
-        Self { number: applied.revision, rules: Rules { baseline, policy }, buckets, since: Instant::now() }
+        let issuer =
+            |name: &str| former_issuers.get(name).cloned().unwrap_or_else(|| Arc::new(Issuer::new(name)));
+        let issuers =
+            policy.iter().flat_map(Policy::issuers).map(|name| (name.into(), issuer(name))).collect();
+        Self {
+            number: applied.revision,
+            rules: Rules { baseline, policy },
+            issuers,
+            buckets,
+            since: Instant::now(),
+        }
     }
 
     /// Counts a call against the rate limit of a section. The error is the time until the next call is accepted.

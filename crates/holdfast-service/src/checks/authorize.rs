@@ -8,6 +8,7 @@ use holdfast_core::{LockName, NameRange};
 use holdfast_replica::requests::Consistency;
 
 use super::refusal::{rate_limited, refusal};
+use super::token;
 use crate::access::Revision;
 use crate::context::{Protocol, RequestContext};
 use crate::error::{ServiceError, ServiceResult};
@@ -36,8 +37,14 @@ impl Service {
             Box::pin(self.replica.read(Consistency::Linearizable, |_, _| ())).await?;
         }
         let Some(revision) = self.rules_for(context, operation.requires()) else { return Ok(()) };
+        if context.unjudged_token().is_some() {
+            Box::pin(token::authenticate(context, &revision)).await?;
+        }
         let is_first = context.0.admitted_under.set(revision.clone()).is_ok();
         let principal = revision.rules.identify(context.credentials());
+        if let (true, Some(caller)) = (is_first, principal.name()) {
+            context.audit_token(caller);
+        }
         check_operation(context, &principal, operation, scope)?;
         if is_first && operation.requires().is_throttled() {
             throttle(context, &revision, &principal)
@@ -116,7 +123,7 @@ impl Service {
         }
     }
 
-    /// Resolves when a new access policy no longer allows the call.
+    /// Resolves when a new access policy no longer allows the call, or its identity token ends.
     pub(super) async fn revoked(
         &self,
         context: &RequestContext,
@@ -125,10 +132,12 @@ impl Service {
     ) -> ServiceError {
         let mut revisions = self.access.subscribe();
         loop {
-            if let Err(error) = self.authorize(context, operation, scope) {
-                return error;
+            match self.authorize(context, operation, scope).and(token::time_left(context, operation)) {
+                Err(error) => return error,
+                // Boxed, to keep the future of a waiting call small.
+                Ok(Some(left)) => drop(Box::pin(tokio::time::timeout(left, revisions.changed())).await),
+                Ok(None) => revisions.changed().await.expect("`self` owns the sender"),
             }
-            revisions.changed().await.expect("`self` owns the sender");
         }
     }
 }

@@ -1,10 +1,11 @@
-//! The errors of access control. They repeat nothing of the `Authorization` header.
+//! The errors of access control. They repeat no secret.
 
 use std::time::Duration;
 
 use holdfast_access::{Credentials, Need, Pattern, Principal, Right, Section};
 use holdfast_api::latest::ErrorCode;
 
+use super::token;
 use crate::context::RequestContext;
 use crate::error::ServiceError;
 
@@ -28,22 +29,30 @@ pub(super) fn refusal(context: &RequestContext, principal: &Principal<'_>, need:
     error
 }
 
-fn unauthenticated(context: &RequestContext) -> &'static str {
-    match context.credentials() {
+fn unauthenticated(context: &RequestContext) -> String {
+    if let Some((presented, verdict)) = context.0.client.token().zip(context.0.verdict.get()) {
+        return token::explain(
+            presented,
+            *verdict,
+            context.0.admitted_under.get().map(|revision| &**revision),
+        );
+    }
+    let detail = match context.credentials() {
         Credentials::Key(_) => {
             "The access policy does not have this API key. Use another key, or ask an admin to add its hash."
         }
         Credentials::Invalid if context.0.client.has_authorization() => {
             "The Authorization header has no API key. Send one such header, with `Bearer` and the key that `holdfast \
-             access key` printed, not its hash."
+             access key` printed, not its hash, or with an identity token of at most 8 KiB."
         }
         Credentials::Invalid => {
             "The operator's certificate has expired. Make a new one with `holdfast certs operator`, and connect again."
         }
-        Credentials::None | Credentials::Certificate(_) => {
+        Credentials::None | Credentials::Certificate(_) | Credentials::Token(_) => {
             "This call needs a client certificate, or an API key as `Authorization: Bearer`."
         }
-    }
+    };
+    detail.into()
 }
 
 fn forbidden(caller: &str, need: Need<'_>) -> ServiceError {

@@ -8,17 +8,18 @@ use holdfast_api::latest::ErrorCode;
 use holdfast_core::LockName;
 use serde_json::{Map, Value, json};
 
-use super::{Request, RequestContext};
-use crate::access::{AccessControl, Priority};
+use super::{PresentedToken, Request, RequestContext, Verdict};
+use crate::access::{AccessControl, AuditLevel, Priority};
 use crate::error::{ServiceError, ServiceResult};
-use crate::operation::Operation;
+use crate::operation::{Operation, Requires};
 
-const REFUSALS: [ErrorCode; 5] = [
+const REFUSALS: [ErrorCode; 6] = [
     ErrorCode::Unauthenticated,
     ErrorCode::Forbidden,
     ErrorCode::QuotaFull,
     ErrorCode::RateLimited,
     ErrorCode::ForeignOrigin,
+    ErrorCode::WrongCluster,
 ];
 
 /// None if the client disconnected before the answer. The call may have taken effect then.
@@ -31,6 +32,8 @@ pub(crate) struct AuditNotes {
     pub(crate) would_refuse: Option<ErrorCode>,
     /// The call needs `operate` or `admin`.
     pub(crate) is_privileged: bool,
+    /// The call needs `hold`, and has an identity token. Events name only the caller, not the subject.
+    holds_by_token: bool,
     fields: Map<String, Value>,
 }
 
@@ -52,6 +55,17 @@ impl RequestContext {
         self.0.audit(Some(Err(error.code())));
     }
 
+    /// Audits the first call that this node sees with an identity token.
+    pub(crate) fn audit_token(&self, caller: &str) {
+        let audit = &self.0.access.audit;
+        let Some(token) = self.valid_token().map(|presented| &presented.token) else { return };
+        if audit.is_new((caller, token.issuer(), token.subject(), token.expires_s())) {
+            let mut line = self.0.fields(Some(caller), None);
+            (line["answer"], line["expires"]) = (Value::Null, token.expires_s().into());
+            audit.write("authenticated", Priority::Low, line);
+        }
+    }
+
     /// Adds a field to the call's audit line, if it gets one.
     pub(crate) fn audit_field(&self, name: &str, value: impl Into<Value>) {
         self.note(|notes| drop(notes.fields.insert(name.into(), value.into())));
@@ -60,6 +74,8 @@ impl RequestContext {
     pub(crate) fn note_operation(&self, operation: Operation) {
         if operation.requires().is_privileged() {
             self.note(|notes| notes.is_privileged = true);
+        } else if operation.requires() == Requires::Hold && self.0.client.token().is_some() {
+            self.note(|notes| notes.holds_by_token = true);
         }
     }
 
@@ -85,24 +101,30 @@ impl Request {
     /// Writes the line of a call if it was refused, would be refused, or needs `operate` or `admin`.
     fn audit(&self, answer: Answer) {
         let notes = self.notes.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let AuditNotes { would_refuse, is_privileged, fields } =
+        let AuditNotes { would_refuse, is_privileged, holds_by_token, fields } =
             notes.map(|notes| *notes).unwrap_or_default();
         let refused = answer.and_then(Result::err).filter(|code| REFUSALS.contains(code));
-        let is_noteworthy = refused.is_some() || would_refuse.is_some() || is_privileged;
         let AccessControl { audit, refusals, .. } = &*self.access;
+        let is_hold_by_token = holds_by_token
+            && audit.level == Some(AuditLevel::All)
+            && answer == Some(Ok(()))
+            && self.verdict.get() == Some(&Verdict::Valid);
+        let is_noteworthy = refused.is_some() || would_refuse.is_some() || is_privileged || is_hold_by_token;
         if !is_noteworthy || (audit.level.is_none() && self.access.active().is_none()) {
             return;
         }
         let revision = self.admitted_under.get().cloned().unwrap_or_else(|| self.access.current());
-        let caller = revision.rules.identify(self.client.credentials()).name();
+        let caller = revision.rules.identify(self.credentials()).name();
         let event = if let Some(code) = refused {
             refusals.refused.count(caller.unwrap_or(ANYBODY), code);
             "refused"
         } else if let Some(code) = would_refuse {
             refusals.would_refuse.count(caller.unwrap_or(ANYBODY), code);
             "would be refused"
-        } else {
+        } else if is_privileged {
             "privileged"
+        } else {
+            "allowed"
         };
         let line = || {
             let mut line = self.fields(caller, answer);
@@ -114,15 +136,17 @@ impl Request {
         let is_unchecked = self.admitted_under.get().is_none() && matches!(answer, None | Some(Err(_)));
         if is_privileged && refused.is_none() && !is_unchecked {
             audit.write(event, Priority::High, line());
+        } else if is_hold_by_token {
+            audit.write(event, Priority::Low, line());
         } else {
             audit.write_refusal(event, self.client.address.map(|address| address.ip()), line);
         }
     }
 
     fn fields(&self, caller: Option<&str>, answer: Answer) -> Value {
-        json!({
+        let mut line = json!({
             "caller": caller,
-            "proof": self.client.proof(),
+            "proof": self.proof(),
             "certificate": self.client.certificate.as_ref().map(|certificate| &certificate.name),
             "address": self.client.address,
             "route": self.label.as_deref(),
@@ -131,6 +155,10 @@ impl Request {
             "answer": answer.map_or("disconnected", |answer| answer.err().map_or("ok", ErrorCode::as_str)),
             "status": answer.map(|answer| answer.err().map_or(200, ErrorCode::status)),
             "request_id": self.id,
-        })
+        });
+        if let Some(token) = self.client.token().and_then(PresentedToken::verified) {
+            (line["issuer"], line["subject"]) = (token.issuer().into(), token.subject().into());
+        }
+        line
     }
 }

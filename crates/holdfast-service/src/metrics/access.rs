@@ -49,6 +49,15 @@ pub(crate) struct Refusals {
     pub(crate) would_refuse: CallerCounter,
 }
 
+/// The keys of one issuer of identity tokens.
+#[derive(Debug)]
+pub(crate) struct IssuerStatus {
+    pub(crate) name: String,
+    /// None until they were loaded once.
+    pub(crate) keys: Option<usize>,
+    pub(crate) has_failed: bool,
+}
+
 /// The values of one scrape.
 #[derive(Debug, Default)]
 pub(crate) struct AccessMetrics {
@@ -57,6 +66,7 @@ pub(crate) struct AccessMetrics {
     pub(crate) audit_dropped: u64,
     pub(crate) refusals: Arc<Refusals>,
     pub(crate) usage: Vec<(String, Usage)>,
+    pub(crate) issuers: Vec<IssuerStatus>,
 }
 
 impl Collector for AccessMetrics {
@@ -84,6 +94,13 @@ impl Collector for AccessMetrics {
         )?;
         let help = "Calls that were served only because the access policy is not enforced.";
         self.refusals.would_refuse.encode(&mut out, "holdfast_access_would_refuse", help)?;
+        let by_issuer = |value: fn(&IssuerStatus) -> u64| {
+            self.issuers.iter().map(move |issuer| ([("issuer", issuer.name.as_str())], value(issuer)))
+        };
+        let help = "Public keys that this node has of an issuer of identity tokens.";
+        out.gauges("holdfast_issuer_keys", help, by_issuer(|issuer| issuer.keys.unwrap_or(0) as u64))?;
+        let help = "1 while this node cannot load the keys of an issuer.";
+        out.gauges("holdfast_issuer_unreachable", help, by_issuer(|issuer| issuer.has_failed.into()))?;
         let series = self.usage.iter().flat_map(|(caller, Usage { holds, waits, sessions })| {
             [("holds", holds), ("waits", waits), ("sessions", sessions)]
                 .map(|(which, used)| ([("caller", caller.as_str()), ("which", which)], *used))

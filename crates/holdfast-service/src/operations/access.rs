@@ -2,7 +2,7 @@
 
 use holdfast_access::{Baseline, Need, Pattern, Policy, Right, Rules};
 use holdfast_api::latest::{AccessApplied, AccessText, ErrorCode, InvalidArgument, WhoAmI};
-use holdfast_core::Rejection;
+use holdfast_core::{ClusterVersion, Rejection};
 use holdfast_replica::requests::Consistency;
 
 use crate::context::RequestContext;
@@ -19,7 +19,7 @@ impl Service {
             let patterns = |right| principal.patterns(right).iter().map(Pattern::to_string).collect();
             Ok(WhoAmI {
                 caller: principal.name().map(Into::into),
-                proof: principal.name().map_or("none", |_| context.0.client.proof()).into(),
+                proof: principal.name().map_or("none", |_| context.0.proof()).into(),
                 enforced: rules.enforces_text() || rules.baseline != Baseline::Open,
                 revision: revision.number,
                 known: principal.may(Need::Known),
@@ -54,6 +54,7 @@ impl Service {
             context.audit_field("replaces", replaces);
             let policy = holdfast_access::parse(text)
                 .map_err(|error| InvalidArgument::new("text", format_args!("is wrong in {error}")))?;
+            let needs = if policy.has_tokens() { ClusterVersion::THIRD } else { ClusterVersion::FIRST };
             if !self.access.has_certificates() {
                 refuse_lock_out(context, policy)?;
             }
@@ -66,6 +67,7 @@ impl Service {
             if replaces > current {
                 return Err(Rejection::RevisionConflict { current }.into());
             }
+            self.replica.reach_version(needs).await?;
             let applied = self.replica.set_access(replaces, text).await?;
             context.audit_field("revision", applied.revision);
             Ok(AccessApplied {

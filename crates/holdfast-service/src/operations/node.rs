@@ -68,6 +68,7 @@ impl Service {
                 is_enforced: revision.rules.enforces_text(),
                 audit_dropped: self.access.audit.dropped(),
                 refusals: self.access.refusals.clone(),
+                issuers: revision.issuers.values().map(|issuer| issuer.status()).collect(),
                 usage: self.replica.read(Consistency::Stale, usage).await.unwrap_or_default(),
             };
             let locks = LockScrape { calls: self.lock_metrics.clone(), groups: self.replica.lock_metrics() };

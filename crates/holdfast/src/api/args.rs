@@ -47,7 +47,7 @@ pub(crate) struct CredentialArgs {
     /// Folder with ca.crt and, for a client certificate, tls.crt and tls.key
     #[arg(long, env = "HOLDFAST_CERTS", value_name = "DIR")]
     pub(crate) certs: Option<PathBuf>,
-    /// File with an API key; without it, the key in HOLDFAST_API_KEY is used
+    /// File with an API key or an identity token, read again when it changes; without it, the key in HOLDFAST_API_KEY is used
     #[arg(long, env = "HOLDFAST_API_KEY_FILE", value_name = "FILE", hide_env_values = true)]
     pub(crate) api_key_file: Option<PathBuf>,
 }

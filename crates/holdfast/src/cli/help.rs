@@ -14,7 +14,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Inspect locks", &["list", "get", "why", "history", "watch", "top", "attempt", "check-fence"]),
     ("Intervene", &["force-release", "force-release-all", "force-leave", "limit"]),
     ("Run nodes", &["dev", "serve", "healthcheck", "restore", "recover"]),
-    ("Manage a cluster", &["cluster", "access", "whoami", "certs"]),
+    ("Manage a cluster", &["cluster", "access", "whoami", "prefixes", "certs"]),
     ("Tools", &["bench", "chaos", "check", "completions", "man", "version"]),
 ];
 
@@ -51,6 +51,8 @@ const EXAMPLES: &[&str] = &[
     "cluster status --check",
     "cluster backup holdfast.backup",
     "access diff access.conf",
+    "prefixes set billing/ jobs/",
+    "prefixes remove jobs/ --wait 10m",
 ];
 
 /// The ids of the options that say how to reach the cluster.

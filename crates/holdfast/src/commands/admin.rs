@@ -5,4 +5,5 @@ mod add_member;
 mod backup;
 pub(crate) mod certs;
 pub(crate) mod cluster;
+pub(crate) mod prefixes;
 pub(crate) mod whoami;

@@ -221,6 +221,8 @@ fn refused(rejection: &Rejection) -> Outcome {
         | Rejection::SessionNotYours
         | Rejection::SessionFull
         | Rejection::RevisionConflict { .. }
+        | Rejection::PrefixesChanged { .. }
+        | Rejection::WrongCluster { .. }
         | Rejection::NoSuchWaiter => Outcome::unknown(rejection.to_string()),
     }
 }

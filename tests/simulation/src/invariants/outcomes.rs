@@ -169,6 +169,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::SetAccess { .. }
         | Op::ForceEndSession { .. }
         | Op::CountRefusals(_)
+        | Op::SetPrefixes { .. }
         | Op::AsCaller { .. }
         | Op::Transact(_)
         | Op::Unreserve(_)

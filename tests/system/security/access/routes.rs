@@ -108,6 +108,8 @@ const ROUTES: &[(&str, &str, Class)] = &[
     ("GET /v1/cluster/backup", "", Admin),
     ("GET /v1/access", "", Admin),
     ("PUT /v1/access", "[]", Admin),
+    ("GET /v1/prefixes", "", Known),
+    ("PUT /v1/prefixes", "[]", Admin),
 ];
 
 /// Asserts that the caller gets past the check on exactly these routes, and the status `refusal` on all others.

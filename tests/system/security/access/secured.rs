@@ -70,7 +70,11 @@ impl Secured {
     }
 
     pub(crate) fn key(&self, name: &str) -> Caller {
-        self.anonymous().authorized(format!("Bearer {}", key(name).expose()))
+        self.bearer(key(name).expose())
+    }
+
+    pub(crate) fn bearer(&self, secret: &str) -> Caller {
+        self.anonymous().authorized(format!("Bearer {secret}"))
     }
 
     pub(crate) fn plain(&self) -> Caller {

@@ -9,11 +9,16 @@ use serde_json::json;
 use super::browser::{Browser, ENTER};
 use super::{END_HOLD, LONG_MS, three_nodes};
 use crate::security::access::secured::{Secured, key, section};
+use crate::security::access::tokens::issuer::Issuer;
 
 async fn sign_in(page: &Browser, name: &str) {
+    sign_in_with(page, key(name).expose()).await;
+}
+
+async fn sign_in_with(page: &Browser, secret: &str) {
     page.shows("#sign-in", &["API key", "holdfast access key"]).await;
     page.focus("#key").await;
-    page.write(key(name).expose()).await;
+    page.write(secret).await;
     page.press(ENTER).await;
 }
 
@@ -69,6 +74,18 @@ async fn the_page_shows_locks_and_buttons_by_the_callers_rights() {
     page.shows("#sign-in", &["API key"]).await;
     assert!(!page.text("body").await.contains("jobs/1"));
     page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn the_page_takes_an_identity_token_and_says_when_it_has_expired() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let issuer = Issuer::start().await;
+    let secured = Secured::with_text(&issuer.section("oncall", "read = ['*']")).await;
+    let page = Browser::open(&secured.olga.url).await;
+    sign_in_with(&page, &issuer.token("oncall:piet", -1)).await;
+    page.shows("#key-error", &["expired"]).await;
+    sign_in_with(&page, &issuer.token("oncall:piet", 3_600)).await;
+    page.shows("header", &["live", "as oncall"]).await;
 }
 
 #[tokio::test]

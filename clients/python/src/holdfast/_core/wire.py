@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 from urllib.parse import quote, urlencode
 
-from ..errors import AccessDenied, AlreadyDone, Deadlock, LockBusy, Refused, WaitTimeout
+from ..errors import AccessDenied, AlreadyDone, Deadlock, LockBusy, Refused, WaitTimeout, WrongCluster
 from ..models import parse
 from .tasks import Signal, T
 from .values import checked_name
@@ -26,6 +26,7 @@ _REFUSALS: dict[str, type[Refused]] = {
     "deadlock": Deadlock,
     "unauthenticated": AccessDenied,
     "forbidden": AccessDenied,
+    "wrong_cluster": WrongCluster,
 }
 
 

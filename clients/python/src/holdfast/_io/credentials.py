@@ -1,4 +1,4 @@
-"""API keys, and files that are read again when they change, so that they can be rotated without a restart."""
+"""API keys and identity tokens, and files that are read again when they change, so that they can rotate."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from . import clock
 T = TypeVar("T")
 
 _RETRY_AFTER = 1.0
+_KEY_OR_TOKEN = re.compile(r"hfk_[!-~]+|eyJ[\w-]+\.[\w-]+\.[\w-]+", re.ASCII)
 
 
 class Reloading(Generic[T]):
@@ -54,7 +55,7 @@ def _read_key(file: Path) -> str:
     try:
         data = file.read_bytes()
     except OSError as error:
-        shown = "it is a key, not a path" if file.name.startswith("hfk_") else str(error)
+        shown = "it is a key, not a path" if _KEY_OR_TOKEN.fullmatch(file.name.strip()) else str(error)
         raise ValueError(f"cannot read the API key file: {shown}") from None
     encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8"
     return checked_key(data.decode(encoding, "replace"), str(file))
@@ -62,6 +63,9 @@ def _read_key(file: Path) -> str:
 
 def checked_key(text: str, source: str) -> str:
     key = text.removeprefix("\ufeff").strip()
-    if not re.fullmatch("hfk_[!-~]+", key):
-        raise ValueError(f"{source} must be one API key, which begins with hfk_; `holdfast access key` makes one")
+    if not _KEY_OR_TOKEN.fullmatch(key):
+        raise ValueError(
+            f"{source} must be one API key, which begins with hfk_, or one identity token (JWT); "
+            "`holdfast access key` makes a key"
+        )
     return key

@@ -67,6 +67,7 @@ impl Naive {
         session: Option<SessionId>,
         options: HoldOptions,
     ) -> Outcome {
+        self.check_owned(&new.lock)?;
         if let Some(done) = self.done_of(&new.lock).filter(|_| options.period_ms().is_some()) {
             return Err(done.rejection_for(self.now));
         }

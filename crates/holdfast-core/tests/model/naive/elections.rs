@@ -35,6 +35,7 @@ impl Naive {
                 _ => self.renew(key, None),
             };
         };
+        self.check_owned(lock)?;
         let is_alone = |attempt: &Attempt| attempt.share == Share::Exclusive;
         let waiting = self.present_waiters(lock);
         // A waiter for several locks cannot be granted only this one.

@@ -80,6 +80,8 @@ impl Naive {
             .any(|part| self.limit(&part.asked.lock).is_some_and(|limit| part.share.permits() > limit));
         if until <= self.now {
             self.finish(at, Cause::WaitTimeout);
+        } else if locks.iter().any(|lock| self.check_owned(lock).is_err()) {
+            self.finish(at, Cause::WrongCluster);
         } else if wants_too_much {
             self.finish(at, Cause::LimitChanged);
         } else if self.is_run_done(at) {

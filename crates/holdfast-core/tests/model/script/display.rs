@@ -107,6 +107,13 @@ impl fmt::Display for Action {
             Self::SetAccess { replaces, text } => {
                 write!(f, "access policy {text} replaces revision {replaces}")
             }
+            Self::SetPrefixes { foreign, age, fences_above } => {
+                write!(
+                    f,
+                    "own all but {:?}, {age} revisions behind, above fence {fences_above}",
+                    LOCKS.get(*foreign)
+                )
+            }
             Self::AsCaller(caller, action) => write!(f, "{action} as {caller:?}"),
             Self::RecordWallClock { unix_ms } => write!(f, "the wall clock shows {unix_ms}"),
             Self::RaiseVersion { to } => write!(f, "raise the cluster to version {to}"),

@@ -66,6 +66,8 @@ fn actions() -> impl Strategy<Value = Action> {
         2 => (targets(), 0..2_usize).prop_map(|(who, reason)| Action::ForceLeave { who, reason }),
         1 => any::<u32>().prop_map(|ms| Action::RecordWallClock { unix_ms: ms.into() }),
         2 => (0..3_u64, 0..2_usize).prop_map(|(replaces, text)| Action::SetAccess { replaces, text }),
+        1 => (0..=LOCKS.len() + 1, prop_oneof![Just(0), 0..3_u64], 0..9_u64)
+            .prop_map(|(foreign, age, fences_above)| Action::SetPrefixes { foreign, age, fences_above }),
         2 => prop_oneof![Just(3), 0..5_u16].prop_map(|to| Action::RaiseVersion { to }),
     ]
 }

@@ -86,6 +86,7 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         slow_request: args.slow_request,
         audit: args.audit,
         audit_file: args.audit_file,
+        issuers: args.issuers,
         otlp_endpoint: args.otlp_endpoint,
         trace_sample_ratio: args.trace_sample_ratio,
         metrics_prefixes: args.metrics_prefixes,

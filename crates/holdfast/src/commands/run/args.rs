@@ -26,7 +26,7 @@ Exit status: CMD's own (128+n if signal n ended it, 126 if it cannot be run, 127
       is used up; CMD was not run
   76  the lock was lost; CMD was stopped, or not run
   77  access is denied: a certificate, the API key or a right; CMD was not run
-  78  the lock is in use with another --limit, or the cluster is too old for what was asked for; CMD was not run
+  78  the lock is in use with another --limit, or belongs to another cluster, or the cluster is too old; CMD was not run
   128+n  signal n came while waiting for the lock; CMD was not run";
 
 /// Arguments of `holdfast lock`.

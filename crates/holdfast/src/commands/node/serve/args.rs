@@ -69,6 +69,10 @@ pub(crate) struct ServeArgs {
     /// Append the audit lines to this file [default: standard error]
     #[arg(long, env = "HOLDFAST_AUDIT_FILE", value_name = "FILE")]
     pub(crate) audit_file: Option<PathBuf>,
+    /// Where the keys of issuers of identity tokens are: an issuer, then some of keys=FILE, keys=URL, ca=FILE and token=FILE;
+    /// commas between issuers [default: each issuer's public discovery document]
+    #[arg(long, env = "HOLDFAST_ISSUERS", value_name = "LIST")]
+    pub(crate) issuers: Option<String>,
     /// Send traces over OTLP (HTTP, protobuf) to this collector, like http://127.0.0.1:4318; also taken from
     /// OTEL_EXPORTER_OTLP_ENDPOINT [default: no traces]
     #[arg(long, env = "HOLDFAST_OTLP_ENDPOINT", value_name = "URL")]

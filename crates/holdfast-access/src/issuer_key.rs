@@ -1,0 +1,113 @@
+//! The public keys of an issuer, and the check of a signature. The crate `jsonwebtoken` does the cryptography.
+
+use jsonwebtoken::jwk::Jwk;
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation};
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+use crate::token::IdentityToken;
+
+/// The most keys of one issuer. A token without a key id is tried against all of them.
+const KEYS_MAX: usize = 100;
+
+/// A public key with which an issuer signs tokens.
+#[derive(Clone, Debug)]
+pub struct IssuerKey {
+    jwk: Jwk,
+    /// The only algorithm that the key is for, if the issuer names one.
+    algorithm: Option<Algorithm>,
+    key: DecodingKey,
+}
+
+/// Why a document is no set of keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum KeySetError {
+    /// It is something else, such as an error page or a PEM file.
+    #[error(r#"is not a JSON Web Key Set in UTF-8, which looks like {{"keys": […]}}"#)]
+    Malformed,
+    /// It has too many keys.
+    #[error("has more than {KEYS_MAX} keys")]
+    TooMany,
+}
+
+impl IssuerKey {
+    /// Reads a JSON Web Key Set. It skips shared secrets, keys for encryption, and unknown kinds of keys.
+    ///
+    /// # Errors
+    /// The document is no such set.
+    pub fn parse_set(document: &[u8]) -> Result<Vec<Self>, KeySetError> {
+        let json = document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document);
+        let set: Value = serde_json::from_slice(json).map_err(|_| KeySetError::Malformed)?;
+        match set["keys"].as_array() {
+            None => Err(KeySetError::Malformed),
+            Some(keys) if keys.len() > KEYS_MAX => Err(KeySetError::TooMany),
+            Some(keys) => Ok(keys.iter().filter_map(Self::parse).collect()),
+        }
+    }
+
+    fn parse(json: &Value) -> Option<Self> {
+        let jwk: Jwk = serde_json::from_value(json.clone()).ok()?;
+        let key = DecodingKey::from_jwk(&jwk).ok()?;
+        let algorithm = json["alg"].as_str().map(str::parse).transpose().ok()?;
+        let is_for_signatures = json["use"].as_str().is_none_or(|usage| usage == "sig");
+        (is_for_signatures && key.family() != AlgorithmFamily::Hmac).then_some(Self { jwk, algorithm, key })
+    }
+
+    /// Whether the token has a valid signature of this key. Its claims are not checked.
+    pub fn has_signed(&self, token: &IdentityToken) -> bool {
+        let Some(header) = &token.header else { return false };
+        let ids = header.kid.as_ref().zip(self.jwk.common.key_id.as_ref());
+        let is_candidate = ids.is_none_or(|(wanted, own)| wanted == own)
+            && self.algorithm.is_none_or(|algorithm| algorithm == header.alg)
+            && self.key.family() == header.alg.family();
+        if !is_candidate {
+            return false;
+        }
+        let mut signature_only = Validation::new(header.alg);
+        (signature_only.validate_exp, signature_only.validate_aud) = (false, false);
+        jsonwebtoken::decode::<IgnoredAny>(&token.text, &self.key, &signature_only).is_ok()
+    }
+}
+
+impl PartialEq for IssuerKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.jwk == other.jwk
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use test_issuer::SigningKey;
+
+    use super::*;
+
+    fn verifies(jwk: &Value, token: &str) -> bool {
+        let keys = IssuerKey::parse_set(json!({"keys": [jwk]}).to_string().as_bytes()).unwrap();
+        let token = IdentityToken::parse(token.as_bytes()).unwrap();
+        keys.iter().any(|key| key.has_signed(&token))
+    }
+
+    #[test]
+    fn only_the_key_that_signed_a_token_verifies_it() {
+        let (key, claims) = (SigningKey::new("1"), json!({"exp": 1}));
+        assert!(verifies(&key.public(), &key.sign(&claims)));
+        assert!(!verifies(&SigningKey::new("1").public(), &key.sign(&claims)));
+        for (field, value) in [("kid", "2"), ("alg", "ES384"), ("use", "enc")] {
+            let mut changed = key.public();
+            changed[field] = value.into();
+            assert!(!verifies(&changed, &key.sign(&claims)), "{field}");
+        }
+    }
+
+    #[test]
+    fn a_set_keeps_its_public_keys_among_secrets_and_unknown_ones() {
+        let keys = json!({"keys": [{"kty": "oct", "k": "c2VjcmV0"}, {"kty": "new"}, 7, SigningKey::new("1").public()]});
+        assert_eq!(IssuerKey::parse_set(format!("\u{feff}{keys:#}\r\n").as_bytes()).unwrap().len(), 1);
+        for document in ["", "{}", "<html>", "-----BEGIN PUBLIC KEY-----"] {
+            assert_eq!(IssuerKey::parse_set(document.as_bytes()), Err(KeySetError::Malformed));
+        }
+        let many = json!({"keys": vec![0; KEYS_MAX + 1]});
+        assert_eq!(IssuerKey::parse_set(many.to_string().as_bytes()), Err(KeySetError::TooMany));
+    }
+}

@@ -1,0 +1,80 @@
+//! The prefixes that the cluster owns. A foreign name gets no new grant, and nobody waits for it.
+
+use std::ops::Bound;
+
+use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::events::cause::Cause;
+use crate::table::LockTable;
+use crate::values::ids::Fence;
+use crate::values::lock_list::Place;
+use crate::values::prefixes::{OwnedPrefixes, Prefixes};
+use crate::values::text::LockName;
+
+/// The highest fence that an operator can raise the counter to. It leaves half of all fences.
+pub const FENCES_ABOVE_MAX: u64 = 1 << 52;
+
+impl LockTable {
+    /// The prefixes that the cluster owns.
+    pub fn prefixes(&self) -> &OwnedPrefixes {
+        &self.prefixes
+    }
+
+    /// The foreign locks with this prefix that still have a hold, a take, a delay or a completed run, in order.
+    pub fn foreign_locks(&self, prefix: &str) -> impl Iterator<Item = LockName> {
+        self.prefixes.prefixes.foreign_names(prefix, |from| {
+            let mut locks = self.locks.range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded));
+            let (Bound::Included(start) | Bound::Excluded(start)) = from else { return None };
+            let take = self.keys.takes_from(start).find(|take| from != Bound::Excluded(take.name));
+            locks.next().map(|(name, _)| name.clone()).into_iter().chain(take.map(|take| take.lock())).min()
+        })
+    }
+
+    /// Rejects a new grant or wait of a foreign name.
+    pub fn check_owned(&self, name: &LockName) -> Result<(), Rejection> {
+        match self.prefixes.revision == 0 || self.prefixes.prefixes.owns(name.as_str()) {
+            true => Ok(()),
+            false => Err(Rejection::WrongCluster { lock: name.clone() }),
+        }
+    }
+
+    /// Replaces the prefixes by compare-and-set. A repeated command succeeds again.
+    ///
+    /// The fences rise in the same command, so no grant of a new name has a fence that its former cluster has used.
+    pub(crate) fn set_prefixes(
+        &mut self,
+        replaces: u64,
+        prefixes: &Prefixes,
+        fences_above: Fence,
+    ) -> Outcome {
+        let wanted = OwnedPrefixes { revision: replaces.saturating_add(1), prefixes: prefixes.clone() };
+        if self.prefixes.revision != replaces && self.prefixes != wanted {
+            return Err(Rejection::PrefixesChanged { current: self.prefixes.revision });
+        }
+        self.prefixes = wanted;
+        self.fence = self.fence.max(fences_above.0.min(FENCES_ABOVE_MAX));
+        self.end_foreign_waits();
+        Ok(Answer::Done)
+    }
+
+    /// Empties the queues of foreign locks. Queues are served only afterwards, so none of these waiters is granted.
+    fn end_foreign_waits(&mut self) {
+        let mut places = Vec::new();
+        for lock in self.foreign_locks("") {
+            places.extend(
+                self.locks
+                    .get(&lock)
+                    .into_iter()
+                    .flat_map(|record| record.waiters())
+                    .map(|waiter| Place { lock: lock.clone(), key: waiter.key }),
+            );
+        }
+        for place in &places {
+            // A waiter for several locks has left all its queues with the first.
+            if self.waits.ticket(&place.key).is_some() {
+                self.leave(place, Cause::WrongCluster);
+            }
+        }
+        places.dedup_by(|a, b| a.lock == b.lock);
+        places.iter().for_each(|place| self.grant_next(&place.lock));
+    }
+}

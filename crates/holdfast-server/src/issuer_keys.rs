@@ -1,0 +1,199 @@
+//! Loads the public keys of issuers from files or over HTTPS, and keeps the fetched ones in the data directory.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_access::IssuerKey;
+use holdfast_service::KeySource;
+use holdfast_tls::{Certificates, ca_file_client_config, service_client_config};
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::header::{ACCEPT, AUTHORIZATION, USER_AGENT};
+use hyper::{Request, StatusCode, Uri};
+use hyper_rustls::HttpsConnector;
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+use tokio::io::AsyncReadExt;
+
+use crate::config::{IssuerConfig, KeyLocation, parse_key_url};
+
+const DOCUMENT_LEN_MAX: usize = 1 << 20;
+const READ_INTERVAL: Duration = Duration::from_secs(1);
+const FETCH_INTERVAL: Duration = Duration::from_secs(300);
+static DISCOVERY: IssuerConfig = IssuerConfig { keys: None, ca: None, token: None };
+
+/// The node's way to the keys of all issuers.
+#[derive(Debug)]
+pub(crate) struct IssuerKeys {
+    configs: BTreeMap<String, IssuerConfig>,
+    certificates: Option<Certificates>,
+    /// It has the last fetched keys of each issuer, for a start while the issuer is away.
+    folder: PathBuf,
+}
+
+impl IssuerKeys {
+    pub(crate) fn new(
+        configs: BTreeMap<String, IssuerConfig>,
+        certificates: Option<Certificates>,
+        data_dir: &Path,
+    ) -> Self {
+        Self { configs, certificates, folder: data_dir.join("issuer-keys") }
+    }
+
+    fn config(&self, issuer: &str) -> &IssuerConfig {
+        self.configs.get(issuer).unwrap_or(&DISCOVERY)
+    }
+
+    /// Keys from another place are not remembered for this one.
+    fn copy_of(&self, issuer: &str) -> PathBuf {
+        let url = match &self.config(issuer).keys {
+            Some(KeyLocation::Url(url)) => url.to_string(),
+            Some(KeyLocation::File(path)) => path.display().to_string(),
+            None => String::new(),
+        };
+        self.folder.join(format!("{:x}.json", Sha256::digest(format!("{issuer} {url}"))))
+    }
+
+    async fn fetch(&self, issuer: &str, url: Option<&Uri>) -> Result<Vec<IssuerKey>, String> {
+        let fetcher = Fetcher::new(self.config(issuer), self.certificates.clone()).await?;
+        let url = match url {
+            Some(url) => url.clone(),
+            None => fetcher.discover(issuer).await?,
+        };
+        let document = fetcher.get(&url).await?;
+        let keys = IssuerKey::parse_set(&document).map_err(|error| format!("{url} {error}"))?;
+        let (folder, copy) = (self.folder.clone(), self.copy_of(issuer));
+        // Nobody waits for the copy, so that a slow disk delays no new key.
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = write_copy(&folder, &copy, &document) {
+                tracing::warn!(%error, file = %copy.display(), "cannot keep the keys of an issuer for the next start");
+            }
+        });
+        Ok(keys)
+    }
+}
+
+impl KeySource for IssuerKeys {
+    async fn load(&self, issuer: &str) -> Result<Vec<IssuerKey>, String> {
+        match &self.config(issuer).keys {
+            Some(KeyLocation::File(path)) => IssuerKey::parse_set(&read(path).await?)
+                .map_err(|error| format!("{} {error}", path.display())),
+            Some(KeyLocation::Url(url)) => self.fetch(issuer, Some(url)).await,
+            None => self.fetch(issuer, None).await,
+        }
+    }
+
+    async fn remembered(&self, issuer: &str) -> Option<Vec<IssuerKey>> {
+        IssuerKey::parse_set(&read(&self.copy_of(issuer)).await.ok()?).ok()
+    }
+
+    fn interval(&self, issuer: &str) -> Duration {
+        match self.config(issuer).keys {
+            Some(KeyLocation::File(_)) => READ_INTERVAL,
+            Some(KeyLocation::Url(_)) | None => FETCH_INTERVAL,
+        }
+    }
+}
+
+/// The client for one load. The CA and the token are read each time, because they rotate. It follows no redirects.
+struct Fetcher {
+    http: Client<HttpsConnector<HttpConnector>, Empty<Bytes>>,
+    token: Option<String>,
+}
+
+impl Fetcher {
+    async fn new(config: &IssuerConfig, certificates: Option<Certificates>) -> Result<Self, String> {
+        let tls = match &config.ca {
+            Some(path) => ca_file_client_config(&read(path).await?)
+                .map_err(|error| format!("{} {error}", path.display()))?,
+            // It reads the system's CA files.
+            None => tokio::task::spawn_blocking(move || service_client_config(certificates.as_ref()))
+                .await
+                .map_err(|error| error.to_string())?,
+        };
+        let token = match &config.token {
+            Some(path) => Some(
+                String::from_utf8_lossy(&read(path).await?).trim_start_matches('\u{feff}').trim().to_owned(),
+            ),
+            None => None,
+        };
+        let mut connector = HttpConnector::new();
+        connector.enforce_http(false);
+        let http = Client::builder(TokioExecutor::new()).build(HttpsConnector::from((connector, tls)));
+        Ok(Self { http, token })
+    }
+
+    /// The URL of the keys, by OpenID Connect Discovery.
+    async fn discover(&self, issuer: &str) -> Result<Uri, String> {
+        let url =
+            parse_key_url(&format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/')))
+                .map_err(|what| format!("the issuer {what}; name its keys with the option `issuers`"))?;
+        let document: Value = serde_json::from_slice(&self.get(&url).await?).unwrap_or_default();
+        if document["issuer"] != issuer {
+            return Err(format!(
+                "{url} is about the issuer {:.200}, not this one",
+                document["issuer"].to_string()
+            ));
+        }
+        let keys = parse_key_url(document["jwks_uri"].as_str().unwrap_or_default());
+        let is_as_safe = |keys: &Uri| keys.scheme_str() == Some("https") || keys.scheme() == url.scheme();
+        keys.ok().filter(is_as_safe).ok_or_else(|| format!("`jwks_uri` in {url} is not an https:// URL"))
+    }
+
+    async fn get(&self, url: &Uri) -> Result<Bytes, String> {
+        self.exchange(url).await.map_err(|error| {
+            let causes = std::iter::successors(Some(&*error as &dyn Error), |&cause| cause.source());
+            format!("{url}: {}", causes.map(ToString::to_string).collect::<Vec<_>>().join(": "))
+        })
+    }
+
+    async fn exchange(&self, url: &Uri) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
+        let mut request = Request::get(url)
+            .header(ACCEPT, "application/json, application/jwk-set+json")
+            .header(USER_AGENT, concat!("holdfast/", env!("CARGO_PKG_VERSION")));
+        if let Some(token) = &self.token {
+            request = request.header(AUTHORIZATION, format!("Bearer {token}"));
+        }
+        let answer = self.http.request(request.body(Empty::new())?).await?;
+        match answer.status() {
+            StatusCode::OK => {
+                Ok(Limited::new(answer.into_body(), DOCUMENT_LEN_MAX).collect().await?.to_bytes())
+            }
+            status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
+                Err(format!("status {status}; it needs a valid token= in the option `issuers`").into())
+            }
+            status => Err(format!("status {status}").into()),
+        }
+    }
+}
+
+async fn read(path: &Path) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    let read = async {
+        tokio::fs::File::open(path).await?.take(DOCUMENT_LEN_MAX as u64 + 1).read_to_end(&mut bytes).await
+    };
+    match read.await {
+        Ok(len) if len > DOCUMENT_LEN_MAX => Err(format!("{} is larger than 1 MiB", path.display())),
+        Ok(_) => Ok(bytes),
+        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+    }
+}
+
+fn write_copy(folder: &Path, path: &Path, document: &[u8]) -> io::Result<()> {
+    if std::fs::read(path).is_ok_and(|known| known == document) {
+        return Ok(());
+    }
+    if !folder.is_dir() {
+        std::fs::create_dir(folder)?;
+    }
+    let mut file = tempfile::NamedTempFile::new_in(folder)?;
+    file.write_all(document)?;
+    file.as_file().sync_all()?;
+    file.persist(path).map(drop).map_err(|failure| failure.error)
+}

@@ -1,0 +1,282 @@
+//! The keys of one issuer of identity tokens, and when they are loaded again.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use holdfast_access::{IdentityToken, IssuerKey};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::metrics::IssuerStatus;
+
+/// After a load that a token has caused, other tokens cause none for so long. Anybody can send tokens.
+const PAUSE: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a request waits for a load. A node answers every request within 5 s.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// Where a node gets the public keys of issuers.
+pub trait KeySource: Send + Sync + 'static {
+    /// The issuer's current keys. The error is a sentence for the node's log.
+    fn load(&self, issuer: &str) -> impl Future<Output = Result<Vec<IssuerKey>, String>> + Send;
+
+    /// The keys that were loaded last before the node's start.
+    fn remembered(&self, issuer: &str) -> impl Future<Output = Option<Vec<IssuerKey>>> + Send;
+
+    /// How often the keys are loaded if no token asks for it.
+    fn interval(&self, issuer: &str) -> Duration;
+}
+
+/// An issuer that the access policy names.
+#[derive(Debug)]
+pub(crate) struct Issuer {
+    name: String,
+    state: watch::Sender<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// None until they were loaded once. A failed load leaves them as they are.
+    keys: Option<Arc<[Arc<TrustedKey>]>>,
+    has_failed: bool,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Loading,
+    /// Tokens cause no load.
+    Pausing,
+    Idle,
+}
+
+/// A key that its issuer has, or had.
+#[derive(Debug)]
+pub(crate) struct TrustedKey {
+    key: IssuerKey,
+    is_withdrawn: AtomicBool,
+}
+
+impl TrustedKey {
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.is_withdrawn.load(Relaxed)
+    }
+}
+
+impl Issuer {
+    pub(crate) fn new(name: &str) -> Self {
+        Self { name: name.into(), state: watch::Sender::default() }
+    }
+
+    pub(crate) fn status(&self) -> IssuerStatus {
+        let state = self.state.borrow();
+        let keys = state.keys.as_ref().map(|keys| keys.len());
+        IssuerStatus { name: self.name.clone(), keys, has_failed: state.has_failed }
+    }
+
+    /// The known key that has signed the token.
+    pub(crate) fn known_signer_of(&self, token: &IdentityToken) -> Option<Arc<TrustedKey>> {
+        let keys = self.state.borrow().keys.clone()?;
+        keys.iter().find(|trusted| trusted.key.has_signed(token)).cloned()
+    }
+
+    /// Like [`Issuer::known_signer_of`], but it loads the keys again for an unknown signer, which may be a new key.
+    pub(crate) async fn signer_of(&self, token: &IdentityToken) -> Option<Arc<TrustedKey>> {
+        let mut changes = self.state.subscribe();
+        if let Some(signer) = self.known_signer_of(token) {
+            return Some(signer);
+        }
+        self.state.send_if_modified(|state| {
+            let is_idle = state.phase == Phase::Idle;
+            state.phase = if is_idle { Phase::Loading } else { state.phase };
+            is_idle
+        });
+        let found = async {
+            loop {
+                let is_loading = changes.borrow_and_update().phase == Phase::Loading;
+                let signer = self.known_signer_of(token);
+                if signer.is_some() || !is_loading {
+                    return signer;
+                }
+                changes.changed().await.expect("`self` owns the sender");
+            }
+        };
+        timeout(WAIT_MAX, found).await.ok()?
+    }
+
+    /// Keeps the keys up to date. It calls `on_withdrawal` when the issuer no longer has one.
+    pub(crate) async fn follow(&self, source: &impl KeySource, on_withdrawal: impl Fn()) -> Infallible {
+        if let Some(keys) = source.remembered(&self.name).await {
+            self.replace_keys(keys);
+        }
+        let (mut changes, mut is_for_token) = (self.state.subscribe(), false);
+        loop {
+            let loaded = timeout(LOAD_TIMEOUT, source.load(&self.name)).await;
+            let loaded = loaded.unwrap_or_else(|_| Err(format!("no answer within {LOAD_TIMEOUT:?}")));
+            let interval = source.interval(&self.name);
+            let interval = if loaded.is_ok() { interval } else { interval.min(RETRY_INTERVAL) };
+            self.report(&loaded);
+            if loaded.is_ok_and(|keys| self.replace_keys(keys)) {
+                on_withdrawal();
+            }
+            if is_for_token {
+                self.enter(Phase::Pausing);
+                sleep(PAUSE.min(interval)).await;
+            }
+            self.enter(Phase::Idle);
+            is_for_token =
+                timeout(interval, changes.wait_for(|state| state.phase == Phase::Loading)).await.is_ok();
+            self.enter(Phase::Loading);
+        }
+    }
+
+    fn enter(&self, phase: Phase) {
+        self.state.send_modify(|state| state.phase = phase);
+    }
+
+    /// Logs the first failure and the recovery, not every load.
+    fn report(&self, loaded: &Result<Vec<IssuerKey>, String>) {
+        let IssuerStatus { name: issuer, keys: known_keys, has_failed } = self.status();
+        match loaded {
+            Err(error) if !has_failed => {
+                let known_keys = known_keys.unwrap_or(0);
+                tracing::warn!(
+                    issuer,
+                    error,
+                    known_keys,
+                    "cannot load the keys of an issuer; the known keys stay in use"
+                );
+            }
+            Ok(keys) if has_failed || known_keys != Some(keys.len()) => {
+                tracing::info!(issuer, keys = keys.len(), "loaded the keys of an issuer");
+            }
+            Ok(_) | Err(_) => {}
+        }
+        self.state.send_modify(|state| state.has_failed = loaded.is_err());
+    }
+
+    /// Returns whether a key was withdrawn.
+    fn replace_keys(&self, keys: Vec<IssuerKey>) -> bool {
+        let mut former = self.state.borrow().keys.as_deref().unwrap_or_default().to_vec();
+        let trust = |key| match former.iter().position(|known| known.key == key) {
+            Some(at) => former.swap_remove(at),
+            None => Arc::new(TrustedKey { key, is_withdrawn: AtomicBool::new(false) }),
+        };
+        let keys = keys.into_iter().map(trust).collect();
+        self.state.send_modify(|state| state.keys = Some(keys));
+        former.iter().for_each(|key| key.is_withdrawn.store(true, Relaxed));
+        !former.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+    use std::sync::atomic::AtomicUsize;
+
+    use test_issuer::{SigningKey, key_set};
+    use tokio::time::Instant;
+
+    use super::*;
+
+    const INTERVAL: Duration = Duration::from_secs(300);
+
+    /// Without a document it never answers.
+    #[derive(Default)]
+    struct Source {
+        document: Mutex<Option<String>>,
+        loads: AtomicUsize,
+    }
+
+    impl Source {
+        fn publish(&self, keys: Option<&[&SigningKey]>) {
+            *self.document.lock().unwrap() = keys.map(key_set);
+        }
+    }
+
+    impl KeySource for Source {
+        async fn load(&self, _: &str) -> Result<Vec<IssuerKey>, String> {
+            self.loads.fetch_add(1, Relaxed);
+            let Some(document) = self.document.lock().unwrap().clone() else {
+                return std::future::pending().await;
+            };
+            Ok(IssuerKey::parse_set(document.as_bytes()).unwrap())
+        }
+
+        async fn remembered(&self, _: &str) -> Option<Vec<IssuerKey>> {
+            None
+        }
+
+        fn interval(&self, _: &str) -> Duration {
+            INTERVAL
+        }
+    }
+
+    /// Runs the steps beside an issuer that has published `key`.
+    async fn with_issuer(key: &SigningKey, steps: impl AsyncFnOnce(&Issuer, &Source)) {
+        let (issuer, source) = (Issuer::new("i"), Source::default());
+        source.publish(Some(&[key]));
+        let steps = async {
+            assert!(issuer.signer_of(&token(key)).await.is_some());
+            steps(&issuer, &source).await;
+        };
+        tokio::select! {
+            never = issuer.follow(&source, || ()) => match never {},
+            () = steps => {}
+        }
+    }
+
+    fn token(key: &SigningKey) -> IdentityToken {
+        IdentityToken::parse(key.token("i", "s", 60).as_bytes()).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_key_works_at_once_and_a_withdrawn_one_ends_within_the_interval() {
+        let (old, new) = (SigningKey::new("old"), SigningKey::new("new"));
+        with_issuer(&old, async |issuer, source| {
+            source.publish(Some(&[&old, &new]));
+            let of_new = issuer.signer_of(&token(&new)).await.unwrap();
+            let of_old = issuer.known_signer_of(&token(&old)).unwrap();
+            source.publish(Some(&[&new]));
+            sleep(INTERVAL + 2 * PAUSE).await;
+            assert!(of_old.is_withdrawn() && !of_new.is_withdrawn());
+            assert!(issuer.signer_of(&token(&old)).await.is_none());
+        })
+        .await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn tokens_of_unknown_keys_cause_one_load_in_each_pause() {
+        with_issuer(&SigningKey::new("known"), async |issuer, source| {
+            let unknown = token(&SigningKey::new("unknown"));
+            for _ in 0..99 {
+                assert!(issuer.signer_of(&unknown).await.is_none());
+                sleep(PAUSE / 50).await;
+            }
+            assert_eq!(source.loads.load(Relaxed), 1 + 2);
+        })
+        .await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn known_keys_work_without_delay_while_the_issuer_hangs() {
+        let (known, new) = (SigningKey::new("known"), SigningKey::new("new"));
+        with_issuer(&known, async |issuer, source| {
+            source.publish(None);
+            let begun = Instant::now();
+            assert!(issuer.signer_of(&token(&new)).await.is_none());
+            assert!(issuer.signer_of(&token(&known)).await.is_some());
+            assert_eq!(begun.elapsed(), WAIT_MAX);
+            sleep(10 * INTERVAL).await;
+            assert!(issuer.status().has_failed && issuer.known_signer_of(&token(&known)).is_some());
+            source.publish(Some(&[&new]));
+            sleep(LOAD_TIMEOUT + RETRY_INTERVAL + PAUSE).await;
+            assert!(!issuer.status().has_failed && issuer.known_signer_of(&token(&new)).is_some());
+        })
+        .await;
+    }
+}

@@ -1,0 +1,91 @@
+//! Verifies the identity token of a request, and ends waits and streams that outlast it.
+
+use std::time::Duration;
+
+use holdfast_access::{IdentityToken, TokenFlaw};
+use holdfast_api::latest::ErrorCode;
+
+use crate::access::Revision;
+use crate::context::{PresentedToken, RequestContext, Verdict};
+use crate::error::{ServiceError, ServiceResult};
+use crate::operation::Operation;
+
+/// How long a wait may outlast its token. Clients repeat a waiting request every 25 s, with their newest token, and keep
+/// their place in the queue that way.
+const WAIT_GRACE: Duration = Duration::from_secs(30);
+
+/// Decides on the request's token, unless that is done. It may wait for the issuer's keys.
+pub(super) async fn authenticate(context: &RequestContext, revision: &Revision) -> ServiceResult<()> {
+    let Some(presented) = context.unjudged_token() else { return Ok(()) };
+    let token = &presented.token;
+    let verdict = match (presented.issuer_in(revision), token.check_form()) {
+        (None, _) => Verdict::UnknownIssuer,
+        (Some(_), Err(flaw)) => Verdict::Flawed(flaw),
+        (Some(issuer), Ok(())) => {
+            if let Some(signer) = issuer.signer_of(token).await {
+                presented.signer.get_or_init(|| signer);
+            } else if issuer.status().keys.is_none() {
+                let detail = "This node has not got the keys of the token's issuer. Its log says why. Nothing was done; \
+                              try again, or ask another node.";
+                return Err(ServiceError::new(ErrorCode::NoLeader, detail));
+            }
+            presented.verdict().unwrap_or(Verdict::UnknownSigner)
+        }
+    };
+    context.0.verdict.get_or_init(|| verdict);
+    Ok(())
+}
+
+/// How long a wait or a stream may still run; none if it has no token. A stream resumes without a gap, so it ends with
+/// its token.
+pub(super) fn time_left(context: &RequestContext, operation: Operation) -> ServiceResult<Option<Duration>> {
+    let Some(presented) = context.valid_token() else { return Ok(None) };
+    let left = presented.time_left(if operation == Operation::Watch { Duration::ZERO } else { WAIT_GRACE });
+    match presented.verdict() {
+        Some(verdict) if left.is_zero() || verdict == Verdict::UnknownSigner => {
+            Err(ServiceError::new(ErrorCode::Unauthenticated, explain(presented, verdict, None)))
+        }
+        _ => Ok(Some(left)),
+    }
+}
+
+/// Why a token proves no caller. It repeats claims only of a token that its issuer has signed.
+pub(super) fn explain(presented: &PresentedToken, verdict: Verdict, revision: Option<&Revision>) -> String {
+    match verdict {
+        Verdict::UnknownIssuer => {
+            "The access policy does not name the issuer of this identity token. Ask an admin to add \
+                                   the token's claim `iss`, letter by letter, to `tokens`."
+                .into()
+        }
+        Verdict::UnknownSigner => {
+            "No key that this node has of the issuer has signed this identity token. Get a new \
+                                   token. If the issuer has just changed its keys, try again."
+                .into()
+        }
+        Verdict::Flawed(flaw @ TokenFlaw::Expired(_)) => {
+            format!(
+                "The identity token {flaw}. Get a new one. Clients read their key file again when it changes."
+            )
+        }
+        Verdict::Flawed(flaw) => format!("The identity token {flaw}. Use another token."),
+        Verdict::Valid => unmatched(&presented.token, revision),
+    }
+}
+
+fn unmatched(token: &IdentityToken, revision: Option<&Revision>) -> String {
+    let subject = token.subject().unwrap_or_default();
+    if revision
+        .and_then(|revision| revision.rules.policy.as_ref())
+        .is_some_and(|policy| policy.has_audience_of(token))
+    {
+        return format!(
+            "No section of the access policy matches the claims of the identity token of {subject:?}. Ask an admin to add \
+             them to `tokens`."
+        );
+    }
+    let audiences: Vec<_> = token.audiences().collect();
+    format!(
+        "The identity token of {subject:?} is for {audiences:?}, and the access policy has no such audience for its issuer. \
+         Get a token for the audience that the policy names."
+    )
+}
