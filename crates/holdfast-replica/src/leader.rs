@@ -9,5 +9,5 @@ pub(crate) mod reports;
 pub(crate) mod stalled_followers;
 pub(crate) mod waiter_liveness;
 
-pub use crate::network::messages::{ChangeRefusal, Safety};
+pub use crate::network::messages::{ChangeRefusal, ForceMode};
 pub use changes::{ChangeFailure, Joiner, Promotion, Upgrade};

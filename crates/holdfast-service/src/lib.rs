@@ -36,7 +36,7 @@ pub use service::Service;
 /// The settings of a node, and what it reports about itself. None of these can read or change a lock.
 pub mod node {
     pub use holdfast_replica::apply::MetricPrefixes;
-    pub use holdfast_replica::leader::{Promotion, Safety};
+    pub use holdfast_replica::leader::{ForceMode, Promotion};
     pub use holdfast_replica::network::{PeerStats, RefusalReason};
     pub use holdfast_replica::raft::PoisonEntry;
     pub use holdfast_replica::requests::{Check, CheckKind, NodeStatus, Warning};

@@ -32,7 +32,7 @@ pub(crate) struct Effects {
     pub(crate) keys: KeyProgress,
     pub(crate) progress: Watched<Progress>,
     /// The term of the last applied entry, and whether the cluster reopens (see [`Progress`]).
-    pub(crate) era: Watched<(u64, bool)>,
+    pub(crate) term_and_reopen: Watched<(u64, bool)>,
     /// Notifies only of deadlines before the tick task's next wakeup.
     pub(crate) schedule: Watched<Schedule>,
     pub(crate) last_event: Watched<u64>,
@@ -49,7 +49,7 @@ impl Effects {
             counters,
             keys: KeyProgress::default(),
             progress: Watched::new(Progress::default()),
-            era: Watched::new((0, false)),
+            term_and_reopen: Watched::new((0, false)),
             schedule: Watched::new(Schedule::default()),
             last_event: Watched::new(0),
             pacing,
@@ -87,12 +87,12 @@ impl Effects {
             progress.reopens = table.reopens_since().is_some();
             true
         });
-        let era = (position.term, table.reopens_since().is_some());
-        self.era.change(|last| std::mem::replace(last, era) != era);
+        let term_and_reopen = (position.term, table.reopens_since().is_some());
+        self.term_and_reopen.change(|last| std::mem::replace(last, term_and_reopen) != term_and_reopen);
         self.schedule.change(|schedule| {
-            let hurries = schedule.has_only_period_timers && !table.has_only_period_timers();
+            let needs_earlier_tick = schedule.has_only_period_timers && !table.has_only_period_timers();
             schedule.has_only_period_timers = table.has_only_period_timers();
-            schedule.note_due(table.next_due()) || hurries
+            schedule.note_due(table.next_due()) || needs_earlier_tick
         });
         self.version.change(|version| std::mem::replace(version, table.version()) != table.version());
         self.last_event.change(|last| std::mem::replace(last, table.seq()) != table.seq());
@@ -109,7 +109,7 @@ impl ApplyListener for Effects {
         for event in &events {
             self.counters.count(position.index, event);
             if let Some(node) = self.claims.note(position.term, event, table) {
-                self.pacing.await_at(node, position.index);
+                self.pacing.request_commit_push(node, position.index);
             }
         }
         self.waiters.notify_all(position, &events, table);

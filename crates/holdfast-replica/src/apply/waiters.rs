@@ -34,7 +34,7 @@ pub(crate) enum Notice {
 pub(crate) type Notices = unbounded::UnboundedReceiver<Box<Notice>>;
 
 #[derive(Debug)]
-struct Call {
+struct WaitingCall {
     number: u32,
     lock: LockName,
     /// Whether this call's acquire is applied here. Earlier events belong to earlier calls of the attempt.
@@ -46,7 +46,7 @@ struct Call {
 pub(crate) struct Waiters {
     node: NodeId,
     boot: u32,
-    calls: Mutex<BTreeMap<AttemptKey, Vec<Call>>>,
+    calls: Mutex<BTreeMap<AttemptKey, Vec<WaitingCall>>>,
     /// Recent calls that got their grant in the leader's reply.
     answered: Mutex<AnsweredCalls>,
     /// Commands that no caller waits for.
@@ -83,7 +83,7 @@ impl Waiters {
     pub(crate) fn register(&self, key: AttemptKey, lock: LockName, number: u32) -> Notices {
         let (notify, notices) = unbounded::unbounded();
         // Nearly every attempt has one call.
-        let call = Call { number, lock, has_arrived: false, notify };
+        let call = WaitingCall { number, lock, has_arrived: false, notify };
         self.lock().entry(key).or_insert_with(|| Vec::with_capacity(1)).push(call);
         notices
     }
@@ -195,7 +195,7 @@ impl Waiters {
         }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<AttemptKey, Vec<Call>>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<AttemptKey, Vec<WaitingCall>>> {
         self.calls.lock().expect("no holder panics")
     }
 }

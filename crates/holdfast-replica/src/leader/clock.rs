@@ -42,7 +42,7 @@ impl<R: Runtime> LeaderClock<R> {
     /// Starts and stops the clock as this node gains and loses leadership.
     pub(crate) async fn follow_elections(self: Arc<Self>) {
         let mut metrics = self.consensus.raft.server_metrics();
-        let mut era = self.effects.era.watch();
+        let mut term_and_reopen = self.effects.term_and_reopen.watch();
         let mut last = None;
         loop {
             let (state, leader, term) = {
@@ -55,9 +55,9 @@ impl<R: Runtime> LeaderClock<R> {
                 self.leader_changes.fetch_add(1, Ordering::Relaxed);
                 tracing::info!(leader, term, "a leader is known");
             }
-            era.take();
+            term_and_reopen.take();
             self.consensus.leadership.update(state.is_leader().then_some(term), &self.effects.progress.get());
-            if let Select2::First(Err(_)) = R::select2(metrics.changed(), era.changed()).await {
+            if let Select2::First(Err(_)) = R::select2(metrics.changed(), term_and_reopen.changed()).await {
                 return;
             }
         }

@@ -58,7 +58,7 @@ impl<R: Runtime> Housekeeper<R> {
             if let Some(upto) = self.storage.log.removable_upto(index, self.housekeeping.log_kept_bytes) {
                 let _ = self.consensus.raft.trigger().purge_log(upto).await;
             }
-            is_short = self.check_space(is_short).await;
+            is_short = self.check_free_space(is_short).await;
             self.reports.followers.update();
             self.members.finish_change().await;
             self.update_node_store().await;
@@ -98,7 +98,7 @@ impl<R: Runtime> Housekeeper<R> {
     }
 
     /// Returns whether disk space is short. A leader transfers leadership when it becomes short.
-    async fn check_space(&self, was_short: bool) -> bool {
+    async fn check_free_space(&self, was_short: bool) -> bool {
         self.storage.space.measure(&self.storage.disk).await;
         let free = self.storage.space.free_bytes();
         let is_short = self.storage.space.is_short();

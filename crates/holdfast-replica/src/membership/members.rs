@@ -18,7 +18,7 @@ use crate::apply::effects::Effects;
 use crate::leader::leader_transfer::LeaderTransfer;
 use crate::leader::reports::Reports;
 use crate::network::compatibility::unsupported_version;
-use crate::network::messages::{self, ChangeRefusal, NodeReport, OperateReply, OperatorRequest, Safety};
+use crate::network::messages::{self, ChangeRefusal, ForceMode, NodeReport, OperateReply, OperatorRequest};
 use crate::propose::queue::Proposals;
 use crate::raft::consensus::{Consensus, MemberList};
 use crate::raft::types::Types;
@@ -144,11 +144,11 @@ impl<R: Runtime> Members<R> {
                 tracing::info!(node, "promoting a learner that has caught up");
                 Ok(self.change(guard, ChangeMembers::AddVoterIds([*node].into()), timeout).await)
             }
-            OperatorRequest::Remove { node, safety } => {
+            OperatorRequest::Remove { node, mode } => {
                 if membership.addr(*node).is_none() && self.consensus.storage_of(*node).is_some() {
                     return Ok(done);
                 }
-                self.check_removal(&membership, *node, *safety).await?;
+                self.check_removal(&membership, *node, *mode).await?;
                 if *node == self.node.id {
                     return self.step_down().await;
                 }
@@ -262,7 +262,7 @@ impl<R: Runtime> Members<R> {
         self.check_quorum(membership, &voters).await
     }
 
-    async fn check_removal(&self, membership: &MemberList, node: NodeId, safety: Safety) -> Checked {
+    async fn check_removal(&self, membership: &MemberList, node: NodeId, mode: ForceMode) -> Checked {
         if membership.addr(node).is_none() {
             return Err(no_such_member(node));
         }
@@ -274,9 +274,9 @@ impl<R: Runtime> Members<R> {
             let why = format!("node {node} is the last voter: without it there is no cluster");
             return Err(ChangeRefusal::Unsafe(why));
         }
-        match safety {
-            Safety::Checked => self.check_quorum(membership, &voters).await,
-            Safety::Forced => Ok(()),
+        match mode {
+            ForceMode::Checked => self.check_quorum(membership, &voters).await,
+            ForceMode::Forced => Ok(()),
         }
     }
 

@@ -36,7 +36,7 @@ struct Inner {
     next_id: u64,
     queue: VecDeque<Frame>,
     queued_bytes: usize,
-    calls: BTreeMap<u64, Call>,
+    calls: BTreeMap<u64, InFlightCall>,
 }
 
 enum Phase {
@@ -52,7 +52,7 @@ enum Phase {
     },
 }
 
-struct Call {
+struct InFlightCall {
     /// Closed if nobody waits for the answer any more.
     waiter: oneshot::Sender<Result<Bytes, CallError>>,
     /// Whether any byte of the request may have been handed to the socket.
@@ -182,7 +182,7 @@ impl Inner {
         self.queued_bytes += body.len();
         self.queue.push_back(Frame { id, kind: kind as u8, role: FrameRole::Request, body });
         let (waiter, answer) = oneshot::channel();
-        self.calls.insert(id, Call { waiter, is_sent: false, since: Instant::now() });
+        self.calls.insert(id, InFlightCall { waiter, is_sent: false, since: Instant::now() });
         Ok((id, answer))
     }
 

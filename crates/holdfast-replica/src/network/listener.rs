@@ -10,10 +10,10 @@ use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 
 use super::accept::{PendingHandshakes, receive};
+use super::inbound::InboundConnection;
 use super::peering::Peering;
 use super::refusal::{Refusal, RefusalReason};
 use super::registry::ConnectionRegistry;
-use super::session::Session;
 use crate::runtime::env::PeerService;
 
 /// The pause after a failed accept, usually caused by a lack of file descriptors.
@@ -86,7 +86,7 @@ impl Acceptor {
         if let Some(accepted) = accepted
             && was_pending
         {
-            Session::new(self.peering, self.service, accepted, from).run(self.stopping).await;
+            InboundConnection::new(self.peering, self.service, accepted, from).run(self.stopping).await;
         }
     }
 }

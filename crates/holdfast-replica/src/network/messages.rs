@@ -143,7 +143,7 @@ pub(crate) enum OperatorRequest {
     /// Makes a learner a voter.
     Promote { node: NodeId },
     /// Removes a member.
-    Remove { node: NodeId, safety: Safety },
+    Remove { node: NodeId, mode: ForceMode },
     /// Transfers leadership to this node, or to the best one.
     Transfer { to: Option<NodeId> },
     /// Notifies a node of its removal.
@@ -182,7 +182,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 
 /// Whether a change is made although it may cost the cluster its majority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Safety {
+pub enum ForceMode {
     /// Such a change is refused.
     #[default]
     Checked,

@@ -20,12 +20,12 @@ use super::refusal::RefusalReason;
 use crate::network::peering::Peering;
 use crate::runtime::env::{NodeId, PeerAddress, PeerLane};
 
-/// So long all nodes have together.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The time limit for all probes together.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node that may be dead.
 #[derive(Clone, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct ProbeTarget {
     pub(crate) peer: PeerAddress,
     /// The data directory that it had, if that is known.
     pub(crate) storage: Option<u128>,
@@ -70,35 +70,48 @@ impl fmt::Display for ProbeResult {
 }
 
 /// Asks all of them at once, on behalf of a member of their cluster, and names those that may live. Takes 2 s at most.
-pub(crate) async fn probe_all(from: NodeId, cluster: Option<u128>, asked: &[Asked]) -> Vec<ProbeResult> {
-    let until = Instant::now() + PATIENCE;
-    let signs = join_all(asked.iter().map(|asked| probe(from, cluster, asked, until))).await;
-    let with_peer = |(asked, sign): (&Asked, Option<SignOfLife>)| {
-        Some(ProbeResult { peer: asked.peer.clone(), sign: sign? })
+pub(crate) async fn probe_all(
+    from: NodeId,
+    cluster: Option<u128>,
+    targets: &[ProbeTarget],
+) -> Vec<ProbeResult> {
+    let until = Instant::now() + PROBE_TIMEOUT;
+    let signs = join_all(targets.iter().map(|target| probe(from, cluster, target, until))).await;
+    let with_peer = |(target, sign): (&ProbeTarget, Option<SignOfLife>)| {
+        Some(ProbeResult { peer: target.peer.clone(), sign: sign? })
     };
-    asked.iter().zip(signs).filter_map(with_peer).collect()
+    targets.iter().zip(signs).filter_map(with_peer).collect()
 }
 
 /// Probes a node of a network that has no connections.
-pub(crate) fn probe_directly(cluster: Option<u128>, asked: &Asked, node: &Peering) -> Option<ProbeResult> {
+pub(crate) fn probe_directly(
+    cluster: Option<u128>,
+    target: &ProbeTarget,
+    node: &Peering,
+) -> Option<ProbeResult> {
     let reply = Reply::Accepted { version: ClusterVersion::FIRST, hello: node.identity.hello() };
-    Some(ProbeResult { peer: asked.peer.clone(), sign: Heard::Reply(reply).meaning(asked, cluster)? })
+    Some(ProbeResult { peer: target.peer.clone(), sign: ProbeReply::Reply(reply).meaning(target, cluster)? })
 }
 
-async fn probe(from: NodeId, cluster: Option<u128>, asked: &Asked, until: Instant) -> Option<SignOfLife> {
+async fn probe(
+    from: NodeId,
+    cluster: Option<u128>,
+    target: &ProbeTarget,
+    until: Instant,
+) -> Option<SignOfLife> {
     let inquiry = Hello { node: from, ..hello() };
-    match exchange(asked, PeerLane::Inquiry, inquiry, until).await? {
-        Heard::Reply(Reply::Refused { code, .. }) if code == RefusalReason::Lane as u8 => {
-            let storage = asked.storage.unwrap_or_default();
-            let as_itself = Hello { node: asked.peer.node, storage, ..hello() };
-            exchange(asked, PeerLane::Consensus, as_itself, until).await?.meaning(asked, cluster)
+    match exchange(target, PeerLane::Inquiry, inquiry, until).await? {
+        ProbeReply::Reply(Reply::Refused { code, .. }) if code == RefusalReason::Lane as u8 => {
+            let storage = target.storage.unwrap_or_default();
+            let as_itself = Hello { node: target.peer.node, storage, ..hello() };
+            exchange(target, PeerLane::Consensus, as_itself, until).await?.meaning(target, cluster)
         }
-        heard => heard.meaning(asked, cluster),
+        reply => reply.meaning(target, cluster),
     }
 }
 
 /// What came back on a connection.
-enum Heard {
+enum ProbeReply {
     Reply(Reply),
     /// It has begun as only this protocol does: a later version, perhaps.
     Unreadable,
@@ -106,20 +119,20 @@ enum Heard {
 }
 
 /// None where nobody listens, or something else than this protocol does.
-async fn exchange(asked: &Asked, lane: PeerLane, hello: Hello, until: Instant) -> Option<Heard> {
-    let mut stream = timeout_at(until, TcpStream::connect(&asked.peer.addr)).await.ok()?.ok()?;
-    let opening = Opening { lane: lane_number(lane), to: asked.peer.node, connection: 0, hello };
+async fn exchange(target: &ProbeTarget, lane: PeerLane, hello: Hello, until: Instant) -> Option<ProbeReply> {
+    let mut stream = timeout_at(until, TcpStream::connect(&target.peer.addr)).await.ok()?.ok()?;
+    let opening = Opening { lane: lane_number(lane), to: target.peer.node, connection: 0, hello };
     let answer = async {
         stream.write_all(&opening.encode()).await.ok()?;
         match read_handshake(&mut stream).await.and_then(|body| Reply::decode(&body)) {
-            Ok(reply) => Some(Heard::Reply(reply)),
+            Ok(reply) => Some(ProbeReply::Reply(reply)),
             Err(HandshakeError::TooLong(_) | HandshakeError::Checksum | HandshakeError::Malformed) => {
-                Some(Heard::Unreadable)
+                Some(ProbeReply::Unreadable)
             }
             Err(HandshakeError::Magic(_) | HandshakeError::Ended(_) | HandshakeError::Empty) => None,
         }
     };
-    timeout_at(until, answer).await.unwrap_or(Some(Heard::Nothing))
+    timeout_at(until, answer).await.unwrap_or(Some(ProbeReply::Nothing))
 }
 
 /// Nobody takes the sender for a later start of a folder: no node has boot 0.
@@ -132,19 +145,19 @@ fn hello() -> Hello {
     }
 }
 
-impl Heard {
-    fn meaning(self, asked: &Asked, cluster: Option<u128>) -> Option<SignOfLife> {
+impl ProbeReply {
+    fn meaning(self, target: &ProbeTarget, cluster: Option<u128>) -> Option<SignOfLife> {
         match self {
             Self::Nothing => Some(SignOfLife::Silent),
             Self::Unreadable => Some(SignOfLife::Answers),
             Self::Reply(Reply::Accepted { hello, .. }) => {
                 // The machine may have been given to another cluster since.
-                let is_stranger = hello.node != asked.peer.node
+                let is_unrelated = hello.node != target.peer.node
                     || hello.cluster.is_some_and(|theirs| {
                         cluster.is_some_and(|ours| ours != theirs && !hello.ancestors.contains(&ours))
                     });
-                match asked.storage.is_none_or(|storage| storage == hello.storage) {
-                    _ if is_stranger => None,
+                match target.storage.is_none_or(|storage| storage == hello.storage) {
+                    _ if is_unrelated => None,
                     true => Some(SignOfLife::Answers),
                     false => Some(SignOfLife::OtherFolder),
                 }
@@ -168,7 +181,7 @@ mod tests {
     const CLUSTER: u128 = 7;
 
     /// A listener that reads the opening, gives this answer and hangs up; without one it stays silent.
-    async fn listener(answer: Option<Vec<u8>>) -> Asked {
+    async fn listener(answer: Option<Vec<u8>>) -> ProbeTarget {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
@@ -182,7 +195,7 @@ mod tests {
             stream.shutdown().await.unwrap();
             while stream.read(&mut opening).await.is_ok_and(|read| read > 0) {}
         });
-        Asked { peer: PeerAddress { node: 2, addr }, storage: None }
+        ProbeTarget { peer: PeerAddress { node: 2, addr }, storage: None }
     }
 
     async fn sign(answer: Option<Vec<u8>>) -> Option<SignOfLife> {
@@ -218,9 +231,9 @@ mod tests {
 
     #[tokio::test]
     async fn who_accepts_the_connection_and_stays_silent_may_be_frozen() {
-        let asked = listener(None).await;
+        let target = listener(None).await;
         let until = Instant::now() + Duration::from_millis(700);
-        assert_eq!(probe(1, None, &asked, until).await, Some(SignOfLife::Silent));
+        assert_eq!(probe(1, None, &target, until).await, Some(SignOfLife::Silent));
     }
 
     #[tokio::test]
@@ -228,7 +241,7 @@ mod tests {
         let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = closed.local_addr().unwrap().to_string();
         drop(closed);
-        let asked = Asked { peer: PeerAddress { node: 2, addr }, storage: None };
-        assert_eq!(probe_all(1, None, &[asked]).await, []);
+        let target = ProbeTarget { peer: PeerAddress { node: 2, addr }, storage: None };
+        assert_eq!(probe_all(1, None, &[target]).await, []);
     }
 }

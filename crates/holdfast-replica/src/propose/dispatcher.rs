@@ -40,18 +40,18 @@ impl<R: Runtime> Clone for Dispatcher<R> {
 
 impl<R: Runtime> Dispatcher<R> {
     /// Returns unanswered commands to the driver, in order.
-    pub(super) fn retry(&self, mut batch: Vec<Pending<R>>, is_tried: bool) {
+    pub(super) fn retry(&self, mut batch: Vec<Pending<R>>, may_have_effect: bool) {
         batch.retain(Pending::is_awaited);
         for pending in &mut batch {
-            pending.is_tried |= is_tried && !planted(Bug::UnknownTakenForNoEffect);
+            pending.may_have_effect |= may_have_effect && !planted(Bug::UnknownTakenForNoEffect);
         }
         // If the driver has stopped, dropping the commands notifies their callers.
         let _ = self.retries.send(batch);
     }
 
     /// Retries after a pause, in which the leader may change or become reachable.
-    pub(super) async fn retry_after_pause(&self, batch: Vec<Pending<R>>, is_tried: bool) {
+    pub(super) async fn retry_after_pause(&self, batch: Vec<Pending<R>>, may_have_effect: bool) {
         R::sleep(Duration::from_millis(10)).await;
-        self.retry(batch, is_tried);
+        self.retry(batch, may_have_effect);
     }
 }

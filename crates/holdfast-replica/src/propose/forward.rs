@@ -9,7 +9,7 @@ use crate::network::messages::{self, Forwarded, ProposeCall, ProposeReply};
 use crate::propose::dispatcher::Dispatcher;
 use crate::propose::error::Unanswered;
 use crate::propose::in_flight::Slot;
-use crate::propose::queue::{NOT_IN_TIME, Pending, Proposals, set_route, within_deadlines};
+use crate::propose::queue::{NOT_IN_TIME, Pending, Proposals, set_sent_to, within_deadlines};
 use crate::raft::leadership::Leader;
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Runtime};
 use crate::runtime::metrics::ForwardOutcome;
@@ -22,7 +22,7 @@ const LONG_ANSWERS_BYTES_MAX: usize = 2 << 20;
 
 impl<R: Runtime> Dispatcher<R> {
     pub(super) async fn forward(self, leader: PeerAddress, mut batch: Vec<Pending<R>>, slot: Slot<R>) {
-        set_route(&mut batch, Some(leader.node));
+        set_sent_to(&mut batch, Some(leader.node));
         let deadline = batch.iter().map(|pending| pending.deadline).max();
         let now = R::Instant::now();
         let timeout = deadline.map_or(Duration::ZERO, |deadline| deadline - now.min(deadline));

@@ -50,14 +50,14 @@ pub(crate) struct Pending<R: Runtime> {
     pub(super) since: R::Instant,
     pub(super) deadline: R::Instant,
     /// Whether a try may have had an effect.
-    pub(super) is_tried: bool,
-    route: Option<Route<R>>,
+    pub(super) may_have_effect: bool,
+    sent_to: Option<SentTo<R>>,
     /// None once the caller was answered.
     reply: Option<oneshot::Sender<Reply<R>>>,
 }
 
 /// When and where a command was last sent.
-pub(super) struct Route<R: Runtime> {
+pub(super) struct SentTo<R: Runtime> {
     pub(super) since: R::Instant,
     /// The leader that it was forwarded to; `None` where this node leads.
     to: Option<NodeId>,
@@ -67,7 +67,7 @@ pub(crate) struct Reply<R: Runtime> {
     pub(crate) outcome: Result<Outcome, Unanswered>,
     /// Whether an earlier try may have had the effect.
     pub(crate) is_repeated: bool,
-    route: Option<Route<R>>,
+    sent_to: Option<SentTo<R>>,
 }
 
 impl<R: Runtime> Pending<R> {
@@ -85,7 +85,7 @@ impl<R: Runtime> Pending<R> {
 
     /// Fails the command. The outcome is unknown if a try may have had an effect.
     pub(super) fn fail(mut self, why: &str) {
-        let unanswered = match self.is_tried {
+        let unanswered = match self.may_have_effect {
             true => Unanswered::UnknownOutcome(why.to_owned()),
             false => Unanswered::NoLeader(why.to_owned()),
         };
@@ -94,7 +94,7 @@ impl<R: Runtime> Pending<R> {
 
     fn send_reply(&mut self, outcome: Result<Outcome, Unanswered>) {
         if let Some(sender) = self.reply.take() {
-            let reply = Reply { outcome, is_repeated: self.is_tried, route: self.route.take() };
+            let reply = Reply { outcome, is_repeated: self.may_have_effect, sent_to: self.sent_to.take() };
             let _ = sender.send(reply);
         }
     }
@@ -123,10 +123,10 @@ pub(super) async fn within_deadlines<R: Runtime, T: Send>(
     }
 }
 
-pub(super) fn set_route<R: Runtime>(batch: &mut [Pending<R>], to: Option<NodeId>) {
+pub(super) fn set_sent_to<R: Runtime>(batch: &mut [Pending<R>], to: Option<NodeId>) {
     let since = R::Instant::now();
     for pending in batch {
-        pending.route = Some(Route { since, to });
+        pending.sent_to = Some(SentTo { since, to });
     }
 }
 
@@ -179,7 +179,7 @@ impl<R: Runtime> Proposals<R> {
         let reply = self.enqueue(EncodedOp::new(op), op.since(), timeout, mode)?.await;
         let closing = |_| Unanswered::UnknownOutcome("this node is shutting down".into());
         let mut reply = reply.map_err(closing)?;
-        if let Some(Route { since, to }) = reply.route.take() {
+        if let Some(SentTo { since, to }) = reply.sent_to.take() {
             request_timing::note::<R>(to.map_or(StepKind::Commit, StepKind::Forward), since);
         }
         Ok(reply)
@@ -222,7 +222,7 @@ impl<R: Runtime> Proposals<R> {
         let since = R::Instant::now();
         let deadline = since + timeout;
         let pending =
-            Pending { op, mode, since, deadline, is_tried: false, route: None, reply: Some(sender) };
+            Pending { op, mode, since, deadline, may_have_effect: false, sent_to: None, reply: Some(sender) };
         match self.queue.try_send(Request::Command(pending)) {
             Ok(()) => Ok(reply),
             Err(mpsc::error::TrySendError::Full(_)) => {

@@ -11,7 +11,7 @@ use openraft_rt::Instant as _;
 
 use crate::propose::dispatcher::Dispatcher;
 use crate::propose::in_flight::Slot;
-use crate::propose::queue::{Pending, set_route, within_deadlines};
+use crate::propose::queue::{Pending, set_sent_to, within_deadlines};
 use crate::raft::codec;
 use crate::raft::leadership::Leading;
 use crate::raft::types::{BatchBytes, Types};
@@ -30,7 +30,7 @@ impl<R: Runtime> Dispatcher<R> {
     ///
     /// Returns once openraft has the batch, which keeps batches in order. A task awaits the outcomes.
     pub(super) async fn submit(self, leading: Leading<R>, mut batch: Vec<Pending<R>>, slot: Slot<R>) {
-        set_route(&mut batch, None);
+        set_sent_to(&mut batch, None);
         let mut encoder = BatchEncoder::new(leading.now());
         for pending in &batch {
             encoder.push(&pending.op);
@@ -67,7 +67,7 @@ impl<R: Runtime> Dispatcher<R> {
 
     /// Answers the callers, or sends their commands back for another try.
     async fn complete(&self, batch: Vec<Pending<R>>, result: WriteResult) {
-        let is_tried = match result {
+        let may_have_effect = match result {
             WriteResult::Applied(outcomes) => {
                 let now = R::Instant::now();
                 for (pending, outcome) in batch.into_iter().zip(outcomes) {
@@ -79,7 +79,7 @@ impl<R: Runtime> Dispatcher<R> {
             WriteResult::NoEffect => false,
             WriteResult::Unknown => true,
         };
-        self.retry_after_pause(batch, is_tried).await;
+        self.retry_after_pause(batch, may_have_effect).await;
     }
 }
 

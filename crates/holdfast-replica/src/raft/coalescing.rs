@@ -103,7 +103,7 @@ impl<R: Runtime, S: Stream<Item = Request<R>> + Send + Unpin> Coalescer<R, S> {
     }
 
     fn is_awaited(&self, urgency: Urgency) -> bool {
-        urgency.awaited > self.sent_commit.map_or(0, |log_id| log_id.index)
+        urgency.wanted_commit > self.sent_commit.map_or(0, |log_id| log_id.index)
     }
 
     async fn wait_until_due(&mut self) {
@@ -205,13 +205,13 @@ mod tests {
     async fn news_that_somebody_waits_for_go_at_once_and_only_once() {
         let mut follower = follower();
         follower.openraft.send(request(None, 4)).unwrap();
-        follower.pacing.await_at(NODE, 4);
+        follower.pacing.request_commit_push(NODE, 4);
         assert_eq!(follower.next().await, (4, Duration::ZERO));
         follower.openraft.send(request(None, 5)).unwrap();
         assert_eq!(follower.next().await, (5, COMMIT_DELAY), "nobody waits for more than was told");
         follower.openraft.send(request(None, 6)).unwrap();
         let pacing = follower.pacing.clone();
-        let (sent_commit, ()) = tokio::join!(follower.next(), async { pacing.await_at(NODE, 6) });
+        let (sent_commit, ()) = tokio::join!(follower.next(), async { pacing.request_commit_push(NODE, 6) });
         assert_eq!(sent_commit, (6, Duration::ZERO), "it is awaited while it waits");
     }
 
@@ -225,7 +225,7 @@ mod tests {
         assert_eq!(follower.next().await, (4, Duration::ZERO));
         tokio::time::advance(COMMIT_DELAY).await;
         assert_eq!(follower.next().await, (6, Duration::ZERO));
-        follower.pacing.await_at(NODE, 7);
+        follower.pacing.request_commit_push(NODE, 7);
         assert_eq!(follower.next().await, (7, Duration::ZERO), "a client waits for it");
         assert_eq!(follower.next().await, (9, Duration::ZERO), "no other request would follow");
     }
@@ -248,7 +248,7 @@ mod tests {
         (5..9).for_each(send);
         assert_eq!(follower.next().await, (4, Duration::ZERO), "there was nothing for a while");
         assert_eq!(follower.next().await, (4, LAZY_DELAY));
-        follower.pacing.await_at(NODE, 5);
+        follower.pacing.request_commit_push(NODE, 5);
         assert_eq!(follower.next().await, (4, Duration::ZERO), "somebody there waits");
         follower.pacing.set_voters(&[NODE].into());
         assert_eq!(follower.next().await, (4, Duration::ZERO), "it is needed now");

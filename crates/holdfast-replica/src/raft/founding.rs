@@ -13,7 +13,7 @@ use crate::storage::log::LogPoint;
 
 /// The initial Raft state, encoded for the disk.
 #[derive(Clone, Debug)]
-pub(crate) struct Beginning {
+pub(crate) struct InitialRaftState {
     /// The last entry of the snapshot.
     pub(crate) point: LogPoint,
     /// The snapshot's metadata.
@@ -49,12 +49,12 @@ pub(crate) fn meta_of<R: Runtime>(
 }
 
 /// Only the vote differs between members, so any of them can be elected.
-pub(crate) fn beginning<R: Runtime>(
+pub(crate) fn initial_state<R: Runtime>(
     node: NodeId,
     (term, index): (u64, u64),
     members: &BTreeMap<NodeId, String>,
-) -> Beginning {
-    Beginning {
+) -> InitialRaftState {
+    InitialRaftState {
         point: LogPoint { index, id: codec::encode_term::<R>(&codec::new_log_id::<R>(term, index)) },
         meta: codec::encode_meta::<R>(&meta_of::<R>((term, index), members)),
         vote: codec::encode_vote::<R>(&VoteOf::<R>::new(term, node)),

@@ -34,7 +34,7 @@ pub(super) struct Urgency {
     /// It belongs to the eager majority.
     pub(super) is_eager: bool,
     /// The commit index that one of its clients waits for. The entry may not exist yet.
-    pub(super) awaited: u64,
+    pub(super) wanted_commit: u64,
 }
 
 impl Pacing {
@@ -70,10 +70,10 @@ impl Pacing {
     }
 
     /// Sends commits up to `index` to `node` without delay.
-    pub(crate) fn await_at(&self, node: NodeId, index: u64) {
+    pub(crate) fn request_commit_push(&self, node: NodeId, index: u64) {
         self.urgency_of(node).change(|urgency| {
-            let is_new = urgency.awaited < index;
-            urgency.awaited = urgency.awaited.max(index);
+            let is_new = urgency.wanted_commit < index;
+            urgency.wanted_commit = urgency.wanted_commit.max(index);
             is_new
         });
     }

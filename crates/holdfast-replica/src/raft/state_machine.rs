@@ -148,8 +148,8 @@ impl<R: Runtime> StateMachine<R> {
     pub(crate) fn decode_batch(&self, index: u64, bytes: &[u8]) -> io::Result<Batch> {
         let why = match Batch::decode(bytes) {
             Ok(batch) => {
-                let unspoken = raised_by(&batch).find(|to| *to > self.supported_versions.newest);
-                let Some(to) = unspoken else { return Ok(batch) };
+                let unsupported = raised_by(&batch).find(|to| *to > self.supported_versions.newest);
+                let Some(to) = unsupported else { return Ok(batch) };
                 unsupported_version("from this entry on the cluster is", to, self.supported_versions)
             }
             Err(error) => format!("{error}. {START_ANOTHER}"),
@@ -264,7 +264,7 @@ impl<R: Runtime> RaftStateMachine<Types<R>> for StateMachine<R> {
             }
         }
         // Lets the answered callers run before openraft's bookkeeping.
-        let_woken_run().await;
+        yield_once().await;
         Ok(())
     }
 
@@ -316,10 +316,10 @@ impl<R: Runtime> StateMachine<R> {
 }
 
 /// Yields to runnable tasks without polling the sockets.
-async fn let_woken_run() {
-    let mut gave_way = false;
+async fn yield_once() {
+    let mut has_yielded = false;
     poll_fn(|context| {
-        if std::mem::replace(&mut gave_way, true) {
+        if std::mem::replace(&mut has_yielded, true) {
             return Poll::Ready(());
         }
         context.waker().wake_by_ref();

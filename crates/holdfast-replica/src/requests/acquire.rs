@@ -57,7 +57,7 @@ impl<G> Started<G> {
 #[must_use = "dropping it gives the grant up"]
 pub struct Delivery(Box<dyn Undelivered>);
 
-/// Erases the runtime type of a [`Call`].
+/// Erases the runtime type of an [`AcquireCall`].
 trait Undelivered: Send + Sync {
     /// Keeps the grant on drop.
     fn disarm(&mut self);
@@ -77,7 +77,7 @@ impl std::fmt::Debug for Delivery {
 }
 
 /// One call of an attempt. Dropping it while armed abandons the call.
-struct Call<R: Runtime> {
+struct AcquireCall<R: Runtime> {
     inner: Arc<Components<R>>,
     lock: LockName,
     key: AttemptKey,
@@ -87,13 +87,13 @@ struct Call<R: Runtime> {
     is_armed: bool,
 }
 
-impl<R: Runtime> Undelivered for Call<R> {
+impl<R: Runtime> Undelivered for AcquireCall<R> {
     fn disarm(&mut self) {
         self.is_armed = false;
     }
 }
 
-impl<R: Runtime> Drop for Call<R> {
+impl<R: Runtime> Drop for AcquireCall<R> {
     fn drop(&mut self) {
         if self.may_wait {
             self.inner.effects.waiters.deregister(&self.key, self.origin.call);
@@ -125,7 +125,7 @@ enum Step {
     Claim(Grant, Position),
 }
 
-impl<R: Runtime> Call<R> {
+impl<R: Runtime> AcquireCall<R> {
     /// A multi-lock attempt is tracked by its first lock.
     fn begin(inner: Arc<Components<R>>, Place { lock, key }: Place, wait: Wait) -> (Self, Option<Notices>) {
         let call = inner.next_call.fetch_add(1, Ordering::Relaxed);
@@ -195,15 +195,15 @@ pub(crate) async fn start_one<R: Runtime>(
     inner: Arc<Components<R>>,
     attempt: Attempt,
 ) -> Result<Started, CallFailure> {
-    inner.check_open()?;
-    inner.check_space()?;
+    inner.check_serving()?;
+    inner.check_disk_reserve()?;
     let place = Place { lock: attempt.lock.clone(), key: attempt.key };
-    let (call, notices) = Call::begin(inner, place, attempt.wait);
+    let (call, notices) = AcquireCall::begin(inner, place, attempt.wait);
     let op = command_of(attempt, &call);
     start(call, &op, notices, Renew::reply, |_, acquired| acquired).await
 }
 
-fn command_of<R: Runtime>(attempt: Attempt, call: &Call<R>) -> Op {
+fn command_of<R: Runtime>(attempt: Attempt, call: &AcquireCall<R>) -> Op {
     let acquire = Acquire {
         lock: attempt.lock,
         key: attempt.key,
@@ -229,10 +229,10 @@ pub(crate) async fn start_many<R: Runtime>(
     inner: Arc<Components<R>>,
     attempt: ManyAttempt,
 ) -> Result<Started<ManyGrant>, CallFailure> {
-    inner.check_open()?;
-    inner.check_space()?;
+    inner.check_serving()?;
+    inner.check_disk_reserve()?;
     let ManyAttempt { key, items, owner, ttl, wait, caller } = attempt;
-    let (call, notices) = Call::begin(inner, items.first().place.clone(), wait);
+    let (call, notices) = AcquireCall::begin(inner, items.first().place.clone(), wait);
     let op =
         Op::AcquireMany(AcquireMany { key, items: items.clone(), owner, ttl, wait, origin: call.origin });
     let op = call.inner.as_caller(caller, op);
@@ -286,7 +286,7 @@ fn changed_limit(table: &LockTable, items: &LockList<Item>) -> Rejection {
 /// Proposes the acquire. `grant_of` reads a grant that comes at once, as it does for a renewal. `after_wait` completes
 /// the result of a wait, which is about the first lock only.
 async fn start<R: Runtime, G>(
-    mut call: Call<R>,
+    mut call: AcquireCall<R>,
     op: &Op,
     notices: Option<Notices>,
     grant_of: fn(Answer) -> Option<G>,
@@ -312,7 +312,7 @@ async fn start<R: Runtime, G>(
 }
 
 /// Returns the answer, and whether the command was proposed more than once.
-async fn propose<R: Runtime>(call: &Call<R>, op: &Op) -> Result<(Answer, bool), CallFailure> {
+async fn propose<R: Runtime>(call: &AcquireCall<R>, op: &Op) -> Result<(Answer, bool), CallFailure> {
     let Reply { outcome, is_repeated, .. } = match call.may_wait && call.has_waiters() {
         true => call.inner.proposals.propose_lingering(op, CALL_TIMEOUT).await,
         false => call.inner.proposals.propose_for_reply(op, CALL_TIMEOUT).await,
@@ -328,7 +328,7 @@ async fn propose<R: Runtime>(call: &Call<R>, op: &Op) -> Result<(Answer, bool), 
 
 /// With `may_be_stale`, a notice of an end may be about an earlier proposal or call of the attempt.
 async fn wait_in_queue<R: Runtime>(
-    call: &Call<R>,
+    call: &AcquireCall<R>,
     mut notices: Notices,
     mut may_be_stale: bool,
 ) -> Result<Acquired, CallFailure> {

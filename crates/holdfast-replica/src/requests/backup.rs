@@ -9,7 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use crate::propose::error::Unanswered;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{Runtime, random_u128};
-use crate::storage::backup::format::{BackupHeader, HeadingBytes, Sum};
+use crate::storage::backup::format::{BackupHeader, HeaderBytes, Sum};
 use crate::storage::snapshot_files::CHUNK_LEN_MAX;
 
 /// Concurrent backups at one node. Each keeps an old version of the state in memory.
@@ -56,7 +56,7 @@ impl Backup {
         match self.stage {
             Stage::BackupHeader => {
                 self.stage = Stage::Chunks;
-                let HeadingBytes { bytes, crc } = self.header.encode();
+                let HeaderBytes { bytes, crc } = self.header.encode();
                 self.sum = Sum::behind(crc);
                 Some(bytes)
             }
@@ -83,7 +83,7 @@ impl<R: Runtime> Replica<R> {
     /// [`BackupFailure::Busy`], or if the node cannot get a read index.
     pub async fn backup(&self) -> Result<Backup, BackupFailure> {
         let inner = &self.0;
-        inner.check_open()?;
+        inner.check_serving()?;
         let room = inner.backups.clone().try_acquire_owned().map_err(|_| BackupFailure::Busy)?;
         inner.read_now().await?;
         let taken_unix_ms = (inner.node.wall_clock)();

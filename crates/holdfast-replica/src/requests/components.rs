@@ -68,7 +68,7 @@ pub(crate) struct Components<R: Runtime> {
 }
 
 impl<R: Runtime> Components<R> {
-    pub(crate) fn check_open(&self) -> Result<(), Unanswered> {
+    pub(crate) fn check_serving(&self) -> Result<(), Unanswered> {
         if self.node.is_draining.get() {
             return Err(Unanswered::Closing);
         }
@@ -80,7 +80,7 @@ impl<R: Runtime> Components<R> {
     }
 
     /// Refuses new holds and sessions in a split brain, and while disk space is short.
-    pub(crate) fn check_space(&self) -> Result<(), Unanswered> {
+    pub(crate) fn check_disk_reserve(&self) -> Result<(), Unanswered> {
         self.other_clusters.check_grants()?;
         match self.storage.space.is_short() {
             true => Err(Unanswered::NoSpace(format!("node {} has nearly none left", self.node.id))),
@@ -89,7 +89,7 @@ impl<R: Runtime> Components<R> {
     }
 
     /// Refuses all writes at a leader whose disk is full.
-    pub(crate) fn check_room(&self) -> Result<(), Unanswered> {
+    pub(crate) fn check_disk_not_full(&self) -> Result<(), Unanswered> {
         match self.storage.space.is_full() && self.consensus.leadership.leading().is_some() {
             true => Err(Unanswered::NoSpace(format!("node {} leads and has none left", self.node.id))),
             false => Ok(()),
@@ -108,8 +108,8 @@ impl<R: Runtime> Components<R> {
         op: &Op,
         if_duplicate: Option<Rejection>,
     ) -> Result<Answer, CallFailure> {
-        self.check_open()?;
-        self.check_room()?;
+        self.check_serving()?;
+        self.check_disk_not_full()?;
         let reply = self.proposals.propose_for_reply(op, CALL_TIMEOUT).await?;
         let decided = reply.outcome?;
         match (decided?, if_duplicate) {

@@ -165,7 +165,7 @@ impl<R: Runtime> Service<R> {
         let Some(call) = messages::decode::<ProposeCall>(&body) else { return MALFORMED };
         // The client may read from the follower next, so the commit is sent to it without delay.
         let last = self.inner.storage.log.last().map_or(0, |last| last.index);
-        self.inner.effects.pacing.await_at(from, last + u64::from(REGULAR_SLOTS) + 1);
+        self.inner.effects.pacing.request_commit_push(from, last + u64::from(REGULAR_SLOTS) + 1);
         let reply: ProposeReply = forward::serve(&self.inner.proposals, call).await;
         messages::encode(&reply)
     }
@@ -179,7 +179,7 @@ impl<R: Runtime> Service<R> {
         };
         messages::encode(&match point {
             Ok(point) => {
-                self.inner.effects.pacing.await_at(from, point.index);
+                self.inner.effects.pacing.request_commit_push(from, point.index);
                 ReadIndexReply::Index { index: point.index, now: point.now }
             }
             Err(_) => ReadIndexReply::NotLeader,

@@ -6,7 +6,7 @@ use holdfast_core::{ClusterId, StorageId};
 use openraft_rt::Instant as _;
 
 use crate::leader::changes::{ChangeFailure, Joiner};
-use crate::network::messages::{OperatorRequest, Safety};
+use crate::network::messages::{ForceMode, OperatorRequest};
 use crate::requests::replica::Replica;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
@@ -40,7 +40,7 @@ impl<R: Runtime> Replica<R> {
     /// [`ChangeFailure::Refused`] where the id belongs to another folder or was removed, or the leader cannot reach the node.
     pub async fn join(&self, joiner: Joiner) -> Result<(), ChangeFailure> {
         let Joiner { node, addr, storage } = joiner;
-        self.0.check_open()?;
+        self.0.check_serving()?;
         self.0.members.operate(&OperatorRequest::Join { node, addr, storage }).await.map(|_| ())
     }
 
@@ -53,10 +53,10 @@ impl<R: Runtime> Replica<R> {
     ///
     /// # Errors
     /// [`ChangeFailure::Refused`] if the remaining voters would have no quorum.
-    pub async fn remove(&self, node: NodeId, safety: Safety) -> Result<(), ChangeFailure> {
-        self.0.check_open()?;
+    pub async fn remove(&self, node: NodeId, mode: ForceMode) -> Result<(), ChangeFailure> {
+        self.0.check_serving()?;
         let begun = R::Instant::now();
-        self.0.members.operate(&OperatorRequest::Remove { node, safety }).await?;
+        self.0.members.operate(&OperatorRequest::Remove { node, mode }).await?;
         if node != self.0.node.id {
             let left = CALL_TIMEOUT.saturating_sub(R::Instant::now() - begun);
             self.0.members.wait_until_gone(node, left).await;
@@ -69,7 +69,7 @@ impl<R: Runtime> Replica<R> {
     /// # Errors
     /// [`ChangeFailure::Refused`] where the node does not answer, lags, is slow, or does not take over.
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, ChangeFailure> {
-        self.0.check_open()?;
+        self.0.check_serving()?;
         let begun = R::Instant::now();
         let leader = self.0.members.operate(&OperatorRequest::Transfer { to }).await?;
         let left = CALL_TIMEOUT.saturating_sub(R::Instant::now() - begun);

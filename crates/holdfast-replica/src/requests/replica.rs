@@ -65,7 +65,7 @@ impl<R: Runtime> Replica<R> {
     /// Commits a command, and returns what the rules have answered.
     pub async fn propose<C: Command>(&self, command: C) -> Result<C::Reply, CallFailure> {
         if C::ADDS_STATE {
-            self.0.check_space()?;
+            self.0.check_disk_reserve()?;
         }
         let op = self.0.as_caller(command.caller(), command.into_op());
         let answer = match self.0.planted_early_renewal(&op) {
@@ -108,7 +108,7 @@ impl<R: Runtime> Replica<R> {
         consistency: Consistency,
         look: impl FnOnce(&LockTable, ClusterTime) -> T + Send,
     ) -> Result<T, Unanswered> {
-        self.0.check_open()?;
+        self.0.check_serving()?;
         let now = match consistency {
             Consistency::Linearizable if self.0.read_ahead.is_needed() => {
                 let (table, now) = Box::pin(self.0.read_ahead.table()).await?;

@@ -115,7 +115,7 @@ impl<R: Runtime> Replica<R> {
 impl<R: Runtime> Components<R> {
     /// Reads the last sequence number linearizably.
     async fn last_event(&self) -> Result<u64, Unanswered> {
-        self.check_open()?;
+        self.check_serving()?;
         self.read_now().await?;
         Ok(self.consensus.machine.read(|state| state.table.seq()))
     }
@@ -146,7 +146,7 @@ impl<R: Runtime> EventStream<R> {
             self.has_sent = false;
         }
         loop {
-            self.inner.check_open()?;
+            self.inner.check_serving()?;
             let mut last = self.inner.effects.last_event.watch();
             last.take();
             let history = self.inner.consensus.machine.read(|state| state.table.event_history());

@@ -7,7 +7,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scale {
     /// Counts or seconds.
-    Wholes,
+    Units,
     /// Milliseconds or permille.
     Thousandths,
     /// Microseconds.
@@ -17,7 +17,7 @@ pub enum Scale {
 impl Scale {
     fn convert(self, number: u64) -> f64 {
         match self {
-            Self::Wholes => number as f64,
+            Self::Units => number as f64,
             Self::Thousandths => number as f64 / 1e3,
             Self::Millionths => number as f64 / 1e6,
         }
@@ -76,7 +76,7 @@ impl<const N: usize> Histogram<N> {
     /// Records a duration in this histogram's scale.
     pub fn count_span(&self, span: Duration) {
         let value = match self.scale {
-            Scale::Wholes => u128::from(span.as_secs()),
+            Scale::Units => u128::from(span.as_secs()),
             Scale::Thousandths => span.as_millis(),
             Scale::Millionths => span.as_micros(),
         };
@@ -122,7 +122,7 @@ mod tests {
         let filled: Vec<_> = times.read().buckets.into_iter().filter(|(_, count)| *count > 0).collect();
         assert_eq!(filled, [(0.000_25, 1), (f64::INFINITY, 1)]);
         assert_eq!(times.read().sum, 11.000_25);
-        let sizes = Histogram::new(Scale::Wholes, &[1, 8]);
+        let sizes = Histogram::new(Scale::Units, &[1, 8]);
         sizes.count(3);
         assert_eq!(sizes.read().buckets, [(1.0, 0), (8.0, 1), (f64::INFINITY, 0)]);
     }

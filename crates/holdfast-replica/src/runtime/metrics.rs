@@ -40,7 +40,7 @@ impl Default for Metrics {
             logged: LatencyHistogram::default(),
             forwarded: LatencyHistogram::default(),
             read_index: LatencyHistogram::default(),
-            batch_len: Histogram::new(Scale::Wholes, &BATCH_BOUNDS),
+            batch_len: Histogram::new(Scale::Units, &BATCH_BOUNDS),
             forwards: Default::default(),
             snapshots: Default::default(),
         }

@@ -26,8 +26,8 @@ use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::network::frame::{self, Frame, FrameRole};
 use crate::network::handshake::{Opening, Reply};
 use crate::network::messages::{
-    self, ChangeRefusal, ClaimCall, ClaimReply, Forwarded, NodeReport, OperateCall, OperateReply,
-    OperatorRequest, ProposeCall, ProposeReply, ReadIndexReply, Safety,
+    self, ChangeRefusal, ClaimCall, ClaimReply, ForceMode, Forwarded, NodeReport, OperateCall, OperateReply,
+    OperatorRequest, ProposeCall, ProposeReply, ReadIndexReply,
 };
 use crate::network::{Hello, RefusalReason};
 use crate::raft::codec;
@@ -456,7 +456,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
         ("status", messages::encode(&report)),
         ("join", operate(OperatorRequest::Join { node: 4, addr: addr(), storage })),
         ("promote", operate(OperatorRequest::Promote { node: 4 })),
-        ("remove", operate(OperatorRequest::Remove { node: 4, safety: Safety::Forced })),
+        ("remove", operate(OperatorRequest::Remove { node: 4, mode: ForceMode::Forced })),
         ("transfer to", operate(OperatorRequest::Transfer { to: Some(2) })),
         ("removed", operate(OperatorRequest::Removed)),
         ("operate done", messages::encode(&OperateReply::Done { leader: 2 })),

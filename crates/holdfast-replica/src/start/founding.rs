@@ -8,7 +8,7 @@ use bytes::Bytes;
 use holdfast_core::{ClusterId, LockTable};
 use openraft_rt_tokio::TokioRuntime;
 
-use crate::raft::founding::{Beginning, beginning};
+use crate::raft::founding::{InitialRaftState, initial_state};
 use crate::raft::log_store::durable;
 use crate::runtime::env::{Disk, NodeId};
 use crate::storage::identity::{Identity, StorageId};
@@ -36,7 +36,8 @@ pub(super) struct Founding {
 /// Fills an empty folder. The identity file is written last, so no node starts from an incomplete folder.
 pub(super) async fn found(disk: Arc<dyn Disk>, founding: &Founding, table: &LockTable) -> io::Result<()> {
     let at = (founding.term, founding.index);
-    let Beginning { point, meta, vote } = beginning::<TokioRuntime>(founding.node_id, at, &founding.members);
+    let InitialRaftState { point, meta, vote } =
+        initial_state::<TokioRuntime>(founding.node_id, at, &founding.members);
     let (files, _) = SnapshotFiles::open(disk.clone()).await?;
     let mut writer = files.create(point.clone(), meta).await?;
     let mut view = table.snapshot();

@@ -18,7 +18,7 @@ use crate::storage::identity::{Identity, IdentityError};
 use crate::storage::lineage::Lineage;
 use crate::storage::log::{Log, LogError, LogLimits, LogPoint, TrimmedTail, WHAT_TO_DO};
 use crate::storage::node_store::{NodeStore, check_high_water_mark};
-use crate::storage::snapshot_files::{FoundSnapshot, SnapshotFiles, Unsound};
+use crate::storage::snapshot_files::{FoundSnapshot, SnapshotDamage, SnapshotFiles};
 
 const LOG_READ_BYTES: usize = 4 << 20;
 
@@ -219,12 +219,12 @@ fn bad_entry(index: u64, error: DecodeError) -> OpenError {
 
 /// Checks that all snapshots are intact and that the log continues from the newest.
 fn check_snapshots(log: &Log, snapshots: &SnapshotFiles, found: &[FoundSnapshot]) -> Result<(), OpenError> {
-    let unsound = |found: &FoundSnapshot| found.snapshot.as_ref().err().cloned();
-    if let Some(Unsound::OtherVersion(what)) = found.first().and_then(unsound) {
+    let damage = |found: &FoundSnapshot| found.snapshot.as_ref().err().cloned();
+    if let Some(SnapshotDamage::OtherVersion(what)) = found.first().and_then(damage) {
         return Err(OpenError::OtherVersion(format!("{what}. {START_ANOTHER}")));
     }
     let covered = snapshots.newest().map_or(0, |file| file.point().index + 1);
-    let broken = found.iter().find_map(unsound).map(|what| what.to_string());
+    let broken = found.iter().find_map(damage).map(|what| what.to_string());
     match (log.first_index() <= covered, broken) {
         (true, None) => Ok(()),
         (true, Some(what)) => Err(OpenError::Damaged(format!(

@@ -17,7 +17,6 @@ mod entry;
 mod error;
 mod index;
 mod open;
-mod outbox;
 mod preallocation;
 mod read;
 mod record;
@@ -25,6 +24,7 @@ mod removal;
 mod replay;
 mod scan;
 mod segment;
+mod submit_queue;
 
 use std::io;
 use std::ops::Range;
@@ -41,8 +41,8 @@ pub(crate) use self::error::WHAT_TO_DO;
 use self::error::invalid;
 pub use self::error::{LogError, OpenReport, TrimmedTail};
 use self::open::Found;
-use self::outbox::{Job, Outbox};
 use self::removal::Removal;
+use self::submit_queue::{Job, SubmitQueue};
 use crate::runtime::env::{Disk, DiskDone};
 use crate::storage::disk::blocking;
 use crate::storage::identity::StorageId;
@@ -63,7 +63,7 @@ pub struct Log(Arc<Shared>);
 struct Shared {
     disk: Arc<dyn Disk>,
     core: Mutex<Core>,
-    outbox: Outbox,
+    submit_queue: SubmitQueue,
     durable: Arc<Durable>,
     removal: Arc<Removal>,
 }
@@ -117,7 +117,7 @@ impl Log {
         let shared = Shared {
             disk,
             core,
-            outbox: Outbox::default(),
+            submit_queue: SubmitQueue::default(),
             durable: Arc::new(durable),
             removal: Arc::default(),
         };
@@ -309,12 +309,12 @@ impl Log {
             }
             done(result);
         });
-        self.0.outbox.push(Job { ops: staged.ops, done });
+        self.0.submit_queue.push(Job { ops: staged.ops, done });
     }
 
     /// Submits the queued jobs and reports a refusal. Must be called without the lock, because `done` may run.
     fn finish(&self, refused: Option<(DiskDone, io::Error)>) {
-        self.0.outbox.flush(&*self.0.disk);
+        self.0.submit_queue.flush(&*self.0.disk);
         if let Some((done, error)) = refused {
             done(Err(error));
         }

@@ -42,12 +42,12 @@ pub struct FoundSnapshot {
     /// Index of the last entry that it covers, as its name says.
     pub index: u64,
     /// The snapshot, or what is wrong with it.
-    pub snapshot: Result<SnapshotFile, Unsound>,
+    pub snapshot: Result<SnapshotFile, SnapshotDamage>,
 }
 
 /// Why a snapshot file is unreadable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unsound {
+pub enum SnapshotDamage {
     /// The file is corrupt.
     #[error("{0}")]
     Damaged(String),
@@ -56,7 +56,7 @@ pub enum Unsound {
     OtherVersion(String),
 }
 
-impl From<io::Error> for Unsound {
+impl From<io::Error> for SnapshotDamage {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::Unsupported => Self::OtherVersion(error.to_string()),
@@ -89,7 +89,8 @@ impl SnapshotFiles {
         named.sort_unstable_by(|a, b| b.cmp(a));
         let mut found = Vec::with_capacity(named.len());
         for (index, file) in named {
-            let snapshot = SnapshotFile::verify(disk.clone(), &file, &file).await.map_err(Unsound::from);
+            let snapshot =
+                SnapshotFile::verify(disk.clone(), &file, &file).await.map_err(SnapshotDamage::from);
             found.push(FoundSnapshot { file, index, snapshot });
         }
         let verified = found.iter().filter_map(|found| found.snapshot.as_ref().ok().cloned()).collect();

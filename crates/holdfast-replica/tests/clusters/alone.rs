@@ -1,7 +1,7 @@
 //! Nodes that hear of no leader after their start.
 
 use holdfast_core::VersionRange;
-use holdfast_replica::leader::{Joiner, Safety};
+use holdfast_replica::leader::{ForceMode, Joiner};
 use holdfast_replica::start::StartMode;
 
 use crate::machines::{Machines, end, eventually, is_ready, stop};
@@ -17,7 +17,7 @@ async fn a_learner_that_was_removed_while_it_was_away_is_told_so() {
     first.join(Joiner { node: 2, addr: joiner.1.to_string(), storage: learner.storage() }).await.unwrap();
     is_ready(&learner).await;
     end(learner).await;
-    first.remove(2, Safety::Checked).await.unwrap();
+    first.remove(2, ForceMode::Checked).await.unwrap();
     let learner = machines.start_as(2, VersionRange::SUPPORTED, StartMode::Join).await.unwrap();
     eventually("it knows", async || {
         learner.status().not_ready.filter(|why| why.contains("node 2 was removed from the cluster"))

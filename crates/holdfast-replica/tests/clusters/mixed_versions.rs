@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use holdfast_core::{ClusterVersion, VersionRange};
-use holdfast_replica::leader::{Joiner, Safety};
+use holdfast_replica::leader::{ForceMode, Joiner};
 use holdfast_replica::start::{NodeReplica, StartMode};
 
 use crate::locks::{hold, holder};
@@ -87,7 +87,7 @@ async fn a_member_that_is_away_holds_the_cluster_back_until_it_is_removed() {
     assert_eq!(nodes.iter().map(version).collect::<Vec<_>>(), [1, 1]);
     let why = waits_for(&nodes[0]).await;
     assert_eq!(why, ["node 3 does not answer: bring it back, or remove it (holdfast cluster remove 3)"]);
-    nodes[0].remove(3, Safety::Checked).await.unwrap();
+    nodes[0].remove(3, ForceMode::Checked).await.unwrap();
     rises(&nodes).await;
     stop(nodes).await;
 }
@@ -112,7 +112,7 @@ async fn a_node_without_a_vote_counts_and_one_that_is_too_old_is_not_let_in() {
     assert_eq!(waits_for(&first).await, ["node 2 speaks version 1 only: upgrade it"]);
 
     // Without it the version is raised, and old programs can no longer join.
-    first.remove(2, Safety::Checked).await.unwrap();
+    first.remove(2, ForceMode::Checked).await.unwrap();
     end(learner).await;
     rises(std::slice::from_ref(&first)).await;
     machines.members.push((3, joiner.1));

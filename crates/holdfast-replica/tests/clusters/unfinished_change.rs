@@ -1,7 +1,7 @@
 //! A change of the members that its leader has left half done.
 
 use holdfast_core::VersionRange;
-use holdfast_replica::leader::{ChangeFailure, ChangeRefusal, Safety};
+use holdfast_replica::leader::{ChangeFailure, ChangeRefusal, ForceMode};
 use holdfast_replica::requests::Unanswered;
 use holdfast_replica::start::NodeReplica;
 
@@ -29,13 +29,13 @@ async fn the_next_leader_finishes_a_removal_in_whose_middle_the_last_one_died() 
     end(nodes.remove(2)).await;
 
     // The old voters have 1, 2 and 5; of the new ones 1 and 2 are too few.
-    let cut_short = nodes[0].remove(5, Safety::Forced).await;
+    let cut_short = nodes[0].remove(5, ForceMode::Forced).await;
     assert!(matches!(cut_short, Err(ChangeFailure::Unanswered(_))), "{cut_short:?}");
-    let refused = nodes[0].remove(4, Safety::Forced).await;
+    let refused = nodes[0].remove(4, ForceMode::Forced).await;
     assert!(matches!(refused, Err(ChangeFailure::Refused(ChangeRefusal::InProgress))), "{refused:?}");
     // A repeated request has an unknown outcome, at any node.
     for node in &nodes[..2] {
-        let again = node.remove(5, Safety::Forced).await;
+        let again = node.remove(5, ForceMode::Forced).await;
         let is_unknown = matches!(&again, Err(ChangeFailure::Unanswered(Unanswered::UnknownOutcome(_))));
         assert!(is_unknown, "node {}: {again:?}", node.node_id());
     }
@@ -48,7 +48,7 @@ async fn the_next_leader_finishes_a_removal_in_whose_middle_the_last_one_died() 
     let done = async || (members(&nodes[0]).await == left).then_some(());
     eventually("the removal is finished", done).await;
     // The next change succeeds.
-    nodes[0].remove(1, Safety::Checked).await.unwrap();
+    nodes[0].remove(1, ForceMode::Checked).await.unwrap();
     assert_eq!(members(&nodes[0]).await, left[1..]);
     stop(nodes).await;
 }

@@ -8,7 +8,7 @@ use holdfast_api::latest::{
     Cluster, InvalidArgument, JoinRequest, Joined, MemberRemoved, NodeList, RemoveMemberRequest,
     TransferRequest, Transferred,
 };
-use holdfast_service::node::Safety;
+use holdfast_service::node::ForceMode;
 
 use super::params::Force;
 use crate::http::{ApiResult, AppState, Call, Id, Query, Valid, ValidOrDefault, typed};
@@ -49,8 +49,8 @@ pub(super) async fn remove_member(
     Query(query): Query<Force>,
     ValidOrDefault(force): ValidOrDefault<RemoveMemberRequest>,
 ) -> ApiResult<Json<MemberRemoved>> {
-    let safety = if force || query.force { Safety::Forced } else { Safety::Checked };
-    Ok(Json(app.service.remove_member(&call.context, member_id(&id)?, safety).await?))
+    let mode = if force || query.force { ForceMode::Forced } else { ForceMode::Checked };
+    Ok(Json(app.service.remove_member(&call.context, member_id(&id)?, mode).await?))
 }
 
 fn member_id(text: &str) -> Result<u64, InvalidArgument> {

@@ -9,7 +9,7 @@ use futures_util::stream::{self, BoxStream};
 use holdfast_api::latest::{Cluster, Joined, MemberRemoved, Transferred};
 use holdfast_core::StorageId;
 use holdfast_replica::backup::Backup;
-use holdfast_replica::leader::{Joiner, Safety};
+use holdfast_replica::leader::{ForceMode, Joiner};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -58,12 +58,12 @@ impl Service {
         &self,
         context: &RequestContext,
         node: u64,
-        safety: Safety,
+        mode: ForceMode,
     ) -> ServiceResult<MemberRemoved> {
         self.run(context, Operation::RemoveMember, Scope::Any, || async move {
-            tracing::warn!(node, ?safety, "an operator removes a member");
+            tracing::warn!(node, safety = ?mode, "an operator removes a member");
             context.audit_field("member", node);
-            self.replica.remove(node, safety).await?;
+            self.replica.remove(node, mode).await?;
             Ok(MemberRemoved { id: node, removed: true })
         })
         .await

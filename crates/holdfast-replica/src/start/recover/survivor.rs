@@ -8,7 +8,7 @@ use holdfast_core::{ClusterId, Fence, Holds, Reseed, VersionRange};
 use super::findings::{Findings, RecoverError, Recovered, damaged};
 use super::replay::Replayed;
 use crate::network::compatibility::unsupported_version;
-use crate::network::{Asked, Peering, probe_all, probe_directly};
+use crate::network::{Peering, ProbeTarget, probe_all, probe_directly};
 use crate::runtime::env::{Disk, NodeId, PeerAddress, Runtime, random_u128};
 use crate::start::founding::{Founding, found};
 use crate::storage::identity::Identity;
@@ -78,7 +78,7 @@ impl Survivor {
 
     /// Asks the other voters in a network without connections. `reach` returns the nodes that can be reached.
     pub fn probe_with(&mut self, reach: impl Fn(NodeId) -> Option<Peering>) {
-        let probe = |asked: &Asked| probe_directly(self.cluster(), asked, &reach(asked.peer.node)?);
+        let probe = |target: &ProbeTarget| probe_directly(self.cluster(), target, &reach(target.peer.node)?);
         self.findings.answering = self.other_voters().iter().filter_map(probe).collect();
     }
 
@@ -121,13 +121,13 @@ impl Survivor {
     }
 
     /// The other voters, each with the data directory that it has registered.
-    fn other_voters(&self) -> Vec<Asked> {
+    fn other_voters(&self) -> Vec<ProbeTarget> {
         let Replayed { table, members, .. } = &self.state;
-        let asked = |id: &NodeId| {
+        let target = |id: &NodeId| {
             let peer = PeerAddress { node: *id, addr: members.addrs.get(id)?.clone() };
-            Some(Asked { peer, storage: table.storage_of(*id).map(|storage| storage.0) })
+            Some(ProbeTarget { peer, storage: table.storage_of(*id).map(|storage| storage.0) })
         };
-        members.voters.iter().filter(|id| **id != self.findings.node_id).filter_map(asked).collect()
+        members.voters.iter().filter(|id| **id != self.findings.node_id).filter_map(target).collect()
     }
 }
 

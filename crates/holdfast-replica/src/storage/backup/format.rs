@@ -46,13 +46,13 @@ pub struct BackupHeader {
     pub version: String,
 }
 
-pub(crate) struct HeadingBytes {
+pub(crate) struct HeaderBytes {
     pub(crate) bytes: Bytes,
     pub(crate) crc: u32,
 }
 
 impl BackupHeader {
-    pub(crate) fn encode(&self) -> HeadingBytes {
+    pub(crate) fn encode(&self) -> HeaderBytes {
         let version = &self.version[..self.version.floor_char_boundary(u8::MAX.into())];
         let mut rest = BytesMut::new();
         rest.put_u128_le(self.id);
@@ -69,7 +69,7 @@ impl BackupHeader {
         let crc = crc32c::crc32c_append(crc32c::crc32c(&bytes), &rest);
         bytes.put_u32_le(crc);
         bytes.unsplit(rest);
-        HeadingBytes { bytes: bytes.freeze(), crc }
+        HeaderBytes { bytes: bytes.freeze(), crc }
     }
 
     fn decode(mut rest: &[u8]) -> Option<Self> {
@@ -238,7 +238,7 @@ mod tests {
             node: 2,
             version: "1.2.3".into(),
         };
-        let HeadingBytes { bytes, crc } = header.encode();
+        let HeaderBytes { bytes, crc } = header.encode();
         let mut sum = Sum::behind(crc);
         let mut file = bytes.to_vec();
         for chunk in [&b"one"[..], b"two", b"a longer one"] {

@@ -78,7 +78,7 @@ fn any_flipped_bit_is_noticed_and_an_older_snapshot_is_still_found() {
         bad.flip(newer.file(), usize::try_from(at).unwrap(), (at % 8) as u8);
         let (files, found) = open(&bad);
         assert_eq!(found.iter().map(|found| found.index).collect::<Vec<_>>(), [9, 7]);
-        assert!(matches!(found[0].snapshot, Err(Unsound::Damaged(_))), "byte {at}");
+        assert!(matches!(found[0].snapshot, Err(SnapshotDamage::Damaged(_))), "byte {at}");
         assert_eq!(files.newest().unwrap().point(), &point(7));
     }
 }
@@ -102,7 +102,10 @@ fn a_sound_file_of_another_format_is_told_apart_from_a_damaged_one() {
     now(run(&*written, DiskLane::Bulk, ops)).unwrap();
     let (_, found) = open(&written);
     let why = found[0].snapshot.as_ref().unwrap_err();
-    assert_eq!(*why, Unsound::OtherVersion(format!("{file} has format 2, this program reads format 1 only")));
+    assert_eq!(
+        *why,
+        SnapshotDamage::OtherVersion(format!("{file} has format 2, this program reads format 1 only"))
+    );
 }
 
 #[test]

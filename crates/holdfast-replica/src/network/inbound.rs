@@ -28,7 +28,7 @@ use super::stream::{FrameReader, ReadError};
 use super::tls::{WriteHalf, send};
 use crate::runtime::env::{CallKind, NodeId, PeerLane, PeerService};
 
-pub(super) struct Session {
+pub(super) struct InboundConnection {
     peering: Peering,
     service: Arc<dyn PeerService>,
     accepted: Accepted,
@@ -53,7 +53,7 @@ enum End {
     Certificate(Refusal),
 }
 
-impl Session {
+impl InboundConnection {
     pub(super) fn new(
         peering: Peering,
         service: Arc<dyn PeerService>,

@@ -13,27 +13,27 @@ pub(super) struct Job {
 /// `submit` may call `done`, which may write to the log again. So the first caller submits all queued jobs, and others
 /// only enqueue.
 #[derive(Default)]
-pub(super) struct Outbox(Mutex<Line>);
+pub(super) struct SubmitQueue(Mutex<State>);
 
 #[derive(Default)]
-struct Line {
+struct State {
     jobs: VecDeque<Job>,
-    somebody_hands_over: bool,
+    is_flushing: bool,
 }
 
-impl Outbox {
+impl SubmitQueue {
     pub(super) fn push(&self, job: Job) {
-        self.line().jobs.push_back(job);
+        self.state().jobs.push_back(job);
     }
 
     /// Submits all queued jobs, unless another caller is doing so.
     pub(super) fn flush(&self, disk: &dyn Disk) {
         {
-            let mut line = self.line();
-            if line.somebody_hands_over {
+            let mut state = self.state();
+            if state.is_flushing {
                 return;
             }
-            line.somebody_hands_over = true;
+            state.is_flushing = true;
         }
         while let Some(job) = self.next() {
             disk.submit(DiskLane::Log, job.ops, job.done);
@@ -41,13 +41,13 @@ impl Outbox {
     }
 
     fn next(&self) -> Option<Job> {
-        let mut line = self.line();
-        let job = line.jobs.pop_front();
-        line.somebody_hands_over = job.is_some();
+        let mut state = self.state();
+        let job = state.jobs.pop_front();
+        state.is_flushing = job.is_some();
         job
     }
 
-    fn line(&self) -> MutexGuard<'_, Line> {
+    fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().expect("no holder panics")
     }
 }
