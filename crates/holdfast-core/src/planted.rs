@@ -94,7 +94,9 @@ bugs! {
     KeyTtlLostInSnapshot,
 }
 
-/// Runs a statement if this bug is planted, so that the bug takes one line in the rules.
+/// Runs a statement if this bug is planted, so that the bug takes one line in the product's code.
+#[doc(hidden)]
+#[macro_export]
 macro_rules! if_planted {
     ($bug:ident, $statement:expr) => {
         if $crate::planted::planted($crate::planted::Bug::$bug) {
@@ -102,7 +104,8 @@ macro_rules! if_planted {
         }
     };
 }
-pub(crate) use if_planted;
+#[doc(inline)]
+pub use if_planted;
 
 /// Whether bugs can be planted in this build.
 pub const POSSIBLE: bool = cfg!(feature = "planted-bugs");

@@ -10,6 +10,7 @@ pub(crate) mod listener;
 pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod pacing;
+mod planted;
 pub(crate) mod poison;
 pub(crate) mod read_quorum;
 pub(crate) mod snapshots;

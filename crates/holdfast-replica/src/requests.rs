@@ -11,6 +11,7 @@ pub(crate) mod history;
 pub(crate) mod inbound_rpc;
 pub(crate) mod members;
 pub(crate) mod questions;
+mod planted;
 pub(crate) mod read_ahead;
 pub(crate) mod read_index;
 pub(crate) mod readiness;

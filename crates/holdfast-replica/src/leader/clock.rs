@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_core::Op;
-use holdfast_core::planted::{Bug, planted};
+use holdfast_core::planted::if_planted;
 use openraft::rt::WatchReceiver;
 use openraft_rt::{Instant as _, Select2};
 
@@ -80,9 +80,7 @@ impl<R: Runtime> LeaderClock<R> {
             let wait_ms = match seen.next_due.map(|due| due.min(last.after(every_ms))) {
                 Some(next) if next <= now => {
                     let is_overdue = seen.next_due.is_some_and(|due| due <= now);
-                    if planted(Bug::DeposedLeaderExpires) && is_overdue {
-                        self.consensus.machine.expire_alone(now);
-                    }
+                    if_planted!(DeposedLeaderExpires, self.consensus.machine.expire_alone(now, is_overdue));
                     self.proposals.tick();
                     if is_overdue { TICK_AGAIN_MS } else { every_ms }
                 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::planted::{Bug, planted};
+use holdfast_core::planted::if_planted;
 use holdfast_core::{Fence, Op};
 use openraft_rt::Instant as _;
 
@@ -52,9 +52,7 @@ pub(crate) async fn revoke_unclaimed<R: Runtime>(
     loop {
         R::sleep(CLAIM_CHECK_EVERY).await;
         let term = effects.progress.get().position.term;
-        if planted(Bug::UnclaimedNeverTakenBack) {
-            continue;
-        }
+        if_planted!(UnclaimedNeverTakenBack, continue);
         if consensus.never_leads_in(term) {
             effects.claims.forget_upto(term);
             continue;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use holdfast_core::planted::{Bug, planted};
+use holdfast_core::planted::{Bug, if_planted, planted};
 
 use crate::network::{Hello, Refusal, RefusalReason};
 use crate::raft::consensus::Consensus;
@@ -27,9 +27,7 @@ impl<R: Runtime> BootTracker<R> {
     /// Refuses a member whose data directory is an older copy or was rolled back.
     pub(crate) fn check_boot(&self, hello: &Hello) -> Result<(), Refusal> {
         let Hello { node, storage, boot, boots, .. } = hello;
-        if planted(Bug::OlderCopyLetIn) {
-            return Ok(());
-        }
+        if_planted!(OlderCopyLetIn, return Ok(()));
         match self.storage.lineage.get().compare_boot(*node, *storage, *boot, boots) {
             BootOrder::Same => return Ok(()),
             BootOrder::OlderCopy(known) => {

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use holdfast_core::planted::{Bug, planted};
+use holdfast_core::planted::if_planted;
 use holdfast_core::{ClusterId, ClusterVersion, LockTable, StorageId};
 use openraft::rt::WatchReceiver;
 use openraft::storage::Snapshot;
@@ -448,9 +448,7 @@ impl<R: Runtime> Bootstrap<R> {
 
 /// An unreachable peer blocks the bootstrap, because it may have a newer state.
 fn unreachable_peer(peer: &PeerAddress, why: &str) -> Finding {
-    if planted(Bug::FoundedWithoutAll) {
-        return Finding::Ready(StorageId(0), ClusterVersion::FIRST);
-    }
+    if_planted!(FoundedWithoutAll, return Finding::Ready(StorageId(0), ClusterVersion::FIRST));
     Finding::Obstacle(format!("node {} does not answer at {}: {why}", peer.node, peer.addr))
 }
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use holdfast_core::ClusterTime;
-use holdfast_core::planted::{self, Bug, planted};
+use holdfast_core::planted::{if_planted, wall_clock_ms};
 use openraft::RaftMetrics;
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
@@ -38,9 +38,7 @@ impl<R: Runtime> Copy for Leading<R> {}
 
 impl<R: Runtime> Leading<R> {
     pub(crate) fn now(&self) -> ClusterTime {
-        if planted(Bug::LeaseJudgedByWallClock) {
-            return ClusterTime(planted::wall_clock_ms());
-        }
+        if_planted!(LeaseJudgedByWallClock, return ClusterTime(wall_clock_ms()));
         self.time.after(millis(R::Instant::now() - self.at))
     }
 
@@ -170,9 +168,7 @@ impl<R: Runtime> Leadership<R> {
     /// The previous leader's time is used only if that leader wrote the last entry. A deposed leader's clock may have
     /// kept running.
     fn clock_start(&self, progress: &Progress) -> ClusterTime {
-        if planted(Bug::LeaderClockFromZero) {
-            return ClusterTime(0);
-        }
+        if_planted!(LeaderClockFromZero, return ClusterTime(0));
         let (term, leader_time) = *self.leader_time.lock().expect("no holder panics");
         match term == progress.term_before {
             true => progress.now.max(leader_time),
@@ -235,9 +231,7 @@ impl<R: Runtime> Leadership<R> {
     }
 
     fn has_quorum(&self, metrics: &RaftMetrics<Types<R>>) -> bool {
-        if planted(Bug::OldLeaderReadsStale) {
-            return true;
-        }
+        if_planted!(OldLeaderReadsStale, return true);
         self.is_fresh(metrics.last_quorum_acked.as_ref().map(|at| **at))
             || metrics.membership_config.voter_ids().count() == 1
     }

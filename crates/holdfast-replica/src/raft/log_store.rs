@@ -7,7 +7,7 @@ use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use holdfast_core::planted::{Bug, planted};
+use holdfast_core::planted::{Bug, if_planted, planted};
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft_rt::Instant as _;
@@ -28,7 +28,7 @@ pub(super) const APPEND_BYTES_MAX: usize = 128 << 10;
 
 /// Reports a write to openraft only once it is durable.
 pub(crate) struct LogStore<R> {
-    log: Log,
+    pub(super) log: Log,
     metrics: Arc<Metrics>,
     node: NodeId,
     pacing: Arc<Pacing>,
@@ -122,10 +122,7 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<R>) -> Result<(), io::Error> {
-        if planted(Bug::VoteNotSynced) {
-            self.log.set_vote(codec::encode_vote::<R>(vote), Box::new(|_| {}));
-            return Ok(());
-        }
+        if_planted!(VoteNotSynced, return self.save_vote_unsynced(vote));
         let begun = R::Instant::now();
         durable(|done| self.log.set_vote(codec::encode_vote::<R>(vote), done)).await?;
         self.metrics.fsyncs.record(R::Instant::now() - begun);
@@ -152,11 +149,7 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
         I::IntoIter: OptionalSend,
     {
         let records: Vec<_> = entries.into_iter().map(|entry| codec::encode_entry::<R>(&entry)).collect();
-        if planted(Bug::LogAcknowledgedBeforeSync) {
-            self.log.append(records, Box::new(|_| {}));
-            callback.io_completed(Ok(()));
-            return Ok(());
-        }
+        if_planted!(LogAcknowledgedBeforeSync, return self.append_unsynced(records, callback));
         let last = records.last().map(|record| record.index);
         let (metrics, begun) = (self.metrics.clone(), R::Instant::now());
         let (node, pacing) = (self.node, self.pacing.clone());

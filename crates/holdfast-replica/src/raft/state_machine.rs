@@ -5,11 +5,10 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
-use std::time::Duration;
 
 use futures_util::{FutureExt, Stream, TryStreamExt};
-use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{Applied, Batch, ClusterTime, LockTable, VersionRange};
+use holdfast_core::planted::if_planted;
+use holdfast_core::{Applied, Batch, LockTable, VersionRange};
 use openraft::impls::BasicNode;
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
@@ -51,7 +50,7 @@ impl<R: Runtime> MachineState<R> {
 pub(crate) struct StateMachine<R: Runtime> {
     state: Arc<Mutex<MachineState<R>>>,
     snapshots: SnapshotStore<R>,
-    listener: Arc<dyn ApplyListener>,
+    pub(super) listener: Arc<dyn ApplyListener>,
     on_applied: Option<OnApplied>,
     supported_versions: VersionRange,
     /// Applying an entry yields after this many expired leases and waits.
@@ -119,7 +118,7 @@ impl<R: Runtime> StateMachine<R> {
         f(&self.lock())
     }
 
-    fn lock(&self) -> MutexGuard<'_, MachineState<R>> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, MachineState<R>> {
         self.state.lock().expect("applying an entry does not panic")
     }
 
@@ -130,18 +129,11 @@ impl<R: Runtime> StateMachine<R> {
         self.listener.installed(state.position(), &state.table);
     }
 
-    fn replace(&self, state: &mut MachineState<R>, meta: &SnapshotMeta<R>, table: LockTable) {
+    pub(super) fn replace(&self, state: &mut MachineState<R>, meta: &SnapshotMeta<R>, table: LockTable) {
         state.table = table;
         state.last_applied = meta.last_log_id;
         state.membership = meta.last_membership.clone();
         self.notify_replaced(state);
-    }
-
-    /// For a planted bug only: expires leases on this replica alone.
-    pub(crate) fn expire_alone(&self, now: ClusterTime) {
-        let mut state = self.lock();
-        let Applied { events, .. } = state.table.apply(&Batch { now, ops: Vec::new() });
-        self.listener.applied(state.position(), &state.table, events, &[]);
     }
 
     /// Decodes an entry. Stops the node if this program does not support it.
@@ -297,14 +289,7 @@ impl<R: Runtime> StateMachine<R> {
         let table = read_table(snapshot, self.supported_versions).await.map_err(|error| {
             self.stop(format!("the node stops before a snapshot from the leader: {error}"))
         })?;
-        if planted(Bug::SnapshotInstalledAmidApply) {
-            let (machine, meta) = (self.clone(), meta.clone());
-            drop(R::spawn(async move {
-                R::sleep(Duration::from_millis(20)).await;
-                machine.replace(&mut machine.lock(), &meta, table);
-            }));
-            return Ok(());
-        }
+        if_planted!(SnapshotInstalledAmidApply, return self.install_later(meta, table));
         self.snapshots.adopt(meta, snapshot).await?;
         let mut state = self.lock();
         if state.last_applied >= meta.last_log_id {
@@ -332,8 +317,8 @@ async fn yield_once() {
 mod tests {
     use bytes::Bytes;
     use holdfast_core::{
-        Acquire, AttemptKey, BatchEncoder, ClusterVersion, EncodedOp, LockName, Metadata, Op, Origin, Owner,
-        Ttl, Wait,
+        Acquire, AttemptKey, BatchEncoder, ClusterTime, ClusterVersion, EncodedOp, LockName, Metadata, Op,
+        Origin, Owner, Ttl, Wait,
     };
     use openraft_rt_tokio::TokioRuntime;
     use tokio::sync::mpsc;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use holdfast_core::command::{Command as _, Renew, RenewMany};
-use holdfast_core::planted::{Bug, planted};
+use holdfast_core::planted::if_planted;
 use holdfast_core::{
     Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, AttemptState, Cause, Grant, Item, LockList,
     LockName, LockTable, ManyGrant, Op, Origin, Place, Rejection, Share, Wait,
@@ -177,9 +177,7 @@ impl<R: Runtime> AcquireCall<R> {
 
     /// Retries the claim until a leader confirms or refuses it.
     async fn claim(&self, grant: &Grant, at: Position) -> ClaimReply {
-        if planted(Bug::ClaimNotConfirmed) {
-            return ClaimReply::Confirmed;
-        }
+        if_planted!(ClaimNotConfirmed, return ClaimReply::Confirmed);
         let call = ClaimCall { lock: self.lock.clone(), fence: grant.fence, index: at.index };
         loop {
             let reply = self.inner.claim_once(&call).await;

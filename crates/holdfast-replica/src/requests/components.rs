@@ -4,8 +4,7 @@ use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{Answer, AttemptState, ClusterTime, Op, Rejection};
+use holdfast_core::{Answer, ClusterTime, Op, Rejection};
 use tokio::sync::Semaphore;
 
 use crate::apply::effects::Effects;
@@ -116,18 +115,6 @@ impl<R: Runtime> Components<R> {
             (answer, Some(rejection)) if answer.is_duplicate() && !reply.is_repeated => Err(rejection.into()),
             (answer, _) => Ok(answer),
         }
-    }
-
-    /// The planted bug of a renewal that is answered before its commit. None in a program that serves.
-    pub(crate) fn planted_early_renewal(&self, op: &Op) -> Option<Answer> {
-        if !planted(Bug::RenewalAnsweredBeforeCommit) {
-            return None;
-        }
-        let Op::Renew { lock, key, .. } = op else { return None };
-        let state = self.consensus.machine.read(|state| state.table.attempt_state(lock, key));
-        let AttemptState::Held(grant) = state else { return None };
-        self.proposals.defer(op.clone());
-        Some(Answer::Granted(grant))
     }
 
     /// Waits until this node has applied a read index. Returns the leader's cluster time.

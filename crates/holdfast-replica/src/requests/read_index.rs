@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::ClusterTime;
-use holdfast_core::planted::{Bug, planted};
+use holdfast_core::planted::{Bug, if_planted, planted};
 use openraft::ReadPolicy;
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
@@ -125,9 +125,7 @@ impl<R: Runtime> Rounds<R> {
     }
 
     async fn local_round(&self) -> Option<ReadPoint> {
-        if planted(Bug::OldLeaderReadsStale) {
-            return self.leadership.leading().map(|leading| ReadPoint { index: 0, now: leading.now() });
-        }
+        if_planted!(OldLeaderReadsStale, return Some(self.leadership.leading()?.unconfirmed_point()));
         let confirmed = async {
             let (term, quorum) = (self.leadership.leading()?.term, &self.leadership.read_quorum);
             let round = quorum.begin_round();

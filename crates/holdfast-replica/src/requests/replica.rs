@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_core::command::Command;
+use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
     AttemptKey, ClusterTime, LockName, LockTable, ManyGrant, Place, Rejection, SnapshotView,
 };
@@ -68,7 +69,8 @@ impl<R: Runtime> Replica<R> {
             self.0.check_disk_reserve()?;
         }
         let op = self.0.as_caller(command.caller(), command.into_op());
-        let answer = match self.0.planted_early_renewal(&op) {
+        let early = if planted(Bug::RenewalAnsweredBeforeCommit) { self.0.renew_early(&op) } else { None };
+        let answer = match early {
             Some(answer) => answer,
             None => self.0.commit(&op, C::IF_DUPLICATE).await?,
         };

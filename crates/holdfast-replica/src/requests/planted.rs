@@ -1,0 +1,26 @@
+//! Code that only a planted bug runs.
+
+use holdfast_core::{Answer, AttemptState, Op};
+
+use crate::raft::leadership::Leading;
+use crate::requests::components::Components;
+use crate::requests::read_index::ReadPoint;
+use crate::runtime::env::Runtime;
+
+impl<R: Runtime> Components<R> {
+    /// Answers a renewal before its commit.
+    pub(super) fn renew_early(&self, op: &Op) -> Option<Answer> {
+        let Op::Renew { lock, key, .. } = op else { return None };
+        let state = self.consensus.machine.read(|state| state.table.attempt_state(lock, key));
+        let AttemptState::Held(grant) = state else { return None };
+        self.proposals.defer(op.clone());
+        Some(Answer::Granted(grant))
+    }
+}
+
+impl<R: Runtime> Leading<R> {
+    /// A read index that no quorum has confirmed.
+    pub(super) fn unconfirmed_point(&self) -> ReadPoint {
+        ReadPoint { index: 0, now: self.now() }
+    }
+}
