@@ -6,8 +6,8 @@ use std::time::Duration;
 use holdfast_core::planted::{Bug, planted};
 use tokio::sync::mpsc;
 
+use crate::propose::batch_policy::SlowDisk;
 use crate::propose::queue::{Pending, ProposalStats};
-use crate::propose::slow_disk::SlowDisk;
 use crate::raft::leadership::Leadership;
 use crate::raft::state_machine::Raft;
 use crate::runtime::env::{Runtime, Transport};

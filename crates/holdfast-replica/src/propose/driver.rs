@@ -1,4 +1,4 @@
-//! The task that batches all commands of a node.
+//! The task that batches all commands of a node, as the [`BatchPolicy`] decides.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,11 +9,10 @@ use openraft_rt::Instant as _;
 use tokio::sync::mpsc;
 
 use crate::apply::effects::Effects;
+use crate::propose::batch_policy::{BATCH_LEN_MAX, BatchPolicy, Destination, SlowDisk};
 use crate::propose::dispatcher::Dispatcher;
-use crate::propose::in_flight::BatchSlots;
 use crate::propose::queue::{
-    BATCH_BYTES_MAX, BATCH_LEN_MAX, Mode, NO_LEADER_TIMEOUT, NOT_IN_TIME, Pending, ProposalStats, Proposals,
-    QUEUE_LEN_MAX, Request,
+    Mode, NO_LEADER_TIMEOUT, NOT_IN_TIME, Pending, ProposalStats, Proposals, QUEUE_LEN_MAX, Request,
 };
 use crate::raft::leadership::{Leader, Leadership, Leading};
 use crate::raft::state_machine::Raft;
@@ -23,9 +22,6 @@ use crate::runtime::tasks::Closing;
 
 /// How often a waiting driver rechecks the leader and the deadlines.
 const POLL_EVERY: Duration = Duration::from_millis(10);
-
-/// How often the driver yields to let a batch grow.
-const YIELDS_MAX: usize = 4;
 
 const OTHER_TERM: &str = "this node does not lead in that term any more";
 
@@ -38,13 +34,7 @@ pub(crate) struct Driver<R: Runtime> {
     backlog: VecDeque<Pending<R>>,
     wants_tick: bool,
     pub(super) dispatcher: Dispatcher<R>,
-    log_slots: BatchSlots<R>,
-    forward_slots: BatchSlots<R>,
-    /// Whether the last batch had several non-lingering commands.
-    last_had_several: bool,
-    last_submit: R::Instant,
-    /// Whether the next batch has begun to wait for a slow disk.
-    waits_for_disk: bool,
+    policy: BatchPolicy<R>,
 }
 
 impl<R: Runtime> Driver<R> {
@@ -59,25 +49,14 @@ impl<R: Runtime> Driver<R> {
         let (retries, returned) = mpsc::unbounded_channel();
         let stats = Arc::new(ProposalStats::default());
         let proposals = Proposals { queue: sender, effects, stats: stats.clone() };
+        let slow_disk = Arc::<SlowDisk>::default();
         let driver = Self {
             queue,
             returned,
             backlog: VecDeque::new(),
             wants_tick: false,
-            dispatcher: Dispatcher {
-                raft,
-                transport,
-                leadership,
-                retries,
-                stats,
-                metrics,
-                slow_disk: Arc::default(),
-            },
-            log_slots: BatchSlots::for_log(),
-            forward_slots: BatchSlots::for_forwarding(),
-            last_had_several: false,
-            last_submit: R::Instant::now(),
-            waits_for_disk: false,
+            policy: BatchPolicy::new(slow_disk.clone()),
+            dispatcher: Dispatcher { raft, transport, leadership, retries, stats, metrics, slow_disk },
         };
         (proposals, driver)
     }
@@ -146,14 +125,9 @@ impl<R: Runtime> Driver<R> {
     }
 
     /// Gathers commands, and yields to other tasks for as long as that brings more.
-    ///
-    /// A log entry costs almost the same for one command as for many. Without concurrent callers nothing yields.
-    async fn gather_yielding(&mut self, others_in_flight: bool) {
+    async fn gather_yielding(&mut self, to: Destination) {
         self.gather();
-        if !others_in_flight && !self.last_had_several {
-            return;
-        }
-        for _ in 0..YIELDS_MAX {
+        for _ in 0..self.policy.yields_max(to) {
             let len = self.backlog.len();
             tokio::task::yield_now().await;
             self.gather();
@@ -167,9 +141,7 @@ impl<R: Runtime> Driver<R> {
     async fn linger(&mut self) {
         let mut seen = 0;
         while !self.wants_tick
-            && self.backlog.len() < BATCH_LEN_MAX
-            && self.backlog.range(seen..).all(|pending| pending.lingers_until().is_some())
-            && let Some(until) = self.backlog.front().and_then(Pending::lingers_until)
+            && let Some(until) = BatchPolicy::lingers_until(&self.backlog, seen)
         {
             seen = self.backlog.len();
             if R::timeout_at(until, self.wait_for_work()).await.is_err() {
@@ -196,67 +168,38 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    /// How much longer the next batch waits for a slow disk. A lone caller and a full batch never wait.
-    fn slow_disk_pause(&self) -> Option<Duration> {
-        let due = self.last_submit + self.dispatcher.slow_disk.batch_interval()?;
-        let is_in_flight = self.log_slots.in_flight() > 0;
-        let has_others = self.waits_for_disk || is_in_flight || self.last_had_several;
-        let pause = due.saturating_duration_since(R::Instant::now());
-        (has_others && self.backlog.len() < BATCH_LEN_MAX && !pause.is_zero()).then_some(pause)
-    }
-
     async fn propose_batch(&mut self, leading: Leading<R>) {
-        let pause = self.slow_disk_pause();
-        self.waits_for_disk = pause.is_some();
-        if let Some(pause) = pause {
-            return R::sleep(pause.min(POLL_EVERY)).await;
-        }
         // A partitioned leader's batches stay in flight until it hears of a new leader.
-        if !self.log_slots.wait_for_room(POLL_EVERY).await {
+        if !self.policy.wait_for_turn(Destination::Log, self.backlog.len(), POLL_EVERY).await {
             return;
         }
-        self.gather_yielding(self.log_slots.in_flight() > 0).await;
+        self.gather_yielding(Destination::Log).await;
         self.fail_where(
             |pending| matches!(pending.mode, Mode::OnlyIn(term) if term != leading.term),
             OTHER_TERM,
         );
-        let batch = self.take_batch();
+        let batch = self.policy.take_batch(&mut self.backlog);
         let wants_tick = std::mem::take(&mut self.wants_tick);
         if !batch.is_empty() || wants_tick {
-            self.last_submit = R::Instant::now();
-            self.dispatcher.clone().submit(leading, batch, self.log_slots.take()).await;
+            self.dispatcher.clone().submit(leading, batch, self.policy.take_slot(Destination::Log)).await;
         }
     }
 
     async fn forward_batch(&mut self, leader: PeerAddress) {
         self.wants_tick = false;
         self.fail_where(|pending| pending.is_forwarded(), "this node does not lead");
-        if self.backlog.is_empty() || !self.forward_slots.wait_for_room(POLL_EVERY).await {
+        let len = self.backlog.len();
+        if len == 0 || !self.policy.wait_for_turn(Destination::Leader, len, POLL_EVERY).await {
             return;
         }
-        self.gather_yielding(self.forward_slots.in_flight() > 0).await;
+        self.gather_yielding(Destination::Leader).await;
         self.fail_where(|pending| matches!(pending.mode, Mode::OnlyIn(_)), OTHER_TERM);
         self.fail_where(|pending| pending.is_forwarded(), "this node does not lead");
-        let batch = self.take_batch();
+        let batch = self.policy.take_batch(&mut self.backlog);
         if !batch.is_empty() {
             let dispatcher = self.dispatcher.clone();
-            drop(R::spawn(dispatcher.forward(leader, batch, self.forward_slots.take())));
+            drop(R::spawn(dispatcher.forward(leader, batch, self.policy.take_slot(Destination::Leader))));
         }
-    }
-
-    fn take_batch(&mut self) -> Vec<Pending<R>> {
-        let mut bytes = 0;
-        let mut len = 0;
-        for pending in &self.backlog {
-            if len == BATCH_LEN_MAX || bytes >= BATCH_BYTES_MAX {
-                break;
-            }
-            bytes += pending.op.size();
-            len += 1;
-        }
-        let batch: Vec<_> = self.backlog.drain(..len).collect();
-        self.last_had_several = batch.iter().filter(|pending| pending.lingers_until().is_none()).count() > 1;
-        batch
     }
 
     /// Without a leader, forwarded commands fail at once and local ones after a timeout.

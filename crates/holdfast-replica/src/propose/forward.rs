@@ -6,9 +6,9 @@ use holdfast_core::{Answer, EncodedOp, Outcome, Rejection};
 use openraft_rt::{Instant as _, Select2};
 
 use crate::network::messages::{self, Forwarded, ProposeCall, ProposeReply};
+use crate::propose::batch_policy::Slot;
 use crate::propose::dispatcher::Dispatcher;
 use crate::propose::error::Unanswered;
-use crate::propose::in_flight::Slot;
 use crate::propose::queue::{NOT_IN_TIME, Pending, Proposals, set_sent_to, within_deadlines};
 use crate::raft::leadership::Leader;
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Runtime};

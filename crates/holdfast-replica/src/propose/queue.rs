@@ -1,7 +1,6 @@
 //! The queue of commands in front of the driver.
 //!
-//! The driver sends a batch as soon as a slot is free, unless the disk is slow. Commands that arrive meanwhile form the
-//! next batch. Commands are idempotent, so one without an outcome is retried until its deadline.
+//! Commands are idempotent, so one without an outcome is retried until its deadline.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,14 +16,7 @@ use crate::propose::error::Unanswered;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::request_timing::{self, StepKind};
 
-pub(super) const BATCH_LEN_MAX: usize = 512;
-/// A batch is closed at this size.
-pub(super) const BATCH_BYTES_MAX: usize = 256 * 1024;
 pub(super) const QUEUE_LEN_MAX: usize = 16_384;
-/// How long an acquire that will only join a lock's queue waits to share a batch.
-///
-/// On a contended lock, the last holder's new acquire then shares an entry with the next holder's release.
-pub(super) const LINGER: Duration = Duration::from_millis(1);
 /// How long a command waits for a leader.
 pub(super) const NO_LEADER_TIMEOUT: Duration = Duration::from_millis(2_000);
 
@@ -35,7 +27,7 @@ pub(super) const NOT_IN_TIME: &str = "no answer came in time";
 pub(super) enum Mode {
     /// In the next batch.
     Immediate,
-    /// It may wait up to [`LINGER`] for other commands.
+    /// It may wait briefly for other commands.
     Linger,
     /// It came from a follower, and is never forwarded again.
     Forwarded,
@@ -73,10 +65,6 @@ pub(crate) struct Reply<R: Runtime> {
 impl<R: Runtime> Pending<R> {
     pub(super) fn is_forwarded(&self) -> bool {
         matches!(self.mode, Mode::Forwarded)
-    }
-
-    pub(super) fn lingers_until(&self) -> Option<R::Instant> {
-        matches!(self.mode, Mode::Linger).then(|| self.since + LINGER)
     }
 
     pub(super) fn answer(mut self, outcome: Outcome) {

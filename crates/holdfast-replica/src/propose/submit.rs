@@ -9,8 +9,8 @@ use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
 use openraft_rt::Instant as _;
 
+use crate::propose::batch_policy::Slot;
 use crate::propose::dispatcher::Dispatcher;
-use crate::propose::in_flight::Slot;
 use crate::propose::queue::{Pending, set_sent_to, within_deadlines};
 use crate::raft::codec;
 use crate::raft::leadership::Leading;

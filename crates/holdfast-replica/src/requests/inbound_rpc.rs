@@ -11,8 +11,8 @@ use openraft::storage::Snapshot;
 use openraft_rt::Instant as _;
 
 use crate::network::messages::{self, ClaimCall, OperateCall, ProposeCall, ProposeReply, ReadIndexReply};
+use crate::propose::batch_policy::REGULAR_SLOTS;
 use crate::propose::forward;
-use crate::propose::in_flight::REGULAR_SLOTS;
 use crate::raft::codec;
 use crate::raft::consensus::Consensus;
 use crate::raft::network::{ChunkCall, ChunkReply};

@@ -33,7 +33,7 @@ struct Usage {
 }
 
 /// The place of one batch. Dropping it frees the slot.
-pub(super) struct Slot<R: Runtime> {
+pub(crate) struct Slot<R: Runtime> {
     usage: Watched<Usage>,
     since: R::Instant,
 }

@@ -15,11 +15,11 @@ const SAMPLES: usize = 8;
 
 /// How long the last batches waited for the leader's disk.
 #[derive(Default)]
-pub(super) struct SlowDisk(Mutex<[Duration; SAMPLES]>);
+pub(crate) struct SlowDisk(Mutex<[Duration; SAMPLES]>);
 
 impl SlowDisk {
     /// Records the times of a batch. Fast followers can commit it before the leader's append is durable.
-    pub(super) fn record(&self, append: Duration, commit: Duration) {
+    pub(crate) fn record(&self, append: Duration, commit: Duration) {
         let mut waits = self.waits();
         waits.rotate_right(1);
         waits[0] = append.min(commit);
