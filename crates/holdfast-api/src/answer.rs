@@ -279,7 +279,7 @@ pub struct Member {
     /// Version of its program; null if it did not answer.
     #[schema(required)]
     pub version: Option<String>,
-    /// The cluster versions that its program speaks; null if it did not answer.
+    /// The cluster versions that its program supports; null if it did not answer.
     #[serde(default)]
     #[schema(required)]
     pub speaks: Option<VersionRange>,
@@ -296,7 +296,7 @@ pub struct Member {
     pub last_seen_ms: Option<u64>,
 }
 
-/// Cluster versions that a program speaks: all from the oldest to the newest.
+/// Cluster versions that a program supports: all from the oldest to the newest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct VersionRange {
     /// The lowest.
@@ -308,7 +308,7 @@ pub struct VersionRange {
 /// A newer version that the cluster is to be raised to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Upgrade {
-    /// The newest that a member speaks.
+    /// The newest that a member supports.
     pub to: u16,
     /// What it still waits for, for people; empty if it is raised any moment.
     pub waits_for: Vec<String>,
@@ -330,7 +330,7 @@ pub struct Cluster {
     /// The cluster version in effect; see [`Member::speaks`].
     #[serde(default)]
     pub cluster_version: u16,
-    /// The version that it will be raised to; null unless a member speaks a newer one.
+    /// The version that it will be raised to; null unless a member supports a newer one.
     #[serde(default)]
     #[schema(required)]
     pub upgrade: Option<Upgrade>,

@@ -25,7 +25,7 @@ pub enum ServeError {
     #[error("{0}")]
     Refused(String),
     /// The folder of a development cluster cannot be made.
-    #[error("cannot make a folder for the cluster: {0}")]
+    #[error("cannot make a data directory for the cluster: {0}")]
     Folder(io::Error),
     /// The replica has stopped by itself.
     #[error("the node cannot go on: {0}")]

@@ -92,7 +92,7 @@ fn fill_log(scenario: &mut Scenario, bytes: u64) -> u64 {
     })
 }
 
-/// Adds a learner with an empty folder.
+/// Adds a learner with an empty data directory.
 fn join(scenario: &mut Scenario, node: u64) {
     scenario.world.nodes = node;
     scenario.world.give_list(node, BTreeSet::new());

@@ -296,7 +296,7 @@ impl Network {
             CallKind::Vote => Some(TriggerPoint::VoteGiven),
             _ => has_entries(kind, &body).then_some(TriggerPoint::EntriesAcknowledged),
         };
-        // A message in flight cannot use the handshake of a later process that has another folder.
+        // A message in flight cannot use the handshake of a later process that has another data directory.
         if folder() != senders_folder || !self.shakes_hands(from, to, lane) {
             return None;
         }

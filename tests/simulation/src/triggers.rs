@@ -12,7 +12,7 @@ pub(crate) enum TriggerPoint {
     Written,
     /// They are synced, but not yet acknowledged.
     Synced,
-    /// A snapshot got its name; the folder is not synced yet, and the log is not purged.
+    /// A snapshot got its name; the data directory is not synced yet, and the log is not purged.
     SnapshotNamed,
     /// A purged segment of the log was removed.
     SegmentRemoved,

@@ -124,7 +124,7 @@ async fn an_older_copy_of_a_data_directory_is_refused() {
     copy(moved.data_dir(), &left_behind);
     moved.start();
     moved.ready(PATIENCE).await;
-    // The machine that the folder was copied from boots again.
+    // The machine that the data directory was copied from boots again.
     let old = stranger(&cluster, moved.id(), &left_behind, &["--initial-cluster", &list_of(&cluster)]);
     old.start();
     assert!(!old.exited(PATIENCE).await.success());

@@ -10,7 +10,7 @@ use crate::storage::backups::{error_of, queue_of, run, told};
 
 const LONG_MS: u64 = 600_000;
 
-/// Every file below the folder.
+/// Every file below the data directory.
 fn content(folder: &Path) -> BTreeMap<String, Vec<u8>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(folder).unwrap() {

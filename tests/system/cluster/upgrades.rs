@@ -183,7 +183,7 @@ async fn rolling_upgrade(program: &str, from: u64) {
     let old = cluster.node(3);
     assert!(old.terminate().await.success());
     old.start_with(&released);
-    let why = format!("is of a cluster at version {to}, but this program speaks version");
+    let why = format!("is of a cluster at version {to}, but this program");
     exits_with(old, &[&why, "Start the program that this node ran before, or a newer one"]).await;
     let joiner = cluster.joiner(4, &[1, 2], &[]);
     joiner.start_with(&released);

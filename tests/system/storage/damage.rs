@@ -83,7 +83,7 @@ fn flip_a_bit(file: &Path) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_data_directory_under_an_old_id_is_refused() {
     let cluster = Cluster::start(3).await;
-    cluster.settled().await; // Every node has registered its folder.
+    cluster.settled().await; // Every node has registered its data directory.
     let leader = cluster.leader().await;
     let term = cluster.status(leader).await.unwrap().term();
     let wiped = cluster.node(cluster.others(leader)[0]);

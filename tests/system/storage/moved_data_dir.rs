@@ -31,8 +31,11 @@ async fn a_moved_data_directory_stops_the_node_without_data_loss() {
     assert_eq!(node.exited(PATIENCE).await.code(), Some(1));
     let log = node.log();
     let last = log.lines().last().unwrap();
-    assert!(last.contains("moved, removed or replaced") && last.contains("Put the folder back"), "{last}");
-    assert!(!node.data_dir().exists(), "it has begun another folder");
+    assert!(
+        last.contains("moved, removed or replaced") && last.contains("Put the data directory back"),
+        "{last}"
+    );
+    assert!(!node.data_dir().exists(), "it has begun another data directory");
 
     fs::rename(&elsewhere, node.data_dir()).unwrap();
     node.start();

@@ -1,6 +1,6 @@
 //! Handles files that are removed from the data directory while the node runs.
 //!
-//! The node stops if the folder or the last log segment is gone. A new snapshot replaces any other missing file.
+//! The node stops if the data directory or the last log segment is gone. A new snapshot replaces any other missing file.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ pub(crate) struct MissingFiles<R: Runtime> {
 }
 
 impl<R: Runtime> MissingFiles<R> {
-    /// Checks the folder, and starts a repair or stops the node.
+    /// Checks the data directory, and starts a repair or stops the node.
     pub(crate) async fn check(&mut self) {
         if let Err(error) = blocking(&self.storage.disk, |disk| disk.check_place()).await {
             self.node.fail(error.to_string());

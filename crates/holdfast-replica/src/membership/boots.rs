@@ -54,7 +54,7 @@ impl<R: Runtime> BootTracker<R> {
         Ok(())
     }
 
-    /// The reason to stop, if a peer knows a boot of this data directory that the folder has no record of.
+    /// The reason to stop, if a peer knows a boot of this data directory that the directory has no record of.
     pub(crate) fn newer_copy_in(&self, last_boots: &BTreeMap<NodeId, KnownPeer>) -> Option<String> {
         let boots = self.storage.lineage.get().boots;
         let boot = boots.last()?.boot;
@@ -110,8 +110,8 @@ impl LeadersLogs {
 fn older_copy(node: NodeId, boot: u64, known: KnownPeer) -> String {
     format!(
         "node {node}'s data directory is an older copy: another copy of it was started since (start {}, this one is start \
-         {boot}). Stop the node that has this one, and delete the folder. If it is the one to keep, remove node {node} \
-         from the cluster and let it join with an empty folder and an id that was never used",
+         {boot}). Stop the node that has this one, and delete the data directory. If it is the one to keep, remove node {node} \
+         from the cluster and let it join with an empty data directory and an id that was never used",
         known.record.boot
     )
 }

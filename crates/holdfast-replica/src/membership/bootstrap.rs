@@ -2,7 +2,7 @@
 //!
 //! An unreachable node may have a newer state or belong to a running cluster, so both phases wait for every node:
 //!
-//! 1. **Founding.** Nodes with empty folders and the same list wait for each other. The lowest id creates the initial
+//! 1. **Founding.** Nodes with empty data directories and the same list wait for each other. The lowest id creates the initial
 //!    state (cluster id, members, storage ids) and sends it to the others as a snapshot.
 //! 2. **Beginning.** After a founding or a restore, a member stays out of elections until it has reached all other
 //!    members in the same state, or one whose cluster has had a leader and accepts it.
@@ -69,7 +69,7 @@ pub(crate) struct Introduction {
     caller_stored_index: Option<u64>,
     /// The last boot of each member.
     pub(crate) last_boots: BTreeMap<NodeId, KnownPeer>,
-    /// The newest cluster version that its program speaks.
+    /// The newest cluster version that its program supports.
     newest: ClusterVersion,
 }
 
@@ -308,9 +308,9 @@ impl<R: Runtime> Bootstrap<R> {
             }
             Some(cluster) if intro.is_caller_member || intro.caller_storage.is_some() => {
                 Finding::Obstacle(format!(
-                    "node {node} belongs to cluster {cluster}, in which node {} had another data directory. If that folder is \
+                    "node {node} belongs to cluster {cluster}, in which node {} had another data directory. If that directory is \
                  lost, remove node {} there and start this one with --join and an id that was never used; if most \
-                 folders of the cluster are lost, `holdfast recover` at node {node} comes first",
+                 data directories of the cluster are lost, `holdfast recover` at node {node} comes first",
                     self.node.id, self.node.id
                 ))
             }
@@ -352,7 +352,7 @@ impl<R: Runtime> Bootstrap<R> {
             Some(_) if intro.cluster == ours => match intro.caller_storage {
                 Some(storage) if storage != self.node.storage => Finding::Obstacle(format!(
                     "node {node} knows another data directory of node {}: this one is a second try of the same restore. \
-                     Remove the node from the cluster, then let it join with an empty folder and an id that was never used",
+                     Remove the node from the cluster, then let it join with an empty data directory and an id that was never used",
                     self.node.id
                 )),
                 _ if intro.has_begun => Finding::HasBegun,
@@ -374,7 +374,7 @@ impl<R: Runtime> Bootstrap<R> {
         }
     }
 
-    /// Sends the initial snapshot to a member with an empty folder.
+    /// Sends the initial snapshot to a member with an empty data directory.
     async fn send_first_state(&self, peer: &PeerAddress) -> Result<(), String> {
         let Some((meta, file)) =
             self.consensus.snapshots.current().filter(|(_, file)| file.chunk_count() == 1)

@@ -181,19 +181,19 @@ impl<R: Runtime> Members<R> {
         )))
     }
 
-    /// An id belongs to one folder forever, and an address to one node.
+    /// An id belongs to one data directory forever, and an address to one node.
     fn check_joiner(&self, membership: &MemberList, node: NodeId, addr: &str, storage: StorageId) -> Checked {
         let refuse = |what: String| Err(ChangeRefusal::Unsafe(what));
         let (known, present) = (self.consensus.storage_of(node), membership.addr(node));
         if known.is_some_and(|known| known != storage) && present.is_some() {
             return refuse(format!(
                 "node id {node} belongs to another data directory. Remove that node from the cluster if it is gone \
-                 (holdfast cluster remove {node}), and start this one with an empty folder and an id that was never used"
+                 (holdfast cluster remove {node}), and start this one with an empty data directory and an id that was never used"
             ));
         }
         if known.is_some() && present.is_none() {
             return refuse(format!(
-                "node {node} was removed from the cluster, and its id does not come back. Start it with an empty folder \
+                "node {node} was removed from the cluster, and its id does not come back. Start it with an empty data directory \
                  and an id that was never used"
             ));
         }
@@ -238,7 +238,7 @@ impl<R: Runtime> Members<R> {
         };
         Err(ChangeRefusal::Unsafe(format!(
             "the leader, node {}, does not reach node {node} at {addr}: {why}. Unless that says what to do, check \
-             --peer-listen and --peer-advertise of the new node, and that its folder is empty",
+             --peer-listen and --peer-advertise of the new node, and that its data directory is empty",
             self.node.id
         )))
     }
@@ -248,7 +248,9 @@ impl<R: Runtime> Members<R> {
             return Err(no_such_member(node));
         }
         if self.consensus.storage_of(node).is_none() {
-            return Err(ChangeRefusal::Unsafe(format!("node {node} has not said yet whose folder it has")));
+            return Err(ChangeRefusal::Unsafe(format!(
+                "node {node} has not said yet whose data directory it has"
+            )));
         }
         let lag = self.consensus.lag_of(node);
         if lag.is_none_or(|lag| lag > PROMOTION_LAG_MAX) {

@@ -34,7 +34,7 @@ impl<R: Runtime> Members<R> {
             Promotion::WhenCaughtUp => self.become_voter().await,
             Promotion::Never if matches!(self.own_role(), OwnRole::Voter(_)) => tracing::warn!(
                 "this node has a vote, and --learner does not take it away: remove the node from the cluster, then let \
-                     it join with an empty folder, an id that was never used, and --learner"
+                     it join with an empty data directory, an id that was never used, and --learner"
             ),
             Promotion::Never => {}
         }

@@ -27,7 +27,7 @@ pub(crate) fn upgrade(
             "node {id} does not answer: bring it back, or remove it (holdfast cluster remove {id})"
         )),
         Some(supported_versions) if supported_versions.newest < to => {
-            Some(format!("node {id} speaks {supported_versions} only: upgrade it"))
+            Some(format!("node {id} supports {supported_versions} only: upgrade it"))
         }
         Some(_) => None,
     });
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(
             upgrade.waits_for,
             [
-                "node 2 speaks version 1 only: upgrade it",
+                "node 2 supports version 1 only: upgrade it",
                 "node 3 does not answer: bring it back, or remove it (holdfast cluster remove 3)",
             ]
         );
@@ -121,12 +121,12 @@ mod tests {
 
     #[test]
     fn what_is_not_spoken_is_told_with_both_versions_and_what_to_do() {
-        let newer = unsupported_version("the folder is of a cluster", ClusterVersion(3), range(1, 2));
+        let newer = unsupported_version("the data directory is of a cluster", ClusterVersion(3), range(1, 2));
         assert!(newer.starts_with(
-            "the folder is of a cluster at version 3, but this program speaks versions 1 to 2."
+            "the data directory is of a cluster at version 3, but this program supports versions 1 to 2."
         ));
         assert!(newer.ends_with("Start the program that this node ran before, or a newer one"));
-        let older = unsupported_version("the folder is of a cluster", ClusterVersion(1), range(2, 3));
-        assert!(older.ends_with("one that speaks both version 1 and version 2, on every node"), "{older}");
+        let older = unsupported_version("the data directory is of a cluster", ClusterVersion(1), range(2, 3));
+        assert!(older.ends_with("one that supports both version 1 and version 2, on every node"), "{older}");
     }
 }

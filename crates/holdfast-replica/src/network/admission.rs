@@ -66,7 +66,7 @@ fn common_version(ours: &Hello, theirs: &Hello) -> Result<ClusterVersion, Refusa
     }
     ours.supported_versions.common(theirs.supported_versions).ok_or_else(|| {
         let tell =
-            |of: &Hello| format!("node {} ({}) speaks {}", of.node, of.software, of.supported_versions);
+            |of: &Hello| format!("node {} ({}) supports {}", of.node, of.software, of.supported_versions);
         let text = format!(
             "{}, {}: they have none in common. Upgrade over a program in between",
             tell(theirs),

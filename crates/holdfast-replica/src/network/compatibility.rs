@@ -11,12 +11,12 @@ pub(crate) fn unsupported_version(
     found: ClusterVersion,
     supported_versions: VersionRange,
 ) -> String {
-    let fact = format!("{what} at version {found}, but this program speaks {supported_versions}.");
+    let fact = format!("{what} at version {found}, but this program supports {supported_versions}.");
     if found > supported_versions.newest {
         return format!("{fact} The version of a cluster never goes back. {START_ANOTHER}");
     }
     format!(
-        "{fact} It is too new for it: first start one that speaks both version {found} and version {}, on every node",
+        "{fact} It is too new for it: first start one that supports both version {found} and version {}, on every node",
         supported_versions.oldest
     )
 }

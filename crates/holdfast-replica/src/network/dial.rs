@@ -112,7 +112,7 @@ fn examine(link: &Link, version: ClusterVersion, ours: &Hello, theirs: &Hello) -
     }
     let Some(expected) = link.peering.examine(ours, theirs, link.lane)? else { return Ok(()) };
     if version != expected {
-        let text = format!("the peer chose version {version} where both speak version {expected}");
+        let text = format!("the peer chose version {version} where both support version {expected}");
         return Err(Refusal::new(RefusalReason::Version, text));
     }
     Ok(())

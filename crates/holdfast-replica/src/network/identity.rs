@@ -19,7 +19,7 @@ pub struct Hello {
     pub node: NodeId,
     /// The random id of its data directory.
     pub storage: u128,
-    /// How often that folder has been opened.
+    /// How often that data directory has been opened.
     pub boot: u64,
     /// The versions that it supports.
     pub supported_versions: VersionRange,
@@ -116,7 +116,7 @@ impl PeerIdentity {
         self.node
     }
 
-    /// The cluster that it belongs to, and how often its folder has been opened.
+    /// The cluster that it belongs to, and how often its data directory has been opened.
     pub fn standing(&self) -> (Option<u128>, u64) {
         (*self.cluster.borrow(), self.boot)
     }
@@ -188,7 +188,7 @@ impl PeerIdentity {
 /// One boot of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BootRecord {
-    /// How often the folder had been opened by then, this time included.
+    /// How often the data directory had been opened by then, this time included.
     pub boot: u64,
     /// A random number that tells copies apart. Older versions use 0.
     pub mark: u64,

@@ -135,7 +135,7 @@ async fn exchange(target: &ProbeTarget, lane: PeerLane, hello: Hello, until: Ins
     timeout_at(until, answer).await.unwrap_or(Some(ProbeReply::Nothing))
 }
 
-/// Nobody takes the sender for a later start of a folder: no node has boot 0.
+/// Nobody takes the sender for a later start of a data directory: no node has boot 0.
 fn hello() -> Hello {
     Hello {
         supported_versions: VersionRange::SUPPORTED,

@@ -65,7 +65,7 @@ impl<R: Runtime> SnapshotStore<R> {
         self.files.create(point, codec::encode_meta::<R>(meta)).await
     }
 
-    /// Copies a snapshot into this folder, unless it is already there.
+    /// Copies a snapshot into this data directory, unless it is already there.
     ///
     /// A snapshot received from a leader never needs the copy.
     pub(crate) async fn adopt(&self, meta: &SnapshotMeta<R>, file: &SnapshotFile) -> io::Result<()> {

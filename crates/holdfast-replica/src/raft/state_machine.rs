@@ -414,7 +414,7 @@ mod tests {
         assert_eq!(
             why,
             "the node stops before entry 7 of the log: from this entry on the cluster is at version 2, but this program \
-             speaks version 1. The version of a cluster never goes back. Start the program that this node ran before, or a \
+             supports version 1. The version of a cluster never goes back. Start the program that this node ran before, or a \
              newer one"
         );
     }

@@ -29,7 +29,7 @@ impl<R: Runtime> Replica<R> {
         progress.cluster.expect("that is what was waited for")
     }
 
-    /// The folder that a node has registered, as far as this replica knows.
+    /// The data directory that a node has registered, as far as this replica knows.
     pub fn storage_of(&self, node: NodeId) -> Option<StorageId> {
         self.0.consensus.storage_of(node)
     }
@@ -37,7 +37,8 @@ impl<R: Runtime> Replica<R> {
     /// Adds a learner, or updates a member's address.
     ///
     /// # Errors
-    /// [`ChangeFailure::Refused`] where the id belongs to another folder or was removed, or the leader cannot reach the node.
+    /// [`ChangeFailure::Refused`] where the id belongs to another data directory or was removed, or the leader
+    /// cannot reach the node.
     pub async fn join(&self, joiner: Joiner) -> Result<(), ChangeFailure> {
         let Joiner { node, addr, storage } = joiner;
         self.0.check_serving()?;

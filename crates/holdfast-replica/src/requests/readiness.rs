@@ -218,7 +218,7 @@ impl<R: Runtime> Components<R> {
         (!strangers.is_empty() && membership.addr(self.node.id).is_some()).then(|| {
             format!(
                 "--initial-cluster names node {}, not a member of this cluster: the list founds a cluster and adds nobody to \
-                 one. To let a node in, start it with an empty folder and --join; if it was removed, correct the list",
+                 one. To let a node in, start it with an empty data directory and --join; if it was removed, correct the list",
                 strangers.join(", node ")
             )
         })

@@ -25,7 +25,7 @@ pub trait Runtime: AsyncRuntime + Send + Sync {}
 
 impl<T: AsyncRuntime + Send + Sync> Runtime for T {}
 
-/// One step of a disk job. File names are relative to the node's folder and contain no separator.
+/// One step of a disk job. File names are relative to the node's data directory and contain no separator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the variants say what their fields are")]
 pub enum DiskOp {
@@ -62,7 +62,7 @@ pub enum DiskLane {
 /// Called once when a job is over.
 pub type DiskDone = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// The node's folder.
+/// The node's data directory.
 ///
 /// On a full disk a write waits, and blocks its lane. Any other failed write or sync fails all later jobs of the lane,
 /// because the kernel may have dropped data. Reads see all finished jobs, synced or not.
@@ -79,11 +79,11 @@ pub trait Disk: Send + Sync + 'static {
     fn len(&self, file: &str) -> io::Result<u64>;
     /// At most `len` bytes from `offset`; fewer at the end of the file.
     fn read_at(&self, file: &str, offset: u64, len: usize) -> io::Result<Bytes>;
-    /// Free space for this process on the file system of the folder, in bytes.
+    /// Free space for this process on the file system of the data directory, in bytes.
     fn free_bytes(&self) -> io::Result<u64>;
     /// Size of that file system, in bytes.
     fn total_bytes(&self) -> io::Result<u64>;
-    /// Fails if the folder was moved, removed or replaced.
+    /// Fails if the data directory was moved, removed or replaced.
     fn check_place(&self) -> io::Result<()> {
         Ok(())
     }

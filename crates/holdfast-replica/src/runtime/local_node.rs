@@ -47,8 +47,8 @@ impl LocalNode {
     /// Records and logs that this node was removed from the cluster.
     pub(crate) fn note_removal(&self) {
         let why = format!(
-            "node {} was removed from the cluster. Stop it; its folder is of no more use. To let the machine in again, \
-             start it with an empty folder, an id that was never used, and --join",
+            "node {} was removed from the cluster. Stop it; its data directory is of no more use. To let the machine in again, \
+             start it with an empty data directory, an id that was never used, and --join",
             self.id
         );
         if self.removed.get().is_none() {

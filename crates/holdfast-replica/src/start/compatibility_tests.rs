@@ -1,6 +1,6 @@
 //! Compatibility tests for format 1 of the data directory and the peer messages.
 //!
-//! `tests/fixtures/format-1` has the folder's files, and `peers.txt` with one named message per line in hexadecimal. A
+//! `tests/fixtures/format-1` has the data directory's files, and `peers.txt` with one named message per line in hexadecimal. A
 //! changed format needs a new cluster version and its own fixtures. `HOLDFAST_WRITE_FIXTURES=1` rewrites the fixtures.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -174,7 +174,7 @@ async fn todays_program_writes_a_folder_as_the_first_days_did() {
     assert_eq!(disk.list().unwrap().len(), FILES.len());
 }
 
-/// A folder with the files of the fixture, of which one may be changed.
+/// A data directory with the files of the fixture, of which one may be changed.
 async fn fixture_folder(change: impl Fn(&str, &mut Vec<u8>)) -> Arc<MemoryDisk> {
     let disk = Arc::new(MemoryDisk::new());
     for (file, bytes) in FILES {
@@ -266,21 +266,19 @@ async fn todays_program_serves_the_folder_of_the_first_day() {
     replica.shutdown().await;
 }
 
-/// An older program refuses the folder after the cluster version was raised.
+/// An older program refuses the data directory after the cluster version was raised.
 #[tokio::test]
 async fn a_folder_of_a_cluster_that_has_risen_is_refused_by_a_program_that_does_not_speak_it() {
     let disk = fixture_folder(|_, _| {}).await;
     let replica = start(&disk, range(1, 2)).await;
-    until("the cluster rises", async || (replica.status().cluster_version.0 == 2).then_some(())).await;
+    until("the cluster is upgraded", async || (replica.status().cluster_version.0 == 2).then_some(())).await;
     let noted = async || (Identity::load(&*disk).unwrap()?.version.0 == 2).then_some(());
-    until("the folder says so", noted).await;
+    until("the data directory says so", noted).await;
     replica.shutdown().await;
     let refused = open(&disk, range(1, 1)).await.err().unwrap();
-    assert!(
-        refused.starts_with(
-            "the data directory is of a cluster at version 2, but this program speaks version 1."
-        )
-    );
+    assert!(refused.starts_with(
+        "the data directory is of a cluster at version 2, but this program supports version 1."
+    ));
     assert!(refused.contains("Start the program that this node ran before, or a newer one"), "{refused}");
 
     // Also after a crash between the raise and the update of the identity file.
@@ -294,10 +292,12 @@ async fn a_folder_of_a_cluster_that_has_risen_is_refused_by_a_program_that_does_
     assert_eq!(open(&disk, range(1, 1)).await.err().unwrap(), refused);
     assert!(open(&disk, range(1, 2)).await.is_ok());
     let too_new = open(&disk, range(3, 4)).await.err().unwrap();
-    assert!(too_new.contains("at version 1, but this program speaks versions 3 to 4. It is too new for it"));
+    assert!(
+        too_new.contains("at version 1, but this program supports versions 3 to 4. It is too new for it")
+    );
 }
 
-/// The message names the version, and does not advise deleting the folder.
+/// The message names the version, and does not advise deleting the data directory.
 #[tokio::test]
 async fn files_of_a_later_format_are_told_apart_from_damaged_ones() {
     let later_snapshot = |file: &str, bytes: &mut Vec<u8>| {

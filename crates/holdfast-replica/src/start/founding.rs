@@ -33,7 +33,7 @@ pub(super) struct Founding {
     pub(super) lost: BTreeMap<NodeId, String>,
 }
 
-/// Fills an empty folder. The identity file is written last, so no node starts from an incomplete folder.
+/// Fills an empty data directory. The identity file is written last, so no node starts from an incomplete directory.
 pub(super) async fn found(disk: Arc<dyn Disk>, founding: &Founding, table: &LockTable) -> io::Result<()> {
     let at = (founding.term, founding.index);
     let InitialRaftState { point, meta, vote } =

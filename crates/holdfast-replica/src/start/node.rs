@@ -83,7 +83,7 @@ pub enum StartMode {
 /// Starts a node.
 ///
 /// # Errors
-/// If its folder or its listener cannot be used, or the options contradict each other.
+/// If its data directory or its listener cannot be used, or the options contradict each other.
 pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
     let first_members = first_members(&options)?;
     let listed = options.initial_cluster.iter().cloned().collect();

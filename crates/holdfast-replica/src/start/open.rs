@@ -42,7 +42,7 @@ pub struct OpenFolder {
     pub version: ClusterVersion,
     /// The registrations in the log, applied or not.
     ///
-    /// After a full restart nothing is applied until an election, in which a wiped folder must not vote.
+    /// After a full restart nothing is applied until an election, in which a wiped data directory must not vote.
     pub(crate) registered: BTreeMap<NodeId, StorageId>,
     /// The lineage, including this boot.
     pub(crate) lineage: Watched<Lineage>,
@@ -78,7 +78,7 @@ impl OpenFolder {
             Some(identity) if identity.node_id != node_id => {
                 return Err(OpenError::Refused(format!(
                     "the data directory belongs to node {}, but this node was started with id {node_id}: use the \
-                     right id, or another folder",
+                     right id, or another data directory",
                     identity.node_id
                 )));
             }
@@ -142,7 +142,7 @@ impl OpenFolder {
         })
     }
 
-    /// The identity that this folder's node presents to its peers.
+    /// The identity that this data directory's node presents to its peers.
     pub fn peer_identity(&self, software: &str) -> PeerIdentity {
         let hello = Hello {
             cluster: self.identity.cluster_id.as_deref().and_then(|id| u128::from_str_radix(id, 16).ok()),
@@ -262,16 +262,16 @@ async fn align_log(log: &Log, snapshots: &SnapshotFiles) -> io::Result<()> {
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The options contradict each other or the folder.
+    /// The options contradict each other or the data directory.
     #[error("{0}")]
     Refused(String),
-    /// The folder cannot be used.
+    /// The data directory cannot be used.
     #[error("{0}")]
     Folder(String),
-    /// The folder's version is unsupported. The message names both versions and the remedy.
+    /// The data directory's version is unsupported. The message names both versions and the remedy.
     #[error("{0}")]
     OtherVersion(String),
-    /// The folder is damaged: names the file and what to do.
+    /// The data directory is damaged: names the file and what to do.
     #[error("{0}")]
     Damaged(String),
 }
@@ -316,7 +316,7 @@ mod tests {
         assert_eq!(log.first_index(), 8);
     }
 
-    /// A folder after an interrupted installation: `entries` entries of `term`, and a snapshot up to entry 7 of term 2.
+    /// A data directory after an interrupted installation: `entries` entries of `term`, and a snapshot up to entry 7 of term 2.
     async fn interrupted(term: u64, entries: u64) -> Arc<MemoryDisk> {
         let disk = Arc::new(MemoryDisk::new());
         let folder = open_folder(&disk).await.unwrap();

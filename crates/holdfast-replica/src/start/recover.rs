@@ -34,11 +34,11 @@ impl std::fmt::Debug for Recovery {
 }
 
 impl Recovery {
-    /// Reads the folder and probes the other voters, for at most 2 s. Changes nothing, except that it finishes an
+    /// Reads the data directory and probes the other voters, for at most 2 s. Changes nothing, except that it finishes an
     /// interrupted recovery.
     ///
     /// # Errors
-    /// If there is nothing to recover from, or a process uses the folder.
+    /// If there is nothing to recover from, or a process uses the data directory.
     pub async fn look(folder: &Path, node_id: NodeId) -> Result<Self, RecoverError> {
         if !folder.is_dir() {
             return Err(RecoverError::Refused(format!("there is no data directory {}", folder.display())));

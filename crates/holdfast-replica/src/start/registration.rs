@@ -51,7 +51,7 @@ impl<R: Runtime> Components<R> {
         }
     }
 
-    /// Registers the data directory. Stops the node and returns false if its id belongs to another folder.
+    /// Registers the data directory. Stops the node and returns false if its id belongs to another directory.
     async fn register(&self, storage: StorageId) -> bool {
         let register = Op::Register { node: self.node.id, storage };
         loop {

@@ -27,7 +27,7 @@ const SPARE_BYTES: u64 = 16 << 20;
 pub struct RestoreOptions {
     /// The backup.
     pub file: PathBuf,
-    /// The new node's folder: empty, or not there.
+    /// The new node's data directory: empty, or not there.
     pub data_dir: PathBuf,
     /// The new node.
     pub node_id: NodeId,
@@ -93,14 +93,14 @@ pub enum RestoreError {
     /// The list of members does not have the node.
     #[error("the initial cluster does not name this node, {0}. Nothing was written")]
     NotListed(NodeId),
-    /// The folder is not empty.
+    /// The data directory is not empty.
     #[error(
         "the data directory {} is not empty: there is {found:?} in it. Give an empty one, or one that is not there. If a \
          restore was interrupted there, delete what it has left first",
         .folder.display()
     )]
     NotEmpty {
-        /// The folder.
+        /// The data directory.
         folder: PathBuf,
         /// One of its files.
         found: String,
@@ -111,20 +111,20 @@ pub enum RestoreError {
     /// The disk has not enough room.
     #[error("{} has {free} bytes free, and {needed} are needed. Nothing was written", .folder.display())]
     NoRoom {
-        /// The folder.
+        /// The data directory.
         folder: PathBuf,
         /// Bytes that are free.
         free: u64,
         /// Bytes that are needed.
         needed: u64,
     },
-    /// The folder cannot be used.
+    /// The data directory cannot be used.
     #[error("{0}")]
     Folder(#[from] OpenFolderError),
     /// The disk failed. What was written is removed as far as possible; no node starts with it.
     #[error("the data directory {} cannot be written: {source}. Delete what is in it, and try again", .folder.display())]
     Io {
-        /// The folder.
+        /// The data directory.
         folder: PathBuf,
         /// The IO error.
         source: io::Error,
@@ -249,7 +249,7 @@ fn cluster_of(backup: &BackupHeader, members: &BTreeMap<NodeId, String>, holds: 
     ClusterId(u128::from_be_bytes(*first))
 }
 
-/// The folder was empty before. Any leftover has no identity file, so no node starts from it.
+/// The data directory was empty before. Any leftover has no identity file, so no node starts from it.
 fn remove_all(folder: &Path) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let _ = fs::remove_file(entry.path());

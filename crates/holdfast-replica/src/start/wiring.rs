@@ -53,7 +53,7 @@ use crate::storage::stores::Storage;
 
 /// The inputs of [`Replica::start`].
 pub struct ReplicaParts {
-    /// Its folder.
+    /// Its data directory.
     pub folder: OpenFolder,
     /// Makes calls to peers.
     pub transport: Arc<dyn Transport>,
@@ -150,7 +150,7 @@ async fn start_raft<R: Runtime>(
     let log_store = LogStore::new(parts.folder.log.clone(), metrics.clone(), node.id, effects.pacing.clone());
     let raft = Raft::<R>::new(node.id, config, network, log_store, machine.clone()).await.map_err(damaged)?;
     // The Raft core publishes the membership before it answers its first call. Until then the node would see no other
-    // members, and would vote without asking any of them whether its folder is current.
+    // members, and would vote without asking any of them whether its data directory is current.
     raft.with_raft_state(|_| ()).await.map_err(damaged)?;
     let leadership =
         Arc::new(Leadership::new(node.id, node.timing, metrics.clone(), raft.clone(), node.wall_clock));

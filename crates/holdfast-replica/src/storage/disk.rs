@@ -59,7 +59,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     let handle = disk.clone();
     disk.offload(Box::new(move || {
         let result = read(&*handle);
-        drop(handle); // It holds the folder's lock, which the caller may want to release next.
+        drop(handle); // It holds the data directory's lock, which the caller may want to release next.
         let _ = sender.send(result);
     }));
     receiver.await.unwrap_or_else(|_| Err(io::Error::other("the disk dropped a read")))

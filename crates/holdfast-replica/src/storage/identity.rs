@@ -37,7 +37,7 @@ const CLUSTER_ID_LEN_MAX: usize = 64;
 pub struct Identity {
     /// The node.
     pub node_id: NodeId,
-    /// The folder.
+    /// The data directory.
     pub storage_id: StorageId,
     /// The cluster, once it is known: 1 to 64 characters of `[0-9a-z-]`.
     pub cluster_id: Option<String>,
@@ -57,10 +57,12 @@ pub enum IdentityError {
          or a newer one"
     )]
     OtherFormat(String),
-    /// The folder has data but no identity file.
-    #[error("{FILE} is missing, but the folder has {0}. This node must not start with it. {WHAT_TO_DO}")]
+    /// The data directory has data but no identity file.
+    #[error(
+        "{FILE} is missing, but the data directory has {0}. This node must not start with it. {WHAT_TO_DO}"
+    )]
     Lost(String),
-    /// The folder already belongs to this other cluster.
+    /// The data directory already belongs to this other cluster.
     #[error("the data directory belongs to cluster {0}")]
     OtherCluster(String),
     /// Not a cluster id.
@@ -72,7 +74,7 @@ pub enum IdentityError {
 }
 
 impl Identity {
-    /// Reads the identity of a folder; `None` if the folder is new.
+    /// Reads the identity of a data directory; `None` if the directory is new.
     ///
     /// # Errors
     /// [`IdentityError::Damaged`], and [`IdentityError::Lost`] if there is a log or snapshot but no identity.
@@ -91,7 +93,7 @@ impl Identity {
         }
     }
 
-    /// Gives a new folder its identity, durably.
+    /// Gives a new data directory its identity, durably.
     ///
     /// # Errors
     /// If the disk fails.

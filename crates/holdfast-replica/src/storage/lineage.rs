@@ -1,6 +1,6 @@
 //! The lineage file: a data directory's ancestor clusters, its own boots, and its peers' boots and addresses.
 //!
-//! Cloning or rolling back a machine copies its folder, and only one copy may continue. So each boot records a random
+//! Cloning or rolling back a machine copies its data directory, and only one copy may continue. So each boot records a random
 //! mark, and the members remember each node's last boot. A boot that does not descend from it comes from an older copy.
 //! Only the leader accepts a new boot, so that the members cannot choose different copies.
 //!
@@ -35,7 +35,7 @@ const ADDRESSES_MAX: usize = 8;
 /// The last known boot of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownPeer {
-    /// Its folder.
+    /// Its data directory.
     pub storage: StorageId,
     /// Its last boot.
     pub record: BootRecord,
@@ -63,7 +63,7 @@ pub enum BootOrder {
     Same,
     /// It is a later boot, or none is known.
     Later,
-    /// Another copy of the folder was started since this one was made.
+    /// Another copy of the data directory was started since this one was made.
     OlderCopy(KnownPeer),
 }
 
@@ -73,7 +73,7 @@ impl Lineage {
         let Ok(bytes) = disk.read_at(FILE, 0, LEN_MAX) else { return Self::default() };
         Self::parse(&bytes).unwrap_or_else(|| {
             tracing::warn!(
-                "{FILE} is damaged: older copies of this cluster's folders may go unnoticed for a while"
+                "{FILE} is damaged: older copies of this cluster's data directories may go unnoticed for a while"
             );
             Self::default()
         })
@@ -87,14 +87,14 @@ impl Lineage {
         replace_file(disk, FILE, self.to_text()).await
     }
 
-    /// Records a boot of this folder.
+    /// Records a boot of this data directory.
     pub fn open(&mut self, record: BootRecord) {
         self.boots.push(record);
         let too_many = self.boots.len().saturating_sub(BOOTS_MAX);
         self.boots.drain(..too_many);
     }
 
-    /// Adopts a peer's list of ancestors if this folder has none. Returns whether it did.
+    /// Adopts a peer's list of ancestors if this data directory has none. Returns whether it did.
     pub fn learn_ancestors(&mut self, theirs: &[u128]) -> bool {
         if !self.ancestors.is_empty() || theirs.is_empty() {
             return false;

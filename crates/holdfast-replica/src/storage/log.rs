@@ -76,7 +76,7 @@ struct Durable {
 }
 
 impl Log {
-    /// Opens the log of a folder, or begins it, with the default sizes.
+    /// Opens the log of a data directory, or begins it, with the default sizes.
     ///
     /// Counts the boot durably before it returns. Reads all segments, one at a time.
     ///

@@ -22,7 +22,7 @@ pub use self::sled_store::SledNodeStore;
 /// A snapshot in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotEntry {
-    /// Name of the file in the node's folder.
+    /// Name of the file in the node's data directory.
     pub file: String,
     /// Index of the last entry covered.
     pub index: u64,
@@ -47,7 +47,7 @@ pub struct HistoryExtent {
 /// The store's health.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeStoreHealth {
-    /// Damaged stores that were set aside and still lie in the folder.
+    /// Damaged stores that were set aside and still lie in the data directory.
     pub set_aside: u64,
     /// Whether updates are no longer written, until the next start.
     pub stopped: bool,

@@ -23,7 +23,7 @@ use crate::storage::log::LogPoint;
 /// The suffix of incomplete files.
 const PART: &str = ".part";
 
-/// The snapshots of one folder. Clones are handles of the same.
+/// The snapshots of one data directory. Clones are handles of the same.
 #[derive(Clone)]
 pub struct SnapshotFiles(Arc<Shared>);
 
@@ -34,7 +34,7 @@ struct Shared {
     verified: Mutex<Vec<SnapshotFile>>,
 }
 
-/// A file that was there when the folder was opened.
+/// A file that was there when the data directory was opened.
 #[derive(Clone, Debug)]
 pub struct FoundSnapshot {
     /// Name of the file.
@@ -78,7 +78,7 @@ impl SnapshotFiles {
         Self::look(disk).await
     }
 
-    /// Like [`SnapshotFiles::open`], and changes nothing in the folder.
+    /// Like [`SnapshotFiles::open`], and changes nothing in the data directory.
     ///
     /// # Errors
     /// If the disk fails.

@@ -63,7 +63,7 @@ async fn callers_are_left_out_at_version_1_and_counted_from_version_2_on() {
 
     machines.restart(&mut nodes, 0, VersionRange::SUPPORTED).await;
     let node = &nodes[0];
-    eventually("the cluster rises", async || node.set_access(0, text("one")).await.ok()).await;
+    eventually("the cluster is upgraded", async || node.set_access(0, text("one")).await.ok()).await;
     assert_eq!(acquire_as_billing(node, "own", 3).await, Ok(Some("billing".into())));
     let full = Err(Rejection::QuotaFull { which: QuotaKind::Holds, limit: 1, used: 1 }.into());
     assert_eq!(acquire_as_billing(node, "free", 4).await, full);

@@ -58,7 +58,7 @@ pub(crate) async fn cluster_of(count: u64, limits: LogLimits) -> Vec<Node> {
         let fsync = watch::Sender::default();
         let (strict, store) =
             (Arc::new(StrictDisk::new(disk.clone(), fsync.subscribe())), Arc::new(MemoryNodeStore::new()));
-        MAY_BLOCK.set(true); // A real node opens its folder on a blocking thread.
+        MAY_BLOCK.set(true); // A real node opens its data directory on a blocking thread.
         let folder =
             OpenFolder::open_with::<TokioRuntime>(strict, store, id, VersionRange::SUPPORTED, limits).await;
         MAY_BLOCK.set(false);

@@ -1,4 +1,4 @@
-//! Replicas in one process, each with a folder and an address that outlive it.
+//! Replicas in one process, each with a data directory and an address that outlive it.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -9,7 +9,7 @@ use holdfast_replica::leader::Promotion;
 use holdfast_replica::runtime::Timing;
 use holdfast_replica::start::{self, NodeOptions, NodeReplica, OpenError, StartMode};
 
-/// Where nodes live: their folders and addresses outlive them.
+/// Where nodes live: their data directories and addresses outlive them.
 pub(crate) struct Machines {
     pub(crate) folder: tempfile::TempDir,
     pub(crate) members: Vec<(u64, SocketAddr)>,
@@ -49,14 +49,14 @@ impl Machines {
         nodes
     }
 
-    /// Retries while the stopped node still holds its folder's lock.
+    /// Retries while the stopped node still holds its data directory's lock.
     pub(crate) async fn start_as(
         &self,
         id: u64,
         supported_versions: VersionRange,
         mode: StartMode,
     ) -> Result<NodeReplica, OpenError> {
-        eventually("a folder is free", async || {
+        eventually("a data directory is free", async || {
             match start::open(self.options(id, supported_versions, mode)).await {
                 Err(OpenError::Folder(why)) if why.contains("in use") => None,
                 opened => Some(opened),
@@ -86,7 +86,7 @@ impl Machines {
             announced: self.announces.then(|| at.to_string()),
             initial_cluster,
             timing: Timing::default(),
-            version: format!("speaks {supported_versions}"),
+            version: format!("supports {supported_versions}"),
             supported_versions,
         }
     }

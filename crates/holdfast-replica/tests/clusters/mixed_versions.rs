@@ -19,9 +19,9 @@ fn version(node: &NodeReplica) -> u16 {
     node.status().cluster_version.0
 }
 
-async fn rises(nodes: &[NodeReplica]) {
+async fn upgraded(nodes: &[NodeReplica]) {
     for node in nodes {
-        eventually("the cluster rises", async || (version(node) == 2).then_some(())).await;
+        eventually("the cluster is upgraded", async || (version(node) == 2).then_some(())).await;
     }
 }
 
@@ -51,7 +51,7 @@ async fn a_cluster_rises_once_its_last_member_speaks_the_newer_version_and_each_
     test_support::let_pass(A_WHILE).await;
     assert_eq!(nodes.iter().map(version).collect::<Vec<_>>(), [1, 1, 1]);
     for node in &nodes[..2] {
-        assert_eq!(waits_for(node).await, ["node 3 speaks version 1 only: upgrade it"]);
+        assert_eq!(waits_for(node).await, ["node 3 supports version 1 only: upgrade it"]);
     }
     // Downgrade, on the files of the newer program.
     machines.restart(&mut nodes, 1, OLD).await;
@@ -59,7 +59,7 @@ async fn a_cluster_rises_once_its_last_member_speaks_the_newer_version_and_each_
     machines.restart(&mut nodes, 1, NEW).await;
 
     machines.restart(&mut nodes, 2, NEW).await;
-    rises(&nodes).await;
+    upgraded(&nodes).await;
     for node in &nodes {
         assert_eq!(holder(node, "db").await, Some(fence));
         let status = node.cluster().await;
@@ -88,7 +88,7 @@ async fn a_member_that_is_away_holds_the_cluster_back_until_it_is_removed() {
     let why = waits_for(&nodes[0]).await;
     assert_eq!(why, ["node 3 does not answer: bring it back, or remove it (holdfast cluster remove 3)"]);
     nodes[0].remove(3, ForceMode::Checked).await.unwrap();
-    rises(&nodes).await;
+    upgraded(&nodes).await;
     stop(nodes).await;
 }
 
@@ -109,24 +109,27 @@ async fn a_node_without_a_vote_counts_and_one_that_is_too_old_is_not_let_in() {
     is_ready(&first).await;
     test_support::let_pass(A_WHILE).await;
     assert_eq!(version(&first), 1);
-    assert_eq!(waits_for(&first).await, ["node 2 speaks version 1 only: upgrade it"]);
+    assert_eq!(waits_for(&first).await, ["node 2 supports version 1 only: upgrade it"]);
 
     // Without it the version is raised, and old programs can no longer join.
     first.remove(2, ForceMode::Checked).await.unwrap();
     end(learner).await;
-    rises(std::slice::from_ref(&first)).await;
+    upgraded(std::slice::from_ref(&first)).await;
     machines.members.push((3, joiner.1));
     learner = machines.start_as(3, OLD, StartMode::Join).await.unwrap();
     let asked = Joiner { node: 3, ..ask(&learner) };
     let refused = first.join(asked).await.unwrap_err().to_string();
-    assert!(refused.contains("the cluster is at version 2, but this program speaks version 1."), "{refused}");
+    assert!(
+        refused.contains("the cluster is at version 2, but this program supports version 1."),
+        "{refused}"
+    );
     assert_eq!(first.cluster().await.members.len(), 1);
     end(learner).await;
     learner = machines.start_as(3, NEW, StartMode::Join).await.unwrap();
     // The leader backs off after a refused connection.
     let is_let_in = async || first.join(Joiner { node: 3, ..ask(&learner) }).await.ok();
     eventually("the newer program is let in", is_let_in).await;
-    rises(std::slice::from_ref(&learner)).await;
+    upgraded(std::slice::from_ref(&learner)).await;
     stop(vec![first, learner]).await;
 }
 
@@ -142,7 +145,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// The node learns the new version from its peers, not from its folder.
+/// The node learns the new version from its peers, not from its data directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_missed_the_rise_is_stopped_with_what_to_do() {
     let (machines, mut nodes) = three(OLD).await;
@@ -153,7 +156,7 @@ async fn a_node_that_has_missed_the_rise_is_stopped_with_what_to_do() {
     for at in 0..2 {
         machines.restart(&mut nodes, at, NEW).await;
     }
-    rises(&nodes).await;
+    upgraded(&nodes).await;
     end(nodes.remove(2)).await;
     // Simulates a node that was down during the raise. Safe only because its peers refuse it.
     std::fs::remove_dir_all(&dir).unwrap();
@@ -164,10 +167,10 @@ async fn a_node_that_has_missed_the_rise_is_stopped_with_what_to_do() {
         std::fs::remove_file(machines.data_dir(id).join("lineage.hf")).unwrap();
         nodes.push(machines.start(id, NEW).await.unwrap());
     }
-    rises(&nodes).await;
+    upgraded(&nodes).await;
     let late = machines.start(3, OLD).await.unwrap();
     let why = tokio::time::timeout(Duration::from_secs(30), late.failed()).await.unwrap();
-    for part in ["node 3 (speaks version 1)", "the cluster is at version 2", "Start the program"] {
+    for part in ["node 3 (supports version 1)", "the cluster is at version 2", "Start the program"] {
         assert!(why.contains(part), "{part}: {why}");
     }
     assert_eq!(version(&late), 1);

@@ -69,7 +69,10 @@ async fn a_node_whose_log_has_lost_entries_is_recovered_starts_again_and_lets_ot
     .await;
     copy_log(&kept, &folder);
     let refused = start().await.unwrap_err().to_string();
-    assert!(refused.contains("the log has lost entries") && refused.contains("keep the folder"), "{refused}");
+    assert!(
+        refused.contains("the log has lost entries") && refused.contains("keep the data directory"),
+        "{refused}"
+    );
 
     let recovery = Recovery::look(&folder, 1).await.unwrap();
     assert_eq!(recovery.findings().last_index, kept_up_to);

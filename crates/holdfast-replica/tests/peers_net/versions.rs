@@ -74,7 +74,7 @@ async fn nodes_talk_if_each_speaks_what_the_others_cluster_is_at() {
         (((1, 2), 1), ((1, 1), 1), None),
         (((1, 2), 2), ((1, 2), 2), None),
         (((1, 2), 2), ((2, 3), 2), None),
-        // One has not heard yet that the cluster has risen.
+        // One has not heard yet that the cluster is upgraded.
         (((1, 2), 2), ((1, 2), 1), None),
         (((2, 3), 2), ((1, 2), 1), None),
         (((1, 2), 1), ((2, 3), 2), None),

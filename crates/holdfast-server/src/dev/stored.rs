@@ -1,14 +1,14 @@
-//! Records the ports of a development cluster in its folder, because its nodes remember each other's addresses.
+//! Records the ports of a development cluster in its data directory, because its nodes remember each other's addresses.
 
 use std::io::ErrorKind;
 use std::path::Path;
 
 use crate::error::ServeError;
 
-/// Stored next to the nodes' folders.
+/// Stored next to the nodes' data directories.
 const FILE: &str = "dev-cluster";
 
-/// How a folder's cluster was started. It can only be started again in the same way.
+/// How a data directory's cluster was started. It can only be started again in the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PortLayout {
     pub(super) nodes: u16,
@@ -17,7 +17,7 @@ pub(super) struct PortLayout {
 }
 
 impl PortLayout {
-    /// Fails if the folder has a cluster that would look for its nodes at other ports.
+    /// Fails if the data directory has a cluster that would look for its nodes at other ports.
     ///
     /// # Errors
     /// The refusal says how the cluster can be started, if it can.
@@ -29,23 +29,23 @@ impl PortLayout {
         };
         let advice = match stored {
             Some(Self { base_port: 0, .. }) => {
-                "on free ports, which it cannot get again: use another folder, and a --base-port for one that is to \
+                "on free ports, which it cannot get again: use another data directory, and a --base-port for one that is to \
                  stay"
                 .into()
             }
             Some(Self { nodes, base_port }) => format!(
-                "with --nodes {nodes} --base-port {base_port}: start it so, or use another folder"
+                "with --nodes {nodes} --base-port {base_port}: start it so, or use another data directory"
             ),
-            None => "on ports of its own: give its --base-port, or use another folder".into(),
+            None => "on ports of its own: give its --base-port, or use another data directory".into(),
         };
         let what = format!("{} has a cluster in it already, started {advice}", folder.display());
         Err(ServeError::Refused(what))
     }
 
-    /// Notes how the folder's cluster is started.
+    /// Notes how the data directory's cluster is started.
     ///
     /// # Errors
-    /// The folder cannot be made, or not be written to.
+    /// The data directory cannot be made, or not be written to.
     pub(super) fn save(self, folder: &Path) -> Result<(), ServeError> {
         let Self { nodes, base_port } = self;
         std::fs::create_dir_all(folder).map_err(ServeError::Folder)?;
@@ -97,7 +97,7 @@ mod tests {
         free.check(folder.path()).unwrap();
         free.save(folder.path()).unwrap();
         for again in [free, PortLayout { base_port: 7301, ..free }] {
-            assert!(refusal(again, folder.path()).contains("use another folder"), "{again:?}");
+            assert!(refusal(again, folder.path()).contains("use another data directory"), "{again:?}");
         }
     }
 

@@ -420,11 +420,11 @@ mod tests {
     #[test]
     fn a_pending_upgrade_is_shown_with_its_obstacles() {
         let json = r#"{"cluster_id":null,"node_id":1,"leader_id":1,"term":1,"cluster_version":1,"members":[],
-            "upgrade":{"to":2,"waits_for":["node 3 speaks version 1 only: upgrade it"]}}"#;
+            "upgrade":{"to":2,"waits_for":["node 3 supports version 1 only: upgrade it"]}}"#;
         let mut cluster: Cluster = serde_json::from_str(json).unwrap();
         assert_eq!(
             cluster_version(&cluster),
-            "1, to be raised to 2; node 3 speaks version 1 only: upgrade it"
+            "1, to be raised to 2; node 3 supports version 1 only: upgrade it"
         );
         cluster.upgrade = None;
         assert_eq!(cluster_version(&cluster), "1");

@@ -78,7 +78,7 @@ async fn dev_refuses_free_ports_for_an_existing_data_directory() {
     assert_eq!(status(first).await, 0);
     let again = run(start()).await;
     assert_eq!(again.status.code(), Some(64));
-    assert!(stderr(&again).contains("use another folder"), "{}", stderr(&again));
+    assert!(stderr(&again).contains("use another data directory"), "{}", stderr(&again));
 }
 
 #[tokio::test]

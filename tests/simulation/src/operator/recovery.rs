@@ -42,7 +42,7 @@ struct Operator {
     backups: Vec<Backup>,
     /// The backup that this cluster was restored from.
     restored_from: Option<Backup>,
-    /// The folder that each machine had before its last restore.
+    /// The data directory that each machine had before its last restore.
     left_behind: BTreeMap<NodeId, Stored>,
     violations: Vec<Violation>,
 }
@@ -131,7 +131,7 @@ impl Operator {
         }
     }
 
-    /// Some machines reboot, and their units start the folders from before the restore.
+    /// Some machines reboot, and their units start the data directories from before the restore.
     fn boot_folders_left_behind(&mut self) {
         let (some, _) = self.split_members();
         some.iter().for_each(|node| self.swap_with_folder_left_behind(*node));
@@ -254,10 +254,10 @@ impl Operator {
             .map_err(|error| error.to_string())
     }
 
-    /// Returns the folder that the node had before.
+    /// Returns the data directory that the node had before.
     fn restart_with(&mut self, node: NodeId, (folder, generation): Stored) -> Stored {
         self.world.crash(node, false);
-        executor::trace(|| format!("OPERATOR gives node {node} a folder of generation {generation}"));
+        executor::trace(|| format!("OPERATOR gives node {node} a data directory of generation {generation}"));
         let old = self.world.replace_folder(node, folder);
         self.world.start(node);
         (old, self.holders.generation_of.insert(node, generation).expect("every node has one"))

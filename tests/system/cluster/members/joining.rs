@@ -75,7 +75,7 @@ async fn a_refused_join_names_the_cause_and_disturbs_no_member() {
     let cluster = Cluster::start(3).await;
     let before = reign(&cluster).await;
 
-    // An id that belongs to another folder.
+    // An id that belongs to another data directory.
     let wiped = cluster.joiner(2, &[1, 2, 3], &[]);
     is_refused(&wiped, "Node id 2 belongs to another data directory").await;
 

@@ -78,22 +78,24 @@ pub struct Recovered {
 /// Why nothing was recovered.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
-    /// There is no node in the folder, or another one, or it was never part of a cluster.
+    /// There is no node in the data directory, or another one, or it was never part of a cluster.
     #[error("{0}. Nothing was changed")]
     Refused(String),
     /// What the node has is damaged.
-    #[error("{0}. Nothing was changed. Restore a backup instead, or recover from another node's folder")]
+    #[error(
+        "{0}. Nothing was changed. Restore a backup instead, or recover from another node's data directory"
+    )]
     Damaged(String),
     /// The new cluster would run out of fences.
     #[error(transparent)]
     Fences(#[from] FencesUsedUp),
-    /// The folder is unavailable, usually because another process has locked it.
+    /// The data directory is unavailable, usually because another process has locked it.
     #[error("{0}. Nothing was changed")]
     Folder(#[from] OpenFolderError),
     /// The disk failed. The next start finds either the old state or the new one.
     #[error("the data directory {} cannot be written: {source}", .folder.display())]
     Io {
-        /// The folder.
+        /// The data directory.
         folder: PathBuf,
         /// The IO error.
         source: io::Error,

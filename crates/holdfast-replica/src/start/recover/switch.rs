@@ -29,7 +29,7 @@ pub(super) fn commit(folder: &Path) -> io::Result<()> {
     sync_folder(folder)
 }
 
-/// Finishes a committed recovery and discards an uncommitted one. The folder must be locked.
+/// Finishes a committed recovery and discards an uncommitted one. The data directory must be locked.
 ///
 /// # Errors
 /// If the disk fails. Then it is to be done again.

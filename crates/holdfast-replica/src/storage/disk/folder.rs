@@ -1,4 +1,4 @@
-//! A node's folder on a real file system.
+//! A node's data directory on a real file system.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
@@ -15,10 +15,10 @@ use super::owner::{create_folder, give_to_owner_of};
 use super::stats::DiskStats;
 use crate::runtime::env::{Disk, DiskDone, DiskLane, DiskOp};
 
-/// Locked exclusively while a process uses the folder. Hidden from listings.
+/// Locked exclusively while a process uses the data directory. Hidden from listings.
 const LOCK_FILE: &str = "lock";
 
-/// Why a folder cannot be used.
+/// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenFolderError {
     /// Another process has locked it.
@@ -27,18 +27,18 @@ pub enum OpenFolderError {
     /// It cannot be created, locked or synced.
     #[error("the data directory {} cannot be opened: {source}", .folder.display())]
     Io {
-        /// The folder asked for.
+        /// The data directory asked for.
         folder: PathBuf,
         /// The underlying error.
         source: io::Error,
     },
 }
 
-/// The files of one folder, which no other process may use at the same time.
+/// The files of one data directory, which no other process may use at the same time.
 ///
 /// Each lane is a thread. Queued appends to one file share a write and an fsync. A file belongs to one lane for life.
 ///
-/// A sync succeeds only if the path still leads to the synced file. Files that root creates get the folder's owner.
+/// A sync succeeds only if the path still leads to the synced file. Files that root creates get the data directory's owner.
 pub struct FolderDisk {
     guard: Arc<FolderGuard>,
     log: Lane,
@@ -48,7 +48,7 @@ pub struct FolderDisk {
 }
 
 impl FolderDisk {
-    /// Creates the folder if there is none, locks it and starts its lanes.
+    /// Creates the data directory if there is none, locks it and starts its lanes.
     ///
     /// # Errors
     /// [`OpenFolderError::InUse`] while another process, or another value of this type, has it.
@@ -155,7 +155,7 @@ impl FolderDisk {
     }
 }
 
-/// Creates the folder so that it outlives a power cut.
+/// Creates the data directory so that it outlives a power cut.
 fn create_durably(folder: &Path) -> io::Result<()> {
     create_folder(folder)?;
     let above = fs::canonicalize(folder)?;

@@ -41,12 +41,12 @@ impl FolderGuard {
         &self.path
     }
 
-    /// Makes the names in the folder durable.
+    /// Makes the names in the data directory durable.
     pub(super) fn sync(&self) -> io::Result<()> {
         self.folder.file.sync_all()
     }
 
-    /// Whether the path still leads to the folder, and its lock still keeps others out.
+    /// Whether the path still leads to the data directory, and its lock still keeps others out.
     ///
     /// # Errors
     /// A message with the cause and the remedy.
@@ -55,7 +55,7 @@ impl FolderGuard {
         self.lock.look_up(&self.lock_path).map_err(|found| {
             self.lost(format!(
                 "the file {} was removed or replaced while this node ran: {found}. Nothing keeps other processes out \
-                 of the folder without it. See that no other process uses the folder, then start the node again",
+                 of the data directory without it. See that no other process uses the directory, then start the node again",
                 self.lock_path.display()
             ))
         })
@@ -66,12 +66,12 @@ impl FolderGuard {
             let path = self.path.display();
             self.lost(format!(
                 "the data directory {path} was moved, removed or replaced while this node ran: {found}. Nothing that was \
-                 written since then was confirmed. Put the folder back where it was, then start the node again. {IF_GONE}"
+                 written since then was confirmed. Put the data directory back where it was, then start the node again. {IF_GONE}"
             ))
         })
     }
 
-    /// Whether the folder's path and the name still lead to this open file.
+    /// Whether the data directory's path and the name still lead to this open file.
     ///
     /// # Errors
     /// As [`FolderGuard::check`].
@@ -85,7 +85,7 @@ impl FolderGuard {
             )))
     }
 
-    /// Replaces `error` with its root cause if the folder is gone.
+    /// Replaces `error` with its root cause if the data directory is gone.
     pub(super) fn explain(&self, error: io::Error) -> io::Error {
         self.check().err().unwrap_or(error)
     }
@@ -96,7 +96,7 @@ impl FolderGuard {
     }
 }
 
-const IF_GONE: &str = "If it is gone for good, remove the node from the cluster and let it join anew with an empty folder; \
+const IF_GONE: &str = "If it is gone for good, remove the node from the cluster and let it join anew with an empty data directory; \
                        if it was the only voter, restore a backup";
 
 /// An open file or folder with its inode.

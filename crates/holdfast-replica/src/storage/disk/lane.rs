@@ -33,7 +33,7 @@ pub(super) struct Lane {
 }
 
 impl Lane {
-    /// Starts the thread, which holds the folder's lock until it exits.
+    /// Starts the thread, which holds the data directory's lock until it exits.
     pub(super) fn start(name: &str, guard: Arc<FolderGuard>, stats: Arc<DiskStats>) -> io::Result<Self> {
         let (queue, jobs) = channel();
         let (open, closed) = channel();
@@ -55,7 +55,7 @@ impl Drop for Lane {
         drop(self.open.take());
         drop(self.queue.take());
         let Some(thread) = self.thread.take() else { return };
-        // The last user of the folder may be a callback that runs on this very thread.
+        // The last user of the data directory may be a callback that runs on this very thread.
         if thread.thread().id() != thread::current().id() {
             // Only a callback can panic there, and that was already reported.
             let _ = thread.join();
@@ -113,7 +113,7 @@ impl Worker {
 
     fn run_alone(&mut self, job: Job) {
         let result = self.check_open().and_then(|()| {
-            // These steps use paths, which must not lead into a replaced folder.
+            // These steps use paths, which must not lead into a replaced data directory.
             let in_place = self.guard.check();
             self.note(in_place)?;
             job.ops.iter().try_for_each(|op| self.step(op))
@@ -272,7 +272,7 @@ fn with_step(op: &DiskOp, error: &io::Error) -> io::Error {
         DiskOp::Truncate { file, len } => format!("cut {file} to {len} bytes"),
         DiskOp::Rename { from, to } => format!("rename {from} to {to}"),
         DiskOp::Remove { file } => format!("remove {file}"),
-        DiskOp::SyncDir => "sync the folder".to_owned(),
+        DiskOp::SyncDir => "sync the data directory".to_owned(),
     };
     io::Error::new(error.kind(), format!("{step}: {error}"))
 }

@@ -22,7 +22,7 @@ struct Inner {
     files: BTreeMap<u64, MemoryFile>,
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
-    /// Changes of names since the last sync of the folder, oldest first.
+    /// Changes of names since the last sync of the data directory, oldest first.
     name_changes: VecDeque<NameChange>,
     next_id: u64,
     capacity: Option<u64>,
@@ -59,7 +59,7 @@ impl MemoryDisk {
     /// The text of the error that [`MemoryDisk::fail_next_sync`] causes.
     pub const FAILED_SYNC: &str = "the device did not take it";
 
-    /// An empty folder without a limit.
+    /// An empty data directory without a limit.
     pub fn new() -> Self {
         Self::default()
     }

@@ -73,7 +73,7 @@ impl DiskStats {
         *self.stuck.lock().expect("no holder panics")
     }
 
-    /// The error message, if the folder or one of its files was moved or removed.
+    /// The error message, if the data directory or one of its files was moved or removed.
     pub fn lost(&self) -> Option<String> {
         self.lost.get().cloned()
     }

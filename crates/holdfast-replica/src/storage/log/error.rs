@@ -2,9 +2,9 @@
 
 use std::io;
 
-/// The advice for an unusable data directory. A sole voter's folder is the only copy of the data.
+/// The advice for an unusable data directory. A sole voter's directory is the only copy of the data.
 pub(crate) const WHAT_TO_DO: &str = "Remove the node from the cluster, then let it join anew with an empty data directory. If \
-                                     it is the only voter, keep the folder, and restore a backup into another one";
+                                     it is the only voter, keep the data directory, and restore a backup into another one";
 
 /// Why a log cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -15,7 +15,7 @@ pub enum LogError {
         near(.index)
     )]
     Damaged {
-        /// Name of the file in the node's folder.
+        /// Name of the file in the node's data directory.
         file: String,
         /// Where in it, in bytes.
         offset: u64,
@@ -30,7 +30,7 @@ pub enum LogError {
          wrote it"
     )]
     OtherVersion {
-        /// Name of the file in the node's folder.
+        /// Name of the file in the node's data directory.
         file: String,
         /// Version found.
         found: u32,
@@ -59,7 +59,7 @@ pub struct OpenReport {
 /// An incomplete tail that a crash had left.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrimmedTail {
-    /// Name of the file in the node's folder.
+    /// Name of the file in the node's data directory.
     pub file: String,
     /// Where the tail began, in bytes. At 0 the file was removed: it had only been begun.
     pub offset: u64,

@@ -83,7 +83,7 @@ fn written_len(rest: &[u8]) -> u64 {
 
 /// The first sequence numbers of all segments, lowest first.
 fn list(disk: &dyn Disk) -> Result<Vec<u64>, LogError> {
-    let files = disk.list().map_err(failed("list the folder"))?;
+    let files = disk.list().map_err(failed("list the data directory"))?;
     let mut segments = Vec::new();
     for file in files {
         match segment::parse_file_name(&file) {

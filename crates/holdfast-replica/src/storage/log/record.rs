@@ -12,7 +12,7 @@
 //! | 12 | 8 | sequence number: 1, 2, 3, … over all segments |
 //! | 20 | 4 | CRC32C of the other 20 bytes and the body, begun with the storage id |
 //!
-//! Since the checksum begins with the folder's random id, neither another folder's records nor bytes that a client
+//! Since the checksum begins with the data directory's random id, neither another directory's records nor bytes that a client
 //! has put into a payload can pass for records of this log.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -26,7 +26,7 @@ pub(super) const BODY_LEN_MAX: usize = 64 << 20;
 const MAGIC: [u8; 2] = *b"HR";
 const CRC_AT: usize = 20;
 
-/// Checksums records with the folder's storage id as the seed.
+/// Checksums records with the data directory's storage id as the seed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Framer(u32);
 

@@ -1,4 +1,4 @@
-//! Reads a data directory's high-water mark without changing the folder.
+//! Reads a data directory's high-water mark without changing the directory.
 
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::worker::FOLDER;
 use super::{HighWaterMark, NodeStore as _, SledNodeStore, mark_file};
 
-/// The folder must not be in use. sled writes when it opens a store, so it gets a copy.
+/// The data directory must not be in use. sled writes when it opens a store, so it gets a copy.
 pub(crate) fn read_high_water_mark(folder: &Path) -> Option<HighWaterMark> {
     let marked = mark_file::read(folder);
     let stored = Copy::of(&folder.join(FOLDER)).and_then(|copy| {

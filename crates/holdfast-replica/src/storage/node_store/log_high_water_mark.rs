@@ -76,11 +76,11 @@ impl fmt::Display for HighWaterMarkError {
 
 impl std::error::Error for HighWaterMarkError {}
 
-/// A sole voter must keep its folder, which is the only copy of the data.
+/// A sole voter must keep its data directory, which is the only copy of the data.
 fn what_to_do(is_only_voter: Option<bool>) -> &'static str {
     match is_only_voter {
         Some(true) => {
-            "This node must not start with it. It is the only voter, so keep the folder: holdfast recover makes a new \
+            "This node must not start with it. It is the only voter, so keep the data directory: holdfast recover makes a new \
              cluster of what is left in it, and holdfast restore makes one of a backup, if that is newer"
         }
         Some(false) => {
@@ -89,7 +89,7 @@ fn what_to_do(is_only_voter: Option<bool>) -> &'static str {
         }
         None => {
             "This node must not start with it. If other voters have a majority, remove the node from the cluster, then let \
-             it join anew with an empty data directory. If it is the only voter, keep the folder: holdfast recover makes a new \
+             it join anew with an empty data directory. If it is the only voter, keep the data directory: holdfast recover makes a new \
              cluster of what is left in it, and holdfast restore makes one of a backup, if that is newer"
         }
     }
@@ -178,9 +178,12 @@ mod tests {
             check_high_water_mark(&log(), Some(&high_water_mark)).unwrap_err().to_string()
         };
         let (alone, one_of_many, unknown) = (advice(Some(true)), advice(Some(false)), advice(None));
-        assert!(alone.contains("keep the folder: holdfast recover") && !alone.contains("Remove"), "{alone}");
+        assert!(
+            alone.contains("keep the data directory: holdfast recover") && !alone.contains("Remove"),
+            "{alone}"
+        );
         assert!(one_of_many.contains("Remove the node") && !one_of_many.contains("recover"), "{one_of_many}");
-        assert!(unknown.contains("If it is the only voter, keep the folder"), "{unknown}");
+        assert!(unknown.contains("If it is the only voter, keep the data directory"), "{unknown}");
     }
 
     #[test]

@@ -55,7 +55,7 @@ impl MarkFile {
     /// Reads the file of this data directory, if there is one.
     ///
     /// # Errors
-    /// If the folder cannot be opened, or no thread be started.
+    /// If the data directory cannot be opened, or no thread be started.
     pub(super) fn open(folder: &Path) -> io::Result<Self> {
         let state = State { newest: read(folder), is_written: true, is_closing: false };
         let shared = Arc::new(Shared { state: Mutex::new(state), changed: Condvar::new() });
@@ -121,7 +121,7 @@ impl Shared {
 }
 
 struct Writer {
-    /// Files are opened relative to it, so that a replaced folder is never written to.
+    /// Files are opened relative to it, so that a replaced data directory is never written to.
     folder: File,
     path: std::path::PathBuf,
 }
@@ -152,7 +152,7 @@ impl Writer {
     }
 }
 
-/// Reads a data directory's high-water mark without changing the folder.
+/// Reads a data directory's high-water mark without changing the directory.
 pub(super) fn read(folder: &Path) -> Option<HighWaterMark> {
     let mut text = String::new();
     let file = File::open(folder.join(FILE)).ok()?;

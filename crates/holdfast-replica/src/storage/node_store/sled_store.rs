@@ -72,7 +72,7 @@ impl SledNodeStore {
     /// Opens the store in `folder`, the data directory of the node.
     ///
     /// # Errors
-    /// Only if the folder cannot be opened, or no thread be started. See [`NodeStore::health`] for the rest.
+    /// Only if the data directory cannot be opened, or no thread be started. See [`NodeStore::health`] for the rest.
     pub fn open(folder: &Path) -> io::Result<Self> {
         let mark = MarkFile::open(folder)?;
         let (state, changed, history) = (Mutex::default(), Condvar::new(), OnceLock::new());

@@ -34,7 +34,7 @@ struct Chunk {
 }
 
 impl SnapshotFile {
-    /// Name of the file in the node's folder.
+    /// Name of the file in the node's data directory.
     pub fn file(&self) -> &str {
         &self.0.file
     }

@@ -90,7 +90,7 @@ fn every_step_does_what_it_says() {
     assert!(free > 0 && free <= disk.total_bytes().unwrap());
 }
 
-/// The result of the next sync after the folder was tampered with.
+/// The result of the next sync after the data directory was tampered with.
 fn after(interfere: impl FnOnce(&Path)) -> String {
     let guard = tempfile::tempdir().unwrap();
     let folder = guard.path().join("data");
@@ -114,7 +114,7 @@ fn a_sync_counts_only_if_the_path_leads_to_what_was_synced() {
     let moved = after(|folder| fs::rename(folder, beside(folder)).unwrap());
     assert!(moved.contains("the data directory") && moved.contains("nothing under that name"), "{moved}");
     let removed = after(|folder| fs::remove_dir_all(folder).unwrap());
-    assert!(removed.contains("Put the folder back"), "{removed}");
+    assert!(removed.contains("Put the data directory back"), "{removed}");
     let replaced = after(|folder| {
         fs::rename(folder, beside(folder)).unwrap();
         fs::create_dir(folder).unwrap();

@@ -14,7 +14,7 @@ fn entry(index: u64) -> SnapshotEntry {
     SnapshotEntry { file: format!("snap-{index}"), index, bytes: 5, created_ms: 6 }
 }
 
-/// A folder whose store has a high-water mark and one snapshot.
+/// A data directory whose store has a high-water mark and one snapshot.
 fn filled() -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let store = SledNodeStore::open(folder.path()).unwrap();
