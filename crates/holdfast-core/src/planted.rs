@@ -98,8 +98,8 @@ bugs! {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! if_planted {
-    ($bug:ident, $statement:expr) => {
-        if $crate::planted::planted($crate::planted::Bug::$bug) {
+    ($bug:ident $(if $condition:expr)?, $statement:expr) => {
+        if $crate::planted::planted($crate::planted::Bug::$bug) $(&& $condition)? {
             $statement;
         }
     };

@@ -48,12 +48,7 @@ impl LockTable {
             return false;
         }
         for (at, place) in many.places.iter().enumerate() {
-            if_planted!(
-                ManyGrantedInHalf,
-                if at > 0 {
-                    return self.drop_places(&many.places[at..]);
-                }
-            );
+            if_planted!(ManyGrantedInHalf if at > 0, return self.drop_places(&many.places[at..]));
             let waiter = self.take_place(place);
             let fence = self.next_fence().expect("there are enough of them");
             self.grant_waiter(&place.lock, waiter, fence, at == 0);

@@ -80,7 +80,7 @@ impl<R: Runtime> LeaderClock<R> {
             let wait_ms = match seen.next_due.map(|due| due.min(last.after(every_ms))) {
                 Some(next) if next <= now => {
                     let is_overdue = seen.next_due.is_some_and(|due| due <= now);
-                    if_planted!(DeposedLeaderExpires, self.consensus.machine.expire_alone(now, is_overdue));
+                    if_planted!(DeposedLeaderExpires if is_overdue, self.consensus.machine.expire_alone(now));
                     self.proposals.tick();
                     if is_overdue { TICK_AGAIN_MS } else { every_ms }
                 }

@@ -32,12 +32,10 @@ impl<R: Runtime> LogStore<R> {
 
 impl<R: Runtime> StateMachine<R> {
     /// Expires overdue leases on this replica alone.
-    pub(crate) fn expire_alone(&self, now: ClusterTime, is_overdue: bool) {
-        if is_overdue {
-            let mut state = self.lock();
-            let Applied { events, .. } = state.table.apply(&Batch { now, ops: Vec::new() });
-            self.listener.applied(state.position(), &state.table, events);
-        }
+    pub(crate) fn expire_alone(&self, now: ClusterTime) {
+        let mut state = self.lock();
+        let Applied { events, .. } = state.table.apply(&Batch { now, ops: Vec::new() });
+        self.listener.applied(state.position(), &state.table, events);
     }
 
     /// Replaces the table while later entries are being applied.
