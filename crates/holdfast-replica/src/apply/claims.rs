@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn grants_of_a_term_in_which_another_node_leads_are_forgotten_and_later_ones_are_not() {
+    fn grants_of_another_leaders_term_are_forgotten() {
         let claims = Claims::new(1, 1);
         claims.note(3, &granted(7, 2), &LockTable::default());
         claims.note(4, &granted(8, 2), &LockTable::default());
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiter_of_a_former_start_of_the_leader_needs_a_claim() {
+    fn a_waiter_from_an_earlier_boot_of_the_leader_needs_a_claim() {
         let claims = Claims::new(1, 2);
         claims.note(3, &granted(7, 1), &LockTable::default());
         assert_eq!(claims.open_in(3), BTreeSet::from([Fence(7)]));
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn many_locks_of_which_the_first_was_forced_are_taken_back_by_the_next() {
+    fn a_multi_lock_grant_is_taken_back_after_its_first_lock_was_forced() {
         let (mut table, events) = granted_many();
         let claims = claims_of(&table, &events);
         let by = Intervention { by: Owner::default(), reason: Reason::new("it hangs").unwrap() };

@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_hears_only_of_what_is_due_before_it_looks_again() {
+    fn only_an_earlier_deadline_wakes_the_tick_task() {
         let at = |ms| Some(ClusterTime(ms));
         let mut schedule = Schedule::default();
         assert!(!schedule.set_wakeup(ClusterTime(100), None));

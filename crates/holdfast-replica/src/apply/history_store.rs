@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_keeps_the_slots_that_fit_and_has_the_first_format_without_any() {
+    fn a_block_keeps_slots_and_has_format_1_without_them() {
         let with = |slots| PastHold { slots, ..hold(2, 9) };
         let holds = [hold(1, 9), with([0, 2].into_iter().collect()), with((0..9_000).step_by(2).collect())];
         let blocks = blocks_of(holds.iter().cloned());
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hold_that_ended_before_the_wall_clock_was_known_is_forgotten_with_those_of_its_time() {
+    fn a_hold_without_a_wall_clock_time_is_pruned_with_its_neighbours() {
         let begun = 1_700_000_000_000;
         let holds = [PastHold { unix_ms: None, ..hold(1, 9) }, hold(2, 9)];
         assert!(!are_old(&holds, Some(begun), begun + AGE_MAX_MS));
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_of_another_format_is_passed_over() {
+    fn a_block_of_another_format_is_skipped() {
         assert_eq!(read_block(&[9, 1, 2, 3]), []);
         assert_eq!(read_block(&[]), []);
     }

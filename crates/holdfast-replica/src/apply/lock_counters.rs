@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_counted_before_a_restart_only_moves_the_gauges() {
+    fn replayed_events_move_gauges_but_not_counters() {
         let mut table = LockTable::default();
         let counters = LockCounters::new(prefixes(), 2);
         let ops = [

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_that_cannot_be_used_is_refused_with_its_limit() {
+    fn an_invalid_prefix_list_is_refused_with_its_limit() {
         let refused = |prefixes: &[&str]| MetricPrefixes::new(prefixes.iter().copied()).unwrap_err();
         let many: Vec<_> = (0..=PREFIXES_MAX).map(|n| format!("{n}/")).collect();
         let many: Vec<_> = many.iter().map(String::as_str).collect();

@@ -280,12 +280,12 @@ mod tests {
     }
 
     #[test]
-    fn a_node_gives_up_its_own_call_of_a_grant_whose_client_has_gone_though_another_node_has_one_too() {
+    fn a_disconnected_call_is_abandoned_despite_a_call_at_another_node() {
         assert_eq!(abandoned(None, false), [Op::Abandon { lock: lock(), key: WAITER, origin: origin(2, 9) }]);
     }
 
     #[test]
-    fn a_call_of_a_grant_is_given_up_though_a_newer_one_of_the_attempt_waits_here() {
+    fn a_disconnected_call_is_abandoned_despite_a_newer_local_call() {
         assert_eq!(
             abandoned(Some(12), false),
             [Op::Abandon { lock: lock(), key: WAITER, origin: origin(2, 9) }]
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_hears_nothing_of_what_happened_to_its_attempt_before_it_came() {
+    fn a_call_gets_no_events_from_before_its_acquire() {
         let gives_up = || Op::Abandon { lock: lock(), key: WAITER, origin: origin(1, 7) };
         let asks_again = || acquire(WAITER, origin(1, 8));
         let free = || Op::Release { lock: lock(), key: HOLDER };
@@ -323,14 +323,14 @@ mod tests {
     }
 
     #[test]
-    fn a_call_hears_that_its_own_wait_is_over() {
+    fn a_call_is_notified_when_its_wait_ends() {
         let wait_is_over = Op::Release { lock: lock(), key: WAITER };
         let heard = heard_by_one_who_asks_again(vec![vec![acquire(WAITER, origin(1, 8)), wait_is_over]]);
         assert!(matches!(heard[..], [Notice::Left(Cause::Released)]), "{heard:?}");
     }
 
     #[test]
-    fn the_calls_that_were_told_last_are_remembered_also_when_their_numbers_begin_anew() {
+    fn answered_calls_are_remembered_when_call_numbers_wrap() {
         let mut answered = AnsweredCalls::default();
         let last = u32::try_from(ANSWERED_MAX).unwrap();
         (0..last).for_each(|ago| answered.insert(u32::MAX - last + 1 + ago));
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_waits_or_was_told_by_the_leader_keeps_its_grant() {
+    fn a_waiting_or_answered_call_keeps_its_grant() {
         assert_eq!(abandoned(Some(9), false), []);
         assert_eq!(abandoned(None, true), []);
     }

@@ -120,14 +120,14 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_whose_syncs_stay_slow_looks_for_a_faster_one() {
+    fn a_leader_with_slow_fsyncs_looks_for_a_faster_one() {
         let mut watch = HealthTracker::default();
         let verdicts: Vec<_> = (1..=4).map(|syncs| watch.check(disk_health(200), syncs, LONG)).collect();
         assert_eq!(verdicts, [Verdict::Stay, Verdict::Stay, Verdict::Stay, Verdict::TransferToFaster]);
     }
 
     #[test]
-    fn neither_slow_syncs_of_the_past_nor_a_young_leader_nor_a_quick_disk_are_a_reason() {
+    fn past_slow_fsyncs_a_new_leader_or_a_fast_disk_cause_no_transfer() {
         let mut watch = HealthTracker::default();
         assert!((0..20).all(|_| watch.check(disk_health(200), 7, LONG) == Verdict::Stay), "it does not sync");
         let mut watch = HealthTracker::default();
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_cannot_write_leaves_at_once_and_asks_again_later() {
+    fn a_leader_that_cannot_write_transfers_at_once_and_retries() {
         let mut watch = HealthTracker::default();
         let stuck = DiskHealth { is_stuck: true, sync_us: 0 };
         let leaves: Vec<_> =

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn clusters_are_told_apart_by_what_they_were_made_of() {
+    fn clusters_are_told_apart_by_their_ancestry() {
         let (first, second, third) = (ancestry(1, &[]), ancestry(2, &[1]), ancestry(3, &[2, 1]));
         assert_eq!(Relation::between(&second, &first), Relation::Ancestor);
         assert_eq!(Relation::between(&first, &third), Relation::Descendant);

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_rises_to_what_every_member_has_said_that_it_speaks() {
+    fn a_cluster_is_upgraded_to_the_version_that_all_members_support() {
         let (old, new, newer) = (Some(range(1, 1)), Some(range(1, 2)), Some(range(2, 3)));
         for (current, members, to) in [
             (1, vec![old], None),
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn who_holds_an_upgrade_back_is_named_with_what_to_do() {
+    fn a_member_that_blocks_an_upgrade_is_named_with_a_remedy() {
         let all_old = [(1, Some(range(1, 1))), (2, None)];
         assert_eq!(upgrade(ClusterVersion(1), &all_old), None);
         let members = [(1, Some(range(1, 2))), (2, Some(range(1, 1))), (3, None), (4, Some(range(1, 2)))];
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_spoken_is_told_with_both_versions_and_what_to_do() {
+    fn an_unsupported_version_is_reported_with_a_remedy() {
         let newer = unsupported_version("the data directory is of a cluster", ClusterVersion(3), range(1, 2));
         assert!(newer.starts_with(
             "the data directory is of a cluster at version 3, but this program supports versions 1 to 2."

@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_stranger_too_many_sends_the_oldest_away_and_nobody_else() {
+    async fn a_handshake_over_the_limit_evicts_only_the_oldest() {
         let (handshakes, mut tasks) = (PendingHandshakes::default(), JoinSet::new());
         for serial in 0..UNAUTHENTICATED_MAX as u64 {
             assert!(!handshakes.enter(serial, || tasks.spawn(std::future::pending::<()>())));

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn the_listed_address_is_tried_where_the_stored_one_does_not_answer_and_the_other_way_round() {
+    fn the_listed_and_the_stored_address_are_fallbacks_for_each_other() {
         assert_eq!(tries("listed:1", "stored:1"), [false, true, true, true]);
         assert_eq!(tries("stored:1", "stored:1"), [true; 4]);
         assert_eq!(tries("nowhere:1", "stored:1"), [false; 4]);

@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_is_read_by_and_from_a_version_that_knows_nothing_of_fitness() {
+    fn a_report_is_compatible_with_versions_without_fitness() {
         let old = NodeReport {
             client_url: "http://n1".into(),
             version: "0.1.0".into(),

@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whatever_speaks_the_protocol_lives_unless_it_is_another_node() {
+    async fn any_peer_reply_is_a_sign_of_life_unless_from_another_node() {
         let refused =
             |code: u8| Some(Reply::Refused { code, text: "no".into(), ancestry: None }.encode().to_vec());
         assert_eq!(sign(refused(RefusalReason::Itself as u8)).await, Some(SignOfLife::Answers));
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_says_who_it_is_counts_unless_it_is_of_a_cluster_that_has_nothing_to_do_with_ours() {
+    async fn a_node_of_an_unrelated_cluster_is_no_sign_of_life() {
         let says = |hello: Hello| {
             let hello = Hello { node: 2, ..hello };
             Some(Reply::Accepted { version: ClusterVersion::FIRST, hello }.encode().to_vec())
@@ -230,14 +230,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_accepts_the_connection_and_stays_silent_may_be_frozen() {
+    async fn a_silent_listener_may_be_a_frozen_node() {
         let target = listener(None).await;
         let until = Instant::now() + Duration::from_millis(700);
         assert_eq!(probe(1, None, &target, until).await, Some(SignOfLife::Silent));
     }
 
     #[tokio::test]
-    async fn where_nobody_listens_nobody_lives() {
+    async fn a_closed_port_is_no_sign_of_life() {
         let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = closed.local_addr().unwrap().to_string();
         drop(closed);

@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_complaint_about_the_same_source_is_logged_once_a_minute() {
+    fn a_repeated_warning_is_logged_once_a_minute() {
         let (mut throttle, start) = (Throttle::default(), Instant::now());
         let mut admits = |source: &str, reason, after_s| {
             throttle.admits(source.to_owned(), reason, start + Duration::from_secs(after_s))
@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_sources_neither_grows_the_memory_nor_silences_the_log_for_ever() {
+    fn a_flood_of_sources_is_bounded_and_logging_resumes() {
         let (mut throttle, start) = (Throttle::default(), Instant::now());
         for source in 0..10 * THROTTLE_LEN_MAX {
             throttle.admits(source.to_string(), "garbage", start);

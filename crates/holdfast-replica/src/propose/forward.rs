@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_forwarded_grant_has_the_encoding_of_version_3_only_if_it_has_slots() {
+    fn only_a_forwarded_grant_with_slots_has_the_version_3_encoding() {
         let encoded = |slots| {
             let (owner, ttl, metadata) = (Owner::default(), Ttl::default(), Metadata::NONE);
             let grant =
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_do_not_fit_together_are_asked_for_again() {
+    fn inconsistent_forwarded_answers_are_retried() {
         let cycle = vec![LockName::new(&"x".repeat(LockName::LEN_MAX)).unwrap(); 1_024];
         let outcome = Err(Rejection::Deadlock { cycle });
         let mut left = LONG_ANSWERS_BYTES_MAX;

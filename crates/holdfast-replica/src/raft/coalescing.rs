@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn news_go_with_the_next_entries_or_alone_after_a_moment() {
+    async fn the_commit_index_is_sent_with_the_next_entries_or_after_a_delay() {
         let mut follower = follower();
         for (last, committed) in [(None, 4), (None, 5), (Some(7), 6), (None, 7)] {
             follower.openraft.send(request(last, committed)).unwrap();
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn news_that_somebody_waits_for_go_at_once_and_only_once() {
+    async fn a_wanted_commit_index_is_sent_at_once_and_only_once() {
         let mut follower = follower();
         follower.openraft.send(request(None, 4)).unwrap();
         follower.pacing.request_commit_push(NODE, 4);
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_is_not_needed_gets_entries_in_turns() {
+    async fn a_lazy_follower_gets_entries_after_a_delay() {
         let mut follower = follower();
         follower.pacing.set_voters(&[NODE - 1].into());
         let send = |last| follower.openraft.send(request(Some(last), 4)).unwrap();
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_is_far_behind_gets_entries_without_a_pause() {
+    async fn a_lagging_follower_gets_entries_without_a_delay() {
         let mut follower = follower();
         follower.pacing.set_voters(&[NODE - 1].into());
         let mut long = request(Some(5), 4);

@@ -121,12 +121,12 @@ mod tests {
     }
 
     #[test]
-    fn as_many_as_make_a_majority_are_first() {
+    fn the_eager_members_are_a_majority() {
         assert_eq!([1, 2, 3, 4, 5].map(|voters| eager(&pacing(voters)).len()), [1, 2, 2, 3, 3]);
     }
 
     #[test]
-    fn who_is_quicker_than_one_of_the_first_takes_its_place() {
+    fn a_faster_lazy_follower_replaces_an_eager_one() {
         let pacing = pacing(5);
         (1..=3).for_each(|node| pacing.has_stored(node, if node == 2 { 6 } else { 7 }));
         pacing.has_stored(5, 6);
@@ -139,14 +139,14 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_takes_nobodys_place_however_quick_it_is() {
+    fn a_learner_is_never_eager() {
         let pacing = pacing(3);
         pacing.has_stored(4, 7);
         assert_eq!(eager(&pacing), [1, 2]);
     }
 
     #[test]
-    fn members_that_come_and_go_leave_a_majority() {
+    fn membership_changes_keep_an_eager_majority() {
         let pacing = pacing(3);
         pacing.has_stored(3, 1);
         assert!(is_eager(&pacing, 3));

@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn others_run_while_very_many_leases_end() {
+    async fn a_mass_expiry_yields_to_other_tasks() {
         const LEASES: u64 = 1_000;
         const AT_ONCE: u64 = 10;
         let machine = machine(VersionRange::SUPPORTED, AT_ONCE as usize, Watched::new(None)).await;
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_stops_before_an_entry_that_raises_the_cluster_to_what_it_does_not_speak() {
+    async fn a_node_stops_before_an_upgrade_to_an_unsupported_version() {
         let mut encoder = BatchEncoder::new(ClusterTime(1));
         encoder.push(&EncodedOp::new(&Op::RaiseVersion { to: ClusterVersion(2) }));
         let why = stops_before(encoder.finish()).await;
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_stops_before_a_command_that_it_does_not_know() {
+    async fn a_node_stops_before_an_unknown_command() {
         let mut batch = BatchEncoder::new(ClusterTime(1)).finish();
         batch.extend([99, 1]);
         let why = stops_before(batch).await;

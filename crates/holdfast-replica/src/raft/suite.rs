@@ -146,6 +146,6 @@ async fn log_and_state_machine_pass_openrafts_own_suite_in_memory() {
 }
 
 #[tokio::test]
-async fn log_and_state_machine_pass_openrafts_own_suite_in_a_folder() {
+async fn log_and_state_machine_pass_openrafts_own_suite_on_disk() {
     Suite::test_all(InFolder).await.unwrap();
 }

@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_follower_whose_log_has_overtaken_a_snapshot_applies_all_that_is_committed_without_another_entry()
+    async fn a_follower_ahead_of_a_snapshot_applies_all_committed_entries()
      {
         let follower = Follower::start(&Arc::default()).await;
         follower.send_snapshot(5).await;
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_acknowledged_snapshot_survives_a_power_cut_that_takes_the_unsynced_log_that_covered_it() {
+    async fn an_acknowledged_snapshot_survives_the_loss_of_the_unsynced_log() {
         const LAST: u64 = 1_000;
         // `log_goes_beyond` skips the first snapshot. openraft skips the second as already committed.
         for index in [LAST - 1, LAST] {

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_counts_below_the_first_bound_that_it_does_not_exceed() {
+    fn a_value_is_counted_in_the_first_bucket_that_fits() {
         let histogram = Histogram::new(Scale::Thousandths, &[100, 2_000]);
         for thousandths in [0, 100, 101, 2_000, 2_001] {
             histogram.count(thousandths);
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_span_counts_in_the_parts_of_its_histogram() {
+    fn a_duration_is_counted_in_the_histograms_unit() {
         let times = LatencyHistogram::default();
         times.count_span(Duration::from_micros(250));
         times.count_span(Duration::from_secs(11));

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn steps_are_written_down_as_they_end_also_those_that_are_given_up() {
+    async fn steps_are_recorded_as_they_end_even_if_cancelled() {
         let begun = tokio::time::Instant::now();
         let work = async {
             busy(StepKind::Propose, 30).await;
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_call_that_goes_round_for_ever_takes_no_more_than_its_share_of_memory() {
+    async fn the_number_of_recorded_steps_is_bounded() {
         let work = async {
             for _ in 0..1_000 {
                 busy(StepKind::Claim, 1).await;
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn where_nobody_asks_not_even_the_clock_is_looked_at() {
+    async fn steps_outside_a_recording_do_not_read_the_clock() {
         let is_timed = || step::<TokioRuntime>(StepKind::Propose).began.is_some();
         assert!(!is_timed());
         assert!(record(|| Duration::ZERO, async { is_timed() }).await.0);

@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_task_that_panics_is_noted_with_its_name_and_reason() {
+    async fn a_task_panic_is_reported_with_name_and_reason() {
         let tasks = tasks();
         tasks.start("ticks", async { panic!("there is no {}", "time") });
         let why = tasks.failed().await;
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_task_that_must_go_on_and_ends_is_noted() {
+    async fn the_exit_of_a_permanent_task_is_a_failure() {
         let tasks = tasks();
         tasks.start("ticks", async {});
         let why = tasks.failed().await;
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_task_that_ends_in_time_is_not_noted() {
+    async fn an_expected_task_exit_is_no_failure() {
         let tasks = tasks();
         let closing = tasks.closing();
         tasks.start("claims", std::future::pending());
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_task_that_panics_before_its_work_is_done_is_noted() {
+    async fn a_panic_of_a_finite_task_is_a_failure() {
         let tasks = tasks();
         tasks.start_finite("registration", async { panic!("no") });
         assert!(tasks.failed().await.starts_with("the task `registration` has panicked: no."));

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_seen_once_by_each_who_watches() {
+    fn each_watcher_sees_a_change_once() {
         let watched = Watched::new(1);
         let (mut a, b) = (watched.watch(), watched.watch());
         assert!(a.changed().now_or_never().is_none());
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_changes_nothing_wakes_nobody() {
+    fn an_unchanged_value_wakes_no_watcher() {
         let watched = Watched::new(1);
         let watch = watched.watch();
         watched.change(|_| false);

@@ -160,7 +160,7 @@ fn meta() -> SnapshotMeta<R> {
 }
 
 #[tokio::test]
-async fn todays_program_writes_a_folder_as_the_first_days_did() {
+async fn a_data_directory_is_still_written_in_format_1() {
     let disk = write_folder().await;
     for file in disk.list().unwrap() {
         let written = disk.read_at(&file, 0, 1 << 20).unwrap();
@@ -254,7 +254,7 @@ async fn until<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>) -> T {
 }
 
 #[tokio::test]
-async fn todays_program_serves_the_folder_of_the_first_day() {
+async fn a_format_1_data_directory_is_served() {
     let disk = fixture_folder(|_, _| {}).await;
     let replica = start(&disk, VersionRange::SUPPORTED).await;
     until("it serves", async || replica.status().not_ready.is_none().then_some(())).await;
@@ -268,7 +268,7 @@ async fn todays_program_serves_the_folder_of_the_first_day() {
 
 /// An older program refuses the data directory after the cluster version was raised.
 #[tokio::test]
-async fn a_folder_of_a_cluster_that_has_risen_is_refused_by_a_program_that_does_not_speak_it() {
+async fn an_older_program_refuses_an_upgraded_data_directory() {
     let disk = fixture_folder(|_, _| {}).await;
     let replica = start(&disk, range(1, 2)).await;
     until("the cluster is upgraded", async || (replica.status().cluster_version.0 == 2).then_some(())).await;
@@ -330,7 +330,7 @@ async fn files_of_a_later_format_are_told_apart_from_damaged_ones() {
 }
 
 #[tokio::test]
-async fn a_command_of_a_later_version_in_the_log_is_never_passed_over() {
+async fn a_command_of_a_later_version_is_never_skipped() {
     let disk = fixture_folder(|_, _| {}).await;
     let (log, _) = Log::open(disk.clone(), STORAGE).await.unwrap();
     let mut batch = BatchEncoder::new(ClusterTime(3_000)).finish();
@@ -469,7 +469,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
 }
 
 #[test]
-fn nodes_talk_as_they_did_on_the_first_day() {
+fn peer_messages_keep_their_version_1_encoding() {
     let mut text = String::new();
     for (name, bytes) in sample_messages() {
         let hex = bytes.iter().fold(String::new(), |mut hex, byte| {
@@ -485,7 +485,7 @@ fn nodes_talk_as_they_did_on_the_first_day() {
 }
 
 #[test]
-fn what_nodes_said_on_the_first_day_is_understood() {
+fn version_1_peer_messages_are_decoded() {
     let said_then = |name: &str| -> Bytes {
         let line =
             PEERS.lines().find_map(|line| line.strip_prefix(&format!("{name}: "))).expect("it was said");

@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_folder_starts_again_wherever_a_crash_came_between_a_snapshot_from_the_leader_and_its_log() {
+    async fn a_node_restarts_after_any_crash_during_a_snapshot_install() {
         for (term, entries) in [(1, 5), (3, 5), (1, 8), (1, 12), (2, 12)] {
             for steps in 0.. {
                 let disk = interrupted(term, entries).await;
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_damaged_snapshot_refuses_to_start_by_name_also_where_the_log_has_all_of_it() {
+    async fn a_damaged_snapshot_stops_the_start_even_with_a_complete_log() {
         let disk = Arc::new(MemoryDisk::new());
         let (log, snapshots) = opened_on(disk.clone(), "b").await;
         let file = snapshots.newest().unwrap().file().to_owned();
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn entries_behind_a_snapshot_that_they_follow_are_kept() {
+    async fn entries_that_continue_a_snapshot_are_kept() {
         let (log, _) = opened("b").await;
         assert_eq!((log.first_index(), log.last().map(|last| last.index)), (0, Some(9)));
     }

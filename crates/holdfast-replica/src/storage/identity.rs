@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_folder_has_no_identity_and_gets_one_that_stays() {
+    fn a_new_data_directory_gets_a_permanent_identity() {
         let disk = MemoryDisk::new();
         assert_eq!(Identity::load(&disk).unwrap(), None);
         let made = create(&disk);
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_cut_while_the_cluster_is_learnt_leaves_the_old_identity_or_the_new_one() {
+    fn a_power_cut_leaves_the_old_or_the_new_identity() {
         for steps in 0..7 {
             let disk = MemoryDisk::new();
             let mut identity = create(&disk);
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn any_flipped_bit_or_missing_tail_is_refused_with_the_name_of_the_file() {
+    fn a_damaged_identity_file_is_refused_by_name() {
         let disk = MemoryDisk::new();
         create(&disk);
         let len = usize::try_from(disk.len(FILE).unwrap()).unwrap();
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_with_data_but_without_identity_is_refused() {
+    fn data_without_an_identity_file_is_refused() {
         let disk = MemoryDisk::new();
         replace_file(&disk, "log-00000000000000000001.hf", String::new()).now_or_never().unwrap().unwrap();
         assert!(matches!(Identity::load(&disk), Err(IdentityError::Lost(_))));

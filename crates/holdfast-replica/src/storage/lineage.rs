@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_without_one_begins_anew_and_what_is_written_is_read() {
+    fn a_missing_lineage_starts_empty_and_is_read_back() {
         let disk = MemoryDisk::new();
         assert_eq!(Lineage::load(&disk), Lineage::default());
         let mut lineage =
@@ -252,14 +252,14 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_node_follows_its_last_start_however_often_it_started_unseen() {
+    fn a_restarted_node_is_accepted_after_any_number_of_unseen_boots() {
         assert_eq!(judged(&[(1, 5)], &[(1, 5)]), BootOrder::Same);
         assert_eq!(judged(&[(1, 5)], &[(1, 5), (2, 6), (3, 7)]), BootOrder::Later);
         assert_eq!(judged(&[(1, 5)], &[(90, 6), (91, 7)]), BootOrder::Later, "longer ago than is kept");
     }
 
     #[test]
-    fn an_older_copy_does_not_follow_however_often_it_is_started() {
+    fn an_older_copy_is_detected_however_often_it_boots() {
         let of_newer_copy = [(1, 5), (2, 6), (3, 7)];
         for older in
             [&[(1, 5)][..], &[(1, 5), (2, 8)], &[(1, 5), (2, 8), (3, 9)], &[(1, 5), (2, 8), (3, 9), (4, 10)]]
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn among_programs_that_draw_no_marks_the_number_of_starts_counts() {
+    fn without_boot_marks_the_boot_count_decides() {
         assert_eq!(judged(&[(4, 0)], &[(4, 0)]), BootOrder::Same);
         assert_eq!(judged(&[(4, 0)], &[(5, 0)]), BootOrder::Later);
         assert_eq!(judged(&[(4, 0)], &[(5, 9)]), BootOrder::Later, "upgraded");

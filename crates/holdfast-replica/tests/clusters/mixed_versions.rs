@@ -43,7 +43,7 @@ pub(crate) async fn three(supported_versions: VersionRange) -> (Machines, Vec<No
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_rises_once_its_last_member_speaks_the_newer_version_and_each_can_go_back_until_then() {
+async fn a_cluster_is_upgraded_with_its_last_member_and_never_goes_back() {
     let (machines, mut nodes) = three(OLD).await;
     let fence = hold(&nodes[0], "db").await;
     machines.restart(&mut nodes, 0, NEW).await;
@@ -77,7 +77,7 @@ async fn a_cluster_rises_once_its_last_member_speaks_the_newer_version_and_each_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_is_away_holds_the_cluster_back_until_it_is_removed() {
+async fn an_absent_member_blocks_the_upgrade_until_it_is_removed() {
     let (machines, mut nodes) = three(OLD).await;
     end(nodes.remove(2)).await;
     for at in 0..2 {
@@ -93,7 +93,7 @@ async fn a_member_that_is_away_holds_the_cluster_back_until_it_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_a_vote_counts_and_one_that_is_too_old_is_not_let_in() {
+async fn an_old_learner_blocks_the_upgrade_and_cannot_join_after_it() {
     let mut machines = Machines::of(2);
     let joiner = machines.members.pop().unwrap();
     let mut first = machines.start(1, OLD).await.unwrap();
@@ -147,7 +147,7 @@ fn copy(from: &Path, to: &Path) {
 
 /// The node learns the new version from its peers, not from its data directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_has_missed_the_rise_is_stopped_with_what_to_do() {
+async fn an_old_node_that_missed_the_upgrade_stops_with_a_remedy() {
     let (machines, mut nodes) = three(OLD).await;
     end(nodes.remove(2)).await;
     let (dir, kept) = (machines.data_dir(3), machines.folder.path().join("kept"));

@@ -42,7 +42,7 @@ async fn remove_snapshot_and_await_another(folder: &Path) {
 
 /// The new log must start after the old high-water mark, or the node would refuse to start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_log_has_lost_entries_is_recovered_starts_again_and_lets_others_in() {
+async fn a_node_with_lost_entries_is_recovered_and_accepts_joiners() {
     let mut machines = Machines::of(2);
     let joiner = machines.members.pop().unwrap();
     let (folder, kept) = (machines.data_dir(1), machines.folder.path().join("kept"));

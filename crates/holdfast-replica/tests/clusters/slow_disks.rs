@@ -117,7 +117,7 @@ async fn a_leader_that_shuts_down_transfers_even_to_a_slow_follower() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transfer_whose_target_dies_is_not_repeated_and_the_others_elect_a_leader() {
+async fn a_transfer_whose_target_dies_ends_in_an_election() {
     let nodes = cluster(3, []).await;
     let (target, before) = (&nodes[1], term(&nodes[0]));
     target.port.dies_at_transfer.send_replace(true);

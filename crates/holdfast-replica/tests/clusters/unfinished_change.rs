@@ -14,7 +14,7 @@ async fn members(node: &NodeReplica) -> Vec<(u64, bool)> {
 /// Both sets of voters have to agree to a change until it is done. Here the old one has a majority, so that the first half
 /// gets into logs, and the new one has none, so that it goes no further. Then the leader dies for good.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_next_leader_finishes_a_removal_in_whose_middle_the_last_one_died() {
+async fn the_next_leader_finishes_an_interrupted_removal() {
     let machines = Machines::of(5);
     let mut nodes = Vec::new();
     for id in 1..=5 {

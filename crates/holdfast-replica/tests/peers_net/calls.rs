@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::support::{LONG, Listening, SOON, call, echo, peering, serving};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_of_a_thousand_concurrent_calls_gets_its_own_answer_over_one_connection() {
+async fn concurrent_calls_on_one_connection_get_their_own_answers() {
     let listening = Listening::start(1, echo()).await;
     let transport = TcpTransport::new(peering(2));
     let calls = (0..1000).map(|n: u32| call(&transport, &listening.address, n.to_string()));
@@ -31,7 +31,7 @@ async fn each_of_a_thousand_concurrent_calls_gets_its_own_answer_over_one_connec
 }
 
 #[tokio::test]
-async fn the_service_learns_who_calls_and_what_for() {
+async fn the_service_gets_the_caller_and_the_call_kind() {
     let service = serving(|from, kind, _| async move { format!("{from} {kind:?}").into() }.boxed());
     let listening = Listening::start(1, service).await;
     let transport = TcpTransport::new(peering(2));
@@ -41,7 +41,7 @@ async fn the_service_learns_who_calls_and_what_for() {
 }
 
 #[tokio::test]
-async fn a_body_of_the_largest_length_arrives_whole_and_a_longer_one_is_not_sent() {
+async fn a_body_at_the_limit_arrives_and_a_longer_one_is_not_sent() {
     let listening = Listening::start(1, echo()).await;
     let transport = TcpTransport::new(peering(2));
     for lane in [PeerLane::Consensus, PeerLane::Forward, PeerLane::Bulk] {
@@ -70,7 +70,7 @@ async fn an_answer_over_the_limit_fails_its_call_and_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_start_in_the_order_of_the_calls_whatever_the_order_of_the_waits() {
+async fn requests_start_in_call_order() {
     let started = Arc::new(Mutex::new(Vec::new()));
     let service = serving({
         let started = started.clone();
@@ -189,7 +189,7 @@ impl Gate {
 }
 
 #[tokio::test]
-async fn no_more_requests_are_in_work_than_the_limit_and_the_others_follow() {
+async fn requests_in_flight_are_limited_and_the_rest_follow() {
     const MORE: usize = 500;
     let gate = Gate::closed();
     let listening = Listening::start(1, gate.service()).await;

@@ -44,7 +44,7 @@ async fn call_until_answered(transport: &TcpTransport, to: &PeerAddress) {
 }
 
 #[tokio::test]
-async fn calls_under_way_fail_at_once_when_the_peer_dies_and_later_ones_reach_its_successor() {
+async fn calls_fail_at_once_when_the_peer_dies_and_reach_its_successor() {
     let (service, mut requests) = silent();
     let listening = Listening::start(1, service).await;
     let transport = TcpTransport::new(peering(2));
@@ -65,7 +65,7 @@ async fn calls_under_way_fail_at_once_when_the_peer_dies_and_later_ones_reach_it
 }
 
 #[tokio::test]
-async fn after_a_healthy_connection_is_lost_the_next_call_reconnects_without_a_pause() {
+async fn a_lost_healthy_connection_is_reopened_without_backoff() {
     let listening = Listening::start(1, echo()).await;
     let transport = TcpTransport::new(peering(2));
     let mut lost = transport.disconnects();
@@ -78,7 +78,7 @@ async fn after_a_healthy_connection_is_lost_the_next_call_reconnects_without_a_p
 }
 
 #[tokio::test]
-async fn a_refused_port_fails_calls_as_not_sent_and_is_left_alone_for_a_while() {
+async fn a_refused_port_fails_calls_as_not_sent_and_backs_off() {
     let (listener, address) = deaf_peer().await;
     drop(listener);
     let transport = TcpTransport::new(peering(2));
@@ -117,7 +117,7 @@ async fn a_withdrawn_request_does_not_reach_a_peer_that_greets_late() {
 }
 
 #[tokio::test]
-async fn a_call_that_times_out_after_it_was_written_has_no_answer_and_harms_no_other() {
+async fn a_timeout_after_the_write_fails_only_its_own_call() {
     let (service, mut requests) = silent();
     let listening = Listening::start(1, service).await;
     let mine = peering(2);
@@ -194,7 +194,7 @@ async fn both_ends_learn_that_the_other_is_gone() {
 }
 
 #[tokio::test]
-async fn a_transport_that_was_shut_down_fails_calls_under_way_and_later_ones() {
+async fn a_shutdown_fails_current_and_later_calls() {
     let (service, mut requests) = silent();
     let listening = Listening::start(1, service).await;
     let transport = TcpTransport::new(peering(2));
@@ -217,7 +217,7 @@ async fn dropping_the_transport_fails_calls_under_way() {
 }
 
 #[tokio::test]
-async fn a_listener_that_stops_answers_what_it_has_taken_and_gives_up_the_rest() {
+async fn a_stopping_listener_drains_its_requests_up_to_a_timeout() {
     let (started, mut starts) = mpsc::unbounded_channel();
     let release = Arc::new(Notify::new());
     let service = serving({

@@ -84,7 +84,7 @@ async fn a_greeting_of_nonsense_with_a_valid_checksum_is_turned_away() {
 }
 
 #[tokio::test]
-async fn two_hundred_idle_connections_keep_nobody_out_and_are_closed() {
+async fn idle_connections_block_no_peer_and_are_closed() {
     let listening = Listening::start(1, echo()).await;
     let mut idle = Vec::new();
     for _ in 0..200 {
@@ -100,7 +100,7 @@ async fn two_hundred_idle_connections_keep_nobody_out_and_are_closed() {
 }
 
 #[tokio::test]
-async fn more_silent_strangers_than_the_limit_push_out_the_oldest_and_not_a_peer() {
+async fn silent_connections_over_the_limit_evict_the_oldest_and_no_peer() {
     let listening = Listening::start(1, echo()).await;
     let mut idle = Vec::new();
     for _ in 0..UNAUTHENTICATED_MAX + 100 {
@@ -144,7 +144,7 @@ async fn a_length_over_the_limit_ends_the_connection_before_the_rest_arrives() {
 }
 
 #[tokio::test]
-async fn an_answer_nobody_asked_for_ends_the_connection() {
+async fn an_unsolicited_answer_ends_the_connection() {
     let mut out = BytesMut::new();
     let answer = Frame { id: 1, kind: 1, role: FrameRole::Answer, body: "42".into() };
     frame::encode(&answer, &mut out);
@@ -164,7 +164,7 @@ async fn a_connection_that_ends_within_a_frame_harms_no_other() {
 }
 
 #[tokio::test]
-async fn an_unknown_call_kind_is_answered_with_a_failure_and_the_connection_goes_on() {
+async fn an_unknown_call_kind_fails_and_keeps_the_connection() {
     let listening = Listening::start(1, echo()).await;
     let mut stream = accepted(listening.socket_addr(), &opening()).await;
     stream.write_all(&request(1, 200, "?")).await.unwrap();

@@ -49,7 +49,7 @@ async fn is_refused(reason: RefusalReason, change: impl FnOnce(&mut Opening)) {
 }
 
 #[tokio::test]
-async fn a_node_that_does_not_speak_what_the_cluster_is_at_is_refused() {
+async fn a_node_without_support_for_the_cluster_version_is_refused() {
     is_refused(RefusalReason::Outdated, |opening| opening.hello.supported_versions = version_range(7, 9))
         .await;
 }
@@ -117,7 +117,7 @@ async fn unknown_extensions_are_ignored() {
 }
 
 #[tokio::test]
-async fn a_caller_that_is_refused_learns_the_reason_and_waits_before_it_tries_again() {
+async fn a_refused_caller_gets_the_reason_and_backs_off() {
     let listening = Listening::start_as(1, strict_peering(identity(1, Some(7))), echo()).await;
     let removed = TcpTransport::new(peering(9));
     let Err(CallError::NotSent(text)) = call(&removed, &listening.address, "").await else {
@@ -131,7 +131,7 @@ async fn a_caller_that_is_refused_learns_the_reason_and_waits_before_it_tries_ag
 }
 
 #[tokio::test]
-async fn a_caller_does_not_trust_a_wiped_peer_that_trusts_everybody() {
+async fn a_caller_refuses_a_wiped_peer_that_accepts_it() {
     let wiped = PeerIdentity::new(Hello { storage: 4711, ..hello(1, None) });
     let trusting = Peering::new(Arc::new(wiped), Arc::new(|_: &Hello| Ok(())));
     let listening = Listening::start_as(1, trusting, echo()).await;
@@ -145,7 +145,7 @@ async fn a_caller_does_not_trust_a_wiped_peer_that_trusts_everybody() {
 }
 
 #[tokio::test]
-async fn an_older_connection_of_the_same_node_and_lane_is_refused_while_a_newer_one_is_open() {
+async fn an_older_connection_is_refused_while_a_newer_one_is_open() {
     let listening = Listening::start(1, echo()).await;
     let newer = accepted(listening.socket_addr(), &Opening { connection: 5, ..opening() }).await;
     let older = Opening { connection: 4, ..opening() };
@@ -234,7 +234,7 @@ async fn a_node_without_a_cluster_takes_entries_of_one_cluster_only() {
 }
 
 #[tokio::test]
-async fn whoever_asks_is_told_who_a_node_is_and_gets_nothing_else() {
+async fn an_inquiry_gets_the_nodes_identity_and_nothing_else() {
     let listening = Listening::start(1, echo()).await;
     for cluster in [None, Some(7), Some(8)] {
         let stranger = TcpTransport::new(Peering::new(identity(2, cluster), Arc::new(|_: &Hello| Ok(()))));
@@ -259,7 +259,7 @@ impl PeerDirectory for Meetings {
 }
 
 #[tokio::test]
-async fn nodes_of_two_clusters_that_meet_both_hear_what_the_others_cluster_was_made_of() {
+async fn nodes_of_two_clusters_exchange_their_ancestry() {
     let side = |node, cluster, ancestors: &[u128]| {
         let hello = Hello { ancestors: ancestors.to_vec(), ..hello(node, Some(cluster)) };
         let meetings = Arc::new(Meetings::default());

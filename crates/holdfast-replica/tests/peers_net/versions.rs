@@ -66,7 +66,7 @@ async fn meet(ours: Side, theirs: Side) -> (Option<(RefusalReason, String)>, Arc
 }
 
 #[tokio::test]
-async fn nodes_talk_if_each_speaks_what_the_others_cluster_is_at() {
+async fn nodes_connect_if_each_supports_the_others_cluster_version() {
     use RefusalReason::{NoCluster, Outdated, Version};
     for (ours, theirs, reason) in [
         (((1, 1), 1), ((1, 1), 1), None),
@@ -100,7 +100,7 @@ async fn nodes_talk_if_each_speaks_what_the_others_cluster_is_at() {
 }
 
 #[tokio::test]
-async fn who_is_too_old_is_told_both_versions_and_what_to_do_and_nobody_else_is() {
+async fn only_an_outdated_node_is_told_to_upgrade() {
     let (refused, at_1, at_2) = meet(((1, 2), 2), ((1, 1), 1)).await;
     let (reason, text) = refused.expect("it is refused");
     assert_eq!(reason, RefusalReason::Outdated);
@@ -120,7 +120,7 @@ async fn who_is_too_old_is_told_both_versions_and_what_to_do_and_nobody_else_is(
 }
 
 #[tokio::test]
-async fn a_peer_that_is_accepted_is_told_the_newest_version_that_both_speak() {
+async fn an_accepted_peer_is_told_the_newest_common_version() {
     let (mine, _) = peering(side(1, ((1, 3), 1)));
     let listening = Listening::start_as(1, mine, echo()).await;
     let mut theirs = opening();

@@ -51,7 +51,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_was_acknowledged_survives_any_history_of_power_cuts(events in prop::collection::vec(event(), 1..60)) {
+    fn acknowledged_writes_survive_any_sequence_of_power_cuts(events in prop::collection::vec(event(), 1..60)) {
         let disk = Arc::new(MemoryDisk::new());
         let (mut log, _) = open(&disk);
         let mut model = Model::default();

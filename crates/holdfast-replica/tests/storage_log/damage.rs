@@ -54,7 +54,7 @@ fn a_tail_of_1_to_200_zeros_is_trimmed_and_the_log_goes_on() {
 }
 
 #[test]
-fn room_behind_the_last_record_hides_no_damage_in_it_and_goes_without_a_word() {
+fn preallocated_space_hides_no_damage_and_is_trimmed_silently() {
     let (disk, written) = filled();
     let (file, len) = newest(&*disk);
     let last_record = record_starts(&*disk, &file).into_iter().rev().nth(1).unwrap();
@@ -77,7 +77,7 @@ fn room_behind_the_last_record_hides_no_damage_in_it_and_goes_without_a_word() {
 }
 
 #[test]
-fn a_newest_segment_cut_to_any_length_is_trimmed_or_refused_but_never_read_wrongly() {
+fn a_truncated_last_segment_is_trimmed_or_refused() {
     let (disk, written) = filled();
     let (file, len) = newest(&*disk);
     for left in 0..len {
@@ -93,7 +93,7 @@ fn a_newest_segment_cut_to_any_length_is_trimmed_or_refused_but_never_read_wrong
 }
 
 #[test]
-fn a_flipped_bit_anywhere_is_refused_with_its_place_or_was_in_the_last_record() {
+fn a_flipped_bit_before_the_last_record_is_refused_with_its_offset() {
     let (disk, written) = filled();
     let (last_file, _) = newest(&*disk);
     let last_record = record_starts(&*disk, &last_file).into_iter().rev().nth(1).unwrap();
@@ -118,7 +118,7 @@ fn a_flipped_bit_anywhere_is_refused_with_its_place_or_was_in_the_last_record() 
 }
 
 #[test]
-fn a_refusal_says_what_to_do() {
+fn a_damaged_log_is_refused_with_a_remedy() {
     let (disk, _) = filled();
     let file = &segments(&disk)[0];
     disk.flip(file, 300, 3);

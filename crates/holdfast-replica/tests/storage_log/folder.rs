@@ -33,7 +33,7 @@ impl std::task::Wake for Wake {
 }
 
 #[test]
-fn a_log_in_a_folder_is_there_when_the_folder_is_opened_again() {
+fn a_log_on_a_real_disk_survives_a_reopen() {
     let folder = tempfile::tempdir().unwrap();
     let disk = Arc::new(FolderDisk::open(folder.path()).unwrap());
     let log = open(&disk).unwrap();

@@ -78,7 +78,7 @@ async fn a_small_log_ends_with_its_last_record() {
 }
 
 #[tokio::test]
-async fn below_1_mib_preallocated_zeros_are_trimmed_silently_unless_their_length_has_changed() {
+async fn small_preallocations_are_trimmed_silently_unless_resized() {
     let running = RunningLog::with_entry(64 << 10).await;
     assert!(running.append(SHORT).await > running.log.disk_bytes() + 7);
     assert_eq!(running.reopened(|_| {}).await.trimmed, None);

@@ -20,7 +20,7 @@ fn cut(disk: &MemoryDisk, kept: usize) {
 }
 
 #[test]
-fn a_power_cut_at_any_step_of_changing_over_to_a_new_segment_loses_nothing() {
+fn a_power_cut_during_a_segment_roll_loses_nothing() {
     for_each_cut(|steps, kept| {
         let (disk, mut model) = filled();
         let (log, _) = open(&disk);
@@ -63,7 +63,7 @@ fn a_power_cut_at_any_step_of_a_purge_leaves_the_log_purged_or_not() {
 }
 
 #[test]
-fn a_power_cut_at_any_step_of_the_first_start_leaves_a_folder_that_starts() {
+fn a_log_opens_after_a_power_cut_during_the_first_start() {
     for_each_cut(|steps, kept| {
         let disk = Arc::new(MemoryDisk::new());
         disk.stop_after(steps);
@@ -76,7 +76,7 @@ fn a_power_cut_at_any_step_of_the_first_start_leaves_a_folder_that_starts() {
 }
 
 #[test]
-fn a_power_cut_at_any_step_of_trimming_a_tail_leaves_a_folder_that_starts() {
+fn a_log_opens_after_a_power_cut_during_a_trim() {
     for_each_cut(|steps, kept| {
         let (disk, model) = filled();
         let file = segments(&disk).pop().unwrap();

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn on_a_fast_network_a_leader_has_two_slots_and_a_follower_two_more_after_a_while() {
+    async fn on_a_fast_network_a_leader_has_two_slots_and_a_follower_four() {
         assert_eq!(departures(&mut Slots::for_log()).await, [0, 0]);
         assert_eq!(departures(&mut Slots::for_forwarding()).await, [0, 0, 5, 10]);
     }

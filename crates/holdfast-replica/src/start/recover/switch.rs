@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn before_the_rename_the_old_state_counts_and_what_was_made_is_forgotten() {
+    fn a_recovery_interrupted_before_the_rename_keeps_the_old_state() {
         let place = tempfile::tempdir().unwrap();
         write(place.path(), &OLD);
         write(&begin(place.path()).unwrap(), &NEW[1..]);
@@ -137,7 +137,7 @@ mod tests {
 
     /// Simulates a power cut after each removed old file and each added new file.
     #[test]
-    fn after_the_rename_the_new_state_counts_wherever_it_was_interrupted() {
+    fn a_recovery_interrupted_after_the_rename_has_the_new_state() {
         let (mut old, mut new) = (OLD.to_vec(), NEW.to_vec());
         old.sort_by_key(|(name, _)| !is_identity(name));
         new.sort_by_key(|(name, _)| is_identity(name));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_interrupted_end_has_left_goes() {
+    fn leftovers_of_an_interrupted_recovery_are_removed() {
         let place = tempfile::tempdir().unwrap();
         write(place.path(), &NEW);
         write(&place.path().join(DONE), &NEW);

@@ -42,7 +42,7 @@ fn open(disk: &Arc<MemoryDisk>) -> Result<OpenFolder, crate::start::OpenError> {
 }
 
 #[test]
-fn a_folder_that_was_made_opens_as_one_of_a_node_that_goes_on_behind_the_backup() {
+fn a_restored_data_directory_continues_after_the_backup() {
     let disk = Arc::new(MemoryDisk::new());
     done(found(disk.clone(), &founding(), &table())).unwrap();
     disk.crash(|_| 0);
@@ -82,7 +82,7 @@ fn a_power_cut_anywhere_leaves_a_whole_node_or_one_that_does_not_start() {
 }
 
 #[test]
-fn the_new_identity_depends_on_backup_members_and_holds_and_on_nothing_else() {
+fn the_new_identity_depends_only_on_backup_members_and_holds() {
     let backup = BackupHeader {
         id: 1,
         cluster: ClusterId(2),

@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_cut_anywhere_is_refused_and_so_is_one_that_goes_on() {
+    fn a_truncated_or_overlong_backup_is_refused() {
         for len in 0..file().len() {
             let error = read_all(&file()[..len]).expect_err("something is missing");
             assert!(matches!(error, BadBackup::Damaged { .. } | BadBackup::Foreign), "{len}: {error}");

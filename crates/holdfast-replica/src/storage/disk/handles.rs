@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_of_which_nothing_was_done_fails_with_its_own_error() {
+    fn a_write_without_effect_fails_with_its_own_error() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a");
         std::fs::write(&path, b"xyz").unwrap();
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn room_is_written_into_and_what_is_left_of_it_goes_when_the_file_is_closed() {
+    fn preallocated_space_is_used_and_trimmed_on_close() {
         let folder = tempfile::tempdir().unwrap();
         let mut handles = Handles::new(folder.path());
         handles.create("a").unwrap();

@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_that_has_left_nothing_behind_is_tried_until_the_disk_takes_it_and_says_what_it_waits_for() {
+    fn a_failed_op_without_effect_is_retried_and_reported() {
         let (result, seen, left) = outcome_of_steps(&[libc::EROFS, libc::EROFS, libc::ENOSPC, libc::EMFILE]);
         assert!(result.is_ok());
         let expected = [
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_that_has_failed_for_good_is_not_tried_again() {
+    fn a_permanent_failure_is_not_retried() {
         let (result, seen, left) = outcome_of_steps(&[libc::EROFS, libc::EIO]);
         assert_eq!(result.unwrap_err().raw_os_error(), Some(libc::EIO));
         assert_eq!((seen.len(), left), (2, None));

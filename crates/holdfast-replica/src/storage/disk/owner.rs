@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_root_makes_in_the_folder_of_a_service_belongs_to_the_service() {
+    fn files_created_by_root_belong_to_the_service_user() {
         let Some(folder) = folder_of_a_service() else { return };
         let inner = folder.path().join("a").join("b");
         create_folder(&inner).unwrap();

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn old_entries_go_when_room_is_short() {
+    fn a_full_cache_evicts_old_entries() {
         let mut cache = ten();
         cache.shrink(10, 0);
         assert_eq!((cache.first(), cache.get(9)), (Some(5), Some(&entry(9))));
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_takes_the_newest() {
+    fn a_truncation_drops_the_newest_entries() {
         let mut cache = ten();
         cache.truncate(4);
         assert_eq!((cache.get(3), cache.get(4), cache.bytes), (Some(&entry(3)), None, 4 * (100 + OVERHEAD)));

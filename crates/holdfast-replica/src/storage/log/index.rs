@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_keeps_what_is_before() {
+    fn truncation_keeps_earlier_entries() {
         let mut index = three_from_five();
         index.truncate(6);
         assert_eq!((index.first(), index.next()), (5, 6));
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn dropping_keeps_what_is_behind_and_never_goes_back() {
+    fn a_purge_keeps_later_entries_and_never_goes_back() {
         let mut index = three_from_five();
         index.drop_before(3);
         assert_eq!((index.first(), index.next()), (5, 8));

@@ -150,12 +150,12 @@ mod tests {
     }
 
     #[test]
-    fn a_record_of_another_folder_is_none_of_ours() {
+    fn a_record_of_another_data_directory_is_refused() {
         assert!(Framer::new(8).read(&written(Framer::new(7), b"abc")).is_err());
     }
 
     #[test]
-    fn a_search_finds_a_record_behind_rubbish() {
+    fn a_search_finds_a_record_after_garbage() {
         let framer = Framer::new(7);
         let mut data = BytesMut::from(&b"HR rubbish HR"[..]);
         let at = data.len();

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_bit_in_a_last_record_that_is_all_there_is_damage() {
+    fn a_flipped_bit_in_a_complete_last_record_is_damage() {
         // In the length it may look like a record that was cut off.
         for at in (2 * 124..2 * 124 + 4).chain(2 * 124 + 8..3 * 124) {
             let mut bad = records(3, 100, |_| 0);

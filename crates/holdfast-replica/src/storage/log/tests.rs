@@ -79,7 +79,7 @@ fn everything_is_there_after_a_power_cut_and_the_boots_are_counted() {
 }
 
 #[test]
-fn zeros_behind_a_log_too_small_to_have_room_are_said() {
+fn trailing_zeros_in_a_log_without_preallocation_are_reported() {
     let disk = Arc::new(MemoryDisk::new());
     let open = || Log::open(disk.clone(), STORAGE).now_or_never().unwrap().unwrap();
     append(&open().0, 0..3, 1);
@@ -92,7 +92,7 @@ fn zeros_behind_a_log_too_small_to_have_room_are_said() {
 }
 
 #[test]
-fn what_a_failed_sync_has_left_to_be_read_is_on_the_disk_before_the_log_is_opened_again() {
+fn data_of_a_failed_fsync_is_made_durable_on_open() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     append(&log, 0..3, 1);
@@ -109,7 +109,7 @@ fn what_a_failed_sync_has_left_to_be_read_is_on_the_disk_before_the_log_is_opene
 }
 
 #[test]
-fn a_power_cut_while_the_last_segment_is_written_again_costs_nothing_that_was_durable() {
+fn a_power_cut_during_a_segment_rewrite_loses_nothing_durable() {
     for steps in 0..6 {
         for kept in [0, 100, 10_000] {
             let disk = Arc::new(MemoryDisk::new());
@@ -145,7 +145,7 @@ fn a_truncation_holds_and_the_log_goes_on_from_there() {
 }
 
 #[test]
-fn a_purge_removes_whole_segments_and_never_what_is_still_needed() {
+fn a_purge_removes_only_whole_unneeded_segments() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     append_one_by_one(&log, 0..100);
@@ -164,7 +164,7 @@ fn a_purge_removes_whole_segments_and_never_what_is_still_needed() {
 }
 
 #[test]
-fn what_is_to_be_purged_ends_where_a_segment_does_and_frees_it() {
+fn the_purge_point_is_a_segment_boundary() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     let mut removed = 0;
@@ -299,7 +299,7 @@ impl Disk for WithoutNames {
 }
 
 #[test]
-fn what_a_killed_process_left_is_durable_once_the_log_is_open_again() {
+fn unsynced_data_of_a_killed_process_is_made_durable_on_open() {
     let disk = Arc::new(MemoryDisk::new());
     open(&disk);
     let killed = Arc::new(WithoutNames(disk.clone()));
@@ -313,7 +313,7 @@ fn what_a_killed_process_left_is_durable_once_the_log_is_open_again() {
 }
 
 #[test]
-fn the_witness_vouches_for_committed_entries_well_before_the_end_only() {
+fn the_high_water_mark_covers_only_committed_entries_before_the_tail() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     append_one_by_one(&log, 0..3);
@@ -326,7 +326,7 @@ fn the_witness_vouches_for_committed_entries_well_before_the_end_only() {
 }
 
 #[test]
-fn the_witness_does_not_vouch_for_a_purge_that_may_not_be_durable() {
+fn the_high_water_mark_ignores_a_purge_that_may_not_be_durable() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     append_one_by_one(&log, 0..20);
@@ -337,7 +337,7 @@ fn the_witness_does_not_vouch_for_a_purge_that_may_not_be_durable() {
 }
 
 #[test]
-fn another_folders_log_and_another_version_are_refused() {
+fn a_log_of_another_data_directory_or_format_is_refused() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     append(&log, 0..3, 1);

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_book_reads_back_and_a_changed_or_missing_pair_is_noticed() {
+    fn a_catalog_reads_back_and_detects_a_changed_or_missing_pair() {
         let pairs = sample().to_pairs();
         assert_eq!(Catalog::from_pairs(pairs.clone()), Some(sample()));
         assert_eq!(Catalog::from_pairs(Pairs::new()), None);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_witness_never_goes_back() {
+    fn the_high_water_mark_never_goes_back() {
         let mut catalog = sample();
         catalog.set_high_water_mark(LogPoint { index: 8, id: Bytes::new() });
         assert_eq!(catalog.high_water_mark().unwrap().index, 9);

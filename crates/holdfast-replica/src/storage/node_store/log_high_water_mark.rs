@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_has_what_was_witnessed_may_start() {
+    fn a_log_that_reaches_the_high_water_mark_may_start() {
         let log = log();
         check_high_water_mark(&log, None).unwrap();
         for index in [3, 5, 7, 9] {
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_ends_before_what_was_witnessed_must_not_start() {
+    fn a_log_that_ends_before_the_high_water_mark_must_not_start() {
         let error = check_high_water_mark(&log(), Some(&point(10, "a"))).unwrap_err();
         assert!(error.to_string().contains("entry 10 was once committed"), "{error}");
         let (empty, _) = Log::open(Arc::new(MemoryDisk::new()), 1).now_or_never().unwrap().unwrap();
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn an_only_voter_is_never_told_to_give_up_its_folder() {
+    fn a_sole_voter_is_never_told_to_delete_its_data_directory() {
         let advice = |is_only_voter| {
             let high_water_mark = HighWaterMark { is_only_voter, ..point(10, "a") };
             check_high_water_mark(&log(), Some(&high_water_mark)).unwrap_err().to_string()
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_with_another_entry_in_that_place_must_not_start() {
+    fn a_log_with_another_entry_at_the_high_water_mark_must_not_start() {
         for index in [5, 7] {
             let error = check_high_water_mark(&log(), Some(&point(index, "b"))).unwrap_err();
             assert!(matches!(error, HighWaterMarkError::Replaced { .. }), "{error}");

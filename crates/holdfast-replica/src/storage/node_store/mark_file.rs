@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_witness_is_there_when_the_folder_is_opened_again() {
+    fn the_newest_high_water_mark_survives_a_reopen() {
         let folder = tempfile::tempdir().unwrap();
         for (index, only) in [(7, Some(true)), (9, Some(false)), (11, None)] {
             let mark = MarkFile::open(folder.path()).unwrap();
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_any_flipped_bit_or_missing_tail_is_as_good_as_none() {
+    fn a_damaged_mark_file_is_ignored() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join(FILE);
         let sound = to_text(&high_water_mark(4_711, Some(true))).into_bytes();

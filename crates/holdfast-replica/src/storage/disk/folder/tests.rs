@@ -19,7 +19,7 @@ fn do_all(disk: &FolderDisk, ops: Vec<DiskOp>) -> io::Result<()> {
 }
 
 #[test]
-fn a_folder_is_refused_while_somebody_else_has_it() {
+fn a_locked_data_directory_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let first = FolderDisk::open(folder.path()).unwrap();
     let refused = FolderDisk::open(folder.path()).err().unwrap();
@@ -72,7 +72,7 @@ fn a_failed_write_closes_its_lane_for_ever_and_no_other() {
 }
 
 #[test]
-fn every_step_does_what_it_says() {
+fn every_disk_op_has_its_effect() {
     let folder = tempfile::tempdir().unwrap();
     let disk = FolderDisk::open(folder.path()).unwrap();
     let create = DiskOp::Create { file: "a".into() };
@@ -109,7 +109,7 @@ fn after(interfere: impl FnOnce(&Path)) -> String {
 }
 
 #[test]
-fn a_sync_counts_only_if_the_path_leads_to_what_was_synced() {
+fn an_fsync_fails_if_its_file_was_moved_or_replaced() {
     let beside = |folder: &Path| folder.with_file_name("beside");
     let moved = after(|folder| fs::rename(folder, beside(folder)).unwrap());
     assert!(moved.contains("the data directory") && moved.contains("nothing under that name"), "{moved}");
@@ -128,7 +128,7 @@ fn a_sync_counts_only_if_the_path_leads_to_what_was_synced() {
 }
 
 #[test]
-fn a_folder_whose_lock_was_removed_is_open_to_others_and_not_worked_in_any_more() {
+fn a_removed_lock_file_stops_all_writes() {
     let folder = tempfile::tempdir().unwrap();
     let disk = FolderDisk::open(folder.path()).unwrap();
     fs::remove_file(folder.path().join(LOCK_FILE)).unwrap();
@@ -138,7 +138,7 @@ fn a_folder_whose_lock_was_removed_is_open_to_others_and_not_worked_in_any_more(
 }
 
 #[test]
-fn a_link_that_is_switched_to_another_folder_is_a_change_of_place() {
+fn a_switched_symlink_counts_as_a_moved_data_directory() {
     let guard = tempfile::tempdir().unwrap();
     let [one, other, link] = ["one", "other", "link"].map(|name| guard.path().join(name));
     fs::create_dir(&one).unwrap();
@@ -159,7 +159,7 @@ fn a_link_that_is_switched_to_another_folder_is_a_change_of_place() {
 }
 
 #[test]
-fn a_file_system_that_is_mounted_over_the_folder_or_gone_from_under_it_is_a_change_of_place() {
+fn a_mount_or_unmount_counts_as_a_moved_data_directory() {
     let mount = |args: &[&str], at: &Path| Command::new(args[0]).args(&args[1..]).arg(at).status();
     let tmpfs = ["mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs"];
     let guard = tempfile::tempdir().unwrap();
@@ -187,7 +187,7 @@ fn a_file_system_that_is_mounted_over_the_folder_or_gone_from_under_it_is_a_chan
 }
 
 #[test]
-fn what_root_writes_belongs_to_whom_the_folder_belongs() {
+fn files_written_by_root_get_the_directorys_owner() {
     const SERVICE: (u32, u32) = (4_711, 4_712);
     let guard = tempfile::tempdir().unwrap();
     if !test_support::require(chown(guard.path(), Some(SERVICE.0), Some(SERVICE.1)).is_ok(), "root") {

@@ -29,7 +29,7 @@ fn a_crash_takes_unsynced_bytes_and_may_tear_the_last_write() {
 }
 
 #[test]
-fn a_crash_takes_names_whose_folder_was_not_synced() {
+fn a_crash_loses_names_without_a_directory_fsync() {
     let disk = MemoryDisk::new();
     do_all(&disk, vec![create("a"), append("a", b"one"), sync("a"), DiskOp::SyncDir]).unwrap();
     do_all(&disk, vec![DiskOp::Rename { from: "a".into(), to: "b".into() }, create("c")]).unwrap();
@@ -41,7 +41,7 @@ fn a_crash_takes_names_whose_folder_was_not_synced() {
 }
 
 #[test]
-fn a_cut_that_was_not_synced_may_come_undone() {
+fn a_crash_may_undo_an_unsynced_truncation() {
     for (kept, content) in [(0, "abcd"), (1, "ab")] {
         let disk = MemoryDisk::new();
         do_all(&disk, vec![create("a"), append("a", b"abcd"), sync("a"), DiskOp::SyncDir]).unwrap();

@@ -38,7 +38,7 @@ fn a_closed_store_has_written_everything_and_writes_no_more() {
 }
 
 #[test]
-fn what_it_was_told_is_there_when_it_is_opened_again() {
+fn the_stores_content_survives_a_reopen() {
     let folder = filled();
     let store = SledNodeStore::open(folder.path()).unwrap();
     assert_eq!((store.high_water_mark(), store.snapshots()), (Some(point(7)), vec![entry(5)]));
@@ -46,7 +46,7 @@ fn what_it_was_told_is_there_when_it_is_opened_again() {
 }
 
 #[test]
-fn a_damaged_store_is_set_aside_and_a_new_one_begun_and_the_witness_is_still_known() {
+fn a_damaged_store_is_replaced_and_the_high_water_mark_survives() {
     let folder = filled();
     for entry in fs::read_dir(folder.path().join("node-store")).unwrap().flatten() {
         if entry.file_type().unwrap().is_file() {
@@ -68,7 +68,7 @@ fn a_damaged_store_is_set_aside_and_a_new_one_begun_and_the_witness_is_still_kno
 }
 
 #[test]
-fn the_newer_of_store_and_mark_counts_and_a_look_changes_nothing() {
+fn inspection_returns_the_newer_mark_and_changes_nothing() {
     let folder = filled();
     let mark = folder.path().join("witness.hf");
     let marked = fs::read(&mark).unwrap();
@@ -103,7 +103,7 @@ fn a_half_written_file_of_sleds_does_not_keep_it_from_opening() {
 }
 
 #[test]
-fn a_store_that_was_closed_a_moment_ago_and_is_still_locked_is_waited_for() {
+fn opening_waits_for_the_lock_of_a_closing_store() {
     let folder = filled();
     let file = fs::File::open(folder.path().join("node-store").join("db")).unwrap();
     file.lock().unwrap();
@@ -117,7 +117,7 @@ fn a_store_that_was_closed_a_moment_ago_and_is_still_locked_is_waited_for() {
 }
 
 #[test]
-fn a_store_that_cannot_be_opened_is_done_without() {
+fn a_node_runs_without_a_store_that_cannot_be_opened() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("node-store"), b"a file where a folder should be").unwrap();
     let store = SledNodeStore::open(folder.path()).unwrap();
@@ -127,7 +127,7 @@ fn a_store_that_cannot_be_opened_is_done_without() {
 }
 
 #[test]
-fn blocks_of_the_past_are_found_before_and_after_they_are_written_and_the_oldest_are_forgotten() {
+fn history_blocks_are_readable_at_once_and_the_oldest_are_pruned() {
     let folder = tempfile::tempdir().unwrap();
     let block = |number: u64| (number, Bytes::from(vec![number as u8; 100]));
     let store = SledNodeStore::open(folder.path()).unwrap();
