@@ -222,7 +222,7 @@ impl Node {
     ///
     /// # Panics
     /// If it does not within [`PATIENCE`].
-    pub async fn says(&self, words: &str) {
+    pub async fn wait_for_log(&self, words: &str) {
         eventually(PATIENCE, &format!("node {} says {words:?}", self.id), async || {
             self.log().contains(words).then_some(())
         })

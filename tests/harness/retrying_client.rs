@@ -30,32 +30,32 @@ impl RetryingClient {
 
     /// Acquires or is told why not.
     pub async fn acquire(&self, attempt: &Attempt) -> Answer {
-        self.insist(Ask::Acquire(attempt)).await
+        self.retry_until_answered(Ask::Acquire(attempt)).await
     }
 
     /// Renews or is told why not.
     pub async fn renew(&self, attempt: &Attempt) -> Answer {
-        self.insist(Ask::Renew(attempt)).await
+        self.retry_until_answered(Ask::Renew(attempt)).await
     }
 
     /// Releases or is told why not.
     pub async fn release(&self, attempt: &Attempt) -> Answer {
-        self.insist(Ask::Release(attempt)).await
+        self.retry_until_answered(Ask::Release(attempt)).await
     }
 
     /// Looks at a lock, linearizably.
     pub async fn lock(&self, name: &str) -> Answer {
-        self.insist(Ask::Lock(name)).await
+        self.retry_until_answered(Ask::Lock(name)).await
     }
 
     /// Posts something that is safe to repeat, which may wait for `wait`.
     pub async fn post(&self, path: &str, body: &Value, wait: Duration) -> Answer {
-        self.insist(Ask::Post(path, body, wait)).await
+        self.retry_until_answered(Ask::Post(path, body, wait)).await
     }
 
     /// Looks at a path.
     pub async fn get(&self, path: &str) -> Answer {
-        self.insist(Ask::Page(path)).await
+        self.retry_until_answered(Ask::Page(path)).await
     }
 
     /// Everything whose name begins with `prefix`, page by page.
@@ -63,7 +63,7 @@ impl RetryingClient {
         let (mut locks, mut after) = (Vec::new(), String::new());
         loop {
             let path = format!("/v1/locks?prefix={}&limit=1000{after}", encode_segment(prefix));
-            let page = self.insist(Ask::Page(&path)).await.ok();
+            let page = self.retry_until_answered(Ask::Page(&path)).await.ok();
             locks.extend(page.body["locks"].as_array().into_iter().flatten().cloned());
             match page.body["next"].as_str() {
                 Some(next) => after = format!("&after={}", encode_segment(next)),
@@ -73,7 +73,7 @@ impl RetryingClient {
     }
 
     /// Asks node after node until one has an answer.
-    async fn insist(&self, ask: Ask<'_>) -> Answer {
+    async fn retry_until_answered(&self, ask: Ask<'_>) -> Answer {
         let deadline = Instant::now() + ask.wait() + PATIENCE;
         loop {
             let at = self.at.load(Ordering::Relaxed);

@@ -67,7 +67,7 @@ fault() {
 heal() {
   heal_network
   heal_disks
-  heal_sickness
+  heal_degraded
   local node start=$EPOCHREALTIME
   for node in $(nodes); do
     resume "$node"
@@ -93,10 +93,10 @@ kill_nodes() {
 # Sets LEADER to the node that leads, as the first node that knows one tells.
 find_leader() {
   LEADER=
-  wait_until "$HEALED_WITHIN" "a node knows a leader" look_for_leader
+  wait_until "$HEALED_WITHIN" "a node knows a leader" poll_leader
 }
 
-look_for_leader() {
+poll_leader() {
   local node
   for node in $(nodes); do
     LEADER=$(ask "$node" /v1/cluster | jq -r '.leader_id // empty') || LEADER=
@@ -133,7 +133,7 @@ start_node() {
   [[ -z ${CLOCK_SHIM:-} ]] || environment=(LD_PRELOAD="$CLOCK_SHIM" CHAOS_WALL_CLOCK="$WORK/clock-$node")
   [[ -z ${DISK_SHIM:-} ]] || environment=(LD_PRELOAD="$DISK_SHIM" CHAOS_DISK="$WORK/faults-$node"
     CHAOS_DISK_FOLDER="$(folder "$node")")
-  become_in "$node" prlimit --nofile="${DESCRIPTORS:-4096}" env "${environment[@]}" "$BINARY" serve --node-id "$node" --data-dir "$(folder "$node")/data" \
+  exec_in "$node" prlimit --nofile="${DESCRIPTORS:-4096}" env "${environment[@]}" "$BINARY" serve --node-id "$node" --data-dir "$(folder "$node")/data" \
     --listen "$(address "$node"):7101" --peer-listen "$(address "$node"):7201" --initial-cluster "$(members)" \
     --log-level 'info,openraft=error' </dev/null >>"$WORK/node-$node.log" 2>&1 &
   NODE_PID[$node]=$!
@@ -171,7 +171,7 @@ seconds_since() { awk -v a="$1" -v b="$EPOCHREALTIME" 'BEGIN { printf "%.1f", b 
 start_clients() {
   mkfifo "$WORK/marks"
   exec {MARKS}<>"$WORK/marks"
-  become_in hub "$BINARY" chaos --endpoints "$(endpoints)" --history "$WORK/history.jsonl" --seconds 86400 \
+  exec_in hub "$BINARY" chaos --endpoints "$(endpoints)" --history "$WORK/history.jsonl" --seconds 86400 \
     --seed "$SEED" --clients "$CLIENTS" --marks <"$WORK/marks" >"$WORK/clients.out" 2>&1 &
   CLIENTS_PID=$!
 }
@@ -192,7 +192,7 @@ stop_clients() {
 start_cluster() {
   local node
   for node in $(nodes); do
-    prepare_folder "$node"
+    prepare_data_dir "$node"
     [[ -z ${CLOCK_SHIM:-} ]] || set_wall_clock "$node" 0
     [[ -z ${DISK_SHIM:-} ]] || printf '0000 0\n' >"$WORK/faults-$node"
     start_node "$node"
@@ -203,7 +203,7 @@ start_cluster() {
 # Ends what this run has started, whatever state it is in.
 tear_down() {
   local pid
-  remove_strangers
+  stop_bad_clients
   for pid in "${CLIENTS_PID:-}" "${NODE_PID[@]}"; do
     [[ -z $pid ]] || kill -KILL "$pid" 2>/dev/null || true
     [[ -z $pid ]] || wait "$pid" 2>/dev/null || true
@@ -213,6 +213,6 @@ tear_down() {
   remove_memory_limits
   [[ -z ${MARKS:-} ]] || exec {MARKS}>&-
   MARKS=
-  remove_folders
+  remove_data_dirs
   remove_network
 }

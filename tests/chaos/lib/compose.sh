@@ -49,7 +49,7 @@ in_node() {
 
 in_hub() { "$@"; }
 
-become_in() { # Clients only, which are on this machine.
+exec_in() { # Clients only, which are on this machine.
   shift
   exec "$@"
 }
@@ -75,7 +75,7 @@ sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
 print(*(s.getsockname()[1] for s in sockets))')
   export HOLDFAST_PORT_1=${PORTS[0]} HOLDFAST_PORT_2=${PORTS[1]} HOLDFAST_PORT_3=${PORTS[2]}
   export HOLDFAST_CERTS_OUT=$WORK/certs HOLDFAST_CERTS=$WORK/certs/operator
-  # Nodes and clients use TLS. The strangers of some scenarios speak plain HTTP.
+  # Nodes and clients use TLS. The bad clients of some scenarios speak plain HTTP.
   export HOLDFAST_TLS=both
 }
 
@@ -133,8 +133,8 @@ keep_logs() {
   for node in $(nodes); do docker logs "$(container "$node")" >"$WORK/node-$node.log" 2>&1 || true; done
 }
 
-prepare_folder() { :; }
-remove_folders() { :; }
+prepare_data_dir() { :; }
+remove_data_dirs() { :; }
 heal_disks() { :; }
 node_log() { docker logs "$(container "$1")" 2>&1; }
 
@@ -146,10 +146,10 @@ open_descriptors() { as_node find "/proc/$(pid_of "$1")/fd" -mindepth 1 | wc -l;
 limit_descriptors() { as_node prlimit --pid "$(pid_of "$1")" --nofile="$2:"; }
 
 # On the bridge of the containers' network; it goes with that.
-give_strangers_an_address() {
+add_bad_clients_address() {
   local network
   network=$(docker network inspect --format '{{.Id}}' "hfchaos${ID}_default")
-  STRANGERS_AT=$(address "$CLIENTS_AT")
-  STRANGERS_AT=${STRANGERS_AT%.*}.253
-  ip addr add "$STRANGERS_AT/32" dev "br-${network:0:12}"
+  BAD_CLIENTS_AT=$(address "$CLIENTS_AT")
+  BAD_CLIENTS_AT=${BAD_CLIENTS_AT%.*}.253
+  ip addr add "$BAD_CLIENTS_AT/32" dev "br-${network:0:12}"
 }

@@ -1,15 +1,15 @@
 # shellcheck shell=bash
-# Nodes that are sick and go on: what makes them so, and whether they say it. Sourced by scripts/chaos.
+# Degrades running nodes, and checks that they report it. Sourced by scripts/chaos.
 
-# What ails a node must be said so many seconds after it began.
-readonly SAID_WITHIN=20
+# A node must report a problem within so many seconds.
+readonly REPORTED_WITHIN=20
 declare -A LOG_LINES=()
-STRANGERS_PID=
+BAD_CLIENTS_PID=
 
-# --- For scenarios: what a sick node has to say, and the others to do -----------------------------------------------
+# --- For scenarios: what a degraded node reports, and what the others do---------------------------------------------
 
-# From now on `says` looks at what a node's log gets.
-listen_to() { LOG_LINES[$1]=$(node_log "$1" | wc -l); }
+# From now on `reports` looks at what a node's log gets.
+mark_log() { LOG_LINES[$1]=$(node_log "$1" | wc -l); }
 
 node_log() { cat "$WORK/node-$1.log"; }
 new_in_log() { node_log "$1" | tail -n "+$((${LOG_LINES[$1]} + 1))"; }
@@ -19,20 +19,20 @@ metric_is() { grep -qxE "$2" <(ask "$1" /metrics); }
 readiness_has() { ask "$1" '/readyz?verbose' >"$WORK/readiness" && grep -qE "$2" "$WORK/readiness"; }
 readiness_lacks() { ask "$1" '/readyz?verbose' >"$WORK/readiness" && ! grep -qE "$2" "$WORK/readiness"; }
 
-# NODE says what ails it: LOG is in what its log got since `listen_to`, a line of its metrics is METRIC, a line of
+# NODE reports its problem: LOG is in what its log got since `mark_log`, a line of its metrics is METRIC, a line of
 # /readyz?verbose begins with READINESS. All are extended regular expressions.
-says() {
+reports() {
   local node=$1 begun=$EPOCHREALTIME line
-  wait_until "$SAID_WITHIN" "node $node's /readyz?verbose says $4" readiness_has "$node" "^$4"
+  wait_until "$REPORTED_WITHIN" "node $node's /readyz?verbose says $4" readiness_has "$node" "^$4"
   line=$(grep -m 1 -E "^$4" "$WORK/readiness")
   say "  node $node says: ${line:0:160}"
-  wait_until "$SAID_WITHIN" "node $node has the metric $3" metric_is "$node" "$3"
-  wait_until "$SAID_WITHIN" "node $node's log says $2" log_has "$node" "$2"
+  wait_until "$REPORTED_WITHIN" "node $node has the metric $3" metric_is "$node" "$3"
+  wait_until "$REPORTED_WITHIN" "node $node's log says $2" log_has "$node" "$2"
   say "  node $node said it in /readyz?verbose, metric and log after $(seconds_since "$begun") s"
 }
 
-# NODE does not say it any more, without anybody's doing.
-says_no_more() {
+# NODE stops reporting it by itself.
+stops_reporting() {
   wait_until 40 "node $1's /readyz?verbose stops to say $2" readiness_lacks "$1" "^$2"
   say "  node $1 does not say it any more"
 }
@@ -45,14 +45,14 @@ others_serve() {
   say "  beside node $node a new lock was granted after $(seconds_since "$begun") s"
 }
 
-leads_no_more() {
+has_other_leader() {
   LEADER=
-  look_for_leader_beside "$1"
+  poll_leader_without "$1"
   [[ -n $LEADER && $LEADER != "$1" ]]
 }
 
 # As the others know it.
-look_for_leader_beside() {
+poll_leader_without() {
   local node
   for node in $(others "$1"); do
     LEADER=$(ask "$node" /v1/cluster | jq -r '.leader_id // empty') || LEADER=
@@ -63,11 +63,11 @@ look_for_leader_beside() {
 # Another node than NODE leads, within SECONDS.
 another_leads() {
   local begun=$EPOCHREALTIME
-  wait_until "$2" "another node than $1 leads" leads_no_more "$1"
+  wait_until "$2" "another node than $1 leads" has_other_leader "$1"
   say "  node $LEADER leads instead of node $1 after $(seconds_since "$begun") s"
 }
 
-# --- For scenarios: descriptors, memory, strangers ------------------------------------------------------------------
+# --- For scenarios: descriptors, memory, bad clients ----------------------------------------------------------------
 
 open_descriptors() { find "/proc/$(pid_of "$1")/fd" -mindepth 1 | wc -l; }
 memory_of() { awk '/^RssAnon:/ { print 1024 * $2 }' "/proc/$(pid_of "$1")/status"; }
@@ -94,35 +94,33 @@ memory_group() {
   echo "$root/hfchaos-$ID-$1"
 }
 
-# Strangers come to NODE: see tests/chaos/shims/bad_clients.py for WHAT. They stay until heal or send_strangers_away.
-let_strangers_in() {
+# Bad clients connect to NODE: see tests/chaos/shims/bad_clients.py for WHAT. They stay until heal or stop_bad_clients.
+start_bad_clients() {
   local node=$1
   shift
-  : >"$WORK/strangers.out"
-  become_in hub prlimit --nofile=16384 tests/chaos/shims/bad_clients.py ${STRANGERS_AT:+--from "$STRANGERS_AT"} \
-    "$(address "$node")" 7101 7201 "$@" >>"$WORK/strangers.out" 2>&1 &
-  STRANGERS_PID=$!
-  wait_until 90 "the strangers are there: $(tail -n 3 "$WORK/strangers.out")" are_strangers_there "$node"
+  : >"$WORK/bad-clients.out"
+  exec_in hub prlimit --nofile=16384 tests/chaos/shims/bad_clients.py ${BAD_CLIENTS_AT:+--from "$BAD_CLIENTS_AT"} \
+    "$(address "$node")" 7101 7201 "$@" >>"$WORK/bad-clients.out" 2>&1 &
+  BAD_CLIENTS_PID=$!
+  wait_until 90 "the bad clients are there: $(tail -n 3 "$WORK/bad-clients.out")" are_bad_clients_ready "$node"
 }
 
 # Or the node has ended, so that they never will be.
-are_strangers_there() { grep -q ready "$WORK/strangers.out" || ! is_running "$1"; }
+are_bad_clients_ready() { grep -q ready "$WORK/bad-clients.out" || ! is_running "$1"; }
 
-send_strangers_away() { remove_strangers; }
-
-# An address of their own for strangers, so that the way to it alone can be cut.
-give_strangers_an_address() {
-  STRANGERS_AT=$(address 253)
-  ip -n "$(namespace hub)" addr add "$STRANGERS_AT/24" dev br0
+# An address of their own for bad clients, so that the way to it alone can be cut.
+add_bad_clients_address() {
+  BAD_CLIENTS_AT=$(address 253)
+  ip -n "$(namespace hub)" addr add "$BAD_CLIENTS_AT/24" dev br0
 }
 
 has_few_clients() { (($(clients_of "$1") <= $2)); }
 
-# --- The end of it --------------------------------------------------------------------------------------------------
+# --- Healing ----- --------------------------------------------------------------------------------------------------
 
-heal_sickness() {
+heal_degraded() {
   local node
-  remove_strangers
+  stop_bad_clients
   for node in $(nodes); do
     ! is_running "$node" || limit_descriptors "$node" "${DESCRIPTORS:-4096}"
     [[ ! -d $(memory_group "$node") ]] || echo -1 >"$(memory_group "$node")/$(memory_limit_file)" 2>/dev/null ||
@@ -130,11 +128,11 @@ heal_sickness() {
   done
 }
 
-remove_strangers() {
-  [[ -n ${STRANGERS_PID:-} ]] || return 0
-  kill -KILL "$STRANGERS_PID" 2>/dev/null || true
-  wait "$STRANGERS_PID" 2>/dev/null || true
-  STRANGERS_PID=
+stop_bad_clients() {
+  [[ -n ${BAD_CLIENTS_PID:-} ]] || return 0
+  kill -KILL "$BAD_CLIENTS_PID" 2>/dev/null || true
+  wait "$BAD_CLIENTS_PID" 2>/dev/null || true
+  BAD_CLIENTS_PID=
 }
 
 remove_memory_limits() {

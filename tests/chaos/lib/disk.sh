@@ -7,7 +7,7 @@ readonly DISK_MIB=96
 
 folder() { echo "$WORK/disk-$1"; }
 
-prepare_folder() {
+prepare_data_dir() {
   local at
   at=$(folder "$1")
   mkdir "$at"
@@ -22,7 +22,7 @@ prepare_folder() {
   esac
 }
 
-remove_folders() {
+remove_data_dirs() {
   local node
   for node in $(nodes); do
     mountpoint -q "$(folder "$node")" || continue

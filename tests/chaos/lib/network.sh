@@ -16,7 +16,7 @@ in_node() {
 in_hub() { in_node hub "$@"; }
 
 # For what goes on in the background: the shell becomes the command, and $! is its pid.
-become_in() {
+exec_in() {
   local node=$1
   shift
   exec nsenter --net="/run/netns/$(namespace "$node")" "$@"
@@ -26,14 +26,14 @@ set_up_network() {
   local node
   ip netns add "$(namespace hub)"
   for node in $(nodes); do ip netns add "$(namespace "$node")"; done
-  if [[ ${WIRE:-bridge} == slow ]]; then lay_slow_wire; else lay_bridge; fi
+  if [[ ${WIRE:-bridge} == slow ]]; then create_slow_wire; else create_bridge; fi
   for node in $(nodes) hub; do
     ip -n "$(namespace "$node")" link set lo up
     in_node "$node" nft 'add table inet chaos; add chain inet chaos in { type filter hook input priority 0; }'
   done
 }
 
-lay_bridge() {
+create_bridge() {
   local node hub
   hub=$(namespace hub)
   ip -n "$hub" link add br0 type bridge
@@ -48,10 +48,10 @@ lay_bridge() {
 }
 
 # A wire that can be slow although this kernel has no netem: tests/chaos/shims/slow_wire.py passes every packet on.
-lay_slow_wire() {
+create_slow_wire() {
   local node hosts
   mapfile -t hosts < <(nodes)
-  become_in hub tests/chaos/shims/slow_wire.py --control "$WORK/wire" "$CLIENTS_AT" "${hosts[@]}" >"$WORK/wire.out" 2>&1 &
+  exec_in hub tests/chaos/shims/slow_wire.py --control "$WORK/wire" "$CLIENTS_AT" "${hosts[@]}" >"$WORK/wire.out" 2>&1 &
   WIRE_PID=$!
   wait_until 10 "the slow wire is laid: $(cat "$WORK/wire.out" 2>/dev/null)" grep -q ready "$WORK/wire.out"
   for node in $(nodes); do
@@ -104,9 +104,9 @@ slow_down() {
   mv "$WORK/wire.new" "$WORK/wire"
 }
 
-# From now on two nodes are DELAY milliseconds apart, each way, over a line of MBIT Mbit/s: set_apart A B DELAY MBIT.
+# From now on two nodes are DELAY milliseconds apart, each way, over a line of MBIT Mbit/s: set_distance A B DELAY MBIT.
 # Healing leaves this as it is. For scenarios with WIRE=slow.
-set_apart() {
+set_distance() {
   printf '%s\n' "$*" >>"$WORK/distances"
   slow_down 0 0
 }

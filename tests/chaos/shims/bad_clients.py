@@ -60,7 +60,7 @@ def peer_garbage():
     ])
 
 
-class Strangers:
+class BadClients:
     def __init__(self, options):
         self.host, self.source = options.host, options.source
         self.client, self.peer = options.client_port, options.peer_port
@@ -180,7 +180,7 @@ def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
     async def run():
-        await Strangers(options).run(options.plan)
+        await BadClients(options).run(options.plan)
 
     asyncio.run(run())
 

@@ -45,7 +45,7 @@ async fn holds_fences_and_places_survive_a_killed_leader() {
     let retrying = cluster.retrying_client(0);
     check_holds(&retrying, &holders).await;
     for queue in 0..QUEUES {
-        let expected = owners_still_there(&waiters, queue);
+        let expected = connected_owners(&waiters, queue);
         eventually(PATIENCE, "everybody who comes back has the old place", async || {
             (retrying.lock(&held_lock(queue)).await.queue() == expected).then_some(())
         })
@@ -83,7 +83,7 @@ async fn queue_up(cluster: &Cluster, leader: u64, order: &Order) -> (Vec<Waiting
         if is_gone {
             calls.spawn(wait_once(cluster.client(leader), attempt.clone()));
         } else {
-            calls.spawn(wait_and_pass_on(
+            calls.spawn(acquire_in_turn(
                 cluster.retrying_client(node),
                 attempt.clone(),
                 queue,
@@ -109,7 +109,7 @@ async fn wait_once(client: Client, attempt: Attempt) {
 }
 
 /// A client that comes back with its token, notes its turn, and lets the next one in.
-async fn wait_and_pass_on(retrying: RetryingClient, attempt: Attempt, queue: usize, order: Order) {
+async fn acquire_in_turn(retrying: RetryingClient, attempt: Attempt, queue: usize, order: Order) {
     let fence = retrying.acquire(&attempt).await.ok().fence();
     order.lock().await[queue].push((attempt.token.clone(), fence));
     retrying.release(&attempt).await.ok();
@@ -122,19 +122,20 @@ async fn check_holds(retrying: &RetryingClient, holders: &[(Attempt, u64)]) {
     }
 }
 
-fn still_there(waiters: &[Waiting], queue: usize) -> impl Iterator<Item = (usize, &Waiting)> {
+fn connected_waiters(waiters: &[Waiting], queue: usize) -> impl Iterator<Item = (usize, &Waiting)> {
     waiters.iter().enumerate().filter(move |(_, waiter)| waiter.queue == queue && !waiter.is_gone)
 }
 
-fn owners_still_there(waiters: &[Waiting], queue: usize) -> Vec<String> {
-    still_there(waiters, queue).map(|(number, _)| format!("waiter-{number}")).collect()
+fn connected_owners(waiters: &[Waiting], queue: usize) -> Vec<String> {
+    connected_waiters(waiters, queue).map(|(number, _)| format!("waiter-{number}")).collect()
 }
 
 fn check_grants(waiters: &[Waiting], holders: &[(Attempt, u64)], order: &[Vec<(String, u64)>]) {
     let last_before = holders.iter().map(|(_, fence)| *fence).max().expect("there are holders");
     let mut all = BTreeSet::new();
     for (queue, granted) in order.iter().enumerate() {
-        let expected: Vec<_> = still_there(waiters, queue).map(|(_, waiter)| &waiter.attempt.token).collect();
+        let expected: Vec<_> =
+            connected_waiters(waiters, queue).map(|(_, waiter)| &waiter.attempt.token).collect();
         assert_eq!(granted.iter().map(|(token, _)| token).collect::<Vec<_>>(), expected, "queue {queue}");
         let fences: Vec<_> = granted.iter().map(|(_, fence)| *fence).collect();
         assert!(fences.is_sorted_by(|a, b| a < b) && fences[0] > last_before, "queue {queue}: {fences:?}");

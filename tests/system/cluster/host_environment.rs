@@ -110,7 +110,7 @@ async fn serves_without_its_log(cluster: &Cluster) {
     assert!(node.terminate().await.success());
 }
 
-fn talkative() -> Setup {
+fn with_trace_log() -> Setup {
     Setup { log_level: "trace".into(), ..Setup::nodes(1) }
 }
 
@@ -126,7 +126,7 @@ fn pipe(folder: &Path) -> (PathBuf, File) {
 async fn a_blocked_log_pipe_stalls_neither_calls_nor_shutdown() {
     let folder = TempDir::with_prefix("holdfast-test-").unwrap();
     let (path, _never_read) = pipe(folder.path());
-    let cluster = lone_node(talkative(), "", &format!("2>'{}'", path.display())).await;
+    let cluster = lone_node(with_trace_log(), "", &format!("2>'{}'", path.display())).await;
     serves_without_its_log(&cluster).await;
 }
 
@@ -134,7 +134,7 @@ async fn a_blocked_log_pipe_stalls_neither_calls_nor_shutdown() {
 async fn a_broken_log_pipe_does_not_stop_a_node() {
     let folder = TempDir::with_prefix("holdfast-test-").unwrap();
     let (path, reader) = pipe(folder.path());
-    let cluster = lone_node(talkative(), "", &format!("2>'{}'", path.display())).await;
+    let cluster = lone_node(with_trace_log(), "", &format!("2>'{}'", path.display())).await;
     drop(reader);
     serves_without_its_log(&cluster).await;
 }

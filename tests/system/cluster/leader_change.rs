@@ -100,7 +100,7 @@ async fn a_leader_paused_beyond_a_lease_gives_no_stale_success() {
     .await;
 
     cluster.node(frozen).pause();
-    let late = ask_the_frozen(&cluster.client(frozen), &first);
+    let late = call_paused_node(&cluster.client(frozen), &first);
     let granted = waiting.await.unwrap().unwrap().ok();
     assert!(granted.fence() > fence);
     cluster.node(frozen).resume();
@@ -124,7 +124,7 @@ async fn a_leader_paused_beyond_a_lease_gives_no_stale_success() {
 }
 
 /// Sends requests that stay in the frozen node's sockets until it resumes.
-fn ask_the_frozen(client: &Client, first: &Attempt) -> JoinSet<Answer> {
+fn call_paused_node(client: &Client, first: &Attempt) -> JoinSet<Answer> {
     const EACH: usize = 5;
     let mut calls = JoinSet::new();
     for _ in 0..EACH {
@@ -151,20 +151,20 @@ async fn a_returning_follower_does_not_depose_the_leader() {
     follower.pause();
     let_pass(AWAY).await;
     follower.resume();
-    check_reign(&cluster, leader, term, &hold, fence).await;
+    check_leadership(&cluster, leader, term, &hold, fence).await;
 
     follower.kill();
     follower.start();
-    check_reign(&cluster, leader, term, &hold, fence).await;
+    check_leadership(&cluster, leader, term, &hold, fence).await;
 
     follower.kill();
     let_pass(AWAY).await;
     follower.start();
-    check_reign(&cluster, leader, term, &hold, fence).await;
+    check_leadership(&cluster, leader, term, &hold, fence).await;
 }
 
 /// Checks that leader and term are unchanged once all nodes have caught up.
-async fn check_reign(cluster: &Cluster, leader: u64, term: u64, hold: &Attempt, fence: u64) {
+async fn check_leadership(cluster: &Cluster, leader: u64, term: u64, hold: &Attempt, fence: u64) {
     cluster.ready().await;
     assert_eq!(cluster.client(leader).renew(hold).await.unwrap().ok().fence(), fence);
     cluster.equal_digests(&cluster.ids()).await;

@@ -35,7 +35,7 @@ async fn votes(cluster: &Cluster, through: u64, node: &Node) {
 }
 
 /// The leader and its term.
-async fn reign(cluster: &Cluster) -> (u64, u64) {
+async fn leader_and_term(cluster: &Cluster) -> (u64, u64) {
     let leader = cluster.leader().await;
     (leader, cluster.status(leader).await.expect("the leader runs").term())
 }

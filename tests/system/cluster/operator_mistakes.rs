@@ -5,8 +5,8 @@ use std::path::Path;
 
 use holdfast_tests::{Attempt, Cluster, Node, PATIENCE, Setup, eventually};
 
-use crate::cluster::startup::stranger;
-use crate::storage::backups::{back_up, list_of, restore_node, run, told};
+use crate::cluster::startup::node_on_new_addresses;
+use crate::storage::backups::{back_up, json_output, list_of, restore_node, run};
 
 const LONG_MS: u64 = 600_000;
 
@@ -29,7 +29,7 @@ async fn reasons(node: &Node) -> String {
     status.body["health"]["reasons"].to_string()
 }
 
-async fn is_told(node: &Node, words: &str) {
+async fn wait_for_health_reason(node: &Node, words: &str) {
     eventually(PATIENCE, &format!("node {} says {words:?}", node.id()), async || {
         let status = node.client().get("/v1/cluster").await.ok()?;
         status.body["health"]["reasons"].to_string().contains(words).then_some(())
@@ -42,7 +42,7 @@ async fn an_extended_initial_cluster_bootstraps_no_second_cluster() {
     let cluster = Setup::nodes(3).make();
     let [first, second, third] = cluster.nodes() else { unreachable!() };
     // One node alone, which is grown to three by its configuration.
-    let alone = stranger(&cluster, 1, first.data_dir(), &[]);
+    let alone = node_on_new_addresses(&cluster, 1, first.data_dir(), &[]);
     alone.start();
     alone.ready(PATIENCE).await;
     let hold = Attempt::at("pay").ttl_ms(LONG_MS);
@@ -51,7 +51,7 @@ async fn an_extended_initial_cluster_bootstraps_no_second_cluster() {
     cluster.start_all();
     first.ready(PATIENCE).await;
     for node in [second, third] {
-        node.says("node 1 belongs to a cluster already").await;
+        node.wait_for_log("node 1 belongs to a cluster already").await;
         assert!(node.log().contains("to get in, start this node with --join"));
         assert_eq!(node.client().acquire(&Attempt::at("pay")).await.unwrap().code(), "no_leader");
     }
@@ -73,12 +73,12 @@ async fn empty_nodes_do_not_bootstrap_while_a_member_is_down() {
     for node in lost {
         fs::remove_dir_all(node.data_dir()).unwrap();
         node.start();
-        node.says("node 1 does not answer").await;
+        node.wait_for_log("node 1 does not answer").await;
         assert_eq!(node.client().acquire(&Attempt::at("pay")).await.unwrap().code(), "no_leader");
     }
     cluster.node(1).start();
     for node in lost {
-        node.says("`holdfast recover` at node 1 comes first").await;
+        node.wait_for_log("`holdfast recover` at node 1 comes first").await;
         assert!(!node.is_ready().await);
     }
 }
@@ -88,7 +88,7 @@ async fn a_repeated_restore_does_not_outvote_newer_state() {
     let old = Cluster::start(1).await;
     old.client(1).acquire(&Attempt::at("old").ttl_ms(LONG_MS)).await.unwrap().ok();
     let file = old.folder().join("backup");
-    told(&back_up(old.client(1).url(), &file));
+    json_output(&back_up(old.client(1).url(), &file));
     old.kill_all();
     let cluster = Setup::nodes(3).make();
     cluster.ids().into_iter().for_each(|id| drop(restore_node(&file, &cluster, id, &[])));
@@ -104,12 +104,12 @@ async fn a_repeated_restore_does_not_outvote_newer_state() {
         fs::remove_dir_all(node.data_dir()).unwrap();
         restore_node(&file, &cluster, node.id(), &[]);
         node.start();
-        node.says("node 1 does not answer").await;
+        node.wait_for_log("node 1 does not answer").await;
         assert_eq!(node.client().acquire(&Attempt::at("pay")).await.unwrap().code(), "no_leader");
     }
     cluster.node(1).start();
     for node in again {
-        node.says("this one is a second try of the same restore").await;
+        node.wait_for_log("this one is a second try of the same restore").await;
         assert!(!node.is_ready().await);
     }
 }
@@ -125,7 +125,8 @@ async fn an_older_copy_of_a_data_directory_is_refused() {
     moved.start();
     moved.ready(PATIENCE).await;
     // The machine that the data directory was copied from boots again.
-    let old = stranger(&cluster, moved.id(), &left_behind, &["--initial-cluster", &list_of(&cluster)]);
+    let old =
+        node_on_new_addresses(&cluster, moved.id(), &left_behind, &["--initial-cluster", &list_of(&cluster)]);
     old.start();
     assert!(!old.exited(PATIENCE).await.success());
     assert!(old.log().contains("data directory is an older copy"), "{}", old.log());
@@ -142,13 +143,18 @@ async fn a_split_brain_degrades_both_clusters() {
     cluster.kill_all();
     let node = cluster.node(1);
     let folder = node.data_dir().to_str().unwrap();
-    let recovered = told(&run(&["recover", "--data-dir", folder, "--node-id", "1", "--json", "--yes"]));
+    let recovered =
+        json_output(&run(&["recover", "--data-dir", folder, "--node-id", "1", "--json", "--yes"]));
     let new_id = recovered["cluster_id"].as_str().unwrap();
     cluster.start_all();
     node.ready(PATIENCE).await;
     cluster.leader_among(&[2, 3]).await;
-    is_told(node, &format!("runs in cluster {old_id}, of which this one was made")).await;
-    is_told(cluster.node(2), &format!("node 1 runs in cluster {new_id}, which was made of this one")).await;
+    wait_for_health_reason(node, &format!("runs in cluster {old_id}, of which this one was made")).await;
+    wait_for_health_reason(
+        cluster.node(2),
+        &format!("node 1 runs in cluster {new_id}, which was made of this one"),
+    )
+    .await;
     assert!(reasons(node).await.contains("Decide which cluster stays"));
 }
 
@@ -156,7 +162,7 @@ async fn a_split_brain_degrades_both_clusters() {
 async fn listed_nodes_of_different_clusters_report_the_split_brain() {
     let cluster = Setup::nodes(3).make();
     for node in cluster.nodes() {
-        let alone = stranger(&cluster, node.id(), node.data_dir(), &[]);
+        let alone = node_on_new_addresses(&cluster, node.id(), node.data_dir(), &[]);
         alone.start();
         alone.ready(PATIENCE).await;
         alone.terminate().await;
@@ -164,7 +170,7 @@ async fn listed_nodes_of_different_clusters_report_the_split_brain() {
     cluster.start_all();
     for node in cluster.nodes() {
         node.ready(PATIENCE).await;
-        is_told(node, "is in --initial-cluster but belongs to another cluster").await;
+        wait_for_health_reason(node, "is in --initial-cluster but belongs to another cluster").await;
         assert_eq!(reasons(node).await.matches("belongs to another cluster").count(), 2);
     }
 }

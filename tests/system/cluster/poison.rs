@@ -118,10 +118,10 @@ fn a_poison_entry_is_skipped_and_no_hold_is_lost() {
         fence
     });
     cluster.kill_all();
-    Runtime::new().unwrap().block_on(drill(&cluster, &kept, fence));
+    Runtime::new().unwrap().block_on(skip_poison_entry(&cluster, &kept, fence));
 }
 
-async fn drill(cluster: &Cluster, kept: &Attempt, fence: u64) {
+async fn skip_poison_entry(cluster: &Cluster, kept: &Attempt, fence: u64) {
     let nodes = start_with(cluster, &[]);
     eventually(PATIENCE, "a restart does not help", async || nodes.iter().find(|node| !node.is_running()))
         .await;
@@ -144,7 +144,7 @@ async fn drill(cluster: &Cluster, kept: &Attempt, fence: u64) {
     };
     let index = list.rsplit([',', ':']).nth(1).unwrap();
     for node in &nodes {
-        node.says(&format!("up to entry {index}: remove --skip-entries from its options")).await;
+        node.wait_for_log(&format!("up to entry {index}: remove --skip-entries from its options")).await;
     }
     drop(nodes);
 

@@ -197,7 +197,7 @@ async fn remaining_lease_time_stays_between_zero_and_the_ttl() {
     let (stop, stopped) = watch::channel(false);
     let mut looks = JoinSet::new();
     for id in cluster.ids() {
-        looks.spawn(look(cluster.client(id), LEASE_MS, stopped.clone()));
+        looks.spawn(poll_holds(cluster.client(id), LEASE_MS, stopped.clone()));
     }
     for round in 0..TRANSFERS {
         for number in 0..20 {
@@ -222,7 +222,7 @@ async fn remaining_lease_time_stays_between_zero_and_the_ttl() {
 }
 
 /// Lists the locks 20 times a second; returns how many holds it has seen.
-async fn look(client: Client, ttl_ms: u64, stop: watch::Receiver<bool>) -> usize {
+async fn poll_holds(client: Client, ttl_ms: u64, stop: watch::Receiver<bool>) -> usize {
     let mut spent: BTreeMap<u64, Instant> = BTreeMap::new();
     let mut seen = 0;
     while !*stop.borrow() {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use holdfast_tests::{Attempt, Cluster, PATIENCE, eventually};
 
-use crate::storage::backups::{error_of, queue_of, run, told};
+use crate::storage::backups::{error_of, json_output, queue_of, run};
 
 const LONG_MS: u64 = 600_000;
 
@@ -63,7 +63,7 @@ async fn recover_makes_a_cluster_of_one_that_refuses_the_old_members() {
         "{}",
         error_of(&other)
     );
-    let recovered = told(&recover(&["--yes"]));
+    let recovered = json_output(&recover(&["--yes"]));
     assert_eq!(recovered["from_cluster_id"], old_id);
     assert!(recovered["fences_above"].as_u64().unwrap() > last, "{recovered}");
 
@@ -86,7 +86,7 @@ async fn recover_makes_a_cluster_of_one_that_refuses_the_old_members() {
     // The old ones come back all the same: they are another cluster, and change nothing here.
     lost.iter().for_each(|id| cluster.node(*id).start());
     cluster.leader_among(&lost).await;
-    eventually(PATIENCE, "the strangers are turned away", async || {
+    eventually(PATIENCE, "the old members are refused", async || {
         lost.iter().any(|id| cluster.node(*id).log().contains("other_cluster")).then_some(())
     })
     .await;
@@ -148,9 +148,9 @@ async fn recover_is_refused_while_another_voter_answers() {
     assert!(content(node.data_dir()) == before, "something was changed");
 
     cluster.node(others[1]).kill();
-    assert_eq!(told(&recover(&["--yes"]))["recovered"], true);
+    assert_eq!(json_output(&recover(&["--yes"]))["recovered"], true);
     let recovered = content(node.data_dir());
-    assert_eq!(told(&recover(&["--yes"]))["recovered"], false, "there is nothing more to recover");
+    assert_eq!(json_output(&recover(&["--yes"]))["recovered"], false, "there is nothing more to recover");
     assert!(content(node.data_dir()) == recovered, "something was changed");
     node.start();
     node.ready(PATIENCE).await;

@@ -85,7 +85,8 @@ async fn no_acknowledged_grant_is_lost_in_fifty_rounds_of_kills() {
         for (client, held) in held.drain(..).enumerate() {
             let retrying = cluster.retrying_client(client + round);
             let stopped = stopped.clone();
-            clients.spawn(async move { (client, take_and_free(retrying, client, held, stopped).await) });
+            clients
+                .spawn(async move { (client, acquire_and_release(retrying, client, held, stopped).await) });
         }
         crash(&cluster, round).await;
         cluster.ready().await;
@@ -97,7 +98,7 @@ async fn no_acknowledged_grant_is_lost_in_fifty_rounds_of_kills() {
 }
 
 /// Acquires free locks and releases held ones, one after the other, until it is told to stop.
-async fn take_and_free(
+async fn acquire_and_release(
     retrying: RetryingClient,
     client: usize,
     mut held: Held,

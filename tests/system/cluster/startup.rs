@@ -9,10 +9,10 @@ use holdfast_tests::{Attempt, Cluster, LoopbackHost, Node, PATIENCE, Setup, even
 const LONG_MS: u64 = 600_000;
 
 /// A node with the id and folder of another one, on addresses of its own.
-pub(crate) fn stranger(cluster: &Cluster, id: u64, data_dir: &Path, more: &[&str]) -> Node {
+pub(crate) fn node_on_new_addresses(cluster: &Cluster, id: u64, data_dir: &Path, more: &[&str]) -> Node {
     let addresses = LoopbackHost::choose().reserve(1).remove(0);
     let args = more.iter().map(ToString::to_string).collect();
-    Node::new(id, addresses, data_dir.into(), cluster.folder().join(format!("stranger-{id}.log")), args)
+    Node::new(id, addresses, data_dir.into(), cluster.folder().join(format!("moved-{id}.log")), args)
 }
 
 /// Starts a node that has to end by itself, and say why.
@@ -30,10 +30,10 @@ pub(crate) async fn refuses_to_start(node: &Node, because: &[&str]) {
 async fn a_data_directory_takes_one_process_and_one_node_id() {
     let cluster = Cluster::start(1).await;
     let folder = cluster.node(1).data_dir();
-    refuses_to_start(&stranger(&cluster, 1, folder, &[]), &["in use by another process"]).await;
+    refuses_to_start(&node_on_new_addresses(&cluster, 1, folder, &[]), &["in use by another process"]).await;
     assert!(cluster.node(1).is_ready().await, "the first process is not disturbed");
     cluster.node(1).terminate().await;
-    refuses_to_start(&stranger(&cluster, 2, folder, &[]), &["belongs to node 1"]).await;
+    refuses_to_start(&node_on_new_addresses(&cluster, 2, folder, &[]), &["belongs to node 1"]).await;
     cluster.node(1).start();
     cluster.node(1).ready(PATIENCE).await;
 }
@@ -47,7 +47,7 @@ async fn existing_data_is_never_a_second_bootstrap() {
     cluster.node(1).terminate().await;
 
     let list = "1=127.0.0.1:1,2=127.0.0.1:2,3=127.0.0.1:3";
-    let again = stranger(&cluster, 1, cluster.node(1).data_dir(), &["--initial-cluster", list]);
+    let again = node_on_new_addresses(&cluster, 1, cluster.node(1).data_dir(), &["--initial-cluster", list]);
     again.start();
     again.ready(PATIENCE).await;
     let status = again.client().get("/v1/cluster").await.unwrap().ok();
@@ -65,7 +65,7 @@ async fn the_cluster_forms_in_any_order_of_starts_once_all_are_up() {
             cluster.node(*id).alive(PATIENCE).await;
         }
         let waits_for = format!("node {} does not answer", order[2]);
-        cluster.node(order[0]).says(&waits_for).await;
+        cluster.node(order[0]).wait_for_log(&waits_for).await;
         assert!(!cluster.node(order[0]).is_ready().await);
         let refused = cluster.client(order[0]).acquire(&Attempt::at("db")).await.unwrap();
         assert_eq!(refused.code(), "no_leader");

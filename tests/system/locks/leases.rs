@@ -197,7 +197,7 @@ async fn late_duplicate_and_unknown_calls_are_refused() {
     let mut locks = JoinSet::new();
     for number in 0..LOCKS {
         let clients: Vec<_> = cluster.nodes().iter().map(|node| node.client()).collect();
-        locks.spawn(take_over_and_be_late(clients, number));
+        locks.spawn(release_after_expiry(clients, number));
     }
     locks.join_all().await;
     for (node, pid) in cluster.nodes().iter().zip(pids) {
@@ -210,7 +210,7 @@ async fn late_duplicate_and_unknown_calls_are_refused() {
     }
 }
 
-async fn take_over_and_be_late(clients: Vec<Client>, number: usize) {
+async fn release_after_expiry(clients: Vec<Client>, number: usize) {
     let client = |offset: usize| clients[(number + offset) % clients.len()].clone();
     let lock = format!("lock-{number}");
     let late = Attempt::at(&lock).ttl_ms(300);

@@ -73,7 +73,7 @@ async fn prometheus_scrapes_lock_metrics_by_prefix() {
     setup.args = vec!["--metrics-prefixes".into(), "jobs/,invoices/".into()];
     let cluster = setup.start().await;
     let prometheus = Prometheus::start(&cluster, &alerts()).await;
-    prometheus.tells("count(up{job=\"holdfast\"} == 1)", 3.0).await;
+    prometheus.wait_for_value("count(up{job=\"holdfast\"} == 1)", 3.0).await;
     let targets = prometheus.api("targets").await;
     let healths = targets["activeTargets"].as_array().unwrap().iter().map(|target| target["health"].clone());
     assert_eq!(healths.collect::<Vec<_>>(), ["up", "up", "up"], "{targets}");
@@ -88,7 +88,7 @@ async fn prometheus_scrapes_lock_metrics_by_prefix() {
     let waiting = tokio::spawn(async move { client.acquire(&waits).await.unwrap().ok() });
     for gauge in ["queue_length", "holders"] {
         let on_all = format!("count(holdfast_lock_{gauge}{{group=\"jobs/\"}} == 1)");
-        prometheus.tells(&on_all, 3.0).await;
+        prometheus.wait_for_value(&on_all, 3.0).await;
     }
     cluster.client(2).release(&first).await.unwrap().ok();
     waiting.await.unwrap();
@@ -116,17 +116,17 @@ async fn prometheus_scrapes_lock_metrics_by_prefix() {
         ("max(holdfast_lock_holders{group=\"jobs/\"})", 1.0),
         ("max(holdfast_lock_holders{group=\"other\"})", 0.0),
     ] {
-        prometheus.tells(query, number).await;
+        prometheus.wait_for_value(query, number).await;
     }
     for node in cluster.ids() {
         promtool(&["check", "metrics"], &metrics_of(&cluster, node).await);
     }
     are_healthy(&prometheus).await;
-    has_what_is_documented(&prometheus).await;
+    check_documented_metrics(&prometheus).await;
 }
 
 /// What Prometheus has scraped is what is documented, and the other way round.
-async fn has_what_is_documented(prometheus: &Prometheus) {
+async fn check_documented_metrics(prometheus: &Prometheus) {
     let scraped = prometheus.api("metadata").await;
     let scraped = scraped.as_object().unwrap().iter();
     let scraped: BTreeSet<_> =

@@ -120,7 +120,7 @@ async fn labels_of(prometheus: &Prometheus, metric: &str) -> BTreeSet<String> {
 }
 
 /// Whether all that a query names is there.
-async fn names_what_there_is(prometheus: &Prometheus, query: &str) {
+async fn check_query_metrics(prometheus: &Prometheus, query: &str) {
     let named = named_in(query);
     assert!(!named.metrics.is_empty(), "{query} names no metric");
     let mut all = BTreeSet::from(OF_PROMETHEUS.map(str::to_owned));
@@ -144,17 +144,17 @@ async fn dashboard_and_alert_queries_use_existing_metrics() {
     setup.args.extend(certs.args("both"));
     let cluster = setup.start().await;
     let prometheus = Prometheus::start(&cluster, &alerts()).await;
-    prometheus.tells("count(holdfast_ready == 1)", 3.0).await;
+    prometheus.wait_for_value("count(holdfast_ready == 1)", 3.0).await;
     use_locks(&cluster).await;
     // A new leader soon publishes its wall clock.
-    prometheus.tells("count(holdfast_wall_clock_ahead_seconds)", 3.0).await;
+    prometheus.wait_for_value("count(holdfast_wall_clock_ahead_seconds)", 3.0).await;
 
     let rules = prometheus.api("rules").await;
     let groups = rules["groups"].as_array().unwrap().iter();
     let rules: Vec<_> = groups.flat_map(|group| group["rules"].as_array().unwrap()).collect();
     assert_eq!(rules.len(), alerts().matches("- alert: ").count());
     for rule in rules {
-        names_what_there_is(&prometheus, rule["query"].as_str().unwrap()).await;
+        check_query_metrics(&prometheus, rule["query"].as_str().unwrap()).await;
     }
     for query in queries(&dashboard()) {
         // No snapshot is due yet: nothing can be shown of one.
@@ -171,6 +171,6 @@ async fn dashboard_and_alert_queries_use_existing_metrics() {
             })
             .await;
         }
-        names_what_there_is(&prometheus, &query).await;
+        check_query_metrics(&prometheus, &query).await;
     }
 }

@@ -59,7 +59,7 @@ impl Prometheus {
     }
 
     /// Waits until a query gives this one number.
-    pub(crate) async fn tells(&self, query: &str, number: f64) {
+    pub(crate) async fn wait_for_value(&self, query: &str, number: f64) {
         let path = format!("query?query={}", encode_segment(query));
         eventually(PATIENCE, &format!("{query} is {number}"), async || {
             let data = self.api(&path).await;

@@ -22,10 +22,10 @@ pub(crate) fn named_in(query: &str) -> Named {
     let mut rest = query;
     while let Some(first) = rest.chars().next() {
         if first == '"' {
-            rest = behind_text(rest);
+            rest = skip_string(rest);
         } else if first.is_ascii_digit() {
             rest = rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '.');
-        } else if is_of_word(first) {
+        } else if is_word_char(first) {
             rest = take_word(rest, &mut named);
         } else {
             rest = &rest[first.len_utf8()..];
@@ -34,12 +34,12 @@ pub(crate) fn named_in(query: &str) -> Named {
     named
 }
 
-fn is_of_word(c: char) -> bool {
+fn is_word_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_' || c == ':'
 }
 
 fn word(text: &str) -> (&str, &str) {
-    text.split_at(text.find(|c| !is_of_word(c)).unwrap_or(text.len()))
+    text.split_at(text.find(|c| !is_word_char(c)).unwrap_or(text.len()))
 }
 
 fn take_word<'a>(text: &'a str, named: &mut Named) -> &'a str {
@@ -69,12 +69,12 @@ fn take_matchers<'a>(mut rest: &'a str, labels: &mut BTreeSet<String>) -> &'a st
         let (label, behind) = word(rest);
         assert!(!label.is_empty(), "a matcher begins with a label: {rest}");
         labels.insert(label.to_owned());
-        rest = behind_text(&behind[behind.find('"').expect("a matcher has a text")..]);
+        rest = skip_string(&behind[behind.find('"').expect("a matcher has a text")..]);
     }
 }
 
 /// Skips a quoted string.
-fn behind_text(text: &str) -> &str {
+fn skip_string(text: &str) -> &str {
     let mut is_escaped = false;
     for (at, c) in text.char_indices().skip(1) {
         match c {

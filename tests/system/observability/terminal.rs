@@ -43,11 +43,11 @@ impl Terminal {
         let screen = Arc::new(Mutex::new(Screen::of(columns, rows)));
         let terminal = Self { outside, inside, output: Arc::default(), screen };
         terminal.set_size(columns, rows);
-        terminal.read_on();
+        terminal.spawn_reader();
         terminal
     }
 
-    fn read_on(&self) {
+    fn spawn_reader(&self) {
         let (mut outside, output, screen) =
             (self.outside.try_clone().unwrap(), self.output.clone(), self.screen.clone());
         std::thread::spawn(move || {

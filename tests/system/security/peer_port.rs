@@ -41,7 +41,7 @@ async fn sent_and_closed(address: SocketAddr, bytes: Vec<u8>) {
     let _ = stream.write_all(&bytes).await; // It may be cut before it has sent everything.
     let mut answer = Vec::new();
     let closed = tokio::time::timeout(CLOSED_WITHIN, stream.read_to_end(&mut answer)).await;
-    assert!(closed.is_ok(), "a stranger is not kept: {} bytes of {:?}", bytes.len(), bytes.first());
+    assert!(closed.is_ok(), "the connection stays open: {} bytes of {:?}", bytes.len(), bytes.first());
 }
 
 async fn files_open(cluster: &Cluster, node: u64) -> usize {
@@ -70,7 +70,7 @@ async fn garbage_and_idle_connections_on_the_peer_port_are_harmless() {
             assert!(renewed.took < Duration::from_secs(1), "{:?}", renewed.took);
         }
         // Silent ones are closed, whether they hang up or not; connections to peers and clients come and go.
-        eventually(PATIENCE, "nothing is left open for strangers", async || {
+        eventually(PATIENCE, "all foreign connections are closed", async || {
             (files_open(&cluster, node.id()).await < files_before + IDLE / 100).then_some(())
         })
         .await;

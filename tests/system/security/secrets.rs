@@ -27,13 +27,13 @@ async fn a_token_is_in_no_listing_error_metric_log_or_file() {
             (cluster.retrying_client(0).lock(&lock).await.body["queue_length"] == 1).then_some(())
         })
         .await;
-        let stranger = Attempt::at(&lock);
+        let refused = Attempt::at(&lock);
         let client = cluster.client(1 + (number % 3) as u64);
         for answer in [
-            client.acquire(&stranger).await.unwrap(),
+            client.acquire(&refused).await.unwrap(),
             client.acquire(&Attempt::at(&lock).with_token(&holder.token)).await.unwrap(),
-            client.renew(&stranger).await.unwrap(),
-            client.release(&stranger).await.unwrap(),
+            client.renew(&refused).await.unwrap(),
+            client.release(&refused).await.unwrap(),
             client.acquire(&Attempt::at(&lock).with_token(format!("{}!", holder.token))).await.unwrap(),
             client.lock(&lock).await.unwrap(),
         ] {
@@ -51,7 +51,7 @@ async fn a_token_is_in_no_listing_error_metric_log_or_file() {
             };
             said.push_str(&format!("{answer:?}\n"));
         }
-        tokens.extend([holder.token, waiter.token, stranger.token]);
+        tokens.extend([holder.token, waiter.token, refused.token]);
     }
     for id in cluster.ids() {
         for path in ["/v1/locks", "/v1/cluster", "/metrics", "/openapi.json", "/debug/digest", "/readyz"] {
@@ -123,7 +123,7 @@ fn hashes(lock: &str, token: &str) -> Vec<String> {
 }
 
 /// Puts a token wherever a client may think of putting it.
-async fn misplace(cluster: &Cluster, node: u64, lock: &str, token: &str) {
+async fn send_misplaced_token(cluster: &Cluster, node: u64, lock: &str, token: &str) {
     let client = cluster.client(node);
     let with_token = json!({ "token": token });
     let bearer = format!("Bearer {token}");
@@ -205,7 +205,7 @@ async fn no_log_level_shows_a_token_or_its_hash() {
                 cluster.client(id).post("/v1/sessions", &session, Duration::ZERO).await.unwrap().ok();
             let path = format!("/v1/sessions/{}/end", opened.body["id"].as_str().unwrap());
             cluster.client(id).post(&path, &session, Duration::ZERO).await.unwrap().ok();
-            misplace(&cluster, id, &lock, &holder.token).await;
+            send_misplaced_token(&cluster, id, &lock, &holder.token).await;
             cluster.client(id).release(&holder).await.unwrap();
             let of_bodies = [&several, &session].map(|body| body["token"].as_str().unwrap().to_owned());
             secrets.extend(

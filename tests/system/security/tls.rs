@@ -57,7 +57,7 @@ impl Certs {
     }
 
     /// Makes the node certificate valid for the address of this cluster.
-    fn cover(&self, cluster: &Cluster) {
+    fn issue_node_certificate(&self, cluster: &Cluster) {
         self.ok(&format!("certs node node --host db.example,{}", cluster.node(1).addresses().client.ip()));
     }
 
@@ -65,7 +65,7 @@ impl Certs {
     async fn start(&self, mut setup: Setup) -> Cluster {
         setup.args.extend(self.args("only"));
         let cluster = setup.make();
-        self.cover(&cluster);
+        self.issue_node_certificate(&cluster);
         cluster.start_all();
         for node in cluster.nodes() {
             self.ready(node).await;

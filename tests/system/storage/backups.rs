@@ -30,7 +30,7 @@ pub(crate) fn error_of(output: &Output) -> String {
 
 /// Parses the JSON output of a successful run.
 #[track_caller]
-pub(crate) fn told(output: &Output) -> Value {
+pub(crate) fn json_output(output: &Output) -> Value {
     assert!(output.status.success(), "{}", error_of(output));
     serde_json::from_slice(&output.stdout).unwrap()
 }
@@ -56,7 +56,7 @@ pub(crate) fn restore_node(file: &Path, cluster: &Cluster, id: u64, more: &[&str
     let mut args = vec!["restore", file.to_str().unwrap(), "--node-id", &id, "--data-dir", &folder];
     args.extend(["--initial-cluster", &list, "--json"]);
     args.extend(more);
-    told(&run(&args))
+    json_output(&run(&args))
 }
 
 pub(crate) async fn queue_of(cluster: &Cluster, lock: &str, expected: &[&str]) {
@@ -110,7 +110,7 @@ async fn restore_keeps_holds_queues_and_sessions_and_raises_fences() {
     let leader = old.leader().await;
     let follower = old.others(leader)[0];
     let file = old.folder().join("backup");
-    let backup = told(&back_up(old.client(follower).url(), &file));
+    let backup = json_output(&back_up(old.client(follower).url(), &file));
     stop.send_replace(true);
     assert!(busy.await.unwrap() > 0);
     let after = retrying.acquire(&Attempt::at("after").ttl_ms(LONG_MS)).await.ok().fence();
@@ -173,7 +173,7 @@ async fn two_restores_of_one_backup_never_share_a_fence() {
     old.retrying_client(0).acquire(&attempt).await.ok();
     let fence = old.retrying_client(0).acquire(&short).await.ok().fence();
     let file = old.folder().join("backup");
-    told(&back_up(old.client(1).url(), &file));
+    json_output(&back_up(old.client(1).url(), &file));
     old.kill_all();
 
     let one = Setup::nodes(1).make();
@@ -211,7 +211,7 @@ async fn an_invalid_backup_is_refused_before_any_write() {
     let cluster = Cluster::start(1).await;
     cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     let file = cluster.folder().join("backup");
-    told(&back_up(cluster.client(1).url(), &file));
+    json_output(&back_up(cluster.client(1).url(), &file));
     let whole = fs::read(&file).unwrap();
     let place = TempDir::with_prefix("holdfast-test-").unwrap();
     let folder = place.path().join("new");
@@ -253,7 +253,7 @@ async fn a_failed_backup_keeps_the_previous_file() {
     cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     let folder = place.path().join("disk");
     let file = folder.join("backup");
-    let first = told(&back_up(cluster.client(1).url(), &file));
+    let first = json_output(&back_up(cluster.client(1).url(), &file));
     let before = fs::read(&file).unwrap();
     let ballast = disk.fill(0);
     let output = back_up(cluster.client(1).url(), &file);
@@ -262,7 +262,7 @@ async fn a_failed_backup_keeps_the_previous_file() {
     assert_eq!(fs::read(&file).unwrap(), before);
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 2, "the backup and the ballast");
     fs::remove_file(ballast).unwrap();
-    let second = told(&back_up(cluster.client(1).url(), &file));
+    let second = json_output(&back_up(cluster.client(1).url(), &file));
     assert!(second["applied_index"].as_u64() >= first["applied_index"].as_u64());
     let output =
         run(&["cluster", "backup", folder.to_str().unwrap(), "--endpoints", cluster.client(1).url()]);
@@ -289,7 +289,7 @@ async fn a_backup_can_go_to_pipes_devices_and_symlinks() {
     let [pipe, kept, latest, old] = ["pipe", "kept", "latest", "old"].map(|name| place.join(name));
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let reader = Command::new("cp").arg(&pipe).arg(&kept).spawn().unwrap();
-    told(&back_up(&url, &pipe));
+    json_output(&back_up(&url, &pipe));
     assert!(reader.wait_with_output().unwrap().status.success() && is_whole(&kept));
     assert!(fs::metadata(&pipe).unwrap().file_type().is_fifo());
 
@@ -297,7 +297,7 @@ async fn a_backup_can_go_to_pipes_devices_and_symlinks() {
     for target in ["old", "not there yet"] {
         let _ = fs::remove_file(&latest); // The first time there is none.
         symlink(target, &latest).unwrap();
-        told(&back_up(&url, &latest));
+        json_output(&back_up(&url, &latest));
         assert!(latest.is_symlink() && is_whole(&place.join(target)), "{target}");
     }
 
@@ -313,7 +313,7 @@ async fn restore_and_recover_as_root_keep_the_directorys_owner() {
     let cluster = Cluster::start(1).await;
     cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     let file = cluster.folder().join("backup");
-    told(&back_up(cluster.client(1).url(), &file));
+    json_output(&back_up(cluster.client(1).url(), &file));
     let folder = cluster.folder().join("of a service");
     fs::create_dir(&folder).unwrap();
     if !test_support::require(chown(&folder, Some(SERVICE.0), Some(SERVICE.1)).is_ok(), "root") {
@@ -323,7 +323,9 @@ async fn restore_and_recover_as_root_keep_the_directorys_owner() {
     let lost = Setup::nodes(3).make(); // Its nodes are never started.
     let list = list_of(&lost);
     let args = ["--data-dir", path, "--node-id", "1", "--json"];
-    told(&run(&[&["restore", file.to_str().unwrap(), "--initial-cluster", &list], &args[..]].concat()));
+    json_output(
+        &run(&[&["restore", file.to_str().unwrap(), "--initial-cluster", &list], &args[..]].concat()),
+    );
     let check = |after: &str| {
         let files: Vec<_> = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
         assert!(files.len() > 3, "{files:?}");
@@ -333,7 +335,7 @@ async fn restore_and_recover_as_root_keep_the_directorys_owner() {
         }
     };
     check("restore");
-    told(&run(&[&["recover", "--yes"], &args[..]].concat()));
+    json_output(&run(&[&["recover", "--yes"], &args[..]].concat()));
     check("recover");
 }
 
@@ -443,7 +445,7 @@ async fn a_slow_reader_gets_its_backup_and_a_stalled_one_is_cut() {
     let cluster = Cluster::start(1).await;
     fill(&cluster).await;
     // A first backup fills the allocator's pools before memory is measured.
-    told(&back_up(cluster.client(1).url(), &cluster.folder().join("first")));
+    json_output(&back_up(cluster.client(1).url(), &cluster.folder().join("first")));
     let memory = async || cluster.client(1).metric("process_resident_memory_bytes").await.unwrap();
     let memory_before = memory().await;
     let mut silent = ask_for_a_backup(&cluster).await;
@@ -466,5 +468,5 @@ async fn a_slow_reader_gets_its_backup_and_a_stalled_one_is_cut() {
     assert!(silent.read_to_end(&mut rest).await.is_err(), "{} bytes end as if they were all", rest.len());
     // Both backups have freed their slots.
     let _others = [ask_for_a_backup(&cluster).await];
-    told(&back_up(cluster.client(1).url(), &cluster.folder().join("backup")));
+    json_output(&back_up(cluster.client(1).url(), &cluster.folder().join("backup")));
 }

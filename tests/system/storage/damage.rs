@@ -11,7 +11,7 @@ use crate::cluster::startup::refuses_to_start;
 
 const LONG_MS: u64 = 600_000;
 /// The log's high-water mark covers entries that are older than this.
-const WITNESSED_AFTER: Duration = Duration::from_millis(1_500);
+const MARKED_AFTER: Duration = Duration::from_millis(1_500);
 
 fn log_files(folder: &Path) -> Vec<PathBuf> {
     let mut files: Vec<_> = fs::read_dir(folder)
@@ -120,7 +120,7 @@ async fn a_single_node_with_a_truncated_log_refuses_to_start() {
             let attempt = Attempt::at(format!("lock-{number}")).ttl_ms(LONG_MS);
             cluster.client(1).acquire(&attempt).await.unwrap().ok();
         }
-        let_pass(WITNESSED_AFTER).await;
+        let_pass(MARKED_AFTER).await;
         node.kill();
         damage(log_files(node.data_dir()).last().unwrap());
         refuses_to_start(node, &["the log has lost entries"]).await;

@@ -36,10 +36,10 @@ pub(crate) fn upgrade(
 
 /// The highest newer version that all members support. An unreachable member blocks it.
 fn raisable(current: ClusterVersion, members: &[Option<VersionRange>]) -> Option<ClusterVersion> {
-    let spoken = members.iter().map(|supported_versions| {
+    let supported = members.iter().map(|supported_versions| {
         supported_versions.map_or(current, |supported_versions| supported_versions.newest)
     });
-    spoken.min().filter(|spoken| *spoken > current)
+    supported.min().filter(|supported| *supported > current)
 }
 
 impl<R: Runtime> Members<R> {
@@ -69,9 +69,9 @@ impl<R: Runtime> Members<R> {
     async fn supported_by_all(&self) -> Option<ClusterVersion> {
         let members: Vec<_> = self.consensus.membership().peers().collect();
         let reports = join_all(members.iter().map(|peer| self.reports.of(peer))).await;
-        let spoken: Vec<_> =
+        let supported: Vec<_> =
             reports.iter().map(|report| report.as_ref().map(|report| report.supported_versions)).collect();
-        raisable(self.effects.version.get(), &spoken)
+        raisable(self.effects.version.get(), &supported)
     }
 }
 

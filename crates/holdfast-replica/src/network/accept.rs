@@ -156,7 +156,7 @@ mod tests {
         for serial in 0..UNAUTHENTICATED_MAX as u64 {
             assert!(!handshakes.enter(serial, || tasks.spawn(std::future::pending::<()>())));
         }
-        assert!(handshakes.leave(0), "it has greeted, so it is no stranger any more");
+        assert!(handshakes.leave(0), "it has greeted, so it cannot be evicted");
         assert!(!handshakes.enter(5_000, || tasks.spawn(std::future::pending())));
         assert!(handshakes.enter(5_001, || tasks.spawn(std::future::pending())));
         assert!(!handshakes.leave(1), "the oldest had to go");

@@ -178,8 +178,8 @@ impl PeerIdentity {
     pub(super) async fn needs_new_handshake(&self, said: Option<u128>, theirs: Option<u128>) {
         let mut cluster = self.cluster.subscribe();
         let formed = cluster.wait_for(Option::is_some).await.map(|cluster| *cluster);
-        let is_stranger = said.is_none() && formed.is_ok_and(|formed| formed != theirs);
-        if !is_stranger {
+        let is_foreign = said.is_none() && formed.is_ok_and(|formed| formed != theirs);
+        if !is_foreign {
             std::future::pending().await
         }
     }

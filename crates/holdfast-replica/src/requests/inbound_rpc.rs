@@ -329,8 +329,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_follower_ahead_of_a_snapshot_applies_all_committed_entries()
-     {
+    async fn a_follower_ahead_of_a_snapshot_applies_all_committed_entries() {
         let follower = Follower::start(&Arc::default()).await;
         follower.send_snapshot(5).await;
         assert!(follower.applies(5).await);

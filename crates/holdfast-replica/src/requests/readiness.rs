@@ -213,13 +213,13 @@ impl<R: Runtime> Components<R> {
         self.effects.progress.get().cluster?;
         let membership = self.consensus.membership();
         let listed = self.bootstrap.first_members.keys();
-        let strangers: Vec<_> =
+        let non_members: Vec<_> =
             listed.filter(|node| membership.addr(**node).is_none()).map(u64::to_string).collect();
-        (!strangers.is_empty() && membership.addr(self.node.id).is_some()).then(|| {
+        (!non_members.is_empty() && membership.addr(self.node.id).is_some()).then(|| {
             format!(
                 "--initial-cluster names node {}, not a member of this cluster: the list founds a cluster and adds nobody to \
                  one. To let a node in, start it with an empty data directory and --join; if it was removed, correct the list",
-                strangers.join(", node ")
+                non_members.join(", node ")
             )
         })
     }

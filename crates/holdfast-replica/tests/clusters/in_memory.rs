@@ -51,22 +51,30 @@ pub(crate) async fn cluster() -> Vec<Node> {
 }
 
 pub(crate) async fn cluster_of(count: u64, limits: LogLimits) -> Vec<Node> {
-    let ports: BTreeMap<NodeId, Arc<Port>> = (1..=count).map(|id| (id, Arc::default())).collect();
+    cluster_with(count, &vec![VersionRange::SUPPORTED; count as usize], limits).await
+}
+
+/// Starts a node for each range of versions. The first `voters` form the cluster, and the others wait to be added.
+pub(crate) async fn cluster_with(voters: u64, versions: &[VersionRange], limits: LogLimits) -> Vec<Node> {
+    let ports: BTreeMap<NodeId, Arc<Port>> =
+        (1..).zip(versions).map(|(id, _)| (id, Arc::default())).collect();
     let mut nodes = Vec::new();
-    for (&id, port) in &ports {
+    for ((&id, port), &versions) in ports.iter().zip(versions) {
         let disk = Arc::new(MemoryDisk::new());
         let fsync = watch::Sender::default();
         let (strict, store) =
             (Arc::new(StrictDisk::new(disk.clone(), fsync.subscribe())), Arc::new(MemoryNodeStore::new()));
         MAY_BLOCK.set(true); // A real node opens its data directory on a blocking thread.
-        let folder =
-            OpenFolder::open_with::<TokioRuntime>(strict, store, id, VersionRange::SUPPORTED, limits).await;
+        let folder = OpenFolder::open_with::<TokioRuntime>(strict, store, id, versions, limits).await;
         MAY_BLOCK.set(false);
         let parts = ReplicaParts {
             folder: folder.unwrap(),
             transport: Arc::new(Network { from: id, ports: ports.clone() }),
             lost_peers: broadcast::channel(1).1,
-            initial_cluster: ports.keys().map(|id| (*id, format!("node-{id}"))).collect(),
+            initial_cluster: (1..=voters)
+                .filter(|_| id <= voters)
+                .map(|id| (id, format!("node-{id}")))
+                .collect(),
             log_disk_stats: Arc::default(),
             peer_stats: Arc::default(),
             timing: Timing::default(),

@@ -6,7 +6,11 @@ use holdfast_replica::start::NodeReplica;
 
 /// Takes a lock for ten minutes; its fence.
 pub(crate) async fn hold(node: &NodeReplica, lock: &str) -> u64 {
-    match node.acquire(attempt(lock)).await {
+    grant(node, attempt(lock)).await
+}
+
+pub(crate) async fn grant(node: &NodeReplica, attempt: Attempt) -> u64 {
+    match node.acquire(attempt).await {
         Ok((Acquired::Granted(grant), delivery)) => {
             delivery.delivered();
             grant.fence.0

@@ -2,7 +2,6 @@
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
-use std::time::Duration;
 
 use holdfast_core::VersionRange;
 use holdfast_replica::leader::Promotion;
@@ -39,9 +38,13 @@ impl Machines {
 
     /// Starts all members, and waits until they are ready.
     pub(crate) async fn start_all(&self) -> Vec<NodeReplica> {
+        self.start_all_with(VersionRange::SUPPORTED).await
+    }
+
+    pub(crate) async fn start_all_with(&self, supported_versions: VersionRange) -> Vec<NodeReplica> {
         let mut nodes = Vec::new();
         for (id, _) in &self.members {
-            nodes.push(self.start(*id, VersionRange::SUPPORTED).await.unwrap());
+            nodes.push(self.start(*id, supported_versions).await.unwrap());
         }
         for node in &nodes {
             is_ready(node).await;
@@ -106,17 +109,8 @@ impl Machines {
     }
 }
 
-pub(crate) async fn eventually<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>) -> T {
-    let found = async {
-        loop {
-            if let Some(found) = probe().await {
-                return found;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await; // Until the time above is over.
-        }
-    };
-    let in_time = tokio::time::timeout(Duration::from_secs(60), found).await;
-    in_time.unwrap_or_else(|_| panic!("not in time: {what}"))
+pub(crate) async fn eventually<T>(what: &str, probe: impl AsyncFnMut() -> Option<T>) -> T {
+    test_support::eventually(test_support::PATIENCE, what, probe).await
 }
 
 pub(crate) async fn is_ready(node: &NodeReplica) {

@@ -1,4 +1,4 @@
-//! Several replicas in one process, on real folders and sockets, that are stopped and started again.
+//! Several replicas in one process, on real disks and sockets or in memory.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,
@@ -8,6 +8,7 @@
 
 mod access;
 mod alone;
+mod calls;
 mod distance;
 mod in_memory;
 mod keys;

@@ -6,14 +6,14 @@ use std::time::Duration;
 use holdfast_core::{ClusterVersion, VersionRange};
 use holdfast_replica::leader::{ForceMode, Joiner};
 use holdfast_replica::start::{NodeReplica, StartMode};
+use holdfast_replica::storage::log::LogLimits;
 
+use crate::in_memory::{advance, cluster_with};
 use crate::locks::{hold, holder};
 use crate::machines::{Machines, end, eventually, is_ready, stop};
 
 pub(crate) const OLD: VersionRange = VersionRange { oldest: ClusterVersion(1), newest: ClusterVersion(1) };
 const NEW: VersionRange = VersionRange { oldest: ClusterVersion(1), newest: ClusterVersion(2) };
-/// Long enough for several version checks by the leader.
-const A_WHILE: Duration = Duration::from_millis(1_500);
 
 fn version(node: &NodeReplica) -> u16 {
     node.status().cluster_version.0
@@ -32,14 +32,28 @@ async fn waits_for(node: &NodeReplica) -> Vec<String> {
 
 pub(crate) async fn three(supported_versions: VersionRange) -> (Machines, Vec<NodeReplica>) {
     let machines = Machines::of(3);
-    let mut nodes = Vec::new();
-    for id in 1..=3 {
-        nodes.push(machines.start(id, supported_versions).await.unwrap());
-    }
-    for node in &nodes {
-        is_ready(node).await;
-    }
+    let nodes = machines.start_all_with(supported_versions).await;
     (machines, nodes)
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_or_absent_member_blocks_the_upgrade_for_good() {
+    let mut nodes = cluster_with(3, &[NEW, NEW, OLD, OLD], LogLimits::default()).await;
+    nodes.sort_by_key(|node| node.replica.node_id());
+    let [first, _, old, learner] = &nodes[..] else { unreachable!() };
+    let (first, learner) = (&first.replica, &learner.replica);
+    let version_later = async || {
+        advance(10_000).await;
+        version(first)
+    };
+    assert_eq!(version_later().await, 1, "an old voter");
+    old.port.is_cut_off.send_replace(true);
+    assert_eq!(version_later().await, 1, "an absent voter");
+    first.join(Joiner { node: 4, addr: "node-4".into(), storage: learner.storage() }).await.unwrap();
+    first.remove(3, ForceMode::Checked).await.unwrap();
+    assert_eq!(version_later().await, 1, "an old learner");
+    first.remove(4, ForceMode::Checked).await.unwrap();
+    assert_eq!(version_later().await, 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -48,7 +62,6 @@ async fn a_cluster_is_upgraded_with_its_last_member_and_never_goes_back() {
     let fence = hold(&nodes[0], "db").await;
     machines.restart(&mut nodes, 0, NEW).await;
     machines.restart(&mut nodes, 1, NEW).await;
-    test_support::let_pass(A_WHILE).await;
     assert_eq!(nodes.iter().map(version).collect::<Vec<_>>(), [1, 1, 1]);
     for node in &nodes[..2] {
         assert_eq!(waits_for(node).await, ["node 3 supports version 1 only: upgrade it"]);
@@ -83,7 +96,6 @@ async fn an_absent_member_blocks_the_upgrade_until_it_is_removed() {
     for at in 0..2 {
         machines.restart(&mut nodes, at, NEW).await;
     }
-    test_support::let_pass(A_WHILE).await;
     assert_eq!(nodes.iter().map(version).collect::<Vec<_>>(), [1, 1]);
     let why = waits_for(&nodes[0]).await;
     assert_eq!(why, ["node 3 does not answer: bring it back, or remove it (holdfast cluster remove 3)"]);
@@ -107,7 +119,6 @@ async fn an_old_learner_blocks_the_upgrade_and_cannot_join_after_it() {
     end(first).await;
     first = machines.start(1, NEW).await.unwrap();
     is_ready(&first).await;
-    test_support::let_pass(A_WHILE).await;
     assert_eq!(version(&first), 1);
     assert_eq!(waits_for(&first).await, ["node 2 supports version 1 only: upgrade it"]);
 

@@ -27,7 +27,7 @@ fn is_no_answer<T>(answer: &Result<T, CallError>) -> bool {
 }
 
 /// A port that the kernel accepts connections on, and nobody reads from.
-async fn deaf_peer() -> (TcpListener, PeerAddress) {
+async fn unread_listener() -> (TcpListener, PeerAddress) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     (listener, PeerAddress { node: 1, addr })
@@ -79,7 +79,7 @@ async fn a_lost_healthy_connection_is_reopened_without_backoff() {
 
 #[tokio::test]
 async fn a_refused_port_fails_calls_as_not_sent_and_backs_off() {
-    let (listener, address) = deaf_peer().await;
+    let (listener, address) = unread_listener().await;
     drop(listener);
     let transport = TcpTransport::new(peering(2));
     let mut lost = transport.disconnects();
@@ -91,7 +91,7 @@ async fn a_refused_port_fails_calls_as_not_sent_and_backs_off() {
 
 #[tokio::test]
 async fn a_call_that_times_out_before_it_is_written_is_not_sent() {
-    let (_listener, address) = deaf_peer().await;
+    let (_listener, address) = unread_listener().await;
     let mine = peering(2);
     let transport = TcpTransport::new(mine.clone());
     let short = Duration::from_millis(30);
@@ -104,7 +104,7 @@ async fn a_call_that_times_out_before_it_is_written_is_not_sent() {
 
 #[tokio::test]
 async fn a_withdrawn_request_does_not_reach_a_peer_that_greets_late() {
-    let (listener, address) = deaf_peer().await;
+    let (listener, address) = unread_listener().await;
     let transport = TcpTransport::new(peering(2));
     let short = Duration::from_millis(30);
     let withdrawn = transport.call(&address, PeerLane::Consensus, CallKind::Vote, "old".into(), short).await;
@@ -136,7 +136,7 @@ async fn a_timeout_after_the_write_fails_only_its_own_call() {
 
 #[tokio::test]
 async fn a_full_queue_turns_calls_away() {
-    let (_listener, address) = deaf_peer().await;
+    let (_listener, address) = unread_listener().await;
     let transport = TcpTransport::new(peering(2));
     let queued: Vec<_> = (0..QUEUE_LEN_MAX).map(|_| call(&transport, &address, "")).collect();
     let Err(CallError::NotSent(text)) = call(&transport, &address, "").await else { panic!("not sent") };
@@ -146,7 +146,7 @@ async fn a_full_queue_turns_calls_away() {
 
 #[tokio::test]
 async fn queued_bodies_are_limited_in_bytes_too() {
-    let (_listener, address) = deaf_peer().await;
+    let (_listener, address) = unread_listener().await;
     let transport = TcpTransport::new(peering(2));
     let body = Bytes::from(vec![0; 4 * 1024 * 1024]);
     let _queued: Vec<_> = (0..16).map(|_| call(&transport, &address, body.clone())).collect();
@@ -156,7 +156,7 @@ async fn queued_bodies_are_limited_in_bytes_too() {
 
 #[tokio::test]
 async fn a_peer_that_stops_reading_does_not_hold_calls_until_their_timeouts() {
-    let (listener, address) = deaf_peer().await;
+    let (listener, address) = unread_listener().await;
     let transport = TcpTransport::new(peering(2));
     let body = Bytes::from(vec![0; 4 * 1024 * 1024]);
     let calls: Vec<_> = (0..8).map(|_| call(&transport, &address, body.clone())).collect();

@@ -21,7 +21,7 @@ fn resident() -> usize {
     pages * 4096
 }
 
-async fn is_well(listening: &Listening) {
+async fn still_serves(listening: &Listening) {
     let transport = TcpTransport::new(peering(3));
     assert_eq!(call(&transport, &listening.address, "hi").await.unwrap(), "hi");
     transport.shutdown().await;
@@ -34,7 +34,7 @@ async fn is_turned_away(bytes: &[u8], reason: RefusalReason) {
     stream.write_all(bytes).await.unwrap();
     closed(stream).await;
     assert_eq!(listening.refusals(reason), 1);
-    is_well(&listening).await;
+    still_serves(&listening).await;
     listening.stop().await;
 }
 
@@ -42,7 +42,7 @@ async fn is_turned_away(bytes: &[u8], reason: RefusalReason) {
 async fn a_connection_that_is_closed_without_a_byte_is_turned_away() {
     let listening = Listening::start(1, echo()).await;
     drop(TcpStream::connect(listening.socket_addr()).await.unwrap());
-    is_well(&listening).await;
+    still_serves(&listening).await;
     listening.stop().await;
 }
 
@@ -90,12 +90,12 @@ async fn idle_connections_block_no_peer_and_are_closed() {
     for _ in 0..200 {
         idle.push(TcpStream::connect(listening.socket_addr()).await.unwrap());
     }
-    is_well(&listening).await;
+    still_serves(&listening).await;
     for stream in idle {
         closed(stream).await;
     }
     assert_eq!(listening.refusals(RefusalReason::Silent), 200);
-    is_well(&listening).await;
+    still_serves(&listening).await;
     listening.stop().await;
 }
 
@@ -106,7 +106,7 @@ async fn silent_connections_over_the_limit_evict_the_oldest_and_no_peer() {
     for _ in 0..UNAUTHENTICATED_MAX + 100 {
         idle.push(TcpStream::connect(listening.socket_addr()).await.unwrap());
     }
-    is_well(&listening).await;
+    still_serves(&listening).await;
     for stream in idle {
         closed(stream).await;
     }
@@ -123,7 +123,7 @@ async fn ends_the_connection(bytes: &[u8]) {
     closed(stream).await;
     let stats = listening.peering.stats();
     assert_eq!(stats.lane(PeerLane::Consensus).frames_out.get(), 0);
-    is_well(&listening).await;
+    still_serves(&listening).await;
     listening.stop().await;
 }
 
@@ -160,7 +160,7 @@ async fn a_connection_that_ends_within_a_frame_harms_no_other() {
     stream.write_all(&whole[..500]).await.unwrap();
     drop(stream);
     assert_eq!(lost.recv().await, Ok(2));
-    is_well(&listening).await;
+    still_serves(&listening).await;
 }
 
 #[tokio::test]
@@ -188,14 +188,14 @@ async fn a_service_that_panics_loses_only_the_connection_that_asked() {
     let mut stream = accepted(listening.socket_addr(), &opening()).await;
     stream.write_all(&request(1, 1, "panic")).await.unwrap();
     closed(stream).await;
-    is_well(&listening).await;
+    still_serves(&listening).await;
     listening.stop().await;
 }
 
 #[tokio::test]
 async fn announced_lengths_cost_no_memory_before_the_bytes_arrive() {
     let listening = Listening::start(1, echo()).await;
-    is_well(&listening).await;
+    still_serves(&listening).await;
     let before = resident();
     let mut open = Vec::new();
     for connection in 0..100_u64 {
@@ -206,7 +206,7 @@ async fn announced_lengths_cost_no_memory_before_the_bytes_arrive() {
         stream.write_all(&announces_4_mib[..frame::HEADER_LEN]).await.unwrap();
         open.push(stream);
     }
-    is_well(&listening).await;
+    still_serves(&listening).await;
     // 400 MiB were announced. One message's worth is what this test itself had in hand.
     assert!(resident() < before + 40 * 1024 * 1024, "{before} {}", resident());
 }

@@ -237,8 +237,9 @@ async fn a_node_without_a_cluster_takes_entries_of_one_cluster_only() {
 async fn an_inquiry_gets_the_nodes_identity_and_nothing_else() {
     let listening = Listening::start(1, echo()).await;
     for cluster in [None, Some(7), Some(8)] {
-        let stranger = TcpTransport::new(Peering::new(identity(2, cluster), Arc::new(|_: &Hello| Ok(()))));
-        let ask = |kind| stranger.call(&listening.address, PeerLane::Inquiry, kind, "who?".into(), SOON);
+        let foreign_node =
+            TcpTransport::new(Peering::new(identity(2, cluster), Arc::new(|_: &Hello| Ok(()))));
+        let ask = |kind| foreign_node.call(&listening.address, PeerLane::Inquiry, kind, "who?".into(), SOON);
         assert_eq!(ask(CallKind::Introduce).await.unwrap(), "who?");
         assert!(matches!(ask(CallKind::Vote).await, Err(CallError::NoAnswer(_))));
     }

@@ -47,7 +47,10 @@ fn peering(hello: Hello) -> (Peering, Arc<Listener>) {
 }
 
 /// Lets node 2 (`theirs`) call node 1. Returns the refusal, if any, and each node's reasons to stop.
-async fn meet(ours: Side, theirs: Side) -> (Option<(RefusalReason, String)>, Arc<Listener>, Arc<Listener>) {
+async fn connect(
+    ours: Side,
+    theirs: Side,
+) -> (Option<(RefusalReason, String)>, Arc<Listener>, Arc<Listener>) {
     let ((listening, at_1), (calling, at_2)) = (peering(side(1, ours)), peering(side(2, theirs)));
     let listening = Listening::start_as(1, listening, echo()).await;
     let refused = match call(&TcpTransport::new(calling), &listening.address, "hi").await {
@@ -94,14 +97,14 @@ async fn nodes_connect_if_each_supports_the_others_cluster_version() {
         (((1, 1), 0), ((2, 2), 0), Some(Version)),
         (((3, 4), 0), ((1, 2), 0), Some(Version)),
     ] {
-        let (refused, ..) = meet(ours, theirs).await;
+        let (refused, ..) = connect(ours, theirs).await;
         assert_eq!(refused.map(|(reason, _)| reason), reason, "{ours:?} {theirs:?}");
     }
 }
 
 #[tokio::test]
 async fn only_an_outdated_node_is_told_to_upgrade() {
-    let (refused, at_1, at_2) = meet(((1, 2), 2), ((1, 1), 1)).await;
+    let (refused, at_1, at_2) = connect(((1, 2), 2), ((1, 1), 1)).await;
     let (reason, text) = refused.expect("it is refused");
     assert_eq!(reason, RefusalReason::Outdated);
     for part in ["node 2 (0.0.0-test)", "node 1", "version 2", "speaks version 1.", "Start the program"] {
@@ -110,12 +113,12 @@ async fn only_an_outdated_node_is_told_to_upgrade() {
     assert!(at_1.outdated.lock().unwrap().is_empty() && at_2.outdated.lock().unwrap().is_empty());
 
     // The listener detects it by itself.
-    let (_, at_1, at_2) = meet(((1, 1), 1), ((1, 2), 2)).await;
+    let (_, at_1, at_2) = connect(((1, 1), 1), ((1, 2), 2)).await;
     assert!(at_1.outdated.lock().unwrap()[0].contains("node 1 (0.0.0-test) cannot talk to node 2"));
     assert!(at_2.outdated.lock().unwrap().is_empty());
 
     // A node without a cluster is not bound by the caller's version.
-    let (_, at_1, _) = meet(((1, 1), 0), ((1, 2), 2)).await;
+    let (_, at_1, _) = connect(((1, 1), 0), ((1, 2), 2)).await;
     assert!(at_1.outdated.lock().unwrap().is_empty());
 }
 

@@ -6,7 +6,7 @@ use holdfast_tests::{Attempt, Cluster, Node, PATIENCE, Setup, eventually, let_pa
 use serde_json::json;
 
 use super::load::Load;
-use super::{reign, remove, sees, votes};
+use super::{leader_and_term, remove, sees, votes};
 
 /// The longest allowed gap between renewals during a membership change.
 const GAP_MAX: Duration = Duration::from_secs(1);
@@ -73,7 +73,7 @@ async fn a_learner_is_promoted_only_without_the_learner_flag() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_join_names_the_cause_and_disturbs_no_member() {
     let cluster = Cluster::start(3).await;
-    let before = reign(&cluster).await;
+    let before = leader_and_term(&cluster).await;
 
     // An id that belongs to another data directory.
     let wiped = cluster.joiner(2, &[1, 2, 3], &[]);
@@ -92,10 +92,10 @@ async fn a_refused_join_names_the_cause_and_disturbs_no_member() {
     let other = Setup::nodes(1).start().await;
     other.node(1).terminate().await;
     let urls = cluster.client(1).url().to_owned();
-    let stranger = other.node(1).again(other.node(1).data_dir().into(), vec!["--join".into(), urls]);
-    is_refused(&stranger, "the data directory belongs to cluster").await;
+    let foreign_node = other.node(1).again(other.node(1).data_dir().into(), vec!["--join".into(), urls]);
+    is_refused(&foreign_node, "the data directory belongs to cluster").await;
 
-    assert_eq!(reign(&cluster).await, before, "leader and term are as they were");
+    assert_eq!(leader_and_term(&cluster).await, before, "leader and term are as they were");
     let view = cluster.status(1).await.unwrap();
     assert_eq!((view.member_ids(), view.0["health"]["status"].as_str()), (vec![1, 2, 3], Some("ok")));
 }

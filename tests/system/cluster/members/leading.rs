@@ -9,7 +9,7 @@ use holdfast_tests::{Cluster, PATIENCE, eventually, holdfast};
 use serde_json::json;
 
 use super::load::Load;
-use super::{reign, transfer};
+use super::{leader_and_term, transfer};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_transfer_is_answered_once_the_target_serves() {
@@ -35,7 +35,7 @@ async fn a_leader_transfer_to_an_unfit_node_is_refused() {
     let learner = cluster.joiner(4, &[1], &["--learner"]);
     learner.start();
     learner.ready(PATIENCE).await;
-    let before = reign(&cluster).await;
+    let before = leader_and_term(&cluster).await;
     let away = cluster.others(before.0)[0];
 
     let unknown = transfer(&cluster, 1, 9).await;
@@ -48,7 +48,7 @@ async fn a_leader_transfer_to_an_unfit_node_is_refused() {
     let silent = transfer(&cluster, before.0, away).await;
     assert_eq!((silent.status, silent.code()), (409, "unsafe"));
     cluster.node(away).resume();
-    assert_eq!(reign(&cluster).await, before);
+    assert_eq!(leader_and_term(&cluster).await, before);
 }
 
 #[tokio::test(flavor = "multi_thread")]

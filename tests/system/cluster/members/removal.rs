@@ -6,7 +6,7 @@ use holdfast_tests::{Attempt, Cluster, PATIENCE, eventually, let_pass};
 use serde_json::json;
 
 use super::load::Load;
-use super::{reign, remove, sees, votes};
+use super::{leader_and_term, remove, sees, votes};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_member_is_removed_within_five_seconds_and_replaced() {
@@ -80,7 +80,7 @@ async fn a_removed_leader_hands_over_first() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removal_that_breaks_the_quorum_needs_force() {
     let cluster = Cluster::start(3).await;
-    let (leader, term) = reign(&cluster).await;
+    let (leader, term) = leader_and_term(&cluster).await;
     let [alive, away] = cluster.others(leader)[..] else { unreachable!("there are three") };
     cluster.node(away).pause();
     let refused = remove(&cluster, leader, alive).await.unwrap();

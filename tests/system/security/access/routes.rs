@@ -129,7 +129,7 @@ async fn check(who: &str, caller: &Caller, allowed: &[Class], refusal: u16) {
     }
 }
 
-async fn check_strangers(secured: &Secured) {
+async fn check_unauthenticated(secured: &Secured) {
     check("nobody", &secured.anonymous(), &[WhoAmI], 401).await;
     check("an unknown key", &secured.key("unknown"), &[], 401).await;
     check("no key", &secured.olga.clone().authorized("Bearer x".into()), &[], 401).await;
@@ -157,7 +157,7 @@ async fn each_right_opens_its_routes_and_no_others() {
     check("an operator", &secured.olga, EVERYTHING, 403).await;
     check("a node", &secured.certificate("node"), &[LISTED, &[Join]].concat(), 403).await;
     check("an unlisted certificate", &secured.certificate("unlisted"), &[WhoAmI, Release], 403).await;
-    check_strangers(&secured).await;
+    check_unauthenticated(&secured).await;
 }
 
 #[tokio::test]
@@ -180,7 +180,7 @@ async fn without_an_enforced_policy_only_certificates_hold_and_read() {
     for who in ["before a text", "not enforced"] {
         check(who, &secured.certificate("billing"), &[LISTED, &[Read, ReadAny, Hold, HoldAny]].concat(), 403)
             .await;
-        check_strangers(&secured).await;
+        check_unauthenticated(&secured).await;
         secured.apply("enforce = false").await;
     }
     let metrics = secured.olga.get("/metrics").await.text;

@@ -33,7 +33,7 @@ async fn the_peer_port_refuses_every_certificate_but_a_valid_nodes() {
         assert!(!curl(&certs, folder, &peer_port).status.success());
         shows(&olga, "/metrics", &format!("holdfast_peer_refusals_total{{reason=\"tls\"}} {count}\n")).await;
     }
-    node.says("is not a node's").await;
+    node.wait_for_log("is not a node's").await;
     // A node's certificate passes the handshake. Only then is curl's request found to be no greeting.
     curl(&certs, Some("node"), &peer_port);
     shows(&olga, "/metrics", "holdfast_peer_refusals_total{reason=\"garbage\"} 1\n").await;

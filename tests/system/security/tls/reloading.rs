@@ -79,7 +79,7 @@ async fn broken_and_expiring_certificates_are_reported_while_serving() {
     assert!(!healthy.contains("[!] certificates") && !healthy.contains("[!] plain"), "{healthy}");
 
     fs::write(certs.path("node/tls.key"), "half a key").unwrap();
-    node.says("tls.key has no private key").await;
+    node.wait_for_log("tls.key has no private key").await;
     shows(&olga, "/readyz?verbose", "[!] certificates: the previous files stay in use").await;
     shows(&olga, "/metrics", "holdfast_certificate_reload_failed 1").await;
     certs.client("billing", node).acquire(&Attempt::at("db")).await.unwrap().ok();

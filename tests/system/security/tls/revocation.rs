@@ -92,7 +92,7 @@ async fn a_revoked_leader_loses_its_peer_connections_and_the_others_go_on() {
     for id in &others {
         let closed = async || (olga(*id).metric(&series).await? < 1.0).then_some(());
         eventually(CLOSED_WITHIN, "the connections of the revoked node are closed", closed).await;
-        cluster.node(*id).says("revoked").await;
+        cluster.node(*id).wait_for_log("revoked").await;
     }
 
     let attempt = Attempt::at("db").ttl_ms(600_000);
@@ -107,7 +107,7 @@ async fn a_revoked_leader_loses_its_peer_connections_and_the_others_go_on() {
 async fn folders_without_a_revocation_list_keep_working() {
     let certs = Certs::new();
     let cluster = Setup { args: certs.args("only"), ..Setup::nodes(1) }.make();
-    certs.cover(&cluster);
+    certs.issue_node_certificate(&cluster);
     for folder in [".", "node", "billing", "olga"] {
         fs::remove_file(certs.path(folder).join("revoked.crl")).unwrap();
     }
@@ -129,7 +129,7 @@ async fn folders_without_a_revocation_list_keep_working() {
 async fn folders_with_a_list_only_for_the_old_ca_keep_working() {
     let certs = Certs::new();
     let cluster = Setup { args: certs.args("only"), ..Setup::nodes(1) }.make();
-    certs.cover(&cluster);
+    certs.issue_node_certificate(&cluster);
     for line in ["certs client left", "certs revoke left", "certs ca --ca new"] {
         certs.ok(line);
     }

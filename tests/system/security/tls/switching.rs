@@ -55,7 +55,7 @@ async fn roll(certs: &Certs, cluster: &mut Cluster, mode: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn switching_to_tls_under_load_keeps_the_history_correct() {
     let (certs, mut cluster) = (Certs::new(), Cluster::start(3).await);
-    certs.cover(&cluster);
+    certs.issue_node_certificate(&cluster);
     let held = Attempt::at("held").ttl_ms(600_000);
     let fence = cluster.retrying_client(0).acquire(&held).await.ok().fence();
     let plain = Load::start(&certs, &cluster, |node| node.client().url().to_owned(), "--history plain.jsonl");
