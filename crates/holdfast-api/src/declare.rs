@@ -13,12 +13,15 @@ use crate::body::{Field, FieldKind, InvalidArgument, Presence};
 
 /// A field is `name: Type = SPEC`. With `=> accessor: Valid` it gets a method that checks it with [`Parse`].
 ///
+/// `Name: Validate` makes the body's valid value a tuple of what these methods return. `Name: Validate(method: Valid)`
+/// appends the results of further methods.
+///
 /// An optional field has its type's default if it is left out or null, and is not written then.
 macro_rules! request_body {
     ($(
         $(#[doc = $doc:literal])+
         $(#[derive($($derive:ident),*)])?
-        $name:ident {
+        $name:ident $(: $validate:ident $(($($more:ident: $more_valid:ty),+))?)? {
             $(required {$(
                 $(#[doc = $r_doc:literal])+
                 $r_field:ident: $r_type:ty = $r_spec:expr $(=> $r_accessor:ident: $r_valid:ty)?,
@@ -57,6 +60,10 @@ macro_rules! request_body {
             $($($(crate::declare::request_body!(@accessor $o_accessor, $o_field, $o_valid);)?)+)?
         }
 
+        crate::declare::request_body!(@validate $name [$($validate)?]
+            $($($($r_accessor: $r_valid,)?)+)? $($($($o_accessor: $o_valid,)?)+)? $($($($more: $more_valid,)+)?)?
+        );
+
         impl crate::body::RequestBody for $name {
             const FIELDS: &'static [crate::body::Field] = &[
                 $($($r_spec.field(stringify!($r_field), crate::body::Presence::Required),)+)?
@@ -77,6 +84,18 @@ macro_rules! request_body {
             }
         }
     )+};
+    (@validate $name:ident [] $($unused:tt)*) => {};
+    (@validate $name:ident [Validate] $($accessor:ident: $valid:ty,)+) => {
+        #[allow(unused_parens, reason = "a single value is no tuple")]
+        impl crate::validate::Validate for $name {
+            type Valid = ($($valid),+);
+
+            fn validate(self) -> Result<Self::Valid, crate::body::InvalidArgument> {
+                let valid = ($(self.$accessor()?),+);
+                Ok(valid)
+            }
+        }
+    };
     (@accessor $accessor:ident, $field:ident, $valid:ty) => {
         #[doc = concat!("`", stringify!($field), "`, checked.")]
         pub fn $accessor(&self) -> Result<$valid, crate::body::InvalidArgument> {

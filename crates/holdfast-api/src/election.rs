@@ -9,8 +9,9 @@ use crate::answer::{Grant, Waiter};
 use crate::body::InvalidArgument;
 use crate::declare::{Parse, request_body};
 use crate::fields::{DELAY, MAX_HOLD, MIN_HOLD, ONCE, OWNER, Once, SESSION, TOKEN, TTL, VALUE, WAIT};
-use crate::request::AcquireRequest;
+use crate::request::{AcquireRequest, Acquisition};
 use crate::token::Token;
+use crate::validate::Validate;
 
 request_body! {
     /// Body of `POST /v1/elections/{name}/campaign`. Everything may be left out.
@@ -43,7 +44,7 @@ request_body! {
     }
 
     /// Body of `POST /v1/elections/{name}/resign`.
-    ResignRequest {
+    ResignRequest: Validate {
         required {
             /// The secret of the attempt.
             token: String = TOKEN => token: Token,
@@ -51,7 +52,7 @@ request_body! {
     }
 
     /// Body of `POST /v1/elections/{name}/proclaim`.
-    ProclaimRequest {
+    ProclaimRequest: Validate {
         required {
             /// The secret of the attempt.
             token: String = TOKEN => token: Token,
@@ -62,13 +63,22 @@ request_body! {
 
     /// Body of `POST /v1/elections/{name}/hand-over`.
     #[derive(Eq)]
-    HandOverRequest {
+    HandOverRequest: Validate {
         required {
             /// The secret of the attempt.
             token: String = TOKEN => token: Token,
             /// The label of the candidate that is to lead.
             to: String = OWNER => to: Owner,
         }
+    }
+}
+
+impl Validate for CampaignRequest {
+    type Valid = Acquisition;
+
+    fn validate(self) -> Result<Self::Valid, InvalidArgument> {
+        let (request, metadata) = self.into_acquire()?;
+        Ok(Acquisition { metadata, ..request.validate()? })
     }
 }
 

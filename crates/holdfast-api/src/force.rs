@@ -11,7 +11,7 @@ use crate::fields::{FENCE, NAME, OWNER, REASON, parse_lock_name};
 request_body! {
     /// Body of `POST /v1/locks/{name}/force-release`.
     #[derive(Eq)]
-    ForceReleaseRequest {
+    ForceReleaseRequest: Validate(intervention: Intervention) {
         required {
             /// The fence of the hold to end.
             fence: u64 = FENCE => fence: Fence,
@@ -26,7 +26,7 @@ request_body! {
 
     /// Body of `POST /v1/locks/{name}/force-leave`.
     #[derive(Eq)]
-    ForceLeaveRequest {
+    ForceLeaveRequest: Validate(intervention: Intervention) {
         required {
             /// The owner whose waits end.
             owner: String = OWNER => owner: Owner,

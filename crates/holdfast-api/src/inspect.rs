@@ -11,7 +11,7 @@ use crate::token::Token;
 request_body! {
     /// Body of `POST /v1/locks/{name}/attempt`.
     #[derive(Eq)]
-    AttemptRequest {
+    AttemptRequest: Validate {
         required {
             /// The secret of the attempt.
             token: String = TOKEN => token: Token,
@@ -20,7 +20,7 @@ request_body! {
 
     /// Body of `POST /v1/locks/{name}/check`.
     #[derive(Eq)]
-    CheckRequest {
+    CheckRequest: Validate {
         required {
             /// The fence to check.
             fence: u64 = FENCE => fence: Fence,

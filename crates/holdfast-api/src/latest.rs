@@ -30,7 +30,7 @@ pub use crate::membership::{
 pub use crate::overview::{Activity, AttemptOptions, ClusterEvent, LockDetails, LostHold, StatusEvent};
 pub use crate::prefixes::{ClusterPrefixes, PrefixChange, SetPrefixesRequest, parse_prefix};
 pub use crate::problem::Problem;
-pub use crate::request::{AcquireRequest, ReleaseRequest, RenewRequest, SetLimitRequest};
+pub use crate::request::{AcquireRequest, Acquisition, ReleaseRequest, RenewRequest, SetLimitRequest};
 pub use crate::session::{
     OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary,
     SessionTokenRequest, parse_session_id,
@@ -40,5 +40,5 @@ pub use crate::survey::{
     TimelineStep,
 };
 pub use crate::token::{Token, TokenError};
-pub use crate::validate::{Acquisition, Validate};
+pub use crate::validate::Validate;
 pub use crate::watching::{DoneRun, EventReset, LockEvent, PastHold, PastHolds, Why};

@@ -8,6 +8,7 @@ use crate::declare::{Spec, request_body};
 use crate::fields::{LIMIT, MODE, NAME, NAMES, OWNER, TOKEN, TTL, WAIT, check_lock_count, parse_lock_name};
 use crate::request::parse_share;
 use crate::token::Token;
+use crate::validate::Validate;
 
 const LOCKS: Spec =
     Spec::of(FieldKind::Objects("1 to 64 objects, each with the `name` of a lock", LockItem::FIELDS))
@@ -52,7 +53,7 @@ request_body! {
     }
 
     /// Body of `POST /v1/renew`.
-    RenewManyRequest {
+    RenewManyRequest: Validate {
         required {
             /// The secret of the attempt.
             token: String = TOKEN => token: Token,
@@ -66,7 +67,7 @@ request_body! {
     }
 
     /// Body of `POST /v1/release`.
-    ReleaseManyRequest {
+    ReleaseManyRequest: Validate {
         required {
             /// The secret of the attempt.
             token: String = TOKEN => token: Token,
@@ -79,6 +80,14 @@ request_body! {
 }
 
 impl FieldValue for Vec<LockItem> {}
+
+impl Validate for AcquireManyRequest {
+    type Valid = (Vec<(LockName, Share)>, Option<Token>, Owner, Ttl, Wait);
+
+    fn validate(self) -> Result<Self::Valid, InvalidArgument> {
+        Ok((self.locks()?, self.token()?, self.owner()?, self.ttl()?, self.wait()?))
+    }
+}
 
 impl AcquireManyRequest {
     /// The validated locks and shares. Duplicates are not detected here.

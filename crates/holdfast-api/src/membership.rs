@@ -1,11 +1,13 @@
 //! Changes of the members and of the leader.
 
+use holdfast_core::StorageId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::body::InvalidArgument;
 use crate::declare::{Spec, request_body};
 use crate::fields::FLAG;
+use crate::validate::Validate;
 
 const NODE_ID_MAX: u64 = (1 << 53) - 1;
 const NODE_ID: Spec = Spec::count(1, NODE_ID_MAX);
@@ -40,11 +42,27 @@ request_body! {
 
     /// Body of `POST /v1/cluster/transfer`, which may be left out.
     #[derive(Default, Eq)]
-    TransferRequest {
+    TransferRequest: Validate(to: Option<u64>) {
         optional {
             /// The voter that is to lead. Default: the leader chooses.
             to: Option<u64> = NODE_ID,
         }
+    }
+}
+
+impl Validate for RemoveMemberRequest {
+    type Valid = bool;
+
+    fn validate(self) -> Result<Self::Valid, InvalidArgument> {
+        Ok(self.force)
+    }
+}
+
+impl Validate for JoinRequest {
+    type Valid = (u64, String, StorageId);
+
+    fn validate(self) -> Result<Self::Valid, InvalidArgument> {
+        Ok((self.id()?, self.peer_addr()?.to_owned(), StorageId(self.storage()?)))
     }
 }
 

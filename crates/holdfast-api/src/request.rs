@@ -10,6 +10,7 @@ use crate::fields::{
     DELAY, FLAG, LIMIT, MAX_HOLD, METADATA, MIN_HOLD, MODE, ONCE, OWNER, Once, SESSION, TOKEN, TTL, WAIT,
 };
 use crate::token::Token;
+use crate::validate::Validate;
 
 request_body! {
     /// Body of `POST /v1/locks/{name}/acquire`. Everything may be left out.
@@ -49,7 +50,7 @@ request_body! {
 
     /// Body of `POST /v1/locks/{name}/limit`.
     #[derive(Eq)]
-    SetLimitRequest {
+    SetLimitRequest: Validate {
         required {
             /// How many permits the lock has from now on.
             limit: u64 = LIMIT => limit: Limit,
@@ -57,7 +58,7 @@ request_body! {
     }
 
     /// Body of `POST /v1/locks/{name}/renew`.
-    RenewRequest {
+    RenewRequest: Validate {
         required {
             /// The secret of the attempt.
             token: String = TOKEN => token: Token,
@@ -78,6 +79,44 @@ request_body! {
             /// Marks the run of an attempt with `once` as completed. Other attempts ignore it. Default false.
             done: bool = FLAG,
         }
+    }
+}
+
+/// The validated values of an acquire or a campaign.
+#[derive(Debug)]
+pub struct Acquisition {
+    /// How long to wait for the lock.
+    pub wait: Wait,
+    /// None if the server is to generate it.
+    pub token: Option<Token>,
+    /// The id and the token of the session that keeps the hold.
+    pub session: Option<(String, Token)>,
+    /// The holder's public label.
+    pub owner: Owner,
+    /// The length of the lease.
+    pub ttl: Ttl,
+    /// The holder's metadata, or the leader's value.
+    pub metadata: Metadata,
+    /// Exclusive, shared or a number of permits.
+    pub share: Share,
+    /// Delay, minimum and maximum hold, period.
+    pub options: HoldOptions,
+}
+
+impl Validate for AcquireRequest {
+    type Valid = Acquisition;
+
+    fn validate(self) -> Result<Self::Valid, InvalidArgument> {
+        Ok(Acquisition {
+            metadata: self.metadata()?,
+            wait: self.wait()?,
+            token: self.token()?,
+            session: self.session()?.map(|(id, token)| (id.to_owned(), token)),
+            owner: self.owner()?,
+            ttl: self.ttl()?,
+            share: self.share()?,
+            options: self.terms()?,
+        })
     }
 }
 
@@ -148,6 +187,14 @@ pub(crate) fn parse_share(
     permits
         .map(Share::Permits)
         .map_err(|error| InvalidArgument::new("permits", format_args!("{error}; it is at most the `limit`")))
+}
+
+impl Validate for ReleaseRequest {
+    type Valid = (Token, Run);
+
+    fn validate(self) -> Result<Self::Valid, InvalidArgument> {
+        Ok((self.token()?, self.run()))
+    }
 }
 
 impl ReleaseRequest {

@@ -12,7 +12,7 @@ use crate::token::Token;
 request_body! {
     /// Body of `POST /v1/sessions`. Everything may be left out.
     #[derive(Default, Eq)]
-    OpenSessionRequest {
+    OpenSessionRequest: Validate {
         optional {
             /// Public label. Default `anonymous`.
             owner: Option<String> = OWNER => owner: Owner,
@@ -25,7 +25,7 @@ request_body! {
 
     /// Body of `POST /v1/sessions/{id}/renew` and of `POST /v1/sessions/{id}/end`.
     #[derive(Eq)]
-    SessionTokenRequest {
+    SessionTokenRequest: Validate {
         required {
             /// The session's secret.
             token: String = TOKEN => token: Token,

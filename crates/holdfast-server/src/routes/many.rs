@@ -33,7 +33,7 @@ pub(super) async fn acquire_many(
 pub(super) async fn renew_many(
     State(app): AppState,
     call: Call,
-    Valid((token, ttl, names)): Valid<RenewManyRequest>,
+    Valid((token, names, ttl)): Valid<RenewManyRequest>,
 ) -> ApiResult<Json<GrantMany>> {
     Ok(Json(app.service.renew_many(&call.context, token, ttl, names).await?))
 }

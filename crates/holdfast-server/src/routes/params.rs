@@ -89,18 +89,16 @@ pub(super) struct Since {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct LongPoll {
-    /// Delays the answer until the lock has an event after `since`, for at most this long: 0 to 600000.
     #[serde(default, deserialize_with = "wait")]
-    #[param(value_type = Option<u64>, maximum = 600_000)]
+    #[param(schema_with = wait_schema, required = false)]
     pub(super) wait_ms: Option<Wait>,
 }
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct TerraformTtl {
-    /// The length of the lease, 100 to 86400000. Terraform never renews it. Default: 12 hours.
     #[serde(default, deserialize_with = "ttl")]
-    #[param(value_type = Option<u64>, minimum = 100, maximum = 86_400_000)]
+    #[param(schema_with = ttl_schema, required = false)]
     pub(super) ttl_ms: Option<Ttl>,
 }
 
@@ -202,20 +200,35 @@ fn formats() -> Object {
 }
 
 fn before_schema() -> Object {
-    any_u64("Only holds with a lower fence: `next` of the previous page.")
+    integer("Only holds with a lower fence: `next` of the previous page.", 0, u64::MAX)
 }
 
 fn since_schema() -> Object {
-    any_u64("Only events after this one: the `seq` of any answer. Default: from now on.")
+    integer("Only events after this one: the `seq` of any answer. Default: from now on.", 0, u64::MAX)
 }
 
-/// The derived schema would be a signed 64-bit integer.
-fn any_u64(description: &str) -> Object {
+fn wait_schema() -> Object {
+    let max = Wait::MAX_MS.into();
+    let text = format!(
+        "Delays the answer until the lock has an event after `since`, for at most this long: 0 to {max}."
+    );
+    integer(&text, 0, max)
+}
+
+fn ttl_schema() -> Object {
+    let (min, max) = (Ttl::MIN_MS.into(), Ttl::MAX_MS.into());
+    let text =
+        format!("The length of the lease, {min} to {max}. Terraform never renews it. Default: 12 hours.");
+    integer(&text, min, max)
+}
+
+/// A derived schema would take only literals as limits, and be signed.
+fn integer(description: &str, min: u64, max: u64) -> Object {
     ObjectBuilder::new()
         .description(Some(description))
         .schema_type(Type::Integer)
-        .minimum(Some(0))
-        .maximum(Some(u64::MAX))
+        .minimum(Some(min))
+        .maximum(Some(max))
         .build()
 }
 

@@ -15,7 +15,7 @@ use crate::http::{ApiResult, AppState, Call, Id, Query, Valid, ValidOrDefault};
 pub(super) async fn open_session(
     State(app): AppState,
     call: Call,
-    ValidOrDefault((token, owner, ttl)): ValidOrDefault<OpenSessionRequest>,
+    ValidOrDefault((owner, token, ttl)): ValidOrDefault<OpenSessionRequest>,
 ) -> ApiResult<Json<Session>> {
     Ok(Json(app.service.open_session(&call.context, token, owner, ttl).await?))
 }
