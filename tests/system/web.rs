@@ -2,4 +2,3 @@
 
 mod load_balancers;
 mod page;
-mod raw_http;

@@ -1,7 +1,9 @@
-//! What the tests of all crates share: waiting for conditions, and requiring tools.
+//! What the tests of all crates share: waiting for conditions, copying directories, and requiring tools.
 
 mod eventually;
+mod files;
 mod require;
 
 pub use crate::eventually::{PATIENCE, eventually, let_pass, median};
+pub use crate::files::copy_dir;
 pub use crate::require::{require, require_program};

@@ -1,7 +1,6 @@
 //! Operator mistakes: none of them grants a held lock again or loses data.
 
 use std::fs;
-use std::path::Path;
 
 use holdfast_tests::{Attempt, Cluster, Node, PATIENCE, Setup, eventually};
 
@@ -9,18 +8,6 @@ use crate::cluster::startup::node_on_new_addresses;
 use crate::storage::backups::{back_up, json_output, list_of, restore_node, run};
 
 const LONG_MS: u64 = 600_000;
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let path = entry.unwrap().path();
-        let target = to.join(path.file_name().unwrap());
-        match path.is_dir() {
-            true => copy(&path, &target),
-            false => drop(fs::copy(&path, &target).unwrap()),
-        }
-    }
-}
 
 /// The health problems that a node reports for its cluster.
 async fn reasons(node: &Node) -> String {
@@ -121,7 +108,7 @@ async fn an_older_copy_of_a_data_directory_is_refused() {
     let moved = cluster.node(cluster.others(leader)[0]);
     moved.terminate().await;
     let left_behind = cluster.folder().join("left-behind");
-    copy(moved.data_dir(), &left_behind);
+    test_support::copy_dir(moved.data_dir(), &left_behind);
     moved.start();
     moved.ready(PATIENCE).await;
     // The machine that the data directory was copied from boots again.

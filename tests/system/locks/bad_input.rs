@@ -167,25 +167,6 @@ async fn bad_input_gets_its_code_on_every_node_and_changes_nothing() {
     assert_eq!(fence, first + 1);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_renewal_with_a_bad_ttl_leaves_the_lease_as_it_was() {
-    let cluster = Cluster::start(1).await;
-    let client = cluster.client(1);
-    let hold = Attempt::at("db").ttl_ms(30_000);
-    let fence = client.acquire(&hold).await.unwrap().ok().fence();
-    for ttl in [json!(0), json!(-1), json!(-20), json!(0.0004), json!("")] {
-        let before = client.lock("db").await.unwrap().ok();
-        let body = json!({ "token": hold.token, "ttl_ms": ttl });
-        let answer = client.post("/v1/locks/db/renew", &body, Duration::ZERO).await.unwrap();
-        assert_eq!((answer.status, answer.code()), (400, "invalid_argument"), "{ttl}");
-        let after = client.lock("db").await.unwrap().ok();
-        assert_eq!(after.held_fence(), Some(fence));
-        let left = |answer: &Answer| answer.body["holders"][0]["expires_in_ms"].as_u64().unwrap();
-        assert!(left(&after) <= left(&before) && left(&after) > 20_000, "{ttl}");
-    }
-    assert_eq!(client.renew(&hold).await.unwrap().ok().body["ttl_ms"], 30_000);
-}
-
 /// Names that look alike, look like paths, or are prefixes of each other.
 fn names() -> Vec<String> {
     let mut names: Vec<String> = [
@@ -206,6 +187,14 @@ fn names() -> Vec<String> {
         "caf\u{e9}",
         "cafe\u{301}",
         "x",
+        "...",
+        "a/b",
+        "/",
+        "//",
+        " a",
+        "a ",
+        "a;b=c",
+        "\\a",
         "a",
         "a/1",
         "a1",
@@ -257,17 +246,5 @@ async fn every_accepted_name_is_a_lock_of_its_own_and_reads_back_exactly() {
             "{:?}",
             hold.lock
         );
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn dot_segments_are_a_lock_name_and_no_path_traversal() {
-    let cluster = Cluster::start(1).await;
-    let client = cluster.client(1);
-    let grant = client.post("/v1/locks/../acquire", &json!({}), Duration::ZERO).await.unwrap().ok();
-    assert_eq!(grant.body["name"], "..");
-    assert_eq!(client.get("/v1/locks/..").await.unwrap().ok().held_fence(), Some(grant.fence()));
-    for path in ["/v1/locks/../cluster", "/v1/locks/%2E%2E/cluster", "/v1//locks/x", "//v1/locks/x"] {
-        assert_eq!(client.get(path).await.unwrap().status, 404, "{path}");
     }
 }

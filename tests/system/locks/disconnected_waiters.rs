@@ -36,46 +36,31 @@ async fn two_thousand_disconnected_waiters_cost_at_most_two_seconds() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn waiters_of_a_killed_node_are_skipped_within_two_seconds() {
-    const DEAD: usize = 8;
-    let cluster = Cluster::start(3).await;
-    let (holder, _) = hold(&cluster).await;
-    let leader = cluster.leader().await;
-    let others = cluster.others(leader);
-    let (killed, lives) = (others[0], others[1]);
-    let mut dead = JoinSet::new();
-    for _ in 0..DEAD {
-        let (client, attempt) = (cluster.client(killed), Attempt::at("db").owner("dead").wait_ms(LONG_MS));
-        dead.spawn(async move { client.acquire(&attempt).await });
-    }
-    queue_len_is(&cluster.retrying_client(0), DEAD).await;
-    let live = wait_at(cluster.client(lives), "live");
-    queue_len_is(&cluster.retrying_client(0), DEAD + 1).await;
-
-    cluster.node(killed).kill();
-    let released = Instant::now();
-    cluster.client(leader).release(&holder).await.unwrap().ok();
-    live.await.unwrap();
-    let took = released.elapsed();
-    assert!(took < SKIPPED_WITHIN, "{took:?}");
+    skips_waiters_of_killed_nodes(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn waiters_of_two_killed_nodes_together_cost_at_most_two_seconds() {
-    let cluster = Cluster::start(5).await;
+    skips_waiters_of_killed_nodes(2).await;
+}
+
+/// Kills as many followers as the cluster can lose. Their waiters alternate in the queue.
+async fn skips_waiters_of_killed_nodes(killed: usize) {
+    const DEAD: usize = 8;
+    let cluster = Cluster::start(2 * killed + 1).await;
     let (holder, _) = hold(&cluster).await;
     let leader = cluster.leader().await;
     let others = cluster.others(leader);
     let mut dead = JoinSet::new();
-    for number in 0..6 {
-        let (client, attempt) = (cluster.client(others[number % 2]), Attempt::at("db").wait_ms(LONG_MS));
+    for number in 0..DEAD {
+        let (client, attempt) = (cluster.client(others[number % killed]), Attempt::at("db").wait_ms(LONG_MS));
         dead.spawn(async move { client.acquire(&attempt).await });
         queue_len_is(&cluster.retrying_client(0), number + 1).await;
     }
-    let live = wait_at(cluster.client(others[2]), "live");
-    queue_len_is(&cluster.retrying_client(0), 7).await;
+    let live = wait_at(cluster.client(others[killed]), "live");
+    queue_len_is(&cluster.retrying_client(0), DEAD + 1).await;
 
-    cluster.node(others[0]).kill();
-    cluster.node(others[1]).kill();
+    others[..killed].iter().for_each(|id| cluster.node(*id).kill());
     let released = Instant::now();
     cluster.client(leader).release(&holder).await.unwrap().ok();
     live.await.unwrap();

@@ -21,6 +21,7 @@ use openraft::raft::{
 };
 use openraft::{EntryPayload, Membership};
 use openraft_rt_tokio::TokioRuntime;
+use test_support::{PATIENCE, eventually};
 
 use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::network::frame::{self, Frame, FrameRole};
@@ -239,25 +240,11 @@ pub(crate) async fn start(disk: &Arc<MemoryDisk>, supported_versions: VersionRan
     Replica::start(parts).await.unwrap()
 }
 
-async fn until<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>) -> T {
-    let found = async {
-        loop {
-            if let Some(found) = probe().await {
-                return found;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), found)
-        .await
-        .unwrap_or_else(|_| panic!("not in time: {what}"))
-}
-
 #[tokio::test]
 async fn a_format_1_data_directory_is_served() {
     let disk = fixture_folder(|_, _| {}).await;
     let replica = start(&disk, VersionRange::SUPPORTED).await;
-    until("it serves", async || replica.status().not_ready.is_none().then_some(())).await;
+    eventually(PATIENCE, "it serves", async || replica.status().not_ready.is_none().then_some(())).await;
     for (lock, fence) in [("before the snapshot", 1), ("behind the snapshot", 2)] {
         let look = |table: &LockTable, now| table.view(&name(lock), now).holders[0].fence;
         assert_eq!(replica.read(Consistency::Linearizable, look).await, Ok(Fence(fence)), "{lock}");
@@ -271,9 +258,12 @@ async fn a_format_1_data_directory_is_served() {
 async fn an_older_program_refuses_an_upgraded_data_directory() {
     let disk = fixture_folder(|_, _| {}).await;
     let replica = start(&disk, range(1, 2)).await;
-    until("the cluster is upgraded", async || (replica.status().cluster_version.0 == 2).then_some(())).await;
+    eventually(PATIENCE, "the cluster is upgraded", async || {
+        (replica.status().cluster_version.0 == 2).then_some(())
+    })
+    .await;
     let noted = async || (Identity::load(&*disk).unwrap()?.version.0 == 2).then_some(());
-    until("the data directory says so", noted).await;
+    eventually(PATIENCE, "the data directory says so", noted).await;
     replica.shutdown().await;
     let refused = open(&disk, range(1, 1)).await.err().unwrap();
     assert!(refused.starts_with(

@@ -1,6 +1,5 @@
 //! Old and new programs in one cluster: replicas in one process that support different versions.
 
-use std::path::Path;
 use std::time::Duration;
 
 use holdfast_core::{ClusterVersion, VersionRange};
@@ -144,25 +143,13 @@ async fn an_old_learner_blocks_the_upgrade_and_cannot_join_after_it() {
     stop(vec![first, learner]).await;
 }
 
-fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let to = to.join(entry.file_name());
-        match entry.file_type().unwrap().is_dir() {
-            true => copy(&entry.path(), &to),
-            false => drop(std::fs::copy(entry.path(), to).unwrap()),
-        }
-    }
-}
-
 /// The node learns the new version from its peers, not from its data directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_node_that_missed_the_upgrade_stops_with_a_remedy() {
     let (machines, mut nodes) = three(OLD).await;
     end(nodes.remove(2)).await;
     let (dir, kept) = (machines.data_dir(3), machines.folder.path().join("kept"));
-    copy(&dir, &kept);
+    test_support::copy_dir(&dir, &kept);
     nodes.push(machines.start(3, NEW).await.unwrap());
     for at in 0..2 {
         machines.restart(&mut nodes, at, NEW).await;

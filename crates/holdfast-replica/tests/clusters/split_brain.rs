@@ -1,8 +1,6 @@
 //! Clusters that would grant the same locks.
 
-use std::fs;
 use std::net::TcpListener;
-use std::path::Path;
 use std::time::Duration;
 
 use holdfast_core::command::{Release, Renew};
@@ -95,21 +93,11 @@ async fn a_listed_node_that_hangs_does_not_keep_a_cluster_of_one_from_serving() 
     end(node).await;
 }
 
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        match entry.file_type().unwrap().is_dir() {
-            true => copy(&entry.path(), &to.join(entry.file_name())),
-            false => drop(fs::copy(entry.path(), to.join(entry.file_name())).unwrap()),
-        }
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_moved_cluster_notices_its_old_machines_even_after_a_restart() {
     let (old, mut new) = (Machines::of(3), Machines::of(3));
     stop(old.start_all().await).await;
-    copy(old.folder.path(), new.folder.path());
+    test_support::copy_dir(old.folder.path(), new.folder.path());
     new.announces = true;
     let moved = new.start_all().await;
     for node in &moved {

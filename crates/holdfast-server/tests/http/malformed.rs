@@ -58,6 +58,9 @@ async fn malformed_json_and_unknown_fields_are_refused_by_name() {
 async fn a_ttl_outside_its_limits_changes_no_lease() {
     let service = Service::start().await;
     service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
+    let left_ms =
+        async || service.get("/v1/locks/x").await.ok()["holders"][0]["expires_in_ms"].as_u64().unwrap();
+    let before = left_ms().await;
     for ttl in ["0", "-1", "-20", "99", "86400001", "0.0004", "1e30", "\"\"", "\"30s\"", "[]", "true"] {
         let body = format!("{{\"token\":\"{}\",\"ttl_ms\":{ttl}}}", token('a'));
         for path in ["/v1/locks/x/renew", "/v1/locks/y/acquire"] {
@@ -71,6 +74,7 @@ async fn a_ttl_outside_its_limits_changes_no_lease() {
     }
     let lock = service.get("/v1/locks/x").await.ok();
     assert_eq!((&lock["state"], &lock["holders"][0]["ttl_ms"]), (&json!("held"), &json!(30_000)));
+    assert!((1..=before).contains(&left_ms().await));
     assert_eq!(service.get("/v1/locks/y").await.ok()["state"], "free");
     // Left out, it is the one in force.
     let renewed = service.post("/v1/locks/x/renew", json!({"token": token('a')})).await.ok();
@@ -185,13 +189,15 @@ async fn a_chunked_body_is_reassembled() {
 }
 
 #[tokio::test]
-async fn a_slow_body_times_out() {
+async fn a_slow_body_times_out_and_blocks_no_other_call() {
     let service = Service::start().await;
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();
     stream
         .write_all(post("/v1/locks/x/acquire", JSON, "{}")[..].trim_end_matches('}').as_bytes())
         .await
         .unwrap();
+    service.post("/v1/locks/x/acquire", json!({})).await.ok();
+    assert!(stream.try_read(&mut [0]).is_err(), "the slow request is still open");
     let reply = tokio::time::timeout(Duration::from_secs(15), Reply::read(&mut stream)).await.unwrap();
     assert_eq!(reply.status, 408);
     reply.problem("request_timeout");
@@ -294,12 +300,18 @@ async fn garbage_is_refused_with_an_http_status() {
         "GET /v1/locks/a b HTTP/1.1\r\nHost: test\r\n\r\n",
         "GET /v1/locks HTTP/1.1\r\nHost: test\r\nBad Header: x\r\n\r\n",
         "nonsense\r\n\r\n",
+        "\r\n\r\n\0\0\0",
+        "GET\r\n\r\n",
+        "GET / HTTP/9.9\r\n\r\n",
+        "{\"token\":1}\r\n\r\n",
+        "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: test\r\nContent-Length: -1\r\n\r\n",
     ] {
         let reply = service.raw(bytes).await;
         assert_eq!(reply.status, 400, "{bytes}");
     }
     let long = format!("GET /v1/locks HTTP/1.1\r\nHost: test\r\nX-Long: {}\r\n\r\n", "x".repeat(1_000_000));
     assert_eq!(service.raw(long).await.status, 431);
+    service.post("/v1/locks/x/acquire", json!({})).await.ok();
     service.stop().await;
 }
 

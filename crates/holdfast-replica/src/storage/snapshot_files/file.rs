@@ -54,11 +54,6 @@ impl SnapshotFile {
         self.0.chunks.len()
     }
 
-    /// Bytes in all chunks together.
-    pub fn content_len(&self) -> u64 {
-        self.0.sum.bytes
-    }
-
     /// Length of the file, in bytes.
     pub fn file_len(&self) -> u64 {
         self.0.file_len

@@ -41,7 +41,7 @@ fn a_snapshot_outlives_a_power_cut_and_reads_as_it_was_written() {
     let (files, found) = open(&disk);
     let snapshot = found[0].snapshot.clone().unwrap();
     assert_eq!((snapshot.point(), &snapshot.meta()[..]), (&point(7), &b"meta"[..]));
-    assert_eq!((snapshot.chunk_count(), snapshot.content_len()), (3, 300));
+    assert_eq!(snapshot.chunk_count(), 3);
     assert_eq!(snapshot.file_len(), disk.len(snapshot.file()).unwrap());
     assert_eq!(snapshot.read_chunk(2).now_or_never().unwrap().unwrap(), vec![2; 100]);
     assert_eq!(
