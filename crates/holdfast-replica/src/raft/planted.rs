@@ -35,7 +35,7 @@ impl<R: Runtime> StateMachine<R> {
     pub(crate) fn expire_alone(&self, now: ClusterTime) {
         let mut state = self.lock();
         let Applied { events, .. } = state.table.apply(&Batch { now, ops: Vec::new() });
-        self.listener.applied(state.position(), &state.table, events);
+        self.listener.applied(state.position(), &state.table, events, &[]);
     }
 
     /// Replaces the table while later entries are being applied.

@@ -89,7 +89,7 @@ impl<R: Runtime> Replica<R> {
         client: &KeyCall,
         mut run: impl FnMut(Draft) -> F + Send,
     ) -> Result<T, TransactFailure> {
-        self.0.check_open()?;
+        self.0.check_serving()?;
         let mut call = Call::new(&self.0, client);
         loop {
             let (draft, basis) = call.draft().await?;
@@ -229,7 +229,7 @@ impl<'a, R: Runtime> Call<'a, R> {
     /// Whether the draft was committed.
     async fn write(&mut self, draft: Draft) -> Result<bool, TransactFailure> {
         if draft.adds_state() {
-            self.inner.check_space()?;
+            self.inner.check_disk_reserve()?;
         }
         let reserves =
             self.conflicts >= CONFLICTS_OF_A_TAKE_BEFORE_RESERVING || draft.taken().next().is_none();
