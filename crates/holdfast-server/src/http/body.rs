@@ -1,4 +1,7 @@
 //! Extractors for request bodies, with limits for size and time.
+//!
+//! The extractors of acquires box their futures. Axum reserves room for them in the handler's future, which lives as long
+//! as a client waits.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -31,9 +34,9 @@ pub(crate) struct Valid<T: Validate>(pub(crate) T::Valid);
 impl<S: Sync, T: Validate> FromRequest<S> for Valid<T> {
     type Rejection = ApiError;
 
-    async fn from_request(mut request: Request, _: &S) -> ApiResult<Self> {
+    fn from_request(mut request: Request, _: &S) -> impl Future<Output = ApiResult<Self>> + Send {
         let missing = || InvalidArgument::new("body", "is missing; it must be a JSON object");
-        Ok(Self(T::read(&read_json(&mut request).await?.ok_or_else(missing)?)?))
+        Box::pin(async move { Ok(Self(T::read(&read_json(&mut request).await?.ok_or_else(missing)?)?)) })
     }
 }
 
@@ -43,8 +46,10 @@ pub(crate) struct ValidOrDefault<T: Validate>(pub(crate) T::Valid);
 impl<S: Sync, T: Validate> FromRequest<S> for ValidOrDefault<T> {
     type Rejection = ApiError;
 
-    async fn from_request(mut request: Request, _: &S) -> ApiResult<Self> {
-        Ok(Self(T::read(read_json(&mut request).await?.as_deref().unwrap_or(b"{}"))?))
+    fn from_request(mut request: Request, _: &S) -> impl Future<Output = ApiResult<Self>> + Send {
+        Box::pin(
+            async move { Ok(Self(T::read(read_json(&mut request).await?.as_deref().unwrap_or(b"{}"))?)) },
+        )
     }
 }
 
@@ -174,9 +179,17 @@ fn essence(value: &HeaderValue) -> &[u8] {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_api::latest::{AcquireManyRequest, AcquireRequest};
     use hyper::header::HeaderName;
 
     use super::*;
+
+    #[test]
+    fn reading_a_body_reserves_no_memory_in_a_waiters_future() {
+        let one = ValidOrDefault::<AcquireRequest>::from_request(Request::default(), &());
+        let many = Valid::<AcquireManyRequest>::from_request(Request::default(), &());
+        assert_eq!([size_of_val(&one), size_of_val(&many)], [size_of::<usize>(); 2]);
+    }
 
     #[test]
     fn json_may_be_declared_with_parameters_and_in_any_case() {
