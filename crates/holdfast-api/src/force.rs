@@ -41,7 +41,7 @@ request_body! {
 
     /// Body of `POST /v1/holds/force-release`.
     #[derive(Eq)]
-    ForceReleaseAllRequest {
+    ForceReleaseAllRequest: Validate(prefix: String, intervention: Intervention) {
         required {
             /// The owner whose holds and waits end. `HOST` also matches `HOST:PID`.
             owner: String = OWNER => owner: Owner,
@@ -60,7 +60,7 @@ request_body! {
 
     /// Body of `POST /v1/sessions/{id}/force-end`.
     #[derive(Eq)]
-    ForceEndSessionRequest {
+    ForceEndSessionRequest: Validate(intervention: Intervention) {
         required {
             /// The reason for the events, the history and the log.
             reason: String = REASON,
@@ -76,7 +76,19 @@ pub(crate) fn intervention(by: &Option<String>, reason: &String) -> Result<Inter
     Ok(Intervention { by: Owner::parse("by", by)?, reason: Reason::parse("reason", reason)? })
 }
 
+impl ForceEndSessionRequest {
+    /// Who and why, checked.
+    pub fn intervention(&self) -> Result<Intervention, InvalidArgument> {
+        intervention(&self.by, &self.reason)
+    }
+}
+
 impl ForceReleaseAllRequest {
+    /// Who and why, checked.
+    pub fn intervention(&self) -> Result<Intervention, InvalidArgument> {
+        intervention(&self.by, &self.reason)
+    }
+
     /// `prefix`, checked. It is empty if it was left out.
     pub fn prefix(&self) -> Result<String, InvalidArgument> {
         let checked = self.prefix.as_ref().map(|prefix| parse_lock_name("prefix", prefix)).transpose()?;

@@ -83,11 +83,6 @@ fn the_key_space_is_written_as_it_always_was() {
     history().ops.iter().for_each(|op| log.push(&EncodedOp::new(op)));
     let outcomes = postcard::to_stdvec(&table.apply(&history()).outcomes).unwrap();
     let log = log.finish();
-    if let Ok(dir) = std::env::var("WRITE") {
-        for (n, b) in [("log", &log), ("outcomes", &outcomes), ("snapshot", &snapshot_of(&table))] {
-            std::fs::write(format!("{dir}/format-3-keys.{n}"), b).unwrap();
-        }
-    } // GEN
     assert_eq!(log, LOG);
     assert_eq!(outcomes, OUTCOMES);
     assert_eq!(snapshot_of(&table), SNAPSHOT);

@@ -106,8 +106,8 @@ async fn every_route_that_grants_refuses_a_foreign_name_and_waiters_are_told() {
     }
     let locked = shell("holdfast lock us --endpoints $MAIN -- true", &cluster, &cluster).await;
     assert_eq!(locked.status.code(), Some(78), "{locked:?}");
-    cluster.node(1).says(r#""own":["eu/*"]"#).await;
-    cluster.node(1).says(r#""answer":"wrong_cluster""#).await;
+    cluster.node(1).wait_for_log(r#""own":["eu/*"]"#).await;
+    cluster.node(1).wait_for_log(r#""answer":"wrong_cluster""#).await;
 }
 
 #[tokio::test]

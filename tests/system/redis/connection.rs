@@ -42,7 +42,8 @@ async fn the_first_commands_of_clients_get_the_answers_that_they_need() {
     }
     let info = redis.ask("INFO").await;
     ["redis_version:8.4.0\r", "loading:0\r", "cluster_enabled:0\r", "holdfast_node_id:1\r"]
-        .map(|line| info.has(line));
+        .into_iter()
+        .for_each(|line| info.has(line));
     redis.ask("CLIENT LIST").await.has("name=worker-1");
     redis.ask("HELLO 3 SETNAME other").await.has("{server, redis, version, 8.4.0, proto, 3,");
     assert_eq!(
@@ -58,7 +59,7 @@ async fn a_cluster_without_a_policy_accepts_any_password_and_says_so_once() {
     let mut redis = cluster.node(1).redis().await;
     assert_eq!(redis.pipeline(&["AUTH hunter2", "AUTH default hunter2", "SET k v"]).await, "[OK, OK, OK]");
     assert_eq!(redis.call(&["AUTH", &"x".repeat(16_000)]).await, "OK");
-    cluster.node(1).says("any is accepted").await;
+    cluster.node(1).wait_for_log("any is accepted").await;
     assert_eq!(cluster.node(1).log().matches("any is accepted").count(), 1);
 }
 
@@ -110,7 +111,7 @@ async fn a_web_page_runs_no_command() {
         assert_eq!(browser.reply().await, "(closed)");
     }
     assert_eq!(cluster.node(1).redis().await.ask("EXISTS pwned").await, "0");
-    cluster.node(1).says("an HTTP request came to the Redis port").await;
+    cluster.node(1).wait_for_log("an HTTP request came to the Redis port").await;
 }
 
 #[tokio::test]

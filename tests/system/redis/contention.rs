@@ -85,6 +85,6 @@ async fn a_redlock_client_with_three_addresses_is_told_what_to_change() {
     let take = take("job");
     let replies = tokio::join!(first.ask(&take), second.ask(&take), third.ask(&take));
     let loser = if replies.0 == "OK" { 2 } else { 1 };
-    cluster.node(loser).says("change its list of Redis servers to one address").await;
+    cluster.node(loser).wait_for_log("change its list of Redis servers to one address").await;
     assert!(!cluster.node(loser).log().contains("0123456789abcdef"));
 }

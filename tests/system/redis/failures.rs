@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use holdfast_tests::{PATIENCE, RedisReply, Setup, eventually};
 
 use super::{ask_until_served, metric_becomes, start};
-use crate::storage::backups::{back_up, restore_node, told};
+use crate::storage::backups::{back_up, json_output, restore_node};
 
 #[tokio::test]
 async fn a_killed_leader_loses_no_lock_and_no_command_counts_twice() {
@@ -84,7 +84,7 @@ async fn a_restored_cluster_has_the_keys_of_all_types_and_databases() {
     assert_eq!(redis.call(&[&b"SET"[..], b"\xac\xed\x00", b"raw"]).await, "OK");
     assert_eq!(redis.pipeline(&writes).await, "[OK, 1, 1, 1, 1, OK, 2]");
     let file = old.folder().join("backup");
-    told(&back_up(old.client(1).url(), &file));
+    json_output(&back_up(old.client(1).url(), &file));
     old.kill_all();
 
     let new = Setup::nodes(1).with_redis().make();

@@ -28,10 +28,13 @@ async fn a_sentinel_knows_the_master_and_the_other_sentinels_and_has_no_keys() {
     let mut sentinel = sentinel(&cluster, 1).await;
     let others = sentinel.ask("SENTINEL SENTINELS mymaster").await;
     assert_eq!(others.parts().len(), 2);
-    [2, 3].map(|node| others.has(&format!("port, {}", cluster.node(node).sentinel_addr().port())));
+    [2, 3]
+        .into_iter()
+        .for_each(|node| others.has(&format!("port, {}", cluster.node(node).sentinel_addr().port())));
     let masters = sentinel.ask("SENTINEL MASTERS").await;
     ["name, holdfast,", "name, mymaster,", "flags, master,", "num-other-sentinels, 2,"]
-        .map(|field| masters.has(field));
+        .into_iter()
+        .for_each(|field| masters.has(field));
     for (command, answer) in [
         ("SENTINEL REPLICAS holdfast", "[]"),
         ("SENTINEL GET-MASTER-ADDR-BY-NAME other", "nil"),

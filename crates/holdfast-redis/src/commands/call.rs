@@ -62,6 +62,7 @@ pub(crate) fn refused(refusal: Refusal) -> Reply {
     let code = match refusal {
         Refusal::WrongType => return errors::WRONG_TYPE,
         Refusal::Locked => "LOCKED",
+        Refusal::WrongCluster => "WRONGCLUSTER",
         Refusal::SpaceFull(_) => "OOM",
         Refusal::ValueTooLong(_) | Refusal::CollectionFull | Refusal::TransactionTooLarge => "ERR",
     };

@@ -27,7 +27,8 @@ pub fn unknown_subcommand(command: &str, subcommand: &[u8]) -> Reply {
     Reply::error(format!("ERR unknown subcommand '{subcommand}'. Try {command} HELP."))
 }
 
-pub(crate) fn unknown_command(name: &[u8], arguments: &[Bytes]) -> Reply {
+/// Redis' error for a command that it does not have.
+pub fn unknown_command(name: &[u8], arguments: &[Bytes]) -> Reply {
     let mut quoted = Vec::new();
     for argument in arguments {
         let room @ 1.. = QUOTED_BYTES_MAX.saturating_sub(quoted.len()) else { break };

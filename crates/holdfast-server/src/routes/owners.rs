@@ -31,7 +31,7 @@ pub(super) async fn list_holds(
 pub(super) async fn force_release_all(
     State(app): AppState,
     call: Call,
-    Valid((owner, prefix, max_fence, by)): Valid<ForceReleaseAllRequest>,
+    Valid((owner, max_fence, prefix, by)): Valid<ForceReleaseAllRequest>,
 ) -> ApiResult<Json<OwnerReleased>> {
     let selection = Selection::Prefix(prefix);
     Ok(Json(app.service.force_release_all(&call.context, &selection, owner, max_fence, by).await?))

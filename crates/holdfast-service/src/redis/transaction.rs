@@ -87,7 +87,7 @@ impl RedisService {
             };
             (draft, done)
         };
-        let result = self.service.replica.transact(&call, |draft| run(draft)).await.map_err(error_of);
+        let result = self.service.replica.transact(&call, run).await.map_err(error_of);
         check.inspect(|check| check.finish(result.as_ref().err().map(|error| error.code())));
         let done = result.map_err(|error| reply_of(&error))??;
         self.count_takes(done.takes, caller);

@@ -118,7 +118,7 @@ async fn a_new_key_works_at_once_and_known_keys_outlast_the_issuer_and_a_restart
     secured.bearer(&token).acquire("other").await.ok();
     assert!(secured.cluster.node(1).terminate().await.success());
     secured.cluster.node(1).start();
-    secured.cluster.node(1).says("cannot load the keys of an issuer").await;
+    secured.cluster.node(1).wait_for_log("cannot load the keys of an issuer").await;
     secured.bearer(&token).acquire("jobs-3").await.ok();
     secured.audited(json!({"event": "authenticated", "lock": "jobs-3"})).await;
 }
@@ -149,7 +149,7 @@ async fn a_key_file_is_read_again_and_a_broken_one_changes_nothing() {
     let [with_old, with_new] = [&old, &new].map(|key| secured.bearer(&key.token("offline", "ci", HOUR_S)));
     with_old.acquire("jobs-1").await.ok();
     fs::write(&file, "{\"keys\": [").unwrap();
-    secured.cluster.node(1).says("is not a JSON Web Key Set").await;
+    secured.cluster.node(1).wait_for_log("is not a JSON Web Key Set").await;
     with_old.acquire("jobs-2").await.ok();
     fs::write(&file, key_set(&[&new, &SigningKey::new("next")])).unwrap();
     metric_becomes(&secured, "holdfast_issuer_keys", 2).await;

@@ -88,9 +88,9 @@ async fn service_accounts_of_a_real_api_server_hold_locks_also_while_it_is_away(
     };
 
     let without_token = node_with(&format!("ca={}", ca.display())).await;
-    without_token.cluster.node(1).says("it needs a valid token=").await;
+    without_token.cluster.node(1).wait_for_log("it needs a valid token=").await;
     let without_ca = node_with(access.rsplit(' ').next().unwrap()).await;
-    without_ca.cluster.node(1).says("invalid peer certificate").await;
+    without_ca.cluster.node(1).wait_for_log("invalid peer certificate").await;
 
     let file = kubernetes.save("keys.json", "get --raw /openid/v1/jwks");
     let mut nodes = Vec::new();
