@@ -69,3 +69,9 @@ def test_redis_cli_scans_for_locks(nodes, protocol):
     names = {f"{prefix}:{number}" for number in range(30)}
     assert nodes[0].ask("MSET", *(word for name in names for word in (name, "held")))
     assert set(shell(f"redis-cli {protocol} -u redis://{nodes[1]} --scan --pattern '{prefix}:*'")) == names
+
+
+def test_the_example_of_the_readme_runs(nodes, capsys):
+    example = (HERE / "../../README.md").read_text().split("```py\n")[1].split("```")[0]
+    exec(example.replace("localhost:17301", f"{nodes[0].host}:{nodes[0].port}"), {})
+    assert capsys.readouterr().out == "only one of us runs this\n"
