@@ -13,7 +13,8 @@ pub struct SigningKey {
 impl SigningKey {
     /// A random key with this key id.
     pub fn new(id: &str) -> Self {
-        let pair = rcgen::KeyPair::generate().expect("the system has random numbers");
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .expect("the system has random numbers");
         Self { id: id.into(), key: EncodingKey::from_ec_der(pair.serialized_der()) }
     }
 

@@ -111,6 +111,29 @@ async fn every_route_that_grants_refuses_a_foreign_name_and_waiters_are_told() {
 }
 
 #[tokio::test]
+async fn the_redis_port_refuses_new_takes_of_a_foreign_name_and_a_move_waits_for_the_old_ones() {
+    let cluster = Setup::nodes(1).with_redis().start().await;
+    acquire(&cluster, 1, &Attempt::at("ready")).await.ok();
+    let mut redis = cluster.node(1).redis().await;
+    assert_eq!(redis.ask("SET us:held t NX PX 3600000").await, "OK");
+    let remove = async || shell("holdfast prefixes remove us: --endpoints $MAIN", &cluster, &cluster).await;
+    let too_early = remove().await;
+    assert_eq!(too_early.status.code(), Some(75), "{too_early:?}");
+    for take in [
+        "SET us:1 t NX PX 60000",
+        "SETNX us:1 t",
+        "MSETNX eu:1 t us:1 t",
+        "EVAL return(redis.call('set','us:1','t','NX')) 0",
+    ] {
+        redis.ask(take).await.has("WRONGCLUSTER");
+    }
+    redis.pipeline(&["SELECT 1", "SETNX us:1 t", "SELECT 0"]).await.has("[OK, -WRONGCLUSTER");
+    let allowed = ["SETNX eu:1 t", "PEXPIRE us:held 3600000", "DELEX us:held IFEQ t"];
+    assert_eq!(redis.pipeline(&allowed).await, "[1, 1, 1]");
+    assert!(remove().await.status.success());
+}
+
+#[tokio::test]
 async fn a_wrong_change_is_refused_with_its_field_and_changes_nothing() {
     let cluster = Cluster::start(1).await;
     let (client, json) = (cluster.client(1), [("content-type", "application/json")]);

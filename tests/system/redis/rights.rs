@@ -10,6 +10,8 @@ use tokio_rustls::TlsConnector;
 
 use super::RELEASE;
 use crate::security::access::secured::{Secured, key, section};
+use crate::security::access::tokens::issuer::Issuer;
+use crate::security::access::tokens::{HOUR_S, SHORT_S};
 
 const NO_AUTH: &str = "-NOAUTH Authentication required.";
 
@@ -62,6 +64,26 @@ async fn a_caller_needs_tls_and_a_key_or_a_certificate() {
     assert_eq!(with_certificate(&secured, "billing").await.ask("GET invoices:1").await, "t");
     with_certificate(&secured, "stranger").await.ask("GET invoices:1").await.has("-NOPERM");
     assert!(!secured.cluster.node(1).log().contains("hunter2"));
+}
+
+#[tokio::test]
+async fn a_connection_works_until_its_identity_token_expires_and_goes_on_with_a_new_one() {
+    let issuer = Issuer::start().await;
+    let secured = secured(&issuer.section("ci", "hold = ['jobs:*']")).await;
+    let mut redis = with_certificate(&secured, "ca").await;
+    for wrong in [issuer.token("other:main", HOUR_S), issuer.token("ci:main", -1)] {
+        redis.call(&["AUTH", &wrong]).await.has("-WRONGPASS");
+    }
+    assert_eq!(redis.call(&["AUTH", &issuer.token("ci:main", SHORT_S)]).await, "OK");
+    redis.pipeline(&["SET jobs:1 t NX", "GET payroll"]).await.has("[OK, -NOPERM");
+    secured.audited(json!({"event": "refused", "route": "redis get", "subject": "ci:main"})).await;
+    eventually(PATIENCE, "the token expires", async || {
+        (redis.ask("GET jobs:1").await == NO_AUTH).then_some(())
+    })
+    .await;
+    let long_subject = format!("ci:{}", "x".repeat(5_000));
+    assert_eq!(redis.call(&["AUTH", "default", &issuer.token(&long_subject, HOUR_S)]).await, "OK");
+    assert_eq!(redis.ask("DELEX jobs:1 IFEQ t").await, "1");
 }
 
 #[tokio::test]

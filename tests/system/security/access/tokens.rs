@@ -17,9 +17,9 @@ use tokio::process::Command;
 use self::issuer::Issuer;
 use super::secured::{Secured, section};
 
-const HOUR_S: i64 = 3_600;
+pub(crate) const HOUR_S: i64 = 3_600;
 /// Tests wait this long for a token to expire.
-const SHORT_S: i64 = 8;
+pub(crate) const SHORT_S: i64 = 8;
 const HOLD: &str = "hold = ['jobs*']";
 
 async fn metric_becomes(secured: &Secured, name: &str, value: u64) {
