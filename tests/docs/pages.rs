@@ -1,6 +1,7 @@
 //! The `console` examples of the manual print what the pages show, and the `sh` examples for one machine work.
 
 use holdfast_tests::{Addresses, Cluster, LoopbackHost, PATIENCE, Setup, eventually};
+use test_support::require_program;
 
 use crate::terminal::Terminal;
 use crate::{BASE_PORT, Dev, block_of, text};
@@ -17,11 +18,15 @@ fn the_examples_for_a_development_cluster_print_what_the_pages_show() {
         "reference/http-api",
         "operate/certificates",
     ] {
+        let examples = text(&format!("docs/{page}.md"));
+        if examples.contains("jq ") && require_program("jq").is_none() {
+            continue;
+        }
         let dev = Dev::start();
         let address = &dev.addresses[0];
         let mut terminal = Terminal::new(format!("http://{address}"));
         terminal.replace(&format!("localhost:{BASE_PORT}"), address);
-        assert_eq!(terminal.play(&text(&format!("docs/{page}.md"))), Ok(()), "{page}");
+        assert_eq!(terminal.play(&examples), Ok(()), "{page}");
     }
 }
 
