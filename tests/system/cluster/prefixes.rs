@@ -98,9 +98,9 @@ async fn every_route_that_grants_refuses_a_foreign_name_and_waiters_are_told() {
     let (waited, changed) = tokio::join!(call_all(), change);
     assert!(String::from_utf8_lossy(&changed.stdout).contains("\"us\""), "{changed:?}");
     let json = [("content-type", "application/json")];
-    let terraform = client
-        .send_with(Method::POST, "/v1/terraform/us", &json, Bytes::from(r#"{"ID":"1"}"#), PATIENCE)
-        .await;
+    let lock = Method::from_bytes(b"LOCK").unwrap();
+    let terraform =
+        client.send_with(lock, "/v1/terraform/us", &json, Bytes::from(r#"{"ID":"1"}"#), PATIENCE).await;
     for answer in waited.into_iter().chain(call_all().await).chain([terraform]) {
         assert_foreign(&answer.unwrap(), "us");
     }

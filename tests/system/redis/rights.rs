@@ -67,22 +67,26 @@ async fn a_caller_needs_tls_and_a_key_or_a_certificate() {
 }
 
 #[tokio::test]
-async fn a_connection_works_until_its_identity_token_expires_and_goes_on_with_a_new_one() {
+async fn a_connection_outlasts_its_identity_token_only_with_a_new_one() {
     let issuer = Issuer::start().await;
     let secured = secured(&issuer.section("ci", "hold = ['jobs:*']")).await;
     let mut redis = with_certificate(&secured, "ca").await;
     for wrong in [issuer.token("other:main", HOUR_S), issuer.token("ci:main", -1)] {
         redis.call(&["AUTH", &wrong]).await.has("-WRONGPASS");
     }
-    assert_eq!(redis.call(&["AUTH", &issuer.token("ci:main", SHORT_S)]).await, "OK");
+    let mut stale = with_certificate(&secured, "ca").await;
+    let first = issuer.token("ci:main", SHORT_S);
+    for connection in [&mut redis, &mut stale] {
+        assert_eq!(connection.call(&["AUTH", &first]).await, "OK");
+    }
     redis.pipeline(&["SET jobs:1 t NX", "GET payroll"]).await.has("[OK, -NOPERM");
-    secured.audited(json!({"event": "refused", "route": "redis get", "subject": "ci:main"})).await;
-    eventually(PATIENCE, "the token expires", async || {
-        (redis.ask("GET jobs:1").await == NO_AUTH).then_some(())
+    let second = issuer.token(&format!("ci:{}", "long".repeat(1_200)), HOUR_S);
+    assert_eq!(redis.call(&["AUTH", "default", &second]).await, "OK");
+    eventually(PATIENCE, "the first token expires", async || {
+        stale.ask("GET jobs:1").await.to_string().starts_with(NO_AUTH).then_some(())
     })
     .await;
-    let long_subject = format!("ci:{}", "x".repeat(5_000));
-    assert_eq!(redis.call(&["AUTH", "default", &issuer.token(&long_subject, HOUR_S)]).await, "OK");
+    secured.audited(json!({"answer": "forbidden", "route": "redis get", "subject": "ci:main"})).await;
     assert_eq!(redis.ask("DELEX jobs:1 IFEQ t").await, "1");
 }
 
