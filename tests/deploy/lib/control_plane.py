@@ -7,6 +7,7 @@ Prints the API server's URL when it is ready, and stops when standard input clos
 service accounts' tokens. FOLDER gets `kubeconfig` for an administrator, `ca.crt` for the server's certificate, and logs.
 """
 
+import atexit
 import contextlib
 import json
 import os
@@ -112,8 +113,13 @@ def control_plane(folder: Path, options: Sequence[str] = ()) -> Iterator[Control
 
 
 def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+    """The ports stay bound, so that Linux gives them to nobody else. A server with SO_REUSEADDR can still listen there."""
+    holders = [socket.socket() for _ in range(count)]
+    for holder in holders:
+        atexit.register(holder.close)
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+    return [holder.getsockname()[1] for holder in holders]
 
 
 if __name__ == "__main__":
