@@ -40,6 +40,10 @@ fn finding(line: &str) -> Option<String> {
     if !files::root().join(path).exists() {
         return Some(format!("there is no {path}"));
     }
+    // A folder is an argument of another program, such as Helm.
+    if files::root().join(path).is_dir() {
+        return None;
+    }
     let is_mentioned = |option: &str| {
         let script = files::text(Path::new(path));
         script.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').any(|word| word == option)
