@@ -96,7 +96,7 @@ impl Service {
     }
 
     /// Counts a refusal that a protocol has answered from this node's state, without a log entry.
-    pub fn count_refusal(&self, lock: &LockName, owner: &Owner) {
+    pub(crate) fn count_refusal(&self, lock: &LockName, owner: &Owner) {
         self.overview.refusals.count(lock, owner);
     }
 

@@ -80,7 +80,10 @@ impl RedisService {
             self.service.lock_metrics.begin_acquire(key.twin().unwrap_or_default()).answered(code);
         };
         takes.granted.iter().for_each(|key| count(key, None));
-        takes.refused.iter().for_each(|key| count(key, Some(ErrorCode::Held)));
+        for key in &takes.refused {
+            count(key, Some(ErrorCode::Held));
+            self.service.count_refusal(&key.shown(), &caller.owner);
+        }
         if let Some((key, connection)) = takes.repeated
             && !self.service.replica.is_local_connection(connection)
         {
