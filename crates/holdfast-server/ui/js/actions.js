@@ -105,6 +105,10 @@ export const ACTIONS = {
   endWait: (owner) => openEnding('wait', { owner }),
   endOwner: () => openEnding('owner', { owner: state.selected.owner, seen: state.detail.holds }),
   endSession: () => openEnding('session', state.detail.session),
+  goTo(heading) {
+    byId(heading).focus({ preventScroll: true });
+    byId(heading).closest('section').scrollIntoView();
+  },
   expand: (id) => state.expanded.delete(id) || state.expanded.add(id),
   sort: (order) => showList({ order, isReversed: order === state.order && !state.isReversed }),
   rank(order) {

@@ -73,7 +73,7 @@ export function ownerConsequences(owner, seen) {
   const labels = [...new Set([...seen.holds, ...seen.waits].map((attempt) => attempt.owner))];
   return [
     `${count(seen.holds_total, 'hold')} and ${count(seen.waits_total, 'wait')} end. Each lock goes to its next waiter, with a higher fence.`,
-    labels.some((label) => label !== owner) && t`This covers every label that starts with ${foreign(`${owner}:`)}.`,
+    labels.some((label) => label !== owner) && t`This covers every label that starts with “${foreign(`${owner}:`)}”.`,
     `A holder that still runs is told at its next renewal. ${UNAWARE}`,
     'Its sessions stay open, and it may acquire locks again.',
     !state.rights.operate.includes('*') && 'Holds and waits of locks that you may not operate stay.',

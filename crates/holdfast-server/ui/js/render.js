@@ -56,7 +56,7 @@ export function render() {
   show('caller', callerView());
   show('problems', problemsView());
   byId('sign-in').hidden = !(state.isSigningIn || (state.rights && !mayRead()));
-  byId('board').hidden = !mayRead();
+  for (const id of ['sections', 'board']) byId(id).hidden = !mayRead();
   byId('board').classList.toggle('stale', !isLive() && state.failure !== null);
   if (mayRead()) renderBoard();
   else for (const id of [...Object.keys(OVERVIEW), 'hints', 'scopes', 'detail', 'members', 'list-pages', 'events']) show(id);

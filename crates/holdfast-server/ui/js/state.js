@@ -73,6 +73,8 @@ export const matches = (pattern, name) => (pattern.endsWith('*') ? name.startsWi
 export const mayOperate = (name) => state.rights?.operate.some((pattern) => matches(pattern, name));
 export const mayRead = () => state.rights?.read.length > 0;
 export const isNarrowed = () => Boolean(state.find || state.prefix);
+/** How far back an overview's refusals and losses are complete. For all locks they are counted without their names. */
+export const countedMs = ({ restricted, covers_ms: byLockMs, timeline }) => (isNarrowed() || restricted ? byLockMs : timeline.covers_ms);
 export const hasNoLeader = () => state.cluster?.leader_id === null;
 export const isLive = () => state.isStreaming && now() - state.heardAt < LIVE_MS && !hasNoLeader();
 export const isUnreachable = () => !state.isStreaming && state.failure !== null && now() - state.heardAt > TIMEOUT_MS;

@@ -97,7 +97,7 @@ export function refusalWords(lock, age) {
   const times = lock.refused_during_hold > 0 && lock.refused_during_hold >= lock.refused
     ? `${count(lock.refused_during_hold, 'refusal')} during this hold`
     : `${count(lock.refused, 'refusal')} in the last hour`;
-  return t`${times}, the last of ${foreign(lock.last_refused_owner)} ${span(lock.last_refused_ms_ago + age, 1)} ago`;
+  return t`${times}; ${foreign(lock.last_refused_owner)} was refused ${span(lock.last_refused_ms_ago + age, 1)} ago`;
 }
 
 /** Describes a summary of the overview. */

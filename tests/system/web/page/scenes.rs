@@ -1,6 +1,6 @@
 //! Trouble that a sample of the locks would miss. The page, `top` and `list` all find it.
 
-use holdfast_tests::{Client, Cluster};
+use holdfast_tests::{Client, Cluster, Setup};
 use serde_json::json;
 
 use super::browser::{Browser, ENTER};
@@ -81,6 +81,37 @@ async fn each_kind_of_contention_comes_first_however_many_locks_are_calm() {
     page.activate("#tree [value='bulk/']").await;
     page.shows("#list tbody tr", &["bulk/02049"]).await;
     page.shows("#members", &["Node 1", "free of", " ms", "no TLS", "none", "no schedule"]).await;
+    let tops = "[...document.querySelectorAll('figure')].map(chart => chart.offsetTop)";
+    assert_eq!(page.value(&format!("new Set({tops}).size")).await, 1, "the charts stand side by side");
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn redis_takes_and_their_refusals_show_like_those_over_http() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = Setup::nodes(1).with_redis().start().await;
+    let client = cluster.client(1);
+    let (mut holder, mut rival) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
+    let takes = ["CLIENT SETNAME web-1:7", "SET job t NX PX 600000", "SELECT 1", "SETNX eternal t"];
+    assert_eq!(holder.pipeline(&takes).await, "[OK, OK, OK, 1]");
+    let polls = ["CLIENT SETNAME web-2:9", "SET job u NX", "SETNX job u", "SELECT 1", "SETNX eternal u"];
+    assert_eq!(rival.pipeline(&polls).await, "[OK, nil, 0, OK, 0]");
+    assert_eq!(client.acquire(&attempt("job", "web-2:9")).await.unwrap().code(), "held");
+
+    page.visit(client.url()).await;
+    assert_found(&page, &client, "job", &["by web-1:7", "3 refusals during this hold", "web-2:9"]).await;
+    page.shows("#totals", &["Held\n2", "Refused\n4"]).await;
+    page.shows("#activity", &["2 grants", "4 refusals"]).await;
+    page.shows_lock("eternal (db 1)", &["1 refusal during this hold", "web-1:7", "never expires"]).await;
+
+    page.activate("#detail a[href='#owner=web-1']").await;
+    page.shows("#detail", &["web-1 has 2 holds"]).await;
+    page.activate("[data-action=endOwner]").await;
+    page.write("dead").await;
+    page.press(ENTER).await;
+    page.shows("#detail", &["You ended 2 holds"]).await;
+    assert_eq!(rival.pipeline(&["SETNX eternal u", "SELECT 0", "SETNX job u"]).await, "[1, OK, 1]");
     page.assert_no_errors().await;
 }
 
@@ -98,6 +129,9 @@ async fn an_operator_ends_what_a_dead_host_holds_and_a_session_on_a_phone() {
     page.become_a_phone().await;
     page.visit(client.url()).await;
     page.shows("#detail", &["All holds of web-1:10, or of the host web-1"]).await;
+    page.activate("nav [value=members-title]").await;
+    page.shows("h2:focus", &["Members"]).await;
+    assert_eq!(page.value("document.activeElement.getBoundingClientRect().bottom < innerHeight").await, true);
     page.activate("#detail a[href='#owner=web-1']").await;
     page.shows("#detail", &["web-1 has 2 holds and 1 wait", "web-1:10", "web-1:11", "Waits for", "web-1:12"])
         .await;

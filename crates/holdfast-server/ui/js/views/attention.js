@@ -2,7 +2,7 @@
 
 import { foreign, h, joined, quiet, t, tag } from '../dom.js';
 import { lockLink, ownerLink } from '../links.js';
-import { HOUR_MS, isLive, isNarrowed, LONG_WAIT_MS, state } from '../state.js';
+import { countedMs, HOUR_MS, isLive, isNarrowed, LONG_WAIT_MS, state } from '../state.js';
 import { count, number, period, span } from '../text.js';
 import { summaryKinds, summaryWords } from '../words.js';
 import { button, limited } from './controls.js';
@@ -17,12 +17,11 @@ export function hintsView() {
   ];
 }
 
-export function totalsView({ totals, sessions, complete, covers_ms: coversMs, timeline }) {
+export function totalsView(overview) {
+  const { totals, sessions } = overview;
   const tile = (label, amount, note, action, value, tone = '') => button(
     [h('span.label', label), h(`b.amount.${tone}`, number(amount)), h('span.quiet', note)], action, value, { class: 'tile' });
-  // The totals come from the timeline if that is complete, and else from the counts by lock.
-  const isShort = !complete && timeline.covers_ms < HOUR_MS;
-  const recently = isShort ? `complete for ${span(coversMs, 1)} only` : 'in the last hour';
+  const recently = countedMs(overview) < HOUR_MS ? `complete for ${span(countedMs(overview), 1)} only` : 'in the last hour';
   const standby = totals.standby > 0 ? `${number(totals.standby)} in elections` : 'now';
   return [
     tile('Held', totals.held, 'locks', 'rank', 'held'),

@@ -1,7 +1,7 @@
 // The charts of the last hour.
 
 import { h } from '../dom.js';
-import { HOUR_MS } from '../state.js';
+import { countedMs, HOUR_MS } from '../state.js';
 import { count, exactSpan, number, span, sum } from '../text.js';
 
 function barsOf(values, slots, top) {
@@ -13,6 +13,12 @@ function barsOf(values, slots, top) {
 export function chart(values, slots, top, label, tone = '', ...layers) {
   const attributes = { viewBox: `0 0 ${slots} 100`, preserveAspectRatio: 'none', role: 'img', 'aria-label': label };
   return h(`svg.chart.${tone}`, attributes, h('path', { d: barsOf(values, slots, top) }), layers);
+}
+
+/** A bar that is filled to a share. It only repeats the numbers beside it. */
+export function meter(share, style = '') {
+  const attributes = { viewBox: '0 0 1 1', preserveAspectRatio: 'none', 'aria-hidden': true };
+  return h(`svg.meter.${style}`, attributes, h('rect', { width: share.toFixed(3), height: 1 }));
 }
 
 /** One chart of the hour. `words` describes a step, and the time before `coversMs` is shaded. */
@@ -45,15 +51,14 @@ function durations(steps, field, title) {
   return { title, note, values: each.map(mean), faint, words: (step) => describe(step[field]) };
 }
 
-export function activityView({ timeline, covers_ms: byLockMs }) {
+export function activityView(overview) {
+  const { timeline } = overview;
   const { steps, covers_ms: coversMs } = timeline;
-  // Refusals and losses are also counted by lock, so they can reach further back than grants.
-  const countedMs = Math.max(coversMs, byLockMs);
   return [
     h('div.charts',
       figure(timeline, coversMs, counts(steps, 'grants', '', 'grant')),
-      figure(timeline, countedMs, counts(steps, 'refusals', 'warn', 'refusal')),
-      figure(timeline, countedMs, counts(steps, 'losses', 'bad', 'loss', 'losses')),
+      figure(timeline, countedMs(overview), counts(steps, 'refusals', 'warn', 'refusal')),
+      figure(timeline, countedMs(overview), counts(steps, 'losses', 'bad', 'loss', 'losses')),
       figure(timeline, coversMs, durations(steps, 'waited', 'Waiting time')),
       figure(timeline, coversMs, durations(steps, 'held', 'Holding time'))),
     coversMs < HOUR_MS && h('p.more.warn', `Grants and times are complete for the last ${span(coversMs)} only. The rest is shaded.`),

@@ -3,7 +3,7 @@
 import { foreign, h, joined, quiet } from '../dom.js';
 import { LAG_SAMPLES, state } from '../state.js';
 import { bytes, count, number, span } from '../text.js';
-import { chart } from './charts.js';
+import { chart, meter } from './charts.js';
 import { table } from './controls.js';
 
 const TITLES = ['Node', 'Lag', 'Disk', 'Fsync', 'Certificates', 'Last backup'];
@@ -30,13 +30,15 @@ function lagOf(member) {
 function vitals(report) {
   if (!report) return Array.from({ length: 4 }, () => h('span.quiet', 'unknown'));
   const { certificates_expire_in_ms: expiresMs, last_backup_ms_ago: backupMs, backup_every_ms: everyMs } = report;
-  const warned = (names, ...text) => h(report.warnings.some(({ name }) => names.includes(name)) ? 'b.warn' : 'span', text);
+  const { disk_free_bytes: free, disk_total_bytes: total } = report;
+  const warns = (subject) => report.warnings.some(({ name }) => name === subject);
+  const warned = (subject, text) => h(warns(subject) ? 'b.warn' : 'span', text);
   const expiry = expiresMs > 0 ? `expire in ${span(expiresMs, 1)}` : 'expired';
   return [
-    warned(['disk'], `${bytes(report.disk_free_bytes)} free of ${bytes(report.disk_total_bytes)}`),
-    warned(['syncs'], `${(report.fsync_us / 1000).toFixed(1)} ms`),
-    warned(['certificates'], expiresMs === null ? 'no TLS' : expiry),
-    warned(['backups'], joined([
+    [warned('disk', `${bytes(free)} free of ${bytes(total)}`), total > 0 && meter(1 - free / total, warns('disk') ? 'warn' : '')],
+    warned('syncs', `${(report.fsync_us / 1000).toFixed(1)} ms`),
+    warned('certificates', expiresMs === null ? 'no TLS' : expiry),
+    warned('backups', joined([
       backupMs === null ? 'none' : `${span(backupMs, 1)} ago`,
       h('span.quiet', everyMs ? `every ${span(everyMs)}` : 'no schedule'),
     ])),

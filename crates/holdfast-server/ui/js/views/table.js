@@ -2,9 +2,10 @@
 
 import { foreign, h, joined, quiet, row, tag } from '../dom.js';
 import { lockLink, ownerLink, sessionLink } from '../links.js';
-import { LIST_MAX, state } from '../state.js';
+import { isNarrowed, LIST_MAX, state } from '../state.js';
 import { count, exactSpan, number, span } from '../text.js';
 import { liveness, summaryKinds, who } from '../words.js';
+import { meter } from './charts.js';
 import { button, table } from './controls.js';
 
 const orDash = (amount, format = number) => (amount > 0 ? format(amount) : null);
@@ -37,7 +38,10 @@ function sessionsView({ sessions }, age) {
   const sessionRow = (session) => row(session.id,
     h('p.name', sessionLink(session.id), ' of ', who(session)),
     quiet(`holds ${count(session.held, 'lock')}, waits for ${session.waiting} · ${liveness(session, age).fact}`));
-  return sessions.length > 0 ? h('ul.rows', sessions.map(sessionRow)) : quiet('No sessions.');
+  return [
+    isNarrowed() && quiet('The search and the prefix do not narrow this list.'),
+    sessions.length > 0 ? h('ul.rows', sessions.map(sessionRow)) : quiet('No sessions.'),
+  ];
 }
 
 export function listView({ locks, sessionList }, age) {
@@ -57,7 +61,7 @@ export function pagesView({ totals, locks, next, sessionList }) {
   ];
 }
 
-function prefixRow(prefix, label, totals, children) {
+function prefixRow(prefix, label, totals, below) {
   const facts = totals && joined([
     `${number(totals.held)} held`,
     totals.waiting > 0 && h(totals.waiting > totals.standby ? 'span.warn' : 'span', `${number(totals.waiting)} waiting`),
@@ -65,17 +69,17 @@ function prefixRow(prefix, label, totals, children) {
     totals.lost > 0 && h('span.bad', `${number(totals.lost)} lost`),
   ]);
   const attributes = { 'aria-current': prefix === state.prefix ? 'true' : null, class: 'link' };
-  return row(prefix, h('div.title', button(label, 'prefix', prefix, attributes), h('span.quiet', facts)), children && h('ul', children));
+  return row(prefix, h('div.title', button(label, 'prefix', prefix, attributes), h('span.quiet', facts)), below);
 }
 
 /** The path from the root to the chosen prefix, and the children of that. */
 export function treeView({ totals, prefixes, prefixes_total: total }) {
   const segments = state.prefix.match(/[^/:]*[/:]/g) ?? [];
+  const childRow = ({ prefix, totals: own }) => prefixRow(
+    prefix, foreign(prefix.slice(state.prefix.length)), own, meter(own.held / Math.max(1, totals.held), 'slim'));
   const level = (depth) => {
     const isLast = depth === segments.length;
-    const children = isLast
-      ? prefixes.map((child) => prefixRow(child.prefix, foreign(child.prefix.slice(state.prefix.length)), child.totals))
-      : level(depth + 1);
+    const children = h('ul', isLast ? prefixes.map(childRow) : level(depth + 1));
     const label = depth === 0 ? 'All locks' : foreign(segments[depth - 1]);
     return prefixRow(segments.slice(0, depth).join(''), label, isLast && totals, children);
   };
