@@ -12,7 +12,8 @@ pub(crate) use self::args::{
     ClientArgs, ConnectionArgs, CredentialArgs, OutputArgs, ReadArgs, parse_list_limit,
 };
 use crate::output;
-use crate::output::exit::{Failure, has_no_leader};
+use crate::output::exit::{Failure, UNREACHABLE};
+use crate::output::outage;
 use crate::process::runtime;
 
 const ACCESS_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -32,12 +33,12 @@ pub(crate) fn read<T, U: DeserializeOwned>(
     how: &OutputArgs,
     text: impl Fn(&U) -> String,
 ) -> Result<(), Failure> {
-    call(future, how, text)?.map_err(|error| {
-        let mut failure = Failure::of_call(&error);
-        if matches!(&error, CallError::Unanswered(unanswered) if has_no_leader(unanswered)) {
-            failure.message.push_str(". --stale reads the last state that one node knows");
+    call(future, how, text)?.map_err(|error| match &error {
+        CallError::Unanswered(unanswered) => {
+            let stale = "--stale reads the last state that one node knows";
+            Failure::new(UNREACHABLE, outage::message(unanswered, Some(stale)))
         }
-        failure
+        _ => Failure::of_call(&error),
     })
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod contention;
 pub(crate) mod duration;
 pub(crate) mod exit;
+pub(crate) mod outage;
 pub(crate) mod print;
 
 use std::io::{ErrorKind, Write};

@@ -102,11 +102,11 @@ async fn force_release_all_ends_more_holds_than_one_call_takes_and_only_those_of
 async fn a_delayed_lock_is_listed_as_such_and_the_suggested_wait_outlasts_the_delay() {
     let cluster = Cluster::start(1).await;
     let url = cluster.client(1).url().to_owned();
-    typed(&url, "acquire printer --ttl 100ms --delay 10m").await.ok();
+    typed(&url, "acquire printer --ttl 100ms --delay 5m").await.ok();
     let is_delayed = async || typed(&url, "list").await.ok().contains("printer  delayed").then_some(());
     eventually(PATIENCE, "the lock is listed as delayed", is_delayed).await;
     let text = typed(&url, "acquire printer").await.text;
-    assert!(text.contains("--wait 10m") || text.contains("--wait 11m"), "{text}");
+    assert!(text.contains("--wait 5m") || text.contains("--wait 6m"), "{text}");
 }
 
 #[tokio::test]
@@ -140,4 +140,9 @@ async fn messages_in_an_outage_lead_with_its_cause() {
     assert!(typed(last.url(), "get db --stale").await.ok().contains("held (stale)"));
     let top = typed(last.url(), "top --interval 100ms").await.ok();
     assert!(top.contains("health down") && top.contains("may be old"), "{top}");
+
+    cluster.node(others[1]).kill();
+    let Typed { status, text } = typed(last.url(), "get db --timeout 1s").await;
+    assert!(status == 69 && text.starts_with("holdfast: no node can be reached. Nothing was done"), "{text}");
+    assert!(!text.contains("--stale"), "{text}");
 }

@@ -65,7 +65,8 @@ async fn top_follows_a_failover_and_restores_the_terminal() {
     let is_healthy = |screen: &str| screen.contains(&healthy) && screen.contains("jobs/nightly");
     shows(&terminal, is_healthy, "the cluster and its lock are shown").await;
     assert!(terminal.modes().is_raw());
-    assert!(terminal.shows().lines().last().unwrap().starts_with("q quit"), "{}", terminal.shows());
+    let has_keys = |screen: &str| screen.lines().last().is_some_and(|last| last.starts_with("q quit"));
+    shows(&terminal, has_keys, "the last line names the keys").await;
 
     // What happens is shown as it happens.
     cluster.client(2).acquire(&Attempt::at("brief").owner("host-b").ttl_ms(100)).await.unwrap().ok();

@@ -31,21 +31,21 @@ pub(crate) fn holder(lock: &LockSummary) -> String {
     format!("{owner}{others}{}", if lock.silent { ", silent" } else { "" })
 }
 
-/// The sentence below the first `shown` contended locks. It says what they leave out.
+/// The sentence below the first `shown` contended locks. What they leave out comes first, because a screen cuts the line.
 pub(crate) fn verdict(overview: &Overview, shown: usize) -> Option<String> {
     let totals = &overview.totals;
     let more = totals.contended.saturating_sub(shown as u64);
     let parts = [
         (more > 0).then(|| format!("… {more} more contended locks")),
+        overview.stale.then(|| "this is one node's state, which may be old".into()),
+        overview.restricted.then(|| "you may read only some of these locks".into()),
+        (!overview.complete)
+            .then(|| format!("refusals by lock are complete for the last {} only", text(overview.covers_ms))),
         (totals.contended == 0).then(|| match (totals.standby, totals.refused) {
             (0, 0) if overview.complete => "nobody waits, and nobody was refused in the last hour".into(),
             (0, _) => "nobody waits, and no refusal of the last 5 minutes is known".into(),
             (standby, _) => format!("only {standby} candidates of elections wait, and their leaders renew"),
         }),
-        (!overview.complete)
-            .then(|| format!("refusals by lock are complete for the last {} only", text(overview.covers_ms))),
-        overview.restricted.then(|| "you may read only some of these locks".into()),
-        overview.stale.then(|| "this is one node's state, which may be old".into()),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| parts.join("; "))

@@ -8,7 +8,7 @@ use std::time::Duration;
 use holdfast_api::latest::ErrorCode;
 use holdfast_client::{AlreadyDone, CallError, Refusal, Unanswered};
 
-use super::duration;
+use super::{duration, outage};
 
 /// Something went wrong that has no status of its own.
 pub(crate) const OTHER: u8 = 1;
@@ -96,19 +96,12 @@ impl Failure {
         }
     }
 
-    /// A node that answers without a leader shows that the endpoints are right.
     pub(crate) fn unanswered(unanswered: &Unanswered) -> Self {
-        if !has_no_leader(unanswered) {
-            return Self::unreachable(unanswered);
-        }
-        let cause = "the cluster has no leader; it needs a majority of its nodes to run and reach each other";
-        let advice = "`holdfast cluster status` shows which nodes answer";
-        Self::new(UNREACHABLE, format!("{cause}: {unanswered}. {advice}"))
+        Self::new(UNREACHABLE, outage::message(unanswered, None))
     }
 
     pub(crate) fn unreachable(what: impl fmt::Display) -> Self {
-        let advice = "Is the cluster up, and do --endpoints (HOLDFAST_ENDPOINTS) name its nodes?";
-        Self::new(UNREACHABLE, format!("{what}. {advice}"))
+        Self::new(UNREACHABLE, format!("{what}. {}", outage::CHECK_ENDPOINTS))
     }
 
     pub(crate) fn of_refusal(refusal: &Refusal) -> Self {
@@ -127,11 +120,6 @@ impl Failure {
         let detail = refusal.detail.trim_end_matches('.');
         Self::new(refusal_status(refusal), format!("{detail} ({}){advice}", refusal.code_text))
     }
-}
-
-/// Whether a node has answered that it knows no leader.
-pub(crate) fn has_no_leader(unanswered: &Unanswered) -> bool {
-    unanswered.said.iter().any(|(_, said)| said.ends_with("(no_leader)"))
 }
 
 /// Suggests a wait that outlasts a delay.

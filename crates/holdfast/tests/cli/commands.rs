@@ -127,7 +127,7 @@ async fn a_cluster_without_a_leader_gives_69_and_a_hint() {
         arguments.extend(["--timeout", "100ms"]);
         let (exit, stdout, stderr) = ran(&fake, &arguments).await;
         assert_eq!((exit, stdout.as_str()), (69, ""), "{arguments:?}");
-        assert!(stderr.contains("HOLDFAST_ENDPOINTS"), "{stderr}");
+        assert!(stderr.contains("`holdfast cluster status` shows"), "{stderr}");
     }
 }
 

@@ -231,7 +231,7 @@ impl Page<'_> {
             Order::Left => "LEAST LEFT",
             Order::Name => "HELD, BY NAME",
         };
-        let widths = [self.name_width(50), 20, 10, 8, 8];
+        let widths = [self.name_width(54), 20, 16, 7, 7];
         self.heading(&[by, "OWNER", "FENCE", "HELD", "LEFT"], &widths);
         let end = usize::from(entries).max(1);
         let from = model.selected.map_or(0, |at| (at + 1).saturating_sub(end));
@@ -277,7 +277,7 @@ impl Page<'_> {
 
     /// Events fill the rest of the screen.
     fn events(&mut self, model: &Model) {
-        let widths = [9, 11, self.name_width(54), 20, 10];
+        let widths = [9, 11, self.name_width(60), 20, 16];
         self.heading(&["EVENT", "WHAT", "LOCK", "OWNER", "FENCE"], &widths);
         for event in model.events.iter().take(self.room().into()) {
             let fence = event.fence.map_or_else(|| "-".into(), |fence| fence.to_string());

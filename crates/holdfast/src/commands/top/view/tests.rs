@@ -102,14 +102,15 @@ fn frame(model: &Model, width: u16, height: u16) -> String {
 }
 
 #[track_caller]
-fn assert_looks_like(model: &Model, width: u16, height: u16, golden: &str) {
+fn assert_looks_like(model: &Model, width: u16, height: u16, name: &str) {
+    let path = format!("{}/src/commands/top/golden/{name}-{width}x{height}.txt", env!("CARGO_MANIFEST_DIR"));
     let frame = frame(model, width, height);
-    assert!(frame == golden, "it looks like this:\n{frame}");
+    assert!(frame == std::fs::read_to_string(&path).unwrap(), "{path} should be:\n{frame}");
 }
 
 fn busy() -> Model {
     let locks = [
-        lock("invoices/2024/12", "host-a:4711", 12, 3_725_000, 0),
+        lock("invoices/2024/12", "host-a:4711", 460_376_632_677_889, 3_725_000, 0),
         lock("jobs/nightly", "host-b:17", 4_095, 62_300, 11),
         lock(
             "请求/锁定/夜间发票作业的名字非常非常长所以放不下",
@@ -137,14 +138,14 @@ fn busy() -> Model {
 
 #[test]
 fn a_busy_cluster_fits_into_80_by_24_and_120_by_40() {
-    assert_looks_like(&busy(), 80, 24, include_str!("../golden/busy-80x24.txt"));
-    assert_looks_like(&busy(), 120, 40, include_str!("../golden/busy-120x40.txt"));
+    assert_looks_like(&busy(), 80, 24, "busy");
+    assert_looks_like(&busy(), 120, 40, "busy");
 }
 
 #[test]
 fn an_empty_cluster_says_that_nothing_is_held() {
     let model = model(&cluster(Some(1), "ok", &[]), &["other"], &overview(&[]));
-    assert_looks_like(&model, 80, 24, include_str!("../golden/empty-80x24.txt"));
+    assert_looks_like(&model, 80, 24, "empty");
 }
 
 #[test]
@@ -152,7 +153,7 @@ fn a_cluster_without_a_leader_says_so_and_why() {
     let reasons = ["no leader with a majority is known", "node 3 does not answer, last heard of 12 s ago"];
     let model =
         model(&cluster(None, "down", &reasons), &["other"], &Overview { stale: true, ..overview(&[]) });
-    assert_looks_like(&model, 80, 24, include_str!("../golden/leaderless-80x24.txt"));
+    assert_looks_like(&model, 80, 24, "leaderless");
 }
 
 #[test]
@@ -165,7 +166,7 @@ fn no_answer_at_all_is_shown_as_such() {
         overview: Err("no node answers".into()),
         order: Order::Held,
     });
-    assert_looks_like(&model, 80, 24, include_str!("../golden/silent-80x24.txt"));
+    assert_looks_like(&model, 80, 24, "silent");
 }
 
 #[test]
