@@ -35,7 +35,10 @@ impl Protocol for RedisPort {
     ) -> Ended {
         let listed = self.clients.list(connection.peer);
         let _open = self.redis.metrics().connected();
-        let conversation = Conversation::new(Session::new(self, connection, &listed), stream);
+        let session = Session::new(self, connection, &listed);
+        // Some clients connect when their program starts, and send nothing before their first lock.
+        connection.may_idle.set(self.redis.is_known(&session.caller));
+        let conversation = Conversation::new(session, stream);
         tokio::select! {
             biased;
             ended = conversation.run(stop) => ended,

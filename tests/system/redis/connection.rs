@@ -69,10 +69,9 @@ async fn a_pipeline_is_answered_in_order_with_few_entries_of_the_log() {
     let mut redis = cluster.node(1).redis().await;
     let mixed =
         ["SET a 1 NX", "SET a 2 NX", "NOPE", "INCR a", "SELECT 1", "GET a", "PING", "SELECT 0", "GET a"];
-    let unknown = "-ERR unknown command 'NOPE', with args beginning with: ";
     assert_eq!(
-        redis.pipeline(&mixed).await.to_string(),
-        format!("[OK, nil, {unknown}, 2, OK, nil, PONG, OK, 2]")
+        redis.pipeline(&mixed).await,
+        "[OK, nil, -ERR unknown command 'NOPE', 2, OK, nil, PONG, OK, 2]"
     );
 
     let before = log_length(&cluster).await;

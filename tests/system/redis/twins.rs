@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use holdfast_tests::Attempt;
+use holdfast_tests::{Attempt, Setup};
 use serde_json::json;
 
 use super::{RELEASE, metric_becomes, start};
+use crate::observability::overview::typed;
 use crate::storage::backups::queue_of;
 
 #[tokio::test]
@@ -57,4 +58,68 @@ async fn an_operator_ends_a_take() {
     let body = json!({"fence": http.lock("job").await.ok().held_fence(), "reason": "stuck"});
     http.post("/v1/locks/job/force-release", &body, Duration::ZERO).await.ok();
     assert_eq!(redis.ask("GET job").await, "nil");
+}
+
+#[tokio::test]
+async fn the_command_line_shows_the_takes_of_an_owner_and_ends_them_all() {
+    let cluster = start(1).await;
+    let run = async |line: &str| typed(cluster.client(1).url(), line).await.ok();
+    let (mut dead, mut other) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
+    assert_eq!(
+        dead.pipeline(&["CLIENT SETNAME web-1:7", "SET job s3cret NX", "INCR n"]).await,
+        "[OK, OK, 1]"
+    );
+    assert_eq!(dead.call(&[&b"SETNX"[..], b"raw\xff", b"s3cret"]).await, "1");
+    assert_eq!(dead.pipeline(&["SELECT 2", "SET job s3cret NX PX 600000"]).await, "[OK, OK]");
+    assert_eq!(other.ask("SET kept s3cret NX PX 600000").await, "OK");
+
+    let list = run("list").await;
+    let names: Vec<_> = list.lines().skip(1).filter_map(|row| row.split("  ").next()).collect();
+    assert_eq!(names, ["job", "job (db 2)", "kept", r"raw\xff"], "{list}");
+    for shown in [list, run("get job").await, run("top --once").await] {
+        assert!(shown.contains("web-1:7") && !shown.contains("s3cret"), "{shown}");
+    }
+    assert!(run("get kept").await.contains("redis@127."));
+
+    let ended = run("force-release-all web-1 --reason dead --by olga").await;
+    assert!(ended.starts_with("ended 3 holds"), "{ended}");
+    assert_eq!(
+        other.pipeline(&["EXISTS job", "EXISTS kept n", "SELECT 2", "EXISTS job"]).await,
+        "[0, 2, OK, 0]"
+    );
+    let history = run("history job").await;
+    assert!(history.contains("forced, by olga: dead") && !history.contains("s3cret"), "{history}");
+}
+
+#[tokio::test]
+async fn a_blind_delete_of_another_connections_take_shows_in_the_history_and_the_metrics() {
+    let cluster = start(1).await;
+    let (mut holder, mut other) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
+    assert_eq!(holder.pipeline(&["SETNX own t", "SETNX job t"]).await, "[1, 1]");
+    assert_eq!([holder.ask("DEL own").await, other.ask("DEL job").await], ["1", "1"]);
+    for (lock, is_deleted) in [("own", false), ("job", true)] {
+        let history = typed(cluster.client(1).url(), &format!("history {lock}")).await.ok();
+        assert_eq!(history.contains("deleted"), is_deleted, "{history}");
+    }
+    metric_becomes(cluster.node(1), r#"holdfast_lock_endings_total{group="other",cause="deleted"}"#, 1).await;
+}
+
+#[tokio::test]
+async fn a_take_of_another_clusters_name_is_audited() {
+    let setup = Setup { args: vec!["--audit=security".into()], ..Setup::nodes(1) };
+    let cluster = setup.with_redis().start().await;
+    typed(cluster.client(1).url(), "prefixes set eu:*").await.ok();
+    let mut redis = cluster.node(1).redis().await;
+    let takes = [
+        "SETNX us:1 t",
+        "EVAL return(redis.call('setnx',KEYS[1],1)) 1 us:2",
+        "MULTI",
+        "SETNX us:3 t",
+        "EXEC",
+    ];
+    redis.pipeline(&takes).await.has("[-WRONGCLUSTER");
+    for lock in ["us:1", "us:2", "us:3"] {
+        cluster.node(1).wait_for_log(&format!(r#""lock":"{lock}""#)).await;
+    }
+    assert_eq!(cluster.node(1).log().matches(r#""answer":"wrong_cluster""#).count(), 3);
 }

@@ -23,6 +23,8 @@ pub(crate) struct Connection {
     pub(crate) is_multiplexed: Flag,
     /// Bytes have arrived since the last request began or ended. Without multiplexing they are an incomplete request.
     pub(crate) has_new_bytes: Flag,
+    /// The idle timeout does not end it. It may still be evicted.
+    pub(crate) may_idle: Flag,
     /// Asks a multiplexed connection to close gracefully.
     pub(crate) go_away: Notify,
     activity: AtomicU64,

@@ -164,7 +164,7 @@ impl Tracked {
 
     fn has_timed_out(&mut self, idle_timeout: Duration) -> bool {
         let activity = self.connection.activity();
-        if self.active.0 != activity || self.connection.is_busy() {
+        if self.active.0 != activity || self.connection.is_busy() || self.connection.may_idle.get() {
             self.active = (activity, Instant::now());
         }
         let has_partial_head = self.connection.has_new_bytes.get() && !self.connection.is_multiplexed.get();
@@ -261,6 +261,14 @@ mod tests {
         drop(request); // From now on it is.
         assert_eq!(closed_within(&registry, IDLE_TIMEOUT - Duration::from_secs(1)).await, 0);
         assert_eq!(closed_within(&registry, HEAD_TIMEOUT).await, 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_that_may_idle_has_no_timeout_and_can_be_evicted() {
+        let (registry, mut tasks) = (ConnectionRegistry::default(), JoinSet::new());
+        open(&registry, &mut tasks).may_idle.set(true);
+        assert_eq!(closed_within(&registry, IDLE_TIMEOUT * 2).await, 0);
+        assert_eq!(registry.evict(1), 1);
     }
 
     #[tokio::test(start_paused = true)]

@@ -5,14 +5,16 @@ use std::sync::Arc;
 use holdfast_access::Need;
 use holdfast_api::latest::ErrorCode;
 use holdfast_core::ClusterVersion;
+use holdfast_core::keys::Key;
 use holdfast_redis::{Access, Kind, Reply};
 use holdfast_replica::requests::KeyCall;
 
 use super::caller::{RedisCaller, Request};
-use super::errors::reply_of;
+use super::errors::{NO_AUTH, reply_of};
 use super::state::{RedisService, is_warning_due};
 use crate::checks::CommandCheck;
 use crate::context::{Authorization, RequestContext};
+use crate::error::ServiceError;
 use crate::operation::{Operation, Scope};
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
@@ -30,7 +32,7 @@ impl RedisService {
         let context = self.context(&candidate, "auth");
         match context.finish(self.service.admit(&context, Operation::Connect, &Scope::Any).await) {
             Err(error) if error.code() == ErrorCode::Unauthenticated => {
-                return Err(Reply::error(WRONG_PASSWORD));
+                return Err(unauthenticated(WRONG_PASSWORD, &candidate, &error));
             }
             result => result.map_err(|error| reply_of(&error))?,
         }
@@ -88,6 +90,22 @@ impl RedisService {
         }
     }
 
+    /// Audits the takes that were refused because another cluster owns their name.
+    pub(super) fn audit_foreign_takes(&self, caller: &RedisCaller, requests: &[Request], replies: &[Reply]) {
+        for (request, reply) in requests.iter().zip(replies) {
+            if matches!(reply, Reply::Error(line) if line.starts_with(b"WRONGCLUSTER")) {
+                let context = self.context(caller, request.command.name);
+                let mut names = request.command.keys(&request.args);
+                if let (Some(name), None) = (names.next(), names.next())
+                    && let Ok(key) = Key::new(caller.db, name)
+                {
+                    context.audit_field("lock", key.shown().as_str());
+                }
+                context.refuse(None, ErrorCode::WrongCluster);
+            }
+        }
+    }
+
     /// Checks the caller, and returns who its commands are counted under.
     pub(super) async fn admit_as(
         &self,
@@ -105,7 +123,10 @@ impl RedisService {
         if !is_open || operation.requires().is_privileged() {
             let context = self.context(caller, command);
             let admitted = Box::pin(self.service.admit(&context, operation, &Scope::Any)).await;
-            context.finish(admitted).map_err(|error| reply_of(&error))?;
+            context.finish(admitted).map_err(|error| match error.code() {
+                ErrorCode::Unauthenticated => unauthenticated(NO_AUTH, caller, &error),
+                _ => reply_of(&error),
+            })?;
             call.caller = context.caller();
         }
         if operation == Operation::RunCommands {
@@ -124,5 +145,13 @@ impl RedisService {
     fn context(&self, caller: &RedisCaller, command: &str) -> RequestContext {
         let label = format!("redis {command}").into();
         self.service.context(caller.client.clone(), format!("redis-{}", caller.connection), Some(label))
+    }
+}
+
+/// Redis' own line, which clients recognise. An identity token can fail in many ways, so its cause follows.
+fn unauthenticated(line: &'static str, caller: &RedisCaller, error: &ServiceError) -> Reply {
+    match caller.client.token() {
+        Some(_) => Reply::error(format!("{line} {}", error.0.detail)),
+        None => Reply::error(line),
     }
 }

@@ -49,6 +49,7 @@ impl RedisService {
         let failure = result.as_ref().err().map(|error| error.code());
         let answered = result.unwrap_or_else(|error| all_fail(reply_of(&error), steps.len()));
         steps.iter().filter_map(|step| step.check.as_ref()).for_each(|check| check.finish(failure));
+        self.audit_foreign_takes(caller, requests, &answered.replies);
         answered
     }
 

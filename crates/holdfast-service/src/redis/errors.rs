@@ -6,12 +6,14 @@ use holdfast_replica::requests::TransactFailure;
 
 use crate::error::ServiceError;
 
+pub(super) const NO_AUTH: &str = "NOAUTH Authentication required.";
+
 /// Clients repeat a command after `LOADING`, so only an error that has done nothing begins with it.
 pub(super) fn reply_of(error: &ServiceError) -> Reply {
     let detail = &error.0.detail;
     Reply::error(match error.code() {
         ErrorCode::NoLeader => format!("LOADING {detail}"),
-        ErrorCode::Unauthenticated => "NOAUTH Authentication required.".into(),
+        ErrorCode::Unauthenticated => NO_AUTH.into(),
         ErrorCode::Forbidden => format!("NOPERM {detail}"),
         ErrorCode::NoSpace => format!("OOM {detail}"),
         // The advice for HTTP does not hold here: a repeated command runs twice.

@@ -59,9 +59,7 @@ impl ScriptCache {
     }
 
     pub(super) fn add(&self, script: Script) -> CachedScript {
-        let text = String::from_utf8_lossy(script.text()).to_ascii_lowercase();
-        let may_take = ["nx'", "nx\"", "exists", "zadd"].iter().any(|word| text.contains(word));
-        let cached = CachedScript { script, may_take };
+        let cached = CachedScript { may_take: has_words_of_a_take(script.text()), script };
         self.insert(cached.script.sha(), Known::Compiled(cached.clone()));
         cached
     }
@@ -85,9 +83,39 @@ impl ScriptCache {
     }
 }
 
+/// A take creates a key. Renewals and releases only look at one, extend it or delete it.
+fn has_words_of_a_take(text: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(text).to_ascii_lowercase();
+    let has = |commands: &[&str]| text.split(['\'', '"']).any(|word| commands.contains(&word));
+    let creates = has(&["set", "setex", "psetex", "mset", "hset", "hincrby", "sadd", "zadd"]);
+    has(&["nx", "setnx", "msetnx"]) || (creates && !has(&["del", "unlink"]))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_script_that_creates_a_key_counts_as_a_take_and_a_renewal_or_a_release_does_not() {
+        for (text, is_take) in [
+            ("return redis.call('SET', KEYS[1], ARGV[1], 'NX')", true),
+            (r#"if not redis.call("get", KEYS[1]) then redis.call("set", KEYS[1], ARGV[1]) end"#, true),
+            (
+                "if redis.call('exists', KEYS[1]) == 0 then redis.call('hincrby', KEYS[1], ARGV[1], 1) end",
+                true,
+            ),
+            (
+                "if redis.call('hexists', KEYS[1], ARGV[1]) == 1 then redis.call('pexpire', KEYS[1], 9) end",
+                false,
+            ),
+            (
+                "if redis.call('hincrby', KEYS[1], ARGV[1], -1) == 0 then redis.call('del', KEYS[1]) end",
+                false,
+            ),
+        ] {
+            assert_eq!(has_words_of_a_take(text.as_bytes()), is_take, "{text}");
+        }
+    }
 
     #[test]
     fn the_script_that_was_unused_for_longest_makes_room() {

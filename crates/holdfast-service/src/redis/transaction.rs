@@ -91,6 +91,7 @@ impl RedisService {
         check.inspect(|check| check.finish(result.as_ref().err().map(|error| error.code())));
         let done = result.map_err(|error| reply_of(&error))??;
         self.count_takes(done.takes, caller);
+        self.audit_foreign_takes(caller, requests, &done.answered.replies);
         caller.db = done.db;
         Ok(done.answered)
     }
