@@ -1,10 +1,17 @@
 //! Killed leaders, lost quorums, restarts and restores.
 
 use futures_util::future::join_all;
-use holdfast_tests::{PATIENCE, RedisReply, Setup, eventually};
+use holdfast_tests::{Cluster, PATIENCE, RedisReply, Setup, eventually};
 
 use super::{ask_until_served, metric_becomes, start};
 use crate::storage::backups::{back_up, json_output, restore_node};
+
+/// Kills all other nodes.
+async fn lose_quorum(cluster: &Cluster, last: u64) {
+    cluster.others(last).into_iter().for_each(|other| cluster.node(other).kill());
+    let is_alone = async || (!cluster.node(last).is_ready().await).then_some(());
+    eventually(PATIENCE, "the node has no leader", is_alone).await;
+}
 
 #[tokio::test]
 async fn a_killed_leader_loses_no_lock_and_no_command_counts_twice() {
@@ -33,8 +40,7 @@ async fn a_killed_leader_loses_no_lock_and_no_command_counts_twice() {
 async fn without_a_quorum_commands_get_loading_and_an_abandoned_take_is_never_made() {
     let cluster = start(3).await;
     let node = cluster.node(cluster.others(cluster.leader().await)[0]);
-    cluster.others(node.id()).into_iter().for_each(|other| cluster.node(other).kill());
-    eventually(PATIENCE, "the node has no leader", async || (!node.is_ready().await).then_some(())).await;
+    lose_quorum(&cluster, node.id()).await;
     let mut redis = node.redis().await;
     assert_eq!(redis.ask("PING").await, "PONG");
     for reply in redis.pipeline(&["SET refused t NX", "GET k"]).await.parts() {
@@ -46,7 +52,37 @@ async fn without_a_quorum_commands_get_loading_and_an_abandoned_take_is_never_ma
     assert!(matches!(impatient.reply().await, RedisReply::Error(_)));
 
     cluster.start_all();
-    assert_eq!(ask_until_served(&mut redis, "EXISTS refused abandoned").await, "0");
+    cluster.ready().await;
+    assert_eq!(ask_until_served(&mut node.redis().await, "EXISTS refused abandoned").await, "0");
+}
+
+#[tokio::test]
+async fn a_watch_that_found_no_leader_aborts_the_transaction_unless_it_is_repeated() {
+    let cluster = start(2).await;
+    let (mut careless, mut careful) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
+    lose_quorum(&cluster, 1).await;
+    let replies = tokio::join!(careless.ask("WATCH job"), careful.ask("WATCH job"));
+    [replies.0, replies.1].iter().for_each(|reply| reply.has("-LOADING "));
+    cluster.node(2).start();
+    cluster.ready().await;
+    assert_eq!(ask_until_served(&mut careful, "WATCH job").await, "OK");
+    let release = ["MULTI", "DEL job", "EXEC"];
+    assert_eq!(careful.pipeline(&release).await, "[OK, QUEUED, [0]]");
+    assert_eq!(careless.pipeline(&release).await, "[OK, QUEUED, nil]");
+    assert_eq!(careless.pipeline(&release).await, "[OK, QUEUED, [0]]");
+}
+
+#[tokio::test]
+async fn a_node_that_stays_without_a_leader_sends_its_clients_away() {
+    let cluster = start(2).await;
+    let (mut redis, mut subscriber) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
+    subscriber.ask("SUBSCRIBE jobs").await;
+    lose_quorum(&cluster, 1).await;
+    redis.ask("GET job").await.has("-LOADING ");
+    assert_eq!(redis.ask("PING").await, "PONG");
+    subscriber.reply().await.has("-LOADING ");
+    assert_eq!(subscriber.reply().await, "(closed)");
+    assert_eq!(ask_until_served(&mut redis, "GET job").await, "(closed)");
 }
 
 #[tokio::test]

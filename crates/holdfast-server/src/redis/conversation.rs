@@ -207,7 +207,9 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             self.session.redis.metrics().count_error(line);
             // The pool of an outdated connection then connects again, with its newest credentials.
             let is_outdated = line.starts_with(b"NOAUTH") && self.session.caller.has_password();
-            self.session.must_close |= is_outdated || line == TOO_MANY_CLIENTS;
+            // Most clients ask their load balancer or their Sentinels again only when a connection ends.
+            let is_cut_off = line.starts_with(b"LOADING") && self.session.redis.is_cut_off();
+            self.session.must_close |= is_outdated || is_cut_off || line == TOO_MANY_CLIENTS;
         }
         reply.encode(self.session.protocol, &mut self.wire.output);
     }

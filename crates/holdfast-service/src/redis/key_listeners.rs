@@ -1,11 +1,14 @@
 //! The keys that clients of this node watch or wait for.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use holdfast_core::keys::{Draft, Found, Key, Stamp};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
+
+/// The most keys that a connection watches.
+pub(super) const WATCHES_MAX: usize = 1_024;
 
 /// The state machine reports every change here before a draft can see it.
 #[derive(Debug, Default)]
@@ -124,7 +127,11 @@ impl Drop for Listening {
 
 /// The keys that a connection watches.
 #[derive(Debug, Default)]
-pub struct Watches(BTreeMap<Key, Watch>);
+pub struct Watches {
+    watched: BTreeMap<Key, Watch>,
+    /// Keys whose `WATCH` found no leader. They count as changed, because some clients do not read that reply.
+    missed: BTreeSet<Key>,
+}
 
 #[derive(Debug)]
 struct Watch {
@@ -135,20 +142,30 @@ struct Watch {
 
 impl Watches {
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.watched.len()
     }
 
     pub(super) fn contains(&self, key: &Key) -> bool {
-        self.0.contains_key(key)
+        self.watched.contains_key(key)
     }
 
     pub(super) fn add(&mut self, listening: Listening, stamp: Stamp, revision: u64) {
-        self.0.insert(listening.key.clone(), Watch { listening, stamp, revision });
+        self.missed.remove(&listening.key);
+        self.watched.insert(listening.key.clone(), Watch { listening, stamp, revision });
+    }
+
+    /// One missed key spoils the transaction, so those past the limit need not be kept.
+    pub(super) fn miss(&mut self, keys: impl Iterator<Item = Key>) {
+        let unwatched = keys.filter(|key| !self.watched.contains_key(key));
+        self.missed.extend(unwatched.take(WATCHES_MAX + 1 - self.missed.len()));
     }
 
     /// It makes each key a condition of the draft.
     pub(super) fn are_unchanged(&self, draft: &mut Draft) -> bool {
-        self.0.iter().all(|(key, watch)| {
+        if !self.missed.is_empty() {
+            return false;
+        }
+        self.watched.iter().all(|(key, watch)| {
             if draft.stamp(key) != watch.stamp {
                 return false;
             }

@@ -25,7 +25,9 @@ use crate::service::Service;
 const FEED_LEN_MAX: usize = 4_096;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// After so long without a leader, subscribers and waiters are sent away, so that they find a node that has one.
-const CUT_OFF_AFTER: Duration = Duration::from_secs(10);
+const LISTENERS_LEAVE_AFTER: Duration = Duration::from_secs(10);
+/// Other clients hear `LOADING`, so they can decide by themselves until then.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(30);
 
 impl RedisService {
     /// Starts the script threads, and begins to follow the keys and to answer peers.
@@ -49,6 +51,7 @@ impl RedisService {
             peers: Peers::new(replica, options.addresses.clone(), scripts.clone(), key_listeners.clone()),
             engine: Engine::start()?,
             messages: messages.into(),
+            is_cut_off: AtomicBool::new(false),
             sentinel_channels: Arc::default(),
             master: watch::Sender::new(None),
             redlock_logged: Mutex::default(),
@@ -73,6 +76,11 @@ impl RedisService {
         }
     }
 
+    /// Whether this node has been without a leader for so long that its clients should try another.
+    pub fn is_cut_off(&self) -> bool {
+        self.is_cut_off.load(Ordering::Relaxed)
+    }
+
     async fn deliver_messages(&self) -> Infallible {
         let mut messages = self.messages.lock().await;
         while let Some(entry) = messages.recv().await {
@@ -88,18 +96,19 @@ impl RedisService {
     }
 
     async fn follow_peers(&self) -> Infallible {
-        let mut in_touch = Instant::now();
+        let (mut in_touch, mut sent_away) = (Instant::now(), Instant::now());
         loop {
             self.peers.refresh().await;
             self.metrics().set_subscriptions(self.channels.subscriptions());
             if self.serving_leader().is_some() {
                 in_touch = Instant::now();
-            } else if in_touch.elapsed() >= CUT_OFF_AFTER {
-                in_touch = Instant::now();
+            } else if in_touch.max(sent_away).elapsed() >= LISTENERS_LEAVE_AFTER {
+                sent_away = Instant::now();
                 self.channels
                     .close_all(&Reply::error("LOADING This node has no leader, and gets no messages."));
                 self.key_listeners.wake_all();
             }
+            self.is_cut_off.store(in_touch.elapsed() >= CUT_OFF_AFTER, Ordering::Relaxed);
             sleep(REFRESH_INTERVAL).await;
         }
     }

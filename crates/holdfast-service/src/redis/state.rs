@@ -39,6 +39,7 @@ pub struct RedisService {
     pub(super) messages: tokio::sync::Mutex<mpsc::Receiver<Vec<Message>>>,
     /// The subscribers must be disconnected, because the node has skipped messages.
     pub(super) has_missed_messages: Arc<AtomicBool>,
+    pub(super) is_cut_off: AtomicBool,
     /// The channels of the Sentinel port.
     pub(super) sentinel_channels: Arc<Channels>,
     pub(super) peers: Peers,

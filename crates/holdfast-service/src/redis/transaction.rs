@@ -8,15 +8,13 @@ use holdfast_redis::{Access, Reply};
 
 use super::caller::{Presence, RedisCaller, Request};
 use super::errors::{error_of, reply_of};
-use super::key_listeners::Watches;
+use super::key_listeners::{WATCHES_MAX, Watches};
 use super::state::RedisService;
 use super::step::{Answered, Before, Step};
 use super::takes::Takes;
 use crate::checks::CommandCheck;
 use crate::operation::Operation;
 
-/// The most keys that a connection watches.
-const WATCHES_MAX: usize = 1_024;
 /// The most bytes of all replies of a transaction.
 const REPLY_BYTES_MAX: usize = 4 << 20;
 
@@ -30,6 +28,19 @@ struct Done {
 impl RedisService {
     /// Notes the state of these keys, for the next transaction.
     pub async fn watch(
+        &self,
+        caller: &RedisCaller,
+        watches: &mut Watches,
+        names: &[Bytes],
+    ) -> Result<(), Reply> {
+        let result = self.try_watch(caller, watches, names).await;
+        if matches!(&result, Err(Reply::Error(line)) if line.starts_with(b"LOADING")) {
+            watches.miss(names.iter().filter_map(|name| Key::new(caller.db, name).ok()));
+        }
+        result
+    }
+
+    async fn try_watch(
         &self,
         caller: &RedisCaller,
         watches: &mut Watches,
