@@ -79,6 +79,9 @@ async fn the_command_line_shows_the_takes_of_an_owner_and_ends_them_all() {
     for shown in [list, run("get job").await, run("top --once").await] {
         assert!(shown.contains("web-1:7") && !shown.contains("s3cret"), "{shown}");
     }
+    assert!(run("list").await.contains("no TTL") && run("get job").await.contains("no TTL"));
+    let refused = typed(cluster.client(1).url(), "acquire n").await;
+    assert!(refused.status == 75 && refused.text.contains("a key of the Redis port"), "{}", refused.text);
     assert!(run("get kept").await.contains("redis@127."));
 
     let ended = run("force-release-all web-1 --reason dead --by olga").await;

@@ -9,6 +9,8 @@ use serde_json::{Map, Value};
 
 use super::duration::text;
 
+const NO_TTL: &str = "no TTL";
+
 pub(crate) fn grant(grant: &Grant) -> String {
     pairs(&[
         ("lock", grant.name.clone()),
@@ -198,13 +200,22 @@ fn holder_line(holder: &Holder) -> String {
     };
     let slots = in_slots(&holder.slots);
     let session = session.as_ref().map(|id| format!(", in session {id}")).unwrap_or_default();
-    let (left, ttl, held) = (text(*expires_in_ms), text(*ttl_ms), text(*held_ms));
+    let held = text(*held_ms);
+    let left = match never_expires(holder) {
+        true => NO_TTL.into(),
+        false => format!("{} of {} left", text(*expires_in_ms), text(*ttl_ms)),
+    };
     let metadata = metadata_text(metadata);
     let at_most = holder.max_left_ms.map(|ms| format!(", {} at most", text(ms))).unwrap_or_default();
     let releasing = if holder.releasing { ", released" } else { "" };
     format!(
-        "{owner}, fence {fence}{share}{slots}{session}, held for {held}, {left} of {ttl} left{at_most}{releasing}{metadata}"
+        "{owner}, fence {fence}{share}{slots}{session}, held for {held}, {left}{at_most}{releasing}{metadata}"
     )
+}
+
+/// The API has no lease without an end, so it gives the longest one to a Redis key without a TTL.
+fn never_expires(holder: &Holder) -> bool {
+    holder.metadata["via"] == "redis" && holder.metadata["expires"] == false
 }
 
 /// Empty for `{}` and null.
@@ -240,12 +251,12 @@ fn list_row(lock: &Lock) -> Vec<String> {
             None => row([&lock.name, "free", "-", "-", "-", &waiting]),
         },
         [holder, ..] => {
-            let (fence, left) = (holder.fence.to_string(), text(holder.expires_in_ms));
+            let left = if never_expires(holder) { NO_TTL.into() } else { text(holder.expires_in_ms) };
             let mut owner = with_caller(&holder.owner, holder.caller.as_deref());
             if lock.holders.len() > 1 {
                 owner += &format!(" and {} more", lock.holders.len() - 1);
             }
-            row([&lock.name, "held", &owner, &fence, &left, &waiting])
+            row([&lock.name, "held", &owner, &holder.fence.to_string(), &left, &waiting])
         }
     }
 }

@@ -132,6 +132,9 @@ fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Fail
     if let Some(holder) = refusal.field::<HeldBy>("holder") {
         let (held_by, left) = (print::held_by(&holder), duration::text(holder.expires_in_ms));
         failure.message = match refusal.latest_code() {
+            _ if holder.fence == 0 => format!(
+                "{name:?} is a key of the Redis port, such as a counter. Delete it there, or use another name"
+            ),
             Some(ErrorCode::WaitTimeout) => format!(
                 "the wait for {name:?} ended without a grant: it is {held_by}. Try again, or give a longer --wait"
             ),
