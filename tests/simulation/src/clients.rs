@@ -2,6 +2,7 @@
 //!
 //! Each [`Workload`] has its own submodule.
 
+mod administration;
 mod connection;
 mod elections;
 mod force;

@@ -25,6 +25,7 @@ mod sessions;
 pub(super) mod shares;
 mod slots;
 mod takes;
+mod unix_time;
 
 use std::fmt;
 
@@ -86,6 +87,7 @@ pub(crate) fn check(
 pub(crate) fn check_with_keys(journal: &Journal, calls: &KeyCalls, probes: &[Probe]) -> Vec<Violation> {
     let mut violations = increments::check(&calls.records);
     violations.extend(takes::check(journal, &calls.records));
+    violations.extend(unix_time::check(&calls.records));
     if calls.unfinished > 0 {
         violations.push(Violation::new(healing::NAME, "a read of a key got no answer after the faults"));
     }

@@ -19,6 +19,8 @@ pub(crate) enum KeyAction {
     Increment { token: String },
     /// Reads the list of increments.
     ReadIncrements,
+    /// Reads the Unix time.
+    ReadTime,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +31,7 @@ pub(crate) enum KeyResult {
     Token(Option<String>),
     Count(usize),
     Increments(Vec<String>),
+    UnixMs(u64),
     /// Nothing was done.
     NotDone,
     Unknown,

@@ -333,7 +333,8 @@ impl Op {
             | Self::ReleaseDone { .. }
             | Self::RaiseVersion { .. }
             | Self::Reopen { .. } => ClusterVersion::FIRST,
-            Self::SetAccess { .. } | Self::AsCaller { .. } => ClusterVersion::SECOND,
+            Self::SetAccess { .. } => ClusterVersion::SECOND,
+            Self::AsCaller { op, .. } => op.since().max(ClusterVersion::SECOND),
             Self::Transact(_)
             | Self::Unreserve(_)
             | Self::ForceEndSession { .. }

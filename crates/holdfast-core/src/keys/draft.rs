@@ -41,7 +41,9 @@ pub struct Draft {
     step_bytes: usize,
     /// Counts the calls of [`Draft::begin_command`].
     command: u32,
+    /// Whether it has read the time or a TTL.
     reads_clock: bool,
+    reads_unix_time: bool,
     has_overflowed: bool,
     /// Whether it has read something that no condition covers.
     pub(super) reads_all: bool,
@@ -127,6 +129,7 @@ impl Draft {
             step_bytes: 0,
             command: 0,
             reads_clock: false,
+            reads_unix_time: false,
             has_overflowed: false,
             reads_all: false,
             first_deadline: None,
@@ -165,8 +168,13 @@ impl Draft {
 
     /// Cluster time in milliseconds since 1970, the same throughout the draft. Reading it costs a read round.
     pub fn now_unix_ms(&mut self) -> u64 {
-        self.reads_clock = true;
+        (self.reads_clock, self.reads_unix_time) = (true, true);
         self.source.epoch_unix_ms.saturating_add(self.overlay.now.0)
+    }
+
+    /// Makes the result count only if the draft has every write that was answered before the call.
+    pub fn require_read_index(&mut self) {
+        self.reads_all = true;
     }
 
     /// Applies an effect to the draft. Only [`Change::Set`] does not read its key.
@@ -259,9 +267,9 @@ impl Draft {
         grows || self.overlay.next_take.fence > FIRST_FENCE
     }
 
-    /// Whether it has read the time.
-    pub fn reads_clock(&self) -> bool {
-        self.reads_clock
+    /// Whether it has called [`Draft::now_unix_ms`].
+    pub fn reads_unix_time(&self) -> bool {
+        self.reads_unix_time
     }
 
     /// Whether its result counts only if it began after a read index: conditions do not cover all that it has read.

@@ -146,7 +146,13 @@ impl LockTable {
             if self.expire_first_key() {
                 continue;
             }
-            let Some(due) = self.pop_due() else { return false };
+            let Some(due) = self.pop_due() else {
+                // The end of a delay may have removed the deadline that came before a key's.
+                if self.keys.due(self.now).next().is_some() {
+                    continue;
+                }
+                return false;
+            };
             let (ticket, lock) = match due {
                 Due::Attempt(ticket, lock) => (ticket, lock),
                 Due::Session(session) => {

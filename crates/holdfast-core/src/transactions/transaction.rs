@@ -80,6 +80,11 @@ impl Proposal {
         self.effects().filter_map(Effect::key)
     }
 
+    /// A proposal without keys. Its commit shows that the log has reached the time which this one has read.
+    pub fn only_clock(self) -> Self {
+        Self { conditions: Vec::new(), steps: Vec::new(), ..self }
+    }
+
     /// Whether it has read no key, so that no other write can outdate it.
     pub fn is_blind(&self) -> bool {
         self.conditions.is_empty()

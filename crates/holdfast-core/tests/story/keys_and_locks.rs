@@ -2,8 +2,8 @@
 
 use holdfast_core::keys::{Change, Effect, End, Expiry, Found, Key, Refusal, TimeLeft};
 use holdfast_core::{
-    Answer, Caller, CallerName, Cause, ClusterId, ClusterTime, EventKind, Fence, Holds, Intervention,
-    LockName, Op, Owner, Quota, QuotaKind, Reason, Rejection, Reseed,
+    Answer, Caller, CallerName, Cause, ClusterId, ClusterTime, ClusterVersion, EventKind, Fence, Holds,
+    Intervention, LockName, Op, Owner, Quota, QuotaKind, Reason, Rejection, Reseed,
 };
 
 use crate::action::{ALICE, BOB, acquire, force_release, release};
@@ -44,6 +44,23 @@ fn a_waiter_is_granted_when_the_key_expires_with_a_higher_fence() {
     assert_eq!((story.holder("db").unwrap(), story.table.counts()), ("redis-1".to_owned(), (1, 2)));
     assert_eq!(story.found("web"), Found::Locked, "it is owed to a waiter");
     assert_eq!(story.tick(1_000).grant_to(ALICE).fence, Fence(2));
+}
+
+#[test]
+fn a_key_expires_in_the_entry_in_which_a_delay_ends_an_earlier_wait() {
+    let mut story = taken();
+    story.grants(0, acquire(ALICE, "web").ttl_ms(100).delay_ms(100));
+    story.queues(0, acquire(BOB, "web").ttl_ms(5_000).wait_ms(900));
+    story.tick(100);
+    story.leap(1_000);
+    assert_eq!((story.holder("web").unwrap(), story.found("db")), ("bob".to_owned(), Found::Absent));
+}
+
+#[test]
+fn a_transaction_of_an_authenticated_caller_needs_version_3() {
+    let caller = Caller { name: CallerName::new("billing").unwrap(), quota: Quota::default() };
+    let op = Box::new(Op::Transact(Box::new(Story::at_version_2().drafts(1, take(key("db"), "a", 1_000)))));
+    assert_eq!(Op::AsCaller { caller, op }.since(), ClusterVersion::THIRD);
 }
 
 #[test]

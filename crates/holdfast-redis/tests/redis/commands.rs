@@ -168,7 +168,7 @@ fn a_command_that_changes_nothing_writes_nothing() {
 fn a_take_and_its_renewal_and_release_do_not_read_the_clock() {
     let mut client = Client::new();
     client.gets(&[("SET k a NX PX 900", "+OK"), ("PEXPIRE k 900", ":1"), ("DELEX k IFEQ a", ":1")]);
-    assert!(!client.draft.reads_clock());
+    assert!(!client.draft.needs_read_index());
 }
 
 #[test]

@@ -113,14 +113,14 @@ impl ApplyListener for Effects {
             }
         }
         self.waiters.notify_all(position, &events, table);
-        self.keys.advance(table, KeyFeed::Changes(keys));
+        self.keys.advance(position.term, table, KeyFeed::Changes(keys));
         self.advance(position, table);
     }
 
     fn installed(&self, position: Position, table: &LockTable) {
         self.counters.recount(table);
         self.waiters.resync(position, table);
-        self.keys.advance(table, KeyFeed::Snapshot);
+        self.keys.advance(position.term, table, KeyFeed::Snapshot);
         self.advance(position, table);
     }
 }

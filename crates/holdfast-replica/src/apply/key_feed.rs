@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, OnceLock};
 
-use holdfast_core::LockTable;
 use holdfast_core::keys::KeyChange;
+use holdfast_core::{ClusterTime, LockTable};
 
 use crate::runtime::watch::Watched;
 
@@ -23,11 +23,20 @@ pub type KeyListener = Arc<dyn Fn(KeyFeed<'_>) + Send + Sync>;
 pub(crate) struct KeyProgress {
     /// The applied revision of the key space.
     pub(crate) revision: Watched<u64>,
+    /// The term of the last applied entry, and the table's time when this node first saw that term.
+    pub(crate) term: Watched<(u64, ClusterTime)>,
     pub(crate) listener: OnceLock<KeyListener>,
 }
 
 impl KeyProgress {
-    pub(crate) fn advance(&self, table: &LockTable, feed: KeyFeed<'_>) {
+    pub(crate) fn advance(&self, term: u64, table: &LockTable, feed: KeyFeed<'_>) {
+        self.term.change(|last| {
+            let is_new = last.0 != term;
+            if is_new {
+                *last = (term, table.now());
+            }
+            is_new
+        });
         if let Some(listener) = self.listener.get().filter(|_| !matches!(feed, KeyFeed::Changes([]))) {
             listener(feed);
         }

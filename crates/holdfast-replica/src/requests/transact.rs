@@ -12,7 +12,7 @@ use holdfast_core::keys::{
     Author, CallId, Draft, Proposal, RESERVATION_MS, Refusal, Transaction, TransactionId, Verdict,
 };
 use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{Answer, Caller, ClusterTime, LockTable, Op, Owner};
+use holdfast_core::{Answer, Caller, ClusterTime, ClusterVersion, LockTable, Op, Owner};
 use openraft_rt::Instant as _;
 
 use crate::apply::key_feed::KeyListener;
@@ -29,8 +29,9 @@ pub const TRANSACT_TIMEOUT: Duration = Duration::from_secs(60);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
 /// The pause before another read index, while an expiry or the wall clock is not in the log yet.
 const POLL_EVERY: Duration = Duration::from_millis(2);
-/// A new leader's clock may start behind the last one's. Up to this much, a reader of the time waits for it.
-const CLOCK_STEP_MAX_MS: u64 = 1_000;
+/// No answered Unix time is further ahead of the log. A new leader's clock starts at the log's time, so readers of the
+/// time wait until it has run for this long. It exceeds the tick interval, so that ticks usually suffice.
+const TIME_LEAD_MAX_MS: u64 = 600;
 /// A take that loses is usually refused next, and a reservation would only delay the winner's release.
 const CONFLICTS_OF_A_TAKE_BEFORE_RESERVING: u32 = 3;
 /// The position of the node's id in [`Author::connection`]. The boot count takes the 8 bits below.
@@ -75,8 +76,6 @@ pub(crate) struct KeyCalls {
     awaited: Mutex<BTreeSet<u64>>,
     /// The highest revision in a verdict. A follower gets a verdict before it has applied the entry.
     last_revision: AtomicU64,
-    /// The highest cluster time that a call has read.
-    last_time: AtomicU64,
 }
 
 impl<R: Runtime> Replica<R> {
@@ -128,6 +127,10 @@ struct Basis {
     is_fresh: bool,
     has_epoch: bool,
     now: ClusterTime,
+    /// No earlier leader's clock has given a reader a later time.
+    time_floor: ClusterTime,
+    /// Whether a reader of the Unix time needs an entry: to bring the log's time close to `now`, or to fix the epoch.
+    is_time_uncommitted: bool,
 }
 
 /// One call, through all its tries.
@@ -138,10 +141,10 @@ struct Call<'a, R: Runtime> {
     begun: R::Instant,
     /// When it last had a turn or a verdict.
     progressed: R::Instant,
-    /// The time that earlier calls have read.
-    time_floor: ClusterTime,
-    /// The leader's time at a read index that this node has applied.
-    confirmed: Option<ClusterTime>,
+    /// The log's time at the call's first read ahead. A copy that is read ahead does not show when its term began.
+    first_read_ahead: Option<ClusterTime>,
+    /// The applied term before a read index that this node has applied, and the leader's time at that index.
+    confirmed: Option<(u64, ClusterTime)>,
     /// The revision of its last conflict. That entry is younger than the call, so it does what a read index does.
     conflict: Option<u64>,
     conflicts: u32,
@@ -158,7 +161,7 @@ impl<'a, R: Runtime> Call<'a, R> {
             id: CallId { node: inner.node.id, boot: inner.node.boot, number: calls.next_number() },
             begun,
             progressed: begun,
-            time_floor: ClusterTime(calls.last_time.load(Ordering::Relaxed)),
+            first_read_ahead: None,
             confirmed: None,
             conflict: None,
             conflicts: 0,
@@ -173,35 +176,49 @@ impl<'a, R: Runtime> Call<'a, R> {
         }
         if self.inner.read_ahead.is_needed() {
             let (table, now) = Box::pin(self.inner.read_ahead.table()).await?;
-            return Ok(self.draft_of(&table, Some(now)));
+            let first = *self.first_read_ahead.get_or_insert(table.now());
+            return Ok(self.draft_of(&table, Some(now), first));
         }
         self.catch_up(self.inner.key_calls.last_revision.load(Ordering::Relaxed), CATCH_UP_TIMEOUT).await;
-        Ok(self.inner.consensus.machine.read(|state| self.draft_of(&state.table, self.confirmed)))
+        Ok(self.inner.consensus.machine.read(|state| {
+            let (term, term_begun) = self.inner.effects.keys.term.get();
+            // An earlier leader's clock may be ahead of this one's.
+            let confirmed = self.confirmed.filter(|(of, _)| *of == term).map(|(_, now)| now);
+            self.draft_of(&state.table, confirmed, term_begun)
+        }))
     }
 
-    fn draft_of(&self, table: &LockTable, confirmed: Option<ClusterTime>) -> (Draft, Basis) {
+    fn draft_of(
+        &self,
+        table: &LockTable,
+        confirmed: Option<ClusterTime>,
+        term_begun: ClusterTime,
+    ) -> (Draft, Basis) {
         let now = confirmed.unwrap_or_default().max(table.now());
         let is_fresh = confirmed.is_some() || self.conflict.is_some_and(|at| table.key_revision() >= at);
-        let basis = Basis { is_fresh, has_epoch: table.key_epoch().is_some(), now };
+        let basis = Basis {
+            is_fresh,
+            has_epoch: table.key_epoch().is_some(),
+            now,
+            time_floor: term_begun.after(TIME_LEAD_MAX_MS),
+            is_time_uncommitted: table.version() >= ClusterVersion::THIRD
+                && (now.since(table.now()) > TIME_LEAD_MAX_MS || table.key_revision() == 0),
+        };
         (table.draft(now, self.client.bytes_max), basis)
     }
 
     /// Whether the draft's basis suffices for what it has read. If not, this prepares a better one.
     async fn check_basis(&mut self, draft: &Draft, basis: Basis) -> Result<bool, Unanswered> {
-        let behind_ms = self.time_floor.since(basis.now);
-        let is_early =
-            draft.reads_clock() && (!basis.has_epoch || (1..=CLOCK_STEP_MAX_MS).contains(&behind_ms));
+        let behind = Duration::from_millis(basis.time_floor.since(basis.now));
+        let is_early = draft.reads_unix_time() && (!basis.has_epoch || !behind.is_zero());
         if draft.needs_read_index() && !basis.is_fresh {
             if !draft.has_effects() {
                 self.step_back();
             }
             self.confirm().await?;
         } else if is_early {
-            self.confirm_later().await?;
+            self.confirm_after(behind.max(POLL_EVERY)).await?;
         } else {
-            if draft.reads_clock() {
-                self.inner.key_calls.last_time.fetch_max(basis.now.0, Ordering::Relaxed);
-            }
             return Ok(true);
         }
         Ok(false)
@@ -210,6 +227,7 @@ impl<'a, R: Runtime> Call<'a, R> {
     /// Whether the reads of a draft without effects were true at some moment of the call.
     async fn read(&mut self, draft: Draft, basis: Basis) -> Result<bool, TransactFailure> {
         self.step_back();
+        let commits_time = draft.reads_unix_time() && basis.is_time_uncommitted;
         let (deadline, proposal) = (draft.first_deadline(), draft.into_proposal()?);
         let mut now = basis.now;
         if !basis.is_fresh && !planted(Bug::KeyReadNotConfirmed) {
@@ -220,10 +238,10 @@ impl<'a, R: Runtime> Call<'a, R> {
         }
         // A key whose deadline has passed is neither shown nor gone until the leader has committed its expiry.
         if deadline.is_some_and(|deadline| deadline <= now) {
-            self.confirm_later().await?;
+            self.confirm_after(POLL_EVERY).await?;
             return Ok(false);
         }
-        Ok(true)
+        Ok(!commits_time || self.commit(proposal.only_clock(), false).await?)
     }
 
     /// Whether the draft was committed.
@@ -237,6 +255,11 @@ impl<'a, R: Runtime> Call<'a, R> {
         if self.turn.is_none() && !proposal.is_blind() && !self.take_turn(&proposal).await? {
             return Ok(false);
         }
+        self.commit(proposal, reserves).await
+    }
+
+    /// Whether the proposal was committed. After a conflict, this prepares the next try.
+    async fn commit(&mut self, proposal: Proposal, reserves: bool) -> Result<bool, TransactFailure> {
         let (verdict, op) = self.propose(proposal, reserves).await?;
         let (Verdict::Committed { revision } | Verdict::Conflict { revision, .. }) = verdict;
         self.inner.key_calls.last_revision.fetch_max(revision, Ordering::Relaxed);
@@ -314,14 +337,15 @@ impl<'a, R: Runtime> Call<'a, R> {
 
     /// Waits for a read index, after which drafts are fresh.
     async fn confirm(&mut self) -> Result<ClusterTime, Unanswered> {
-        Ok(*self.confirmed.insert(self.inner.read_now().await?))
+        let (term, _) = self.inner.effects.keys.term.get();
+        Ok(self.confirmed.insert((term, self.inner.read_now().await?)).1)
     }
 
-    async fn confirm_later(&mut self) -> Result<(), Unanswered> {
+    async fn confirm_after(&mut self, pause: Duration) -> Result<(), Unanswered> {
         if self.progressed + CALL_TIMEOUT <= R::Instant::now() {
             return Err(Unanswered::NoLeader("the leader does not advance the time".into()));
         }
-        R::sleep(POLL_EVERY).await;
+        R::sleep(pause).await;
         if !self.inner.read_ahead.is_needed() {
             self.confirm().await?;
         }

@@ -123,6 +123,17 @@ async fn the_time_runs_on_while_the_log_stands_still() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_time_of_an_idle_cluster_does_not_go_back_with_a_new_leader() {
+    let nodes = cluster().await;
+    advance(60_000).await;
+    call(&nodes[0], Draft::now_unix_ms).await;
+    advance(500).await;
+    let last = call(&nodes[0], Draft::now_unix_ms).await;
+    nodes[0].port.is_cut_off.send_replace(true);
+    assert!(call(&nodes[1], Draft::now_unix_ms).await >= last);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_follower_whose_disk_is_full_reads_and_deletes_but_takes_nothing() {
     let nodes = cluster().await;
     nodes[1].disk.set_capacity(Some(0));

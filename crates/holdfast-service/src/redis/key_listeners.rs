@@ -172,8 +172,8 @@ impl Watches {
             if draft.peek(key) != Found::Absent {
                 return true;
             }
-            // Only the feed shows a key that came and went. Reading the clock makes the draft, and so the feed, current.
-            draft.now_unix_ms();
+            // Only the feed shows a key that came and went. It is as current as the draft.
+            draft.require_read_index();
             !watch.listening.has_changed_after(watch.revision)
         })
     }

@@ -62,8 +62,8 @@ impl RedisService {
         }
         let listening: Vec<_> = keys.iter().map(|key| self.key_listeners.listen(key)).collect();
         let look = |mut draft: Draft| {
-            // Reading the clock makes the draft current. Earlier changes must not count against the transaction.
-            draft.now_unix_ms();
+            // Earlier changes must not count against the transaction.
+            draft.require_read_index();
             let seen = (draft.revision(), keys.iter().map(|key| draft.stamp(key)).collect::<Vec<_>>());
             ready((draft, seen))
         };

@@ -29,7 +29,7 @@ impl Client {
         true
     }
 
-    fn intervention(&self) -> Intervention {
+    pub(super) fn intervention(&self) -> Intervention {
         Intervention {
             by: client_label(self.id),
             reason: Reason::new("it is in the way").expect("a short reason"),

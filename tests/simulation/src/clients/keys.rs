@@ -9,7 +9,7 @@ use holdfast_core::keys::{
 };
 use holdfast_replica::requests::{CallFailure, KeyCall, TRANSACT_TIMEOUT, TransactFailure, Unanswered};
 
-use super::{CALL_TIMEOUT, Call, Client, NoReply, caller_of, pause_ms, pick};
+use super::{CALL_TIMEOUT, Client, NoReply, caller_of, pause_ms, pick};
 use crate::executor::{self, Nanos, below, now, one_in};
 use crate::history::{label, name};
 use crate::key_history::{KeyAction, KeyHistory, KeyRecord, KeyResult};
@@ -22,7 +22,15 @@ impl Client {
             match below(8) {
                 0 => drop(self.call_keys(&history, KeyAction::ReadIncrements).await),
                 1 => drop(self.call_keys(&history, KeyAction::Get { lock }).await),
-                2..5 => drop(self.call_keys(&history, KeyAction::Increment { token }).await),
+                2..5 => {
+                    let counted = self.call_keys(&history, KeyAction::Increment { token }).await;
+                    // A count shows that the cluster is at version 3.
+                    match matches!(counted, KeyResult::Count(_)).then(|| below(10)) {
+                        Some(0) => self.administer(lock).await,
+                        Some(1..4) => drop(self.call_keys(&history, KeyAction::ReadTime).await),
+                        _ => {}
+                    }
+                }
                 _ => self.hold_key(&history, lock, token).await,
             }
             pause_ms(below(30)).await;
@@ -51,8 +59,7 @@ impl Client {
     }
 
     async fn call_keys(&self, history: &KeyHistory, action: KeyAction) -> KeyResult {
-        let (invoked, node) = (now(), self.any_node());
-        let call = Call { node, wait: TRANSACT_TIMEOUT, lines: 0..0, is_doubled: AtomicBool::new(false) };
+        let (invoked, call) = (now(), self.unrecorded_call(TRANSACT_TIMEOUT));
         let owner = match &action {
             KeyAction::Take { token, .. } => Owner::new(token).expect("a short label"),
             _ => Owner::default(),
@@ -89,7 +96,7 @@ impl Client {
             Ok(Err(_)) | Err(NoReply::NotConnected) => KeyResult::NotDone,
         };
         executor::trace(|| {
-            format!("client {} at node {node}: {action:?} => {:.80}", self.id, format!("{result:?}"))
+            format!("client {} at node {}: {action:?} => {:.80}", self.id, call.node, format!("{result:?}"))
         });
         let record = &mut history.lock().expect("one thread").records[at];
         (record.returned, record.result) = (now(), result.clone());
@@ -127,6 +134,7 @@ fn run(draft: &mut Draft, action: &KeyAction) -> KeyResult {
             write(draft, list, Change::ListPush(End::Back, token.as_str().into()));
             KeyResult::Count(count)
         }
+        KeyAction::ReadTime => KeyResult::UnixMs(draft.now_unix_ms()),
         KeyAction::ReadIncrements => KeyResult::Increments(match draft.get(&list) {
             Found::Value(Value::List(list)) => {
                 list.iter().map(|token| String::from_utf8_lossy(token).into()).collect()
