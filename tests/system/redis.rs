@@ -5,6 +5,7 @@ mod connection;
 mod contention;
 mod failures;
 mod limits;
+mod oracle;
 mod pubsub;
 mod rights;
 mod scripts;

@@ -13,7 +13,7 @@ use crate::share::Share;
 pub(crate) struct Attempt<'a> {
     /// In the order of their invocation.
     pub(crate) calls: Vec<&'a Operation>,
-    /// The fences in its own answers.
+    /// The fences in its own answers, or that of its take.
     pub(crate) fences: BTreeSet<u64>,
     /// For each call, the latest completion among the calls up to it that have a known outcome.
     reach: Vec<u64>,
@@ -58,9 +58,12 @@ impl<'a> Attempt<'a> {
         !self.forced.is_empty()
     }
 
-    /// Its calls to acquire.
+    /// Its calls to acquire or to take.
     pub(crate) fn acquires(&self) -> impl Iterator<Item = &'a Operation> {
-        self.calls.iter().copied().filter(|call| matches!(call.request, Request::Acquire { .. }))
+        self.calls
+            .iter()
+            .copied()
+            .filter(|call| matches!(call.request, Request::Acquire { .. } | Request::Take { .. }))
     }
 
     /// Its calls that may have released it.
@@ -140,32 +143,42 @@ fn unknown<'a>(calls: &[&'a Operation], ttl_min_ms: u64) -> Vec<(&'a Operation, 
 /// The TTL that a call sets if it takes effect; none if it sets none. `ttl_min_ms` is the shortest that may be in force.
 fn sets_ttl_ms(call: &Operation, ttl_min_ms: u64) -> Option<u64> {
     match (&call.outcome, &call.request) {
-        (Outcome::Ok(Answer::Granted { ttl_ms, .. }), _) => Some(*ttl_ms),
-        (Outcome::Unknown { .. }, Request::Renew { ttl_ms: Some(ttl_ms), .. }) => Some(*ttl_ms),
+        (Outcome::Ok(_), _) => call.leased_ms(),
+        (
+            Outcome::Unknown { .. },
+            Request::Renew { ttl_ms: Some(ttl_ms), .. }
+            | Request::Take { ttl_ms, .. }
+            | Request::Extend { ttl_ms, .. },
+        ) => Some(*ttl_ms),
         (Outcome::Unknown { .. }, Request::Acquire { .. } | Request::Renew { .. }) => Some(ttl_min_ms),
         _ => None,
     }
 }
 
-/// The fence in the attempt's own answer.
-fn own_fence(call: &Operation) -> Option<u64> {
+/// The fence in the attempt's own answer, or that of its take.
+pub(crate) fn own_fence(call: &Operation) -> Option<u64> {
     match call.outcome {
         Outcome::Ok(Answer::Released { fence }) => fence,
-        _ => call.granted().map(|(fence, _)| fence),
+        _ => call.granted().map(|(fence, _)| fence).or(call.take_fence),
     }
 }
 
 fn may_release(call: &Operation) -> bool {
-    matches!(call.request, Request::Release { .. }) && !matches!(call.outcome, Outcome::Refused(_))
+    matches!(call.request, Request::Release { .. } | Request::Delete { .. })
+        && !matches!(call.outcome, Outcome::Refused(_))
 }
 
 fn asked_ttl_ms(call: &Operation) -> Option<u64> {
     match call.request {
-        Request::Acquire { ttl_ms, .. } => Some(ttl_ms),
-        Request::Renew { ttl_ms, .. } => ttl_ms,
-        Request::Release { .. } | Request::Read { .. } | Request::Limit { .. } | Request::Force { .. } => {
-            None
+        Request::Acquire { ttl_ms, .. } | Request::Take { ttl_ms, .. } | Request::Extend { ttl_ms, .. } => {
+            Some(ttl_ms)
         }
+        Request::Renew { ttl_ms, .. } => ttl_ms,
+        Request::Release { .. }
+        | Request::Delete { .. }
+        | Request::Read { .. }
+        | Request::Limit { .. }
+        | Request::Force { .. } => None,
     }
 }
 

@@ -17,6 +17,7 @@ mod queue_order;
 mod slots;
 #[cfg(test)]
 pub(crate) mod story;
+mod takes;
 
 use crate::history::History;
 use crate::holds::{View, attempts_of_several};
@@ -41,6 +42,9 @@ pub fn check(history: &History) -> Verdict {
             violations.extend(slots::check(lock));
             violations.extend(queue_order::check(lock, history, clock));
             violations.extend(one_effect::check_times(lock, clock));
+            if history.has_one_clock() {
+                violations.extend(takes::check(lock, clock));
+            }
         }
         violations.extend(fence_order::check(view));
     }

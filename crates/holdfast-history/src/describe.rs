@@ -23,6 +23,9 @@ pub(crate) fn request(operation: &Operation) -> String {
         Request::Read { .. } => "read".into(),
         Request::Limit { limit, .. } => format!("set the limit to {limit}"),
         Request::Force { fence, .. } => format!("end fence {fence} by force"),
+        Request::Take { attempt, ttl_ms, .. } => format!("take the key for {attempt} for {ttl_ms} ms"),
+        Request::Extend { attempt, ttl_ms, .. } => format!("extend the key of {attempt} for {ttl_ms} ms"),
+        Request::Delete { attempt, .. } => format!("delete the key of {attempt}"),
     }
 }
 
@@ -45,6 +48,10 @@ pub(crate) fn outcome(operation: &Operation) -> String {
         Outcome::Ok(Answer::Seen { holders, queue }) => seen(holders, queue.len()),
         Outcome::Ok(Answer::Limited { limit }) => format!("the limit is {limit}"),
         Outcome::Ok(Answer::Forced { fence }) => format!("ended, fence {fence}"),
+        Outcome::Ok(Answer::Done) => match operation.take_fence {
+            Some(fence) => format!("done; others saw fence {fence}"),
+            None => "done".into(),
+        },
         Outcome::Refused(Refusal { code, holder: Some(holder), .. }) => {
             format!("refused, {} by {}, fence {}", code.as_str(), holder.owner, holder.fence)
         }

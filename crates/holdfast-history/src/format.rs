@@ -8,7 +8,7 @@ use crate::outcome::Outcome;
 use crate::request::Request;
 
 /// The format version that this crate writes. It also reads all earlier ones.
-pub const VERSION: u32 = 5;
+pub const VERSION: u32 = 6;
 
 /// The first line of a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -171,12 +171,25 @@ mod tests {
             let (process, node) = (process.clone(), node.clone());
             Entry::Invoke(Invoke { id: 1, process, at_ns: 1_000_000, node, request })
         };
+        let over_redis = |request| {
+            let (process, node) = ("c9".into(), "redis://10.0.0.1:6379".into());
+            Entry::Invoke(Invoke { id: 1, process, at_ns: 1_000_000, node, request })
+        };
         for entry in [
             invoke(acquire),
             invoke(shared),
             invoke(permits),
             invoke(Request::Limit { lock: "imports".into(), limit: 8 }),
             invoke(Request::Force { lock: "db".into(), fence: 41 }),
+            over_redis(Request::Take {
+                lock: "db".into(),
+                attempt: "c9-1".into(),
+                owner: "c9-1".into(),
+                ttl_ms: 1_000,
+            }),
+            over_redis(Request::Extend { lock: "db".into(), attempt: "c9-1".into(), ttl_ms: 1_000 }),
+            over_redis(Request::Delete { lock: "db".into(), attempt: "c9-1".into() }),
+            complete(Outcome::Ok(Answer::Done)),
             complete(Outcome::Ok(granted)),
             complete(Outcome::Ok(in_slots)),
             seen(holder, &["c3-1"]),

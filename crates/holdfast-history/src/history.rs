@@ -6,8 +6,9 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use crate::format::{Complete, Entry, Header, Invoke, Mark, VERSION};
-use crate::outcome::{Answer, Outcome};
+use crate::outcome::{Answer, Holder, Outcome};
 use crate::request::Request;
+use crate::takes;
 
 /// One call of one client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -28,6 +29,9 @@ pub struct Operation {
     pub completed: u64,
     /// The result.
     pub outcome: Outcome,
+    /// The fence of the take that it belongs to, if another answer shows it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub take_fence: Option<u64>,
 }
 
 fn null_for_never<S: serde::Serializer>(at: &u64, serializer: S) -> Result<S::Ok, S::Error> {
@@ -48,11 +52,46 @@ impl Operation {
         matches!(self.outcome, Outcome::Unknown { .. })
     }
 
-    /// The fence and the TTL in force that the client was told of.
+    /// The fence and the TTL of the lease that the client was told of. A take has them only if its fence is known.
     pub fn granted(&self) -> Option<(u64, u64)> {
         match self.outcome {
             Outcome::Ok(Answer::Granted { fence, ttl_ms, .. }) => Some((fence, ttl_ms)),
+            _ => self.take_fence.zip(self.leased_ms()),
+        }
+    }
+
+    /// The TTL of the lease that the client was told of.
+    pub(crate) fn leased_ms(&self) -> Option<u64> {
+        match (&self.outcome, &self.request) {
+            (Outcome::Ok(Answer::Granted { ttl_ms, .. }), _)
+            | (Outcome::Ok(Answer::Done), Request::Take { ttl_ms, .. } | Request::Extend { ttl_ms, .. }) => {
+                Some(*ttl_ms)
+            }
             _ => None,
+        }
+    }
+
+    /// Whether it is a take, an extend or a delete that succeeded.
+    pub(crate) fn is_done(&self) -> bool {
+        self.outcome == Outcome::Ok(Answer::Done)
+    }
+
+    /// The fence of the hold that it ended.
+    pub(crate) fn fence_ended(&self) -> Option<u64> {
+        match (&self.outcome, &self.request) {
+            (Outcome::Ok(Answer::Released { fence }), _) => *fence,
+            (Outcome::Ok(Answer::Forced { fence }), _) => Some(*fence),
+            (Outcome::Ok(Answer::Done), Request::Delete { .. }) => self.take_fence,
+            _ => None,
+        }
+    }
+
+    /// The holders that a read or a refusal shows.
+    pub(crate) fn holders_shown(&self) -> &[Holder] {
+        match &self.outcome {
+            Outcome::Ok(Answer::Seen { holders, .. }) => holders,
+            Outcome::Refused(refusal) => refusal.holder.as_slice(),
+            Outcome::Ok(_) | Outcome::Unknown { .. } => &[],
         }
     }
 }
@@ -127,8 +166,17 @@ impl HistoryBuilder {
             return Err(format!("id: an operation {id} was invoked before"));
         }
         let outcome = Outcome::Unknown { why: "the history ends before".into() };
-        let completed = u64::MAX;
-        self.operations.push(Operation { id, process, node, request, invoked: at_ns, completed, outcome });
+        let (invoked, completed, take_fence) = (at_ns, u64::MAX, None);
+        self.operations.push(Operation {
+            id,
+            process,
+            node,
+            request,
+            invoked,
+            completed,
+            outcome,
+            take_fence,
+        });
         Ok(())
     }
 
@@ -152,6 +200,7 @@ impl HistoryBuilder {
 
     pub(crate) fn finish(mut self, header: Header) -> History {
         self.operations.sort_by_key(|operation| operation.invoked);
+        takes::find_fences(&mut self.operations);
         self.conditions.sort_by_key(|(at, _)| *at);
         self.notes.sort_by_key(|note| note.at_ns);
         let Self { operations, conditions, notes, .. } = self;
@@ -166,7 +215,11 @@ fn fits(request: &Request, outcome: &Outcome) -> bool {
         | (Request::Release { .. }, Outcome::Ok(Answer::Released { .. }))
         | (Request::Read { .. }, Outcome::Ok(Answer::Seen { .. }))
         | (Request::Limit { .. }, Outcome::Ok(Answer::Limited { .. }))
-        | (Request::Force { .. }, Outcome::Ok(Answer::Forced { .. })) => true,
+        | (Request::Force { .. }, Outcome::Ok(Answer::Forced { .. }))
+        | (
+            Request::Take { .. } | Request::Extend { .. } | Request::Delete { .. },
+            Outcome::Ok(Answer::Done),
+        ) => true,
         (_, Outcome::Ok(_)) => false,
     }
 }

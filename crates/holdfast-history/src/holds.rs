@@ -160,23 +160,13 @@ impl<'a> Lock<'a> {
 
 /// The fences of the holds that an operation's answer shows.
 pub(crate) fn fences_seen(operation: &Operation) -> impl Iterator<Item = u64> {
-    let (one, holders): (Option<u64>, &[Holder]) = match &operation.outcome {
-        Outcome::Ok(Answer::Granted { fence, .. }) => (Some(*fence), &[]),
-        Outcome::Ok(Answer::Seen { holders, .. }) => (None, holders),
-        Outcome::Refused(refusal) => (refusal.holder.as_ref().map(|holder| holder.fence), &[]),
-        Outcome::Ok(_) | Outcome::Unknown { .. } => (None, &[]),
-    };
-    one.into_iter().chain(holders.iter().map(|holder| holder.fence))
+    let own = operation.granted().map(|(fence, _)| fence);
+    own.into_iter().chain(operation.holders_shown().iter().map(|holder| holder.fence))
 }
 
 /// The fences of holds that are known to have been granted, by this operation.
 pub(crate) fn fences_known(operation: &Operation) -> impl Iterator<Item = u64> {
-    let ended = match operation.outcome {
-        Outcome::Ok(Answer::Released { fence }) => fence,
-        Outcome::Ok(Answer::Forced { fence }) => Some(fence),
-        _ => None,
-    };
-    ended.into_iter().chain(fences_seen(operation))
+    operation.fence_ended().into_iter().chain(fences_seen(operation))
 }
 
 fn is_plain(operation: &Operation) -> bool {
@@ -296,11 +286,9 @@ fn facts<'a>(
     let fact = |what| Fact { by: operation, what };
     let mut facts = Vec::new();
     facts.extend(fences_seen(operation).map(|fence| fact(Observed::Held(places[&fence]))));
+    facts.extend(operation.fence_ended().map(|fence| fact(Observed::Ended(places[&fence]))));
     match &operation.outcome {
         Outcome::Ok(Answer::Seen { holders, .. }) if holders.is_empty() => facts.push(fact(Observed::Free)),
-        Outcome::Ok(Answer::Released { fence: Some(fence) } | Answer::Forced { fence }) => {
-            facts.push(fact(Observed::Ended(places[fence])));
-        }
         Outcome::Ok(Answer::Released { fence: None }) => {
             facts.extend(holds_of(operation, attempts, places).map(Observed::NotHeld).map(fact));
         }

@@ -17,6 +17,7 @@ mod outcome;
 mod read;
 mod request;
 mod share;
+mod takes;
 mod timeline;
 mod verdict;
 mod write;

@@ -68,6 +68,8 @@ pub enum Answer {
         /// The fence of the ended hold.
         fence: u64,
     },
+    /// The answer to a take, an extend or a delete.
+    Done,
 }
 
 /// A holder, as others are told of it.

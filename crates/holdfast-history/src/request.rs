@@ -71,6 +71,33 @@ pub enum Request {
         /// The hold's fence.
         fence: u64,
     },
+    /// Set the lock's key through the Redis port, if it is absent.
+    Take {
+        /// The lock.
+        lock: Arc<str>,
+        /// The attempt, which stands for the value.
+        attempt: Arc<str>,
+        /// The name of the connection. A unique one lets the checks find the take's fence.
+        owner: Arc<str>,
+        /// The key's TTL.
+        ttl_ms: u64,
+    },
+    /// Set the key's TTL, if it has the attempt's value.
+    Extend {
+        /// The lock.
+        lock: Arc<str>,
+        /// The attempt.
+        attempt: Arc<str>,
+        /// The new TTL.
+        ttl_ms: u64,
+    },
+    /// Delete the key, if it has the attempt's value.
+    Delete {
+        /// The lock.
+        lock: Arc<str>,
+        /// The attempt.
+        attempt: Arc<str>,
+    },
 }
 
 /// The options of an acquire. An option that is left out is not checked.
@@ -103,16 +130,22 @@ impl Request {
             | Self::Release { lock, .. }
             | Self::Read { lock }
             | Self::Limit { lock, .. }
-            | Self::Force { lock, .. } => lock,
+            | Self::Force { lock, .. }
+            | Self::Take { lock, .. }
+            | Self::Extend { lock, .. }
+            | Self::Delete { lock, .. } => lock,
         }
     }
 
     /// The attempt that it belongs to; reads, limits and what an operator forces belong to none.
     pub fn attempt(&self) -> Option<&Arc<str>> {
         match self {
-            Self::Acquire { attempt, .. } | Self::Renew { attempt, .. } | Self::Release { attempt, .. } => {
-                Some(attempt)
-            }
+            Self::Acquire { attempt, .. }
+            | Self::Renew { attempt, .. }
+            | Self::Release { attempt, .. }
+            | Self::Take { attempt, .. }
+            | Self::Extend { attempt, .. }
+            | Self::Delete { attempt, .. } => Some(attempt),
             Self::Read { .. } | Self::Limit { .. } | Self::Force { .. } => None,
         }
     }
@@ -126,15 +159,19 @@ impl Request {
             Self::Read { .. } => "read",
             Self::Limit { .. } => "limit",
             Self::Force { .. } => "force",
+            Self::Take { .. } => "take",
+            Self::Extend { .. } => "extend",
+            Self::Delete { .. } => "delete",
         }
     }
 
-    /// How much of the lock an acquire asks for.
+    /// How much of the lock an acquire or a take asks for.
     pub(crate) fn share(&self) -> Option<Share> {
         match *self {
             Self::Acquire { mode, limit, permits, .. } => {
                 Some(Share::of(mode, limit.map(|_| permits.unwrap_or(1))))
             }
+            Self::Take { .. } => Some(Share::All),
             _ => None,
         }
     }

@@ -134,6 +134,8 @@ pub struct Counts {
     pub refused: usize,
     /// Different grants that somebody was told of.
     pub grants: usize,
+    /// Successful takes through the Redis port.
+    pub takes: usize,
     /// Successful reads.
     pub reads: usize,
     /// Locks.
@@ -181,6 +183,7 @@ impl Serialize for Violation {
 impl Counts {
     pub(crate) fn of(history: &History) -> Self {
         use crate::outcome::{Answer, Outcome};
+        use crate::request::Request;
         use std::collections::HashSet;
         let mut counts = Self { operations: history.operations.len(), ..Self::default() };
         let (mut fences, mut locks, mut processes) = (HashSet::new(), HashSet::new(), HashSet::new());
@@ -192,6 +195,9 @@ impl Counts {
                     fences.insert(*fence);
                 }
                 Outcome::Ok(Answer::Seen { .. }) => counts.reads += 1,
+                Outcome::Ok(Answer::Done) => {
+                    counts.takes += usize::from(matches!(operation.request, Request::Take { .. }))
+                }
                 Outcome::Ok(Answer::Released { .. } | Answer::Limited { .. } | Answer::Forced { .. }) => {}
                 Outcome::Refused(_) => counts.refused += 1,
                 Outcome::Unknown { .. } => counts.unknown += 1,

@@ -198,7 +198,8 @@ async fn a_stopped_script_changes_nothing_and_a_failed_one_keeps_its_writes() {
 
 #[tokio::test]
 async fn a_script_that_needs_the_long_budget_has_its_effects_once() {
-    let text = "local n = redis.call('incr', 'n') for i = 1, 30 do string.rep('x', 2e5):upper() end return n";
+    let text =
+        "local n = redis.call('incr', 'n') for i = 1, 300 do string.rep('x', 2e4):upper() end return n";
     assert_eq!(Client::new().eval(text).await, Reply::Integer(1));
 }
 

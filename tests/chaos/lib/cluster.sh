@@ -119,6 +119,12 @@ endpoints() {
   echo "${list#,}"
 }
 
+redis_endpoints() {
+  local node list=
+  for node in $(nodes); do list+=",redis://$(address "$node"):6379"; done
+  echo "${list#,}"
+}
+
 members() {
   local node list=
   for node in $(nodes); do list+=",$node=$(address "$node"):7201"; done
@@ -129,13 +135,14 @@ pid_of() { echo "${NODE_PID[$1]}"; }
 is_running() { [[ -n ${NODE_PID[$1]:-} ]] && kill -0 "${NODE_PID[$1]}" 2>/dev/null; }
 
 start_node() {
-  local node=$1 environment=()
+  local node=$1 environment=() options=()
+  [[ ${REDIS:-} != yes ]] || options=(--redis-listen "$(address "$node"):6379")
   [[ -z ${CLOCK_SHIM:-} ]] || environment=(LD_PRELOAD="$CLOCK_SHIM" CHAOS_WALL_CLOCK="$WORK/clock-$node")
   [[ -z ${DISK_SHIM:-} ]] || environment=(LD_PRELOAD="$DISK_SHIM" CHAOS_DISK="$WORK/faults-$node"
     CHAOS_DISK_FOLDER="$(folder "$node")")
   exec_in "$node" prlimit --nofile="${DESCRIPTORS:-4096}" env "${environment[@]}" "$BINARY" serve --node-id "$node" --data-dir "$(folder "$node")/data" \
     --listen "$(address "$node"):7101" --peer-listen "$(address "$node"):7201" --initial-cluster "$(members)" \
-    --log-level 'info,openraft=error' </dev/null >>"$WORK/node-$node.log" 2>&1 &
+    --log-level 'info,openraft=error' "${options[@]}" </dev/null >>"$WORK/node-$node.log" 2>&1 &
   NODE_PID[$node]=$!
 }
 
@@ -169,10 +176,13 @@ seconds_since() { awk -v a="$1" -v b="$EPOCHREALTIME" 'BEGIN { printf "%.1f", b 
 # --- The clients ---------------------------------------------------------------------------------------------------
 
 start_clients() {
+  local options=()
+  # A take succeeds only while nobody waits, so the clients get more names.
+  [[ ${REDIS:-} != yes ]] || options=(--redis-endpoints "$(redis_endpoints)" --locks 10)
   mkfifo "$WORK/marks"
   exec {MARKS}<>"$WORK/marks"
   exec_in hub "$BINARY" chaos --endpoints "$(endpoints)" --history "$WORK/history.jsonl" --seconds 86400 \
-    --seed "$SEED" --clients "$CLIENTS" --marks <"$WORK/marks" >"$WORK/clients.out" 2>&1 &
+    --seed "$SEED" --clients "$CLIENTS" --marks "${options[@]}" <"$WORK/marks" >"$WORK/clients.out" 2>&1 &
   CLIENTS_PID=$!
 }
 

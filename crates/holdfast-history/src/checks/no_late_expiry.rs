@@ -36,8 +36,15 @@ impl<'a> Extensions<'a> {
         let Some(attempt) = lock.attempt_of(hold).filter(|attempt| attempt.fences.len() == 1) else {
             return Self { grants: Vec::new() };
         };
-        let extends =
-            |call: &&Operation| matches!(call.request, Request::Acquire { .. } | Request::Renew { .. });
+        let extends = |call: &&Operation| {
+            matches!(
+                call.request,
+                Request::Acquire { .. }
+                    | Request::Renew { .. }
+                    | Request::Take { .. }
+                    | Request::Extend { .. }
+            )
+        };
         let calls = attempt.calls.iter().copied().filter(extends);
         if calls.clone().any(Operation::is_unknown) {
             return Self { grants: Vec::new() };

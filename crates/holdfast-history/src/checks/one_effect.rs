@@ -36,7 +36,7 @@ pub(super) fn check(history: &History) -> Vec<Violation> {
 }
 
 fn is_own_grant(operation: &Operation) -> bool {
-    matches!(operation.outcome, Outcome::Ok(Answer::Granted { .. } | Answer::Released { .. }))
+    matches!(operation.outcome, Outcome::Ok(Answer::Granted { .. } | Answer::Released { .. } | Answer::Done))
 }
 
 /// The part that needs a clock: while its tombstone lasts, an attempt has one fence and one end.

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use crate::attempt::Attempt;
+use crate::attempt::{Attempt, own_fence};
 use crate::conditions::HealthyTimes;
 use crate::history::{History, Operation};
 use crate::holds::{Hold, Lock, fences_known};
@@ -241,20 +241,9 @@ fn were_all_claimed(grant: &Operation, read: &Operation, history: &History) -> b
     };
     let before = history.operations.iter().filter(|operation| operation.completed < settled);
     let after = before.flat_map(fences_known).max().unwrap_or(0);
-    let told = history.operations.iter().filter_map(own_granted_fence);
+    let told = history.operations.iter().filter_map(own_fence);
     let told: HashSet<u64> = told.filter(|fence| after < *fence && *fence < until).collect();
     told.len() as u64 == until.saturating_sub(after + 1)
-}
-
-/// The fence in the attempt's own answer.
-fn own_granted_fence(operation: &Operation) -> Option<u64> {
-    match operation.outcome {
-        Outcome::Ok(Answer::Granted { fence, .. }) => Some(fence),
-        Outcome::Ok(Answer::Released { fence }) => fence,
-        Outcome::Ok(Answer::Seen { .. } | Answer::Limited { .. } | Answer::Forced { .. })
-        | Outcome::Refused(_)
-        | Outcome::Unknown { .. } => None,
-    }
 }
 
 fn violation(ahead: &Waiter<'_>, behind: &Operation, grant: &Operation, read: &Operation) -> Violation {

@@ -116,6 +116,24 @@ impl Story {
         self.at("db").asks(attempt, during, request)
     }
 
+    pub(crate) fn takes_key(&mut self, attempt: &str, during: Range<u64>, ttl_ms: u64) -> PendingCall<'_> {
+        let request =
+            Request::Take { lock: "db".into(), attempt: attempt.into(), owner: attempt.into(), ttl_ms };
+        self.at("db").asks(attempt, during, request)
+    }
+
+    pub(crate) fn extends(&mut self, attempt: &str, during: Range<u64>, ttl_ms: u64) -> PendingCall<'_> {
+        self.at("db").asks(
+            attempt,
+            during,
+            Request::Extend { lock: "db".into(), attempt: attempt.into(), ttl_ms },
+        )
+    }
+
+    pub(crate) fn deletes(&mut self, attempt: &str, during: Range<u64>) -> PendingCall<'_> {
+        self.at("db").asks(attempt, during, Request::Delete { lock: "db".into(), attempt: attempt.into() })
+    }
+
     pub(crate) fn forces(&mut self, during: Range<u64>, fence: u64) -> PendingCall<'_> {
         self.at("db").asks("operator", during, Request::Force { lock: "db".into(), fence })
     }
@@ -241,6 +259,10 @@ impl PendingCall<'_> {
 
     pub(crate) fn forced(self, fence: u64) {
         self.answers(Outcome::Ok(Answer::Forced { fence }));
+    }
+
+    pub(crate) fn done(self) {
+        self.answers(Outcome::Ok(Answer::Done));
     }
 
     pub(crate) fn left(self) {

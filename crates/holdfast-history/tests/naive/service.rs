@@ -228,6 +228,9 @@ impl Service {
             Request::Read { .. } => Some(self.read(&name, call)),
             Request::Limit { limit, .. } => Some(self.set_limit(&name, *limit, now)),
             Request::Force { fence, .. } => Some(self.force(&name, *fence, now)),
+            Request::Take { .. } | Request::Extend { .. } | Request::Delete { .. } => {
+                unreachable!("no client sends it")
+            }
         }
     }
 

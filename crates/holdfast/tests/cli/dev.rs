@@ -14,6 +14,7 @@ use crate::processes::{Notes, holdfast, run, signal, status, stderr, until, unti
 pub(crate) struct Dev {
     process: Child,
     pub(crate) urls: Vec<String>,
+    redis_urls: Vec<String>,
 }
 
 impl Dev {
@@ -22,18 +23,21 @@ impl Dev {
         command.args(["dev", "--base-port", "0"]).stderr(Stdio::null());
         let mut process = command.spawn().unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
-        let mut urls = Vec::new();
+        let (mut urls, mut redis_urls) = (Vec::new(), Vec::new());
         let starting = async {
             loop {
                 let line = lines.next_line().await.unwrap().expect("it gets ready");
                 if line == "ready" {
-                    return;
+                    break;
                 }
                 urls.push(line);
             }
+            for _ in &urls {
+                redis_urls.push(lines.next_line().await.unwrap().expect("each node has a Redis port"));
+            }
         };
         tokio::time::timeout(Duration::from_secs(30), starting).await.expect("it gets ready in time");
-        Self { process, urls }
+        Self { process, urls, redis_urls }
     }
 
     fn endpoints(&self) -> String {
@@ -249,9 +253,10 @@ async fn the_chaos_history_of_a_healthy_cluster_is_clean() {
     let history = notes.path("history");
     let mut chaos = holdfast(&dev.endpoints());
     chaos.args(["chaos", "--seconds", "200", "--clients", "16", "--locks", "10", "--history"]).arg(&history);
-    let mut chaos = chaos.spawn().unwrap();
+    let mut chaos = chaos.args(["--redis-endpoints", &dev.redis_urls.join(",")]).spawn().unwrap();
     let mut polls = tokio::time::interval(Duration::from_secs(1));
-    for kind in ["-session", "-many", "-election", "delay_ms", "min_hold_ms", "max_hold_ms", "force"] {
+    let over_http = ["-session", "-many", "-election", "delay_ms", "min_hold_ms", "max_hold_ms", "force"];
+    for kind in over_http.into_iter().chain(["take", "extend", "delete"]) {
         while !has_succeeded(&std::fs::read(&history).unwrap_or_default(), kind) {
             assert_eq!(chaos.try_wait().unwrap(), None, "no {kind} has succeeded");
             polls.tick().await;
@@ -264,6 +269,35 @@ async fn the_chaos_history_of_a_healthy_cluster_is_clean() {
     let output = run(check).await;
     let verdict = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success() && verdict.starts_with("clean: "), "{verdict}");
+}
+
+#[tokio::test]
+async fn check_finds_that_the_redis_port_of_another_cluster_grants_the_same_locks() {
+    let (dev, other) = tokio::join!(Dev::start(), Dev::start());
+    let notes = Notes::new();
+    let history = notes.path("history");
+    let mut chaos = holdfast(&dev.endpoints());
+    chaos.args(["chaos", "--seconds", "200", "--clients", "4", "--locks", "1", "--redis-clients", "1"]);
+    chaos.args(["--redis-endpoints", &other.redis_urls.join(","), "--history"]).arg(&history);
+    let mut chaos = chaos.spawn().unwrap();
+    let mut polls = tokio::time::interval(Duration::from_millis(200));
+    while !has_two_holders(&std::fs::read(&history).unwrap_or_default()) {
+        assert_eq!(chaos.try_wait().unwrap(), None, "no double grant was found");
+        polls.tick().await;
+    }
+    signal(chaos.id().unwrap(), libc::SIGTERM);
+    assert_eq!(status(chaos).await, 0);
+    let mut check = holdfast("");
+    check.arg("check").arg(&history);
+    let output = run(check).await;
+    let verdict = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.code() == Some(1) && verdict.contains("both believe that they hold"), "{verdict}");
+}
+
+/// Whether `one_holder` fails, in a history that is still being written.
+fn has_two_holders(history: &[u8]) -> bool {
+    let verdict = holdfast_history::read(history).map(|history| holdfast_history::check(&history));
+    verdict.is_ok_and(|verdict| verdict.of(holdfast_history::Check::OneHolder).next().is_some())
 }
 
 /// Whether a request with this text has succeeded, in a history that is still being written.

@@ -116,7 +116,14 @@ impl Generator {
     fn expand(&mut self, word: &str) -> Vec<String> {
         let templates: &[&str] = match word {
             "set-option" => &[
-                "NX", "XX", "GET", "KEEPTTL", "condition", "EX seconds", "PX milliseconds", "EXAT unix-seconds",
+                "NX",
+                "XX",
+                "GET",
+                "KEEPTTL",
+                "condition",
+                "EX seconds",
+                "PX milliseconds",
+                "EXAT unix-seconds",
                 "PXAT unix-milliseconds",
             ],
             "condition" => &["IFEQ value", "IFNE value"],

@@ -73,7 +73,8 @@ impl Comparison {
     }
 
     fn compare_keys(&mut self) {
-        let reads = ["TYPE", "PTTL", "GET", "SCARD", "LRANGE 0 -1", "ZRANGE 0 -1 WITHSCORES", "HKEYS", "HGETALL"];
+        let reads =
+            ["TYPE", "PTTL", "GET", "SCARD", "LRANGE 0 -1", "ZRANGE 0 -1 WITHSCORES", "HKEYS", "HGETALL"];
         let read_of = |key: &str, read| {
             let mut command = words(read);
             command.insert(1, key.to_owned());
@@ -96,7 +97,11 @@ impl Comparison {
             self.history += &format!("{client}: {command:?}\n");
             sort_fields(&command[0], &mut ours);
             sort_fields(&command[0], &mut theirs);
-            assert!(are_equal(&ours, &theirs, tolerance), "{}ours:  {ours:?}\nRedis: {theirs:?}", self.history);
+            assert!(
+                are_equal(&ours, &theirs, tolerance),
+                "{}ours:  {ours:?}\nRedis: {theirs:?}",
+                self.history
+            );
         }
     }
 }

@@ -26,7 +26,8 @@ pub(super) fn random_eval(generator: &mut Generator) -> Vec<String> {
     for _ in 0..generator.random.random_range(1..5) {
         let mut expressions = Vec::new();
         for part in generator.command() {
-            if part.parse::<i32>().is_ok_and(|number| number.to_string() == part) && generator.random.random() {
+            if part.parse::<i32>().is_ok_and(|number| number.to_string() == part) && generator.random.random()
+            {
                 expressions.push(part);
             } else {
                 arguments.push(part);

@@ -6,6 +6,7 @@ mod client;
 mod connection;
 mod marks;
 mod recorder;
+mod redis;
 mod workload;
 
 use std::fs::File;
@@ -20,7 +21,7 @@ use holdfast_client::fresh_token;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use self::client::{Client, Run};
+use self::client::{Client, RedisClient, Run};
 use self::recorder::{Recorder, clock_name};
 use crate::api::{self, ConnectionArgs};
 use crate::output;
@@ -36,6 +37,8 @@ The clients acquire, wait, renew, read, release, disconnect and retry through ev
 (docs/internals/history-format.md). Of every five locks, two are exclusive, one is read-write, one has permits and one is an election.
 The clients also use sessions, several locks at once, delays, minimum and maximum holds, limit changes and forced ends.
 Name each node as an endpoint, not a proxy. Inject faults with your own tools, then run `holdfast check FILE`.
+
+With --redis-endpoints, further clients take, extend and delete the same names through the Redis port.
 
 With --marks, each line of standard input becomes a mark of the history: `fault TEXT` when something is about to be done
 to the cluster, `healthy TEXT` when nothing is any more and a leader serves, `note TEXT` for people.";
@@ -54,6 +57,12 @@ pub(crate) struct ChaosArgs {
     /// How many clients
     #[arg(long, env = "HOLDFAST_CLIENTS", value_name = "N", default_value_t = 12)]
     clients: u64,
+    /// The Redis port of each node: redis://HOST:PORT, or rediss:// with TLS
+    #[arg(long, env = "HOLDFAST_REDIS_ENDPOINTS", value_name = "URL,...", value_delimiter = ',')]
+    redis_endpoints: Vec<String>,
+    /// How many Redis clients run beside the others, with --redis-endpoints
+    #[arg(long, env = "HOLDFAST_REDIS_CLIENTS", value_name = "N", default_value_t = 6)]
+    redis_clients: u64,
     /// How many locks they share
     #[arg(long, env = "HOLDFAST_LOCKS", value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     locks: u64,
@@ -71,15 +80,20 @@ pub(crate) fn run(args: &ChaosArgs) -> Result<(), Failure> {
     let endpoints = args.connection.endpoints.iter().map(|url| Endpoint::parse(url, &credentials));
     let endpoints =
         endpoints.collect::<Result<Vec<_>, _>>().map_err(|error| Failure::usage(error.to_string()))?;
+    let redis_endpoints = args.redis_endpoints.iter().map(|url| redis::endpoint(url.trim(), &credentials));
+    let redis_endpoints = redis_endpoints.collect::<Result<Arc<[_]>, _>>().map_err(Failure::usage)?;
     let path = args.history.display();
     let cannot = |error: std::io::Error| Failure::other(format!("cannot write {path}: {error}"));
     let file = File::create(&args.history).map_err(cannot)?;
-    let about =
+    let mut about =
         format!("holdfast chaos --seed {} --clients {} --locks {}", args.seed, args.clients, args.locks);
+    if !redis_endpoints.is_empty() {
+        about += &format!(" --redis-clients {}", args.redis_clients);
+    }
     let recorder = Recorder::begin(file, clock_name(), about).map_err(cannot)?;
     let recorder = Arc::new(recorder);
     let runtime = runtime::single_threaded()?;
-    let signals = runtime.block_on(run_clients(args, endpoints.into(), &recorder));
+    let signals = runtime.block_on(run_clients(args, endpoints.into(), redis_endpoints, &recorder));
     // The thread that reads standard input may be blocked.
     runtime.shutdown_background();
     signals?;
@@ -90,6 +104,7 @@ pub(crate) fn run(args: &ChaosArgs) -> Result<(), Failure> {
 async fn run_clients(
     args: &ChaosArgs,
     endpoints: Arc<[Endpoint]>,
+    redis_endpoints: Arc<[Endpoint]>,
     recorder: &Arc<Recorder>,
 ) -> Result<(), Failure> {
     let signals = StopSignals::new()?;
@@ -99,6 +114,11 @@ async fn run_clients(
     let mut clients = JoinSet::new();
     for number in 1..=args.clients {
         clients.spawn(Client::new(number, args.seed, run.clone()).run());
+    }
+    let redis_clients = if redis_endpoints.is_empty() { 0 } else { args.redis_clients };
+    for number in 1..=redis_clients {
+        let client = Client::new(args.clients + number, args.seed, run.clone());
+        clients.spawn(RedisClient::new(client, redis_endpoints.clone()).run());
     }
     let mut marking = JoinSet::new();
     if args.marks {

@@ -101,9 +101,10 @@ fn push(text: &mut String, more: std::fmt::Arguments<'_>) {
 }
 
 fn counted(counts: &Counts) -> String {
-    let Counts { operations, unknown, refused, grants, reads, locks, processes } = counts;
+    let Counts { operations, unknown, refused, grants, takes, reads, locks, processes } = counts;
+    let takes = if *takes > 0 { format!(", {takes} takes") } else { String::new() };
     format!(
-        "{operations} operations ({unknown} unknown, {refused} refused), {grants} grants, {reads} reads, {locks} locks, \
+        "{operations} operations ({unknown} unknown, {refused} refused), {grants} grants{takes}, {reads} reads, {locks} locks, \
          {processes} clients"
     )
 }

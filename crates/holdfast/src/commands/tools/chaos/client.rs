@@ -1,5 +1,7 @@
 //! The behaviour of one client, which is one process of the history.
 
+mod redis;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +12,7 @@ use holdfast_history::{Answer, HoldOptions, Outcome, Refusal};
 use serde_json::Value;
 use tokio::time::Instant;
 
+pub(super) use self::redis::RedisClient;
 use super::answer::Response;
 use super::call::{Attempt, Call, Kind, Session};
 use super::connection::Connection;
@@ -206,7 +209,8 @@ impl Client {
             sleep(UNREACHABLE_PAUSE_MS).await;
             return None;
         };
-        let ((method, path, body), timeout, recorder) = (call.http(), self.timeout(call), &self.run.recorder);
+        let timeout = self.timeout(if let Call::Acquire(attempt) = call { attempt.wait_ms } else { 0 });
+        let ((method, path, body), recorder) = (call.http(), &self.run.recorder);
         let invoked = call
             .requests()
             .into_iter()
@@ -246,8 +250,7 @@ impl Client {
     }
 
     /// One call in twelve is given up early.
-    fn timeout(&mut self, call: Call<'_>) -> Duration {
-        let wait_ms = if let Call::Acquire(attempt) = call { attempt.wait_ms } else { 0 };
+    fn timeout(&mut self, wait_ms: u64) -> Duration {
         Duration::from_millis(match self.random.one_in(12) {
             true => self.random.below(wait_ms + 20),
             false => wait_ms + self.random.pick(&TIMEOUTS_MS),

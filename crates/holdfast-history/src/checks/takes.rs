@@ -1,0 +1,200 @@
+//! The promises about takes through the Redis port that need no fence.
+//!
+//! A take whose fence some answer shows is a hold like any other, and the other checks cover it. The rest are known by
+//! their times alone.
+
+use std::collections::{BTreeMap, HashMap};
+
+use crate::attempt::{Attempt, may_force};
+use crate::history::Operation;
+use crate::holds::Lock;
+use crate::lease::{Clock, ms};
+use crate::outcome::{Answer, Outcome};
+use crate::request::Request;
+use crate::verdict::{Check, Violation};
+
+/// A span of time in which an attempt certainly holds the lock.
+#[derive(Clone, Copy)]
+struct Lease<'a> {
+    from: u64,
+    until: u64,
+    attempt: &'a str,
+    /// The owner, if this is a take without a known fence.
+    taker: Option<&'a str>,
+    by: &'a Operation,
+}
+
+/// Needs one clock, because any process may end a take by force.
+pub(super) fn check(lock: &Lock<'_>, clock: Clock) -> Vec<Violation> {
+    if !lock.operations.iter().any(|call| matches!(call.request, Request::Take { .. })) {
+        return Vec::new();
+    }
+    let leases = leases(lock, clock);
+    let mut violations = overlaps(&leases);
+    violations.extend(losses(lock, &leases));
+    violations.extend(lock.attempts.values().filter_map(revival));
+    violations.extend(extra_effects(lock));
+    violations
+}
+
+/// The leases of both kinds, in the order in which they begin.
+fn leases<'a>(lock: &Lock<'a>, clock: Clock) -> Vec<Lease<'a>> {
+    let forces = Forces::of(lock);
+    let mut leases = Vec::new();
+    for (name, attempt) in &lock.attempts {
+        let taker = attempt.acquires().find_map(taker).filter(|_| attempt.fences.is_empty());
+        for call in &attempt.calls {
+            let Some(ttl_ms) = call.leased_ms() else { continue };
+            let forced = taker.and_then(|owner| forces.first_against(owner, call));
+            let until = attempt.lease_end_min(call, ttl_ms, clock).min(forced.unwrap_or(u64::MAX));
+            if call.completed < until {
+                leases.push(Lease { from: call.completed, until, attempt: name, taker, by: call });
+            }
+        }
+    }
+    leases.sort_by_key(|lease| lease.from);
+    leases
+}
+
+fn taker(call: &Operation) -> Option<&str> {
+    match &call.request {
+        Request::Take { owner, .. } => Some(owner),
+        _ => None,
+    }
+}
+
+/// The forced ends of a lock, by the owner of their fence. The key is `None` if no answer shows it.
+struct Forces<'a>(HashMap<Option<&'a str>, Vec<&'a Operation>>);
+
+impl<'a> Forces<'a> {
+    fn of(lock: &Lock<'a>) -> Self {
+        let holders = lock.operations.iter().flat_map(|call| call.holders_shown());
+        let owners: HashMap<u64, &str> = holders.map(|holder| (holder.fence, &*holder.owner)).collect();
+        let mut forces: HashMap<_, Vec<_>> = HashMap::new();
+        for call in &lock.operations {
+            if let Some((fence, _)) = may_force(call) {
+                forces.entry(owners.get(&fence).copied()).or_default().push(*call);
+            }
+        }
+        Self(forces)
+    }
+
+    /// The invocation of the first one that may end this owner's take after `grant`.
+    fn first_against(&self, owner: &'a str, grant: &Operation) -> Option<u64> {
+        let forces = [None, Some(owner)].into_iter().filter_map(|owner| self.0.get(&owner)).flatten();
+        forces.filter(|force| force.until() >= grant.invoked).map(|force| force.invoked).min()
+    }
+}
+
+/// A take excludes everybody. Reports each pair of attempts once.
+fn overlaps(leases: &[Lease<'_>]) -> Vec<Violation> {
+    let mut violations = BTreeMap::new();
+    // Of each attempt the lease that lasts longest so far.
+    let mut current: BTreeMap<&str, Lease<'_>> = BTreeMap::new();
+    for lease in leases {
+        current.retain(|_, other| other.until > lease.from);
+        let others = current.values().filter(|other| other.attempt != lease.attempt);
+        for other in others.filter(|other| other.taker.or(lease.taker).is_some()) {
+            let pair = (other.attempt.min(lease.attempt), other.attempt.max(lease.attempt));
+            violations.entry(pair).or_insert_with(|| overlap(other, lease));
+        }
+        let longest = current.entry(lease.attempt).or_insert(*lease);
+        if longest.until < lease.until {
+            *longest = *lease;
+        }
+    }
+    violations.into_values().collect()
+}
+
+fn overlap(first: &Lease<'_>, second: &Lease<'_>) -> Violation {
+    let what = format!(
+        "{} and {} both believe that they hold the lock for {}, from {} on",
+        first.attempt,
+        second.attempt,
+        ms(first.until.min(second.until) - second.from),
+        ms(second.from)
+    );
+    Violation::new(Check::OneHolder, what, &[first.by, second.by])
+}
+
+/// Finds answers that deny a take during its lease. Reports each take once.
+fn losses(lock: &Lock<'_>, leases: &[Lease<'_>]) -> Vec<Violation> {
+    let mut violations = BTreeMap::new();
+    for lease in leases {
+        let Some(owner) = lease.taker else { continue };
+        let later = &lock.operations[lock.operations.partition_point(|call| call.invoked <= lease.from)..];
+        let begun = later.iter().take_while(|call| call.invoked < lease.until);
+        let mut during = begun.filter(|call| call.completed < lease.until);
+        if let Some(told) = during.find(|call| denies(call, lease.attempt, owner)) {
+            violations.entry(lease.attempt).or_insert_with(|| loss(lease, told));
+        }
+    }
+    violations.into_values().collect()
+}
+
+/// Whether an answer says that this take does not hold the lock.
+fn denies(call: &Operation, attempt: &str, owner: &str) -> bool {
+    match (&call.request, &call.outcome) {
+        (_, Outcome::Ok(Answer::Seen { holders, .. })) => {
+            holders.iter().all(|holder| *holder.owner != *owner)
+        }
+        (
+            Request::Extend { attempt: of, .. } | Request::Delete { attempt: of, .. },
+            Outcome::Refused(refusal),
+        ) => **of == *attempt && refusal.code.denies_hold(),
+        _ => false,
+    }
+}
+
+fn loss(lease: &Lease<'_>, told: &Operation) -> Violation {
+    let what = format!(
+        "{} holds the lock from {} until {} at least, and {} was told otherwise in between",
+        lease.attempt,
+        ms(lease.from),
+        ms(lease.until),
+        told.process
+    );
+    Violation::new(Check::NothingLost, what, &[lease.by, told])
+}
+
+/// A call that found the key after it had been there and had gone. Only another take could bring it back.
+fn revival(attempt: &Attempt<'_>) -> Option<Violation> {
+    let take = attempt.acquires().next().filter(|call| taker(call).is_some())?;
+    if attempt.acquires().count() > 1 || !attempt.fences.is_empty() {
+        return None;
+    }
+    let found = attempt.calls.iter().copied().filter(|call| call.is_done());
+    let known_at = found.clone().map(|call| call.completed).min()?;
+    let is_end = |call: &&Operation| match &call.outcome {
+        Outcome::Refused(refusal) => refusal.code.denies_hold() && call.invoked > known_at,
+        _ => call.is_done() && matches!(call.request, Request::Delete { .. }),
+    };
+    let end = attempt.calls.iter().copied().filter(is_end).min_by_key(|call| call.completed)?;
+    let back = found.into_iter().find(|call| call.invoked > end.completed)?;
+    let what =
+        format!("the take had ended by {}, and is there again at {}", ms(end.completed), ms(back.invoked));
+    Some(Violation::new(Check::NoRevival, what, &[take, end, back]))
+}
+
+/// Finds answers that show a take that was refused, or a second fence of a take. Reports each take once.
+fn extra_effects(lock: &Lock<'_>) -> Vec<Violation> {
+    let takes = lock.operations.iter().filter_map(|take| Some((taker(take)?, (take.take_fence?, *take))));
+    let mut takes: HashMap<&str, (u64, &Operation)> = takes.collect();
+    let mut violations = Vec::new();
+    for call in &lock.operations {
+        for holder in call.holders_shown() {
+            let Some(&(fence, take)) = takes.get(&*holder.owner) else { continue };
+            let what = match take.outcome {
+                Outcome::Refused(_) => format!("a take that was refused has fence {}", holder.fence),
+                _ if fence != holder.fence => format!("one take has the fences {fence} and {}", holder.fence),
+                _ => continue,
+            };
+            violations.push(Violation::new(Check::OneEffect, what, &[take, call]));
+            takes.remove(&*holder.owner);
+        }
+    }
+    violations
+}
+
+#[cfg(test)]
+mod tests;
