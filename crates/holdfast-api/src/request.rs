@@ -133,7 +133,7 @@ impl AcquireRequest {
             }
             (Some(_), Some(_)) if self.ttl_ms.is_some() => Err(InvalidArgument::new(
                 "ttl_ms",
-                "cannot stand beside `session`: the hold lives as long as the session, whose TTL counts",
+                "cannot be combined with `session`: the hold uses the session's TTL",
             )),
             (Some(id), Some(token)) => Ok(Some((id, Token::parse("session_token", token)?))),
         }
@@ -179,7 +179,7 @@ pub(crate) fn parse_share(
     if mode == Some(Mode::Shared) {
         return Err(InvalidArgument::new(
             "mode",
-            "cannot be shared beside `limit`: a lock counts permits or has readers and writers",
+            "cannot be shared together with `limit`: a lock counts permits or has readers and writers",
         ));
     }
     let limit = Limit::parse("limit", &limit)?;

@@ -100,14 +100,14 @@ impl HealthMonitor {
             holdfast_os::open_descriptors().zip(holdfast_os::descriptors_max()).and_then(descriptors),
             is_at_limit.then(|| {
                 format!(
-                    "{open} of {max} connections of clients are open: those without a request are cut to let others in. \
+                    "{open} of {max} connections of clients are open: idle ones are closed to make room. \
                      Raise the hard limit of descriptors (`ulimit -Hn`, `LimitNOFILE`) or the limit of memory, or see which \
                      clients keep so many"
                 )
             }),
             seen.malformed.is_recent(now).then(|| {
                 format!(
-                    "connections come in that speak no HTTP ({} since the start) or are no peers ({}): they are closed. See \
+                    "connections without valid HTTP ({} since the start) or without the peer protocol ({}) were closed. See \
                      who else reaches these ports",
                     malformed.0, malformed.1
                 )
@@ -148,8 +148,7 @@ fn memory((needed, allowed): (u64, u64)) -> Option<String> {
     let is_near = needed.saturating_mul(100) > allowed.saturating_mul(MEMORY_WARNING_PERCENT);
     is_near.then(|| {
         format!(
-            "{needed} of {allowed} bytes of memory that the control group allows are in use: the operating system ends the \
-             process when they are not enough. Raise the limit, or see which clients keep so many locks or connections"
+            "{needed} of {allowed} bytes of memory that the control group allows are in use: the operating system kills the process at the limit. Raise the limit, or see which clients keep so many locks or connections"
         )
     })
 }

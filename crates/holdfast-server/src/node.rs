@@ -257,7 +257,7 @@ impl Node {
         };
         tokio::join!(end, accept_loop);
         if tokio::time::timeout(REPLICA_SHUTDOWN_TIMEOUT, service.shutdown()).await.is_err() {
-            tracing::warn!("the replica did not come to an end in time");
+            tracing::warn!("the replica did not stop in time");
         }
         if let Some(traces) = &app.traces {
             traces.shutdown().await;

@@ -124,7 +124,7 @@ fn advice(code: ErrorCode) -> &'static str {
             "Somebody else may hold the lock by now. Acquire it anew with a new token."
         }
         ErrorCode::LeaseReleased | ErrorCode::LeaseForced => "To hold the lock again, use a new token.",
-        ErrorCode::NotHolder => "It never did, or it is so long ago that it is forgotten.",
+        ErrorCode::NotHolder => "It never did, or the cluster has forgotten the attempt.",
         ErrorCode::TokenConflict => {
             "Repeat it with the same owner, ttl_ms or session, metadata or value, mode, limit, permits, delay_ms, min_hold_ms, max_hold_ms and once, or use a new token."
         }
@@ -137,7 +137,7 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::SessionExpired => {
             "It holds nothing and waits for nothing any more. Open another one with a new token."
         }
-        ErrorCode::SessionNotFound => "It never was, or it is so long ago that it is forgotten.",
+        ErrorCode::SessionNotFound => "It never was, or the cluster has forgotten the session.",
         ErrorCode::SessionNotYours => "Show the token that it was opened with.",
         ErrorCode::SessionFull => {
             "One session holds and waits for at most 10000 locks. Release some, or open another one."

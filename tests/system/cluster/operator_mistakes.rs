@@ -136,10 +136,11 @@ async fn a_split_brain_degrades_both_clusters() {
     cluster.start_all();
     node.ready(PATIENCE).await;
     cluster.leader_among(&[2, 3]).await;
-    wait_for_health_reason(node, &format!("runs in cluster {old_id}, of which this one was made")).await;
+    wait_for_health_reason(node, &format!("runs in cluster {old_id}, from which this one was restored"))
+        .await;
     wait_for_health_reason(
         cluster.node(2),
-        &format!("node 1 runs in cluster {new_id}, which was made of this one"),
+        &format!("node 1 runs in cluster {new_id}, which was restored or recovered from this one"),
     )
     .await;
     assert!(reasons(node).await.contains("Decide which cluster stays"));

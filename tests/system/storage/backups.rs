@@ -222,7 +222,7 @@ async fn an_invalid_backup_is_refused_before_any_write() {
     newer[8] = 2;
     let cases = [
         (flipped, "damaged at offset"),
-        (whole[..whole.len() - 1].to_vec(), "only a part of it is there"),
+        (whole[..whole.len() - 1].to_vec(), "so it is truncated"),
         (newer, "backup format 2"),
         (b"something else altogether".to_vec(), "no backup of Holdfast"),
     ];
@@ -303,7 +303,7 @@ async fn a_backup_can_go_to_pipes_devices_and_symlinks() {
 
     let output = back_up(&url, Path::new("/dev/full"));
     assert_eq!(output.status.code(), Some(1), "{}", error_of(&output));
-    assert!(error_of(&output).contains("is no whole backup"), "{}", error_of(&output));
+    assert!(error_of(&output).contains("is not a complete backup"), "{}", error_of(&output));
 }
 
 /// The service could not open what belongs to root.

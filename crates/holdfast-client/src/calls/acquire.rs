@@ -118,7 +118,7 @@ fn invalid_for_many(acquire: &Acquire) -> Option<&'static str> {
     } else if acquire.session.is_some() {
         Some("a session keeps locks that are acquired one by one, not many at once")
     } else if acquire.terms != HoldOptions::default() {
-        Some("a delay, a minimum or maximum hold and a period are of a single lock, not of many at once")
+        Some("a delay, a minimum or maximum hold and a period apply to a single lock, not to many at once")
     } else {
         None
     }

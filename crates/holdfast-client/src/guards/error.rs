@@ -112,7 +112,7 @@ pub enum LossReason {
     #[error("its guard was dropped without a release")]
     Dropped,
     /// The maximum hold is over.
-    #[error("it was held for as long as it may be")]
+    #[error("its maximum hold is over")]
     MaxHold,
     /// The hold's session has ended or is lost.
     #[error("its session is over")]

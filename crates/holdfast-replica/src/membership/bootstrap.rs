@@ -295,7 +295,7 @@ impl<R: Runtime> Bootstrap<R> {
         match intro.cluster {
             None if intro.first_members == self.first_members => Finding::Ready(intro.storage, intro.newest),
             None if intro.first_members.is_empty() => Finding::Obstacle(format!(
-                "node {node} waits to be let into a cluster and founds none: give it the same list"
+                "node {node} waits to join a cluster instead of founding one: give it the same list"
             )),
             None => Finding::Obstacle(format!(
                 "node {node} was started with another --initial-cluster: give all first members the same"

@@ -112,7 +112,7 @@ impl<R: Runtime> Members<R> {
             Leader::Other(other) => other.node == leader,
             Leader::Nobody(_) => false,
         };
-        let why = || Unanswered::UnknownOutcome(format!("node {leader} was elected but is not heard of"));
+        let why = || Unanswered::UnknownOutcome(format!("node {leader} was elected but does not answer"));
         self.wait_until(leads, timeout).await.then_some(()).ok_or_else(why)
     }
 

@@ -36,7 +36,7 @@ const NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The reply while a joint configuration lacks a quorum.
 pub(crate) const UNFINISHED: &str = "the change was begun, and is finished once a majority of the voters before it and one of those after it answer";
-const ASKED_TO_LEAD: &str = "another voter was asked to lead, but does not do so yet";
+const ASKED_TO_LEAD: &str = "another voter was asked to lead, and has not taken over yet";
 
 /// Allows one membership change at a time.
 #[derive(Clone, Debug, Default)]
@@ -222,7 +222,7 @@ impl<R: Runtime> Members<R> {
         let report = answer.map(|bytes| NodeReport::decode(&bytes));
         let why = match report {
             Ok(Some(report)) if report.storage != storage => {
-                "it has another data directory than it says".into()
+                "its data directory is not the one that it reported".into()
             }
             Ok(Some(report)) if !report.supported_versions.contains(self.effects.version.get()) => {
                 let what = format!("node {node} cannot be let in: the cluster is");
@@ -237,8 +237,7 @@ impl<R: Runtime> Members<R> {
             Err(CallError::NotSent(why) | CallError::NoAnswer(why)) => why,
         };
         Err(ChangeRefusal::Unsafe(format!(
-            "the leader, node {}, does not reach node {node} at {addr}: {why}. Unless that says what to do, check \
-             --peer-listen and --peer-advertise of the new node, and that its data directory is empty",
+            "the leader, node {}, does not reach node {node} at {addr}: {why}. Also check --peer-listen and --peer-advertise of the new node, and that its data directory is empty",
             self.node.id
         )))
     }
@@ -321,7 +320,9 @@ impl<R: Runtime> Members<R> {
             true => Err(ChangeRefusal::Unsafe(
                 "this node leads, and no other voter answers that could take over from it".into(),
             )),
-            false => Ok(OperateReply::NotLeader("the leader was to go, and has let another one lead".into())),
+            false => Ok(OperateReply::NotLeader(
+                "the node to remove was the leader, and has transferred its leadership".into(),
+            )),
         }
     }
 

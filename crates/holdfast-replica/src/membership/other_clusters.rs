@@ -56,9 +56,9 @@ impl Relation {
 
     fn describe(self, node: NodeId, cluster: u128) -> String {
         let how = match self {
-            Self::Ancestor => "of which this one was made by a restore or a recovery",
-            Self::Descendant => "which was made of this one by a restore or a recovery",
-            Self::Sibling => "which was made of the same one as this",
+            Self::Ancestor => "from which this one was restored or recovered",
+            Self::Descendant => "which was restored or recovered from this one",
+            Self::Sibling => "which comes from the same cluster as this one",
             Self::Unrelated => {
                 return format!(
                     "node {node} is in --initial-cluster but belongs to another cluster, {cluster:032x}: both grant the same \

@@ -68,7 +68,7 @@ fn common_version(ours: &Hello, theirs: &Hello) -> Result<ClusterVersion, Refusa
         let tell =
             |of: &Hello| format!("node {} ({}) supports {}", of.node, of.software, of.supported_versions);
         let text = format!(
-            "{}, {}: they have none in common. Upgrade over a program in between",
+            "{}, {}: they have none in common. Upgrade to a version in between first",
             tell(theirs),
             tell(ours)
         );

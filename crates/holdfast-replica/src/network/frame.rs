@@ -66,10 +66,10 @@ pub enum FrameError {
         max: usize,
     },
     /// The header's checksum does not match.
-    #[error("the checksum of a frame's header does not fit")]
+    #[error("the checksum of a frame's header is wrong")]
     Header,
     /// The body's checksum does not match.
-    #[error("the checksum of a frame's body does not fit")]
+    #[error("the checksum of a frame's body is wrong")]
     Body,
     /// Unknown flags.
     #[error("a frame has the unknown flags {0:#04x}")]

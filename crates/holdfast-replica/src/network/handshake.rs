@@ -29,7 +29,7 @@ pub enum HandshakeError {
     #[error("a handshake of {0} bytes")]
     TooLong(usize),
     /// The checksum does not match.
-    #[error("the checksum of the handshake does not fit")]
+    #[error("the checksum of the handshake is wrong")]
     Checksum,
     /// The content ends early, goes on too long, or has an impossible field.
     #[error("a malformed handshake")]

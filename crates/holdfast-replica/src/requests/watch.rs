@@ -62,7 +62,7 @@ impl<R: Runtime> Replica<R> {
             is_exact: false,
             seq: if is_ahead { last } else { since.unwrap_or(last) },
             reset: is_ahead.then_some(
-                "there is no event of that number yet: the cluster was restored, or is another one",
+                "no event has that number yet: it comes from another cluster, or from before a restore",
             ),
             has_sent: false,
         })

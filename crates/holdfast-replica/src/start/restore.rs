@@ -95,7 +95,7 @@ pub enum RestoreError {
     NotListed(NodeId),
     /// The data directory is not empty.
     #[error(
-        "the data directory {} is not empty: there is {found:?} in it. Give an empty one, or one that is not there. If a \
+        "the data directory {} is not empty: there is {found:?} in it. Name an empty or a new one. If a \
          restore was interrupted there, delete what it has left first",
         .folder.display()
     )]

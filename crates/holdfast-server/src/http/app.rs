@@ -78,7 +78,7 @@ impl App {
             Some(TlsMode::Both) => self.service.record_plain_call(&call.context),
             Some(TlsMode::Only) => {
                 call.connection.must_close.set(true);
-                let detail = "This port speaks only TLS, and the request came as plain HTTP. Use https:// and a certificate \
+                let detail = "This port takes only TLS, and the request came as plain HTTP. Use https:// and a certificate \
                               folder (--certs), or at least the cluster's ca.crt.";
                 return Err(ServiceError::new(ErrorCode::TlsRequired, detail));
             }

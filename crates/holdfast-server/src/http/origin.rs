@@ -163,7 +163,7 @@ fn is_address(host: &str) -> bool {
 fn foreign_page() -> ApiError {
     ApiError::new(
         ErrorCode::ForeignOrigin,
-        "A browser has sent this for a page that is not this node's own; nothing was done. If the page is yours, serve it \
+        "A browser sent this request from a page of another site; nothing was done. If the page is yours, serve it \
          under the host that it asks, and list that host in page_hosts.",
     )
 }

@@ -83,7 +83,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             None => {}
             Some(TlsMode::Both) => self.session.redis.record_plain_call(&self.session.caller),
             Some(TlsMode::Only) => self.close_with(&Reply::error(
-                "ERR this port speaks only TLS. Use rediss:// and the cluster's ca.crt",
+                "ERR this port takes only TLS. Use rediss:// and the cluster's ca.crt",
             )),
         }
     }

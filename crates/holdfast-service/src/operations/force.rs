@@ -41,7 +41,7 @@ impl Service {
                 self.replica.propose(ForceRelease { lock: lock.clone(), fence, by: by.clone() }).await;
             forced.map_err(|failure| {
                 let detail = format!(
-                    "No hold with fence {} has the lock: it is over, or never had it. \
+                    "No hold with fence {} has the lock: it has ended, or never existed. \
                      See GET /v1/locks/NAME for who has it now.",
                     fence.0
                 );

@@ -279,7 +279,9 @@ async fn under_lock(
     let times = StopTimes::before(deadline, guard.ttl(), args.kill_after);
     // The watchdog starts first, so that it inherits no files opened for the command.
     let watchdog = Watchdog::start(clock)
-        .inspect_err(|error| note(&format!("nobody ends the command if this program is killed: {error}")))
+        .inspect_err(|error| {
+            note(&format!("the command will keep running if this program is killed: {error}"))
+        })
         .ok();
     let registration = watchdog.as_ref().map(|watchdog| watchdog.registration(times));
     let register = move || registration.iter().for_each(|registration| registration());

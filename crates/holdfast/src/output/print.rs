@@ -54,7 +54,9 @@ pub(crate) fn released(released: &Released) -> String {
 pub(crate) fn released_done(outcome: &Released) -> String {
     let done = match outcome.done {
         true => "it is done for this period",
-        false => "it counts for no period: it was acquired without --once, or the period is over",
+        false => {
+            "the run is not recorded as done: the lock was acquired without --once, or the period is over"
+        }
     };
     format!("{}; {done}", released(outcome))
 }

@@ -20,7 +20,7 @@ pub(crate) fn handle_others(certificates: Option<&Certificates>) -> Result<(), F
                 let signal = kind.as_raw_value();
                 tracing::info!(
                     signal,
-                    "the signal changes nothing: the node serves on, and writes to the same log"
+                    "the signal is ignored: the node keeps serving, and writes to the same log"
                 );
             }
         });

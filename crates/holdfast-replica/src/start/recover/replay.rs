@@ -50,7 +50,7 @@ impl Replayed {
         }
         if log.first_index() > next {
             let what = format!(
-                "the log begins only at entry {}, and no sound snapshot reaches it",
+                "the log begins only at entry {}, and no intact snapshot covers the entries before it",
                 log.first_index()
             );
             return Err(RecoverError::Damaged(what));

@@ -112,7 +112,7 @@ impl Sum {
 #[derive(Debug, thiserror::Error)]
 pub enum BadBackup {
     /// It is not a backup.
-    #[error("it is no backup of Holdfast: it does not begin as one")]
+    #[error("it is no backup of Holdfast: its header is wrong")]
     Foreign,
     /// Written by another version of the program.
     #[error(
@@ -212,7 +212,7 @@ impl<R: Read> Source<'_, R> {
         let mut bytes = vec![0; len];
         self.source.read_exact(&mut bytes).map_err(|error| match error.kind() {
             ErrorKind::UnexpectedEof => {
-                let what = "it ends before its trailer: only a part of it is there".to_owned();
+                let what = "it ends before its trailer, so it is truncated".to_owned();
                 BadBackup::Damaged { offset: self.offset, what }
             }
             _ => BadBackup::Io(error),

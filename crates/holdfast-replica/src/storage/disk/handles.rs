@@ -94,7 +94,7 @@ impl OpenFile {
         Err(match self.cut(self.end) {
             Ok(()) => error,
             Err(cut) => {
-                io::Error::other(format!("{error}; and its beginning cannot be cut off again: {cut}"))
+                io::Error::other(format!("{error}; and the partial write cannot be truncated: {cut}"))
             }
         })
     }

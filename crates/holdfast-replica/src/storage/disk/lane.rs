@@ -198,7 +198,7 @@ impl Worker {
             let before = self.stats.set_stuck(stuck);
             let folder = self.guard.path().display();
             match (before, stuck) {
-                (Some(_), None) => tracing::info!(%folder, "the disk takes writes again: writing goes on"),
+                (Some(_), None) => tracing::info!(%folder, "the disk takes writes again"),
                 (before, Some(stuck)) if before != Some(stuck) => {
                     tracing::error!(%folder, "{stuck}: nothing is written or acknowledged until that is over");
                 }

@@ -90,7 +90,7 @@ fn list(disk: &dyn Disk) -> Result<Vec<u64>, LogError> {
             None => {}
             Some(Some(first_seq)) => segments.push(first_seq),
             Some(None) => {
-                let what = "its name is none that this log gives".to_owned();
+                let what = "its name is not that of a log segment".to_owned();
                 return Err(LogError::Damaged { file, offset: 0, index: None, what });
             }
         }

@@ -104,7 +104,7 @@ impl SegmentFile {
         };
         // Copied, so that a cached record does not pin the whole segment.
         let applied = match Record::read(frame.kind, Bytes::copy_from_slice(&frame.body)) {
-            None => Err("it is no record that this version knows".to_owned()),
+            None => Err("this version does not know the record's type".to_owned()),
             Some(Record::State(_)) if seq != self.first_seq => {
                 Err("a state record is out of place".to_owned())
             }

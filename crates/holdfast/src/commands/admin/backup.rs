@@ -41,7 +41,7 @@ pub(crate) fn backup(args: &BackupArgs) -> Result<(), Failure> {
                 // A download into a pipe cannot be restarted.
                 Err(error) if is_stream => return Err(cut_short(args, &error)),
                 Err(BadBackup::Io(error)) => return Err(not_written(args, &error)),
-                Err(error) => note(&format!("what arrived is no whole backup: {error}; trying again")),
+                Err(error) => note(&format!("the download is not a complete backup: {error}; trying again")),
             }
             destination = open(args)?;
         }
@@ -74,13 +74,13 @@ async fn download(
 
 fn not_written(args: &BackupArgs, error: &impl std::fmt::Display) -> Failure {
     let file = args.file.display();
-    Failure::other(format!("no backup was written: {file}: {error}. What was there before is as it was"))
+    Failure::other(format!("no backup was written: {file}: {error}. An existing file is unchanged"))
 }
 
 fn cut_short(args: &BackupArgs, error: &BadBackup) -> Failure {
     let file = args.file.display();
     Failure::other(format!(
-        "what was written to {file} is no whole backup: {error}. Throw it away, and try again"
+        "what was written to {file} is not a complete backup: {error}. Delete it, and try again"
     ))
 }
 

@@ -117,7 +117,7 @@ fn health_result(cluster: &Cluster, is_check: bool) -> Result<(), Failure> {
         return Err(Failure::new(UNREACHABLE, message));
     }
     match is_check && cluster.health.status != OK {
-        true => Err(Failure::other(format!("the cluster serves, but not all is well: {why}"))),
+        true => Err(Failure::other(format!("the cluster serves, but is degraded: {why}"))),
         false => Ok(()),
     }
 }

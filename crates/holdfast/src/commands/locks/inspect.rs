@@ -105,7 +105,7 @@ fn attempt_text(status: &AttemptStatus) -> String {
             format!("has ended at {name}: {how}{fence}, {} ago", span(ended_ms_ago))
         }
         AttemptState::Unknown => {
-            format!("is not known at {name}: it has not come there, or is so long ago that it is forgotten")
+            format!("is not known at {name}: it never arrived, or the cluster has forgotten it")
         }
     }
 }

@@ -51,7 +51,7 @@ async fn follow(mut watch: Watch, is_json: bool) -> Result<(), Failure> {
                     .map_err(|error| Failure::other(format!("unexpected event: {error}")))?,
             ),
             (WatchItem::Reset(reset), false) => {
-                format!("{}  reset: {}. Read again what you know", reset.seq, reset.reason)
+                format!("{}  reset: {}. Read the current state again", reset.seq, reset.reason)
             }
         };
         if !output::line_unless_closed(&line)? {

@@ -130,23 +130,21 @@ fn what_is_missing(findings: &Findings) -> String {
             .into();
     }
     let mut sentences = Vec::new();
-    let missing =
-        "grants, renewals, releases, places in queues. Whoever was granted a lock there is told not_holder.";
+    let missing = "grants, renewals, releases, places in queues. The holders of those locks get not_holder.";
     if let Some(loss) = &findings.loss {
         sentences.push(format!(
-            "This data directory is not whole: {}. What it has lost is missing: {missing}",
+            "This data directory is incomplete: {}. Its lost entries are missing: {missing}",
             loss.fact()
         ));
     }
     if findings.voters != [findings.node_id] {
         sentences.push(format!(
-            "What the lost voters have agreed on behind entry {last_index} is missing: {missing}"
+            "Anything that the lost voters committed after entry {last_index} is missing: {missing}"
         ));
     }
     if committed_index < last_index {
         sentences.push(format!(
-            "The entries behind {committed_index} may not have been agreed on; they count all the same, and holds that they \
-             granted get a new fence with their next renewal."
+            "The entries after {committed_index} may not have been committed. They are kept, and the holds that they granted get a new fence at their next renewal."
         ));
     }
     sentences.join(" ")
