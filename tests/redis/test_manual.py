@@ -1,8 +1,12 @@
 """docs/clients/redis.md, and redis-cli."""
 
+import os
 import re
+import shutil
 import subprocess
+import tempfile
 import uuid
+from pathlib import Path
 
 import pytest
 
@@ -44,6 +48,29 @@ def test_the_script_of_the_invoice_job_draws_a_fence_only_with_the_lock(nodes, k
     first.release()
     assert take(second) == 2
     assert not first.extend()
+
+
+def test_the_table_of_the_invoice_job_refuses_an_old_fence(keep):
+    # PostgreSQL does not run as root, and its user cannot enter pytest's folders.
+    folder, user = keep(tempfile.TemporaryDirectory()), "nobody" if os.geteuid() == 0 else os.geteuid()
+    shutil.chown(folder, user)
+    programs = max(Path("/usr/lib/postgresql").glob("*/bin/postgres")).parent
+
+    def postgres(program, *arguments, statements=()):
+        # With -j, an empty line after a semicolon ends a statement.
+        text = "".join(re.sub(r"\n+", "\n", statement).strip().rstrip(";") + ";\n\n" for statement in statements)
+        command = [programs / program, *arguments]
+        return subprocess.run(command, input=text, cwd=folder, user=user, capture_output=True, text=True, check=True)
+
+    insert = re.search(r'"(INSERT .*)"', block("csharp"))[1]
+    writes = [insert.format(customer=customer, fence=fence) for customer, fence in [(1, 7), (1, 8), (2, 8), (3, 7)]]
+    guard = (HERE / "../../guards/postgresql.sql").read_text()
+    rows = "SELECT string_agg(customer || '@' || fence, ' ' ORDER BY customer) FROM invoices"
+    postgres("initdb", "--no-sync", "--locale=C", "--encoding=UTF8", "data")
+    statements = [guard, block("sql"), *writes, rows]
+    done = postgres("postgres", "--single", "-F", "-j", "-D", "data", "postgres", statements=statements)
+    assert re.findall(r"ERROR: +(.*?),", done.stderr) == ["stale fence: 7 is older than 8"]
+    assert '"1@7 2@8"' in done.stdout
 
 
 def test_the_port_has_the_commands_that_the_page_lists(nodes):

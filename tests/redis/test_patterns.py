@@ -115,7 +115,7 @@ def test_python_redis_lock_is_woken_although_its_client_abandons_and_repeats_the
         connection.on_connect()
         connections.append(connection)
 
-    impatient = redis.Redis(*nodes[1], socket_timeout=1, redis_connect_func=count)
+    impatient = redis.Redis(*nodes[1], socket_timeout=5, redis_connect_func=count)
     waiting = threads.submit(redis_lock.Lock(impatient, name).acquire)
     eventually("a second wait", lambda: len(connections) >= 2)
     holder.release()

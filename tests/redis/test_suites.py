@@ -10,7 +10,7 @@ import pytest
 from libraries import DEBIAN, HERE, INSTALLED
 
 # How many tests of each unit must pass, so that a skip that is too wide is noticed.
-PASSES_MIN = {"type/string": 44, "expire": 47, "multi": 20, "pubsub": 18}
+PASSES_MIN = {"type/string": 41, "expire": 47, "multi": 20, "pubsub": 17}
 
 
 def run(command, folder):

@@ -1,0 +1,51 @@
+"""A real client at a node with TLS and an access policy."""
+
+import subprocess
+
+import pytest
+import redis
+
+from conftest import BINARY
+from servers import Servers, eventually, free_addresses
+
+pytestmark = pytest.mark.holdfast_only
+
+POLICY = """
+[billing]
+certificates = ["billing"]
+keys = ["{key_hash}"]
+hold = ["invoices/*"]
+"""
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+def test_redis_py_locks_its_own_names_with_an_api_key_or_a_certificate(keep, protocol):
+    servers = keep(Servers())
+    folder = servers.folder
+
+    def holdfast(line):
+        return subprocess.run([BINARY, *line.split()], cwd=folder, stdout=subprocess.PIPE, text=True)
+
+    http, peer, port = free_addresses(3)
+    for subject in ("ca", f"node n1 --host {port.host}", "client billing", "operator olga"):
+        holdfast(f"certs {subject}").check_returncode()
+    key, key_hash = holdfast("access key billing").stdout.split()
+    (folder / "access.toml").write_text(POLICY.format(key_hash=key_hash))
+    options = f"--node-id 1 --data-dir data --certs n1 --listen {http} --peer-listen {peer} --redis-listen {port}"
+    servers.spawn("node", BINARY, "serve", *options.split())
+    apply = f"access apply access.toml --certs olga --endpoints https://{http}"
+    eventually("the policy", lambda: holdfast(apply).returncode == 0)
+
+    def client(password="", query=""):
+        return redis.from_url(f"rediss://:{password}@{port}?protocol={protocol}&ssl_ca_certs={folder}/ca.crt{query}")
+
+    with_key = client(key)
+    with_certificate = client(query=f"&ssl_certfile={folder}/billing/tls.crt&ssl_keyfile={folder}/billing/tls.key")
+    with with_key.lock("invoices/7", timeout=600, blocking=False):
+        assert not with_certificate.lock("invoices/7").acquire(blocking=False)
+    assert with_certificate.lock("invoices/7").acquire(blocking=False)
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        with_key.lock("payroll").acquire()
+    for stranger in (client(), client("old-password")):
+        with pytest.raises(redis.AuthenticationError):
+            stranger.lock("invoices/8").acquire()
