@@ -14,11 +14,26 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("holdfast-replica", &["holdfast-core", "holdfast-tls"]),
     (
         "holdfast-server",
-        &["holdfast-access", "holdfast-api", "holdfast-core", "holdfast-service", "holdfast-tls"],
+        &[
+            "holdfast-access",
+            "holdfast-api",
+            "holdfast-core",
+            "holdfast-redis",
+            "holdfast-service",
+            "holdfast-tls",
+        ],
     ),
     (
         "holdfast-service",
-        &["holdfast-access", "holdfast-api", "holdfast-core", "holdfast-replica", "holdfast-tls"],
+        &[
+            "holdfast-access",
+            "holdfast-api",
+            "holdfast-core",
+            "holdfast-lua",
+            "holdfast-redis",
+            "holdfast-replica",
+            "holdfast-tls",
+        ],
     ),
     ("holdfast-client", &["holdfast-api", "holdfast-core", "holdfast-tls"]),
     ("holdfast-history", &[]),

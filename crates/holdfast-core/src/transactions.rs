@@ -3,5 +3,6 @@
 pub(crate) mod effect;
 pub(crate) mod entry;
 pub(crate) mod key;
+pub(crate) mod limits;
 pub(crate) mod transaction;
 pub(crate) mod value;

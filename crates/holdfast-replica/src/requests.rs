@@ -9,6 +9,7 @@ pub(crate) mod cluster_status;
 pub(crate) mod components;
 pub(crate) mod history;
 pub(crate) mod inbound_rpc;
+pub(crate) mod key_calls;
 pub(crate) mod members;
 mod planted;
 pub(crate) mod questions;

@@ -15,9 +15,8 @@ use crate::time::units::ClusterTime;
 use crate::transactions::effect::{Change, Effect, Refusal};
 use crate::transactions::entry::{Entry, Take};
 use crate::transactions::key::{DATABASES, Key};
-use crate::transactions::transaction::{
-    ClockReading, Condition, EFFECTS_MAX, Proposal, Step, TRANSACTION_BYTES_MAX,
-};
+use crate::transactions::limits::{EFFECTS_MAX, TRANSACTION_BYTES_MAX};
+use crate::transactions::transaction::{ClockReading, Condition, Proposal, Step};
 use crate::transactions::value::Value;
 use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;

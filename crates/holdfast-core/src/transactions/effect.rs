@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::transactions::entry::{COLLECTION_BYTES_MAX, ELEMENTS_MAX, VALUE_LEN_MAX};
 use crate::transactions::key::{Blob, Key};
-use crate::transactions::transaction::{EFFECTS_MAX, TRANSACTION_BYTES_MAX};
+use crate::transactions::limits::{
+    COLLECTION_BYTES_MAX, EFFECTS_MAX, ELEMENTS_MAX, TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
+};
 use crate::transactions::value::Score;
 
 /// One step of a transaction.

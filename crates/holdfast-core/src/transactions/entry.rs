@@ -10,16 +10,10 @@ use triomphe::Arc;
 use crate::time::units::ClusterTime;
 use crate::transactions::effect::{Change, End, Expiry, Refusal};
 use crate::transactions::key::{Blob, Key};
+use crate::transactions::limits::{COLLECTION_BYTES_MAX, ELEMENTS_MAX};
 use crate::transactions::value::{SortedSet, Value};
 use crate::values::ids::Fence;
 use crate::values::owner::Owner;
-
-/// Longest string, field, member, element or message, in bytes.
-pub const VALUE_LEN_MAX: usize = 64 * 1024;
-/// Most elements of one key.
-pub const ELEMENTS_MAX: usize = 65_536;
-/// Most bytes of one key, as [`crate::keys::KeyUsage`] counts them.
-pub const COLLECTION_BYTES_MAX: u64 = 16 << 20;
 
 /// What a key, a collection and an element count beside their bytes. These are rules, and roughly their memory.
 const KEY_COST: u64 = 256;

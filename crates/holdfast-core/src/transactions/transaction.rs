@@ -8,13 +8,6 @@ use crate::transactions::key::Key;
 use crate::values::ids::NodeId;
 use crate::values::owner::Owner;
 
-/// Most effects of a transaction.
-pub const EFFECTS_MAX: usize = 4_096;
-/// Most bytes of a transaction: the keys that it reads, and the keys and values that it writes.
-pub const TRANSACTION_BYTES_MAX: usize = 512 * 1024;
-/// The default limit of all keys together, in bytes.
-pub const KEY_BYTES_DEFAULT: u64 = 512 << 20;
-
 /// Effects that happen all or not at all, on the condition that what they were computed from is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transaction {

@@ -3,9 +3,7 @@
 //! A draft with effects is proposed on the condition that its reads still hold. One without is confirmed by a read
 //! index. Either way the commands run again if the draft was outdated.
 
-use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_core::keys::{
@@ -19,7 +17,7 @@ use crate::apply::key_feed::KeyListener;
 use crate::propose::error::{CallFailure, Unanswered};
 use crate::requests::components::Components;
 use crate::requests::replica::Replica;
-use crate::requests::turns::{Turn, Turns};
+use crate::requests::turns::Turn;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 
@@ -65,17 +63,6 @@ impl From<Unanswered> for TransactFailure {
     fn from(unanswered: Unanswered) -> Self {
         Self::Failed(unanswered.into())
     }
-}
-
-/// What the calls of one node share.
-#[derive(Default)]
-pub(crate) struct KeyCalls {
-    turns: Turns,
-    last_number: AtomicU64,
-    /// The numbers of the transactions whose verdict a call waits for.
-    awaited: Mutex<BTreeSet<u64>>,
-    /// The highest revision in a verdict. A follower gets a verdict before it has applied the entry.
-    last_revision: AtomicU64,
 }
 
 impl<R: Runtime> Replica<R> {
@@ -364,36 +351,5 @@ impl<'a, R: Runtime> Call<'a, R> {
 impl<R: Runtime> Drop for Call<'_, R> {
     fn drop(&mut self) {
         self.step_back();
-    }
-}
-
-/// The number of a transaction whose verdict is awaited.
-struct Awaited<'a> {
-    calls: &'a KeyCalls,
-    number: u64,
-}
-
-impl KeyCalls {
-    fn next_number(&self) -> u64 {
-        self.last_number.fetch_add(1, Ordering::Relaxed) + 1
-    }
-
-    /// Numbers a transaction, and returns the lowest number that is awaited.
-    fn await_next(&self) -> (Awaited<'_>, u64) {
-        // The number is drawn under the lock, so that no lower one is awaited later.
-        let mut awaited = self.awaited();
-        let number = self.next_number();
-        awaited.insert(number);
-        (Awaited { calls: self, number }, awaited.first().copied().unwrap_or(number))
-    }
-
-    fn awaited(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        self.awaited.lock().expect("no holder panics")
-    }
-}
-
-impl Drop for Awaited<'_> {
-    fn drop(&mut self) {
-        self.calls.awaited().remove(&self.number);
     }
 }

@@ -1,0 +1,14 @@
+//! The limits of keys and transactions.
+
+/// Longest string, field, member, element or message, in bytes.
+pub const VALUE_LEN_MAX: usize = 64 * 1024;
+/// Most elements of one key.
+pub const ELEMENTS_MAX: usize = 65_536;
+/// Most bytes of one key, as [`crate::keys::KeyUsage`] counts them.
+pub const COLLECTION_BYTES_MAX: u64 = 16 << 20;
+/// Most effects of a transaction.
+pub const EFFECTS_MAX: usize = 4_096;
+/// Most bytes of a transaction: the keys that it reads, and the keys and values that it writes.
+pub const TRANSACTION_BYTES_MAX: usize = 512 * 1024;
+/// The default limit of all keys together, in bytes.
+pub const KEY_BYTES_DEFAULT: u64 = 512 << 20;
