@@ -168,7 +168,7 @@ impl<R: Runtime> Components<R> {
         let lately = self.storage.log_disk_stats.recent_sync_time();
         (lately > heartbeat).then(|| {
             format!(
-                "syncs of the log take {} ms recently, longer than a heartbeat ({} ms): calls are slow, and leaders may \
+                "recent syncs of the log took {} ms, longer than a heartbeat ({} ms): calls are slow, and leaders may \
                  change for no other reason. See what else uses the disk",
                 lately.as_millis(),
                 heartbeat.as_millis()
@@ -229,7 +229,8 @@ impl<R: Runtime> Components<R> {
             self.clock.wall_clock_ahead_ms().filter(|ahead| ahead.unsigned_abs() > CLOCK_SKEW_WARNING_MS)?;
         let way = if ahead > 0 { "ahead of" } else { "behind" };
         Some(format!(
-            "this node's wall clock is {} s {way} the leader's: no lease is affected, but times in the history and in logs are wrong, and certificates may be refused. Look at its time synchronisation",
+            "this node's wall clock is {} s {way} the leader's: no lease is affected, but times in the history and in logs \
+             are wrong, and certificates may be refused. Look at its time synchronisation",
             ahead.unsigned_abs() / 1_000
         ))
     }
