@@ -153,7 +153,7 @@ impl<R: Runtime> Driver<R> {
 
     fn give_up_overdue(&mut self) {
         let now = R::Instant::now();
-        self.fail_where(|pending| pending.deadline <= now, NOT_IN_TIME);
+        self.fail_where(|pending| pending.deadline <= now || pending.is_withdrawn(), NOT_IN_TIME);
     }
 
     fn fail_where(&mut self, must_fail: impl Fn(&Pending<R>) -> bool, why: &str) {

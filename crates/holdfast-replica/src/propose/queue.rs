@@ -27,6 +27,8 @@ pub(super) const NOT_IN_TIME: &str = "no answer came in time";
 pub(super) enum Mode {
     /// In the next batch.
     Immediate,
+    /// In the next batch, unless its caller has gone by then.
+    WhileAwaited,
     /// It may wait briefly for other commands.
     Linger,
     /// It came from a follower, and is never forwarded again.
@@ -65,6 +67,10 @@ pub(crate) struct Reply<R: Runtime> {
 impl<R: Runtime> Pending<R> {
     pub(super) fn is_forwarded(&self) -> bool {
         matches!(self.mode, Mode::Forwarded)
+    }
+
+    pub(super) fn is_withdrawn(&self) -> bool {
+        matches!(self.mode, Mode::WhileAwaited) && self.reply.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
 
     pub(super) fn answer(mut self, outcome: Outcome) {
@@ -158,7 +164,10 @@ impl<R: Runtime> Proposals<R> {
 
     /// Like [`Self::propose`], but also reports whether the command was retried.
     pub(crate) async fn propose_for_reply(&self, op: &Op, timeout: Duration) -> Result<Reply<R>, Unanswered> {
-        self.propose_with(op, timeout, Mode::Immediate).await
+        // An acquire whose caller has gone is undone later. A transaction never is, so it must not leave.
+        let is_transaction = matches!(op.without_caller(), Op::Transact(_));
+        self.propose_with(op, timeout, if is_transaction { Mode::WhileAwaited } else { Mode::Immediate })
+            .await
     }
 
     async fn propose_with(&self, op: &Op, timeout: Duration, mode: Mode) -> Result<Reply<R>, Unanswered> {

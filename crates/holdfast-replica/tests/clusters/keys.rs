@@ -114,6 +114,19 @@ async fn an_increment_whose_reply_is_lost_counts_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_take_that_is_dropped_while_it_waits_for_a_leader_is_not_proposed() {
+    let nodes = cluster().await;
+    nodes[1].port.is_cut_off.send_replace(true);
+    advance(5_000).await;
+    assert!(tokio::time::timeout(Duration::from_millis(100), call(&nodes[1], take)).await.is_err());
+    nodes[1].port.is_cut_off.send_replace(false);
+    for _ in 0..10 {
+        advance(300).await;
+        assert_eq!(call(&nodes[0], |draft| draft.get(&key())).await, Found::Absent);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_time_runs_on_while_the_log_stands_still() {
     let nodes = cluster().await;
     let (first, index) = (call(&nodes[1], Draft::now_unix_ms).await, last_index(&nodes));
