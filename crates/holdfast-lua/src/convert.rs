@@ -32,7 +32,8 @@ pub(crate) fn to_value(lua: &Lua, reply: Reply, protocol: Protocol) -> mlua::Res
     let tagged = |tag: &str, value: Value| lua.create_table_from([(tag, value)]).map(Value::Table);
     let list = |items: Vec<Reply>| {
         let table = lua.create_table_with_capacity(items.len(), 0)?;
-        items.into_iter().try_for_each(|item| table.raw_push(to_value(lua, item, protocol)?))?;
+        // By index, because a null of RESP3 leaves a hole.
+        (1..).zip(items).try_for_each(|(at, item)| table.raw_set(at, to_value(lua, item, protocol)?))?;
         Ok(Value::Table(table))
     };
     let map = |pairs: Vec<(Reply, Reply)>| {

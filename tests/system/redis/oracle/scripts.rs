@@ -60,6 +60,7 @@ pub(super) const PROBES: &[&str] = &[
     "redis.log('a', 'a')",
     "redis.log(1)",
     "redis.setresp(4)",
+    "redis.setresp(3) redis.call('set', 's1', 'a') return redis.call('mget', 'absent', 's1')[2]",
     "redis.setresp(3) return {true, false, redis.call('get', 'absent') == nil}",
     "redis.setresp(3) redis.call('hset', 'h1', 'a', 1) return redis.call('hgetall', 'h1')",
     "return {redis.call('hgetall', 'h1'), redis.call('hkeys', 'h1'), redis.call('type', 'h1').ok}",
