@@ -1,6 +1,6 @@
 //! Past a limit comes a clear error, and nothing is lost.
 
-use holdfast_tests::{Attempt, PATIENCE, RedisReply, Setup, eventually};
+use holdfast_tests::{Attempt, PATIENCE, RedisConnection, RedisReply, Setup, eventually};
 
 use super::{metric_becomes, start};
 use crate::cluster::startup::limit_files;
@@ -58,11 +58,8 @@ async fn clients_that_do_not_read_are_disconnected_with_an_error_and_disturb_nob
     assert_eq!(redis.call(&["SET", "k", &"v".repeat(4_000)]).await, "OK");
     let patterns: Vec<_> = (1..=50).map(|stars| format!("PSUBSCRIBE {}", "*".repeat(stars))).collect();
     subscriber.pipeline(&patterns).await;
-    greedy.send(&vec![format!("MGET{}", " k".repeat(100)); 100]).await;
-    redis.pipeline(&vec![format!("PUBLISH c {}", "m".repeat(4_000)); 200]).await;
-    let errors = r#"holdfast_redis_errors_total{error="ERR"}"#;
-    metric_becomes(node, errors, 2).await;
-    for (mut client, words) in [(greedy, "does not read"), (subscriber, "")] {
+    let ends_with_error = async |client: &mut RedisConnection, errors, words| {
+        metric_becomes(node, r#"holdfast_redis_errors_total{error="ERR"}"#, errors).await;
         let mut last = client.reply().await;
         while matches!(last, RedisReply::Parts(..)) {
             last = client.reply().await;
@@ -70,7 +67,11 @@ async fn clients_that_do_not_read_are_disconnected_with_an_error_and_disturb_nob
         last.has("-ERR");
         last.has(words);
         assert_eq!(client.reply().await, "(closed)");
-    }
+    };
+    redis.pipeline(&vec![format!("PUBLISH c {}", "m".repeat(4_000)); 200]).await;
+    ends_with_error(&mut subscriber, 1, "").await;
+    greedy.send(&vec![format!("MGET{}", " k".repeat(100)); 100]).await;
+    ends_with_error(&mut greedy, 2, "does not read").await;
     assert_eq!(redis.ask("EXISTS k").await, "1");
 }
 

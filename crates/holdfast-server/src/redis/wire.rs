@@ -108,13 +108,18 @@ impl<'a, S: ClientStream> Wire<'a, S> {
         true
     }
 
-    /// Writes the last replies, and discards what the client still sends.
+    /// Writes the last replies while the client reads them, and discards what the client still sends.
     pub(super) async fn close(&mut self) {
-        let written = poll_fn(|cx| {
-            let _ = self.poll_discard(cx);
-            self.poll_write(cx)
-        });
-        let _ = timeout(WRITE_TIMEOUT, written).await;
+        loop {
+            let before = self.output.len();
+            let written = poll_fn(|cx| {
+                let _ = self.poll_discard(cx);
+                self.poll_write(cx)
+            });
+            if timeout(WRITE_TIMEOUT, written).await.is_ok() || self.output.len() == before {
+                break;
+            }
+        }
         let _ = timeout(LINGER, self.stream.shutdown()).await;
     }
 
