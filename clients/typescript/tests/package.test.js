@@ -23,7 +23,9 @@ test("the packed package", async (t) => {
   await call("npm", ["install", "--offline", "--no-audit", `./${tarball}`]);
 
   // An example that needs a scheduler's package cannot run here.
-  const pages = [join(ROOT, "docs/clients/typescript.md"), join(PACKAGE, "README.md")].map((it) => readFileSync(it, "utf8"));
+  const pages = [join(ROOT, "docs/clients/typescript.md"), join(PACKAGE, "README.md")].map((it) =>
+    readFileSync(it, "utf8"),
+  );
   const blocks = [...pages.join("").matchAll(/^```ts\n(.*?)^```/gms)].map(([, code]) => code);
   const prelude = 'import { Client } from "holdfast-client";\nconst locks = new Client();\n';
   const examples = blocks.map((code, index) => {

@@ -3,11 +3,11 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use holdfast_api::latest::JoinRequest;
 use holdfast_replica::network::PeerStats;
-use holdfast_replica::requests::{Consistency, NodeStatus};
+use holdfast_replica::requests::{Consistency, NodeStatus, Vitals};
 use holdfast_replica::start::{NodeOptions, NodeReplica, OpenError, open};
 use holdfast_tls::{Certificates, NodeTls};
 use tokio::sync::Semaphore;
@@ -106,6 +106,27 @@ impl Service {
     /// This node's state, without a call to a peer.
     pub fn status(&self) -> NodeStatus {
         self.replica.status()
+    }
+
+    /// Updates what this node reports to the members. Each warning has a subject and a text. Call it once a second.
+    pub fn publish_vitals(&self, mut warnings: Vec<(String, String)>) {
+        let (status, now, backups) = (self.status(), SystemTime::now(), self.backups.summary());
+        let ms = |span: Duration| span.as_millis() as u64;
+        let expiries = self.certificates.iter().flat_map(|certificates| certificates.expiries());
+        let first_expiry = expiries.map(|expiry| expiry.at).min();
+        if backups.is_failing {
+            let detail =
+                "its last scheduled backup has failed: see its log, and the disk of its backup folder";
+            warnings.push(("backups".into(), detail.into()));
+        }
+        self.replica.publish_vitals(Vitals {
+            free_bytes: status.free_bytes,
+            total_bytes: status.total_bytes,
+            certificates_expire_in_ms: first_expiry.map(|at| ms(at.duration_since(now).unwrap_or_default())),
+            last_backup_ms_ago: backups.newest.map(|at| ms(now.duration_since(at).unwrap_or_default())),
+            backup_every_ms: backups.every.map(ms),
+            warnings,
+        });
     }
 
     /// The last known client URL of each member.

@@ -142,7 +142,7 @@ async fn recover_is_refused_while_another_voter_answers() {
     let output = recover(&["--yes"]);
     let text = error_of(&output);
     assert!(
-        output.status.code() == Some(1) && text.contains("says nothing") && text.contains("for good"),
+        output.status.code() == Some(1) && text.contains("says nothing") && text.contains("permanently"),
         "{text}"
     );
     assert!(content(node.data_dir()) == before, "something was changed");

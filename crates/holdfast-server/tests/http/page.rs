@@ -24,7 +24,7 @@ async fn only_browsers_are_redirected_to_the_page_which_has_a_strict_csp() {
     for (path, kind) in [
         ("/ui", "text/html"),
         ("/ui/page.js", "text/javascript"),
-        ("/ui/js/views/board.js", "text/javascript"),
+        ("/ui/js/views/table.js", "text/javascript"),
         ("/ui/page.css", "text/css"),
     ] {
         let file = get(&service, path, "Origin: http://box").await;

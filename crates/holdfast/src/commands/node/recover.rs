@@ -144,7 +144,8 @@ fn what_is_missing(findings: &Findings) -> String {
     }
     if committed_index < last_index {
         sentences.push(format!(
-            "The entries after {committed_index} may not have been committed. They are kept, and the holds that they granted get a new fence at their next renewal."
+            "The entries after {committed_index} may not have been committed. They are kept, and the holds that they granted \
+             get a new fence at their next renewal."
         ));
     }
     sentences.join(" ")
