@@ -14,11 +14,14 @@ PATHS_OF_THE_WEAK_CALLER = {
     "/openapi.json",
     "/debug/digest",
     "/v1/cluster",
+    "/v1/cluster/nodes",
     "/v1/whoami",
     "/v1/release",
     "/v1/locks/{name}/release",
     "/v1/elections/{name}/resign",
 }
+# These answer every caller, and list in this field only the locks that it may read.
+FILTERED_LISTS = {"/v1/overview": "locks", "/v1/holds": "holds", "/v1/prefixes": "foreign_locks"}
 
 
 @schemathesis.hook("before_call")
@@ -34,8 +37,11 @@ def gets_only_its_rights(context, response, case):
         return
     path, status = case.operation.path, response.status_code
     assert status != 401, "the key was not recognised"
-    if path in PATHS_OF_THE_WEAK_CALLER or path.startswith(("/v1/sessions", "/ui")):
+    is_for_everybody = path in PATHS_OF_THE_WEAK_CALLER or path.startswith(("/v1/sessions", "/ui"))
+    if is_for_everybody and not path.endswith("/force-end"):
         assert status != 403, "the caller was refused what it may do"
+    elif path in FILTERED_LISTS and case.method == "GET":
+        assert status != 200 or response.json()[FILTERED_LISTS[path]] == [], "the caller saw a lock of others"
     elif path == "/v1/renew":
         assert status != 200, "the caller renewed a lock of others"
     else:
