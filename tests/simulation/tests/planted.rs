@@ -48,7 +48,7 @@ found! {
     an_old_leader_that_reads_stale: OldLeaderReadsStale in Network;
     a_claim_that_no_leader_confirms: ClaimNotConfirmed in Network;
     a_leader_whose_clock_begins_at_zero: LeaderClockFromZero in Mixed;
-    unclaimed_grants_that_are_never_taken_back: UnclaimedNeverTakenBack in Storage;
+    unclaimed_grants_that_are_never_taken_back: UnclaimedNeverTakenBack in Network;
     a_renewal_that_is_answered_before_it_is_committed: RenewalAnsweredBeforeCommit in Network;
     an_unknown_outcome_that_is_taken_for_no_effect: UnknownTakenForNoEffect in Mixed;
     commands_of_which_each_has_the_time_of_the_last: LastDeadlineForAll in Mixed;
