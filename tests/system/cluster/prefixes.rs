@@ -53,6 +53,11 @@ async fn a_moved_prefix_never_has_two_holders_and_its_fences_go_up() {
     assert!(acquire(&billing, 1, &Attempt::at("billing/1")).await.fence() < old_fence);
     assert_foreign(&acquire(&main, 3, &Attempt::at("billing/1")).await, "billing/1");
 
+    let mixed_up = shell(&example(2).replace("$MAIN", "$BILLING"), &main, &billing).await;
+    assert_eq!(mixed_up.status.code(), Some(78), "{mixed_up:?}");
+    let why = shell("holdfast why jobs/1 --endpoints $BILLING", &main, &billing).await;
+    assert!(String::from_utf8_lossy(&why.stdout).contains("does not own"), "{why:?}");
+
     let too_early = shell(&example(2).replace("--wait 10m", ""), &main, &billing).await;
     assert_eq!(too_early.status.code(), Some(75), "{too_early:?}");
     assert!(String::from_utf8_lossy(&too_early.stderr).contains("\"jobs/1\""), "{too_early:?}");
@@ -63,7 +68,8 @@ async fn a_moved_prefix_never_has_two_holders_and_its_fences_go_up() {
         assert_eq!(main.client(3).renew(&holder).await.unwrap().fence(), old_fence);
         main.client(3).release(&holder).await.unwrap().ok();
     };
-    let (moved, ()) = tokio::join!(shell(example(2), &main, &billing), end_of_hold);
+    let again = example(2).replace("--wait", "--again --wait");
+    let (moved, ()) = tokio::join!(shell(&again, &main, &billing), end_of_hold);
     assert!(moved.status.success(), "{moved:?}");
 
     for cluster in [&main, &billing] {
@@ -97,6 +103,7 @@ async fn every_route_that_grants_refuses_a_foreign_name_and_waiters_are_told() {
     };
     let (waited, changed) = tokio::join!(call_all(), change);
     assert!(String::from_utf8_lossy(&changed.stdout).contains("\"us\""), "{changed:?}");
+    assert_eq!(changed.status.code(), Some(75), "{changed:?}");
     let json = [("content-type", "application/json")];
     let lock = Method::from_bytes(b"LOCK").unwrap();
     let terraform =
@@ -116,7 +123,8 @@ async fn the_redis_port_refuses_new_takes_of_a_foreign_name_and_a_move_waits_for
     acquire(&cluster, 1, &Attempt::at("ready")).await.ok();
     let mut redis = cluster.node(1).redis().await;
     assert_eq!(redis.ask("SET us:held t NX PX 3600000").await, "OK");
-    let remove = async || shell("holdfast prefixes remove us: --endpoints $MAIN", &cluster, &cluster).await;
+    let remove =
+        async || shell("holdfast prefixes remove us: --again --endpoints $MAIN", &cluster, &cluster).await;
     let too_early = remove().await;
     assert_eq!(too_early.status.code(), Some(75), "{too_early:?}");
     for take in [

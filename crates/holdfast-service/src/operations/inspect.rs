@@ -82,9 +82,14 @@ impl Service {
         consistency: Consistency,
     ) -> ServiceResult<Why> {
         self.run(context, Operation::ExplainLock, Scope::Lock(lock), || async move {
-    let read = |table: &LockTable, now| (table.view(lock, now), table.done_run(lock, now));
-    let (view, done) = self.replica.read(consistency, read).await?;
+    let read = |table: &LockTable, now| {
+        (table.view(lock, now), table.done_run(lock, now), table.prefixes().prefixes.owns(lock.as_str()))
+    };
+    let (view, done, is_owned) = self.replica.read(consistency, read).await?;
     let mut why = sentence(&view);
+    if !is_owned {
+        why.insert_str(0, "This cluster does not own the name, so ask the one that does. Here: ");
+    }
     if let Some(done) = &done {
         let (owner, fence, ago) = (&done.owner, done.fence, seconds(done.done_ms_ago));
         let next = seconds(done.next_in_ms);

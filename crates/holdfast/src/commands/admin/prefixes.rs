@@ -2,13 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use clap::builder::FalseyValueParser;
 use clap::{Args, Subcommand, value_parser};
 use holdfast_api::latest::{ClusterPrefixes, SetPrefixesRequest, parse_prefix};
 use holdfast_client::{Answer, CallError, Client};
 use holdfast_core::{FENCES_ABOVE_MAX, Ownership, Prefix, Prefixes};
 
 use crate::api::{ClientArgs, OutputArgs, client};
-use crate::output::exit::{BUSY, Failure, note};
+use crate::output::exit::{BUSY, CONFLICT, Failure, note};
 use crate::output::{self, duration, print};
 use crate::process::runtime;
 
@@ -68,6 +69,9 @@ pub(crate) struct RemovePrefixArgs {
     /// How long to wait for its holds, delays and periods to end; after that the exit status is 75
     #[arg(long, env = "HOLDFAST_WAIT", value_name = "DURATION", default_value = "0s", value_parser = duration::parse)]
     wait: Duration,
+    /// Go on although the cluster has given the prefix up before
+    #[arg(long, env = "HOLDFAST_AGAIN", value_parser = FalseyValueParser::new())]
+    again: bool,
     #[command(flatten)]
     common: CommonArgs,
 }
@@ -91,7 +95,18 @@ async fn set(args: &SetPrefixesArgs) -> Result<(), Failure> {
     let own = args.own.iter().map(|prefix| (prefix.clone(), Ownership::Own));
     let except = args.except.iter().map(|prefix| (prefix.clone(), Ownership::Foreign));
     let prefixes = Prefixes::new(own.chain(except)).map_err(invalid)?;
-    show(&change(&client(&args.common.client)?, 0, |_| Ok(prefixes)).await?, &args.common)
+    let state = change(&client(&args.common.client)?, 0, |_| Ok(prefixes)).await?;
+    show(&state, &args.common)?;
+    match locks(&state).as_str() {
+        "" => Ok(()),
+        locks => Err(Failure::new(
+            BUSY,
+            format!(
+                "the prefixes are set, but this cluster still has {locks}. Give those names to no other cluster yet. \
+                 `holdfast prefixes remove PREFIX --again --wait 10m` waits for them, and prints the fence to continue from"
+            ),
+        )),
+    }
 }
 
 async fn add(args: &AddPrefixArgs) -> Result<(), Failure> {
@@ -104,7 +119,18 @@ async fn add(args: &AddPrefixArgs) -> Result<(), Failure> {
 async fn remove(args: &RemovePrefixArgs) -> Result<(), Failure> {
     let (client, prefix, started) = (client(&args.common.client)?, &args.prefix, Instant::now());
     let without_prefix = |current: Prefixes| current.with(prefix, Ownership::Foreign).map_err(invalid);
-    change(&client, 0, without_prefix).await?;
+    let give_up = |current: Prefixes| match without_prefix(current.clone())? {
+        // At the wrong cluster, the fence would let a script hand over names that are in use.
+        same if same == current && !args.again => Err(Failure::new(
+            CONFLICT,
+            format!(
+                "this cluster does not own {prefix}. Check --endpoints (HOLDFAST_ENDPOINTS). If it has given the prefix \
+                 up before, add --again"
+            ),
+        )),
+        fewer => Ok(fewer),
+    };
+    change(&client, 0, give_up).await?;
     let mut has_told = false;
     loop {
         let state = answered(client.prefixes(prefix.as_str()).await)?;
@@ -123,8 +149,8 @@ async fn remove(args: &RemovePrefixArgs) -> Result<(), Failure> {
         }
         let in_use = format!("this cluster grants nothing new of {prefix}, but still has {}", locks(&state));
         if started.elapsed() >= args.wait {
-            let advice =
-                "Give it to no other cluster yet. Repeat this with a longer --wait, or end the holds";
+            let advice = "Give it to no other cluster yet. Repeat this with --again and a longer --wait, or end the holds \
+                 with force-release or force-release-all";
             return Err(Failure::new(BUSY, format!("{in_use}. {advice}")));
         }
         if !std::mem::replace(&mut has_told, true) {
