@@ -33,10 +33,19 @@ pub(crate) fn read<T, U: DeserializeOwned>(
     how: &OutputArgs,
     text: impl Fn(&U) -> String,
 ) -> Result<(), Failure> {
+    answer_or(future, how, text, "--stale reads the last state that one node knows")
+}
+
+/// Like [`answer`], but offers an `alternative` in an outage.
+pub(crate) fn answer_or<T, U: DeserializeOwned>(
+    future: impl Future<Output = Result<Answer<T>, CallError>>,
+    how: &OutputArgs,
+    text: impl Fn(&U) -> String,
+    alternative: &str,
+) -> Result<(), Failure> {
     call(future, how, text)?.map_err(|error| match &error {
         CallError::Unanswered(unanswered) => {
-            let stale = "--stale reads the last state that one node knows";
-            Failure::new(UNREACHABLE, outage::message(unanswered, Some(stale)))
+            Failure::new(UNREACHABLE, outage::message(unanswered, Some(alternative)))
         }
         _ => Failure::of_call(&error),
     })

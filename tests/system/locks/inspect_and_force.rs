@@ -259,6 +259,8 @@ async fn a_listing_has_enough_to_force_release_a_hold() {
     let waiting = tokio::spawn(async move { client.acquire(&waits).await.unwrap().ok().fence() });
     eventually(PATIENCE, "somebody waits", async || run(&["why", "db"]).1.contains("1 waits").then_some(()))
         .await;
+    let (_, why, _) = run(&["why", "db"]);
+    assert!(why.contains("held for") && why.contains("next, waiting for"), "{why}");
     let (_, shown, _) = run(&["get", "db", "--json"]);
     let shown: Value = serde_json::from_str(&shown).unwrap();
     let fence = shown["holders"][0]["fence"].to_string();

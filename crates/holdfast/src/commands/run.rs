@@ -35,8 +35,8 @@ use self::watchdog::Watchdog;
 use super::locks::election;
 use super::locks::options::{ShareArgs, resolve_wait};
 use crate::api;
-use crate::output::exit::{self, BUSY, CONFLICT, Failure, LOST, OTHER, SYSTEM, deadlock, note};
-use crate::output::{duration, print};
+use crate::output::exit::{self, BUSY, CONFLICT, Failure, LOST, OTHER, SYSTEM, UNREACHABLE, deadlock, note};
+use crate::output::{duration, outage, print};
 use crate::process::runtime;
 
 /// How long the release at the end may take. The lease runs out by itself otherwise.
@@ -240,7 +240,9 @@ fn not_acquired(
         ),
         AcquireError::Lost(reason) => Failure::new(LOST, lost_before_start(name, reason)),
         AcquireError::Refused(refusal) => refused(&refusal),
-        AcquireError::Unreachable(unanswered) => Failure::unanswered(&unanswered),
+        AcquireError::Unreachable(unanswered) => {
+            Failure::new(UNREACHABLE, outage::with_effect(&unanswered, "The command was not run", None))
+        }
         AcquireError::AlreadyDone(done) => Failure::new(BUSY, already_done(name, &done)),
         AcquireError::Protocol(what) => Failure::unreachable(format!("unexpected answer: {what}")),
     }

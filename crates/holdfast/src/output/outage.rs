@@ -10,6 +10,15 @@ const NOT_CONNECTED: &str = "tcp connect error: ";
 
 /// `alternative` is what still works while one node runs.
 pub(crate) fn message(unanswered: &Unanswered, alternative: Option<&str>) -> String {
+    let effect = match unanswered.may_have_happened {
+        true => "It may have been done; repeating it is safe, with the same token if it has one",
+        false => "Nothing was done",
+    };
+    with_effect(unanswered, effect, alternative)
+}
+
+/// Like [`message`], for a caller that knows better what has happened.
+pub(crate) fn with_effect(unanswered: &Unanswered, effect: &str, alternative: Option<&str>) -> String {
     let failures = || unanswered.said.iter().map(|(_, failure)| failure.as_str());
     let (cause, advice, alternative) = if failures().any(is_no_leader) {
         let cause = "the cluster has no leader; it needs a majority of its nodes to run and reach each other";
@@ -22,10 +31,6 @@ pub(crate) fn message(unanswered: &Unanswered, alternative: Option<&str>) -> Str
         ("no node can be reached", CHECK_ENDPOINTS, None)
     } else {
         return format!("{unanswered}. {CHECK_ENDPOINTS}");
-    };
-    let effect = match unanswered.may_have_happened {
-        true => "It may have been done; repeating it is safe, with the same token if it has one",
-        false => "Nothing was done",
     };
     let alternative = alternative.map(|text| format!(" {text}.")).unwrap_or_default();
     let details: Vec<_> =

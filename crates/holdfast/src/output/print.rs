@@ -3,7 +3,7 @@
 use holdfast_api::latest::{
     Cluster, Election, Grant, GrantMany, GrantedLock, HandedOver, HeldBy, Holder, Leader, Leadership,
     LimitSet, Lock, LockList, LockState, Member, MemberRemoved, Mode, Released, ReleasedLock, ReleasedMany,
-    Session, SessionEnded, SessionInfo, SessionList, Transferred, Waiter,
+    Session, SessionEnded, SessionInfo, SessionList, Transferred, Waiter, Why,
 };
 use serde_json::{Map, Value};
 
@@ -159,6 +159,15 @@ pub(crate) fn lock(lock: &Lock) -> String {
     table(&rows)
 }
 
+/// If somebody waits, the sentence is followed by who holds and waits, and since when.
+pub(crate) fn why(why: &Why) -> String {
+    if why.ahead.is_empty() {
+        return why.why.clone();
+    }
+    let holders = why.holders.iter().map(|holder| vec!["holder".into(), holder_line(holder)]);
+    format!("{}\n{}", why.why, table(&holders.chain(waiter_rows(&why.ahead)).collect::<Vec<_>>()))
+}
+
 /// The slots of a hold as the end of a sentence, or an empty text.
 pub(crate) fn in_slots(slots: &[u32]) -> String {
     match slots {
@@ -242,7 +251,7 @@ pub(crate) fn list(list: &LockList) -> String {
     let mut rows = vec![row(["NAME", "STATE", "OWNER", "FENCE", "LEFT", "WAITING"])];
     rows.extend(list.locks.iter().map(list_row));
     let more = list.next.as_ref().map(|next| format!("\nmore behind --after {next:?}")).unwrap_or_default();
-    table(&rows) + &more
+    table(&rows) + &more + if list.stale { "\n(stale)" } else { "" }
 }
 
 fn list_row(lock: &Lock) -> Vec<String> {

@@ -166,7 +166,7 @@ fn remove(args: RemoveMemberArgs) -> Result<(), Failure> {
             false => client.remove_member(id).await,
         }
     };
-    let call = with_progress(call, format!("node {id} is being removed; waiting until that is done"));
+    let call = with_progress(call, format!("waiting for the removal of node {id}"));
     api::call(call, &args.output, print::member_removed)?.map_err(|error| match &error {
         CallError::Unanswered(unanswered) if unanswered.may_have_happened => unfinished(id, unanswered),
         _ => with_quorum_advice(Failure::of_call(&error)),

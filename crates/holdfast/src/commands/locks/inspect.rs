@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use clap::Args;
-use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
+use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds};
 
 use crate::api::{
-    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, parse_list_limit, read, required_token,
+    ClientArgs, OutputArgs, ReadArgs, answer, answer_or, client, consistency, parse_list_limit, read,
+    required_token,
 };
 use crate::output::exit::{Failure, LOST};
 use crate::output::{duration, print};
@@ -160,5 +161,6 @@ fn history_text(page: &PastHolds) -> String {
 
 pub(crate) fn why(args: WhyArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    answer(client.why(&args.name), &args.output, |why: &Why| why.why.clone())
+    let stale = "`holdfast get NAME --stale` reads the last state that one node knows";
+    answer_or(client.why(&args.name), &args.output, print::why, stale)
 }
