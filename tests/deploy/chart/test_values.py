@@ -19,6 +19,11 @@ class Values(NamespaceTest):
         selected = self.get("pods", "--selector", "=".join(label))["items"]
         self.assertEqual([pod["metadata"]["name"] for pod in selected], ["open-holdfast-0"])
 
+    def test_the_notes_say_why_a_new_cluster_would_not_start(self):
+        notes = self.helm("nodeIds.1=4", *EVERYTHING, "--dry-run=server", "--set=tls.certManager.enabled=false")
+        self.assertIn("make-certs --operator", notes)
+        self.assertIn("none founds one", notes)
+
     def test_every_part_is_accepted_and_files_arrive_unchanged(self):
         self.helm("", *EVERYTHING)
         (container,) = self.wait_for_pods(1)["holdfast-0"]["spec"]["containers"]
@@ -61,6 +66,9 @@ class Values(NamespaceTest):
         self.assert_refused("replicas=0", "replicas")
         self.assert_refused("redis.port=7101", "port")
         self.assert_refused("backup.every=daily", "every")
+        self.assert_refused("backup.every=0s", "every")
+        self.assert_refused("accessPolicy=access.toml", "--set-file")
+        self.assert_refused("kubernetesIssuer=kubernetes.default.svc", "kubernetesIssuer")
         self.assert_refused("redis.sentinel.enabled=true", "redis.enabled")
         self.assert_refused("tls.mode=none,accessPolicy=x", "tls.mode")
         self.assert_refused("nodeIds.1=3", "two pods have the node id 3")

@@ -3,6 +3,12 @@
 {{- if and (eq .Values.tls.mode "none") (or .Values.accessPolicy .Values.tls.certManager.enabled) }}
   {{- fail "accessPolicy and tls.certManager need TLS: set tls.mode to only or both" }}
 {{- end }}
+{{- if and .Values.accessPolicy (not (contains "=" .Values.accessPolicy)) }}
+  {{- fail "accessPolicy is the text of the policy, not a file's name: use --set-file accessPolicy=FILE" }}
+{{- end }}
+{{- if not (regexMatch "[1-9]" .Values.backup.every) }}
+  {{- fail "backup.every must be at least 1s" }}
+{{- end }}
 {{- with .Values.redis }}
   {{- if and .sentinel.enabled (not .enabled) }}
     {{- fail "redis.sentinel needs the Redis port: set redis.enabled to true" }}
