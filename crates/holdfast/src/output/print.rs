@@ -251,7 +251,7 @@ pub(crate) fn list(list: &LockList) -> String {
     let mut rows = vec![row(["NAME", "STATE", "OWNER", "FENCE", "LEFT", "WAITING"])];
     rows.extend(list.locks.iter().map(list_row));
     let more = list.next.as_ref().map(|next| format!("\nmore behind --after {next:?}")).unwrap_or_default();
-    table(&rows) + &more + if list.stale { "\n(stale)" } else { "" }
+    table(&rows) + &more
 }
 
 fn list_row(lock: &Lock) -> Vec<String> {
