@@ -275,7 +275,11 @@ async fn under_lock(
     is_once: bool,
 ) -> Result<ExitCode, Failure> {
     let clock = client.clock();
-    holdfast_os::adopt_orphans().map_err(|error| Failure::other(format!("cannot adopt orphans: {error}")))?;
+    match holdfast_os::adopt_orphans() {
+        // qemu does not emulate the call. Orphans then go to init, as on macOS.
+        Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => {}
+        result => result.map_err(|error| Failure::other(format!("cannot adopt orphans: {error}")))?,
+    }
     let terminal = Terminal::open();
     let deadline = guard.deadline().unwrap_or_else(|| clock.now());
     let times = StopTimes::before(deadline, guard.ttl(), args.kill_after);
