@@ -242,9 +242,11 @@ impl Cluster {
     /// If two nodes have different states at the same index.
     pub async fn equal_digests(&self, ids: &[u64]) -> (u64, String) {
         eventually(PATIENCE, &format!("nodes {ids:?} are equally far"), async || {
+            // All at once, because a digest can take longer than the time between two ticks of the leader.
+            let ask = async |id: &u64| self.client(*id).get("/debug/digest").await;
             let mut digests = Vec::new();
-            for id in ids {
-                let answer = self.client(*id).get("/debug/digest").await.ok().filter(Answer::is_ok)?;
+            for answer in futures_util::future::join_all(ids.iter().map(ask)).await {
+                let answer = answer.ok().filter(Answer::is_ok)?;
                 let digest = answer.body["digest"].as_str()?.to_owned();
                 digests.push((answer.body["applied_index"].as_u64()?, digest));
             }

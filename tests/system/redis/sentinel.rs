@@ -25,9 +25,12 @@ async fn all_name_the_leader(cluster: &Cluster, nodes: &[u64]) -> u64 {
 async fn a_sentinel_knows_the_master_and_the_other_sentinels_and_has_no_keys() {
     let cluster = start(3).await;
     all_name_the_leader(&cluster, &cluster.ids()).await;
+    let others = eventually(PATIENCE, "node 1 has heard of both others", async || {
+        let others = sentinel(&cluster, 1).await.ask("SENTINEL SENTINELS mymaster").await;
+        (others.parts().len() == 2).then_some(others)
+    })
+    .await;
     let mut sentinel = sentinel(&cluster, 1).await;
-    let others = sentinel.ask("SENTINEL SENTINELS mymaster").await;
-    assert_eq!(others.parts().len(), 2);
     [2, 3]
         .into_iter()
         .for_each(|node| others.has(&format!("port, {}", cluster.node(node).sentinel_addr().port())));
