@@ -48,7 +48,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has as many clients as it may have"
-          description: "Connections without a request are cut to let others in. Raise the limit of descriptors, or find the clients that keep so many connections."
+          description: "Idle connections are closed to make room. Raise the limit of descriptors, or find the clients that keep so many connections."
           runbook: docs/operate/alerts.md#holdfastclientscrowded
       - alert: HoldfastMemoryNearlyOut
         expr: holdfast_warning{about="memory"} == 1
@@ -56,7 +56,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is nearly out of memory"
-          description: "More than 80 % of what its control group allows are in use. When that is not enough, the operating system ends the process. Raise the limit, or find out who keeps so many locks or connections."
+          description: "More than 80 % of what its control group allows are in use. The operating system kills the process at the limit. Raise the limit, or find out who keeps so many locks or connections."
           runbook: docs/operate/alerts.md#holdfastmemorynearlyout
       - alert: HoldfastLogLinesLost
         expr: increase(holdfast_log_lines_dropped_total[15m]) > 0
@@ -78,7 +78,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Unauthenticated clients call {{ $labels.instance }} all the time"
-          description: "For {{ $value | humanizePercentage }} of the last 15 minutes connections came in that speak no HTTP or are no peers. They are closed. Find who else reaches these ports, and close the way."
+          description: "For {{ $value | humanizePercentage }} of the last 15 minutes connections without valid HTTP or the peer protocol were closed. Find who else reaches these ports, and block them."
           runbook: docs/operate/alerts.md#holdfaststrangers
 
   - name: holdfast-certificates

@@ -58,7 +58,7 @@ impl Findings {
         let advice = match with_this_one > self.voters.len() / 2 {
             true => "With this node the cluster has its majority: start this node as usual",
             false => {
-                "Stop the nodes that answer permanently first, or recover at one of them if its log is longer"
+                "First stop the answering nodes permanently, or recover at one of them if its log is longer"
             }
         };
         let signs: Vec<_> = self.answering.iter().map(ToString::to_string).collect();
