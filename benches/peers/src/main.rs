@@ -1,6 +1,7 @@
 //! Benchmarks Holdfast and its peers under the same load. `scripts/bench` runs this program.
 
 mod args;
+mod builds;
 mod chart;
 mod clients;
 mod cluster;
@@ -54,7 +55,9 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
     // The load generator has one thread, for every variant: the nodes on the same machine need the rest.
     let runtime = Builder::new_current_thread().enable_all().build()?;
     match command {
-        Command::Run(args) => runtime.block_on(unless_interrupted(compare(args))),
+        Command::Run(args) => runtime.block_on(unless_interrupted(peers(args))),
+        Command::Compare(args) => runtime
+            .block_on(unless_interrupted(async { builds::compare(&args).await.map(|table| print(&table)) })),
         Command::Scale(args) => runtime.block_on(unless_interrupted(scale(args))),
         Command::Tables(args) => {
             print(&markdown::render(&versions::publishable(Record::read(&args.file)?)?));
@@ -82,20 +85,16 @@ async fn unless_interrupted(
     }
 }
 
-async fn compare(args: RunArgs) -> Result<(), Box<dyn Error>> {
+async fn peers(args: RunArgs) -> Result<(), Box<dyn Error>> {
     let mut record = Record::create(&args.setup)?;
     let is_selected = |system| match &args.peers[..] {
         [] => !System::TOPOLOGIES.contains(&system),
         peers => peers.contains(&system),
     };
-    let mut cases = Vec::new();
-    for variant in Variant::ALL {
-        if is_selected(variant.system()) && variant.has_program(&args.setup.programs) {
-            let loads = if args.loads.is_empty() { variant.default_loads() } else { args.loads.clone() };
-            cases
-                .extend(loads.into_iter().filter(|&load| variant.supports(load)).map(|load| (variant, load)));
-        }
-    }
+    let can_run =
+        |variant: &Variant| is_selected(variant.system()) && variant.has_program(&args.setup.programs);
+    let variants = Variant::ALL.into_iter().filter(can_run);
+    let cases: Vec<_> = variants.flat_map(|variant| variant.cases(&args.loads)).collect();
     let mut zookeeper = rounds::run(&cases, &args.setup, &args.schedule, &mut record).await;
     for system in [System::Holdfast, System::HoldfastTls, System::Etcd, System::Zookeeper] {
         let rounds =

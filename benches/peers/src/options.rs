@@ -42,7 +42,7 @@ pub(crate) struct Setup {
 }
 
 /// The paths of the programs.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Programs {
     /// Holdfast's program
     #[arg(long, value_name = "FILE", default_value = "holdfast")]
@@ -72,7 +72,7 @@ pub(crate) fn seconds(text: &str) -> Result<Duration, &'static str> {
     seconds.map(Duration::from_secs_f64).ok_or("must be a number from 0 to 86400")
 }
 
-fn positive_seconds(text: &str) -> Result<Duration, &'static str> {
+pub(crate) fn positive_seconds(text: &str) -> Result<Duration, &'static str> {
     Some(seconds(text)?).filter(|span| !span.is_zero()).ok_or("must be more than 0")
 }
 

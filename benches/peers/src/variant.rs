@@ -94,6 +94,12 @@ impl Variant {
         loads.split(',').map(|load| load.parse().expect("these are valid")).collect()
     }
 
+    /// Those of `loads` that it supports. Without any, its default loads.
+    pub(crate) fn cases(self, loads: &[Load]) -> impl Iterator<Item = (Self, Load)> + use<> {
+        let loads = if loads.is_empty() { self.default_loads() } else { loads.to_vec() };
+        loads.into_iter().filter(move |&load| self.supports(load)).map(move |load| (self, load))
+    }
+
     /// How many operations one call of the load generator stands for.
     pub(crate) fn locks_per_call(self) -> usize {
         if matches!(self, Self::RedisPipelined | Self::HoldfastRedisPipelined) { PIPELINE_LEN } else { 1 }

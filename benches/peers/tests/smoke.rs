@@ -66,6 +66,16 @@ fn the_redis_port_is_measured_and_drawn() {
 }
 
 #[test]
+fn two_builds_are_compared_at_both_ports() {
+    let (folder, program) = (tempfile::tempdir().unwrap(), holdfast().replace("--holdfast=", ""));
+    let options = ["--peers=holdfast,holdfast-redis", "--loads=renew:2", "--rounds=1", "--seconds=0.2"];
+    let table =
+        succeeds(&[&["compare", &program, &program, "--folder", text(folder.path())], &options[..]].concat());
+    assert!(table.contains("| Holdfast: renew:2 |") && table.contains("Redis port: renew:2 |"), "{table}");
+    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "something was left behind");
+}
+
+#[test]
 fn a_system_that_fails_does_not_lose_the_results_of_the_others() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("run.json");
