@@ -19,7 +19,6 @@ use self::stored::PortLayout;
 use crate::config::ServeOptions;
 use crate::error::ServeError;
 use crate::listener::sockets::{Listeners, bind, bind_all, bind_optional, listen_error};
-use crate::listener::stop_requested;
 use crate::node::Node;
 
 /// A node's peer port is this much above its client port.
@@ -223,8 +222,7 @@ fn run_all(all: Vec<Node>, temporary: Option<TempDir>, certs: Option<DevCerts>) 
     let (stop, stopped) = watch::channel(false);
     let mut nodes = JoinSet::new();
     for node in all {
-        let mut stopped = stopped.clone();
-        nodes.spawn(async move { node.run(stop_requested(&mut stopped)).await });
+        nodes.spawn(node.run(stopped.clone()));
     }
     DevCluster { urls, redis_urls, services, nodes, stop, temporary, certs }
 }

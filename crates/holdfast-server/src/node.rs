@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use futures_util::future::BoxFuture;
 use holdfast_api::latest::JoinRequest;
 use holdfast_core::VersionRange;
 use holdfast_service::node::{NodeOptions, StartMode};
@@ -26,7 +27,9 @@ use crate::error::ServeError;
 use crate::http::{App, Http, PageHosts, RequestLog};
 use crate::issuer_keys::IssuerKeys;
 use crate::listener::sockets::{ClientListeners, Listeners, listen_error};
-use crate::listener::{AcceptLoopProbe, DRAIN_TIMEOUT, Listener, Port, PortKind, ProbeResponder, auxiliary};
+use crate::listener::{
+    AcceptLoopProbe, DRAIN_TIMEOUT, Listener, Port, PortKind, ProbeResponder, auxiliary, stop_requested,
+};
 use crate::redis::RedisPort;
 use crate::tls::Transport;
 use crate::traces::Traces;
@@ -72,11 +75,17 @@ pub struct Candidate {
 }
 
 impl Node {
-    /// Opens the node's folder and starts its replica.
+    /// Opens the node's data directory and starts its replica.
+    ///
+    /// This future and that of [`Self::run`] are boxed, because each crate that awaits an `async fn` compiles all of it again.
     ///
     /// # Errors
     /// A folder that cannot be used or is damaged, or a listener that tokio cannot use.
-    pub async fn start(config: ServeConfig, listeners: Listeners) -> Result<Self, ServeError> {
+    pub fn start(config: ServeConfig, listeners: Listeners) -> BoxFuture<'static, Result<Self, ServeError>> {
+        Box::pin(Self::open(config, listeners))
+    }
+
+    async fn open(config: ServeConfig, listeners: Listeners) -> Result<Self, ServeError> {
         let version = VERSION;
         let bound = listeners.client.local_addr().map_err(|source| listen_error(&config.listen, source))?;
         let peer_bound =
@@ -204,11 +213,15 @@ impl Node {
         })
     }
 
-    /// Serves until `shutdown` resolves; then hands leadership over, answers what is in flight and stops.
+    /// Serves until `shutdown` is true; then hands leadership over, answers what is in flight and stops.
     ///
     /// # Errors
     /// The replica has stopped by itself: the process has to exit.
-    pub async fn run(self, shutdown: impl Future<Output = ()>) -> Result<(), ServeError> {
+    pub fn run(self, shutdown: watch::Receiver<bool>) -> BoxFuture<'static, Result<(), ServeError>> {
+        Box::pin(self.serve_until(shutdown))
+    }
+
+    async fn serve_until(self, mut shutdown: watch::Receiver<bool>) -> Result<(), ServeError> {
         let Self {
             app,
             client_listeners,
@@ -239,7 +252,7 @@ impl Node {
         };
         tracing::info!(node_id = service.node_id(), url = client_url, redis = redis_address, "serving");
         tokio::select! {
-            () = shutdown => {}
+            () = stop_requested(&mut shutdown) => {}
             reason = service.failed() => {
                 tracing::error!(reason, "the node cannot go on");
                 return Err(ServeError::Failed(reason));
@@ -304,16 +317,20 @@ pub async fn serve<J: Future<Output = Result<(), String>>, A: Future<Output = In
         on_formed(service.formed().await);
         std::future::pending::<()>().await;
     };
-    let stop = async {
+    let (stop, stopped) = watch::channel(false);
+    let stop_when_due = async {
         tokio::select! {
             () = shutdown => {}
             refusal = refused => why = Some(refusal),
             () = formed => {}
         }
+        stop.send_replace(true);
+        std::future::pending::<Infallible>().await
     };
     let accompanied = accompany(node.liveness());
     tokio::select! {
-        ran = node.run(stop) => ran?,
+        ran = node.run(stopped) => ran?,
+        never = stop_when_due => match never {},
         never = accompanied => match never {},
     }
     why.map_or(Ok(()), |why| Err(ServeError::Refused(why)))

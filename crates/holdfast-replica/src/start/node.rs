@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use futures_util::future::BoxFuture;
 use holdfast_core::VersionRange;
 use holdfast_tls::NodeTls;
 use openraft_rt_tokio::TokioRuntime;
@@ -80,11 +81,15 @@ pub enum StartMode {
     Join,
 }
 
-/// Starts a node.
+/// Starts a node. The future is boxed, because each crate that awaits an `async fn` compiles all of it again.
 ///
 /// # Errors
 /// If its data directory or its listener cannot be used, or the options contradict each other.
-pub async fn open(options: NodeOptions) -> Result<NodeReplica, OpenError> {
+pub fn open(options: NodeOptions) -> BoxFuture<'static, Result<NodeReplica, OpenError>> {
+    Box::pin(open_and_start(options))
+}
+
+async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> {
     let first_members = first_members(&options)?;
     let listed = options.initial_cluster.iter().cloned().collect();
     let listener = listen(options.peer_listener)?;

@@ -56,10 +56,10 @@ async fn with_lonely_node(look: impl AsyncFnOnce(&str)) {
     let listeners = Listeners::bind(&config).unwrap();
     let node = Node::start(config, listeners).await.unwrap();
     let addr = addr_of(node.client_url()).to_owned();
-    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    let running = tokio::spawn(node.run(async { stopped.await.unwrap() }));
+    let (stop, stopped) = tokio::sync::watch::channel(false);
+    let running = tokio::spawn(node.run(stopped));
     look(&addr).await;
-    stop.send(()).unwrap();
+    stop.send(true).unwrap();
     running.await.unwrap().unwrap();
 }
 
