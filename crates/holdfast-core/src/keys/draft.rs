@@ -137,15 +137,12 @@ impl Draft {
 
     /// Reads a key for the client. If the same command then creates it, that is a take.
     pub fn get(&mut self, key: &Key) -> Found {
-        let command = self.command;
-        self.read(key).looked_in = Some(command);
-        self.find(key)
+        self.read(key, Some(self.command))
     }
 
     /// Reads a key only to compute a write or its reply, as `DEL`, `INCR`, `HSET` and `SET XX` do.
     pub fn peek(&mut self, key: &Key) -> Found {
-        self.read(key);
-        self.find(key)
+        self.read(key, None)
     }
 
     /// Reads a key like [`Draft::get`], for `WATCH`.
@@ -307,25 +304,30 @@ impl Draft {
         self.overlay.apply(self.source.base(), step, |_, _| {})
     }
 
-    /// Records the condition that the key is as it is now.
-    fn read(&mut self, key: &Key) -> &mut Read {
-        let is_locked = self.entry(key).is_none().then(|| self.base().lock_in_use(key).is_some());
+    /// Reads a key, and records the condition that it is as it is now.
+    fn read(&mut self, key: &Key, looked_in: Option<u32>) -> Found {
+        let committed = self.source.entries.get(key);
+        let entry = self.overlay.written.get(key).map_or(committed, Option::as_ref);
+        let found = self.found(key, entry.map(|entry| &**entry));
+        let is_locked = entry.is_none().then_some(found == Found::Locked);
         let read = self.reads.entry(key.clone()).or_insert_with(|| {
-            let entry = self.source.entries.get(key);
-            let deadline = entry.and_then(|entry| entry.deadline());
+            let deadline = committed.and_then(|entry| entry.deadline());
             self.first_deadline = self.first_deadline.into_iter().chain(deadline).min();
             self.read_bytes += ITEM_BYTES + key.name().len();
-            Read {
-                condition: Condition { version: entry.map(|entry| entry.version), is_locked },
-                looked_in: None,
-            }
+            let version = committed.map(|entry| entry.version);
+            Read { condition: Condition { version, is_locked }, looked_in }
         });
         read.condition.is_locked = read.condition.is_locked.or(is_locked);
-        read
+        read.looked_in = looked_in.or(read.looked_in);
+        found
     }
 
     pub(super) fn find(&self, key: &Key) -> Found {
-        match self.entry(key) {
+        self.found(key, self.entry(key))
+    }
+
+    fn found(&self, key: &Key, entry: Option<&Entry>) -> Found {
+        match entry {
             Some(entry) => Found::Value(entry.value.clone()),
             None if self.base().lock_in_use(key).is_some() => Found::Locked,
             None => Found::Absent,

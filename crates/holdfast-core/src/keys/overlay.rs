@@ -139,7 +139,8 @@ fn is_take(key: &Key, former: Option<&Entry>, entry: &Entry, change: &Change, ha
             former.take.is_some() && matches!(change, Change::Set(..)) && former.value != entry.value
         }
         None => {
-            let is_named = |word: &&[u8]| key.name().windows(word.len()).any(|part| part == *word);
+            let is_named =
+                |word: &&[u8]| key.name().windows(word.len()).any(|part| part[0] == word[0] && part == *word);
             has_looked && !matches!(entry.value, Value::List(_)) && !NEVER_TAKEN.iter().any(is_named)
         }
     }

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
@@ -76,11 +77,13 @@ pub struct KeyUsage {
 impl KeySpace {
     /// Replaces or removes an entry, and returns the former one.
     pub(crate) fn put(&mut self, key: &Key, entry: Option<Arc<Entry>>) -> Option<Arc<Entry>> {
-        // The indexes share the stored key's memory.
-        let key = self.entries.get_key_value(key).map_or(key, |(stored, _)| stored).clone();
-        let former = match &entry {
-            Some(entry) => self.entries.insert(key.clone(), entry.clone()),
-            None => self.entries.remove(&key),
+        let (key, former) = match &entry {
+            Some(entry) => {
+                // The indexes share the stored key's memory.
+                let key = self.entries.get_key_value(key).map_or(key, |(stored, _)| stored).clone();
+                (key.clone(), self.entries.insert(key, entry.clone()))
+            }
+            None => (key.clone(), self.entries.remove(key)),
         };
         let len = &mut self.lens[usize::from(key.db())];
         if let Some(former) = &former {
@@ -208,11 +211,11 @@ impl<'a> TakeView<'a> {
 
     /// Says that the holder came through the Redis port, and whether its key never expires.
     pub fn metadata(&self) -> Metadata {
-        let json = match self.deadline {
-            Some(_) => r#"{"via":"redis"}"#,
-            None => r#"{"via":"redis","expires":false}"#,
-        };
-        Metadata::new(json).expect("it is short")
+        static WITHOUT_AND_WITH_TTL: LazyLock<[Metadata; 2]> = LazyLock::new(|| {
+            [r#"{"via":"redis","expires":false}"#, r#"{"via":"redis"}"#]
+                .map(|json| Metadata::new(json).expect("it is short"))
+        });
+        WITHOUT_AND_WITH_TTL[usize::from(self.deadline.is_some())].clone()
     }
 }
 

@@ -130,6 +130,9 @@ impl LockTable {
         if overlay.next_take.fence.0 - 1 > Fence::MAX.0 {
             return Err(Rejection::FencesExhausted);
         }
+        if owner.caller().is_none() {
+            return Ok(());
+        }
         let is_counted = |entry: &&Arc<Entry>| {
             entry.take.as_ref().is_some_and(|take| take.owner.caller() == owner.caller())
         };

@@ -12,8 +12,9 @@ use crate::values::text::{LockName, check_text};
 /// The number of databases. Only the keys of database 0 share their names with locks.
 pub const DATABASES: u8 = 16;
 
-/// The bytes of a key's hash. A cursor of this size is exact in a double.
-const HASH_LEN: usize = 6;
+/// The bits of a key's hash. A cursor of this size is exact in a double.
+const HASH_BITS: u32 = 48;
+const POSITION_MAX: u64 = (1 << HASH_BITS) - 1;
 
 /// Shared bytes, one pointer wide. They may be a secret, so `Debug` shows only their length.
 #[derive(Clone)]
@@ -116,8 +117,8 @@ pub enum KeyError {
 /// A database and a name of any bytes.
 ///
 /// Keys are ordered by database, then by a hash of the name, so that a number can stand for a position in a scan.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Key(Blob);
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct Key(ThinArc<u64, u8>);
 
 impl Key {
     /// Longest name, in bytes.
@@ -150,37 +151,44 @@ impl Key {
     }
 
     fn from_parts(db: u8, hash: u64, name: &[u8]) -> Self {
-        Self(Blob::new(&[&[db], &hash.to_be_bytes()[8 - HASH_LEN..], name].concat()))
+        Self(ThinArc::from_header_and_slice(u64::from(db) << HASH_BITS | hash & POSITION_MAX, name))
+    }
+
+    /// The database and the hash in one number, which decides nearly every comparison.
+    fn rank(&self) -> u64 {
+        self.0.header.header
     }
 
     /// The database.
     pub fn db(&self) -> u8 {
-        self.0[0]
+        (self.rank() >> HASH_BITS) as u8
     }
 
     /// The name.
     pub fn name(&self) -> &[u8] {
-        &self.0[1 + HASH_LEN..]
+        &self.0.slice
     }
 
     /// The key's position in a scan.
     pub(crate) fn position(&self) -> u64 {
-        self.0[1..=HASH_LEN].iter().fold(0, |position, byte| position << 8 | u64::from(*byte))
+        self.rank() & POSITION_MAX
     }
 
     /// The lock of the same name. Only a key of database 0 with a valid lock name has one.
     pub fn twin(&self) -> Option<&str> {
-        let name = str::from_utf8(self.name()).ok().filter(|_| self.db() == 0)?;
-        check_text(name, LockName::LEN_MAX).is_ok().then_some(name)
+        self.text_in_database_0().filter(|name| check_text(name, LockName::LEN_MAX).is_ok())
     }
 
     /// The name in lists, events and logs: that of the twin, or else the escaped name with its database.
     pub fn shown(&self) -> LockName {
-        let name = match self.twin() {
-            Some(name) => LockName::new(name),
-            None => LockName::new(&self.escaped()),
-        };
-        name.expect("an escaped name is short and has no control characters")
+        let twin = self.text_in_database_0().and_then(|name| LockName::new(name).ok());
+        twin.unwrap_or_else(|| {
+            LockName::new(&self.escaped()).expect("an escaped name is short and has no control characters")
+        })
+    }
+
+    fn text_in_database_0(&self) -> Option<&str> {
+        str::from_utf8(self.name()).ok().filter(|_| self.db() == 0)
     }
 
     fn escaped(&self) -> String {
@@ -210,7 +218,20 @@ impl Key {
 pub(crate) fn hash(name: &[u8]) -> u64 {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
     let hash = name.iter().fold(0xcbf2_9ce4_8422_2325, step);
-    (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - 8 * HASH_LEN)
+    (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - HASH_BITS)
+}
+
+impl Ord for Key {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.rank().cmp(&other.rank()).then_with(|| self.name().cmp(other.name()))
+    }
+}
+
+impl PartialOrd for Key {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl fmt::Debug for Key {
@@ -245,6 +266,14 @@ mod tests {
         assert_eq!(shown(0, b""), " (db 0)");
         let long = |last: u8| shown(3, &[[0xff; 511].as_slice(), &[last]].concat());
         assert_ne!(long(1), long(2));
+    }
+
+    #[test]
+    fn keys_are_ordered_by_database_then_hash_then_name() {
+        let ordered = [(0, 1, "b"), (0, 2, ""), (0, 2, "a"), (0, POSITION_MAX, "a"), (1, 0, "a")];
+        let keys = ordered.map(|(db, hash, name)| Key::from_parts(db, hash, name.as_bytes()));
+        assert!(keys.is_sorted_by(|first, second| first < second));
+        assert_eq!((keys[3].db(), keys[3].position(), keys[3].name()), (0, POSITION_MAX, &b"a"[..]));
     }
 
     #[test]

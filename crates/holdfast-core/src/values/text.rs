@@ -33,6 +33,10 @@ pub(crate) fn check_text(text: &str, max: usize) -> Result<(), NameError> {
     if text.len() > max {
         return Err(NameError::TooLong { len: text.len(), max });
     }
+    // Without an early exit, this checks many bytes at once.
+    if text.bytes().fold(true, |is_printable, byte| is_printable & matches!(byte, b' '..=b'~')) {
+        return Ok(());
+    }
     match text.chars().find(|c| c.is_control()) {
         Some(c) => Err(NameError::Control(u32::from(c))),
         None => Ok(()),
