@@ -79,8 +79,7 @@ impl Engine {
         draft: &mut Draft,
         environment: &Environment,
     ) -> Outcome {
-        let eval = Eval { read_only: eval.read_only || script.is_read_only(), ..eval.clone() };
-        let call = Call { script, eval: &eval, draft, environment };
+        let call = Call { script, eval, draft, environment };
         let Some(run) = self.schedule(&call).await else {
             let reply = Reply::error("ERR the script was not run: too many slow scripts wait at this node");
             return Outcome { reply, must_close: false };
@@ -135,8 +134,9 @@ impl Call<'_> {
         budget: Duration,
         is_wanted: impl FnOnce(&Script) -> bool + Send + 'static,
     ) -> Option<Run> {
-        let host = ScriptHost::new(self.draft.clone(), self.environment.clone(), self.eval);
-        let (script, eval) = (self.script.clone(), self.eval.clone());
+        let script = self.script.clone();
+        let eval = Eval { read_only: self.eval.read_only || script.is_read_only(), ..self.eval.clone() };
+        let host = ScriptHost::new(self.draft.clone(), self.environment.clone(), &eval);
         let work = move |sandbox: &Sandbox| {
             let run = is_wanted(&script).then(|| sandbox.run(&script, &eval, host, budget))?;
             script.set_quick(matches!(run.end, End::Finished(..)) && run.time < SHORT_BUDGET);

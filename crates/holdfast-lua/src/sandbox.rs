@@ -1,6 +1,7 @@
 //! One Luau state, and one bounded run of a script in it. No run leaves anything for the next.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -18,6 +19,9 @@ use crate::script::Script;
 pub(crate) const MEMORY_BYTES_MAX: usize = 1_024 * 1_024;
 /// More garbage than this is collected between two runs.
 const GARBAGE_BYTES_MAX: usize = 512 * 1_024;
+/// So many scripts of at most this size stay loaded. Together they are far below [`GARBAGE_BYTES_MAX`].
+const LOADED_MAX: usize = 8;
+const LOADED_BYTECODE_MAX: usize = 4 * 1_024;
 /// The name of a script in error messages, as in Redis.
 const CHUNK_NAME: &str = "@user_script";
 
@@ -29,6 +33,8 @@ pub(crate) struct Sandbox {
     note_line: Function,
     context: SharedContext,
     budget: Rc<RefCell<Budget>>,
+    /// The newest first.
+    loaded: RefCell<VecDeque<(Script, Function)>>,
     empty_bytes: usize,
 }
 
@@ -69,7 +75,7 @@ impl Sandbox {
         });
         lua.gc_collect()?;
         let empty_bytes = lua.used_memory();
-        Ok(Self { lua, globals, xpcall, note_line, context, budget, empty_bytes })
+        Ok(Self { lua, globals, xpcall, note_line, context, budget, loaded: RefCell::default(), empty_bytes })
     }
 
     pub(crate) fn run(&self, script: &Script, eval: &Eval, host: ScriptHost, limit: Duration) -> Run {
@@ -101,9 +107,7 @@ impl Sandbox {
             items.iter().try_for_each(|item| table.raw_push(self.lua.create_string(item)?))?;
             mlua::Result::Ok(table)
         };
-        // Loading for each run is cheap, and no cache takes the room of the script that runs.
-        let chunk = self.lua.load(script.bytecode()).set_mode(ChunkMode::Binary).set_name(CHUNK_NAME);
-        let called = chunk.set_environment(self.globals.clone()).into_function().and_then(|function| {
+        let called = self.function_of(script).and_then(|function| {
             self.xpcall.call((function, &self.note_line, list(&eval.keys)?, list(&eval.arguments)?))
         });
         match called {
@@ -111,6 +115,21 @@ impl Sandbox {
             Ok((false, error)) => Err(error),
             Err(error) => Err(Value::Error(Box::new(error))),
         }
+    }
+
+    /// Loads the script, unless it is among the last ones. A function has no state, because its globals are frozen.
+    fn function_of(&self, script: &Script) -> mlua::Result<Function> {
+        let mut loaded = self.loaded.borrow_mut();
+        if let Some((_, function)) = loaded.iter().find(|(other, _)| other.sha() == script.sha()) {
+            return Ok(function.clone());
+        }
+        let chunk = self.lua.load(script.bytecode()).set_mode(ChunkMode::Binary).set_name(CHUNK_NAME);
+        let function = chunk.set_environment(self.globals.clone()).into_function()?;
+        if script.bytecode().len() <= LOADED_BYTECODE_MAX {
+            loaded.truncate(LOADED_MAX - 1);
+            loaded.push_front((script.clone(), function.clone()));
+        }
+        Ok(function)
     }
 
     /// 0 lifts the limit.

@@ -16,7 +16,10 @@ pub struct EncodedOp(Vec<u8>);
 impl EncodedOp {
     /// Encodes an operation.
     pub fn new(op: &Op) -> Self {
-        Self(postcard::to_stdvec(op).expect("operations contain nothing that postcard cannot encode"))
+        /// Most commands fit, so the buffer seldom grows.
+        const USUAL_BYTES: usize = 256;
+        let encoded = postcard::to_extend(op, Vec::with_capacity(USUAL_BYTES));
+        Self(encoded.expect("operations contain nothing that postcard cannot encode"))
     }
 
     /// Size in bytes.

@@ -58,6 +58,7 @@ impl LockTable {
         }
         self.tombstones.prune(self.now, |_, _| {});
         self.sessions.prune(self.now);
+        self.events.reserve(batch.ops.len());
         let outcomes = batch.ops.iter().map(|op| self.run_and_count(op)).collect();
         let events = std::mem::take(&mut self.events);
         self.history.extend(&events);

@@ -94,7 +94,8 @@ pub(crate) async fn record<R: Runtime>(
         let events = history.rest_after(extent.last.max(looked_at));
         looked_at = history.seq();
         let wall_clock = |event: &Event| machine.read(|state| state.table.wall_clock(event.at));
-        let blocks = blocks_of(events.filter_map(|event| PastHold::of(event, wall_clock(event))));
+        let endings = events.filter(|event| matches!(event.what, EventKind::Ended { .. }));
+        let blocks = blocks_of(endings.filter_map(|event| PastHold::of(event, wall_clock(event))));
         let excess = (extent.blocks + blocks.len() as u64).saturating_sub(BLOCKS_MAX);
         if !blocks.is_empty() {
             store.append_history(blocks);
@@ -127,8 +128,10 @@ fn blocks_of(holds: impl Iterator<Item = PastHold>) -> Vec<(u64, Bytes)> {
     let mut blocks: Vec<(u64, Vec<u8>)> = Vec::new();
     let holds: Vec<_> = holds.collect();
     let format = if holds.iter().all(|hold| hold.slots.is_empty()) { FORMAT } else { FORMAT_WITH_SLOTS };
+    let mut record = Vec::new();
     for hold in holds {
-        let mut record = encode(&hold);
+        record.clear();
+        record = encode_after(record, &hold);
         if format == FORMAT_WITH_SLOTS {
             // Slots with so many gaps that they would overflow a block are left out.
             let slots = Some(encode(&hold.slots)).filter(|slots| record.len() + slots.len() < BLOCK_LEN_MAX);
@@ -150,7 +153,11 @@ fn blocks_of(holds: impl Iterator<Item = PastHold>) -> Vec<(u64, Bytes)> {
 }
 
 fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("numbers and texts can always be written")
+    encode_after(Vec::new(), value)
+}
+
+fn encode_after(bytes: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(value, bytes).expect("numbers and texts can always be written")
 }
 
 /// Decodes a block, oldest hold first. Skips unreadable data.

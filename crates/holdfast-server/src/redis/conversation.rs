@@ -2,7 +2,7 @@
 //!
 //! Commands on keys that have arrived together run as one batch, so that a pipeline does not pay a commit for each.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -142,9 +142,10 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
                 Ok(()) => Reply::status("QUEUED"),
                 Err(reply) => return self.refuse(&reply),
             },
-            Route::Exec => attend(&mut self.wire, &self.presence, self.session.exec(&self.presence))
-                .await
-                .unwrap_or_else(abandoned),
+            Route::Exec => {
+                let exec = pin!(self.session.exec(&self.presence));
+                attend(&mut self.wire, &self.presence, exec).await.unwrap_or_else(abandoned)
+            }
             Route::Blocking => self.pop(&request, stop).await,
             Route::Subscriptions => {
                 let replies = self.session.change_subscriptions(&request).await;
@@ -159,8 +160,11 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
     async fn run_batch(&mut self) {
         while !self.batch.is_empty() && self.has_room().await {
             let Session { redis, caller, .. } = &self.session;
-            let run = redis.run_batch(caller, &self.batch, &self.presence);
-            let Some(answered) = attend(&mut self.wire, &self.presence, run).await else {
+            let answered = {
+                let run = pin!(redis.run_batch(caller, &self.batch, &self.presence));
+                attend(&mut self.wire, &self.presence, run).await
+            };
+            let Some(answered) = answered else {
                 return self.close_with(&abandoned());
             };
             self.batch.drain(..answered.replies.len());
@@ -219,9 +223,8 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
 async fn attend<S: ClientStream, T>(
     wire: &mut Wire<'_, S>,
     presence: &Presence,
-    work: impl Future<Output = T>,
+    mut work: Pin<&mut impl Future<Output = T>>,
 ) -> Option<T> {
-    let mut work = pin!(work);
     presence.begin_call();
     let gone = async {
         wire.input_closed().await;
