@@ -135,14 +135,14 @@ impl<R: Runtime> Replica<R> {
         others.extend(stalled.filter(|stalled| answers(stalled.node)).map(Stalled::describe));
         let health = health(inner.obstacle(), leader_id, is_changing, others, &members, &reports);
         let cluster = inner.effects.progress.get().cluster;
-        let spoken: Vec<_> = members.iter().map(|member| (member.id, member.supported_versions)).collect();
+        let ranges: Vec<_> = members.iter().map(|member| (member.id, member.supported_versions)).collect();
         ClusterStatus {
             cluster_id: cluster.map(|id| id.to_string()),
             node_id: inner.node.id,
             leader_id,
             term,
             version: inner.effects.version.get(),
-            upgrade: versions::upgrade(inner.effects.version.get(), &spoken),
+            upgrade: versions::upgrade(inner.effects.version.get(), &ranges),
             members,
             health,
         }

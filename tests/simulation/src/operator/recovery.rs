@@ -238,7 +238,7 @@ impl Operator {
         executor::trace(|| format!("OPERATOR recovers at node {node}"));
         self.world.crash(node, false);
         let (old, network) = (self.world.folder(node), self.world.network.clone());
-        // The node's own store outlives a recovery.
+        // The node store outlives a recovery.
         let new = Folder { store: old.store.clone(), ..Folder::new() };
         let disk = new.memory.clone();
         let recover = async move {
