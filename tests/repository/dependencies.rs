@@ -36,6 +36,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("holdfast-client", &["holdfast-api", "holdfast-core", "holdfast-tls"]),
+    ("holdfast-bench", &["holdfast-api", "holdfast-client", "holdfast-tls"]),
     ("holdfast-history", &[]),
     ("holdfast-os", &[]),
     ("holdfast-tls", &[]),
@@ -71,9 +72,11 @@ fn dependencies(manifest: &str) -> Vec<String> {
 #[test]
 fn dependencies_point_one_way() {
     let mut findings = Vec::new();
-    for (name, allowed) in ALLOWED {
-        let manifest = files::text(&Path::new("crates").join(name).join("Cargo.toml"));
-        for dependency in dependencies(&manifest) {
+    for path in files::with_ending("Cargo.toml").into_iter().filter(|path| path.starts_with("crates")) {
+        let name = path.iter().nth(1).unwrap().to_str().unwrap();
+        let (_, allowed) =
+            ALLOWED.iter().find(|(listed, _)| *listed == name).expect("ALLOWED lists every crate");
+        for dependency in dependencies(&files::text(&path)) {
             let is_ours = dependency.starts_with("holdfast") && dependency != "holdfast-os";
             if is_ours && !allowed.contains(&dependency.as_str()) {
                 findings.push(format!("{name} depends on {dependency}"));

@@ -177,6 +177,24 @@ async fn a_script_leaves_nothing_for_the_next() {
 }
 
 #[tokio::test]
+async fn a_script_that_stays_loaded_starts_afresh_with_its_own_arguments() {
+    let mut client = Client::new();
+    let mut scripts = Vec::new();
+    // More than a thread keeps loaded.
+    for number in 0..20 {
+        let text =
+            format!("local seen = {{}}; table.insert(seen, ARGV[1]); return {number} .. table.concat(seen)");
+        scripts.push(client.compile(&text).await.unwrap());
+    }
+    for number in (0..20).chain((0..20).rev()) {
+        for argument in ["a", "b", "c"] {
+            let reply = client.run(&scripts[number], argument).await;
+            assert_eq!(reply, Reply::bulk(format!("{number}{argument}")));
+        }
+    }
+}
+
+#[tokio::test]
 async fn garbage_takes_no_room_from_this_script_or_the_next() {
     let mut client = Client::new();
     let text = "local s for i = 1, 3000 do s = string.rep('x', 1000) .. i end return #string.rep(s, 300)";
