@@ -61,6 +61,23 @@ async fn an_operator_ends_a_take() {
 }
 
 #[tokio::test]
+async fn why_names_a_key_that_was_never_taken_and_a_take_without_a_ttl() {
+    let cluster = start(1).await;
+    let why = async |name: &str| typed(cluster.client(1).url(), &format!("why {name}")).await.ok();
+    let commands = ["SET take t NX", "INCR counter", "SET plain v PX 600000"];
+    assert_eq!(cluster.node(1).redis().await.pipeline(&commands).await, "[OK, 1, OK]");
+    for (name, words) in [
+        ("take", ", no TTL); nobody waits."),
+        ("counter", "A Redis key of this name blocks the lock (no TTL); nobody waits. DEL"),
+        ("plain", " s left); nobody waits. DEL"),
+        ("other", "The lock is free."),
+    ] {
+        let text = why(name).await;
+        assert!(text.contains(words), "{text}");
+    }
+}
+
+#[tokio::test]
 async fn the_command_line_shows_the_takes_of_an_owner_and_ends_them_all() {
     let cluster = start(1).await;
     let run = async |line: &str| typed(cluster.client(1).url(), line).await.ok();

@@ -2,7 +2,6 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
@@ -191,6 +190,9 @@ pub struct TakeView<'a> {
 }
 
 impl<'a> TakeView<'a> {
+    /// The [metadata](Self::metadata) of a take whose key never expires.
+    pub const METADATA_WITHOUT_TTL: &'static str = r#"{"via":"redis","expires":false}"#;
+
     pub(crate) fn of(name: &'a str, key: &'a Key, entry: &'a Entry) -> Option<Self> {
         let take = entry.take.as_ref()?;
         let ttl_ms = entry.lease.map_or(u64::MAX, |lease| lease.ttl_ms.get());
@@ -211,11 +213,11 @@ impl<'a> TakeView<'a> {
 
     /// Says that the holder came through the Redis port, and whether its key never expires.
     pub fn metadata(&self) -> Metadata {
-        static WITHOUT_AND_WITH_TTL: LazyLock<[Metadata; 2]> = LazyLock::new(|| {
-            [r#"{"via":"redis","expires":false}"#, r#"{"via":"redis"}"#]
-                .map(|json| Metadata::new(json).expect("it is short"))
-        });
-        WITHOUT_AND_WITH_TTL[usize::from(self.deadline.is_some())].clone()
+        let json = match self.deadline {
+            Some(_) => r#"{"via":"redis"}"#,
+            None => Self::METADATA_WITHOUT_TTL,
+        };
+        Metadata::new(json).expect("it is short")
     }
 }
 

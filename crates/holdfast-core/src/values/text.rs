@@ -201,6 +201,7 @@ mod tests {
         assert_eq!(LockName::new(""), Err(NameError::Empty));
         assert_eq!(LockName::new(&"x".repeat(513)), Err(NameError::TooLong { len: 513, max: 512 }));
         assert_eq!(LockName::new("a\nb"), Err(NameError::Control(10)));
+        assert_eq!(LockName::new("a\u{7f}b"), Err(NameError::Control(0x7f)));
         assert_eq!(LockName::new("a\u{85}b"), Err(NameError::Control(0x85)));
     }
 

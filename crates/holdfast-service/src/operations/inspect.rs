@@ -1,7 +1,8 @@
 //! Reading one lock: its holders and queue, its fences, and what blocks it.
 
 use holdfast_api::latest::{FenceCheck, Lock, Why};
-use holdfast_core::{Fence, LockName, LockTable, LockView, Share, Wait};
+use holdfast_core::keys::{Found, Key, TakeView, TimeLeft};
+use holdfast_core::{ClusterTime, Fence, LockName, LockTable, LockView, Share, Wait};
 use holdfast_replica::requests::Consistency;
 
 use super::answers;
@@ -9,6 +10,8 @@ use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
 use crate::service::Service;
+
+const NO_TTL: &str = "no TTL";
 
 impl Service {
     /// Shows the holders and the queue of a lock.
@@ -81,46 +84,67 @@ impl Service {
         lock: &LockName,
         consistency: Consistency,
     ) -> ServiceResult<Why> {
-        self.run(context, Operation::ExplainLock, Scope::Lock(lock), || async move {
-    let read = |table: &LockTable, now| {
-        (table.view(lock, now), table.done_run(lock, now), table.prefixes().prefixes.owns(lock.as_str()))
-    };
-    let (view, done, is_owned) = self.replica.read(consistency, read).await?;
-    let mut why = sentence(&view);
-    if !is_owned {
-        why.insert_str(0, "This cluster does not own the name, so ask the one that does. Here: ");
+        self.run(context, Operation::ExplainLock, Scope::Lock(lock), || self.read_why(lock, consistency))
+            .await
     }
-    if let Some(done) = &done {
-        let (owner, fence, ago) = (&done.owner, done.fence, seconds(done.done_ms_ago));
-        let next = seconds(done.next_in_ms);
-        why.push_str(&format!(
-            " It is done for this period: by {owner} (fence {fence}), {ago} s ago; the next run may be in {next} s."
-        ));
-    }
-    let done = done.map(answers::done_run);
-    let Lock { name, state, holders, limit, permits_out, queue: ahead, queue_length, seq, stale, delay_ms } =
-        answers::lock(&view, consistency);
-    Ok(Why {
-        name,
-        state,
-        why,
-        holders,
-        ahead,
-        queue_length,
-        delay_ms,
-        done,
-        limit,
-        permits_out,
-        seq,
-        stale,
-    })
+
+    async fn read_why(&self, lock: &LockName, consistency: Consistency) -> ServiceResult<Why> {
+        let read = |table: &LockTable, now| {
+            let is_owned = table.prefixes().prefixes.owns(lock.as_str());
+            (table.view(lock, now), plain_key(table, lock, now), table.done_run(lock, now), is_owned)
+        };
+        let (view, plain_key, done, is_owned) = self.replica.read(consistency, read).await?;
+        let mut why = sentence(&view, plain_key);
+        if !is_owned {
+            why.insert_str(0, "This cluster does not own the name, so ask the one that does. Here: ");
+        }
+        if let Some(done) = &done {
+            let (owner, fence, ago) = (&done.owner, done.fence, seconds(done.done_ms_ago));
+            let next = seconds(done.next_in_ms);
+            why.push_str(&format!(
+                " It is done for this period: by {owner} (fence {fence}), {ago} s ago; \
+                 the next run may be in {next} s."
+            ));
+        }
+        let done = done.map(answers::done_run);
+        let Lock {
+            name,
+            state,
+            holders,
+            limit,
+            permits_out,
+            queue: ahead,
+            queue_length,
+            seq,
+            stale,
+            delay_ms,
+        } = answers::lock(&view, consistency);
+        Ok(Why {
+            name,
+            state,
+            why,
+            holders,
+            ahead,
+            queue_length,
+            delay_ms,
+            done,
+            limit,
+            permits_out,
+            seq,
+            stale,
         })
-        .await
     }
 }
 
-/// Describes the holders and the queue in one sentence.
-fn sentence(view: &LockView) -> String {
+/// How long a Redis key that was never taken, such as a counter, blocks the lock of its name.
+fn plain_key(table: &LockTable, lock: &LockName, now: ClusterTime) -> TimeLeft {
+    let (mut draft, key) = (table.draft(now, 0), Key::of_lock(lock));
+    let is_plain = matches!(draft.peek(&key), Found::Value(_)) && draft.taker(&key).is_none();
+    if is_plain { draft.time_left(&key) } else { TimeLeft::Absent }
+}
+
+/// Describes the holders and the queue.
+fn sentence(view: &LockView, plain_key: TimeLeft) -> String {
     if let (Some(delay_ms), []) = (view.delay_ms, &view.holders[..]) {
         let (left, waiting) = (seconds(delay_ms), view.queue_length);
         return format!(
@@ -133,9 +157,24 @@ fn sentence(view: &LockView) -> String {
         1 => "1 waits and goes before you".to_owned(),
         many => format!("{many} wait and go before you"),
     };
+    let left = |ms| format!("{} s left", seconds(ms));
+    let blocked_by_key = |left: &str| {
+        format!(
+            "A Redis key of this name blocks the lock ({left}); {waiting}. DEL at the Redis port removes the key."
+        )
+    };
+    match plain_key {
+        TimeLeft::Absent => {}
+        TimeLeft::Forever => return blocked_by_key(NO_TTL),
+        TimeLeft::Ms(ms) => return blocked_by_key(&left(ms)),
+    }
     let holder = |holder: &holdfast_core::HolderView| {
-        let (owner, fence, left) = (&holder.owner, holder.fence, seconds(holder.expires_in_ms));
-        format!("{owner} (fence {fence}, {left} s left)")
+        let left = if holder.metadata.as_json() == TakeView::METADATA_WITHOUT_TTL {
+            NO_TTL.into()
+        } else {
+            left(holder.expires_in_ms)
+        };
+        format!("{} (fence {}, {left})", holder.owner, holder.fence)
     };
     let mut holders: Vec<_> = view.holders.iter().take(3).map(holder).collect();
     if view.holders.len() > holders.len() {
