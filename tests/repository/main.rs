@@ -9,6 +9,7 @@ mod guarantees;
 mod imports;
 mod layers;
 mod links;
+mod profiles;
 mod scripts;
 mod tests_behave;
 mod versions;
