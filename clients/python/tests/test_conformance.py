@@ -1,5 +1,6 @@
 """The conformance kit against the core, both shells, and the client for the shell."""
 
+import signal
 import subprocess
 import sys
 
@@ -74,6 +75,17 @@ def test_a_terminated_shell_client_stops_its_command_and_releases(start, locks, 
     holder = start(SHELL_CLIENT, name, 30, "sh", "-c", "echo running; cat; cat")
     holder.line()
     holder.terminate()
+    with pytest.raises(AssertionError, match="has ended"):
+        holder.line()
+    eventually(lambda: is_free(locks, name))
+
+
+@pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGINT, signal.SIGTERM])
+def test_a_signal_just_as_the_shell_clients_command_starts_stops_it(start, locks, name, tmp_path, number):
+    # Bash runs this trap before each of its commands, so the signal comes directly after the fork.
+    (tmp_path / "trap").write_text(f"trap '[[ -z $! ]] || {{ trap - DEBUG; kill -s {number.name} $$; }}' DEBUG")
+    holder = start("env", "--default-signal", f"BASH_ENV={tmp_path}/trap", SHELL_CLIENT, name, HOUR, "cat")
+    assert holder.wait() == -number
     with pytest.raises(AssertionError, match="has ended"):
         holder.line()
     eventually(lambda: is_free(locks, name))
