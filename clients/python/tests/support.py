@@ -99,5 +99,9 @@ class Process(subprocess.Popen):
     def __exit__(self, *error):
         with suppress(ProcessLookupError):
             os.killpg(self.pid, signal.SIGKILL)
+        with suppress(BrokenPipeError):
+            self.stdin.close()
         self._reader.join(PATIENCE)
+        # Closing the output would wait for the reader, and pytest stops a test's timer at its first failure.
+        assert not self._reader.is_alive(), f"a child of {self.args} still has its output open"
         super().__exit__(*error)
