@@ -114,6 +114,19 @@ process_tree() {
   for child in $(pgrep --parent "$1" 2>/dev/null); do process_tree "$child"; done
 }
 
+# Prints the end of the output of each stage that has not ended, and all processes of the check.
+report_running() {
+  local log name
+  for log in "$LOGS"/*.log; do
+    name=$(basename "$log" .log)
+    ! grep -qs "^== $name " "$LOGS/results" || continue
+    printf '\n== %-10s has not ended after %d s. Its last output:\n' "$name" "$SECONDS"
+    tail -n 40 "$log" || true
+  done
+  echo
+  ps --forest --cols 200 --format pid,stat,etime,args --pid "$(process_tree $$ | paste -sd,)" || true
+}
+
 # Terminates the running stages, and gives them a minute to remove their containers and folders.
 stop_stages() {
   local pid pids=() deadline=$((SECONDS + 60))

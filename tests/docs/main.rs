@@ -125,5 +125,7 @@ fn the_readmes_scripts_exist_and_ci_runs_the_tests() {
         let mode = std::fs::metadata(root().join(script)).unwrap().permissions().mode();
         assert_eq!(mode & 0o111, 0o111, "{script}");
     }
-    assert!(text(".ci/run").lines().any(|line| line.trim() == "scripts/test"));
+    assert!(
+        text(".ci/run").lines().any(|line| line.starts_with("timeout ") && line.ends_with(" scripts/test"))
+    );
 }
