@@ -2,6 +2,9 @@
 # For scripts/bench: builds and fetches the programs, makes the run's folder, and describes the machine.
 # Sourced, with the repository as the working folder.
 
+# shellcheck source=scripts/lib/debian.sh
+source scripts/lib/debian.sh
+
 # The peers' versions, as NAME=VERSION.
 VERSIONS=()
 TARGET=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -42,12 +45,12 @@ debian_13() {
 
 # Unpacks a PACKAGE of Debian 13 and its Java and Go libraries to CACHE/PACKAGE, unless it is there.
 fetch_from_debian() {
-  local package=$1 folder=$CACHE/$1 archive
+  local package=$1 folder=$CACHE/$1 archive mirror
   [[ ! -d $folder ]] || return 0
   say "fetching $package"
+  mirror=$(debian_mirror)
   mkdir -p "$folder.new" "$WORK"/apt/{lists,archives}/partial
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${DEBIAN_MIRROR:-http://deb.debian.org/debian} trixie main" \
-    >"$WORK/apt/sources.list"
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >"$WORK/apt/sources.list"
   debian_13 update
   debian_13 --yes --no-install-recommends --download-only install "$package" || fail "apt-get cannot fetch $package"
   for archive in "$WORK"/apt/archives/*.deb; do

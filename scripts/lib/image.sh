@@ -32,7 +32,7 @@ debian_rootfs() {
   say "base image: mmdebstrap makes $ROOTFS"
   mkdir -p "$cache"
   quietly as_root mmdebstrap "${options[@]}" ${packages:+"--include=$packages"} bookworm "$WORK/rootfs.tar" \
-    "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" </dev/null
+    ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} </dev/null
   # The rename keeps an interrupted run from leaving a partial tarball in the cache.
   as_root cat "$WORK/rootfs.tar" >"$ROOTFS.$$"
   mv "$ROOTFS.$$" "$ROOTFS"
