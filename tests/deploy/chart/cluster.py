@@ -6,11 +6,11 @@ import functools
 import json
 import subprocess
 import tempfile
-import time
 import unittest
 import uuid
 from pathlib import Path
 
+import waiting
 from control_plane import PATIENCE_S, control_plane
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -50,11 +50,7 @@ def definition(group, kind):
 
 
 def eventually(what, condition):
-    deadline = time.monotonic() + PATIENCE_S
-    while not (found := condition()):
-        assert time.monotonic() < deadline, f"not within {PATIENCE_S} s: {what}"
-        time.sleep(0.3)
-    return found
+    return waiting.eventually(what, condition, PATIENCE_S)
 
 
 def is_ready(pod):

@@ -1,0 +1,176 @@
+"""Runs what `docker compose config` prints, with a sandboxed process in place of each container."""
+
+import json
+import signal
+import subprocess
+from graphlib import TopologicalSorter
+from pathlib import Path
+
+from commands import run
+from image import Image
+from network import Network
+from waiting import PATIENCE_S, eventually
+
+APPLIED_SETTINGS = {
+    "build", "cap_add", "cap_drop", "command", "depends_on", "entrypoint", "environment", "healthcheck", "hostname",
+    "image", "network_mode", "networks", "ports", "read_only", "user", "volumes",
+}  # fmt: skip
+# These need an engine. bwrap always forbids new privileges.
+IGNORED_SETTINGS = {"logging", "mem_limit", "restart", "security_opt", "stop_grace_period"}
+
+
+class Project:
+    def __init__(self, checkout, variables, program, folder, cleanup):
+        config = run("docker", "compose", "config", "--format=json", variables=variables, cwd=checkout)
+        services = json.loads(config)["services"]
+        self.folder = folder
+        self.cleanup = cleanup
+        self.image = Image(the_dockerfile(services), program, folder / "image")
+        self.network = Network(folder / "network", cleanup)
+        dependencies = {name: settings.get("depends_on", {}) for name, settings in services.items()}
+        order = TopologicalSorter(dependencies).static_order()
+        self.services = {name: Service(self, name, services[name]) for name in order}
+        self.nodes = [service for service in self.services.values() if "healthcheck" in service.settings]
+
+    def up(self):
+        for service in self.services.values():
+            service.wait_for_dependencies()
+            service.start()
+        for node in self.nodes:
+            eventually(f"{node.name} is healthy", node.is_healthy)
+
+    def down(self):
+        for node in self.nodes:
+            node.stop()
+
+    def source_of(self, volume):
+        if volume["type"] == "bind":
+            source = Path(volume["source"])
+            assert source.is_relative_to(self.folder), f"{source} is outside the checkout"
+            if not source.exists():
+                source.mkdir(parents=True)
+            return source
+        source = self.folder / f"volume-{volume['source']}"
+        if not source.exists():
+            self.image.create_volume(source, volume["target"])
+        return source
+
+
+def the_dockerfile(services):
+    images = {settings["image"] for settings in services.values()}
+    builds = [settings["build"] for settings in services.values() if "build" in settings]
+    assert len(images) == len(builds) == 1, (
+        f"one service must build the image of all, but there are {images} and {builds}"
+    )
+    (build,) = builds
+    assert "target" not in build, "the test knows only the Dockerfile's last stage"
+    return Path(build["context"], build["dockerfile"])
+
+
+class Service:
+    def __init__(self, project, name, settings):
+        unknown = settings.keys() - APPLIED_SETTINGS - IGNORED_SETTINGS
+        assert not unknown, f"the test does not know the settings {unknown} of {name}. Add them to {__file__}"
+        self.project = project
+        self.image = project.image
+        self.name = name
+        self.settings = settings
+        self.root = project.folder / f"root-{name}"
+        self.log = project.folder / f"{name}.log"
+        self.join_network()
+
+    def join_network(self):
+        network = self.project.network
+        network.add_host(self.name)
+        if self.settings.get("network_mode") == "none":
+            return
+        assert self.settings.get("networks") == {"default": None}, f"{self.name} is not in the default network alone"
+        network.connect(self.name)
+        for port in self.settings.get("ports", []):
+            network.publish(self.name, port)
+
+    def wait_for_dependencies(self):
+        for name, dependency in self.settings.get("depends_on", {}).items():
+            assert dependency["condition"] == "service_completed_successfully", f"the test does not know {dependency}"
+            self.project.services[name].wait_for_success()
+
+    def start(self):
+        """Each start is that of a new container: only the volumes remain."""
+        run("rm", "-rf", "--one-file-system", self.root)
+        run("cp", "--archive", self.image.root, self.root)
+        with self.log.open("a") as log:
+            process = subprocess.Popen(self.sandboxed(self.command()), stdout=log, stderr=log)
+        self.process = self.project.cleanup.enter_context(process)
+        self.project.cleanup.callback(self.send_signal, signal.SIGKILL)
+
+    def stop(self):
+        self.send_signal(self.image.stop_signal)
+        self.wait_for_success()
+
+    def send_signal(self, number):
+        """Signals the command itself, because bwrap passes nothing on."""
+        if self.process.poll() is None:
+            subprocess.run(["pkill", f"--signal={number.value}", f"--parent={self.process.pid}"])
+
+    def wait_for_success(self):
+        status = self.process.wait(PATIENCE_S)
+        assert status == 0, f"{self.name} exited with {status}"
+
+    def is_healthy(self):
+        assert self.process.poll() is None, f"{self.name} exited with {self.process.returncode}"
+        kind, *command = self.settings["healthcheck"]["test"]
+        assert kind == "CMD", f"the test does not know a health check with {kind}"
+        with self.log.open("a") as log:
+            return subprocess.run(self.sandboxed(command), stdout=log, stderr=log, timeout=PATIENCE_S).returncode == 0
+
+    def command(self):
+        """As in Docker, a service's own entrypoint also drops the image's command."""
+        entrypoint = self.settings.get("entrypoint")
+        command = self.settings.get("command")
+        if entrypoint is not None:
+            return entrypoint + (command or [])
+        return self.image.entrypoint + (self.image.command if command is None else command)
+
+    def sandboxed(self, command):
+        hostname = self.settings.get("hostname", self.name)
+        sandbox = [
+            "bwrap",
+            "--unshare-uts",
+            "--hostname",
+            hostname,
+            "--chdir",
+            "/",
+            *self.mounts(),
+            *self.environment(),
+        ]
+        return [*self.project.network.inside(self.name), *sandbox, "/usr/bin/setpriv", *self.privileges(), *command]
+
+    def mounts(self):
+        options = self.image.mounts(self.root)
+        options += ["--dir", "/etc", "--ro-bind", self.project.network.hosts_file, "/etc/hosts"]
+        for volume in self.settings.get("volumes", []):
+            bind = "--ro-bind" if volume.get("read_only") else "--bind"
+            # Without --dir, bwrap makes the mount point's parents for root alone.
+            options += ["--dir", Path(volume["target"]).parent, bind, self.project.source_of(volume), volume["target"]]
+        if self.settings.get("read_only"):
+            options += ["--remount-ro", "/"]
+        return options
+
+    def environment(self):
+        options = ["--clearenv"]
+        for name, value in (self.image.environment | self.settings.get("environment", {})).items():
+            if value is not None:
+                options += ["--setenv", name, value]
+        return options
+
+    def privileges(self):
+        assert self.settings.get("cap_drop") == ["ALL"], f"{self.name} does not drop all capabilities"
+        user, group = self.settings.get("user", self.image.user).split(":")
+        capabilities = ",".join(["-all", *(f"+{name.lower()}" for name in self.settings.get("cap_add", []))])
+        return [
+            f"--reuid={user}",
+            f"--regid={group}",
+            "--clear-groups",
+            "--inh-caps=-all",
+            f"--bounding-set={capabilities}",
+        ]
