@@ -7,7 +7,8 @@ pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
 }
 
-/// All files with this ending, build products and hidden folders left out, relative to the top folder.
+/// All files with this ending, relative to the top folder. Build products, installed packages and hidden
+/// folders are left out.
 pub(crate) fn with_ending(ending: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     collect(&root(), ending, &mut found);
@@ -20,7 +21,7 @@ fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_string_lossy();
         if path.is_dir() {
-            if name != "target" && name != "data" && !name.starts_with('.') {
+            if !["target", "data", "node_modules"].contains(&&*name) && !name.starts_with('.') {
                 collect(&path, ending, found);
             }
         } else if name.ends_with(ending) {

@@ -10,6 +10,7 @@ mod imports;
 mod layers;
 mod links;
 mod profiles;
+mod registries;
 mod scripts;
 mod tests_behave;
 mod versions;

@@ -10,6 +10,7 @@ fn everything_that_is_released_has_the_version_of_the_program() {
     let places = [
         ("clients/python/src/holdfast/__init__.py", format!("__version__ = \"{version}\"")),
         ("clients/typescript/package.json", format!("\"version\": \"{version}\"")),
+        ("clients/typescript/package-lock.json", format!("\n  \"version\": \"{version}\"")),
         ("deploy/helm/holdfast/Chart.yaml", format!("\nversion: {version}\nappVersion: \"{version}\"")),
         ("CHANGELOG.md", format!("# Changelog\n\n## {version}\n")),
         ("README.md", format!("version {version}")),

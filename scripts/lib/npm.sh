@@ -1,0 +1,20 @@
+# shellcheck shell=bash
+# The tools from npm: TypeScript, and Biome, which lints all JavaScript of the repository.
+# Sourced, with the repository as the current folder.
+
+has_node_20() { node -e 'process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)'; }
+
+# Puts the tools of clients/typescript/package-lock.json into PATH. Installs them first, unless they are up to date.
+use_npm_tools() {
+  local package=$PWD/clients/typescript
+  (
+    cd "$package" || exit
+    # Several stages of scripts/test may get here at the same time.
+    exec 9<.
+    flock 9
+    cat package.json package-lock.json | cmp --silent - node_modules/.installed-from && exit
+    npm ci --include=dev --ignore-scripts --no-audit --no-fund || exit
+    cat package.json package-lock.json >node_modules/.installed-from
+  )
+  export PATH=$package/node_modules/.bin:$PATH
+}
