@@ -22,7 +22,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: scripts/ci/in-debian .ci/run
+      - run: scripts/ci/in-debian .ci/run --require-docker
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

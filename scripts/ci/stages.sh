@@ -62,7 +62,7 @@ call_stage() (
   set -e
   local needed
   for needed in ${NEEDS[$STAGE]:-}; do
-    [[ ! -e $LOGS/$needed.skipped ]] || skip "$needed was skipped"
+    [[ ! -e $LOGS/$needed.skipped ]] || skip "$(<"$LOGS/$needed.skipped")"
     [[ -e $LOGS/$needed.passed ]] || { echo "$STAGE needs $needed, which has not passed" && exit 1; }
   done
   "stage_$STAGE"
@@ -79,7 +79,7 @@ need_that() {
   local what=$1
   shift
   "$@" >/dev/null 2>&1 && return
-  [[ ${CI:-} != true ]] || { echo "$STAGE needs $what. With CI=true nothing is skipped." && exit 1; }
+  [[ ${CI:-} != true ]] || { echo "$STAGE needs $what. With CI=true that is a failure." && exit 1; }
   skip "needs $what"
 }
 

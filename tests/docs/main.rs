@@ -125,7 +125,11 @@ fn the_readmes_scripts_exist_and_ci_runs_the_tests() {
         let mode = std::fs::metadata(root().join(script)).unwrap().permissions().mode();
         assert_eq!(mode & 0o111, 0o111, "{script}");
     }
-    assert!(
-        text(".ci/run").lines().any(|line| line.starts_with("timeout ") && line.ends_with(" scripts/test"))
-    );
+    let runs_the_tests = |line: &str| line.starts_with("timeout ") && line.ends_with(r#" scripts/test "$@""#);
+    assert!(text(".ci/run").lines().any(runs_the_tests));
+}
+
+#[test]
+fn the_github_workflow_requires_the_stages_that_need_docker() {
+    assert!(text(".github/workflows/ci.yml").contains(".ci/run --require-docker\n"));
 }
