@@ -51,7 +51,8 @@ class Network:
     def publish(self, host, port):
         """Forwards a port, as Docker's proxy does. Returns when it listens."""
         assert port["protocol"] == "tcp", f"{host} publishes {port}, but a node speaks only TCP"
-        host_ip = port.get("host_ip", "0.0.0.0")
+        host_ip = port.get("host_ip")
+        assert host_ip == "127.0.0.1", f"{host} publishes {port}, but the manual promises loopback only"
         address = f"{host_ip}:{port['published']}"
         listen = f"TCP4-LISTEN:{port['published']},bind={host_ip},reuseaddr,fork"
         target = f"TCP4:{self.addresses[host]}:{port['target']}"

@@ -1,28 +1,21 @@
 """Runs what `docker compose config` prints, with a sandboxed process in place of each container."""
 
-import json
 import signal
 import subprocess
 from graphlib import TopologicalSorter
 from pathlib import Path
 
 from commands import run
+from compose_config import read_config
 from image import Image
 from network import Network
 from waiting import PATIENCE_S, eventually
 
-APPLIED_SETTINGS = {
-    "build", "cap_add", "cap_drop", "command", "depends_on", "entrypoint", "environment", "healthcheck", "hostname",
-    "image", "network_mode", "networks", "ports", "read_only", "user", "volumes",
-}  # fmt: skip
-# These need an engine. bwrap always forbids new privileges.
-IGNORED_SETTINGS = {"logging", "mem_limit", "restart", "security_opt", "stop_grace_period"}
-
 
 class Project:
     def __init__(self, checkout, variables, program, folder, cleanup):
-        config = run("docker", "compose", "config", "--format=json", variables=variables, cwd=checkout)
-        services = json.loads(config)["services"]
+        self.config = read_config(checkout, variables)
+        services = self.config["services"]
         self.folder = folder
         self.cleanup = cleanup
         self.image = Image(the_dockerfile(services), program, folder / "image")
@@ -36,8 +29,10 @@ class Project:
         for service in self.services.values():
             service.wait_for_dependencies()
             service.start()
-        for node in self.nodes:
-            eventually(f"{node.name} is healthy", node.is_healthy)
+        eventually("all nodes are healthy", lambda: not self.unhealthy_nodes())
+
+    def unhealthy_nodes(self):
+        return [node for node in self.nodes if not node.is_healthy()]
 
     def down(self):
         for node in self.nodes:
@@ -50,7 +45,7 @@ class Project:
             if not source.exists():
                 source.mkdir(parents=True)
             return source
-        source = self.folder / f"volume-{volume['source']}"
+        source = self.folder / self.config["volumes"][volume["source"]]["name"]
         if not source.exists():
             self.image.create_volume(source, volume["target"])
         return source
@@ -63,14 +58,11 @@ def the_dockerfile(services):
         f"one service must build the image of all, but there are {images} and {builds}"
     )
     (build,) = builds
-    assert "target" not in build, "the test knows only the Dockerfile's last stage"
     return Path(build["context"], build["dockerfile"])
 
 
 class Service:
     def __init__(self, project, name, settings):
-        unknown = settings.keys() - APPLIED_SETTINGS - IGNORED_SETTINGS
-        assert not unknown, f"the test does not know the settings {unknown} of {name}. Add them to {__file__}"
         self.project = project
         self.image = project.image
         self.name = name
@@ -123,6 +115,10 @@ class Service:
         with self.log.open("a") as log:
             return subprocess.run(self.sandboxed(command), stdout=log, stderr=log, timeout=PATIENCE_S).returncode == 0
 
+    def run(self, *command):
+        """Runs another command with the service's settings, and returns its output."""
+        return run(*self.sandboxed(command))
+
     def command(self):
         """As in Docker, a service's own entrypoint also drops the image's command."""
         entrypoint = self.settings.get("entrypoint")
@@ -165,11 +161,11 @@ class Service:
 
     def privileges(self):
         assert self.settings.get("cap_drop") == ["ALL"], f"{self.name} does not drop all capabilities"
-        user, group = self.settings.get("user", self.image.user).split(":")
+        user, _, group = self.settings.get("user", self.image.user).partition(":")
         capabilities = ",".join(["-all", *(f"+{name.lower()}" for name in self.settings.get("cap_add", []))])
         return [
             f"--reuid={user}",
-            f"--regid={group}",
+            f"--regid={group or 0}",
             "--clear-groups",
             "--inh-caps=-all",
             f"--bounding-set={capabilities}",

@@ -12,12 +12,14 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from commands import run
+from compose_config import read_config
 from project import Project
 from waiting import PATIENCE_S, eventually
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 HOLDFAST = Path(os.environ["HOLDFAST_BINARY"])
 ENDPOINTS = ["https://127.0.0.1:7101", "https://127.0.0.1:7102", "https://127.0.0.1:7103"]
+WITH_REDIS = "docker-compose.yml:deploy/compose/redis.yml"
 # The checkout belongs to an ordinary user, so `certs` needs its capabilities to write there.
 CHECKOUT_OWNER = 1000
 
@@ -92,19 +94,54 @@ class ComposeFile(unittest.TestCase):
 
             eventually(f"the members advertise {advertised}", lambda: addresses() == advertised)
             for address in advertised:
-                run(*project.services["n1"].sandboxed(["holdfast", "healthcheck", f"--url={address}/readyz"]))
+                project.services["n1"].run("holdfast", "healthcheck", f"--url={address}/readyz")
 
-    def test_only_local_callers_with_a_certificate_are_served(self):
-        with self.compose_up() as project:
+    def test_only_callers_with_a_certificate_are_served(self):
+        with self.compose_up():
             self.assertEqual(self.status_without_certificate("http://127.0.0.1:7101/v1/locks"), "400")
             self.assertEqual(self.status_without_certificate("https://127.0.0.1:7101/v1/locks"), "401")
-            published = [
-                f"https://{it.get('host_ip')}:{it['published']}"
-                for node in project.nodes
-                for it in node.settings["ports"]
-            ]
-            self.assertEqual(published, ENDPOINTS)
-            self.assertEqual((self.certs / "tls.key").stat().st_uid, CHECKOUT_OWNER)
+
+    def test_a_node_is_confined_and_has_no_key_but_its_own(self):
+        with self.compose_up() as project:
+            for node in project.nodes:
+                self.assertEqual(node.run("id", "-u"), "65532\n")
+                self.assertTrue(node.settings.get("read_only"))
+                folders = [project.source_of(volume) for volume in node.settings["volumes"]]
+                self.assertEqual([key.name for folder in folders for key in folder.rglob("*.key")], ["tls.key"])
+
+    def test_the_checkouts_owner_alone_gets_the_keys_and_can_ask_for_another(self):
+        self.certs = self.checkout / "other/billing"
+        with self.compose_up(HOLDFAST_CERTS_OUT="./other") as project:
+            certs = project.services["certs"]
+            certs.run(*certs.command(), "client", "billing")
+            self.assertIn("billing", self.as_client(HOLDFAST, "whoami"))
+        folder = self.certs.parent
+        self.assertEqual({path.stat().st_uid for path in [folder, *folder.rglob("*")]}, {CHECKOUT_OWNER})
+        modes = {key.parent.name: key.stat().st_mode & 0o777 for key in folder.rglob("*.key")}
+        self.assertEqual(modes, {"billing": 0o600, "client": 0o600, "operator": 0o600})
+
+    def test_a_cluster_from_before_certificates_serves_its_plain_clients(self):
+        with self.compose_up() as project:
+            project.down()
+            for volume in ["ca", "n1-certs", "n2-certs", "n3-certs"]:
+                shutil.rmtree(project.source_of({"type": "volume", "source": volume}))
+            project.up()
+            self.assertEqual(self.status_without_certificate("http://127.0.0.1:7101/v1/locks"), "200")
+
+    def test_the_names_and_port_variables_are_those_of_the_manual(self):
+        ports = {"HOLDFAST_PORT_1": "8001", "HOLDFAST_PORT_2": "8002", "HOLDFAST_PORT_3": "8003"}
+        config = read_config(self.checkout, ports)
+        self.assertEqual(config["networks"]["default"]["name"], "holdfast_default")
+        console_urls = ",".join(f"https://127.0.0.1:{port}" for port in ports.values())
+        for name, port in zip(["n1", "n2", "n3"], ports.values(), strict=True):
+            self.assertEqual(config["volumes"][f"{name}-data"]["name"], f"holdfast_{name}-data")
+            node = config["services"][name]
+            self.assertEqual([it["published"] for it in node["ports"]], [port])
+            self.assertEqual(node["environment"]["HOLDFAST_PAGE_URLS"], console_urls)
+            self.assertEqual(node["environment"]["HOLDFAST_PEER_ADVERTISE"], f"{name}:7201")
+
+    def test_debians_older_compose_reads_the_files_too(self):
+        run("docker-compose", "config", "--quiet", variables={"COMPOSE_FILE": WITH_REDIS}, cwd=self.checkout)
 
     def test_plain_http_can_be_allowed(self):
         with self.compose_up(HOLDFAST_TLS="both"):
@@ -122,7 +159,7 @@ class ComposeFile(unittest.TestCase):
                 self.assertEqual(holder["fence"], grant["fence"])
 
     def test_the_redis_ports_grant_a_lock_once_and_the_sentinels_name_a_node(self):
-        with self.compose_up(COMPOSE_FILE="docker-compose.yml:deploy/compose/redis.yml") as project:
+        with self.compose_up(COMPOSE_FILE=WITH_REDIS) as project:
             takes = [self.redis(("127.0.0.1", port), f"SET job {port} NX") for port in [17301, 17302, 17303]]
             self.assertEqual(takes, [["+OK"], ["$-1"], ["$-1"]])
             for address in project.network.addresses.values():
