@@ -2,6 +2,9 @@
 # Makes the images of the Docker tests from Debian's packages, without a registry.
 # Sourced. Expects the function `say`, a scratch folder in WORK, and the repository as the current folder.
 
+# shellcheck source=scripts/lib/debian.sh
+source scripts/lib/debian.sh
+
 # The base images, and the packages that each adds to a minimal Debian.
 declare -A ROOTFS_PACKAGES=([runtime]='' [builder]='g++,libc6-dev' [service]='adduser,systemd,systemd-sysv')
 # The stand-ins for the Dockerfile's slim images have few files. Some storage drivers compare all of them at each build step.
@@ -31,8 +34,11 @@ debian_rootfs() {
   fi
   say "base image: mmdebstrap makes $ROOTFS"
   mkdir -p "$cache"
+  # On another system than Debian, mmdebstrap chooses the mirror.
+  local mirror
+  mirror=$(debian_mirror 2>/dev/null) || true
   quietly as_root mmdebstrap "${options[@]}" ${packages:+"--include=$packages"} bookworm "$WORK/rootfs.tar" \
-    ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} </dev/null
+    ${mirror:+"$mirror"} </dev/null
   # The rename keeps an interrupted run from leaving a partial tarball in the cache.
   as_root cat "$WORK/rootfs.tar" >"$ROOTFS.$$"
   mv "$ROOTFS.$$" "$ROOTFS"

@@ -12,9 +12,9 @@ use_npm_tools() {
     # Several stages of scripts/test may get here at the same time.
     exec 9<.
     flock 9
-    cat package.json package-lock.json | cmp --silent - node_modules/.installed-from && exit
+    [[ -x node_modules/.bin/tsc ]] && cat package.json package-lock.json | cmp --silent - node_modules/.installed-from && exit
     npm ci --include=dev --ignore-scripts --no-audit --no-fund || exit
     cat package.json package-lock.json >node_modules/.installed-from
-  )
+  ) || return
   export PATH=$package/node_modules/.bin:$PATH
 }
