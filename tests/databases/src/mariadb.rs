@@ -28,10 +28,13 @@ impl PrivateMariadb {
         let folder = server::folder("my-");
         let data = format!("--datadir={}", folder.path().join("data").display());
         let quick = "--innodb-flush-log-at-trx-commit=0";
+        // A starting server deletes all temporary tables that it finds, also those of another server.
+        let temporary = format!("--tmpdir={}", folder.path().display());
         let mut install = server::unprivileged(Path::new(INSTALL));
         install.args([
             "--no-defaults",
             &data,
+            &temporary,
             quick,
             "--auth-root-authentication-method=normal",
             "--skip-test-db",
@@ -39,7 +42,7 @@ impl PrivateMariadb {
         server::run(&mut install);
 
         let mut command = server::unprivileged(Path::new(SERVER));
-        command.args(["--no-defaults", &data, quick, "--skip-networking"]);
+        command.args(["--no-defaults", &data, &temporary, quick, "--skip-networking"]);
         command.arg(format!("--socket={}", socket(&folder).display()));
         command.arg(format!("--pid-file={}", folder.path().join("pid").display()));
         let server = Server::start(&mut command, folder.path(), libc::SIGTERM);

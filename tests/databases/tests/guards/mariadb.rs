@@ -47,6 +47,16 @@ fn installing_again_keeps_the_writers_right_to_call_the_guards() {
     assert_eq!(store.connect().numbers("SELECT fence FROM holdfast_fences"), [7]);
 }
 
+#[test]
+fn a_starting_server_leaves_the_temporary_tables_of_another_alone() {
+    let Some(server) = PrivateMariadb::start() else { return };
+    let store = Mariadb::make(&server, "shop".into(), "DO 0");
+    let mut connection = store.connect();
+    connection.run("CREATE TEMPORARY TABLE scratch (n INT) ENGINE = Aria", &[]).unwrap();
+    let _other = PrivateMariadb::start();
+    connection.run("DROP TEMPORARY TABLE scratch", &[]).unwrap();
+}
+
 /// Not even where a session has said that values may be cut.
 fn a_name_that_is_too_long_is_refused_and_not_cut(store: &Mariadb<'_>) {
     let mut connection = store.connect();
