@@ -1,6 +1,7 @@
 //! The results of a run, and their JSON file.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use holdfast_bench::{Measurement, Placement, Plan, Report};
 use serde::{Deserialize, Serialize};
@@ -69,8 +70,10 @@ impl Record {
         placement: Placement,
         plan: Plan,
         round: u32,
-        run: Measurement,
+        mut run: Measurement,
     ) {
+        // The file has whole milliseconds, and must give the same rates as this record.
+        run.elapsed = Duration::new(run.elapsed.as_secs(), run.elapsed.subsec_millis() * 1_000_000);
         let load = Load::new(plan.workload, plan.clients, placement);
         if let Some(line) = self.lines.iter_mut().find(|line| line.variant == variant && line.load() == load)
         {
@@ -127,5 +130,33 @@ impl Record {
         std::fs::write(&temporary, serde_json::to_vec(self).expect("it has string keys only"))
             .and_then(|()| std::fs::rename(temporary, path))
             .map_err(|error| format!("cannot write {}: {error}", path.display()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_bench::Workload;
+
+    use super::*;
+    use crate::markdown::render;
+
+    #[test]
+    fn a_saved_run_shows_the_figures_that_were_printed() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("run.json");
+        let mut record = Record { path: Some(path.clone()), ..Record::default() };
+        let second = Duration::from_secs(1);
+        let plan =
+            Plan { workload: Workload::Pairs, clients: 1, rate: None, warm_up: second, measured: second };
+        let run = Measurement {
+            operations: 900,
+            elapsed: Duration::from_micros(1_000_900),
+            latency: None,
+            served: Default::default(),
+            failures: Default::default(),
+            cpu: Default::default(),
+        };
+        record.add_run(Variant::Holdfast, Placement::Leader, plan, 0, run);
+        assert_eq!(render(&Record::read(&path).unwrap()), render(&record));
     }
 }
