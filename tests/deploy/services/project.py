@@ -1,5 +1,6 @@
 """Runs what `docker compose config` prints, with a sandboxed process in place of each container."""
 
+import os
 import signal
 import subprocess
 from graphlib import TopologicalSorter
@@ -91,18 +92,18 @@ class Service:
         run("rm", "-rf", "--one-file-system", self.root)
         run("cp", "--archive", self.image.root, self.root)
         with self.log.open("a") as log:
-            process = subprocess.Popen(self.sandboxed(self.command()), stdout=log, stderr=log)
+            process = subprocess.Popen(self.sandboxed(self.command()), stdout=log, stderr=log, process_group=0)
         self.process = self.project.cleanup.enter_context(process)
-        self.project.cleanup.callback(self.send_signal, signal.SIGKILL)
+        self.project.cleanup.callback(self.kill)
 
     def stop(self):
-        self.send_signal(self.image.stop_signal)
+        """Signals the command itself, because bwrap passes nothing on."""
+        run("pkill", f"--signal={self.image.stop_signal.value}", f"--parent={self.process.pid}")
         self.wait_for_success()
 
-    def send_signal(self, number):
-        """Signals the command itself, because bwrap passes nothing on."""
+    def kill(self):
         if self.process.poll() is None:
-            subprocess.run(["pkill", f"--signal={number.value}", f"--parent={self.process.pid}"])
+            os.killpg(self.process.pid, signal.SIGKILL)
 
     def wait_for_success(self):
         status = self.process.wait(PATIENCE_S)

@@ -27,7 +27,7 @@ CHECKOUT_OWNER = 1000
 class ComposeFile(unittest.TestCase):
     def setUp(self):
         os.umask(0o022)
-        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))).resolve()
         self.checkout = self.folder / "checkout"
         self.certs = self.checkout / "certs/client"
         shutil.copytree(REPOSITORY / "deploy/compose", self.checkout / "deploy/compose")
