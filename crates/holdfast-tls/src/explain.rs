@@ -31,7 +31,8 @@ pub fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
             Some(format!("the other side has shown no certificate. {MAKE_NODE}"))
         }
         Error::PeerIncompatible(_) | Error::AlertReceived(AlertDescription::ProtocolVersion) => Some(
-            "the other side does not speak TLS 1.3, or shares no algorithm. Update its TLS library"
+            "the other side does not speak TLS 1.3 (or 1.2, at the Redis and Sentinel ports), or shares no algorithm. \
+             Update its TLS library"
                 .to_owned(),
         ),
         Error::AlertReceived(alert) => {

@@ -11,6 +11,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
 use rustls::{
     AlertDescription, CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct,
     DistinguishedName, Error, ServerConfig, SignatureScheme,
@@ -35,6 +36,8 @@ pub struct Handshake(Arc<Verifier>);
 pub(crate) enum Port {
     /// The node needs a certificate for the host that was dialled. The client needs none.
     Client,
+    /// Like `Client`, and also with TLS 1.2: .NET has nothing newer on many Windows and macOS machines.
+    Redis,
     /// Both sides must be nodes, whatever their host names are.
     Peer,
 }
@@ -53,7 +56,7 @@ struct Verifier {
 impl Handshake {
     pub(crate) fn new(certificates: Certificates, port: Port) -> Self {
         let hints = match port {
-            Port::Client => certificates.material().clients.root_hint_subjects().to_vec(),
+            Port::Client | Port::Redis => certificates.material().clients.root_hint_subjects().to_vec(),
             Port::Peer => Vec::new(),
         };
         Self(Arc::new(Verifier {
@@ -80,9 +83,13 @@ impl Handshake {
     pub fn server_config(&self) -> ServerConfig {
         let material = self.0.certificates.material();
         let own = material.own.as_ref().expect("a node's folder is valid only with a certificate");
+        let versions: &[_] = match self.0.port {
+            Port::Client | Port::Peer => &[&TLS13],
+            Port::Redis => &[&TLS13, &TLS12],
+        };
         let mut config = ServerConfig::builder_with_provider(PROVIDER.clone())
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .expect("the provider supports TLS 1.3")
+            .with_protocol_versions(versions)
+            .expect("the provider supports these versions")
             .with_client_cert_verifier(self.0.clone())
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.key.clone())));
         // A resumed session would skip the checks of expiry and revocation.
@@ -174,6 +181,7 @@ macro_rules! signature_methods {
             signed: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
             verify_tls12_signature(message, certificate, signed, &PROVIDER.signature_verification_algorithms)
+                .map_err(|error| $refuse(self, certificate, error))
         }
 
         fn verify_tls13_signature(
@@ -284,7 +292,7 @@ pub(crate) fn tls13_client(
     verifier: Arc<dyn ServerCertVerifier>,
 ) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     ClientConfig::builder_with_provider(PROVIDER.clone())
-        .with_protocol_versions(&[&rustls::version::TLS13])
+        .with_protocol_versions(&[&TLS13])
         .expect("the provider supports TLS 1.3")
         .dangerous()
         .with_custom_certificate_verifier(verifier)

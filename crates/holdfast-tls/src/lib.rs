@@ -1,4 +1,4 @@
-//! Certificates and TLS 1.3 for nodes and clients.
+//! Certificates and TLS for nodes and clients.
 //!
 //! A certificate folder has `ca.crt`, `tls.crt`, `tls.key` and optionally `revoked.crl`. A client opens its folder as
 //! [`Certificates`], a node as [`NodeTls`]. Both give a [`Handshake`], whose rustls configurations follow changes

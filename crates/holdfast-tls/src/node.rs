@@ -71,6 +71,11 @@ impl NodeTls {
         Handshake::new(self.certificates.clone(), Port::Client)
     }
 
+    /// For the Redis port and the Sentinel port. It checks like [`Self::client_handshake`], and takes TLS 1.2 too.
+    pub fn redis_handshake(&self) -> Handshake {
+        Handshake::new(self.certificates.clone(), Port::Redis)
+    }
+
     /// For either side of a peer connection: the other side must be a node, under any host name.
     pub fn peer_handshake(&self) -> Handshake {
         Handshake::new(self.certificates.clone(), Port::Peer)

@@ -1,5 +1,6 @@
 //! TLS, passwords, rights, quotas and audit.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use holdfast_tests::{PATIENCE, RedisConnection, Setup, eventually};
@@ -7,6 +8,10 @@ use holdfast_tls::Certificates;
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::version::TLS12;
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::RELEASE;
 use crate::security::access::secured::{Secured, key, section};
@@ -23,13 +28,51 @@ async fn secured(policy: &str) -> Secured {
 
 /// The CA's folder has no certificate to show.
 async fn with_certificate(secured: &Secured, name: &str) -> RedisConnection {
-    let mut config = Certificates::open(&secured.certs(name)).unwrap().client_config();
-    config.alpn_protocols.clear();
-    let address = secured.cluster.node(1).redis_addr();
+    connect(tls_config(secured, name), secured.cluster.node(1).redis_addr()).await.unwrap()
+}
+
+fn tls_config(secured: &Secured, name: &str) -> ClientConfig {
+    Certificates::open(&secured.certs(name)).unwrap().client_config()
+}
+
+async fn connect(config: ClientConfig, address: SocketAddr) -> Option<RedisConnection> {
     let stream = TcpStream::connect(address).await.unwrap();
-    RedisConnection::over(
-        TlsConnector::from(Arc::new(config)).connect(address.ip().into(), stream).await.unwrap(),
-    )
+    let stream = TlsConnector::from(Arc::new(config)).connect(address.ip().into(), stream).await;
+    stream.ok().map(RedisConnection::over)
+}
+
+#[tokio::test]
+async fn only_the_redis_port_and_the_sentinel_port_take_tls_1_2() {
+    let secured = secured(&section("billing", "hold = ['invoices:*']")).await;
+    let node = secured.cluster.node(1);
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(secured.certs("billing").join("ca.crt")).unwrap()).unwrap();
+    let modern = tls_config(&secured, "billing");
+    let config = ClientConfig::builder_with_provider(modern.crypto_provider().clone())
+        .with_protocol_versions(&[&TLS12])
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_client_cert_resolver(modern.client_auth_cert_resolver);
+
+    let mut redis = connect(config.clone(), node.redis_addr()).await.unwrap();
+    assert_eq!(redis.ask("SET invoices:1 t NX").await, "OK");
+    let mut sentinel = connect(config.clone(), node.sentinel_addr()).await.unwrap();
+    assert_eq!(sentinel.ask("PING").await, "PONG");
+    for address in [node.addresses().client, node.addresses().peer] {
+        assert!(connect(config.clone(), address).await.is_none(), "{address}");
+    }
+}
+
+#[tokio::test]
+async fn a_sentinel_keeps_a_subscriber_without_credentials_beyond_the_idle_timeout() {
+    let setup = Setup { args: vec!["--idle-timeout=10s".into()], ..Setup::nodes(1) };
+    let secured = Secured::start(setup.with_redis(), &[]).await;
+    secured.apply(&section("billing", "hold = ['invoices:*']")).await;
+    let stranger = || connect(tls_config(&secured, "ca"), secured.cluster.node(1).sentinel_addr());
+    let mut subscriber = stranger().await.unwrap();
+    subscriber.ask("SUBSCRIBE +sdown").await.has("[subscribe, ");
+    assert_eq!(stranger().await.unwrap().reply().await, "(closed)");
+    assert_eq!(subscriber.ask("PING").await, "[pong, ]");
 }
 
 #[tokio::test]

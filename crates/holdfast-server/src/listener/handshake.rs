@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::connection::Connection;
+use super::connection::{Connection, PortKind};
 use super::handshake_threads;
 use crate::tls::Transport;
 
@@ -35,7 +35,10 @@ pub(super) async fn accept(
     connection: &Connection,
 ) -> Option<Box<TlsStream<TcpStream>>> {
     let tls = transport.tls.as_ref()?;
-    let checks = tls.client_handshake();
+    let checks = match connection.port {
+        PortKind::Http | PortKind::Health => tls.client_handshake(),
+        PortKind::Redis | PortKind::Sentinel => tls.redis_handshake(),
+    };
     let handshake = TlsAcceptor::from(Arc::new(checks.server_config())).accept(stream).into_fallible();
     match timeout(HANDSHAKE_TIMEOUT, handshake_threads::run(handshake)).await {
         Ok(Ok(stream)) => {

@@ -45,7 +45,11 @@ impl Session<'_> {
 
     async fn subscribe(&mut self, topic: Topic, names: &[Bytes]) -> Result<Vec<usize>, Reply> {
         match self.is_sentinel() {
-            true => self.redis.subscribe_to_sentinel(&mut self.subscriber, topic, names),
+            true => {
+                // It may have no credentials, and hears nothing until the next failover.
+                self.connection.may_idle.set(true);
+                self.redis.subscribe_to_sentinel(&mut self.subscriber, topic, names)
+            }
             false => self.redis.subscribe(&self.caller, &mut self.subscriber, topic, names).await,
         }
     }
