@@ -10,6 +10,7 @@ mod pubsub;
 mod rights;
 mod scripts;
 mod sentinel;
+mod shutdown;
 mod transactions;
 mod twins;
 

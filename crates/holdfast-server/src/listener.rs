@@ -19,7 +19,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use self::acceptor::Acceptor;
@@ -49,11 +49,13 @@ pub(crate) struct Listener<P> {
 }
 
 impl<P: Protocol> Listener<P> {
-    /// Serves clients until `stop` turns true, then drains the requests in flight.
+    /// Serves clients until `stop` turns true, then drains the requests in flight. A port from `ports_to_close`
+    /// refuses new clients before that.
     pub(crate) async fn run(
         self: Arc<Self>,
         listeners: ClientListeners,
         mut probes: ProbeResponder,
+        mut ports_to_close: mpsc::Receiver<PortKind>,
         mut stop: watch::Receiver<bool>,
     ) {
         let mut tasks = JoinSet::new();
@@ -66,6 +68,7 @@ impl<P: Protocol> Listener<P> {
             tokio::select! {
                 biased;
                 () = stop_requested(&mut stop) => break,
+                Some(port) = ports_to_close.recv() => acceptor.close(port),
                 () = probes.answer_next() => {}
                 never = &mut follow_limits => match never {},
                 Some(ended) = tasks.join_next() => log_panic(ended),

@@ -17,7 +17,7 @@ use holdfast_service::node::{NodeOptions, StartMode};
 use holdfast_service::redis::{RedisAddresses, RedisOptions, RedisService};
 use holdfast_service::{AuditLog, Service};
 use holdfast_tls::Certificates;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 pub use self::liveness::Liveness;
@@ -30,7 +30,7 @@ use crate::listener::sockets::{ClientListeners, Listeners, listen_error};
 use crate::listener::{
     AcceptLoopProbe, DRAIN_TIMEOUT, Listener, Port, PortKind, ProbeResponder, auxiliary, stop_requested,
 };
-use crate::redis::RedisPort;
+use crate::redis::{RELEASE_TIMEOUT, RedisPort};
 use crate::tls::Transport;
 use crate::traces::Traces;
 use crate::{health, routes};
@@ -40,8 +40,10 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Longest time for the replica to hand leadership over and to answer what is in flight.
 const REPLICA_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(6);
 /// The longest time that a graceful shutdown takes.
-pub const STOP_TIMEOUT: Duration =
-    REPLICA_SHUTDOWN_TIMEOUT.saturating_add(DRAIN_TIMEOUT).saturating_add(REPLICA_SHUTDOWN_TIMEOUT);
+pub const STOP_TIMEOUT: Duration = RELEASE_TIMEOUT
+    .saturating_add(REPLICA_SHUTDOWN_TIMEOUT)
+    .saturating_add(DRAIN_TIMEOUT)
+    .saturating_add(REPLICA_SHUTDOWN_TIMEOUT);
 
 /// A node that is open. It serves clients once [`Node::run`] is polled.
 #[derive(Debug)]
@@ -213,7 +215,7 @@ impl Node {
         })
     }
 
-    /// Serves until `shutdown` is true; then hands leadership over, answers what is in flight and stops.
+    /// Serves until `shutdown` is true; then hands leadership over, drains the Redis port, answers what is in flight and stops.
     ///
     /// # Errors
     /// The replica has stopped by itself: the process has to exit.
@@ -245,14 +247,22 @@ impl Node {
             waiting: app.waiting.clone(),
             idle_timeout,
         });
-        let mut accept_loop = pin!(listener.run(client_listeners, probes, stopped));
+        let (close_port, ports_to_close) = mpsc::channel(1);
+        let mut accept_loop = pin!(listener.clone().run(client_listeners, probes, ports_to_close, stopped));
         let problems = {
             let app = app.clone();
             move || routes::problems(&app)
         };
         tracing::info!(node_id = service.node_id(), url = client_url, redis = redis_address, "serving");
+        let ready_to_stop = async {
+            stop_requested(&mut shutdown).await;
+            tracing::info!(node_id = service.node_id(), "shutting down");
+            if let Some(redis) = &listener.port.protocol.redis {
+                redis.drain(|| close_port.try_send(PortKind::Redis).expect("the accept loop runs")).await;
+            }
+        };
         tokio::select! {
-            () = stop_requested(&mut shutdown) => {}
+            () = ready_to_stop => {}
             reason = service.failed() => {
                 tracing::error!(reason, "the node cannot go on");
                 return Err(ServeError::Failed(reason));
@@ -261,7 +271,6 @@ impl Node {
             never = service.maintain(backups.as_ref()) => match never {},
             () = health::watch(&app.health, service.node_id(), problems) => unreachable!("the watch has no end"),
         }
-        tracing::info!(node_id = service.node_id(), "shutting down");
         let end = async {
             if tokio::time::timeout(REPLICA_SHUTDOWN_TIMEOUT, service.drain()).await.is_err() {
                 tracing::warn!("leadership was not handed over in time");

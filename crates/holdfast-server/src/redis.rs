@@ -22,7 +22,7 @@ use holdfast_service::redis::RedisService;
 use tokio::sync::watch;
 
 use self::conversation::Conversation;
-pub(crate) use self::port::RedisPort;
+pub(crate) use self::port::{RELEASE_TIMEOUT, RedisPort};
 use self::session::Session;
 use crate::listener::{ClientStream, Connection, Ended, Protocol};
 

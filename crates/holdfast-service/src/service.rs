@@ -176,7 +176,13 @@ impl Service {
         self.replica.drain().await;
     }
 
-    /// Whether [`Service::drain`] has begun.
+    /// Fails the readiness check and hands leadership over. Calls are still served.
+    pub(crate) async fn announce_shutdown(&self) {
+        self.is_closing.store(true, Ordering::Relaxed);
+        self.replica.announce_shutdown().await;
+    }
+
+    /// Whether the node has begun to shut down.
     pub fn is_closing(&self) -> bool {
         self.is_closing.load(Ordering::Relaxed)
     }

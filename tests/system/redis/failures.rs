@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use holdfast_tests::{Cluster, PATIENCE, RedisReply, Setup, eventually};
 
-use super::{ask_until_served, metric_becomes, start};
+use super::{ask_until_served, start};
 use crate::storage::backups::{back_up, json_output, restore_node};
 
 /// Kills all other nodes.
@@ -43,6 +43,8 @@ async fn without_a_quorum_commands_get_loading_and_an_abandoned_take_is_never_ma
     lose_quorum(&cluster, node.id()).await;
     let mut redis = node.redis().await;
     assert_eq!(redis.ask("PING").await, "PONG");
+    redis.ask("INFO replication").await.has("role:none");
+    redis.ask("ROLE").await.has("[slave, ");
     for reply in redis.pipeline(&["SET refused t NX", "GET k"]).await.parts() {
         reply.has("-LOADING ");
     }
@@ -54,6 +56,8 @@ async fn without_a_quorum_commands_get_loading_and_an_abandoned_take_is_never_ma
     cluster.start_all();
     cluster.ready().await;
     assert_eq!(ask_until_served(&mut node.redis().await, "EXISTS refused abandoned").await, "0");
+    let is_master = async || (node.redis().await.ask("ROLE").await == "[master, 0, []]").then_some(());
+    eventually(PATIENCE, "the node is a master again", is_master).await;
 }
 
 #[tokio::test]
@@ -83,25 +87,6 @@ async fn a_node_that_stays_without_a_leader_sends_its_clients_away() {
     subscriber.reply().await.has("-LOADING ");
     assert_eq!(subscriber.reply().await, "(closed)");
     assert_eq!(ask_until_served(&mut redis, "GET job").await, "(closed)");
-}
-
-#[tokio::test]
-async fn a_node_that_stops_answers_its_waiters_and_closes_its_connections() {
-    let cluster = start(1).await;
-    let node = cluster.node(1);
-    let (mut idle, mut waiter, mut subscriber) = (node.redis().await, node.redis().await, node.redis().await);
-    assert_eq!(idle.ask("SET job token NX").await, "OK");
-    subscriber.ask("SUBSCRIBE jobs").await;
-    waiter.send(&["BLPOP signal 0"]).await;
-    metric_becomes(node, "holdfast_redis_blocked_clients", 1).await;
-    assert!(node.terminate().await.success());
-    waiter.reply().await.has("-LOADING ");
-    assert_eq!([idle.reply().await, subscriber.reply().await], ["(closed)"; 2]);
-    assert!(!node.log().contains("did not drain"));
-
-    node.start();
-    cluster.ready().await;
-    assert_eq!(node.redis().await.ask("GET job").await, "token");
 }
 
 #[tokio::test]

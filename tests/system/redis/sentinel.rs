@@ -4,11 +4,11 @@ use holdfast_tests::{Cluster, PATIENCE, RedisConnection, eventually};
 
 use super::{ask_until_served, start};
 
-async fn sentinel(cluster: &Cluster, node: u64) -> RedisConnection {
+pub(super) async fn sentinel(cluster: &Cluster, node: u64) -> RedisConnection {
     RedisConnection::open(cluster.node(node).sentinel_addr()).await
 }
 
-async fn all_name_the_leader(cluster: &Cluster, nodes: &[u64]) -> u64 {
+pub(super) async fn all_name_the_leader(cluster: &Cluster, nodes: &[u64]) -> u64 {
     eventually(PATIENCE, "all Sentinels name the leader", async || {
         let leader = cluster.leader_among(nodes).await;
         let address = cluster.node(leader).redis_addr();
@@ -39,7 +39,6 @@ async fn a_sentinel_knows_the_master_and_the_other_sentinels_and_has_no_keys() {
         .into_iter()
         .for_each(|field| masters.has(field));
     for (command, answer) in [
-        ("SENTINEL REPLICAS holdfast", "[]"),
         ("SENTINEL GET-MASTER-ADDR-BY-NAME other", "nil"),
         ("SENTINEL MASTER other", "-ERR No such master with that name"),
         ("ROLE", "[sentinel, [holdfast, mymaster]]"),
@@ -88,4 +87,28 @@ async fn sentinels_announce_the_next_leader_and_name_none_without_a_quorum() {
     })
     .await;
     alone.ask("SENTINEL MASTERS").await.has("s_down");
+    assert_eq!(alone.ask("PING").await, "PONG");
+    for handshake in ["HELLO 3", "PING", "AUTH password"] {
+        let mut newcomer = sentinel(&cluster, others[0]).await;
+        newcomer.ask(handshake).await.has("-LOADING ");
+        assert_eq!(newcomer.reply().await, "(closed)");
+    }
+}
+
+#[tokio::test]
+async fn every_sentinel_lists_the_followers_as_replicas_that_get_no_reads() {
+    let cluster = start(3).await;
+    for node in cluster.ids() {
+        let replicas = eventually(PATIENCE, "the followers are the replicas", async || {
+            let followers = cluster.others(cluster.leader().await);
+            let replicas = sentinel(&cluster, node).await.ask("SENTINEL REPLICAS holdfast").await;
+            let is_listed =
+                |id| replicas.to_string().contains(&format!("name, {},", cluster.node(id).redis_addr()));
+            followers.into_iter().all(is_listed).then_some(replicas)
+        })
+        .await;
+        assert_eq!(replicas.parts().len(), 2);
+        // Predis finds the flags by their position.
+        replicas.parts().iter().for_each(|replica| replica.parts()[9].has("slave,disconnected"));
+    }
 }

@@ -39,7 +39,7 @@ impl<R: Runtime> Reports<R> {
             version: self.node.version.clone(),
             applied_index: self.effects.progress.get().position.index,
             leads: self.consensus.raft.is_leader(),
-            is_draining: self.node.is_draining.get(),
+            is_draining: self.node.is_leaving.get(),
             storage: self.node.storage,
             heard_ms: self.heard_ms(),
             supported_versions: self.node.supported_versions,

@@ -163,6 +163,12 @@ impl<R: Runtime> Replica<R> {
     /// Refuses new calls, ends waiting ones and transfers leadership. Calls in flight still complete. Idempotent.
     pub async fn drain(&self) {
         self.0.node.is_draining.set(true);
+        self.announce_shutdown().await;
+    }
+
+    /// Transfers leadership, and asks the peers not to transfer it back. Calls are still served. Idempotent.
+    pub async fn announce_shutdown(&self) {
+        self.0.node.is_leaving.set(true);
         self.0.transfer.step_down().await;
     }
 

@@ -96,6 +96,11 @@ impl<R: Runtime> Replica<R> {
         let _ = self.0.effects.keys.listener.set(listener);
     }
 
+    /// The number by which [`Draft::taker`] names a connection of this node.
+    pub fn taker_connection(&self, connection: u64) -> u64 {
+        cluster_connection(self.0.node.id, self.0.node.boot, connection)
+    }
+
     /// Whether a connection that [`Draft::taker`] has named is one of this node. Only the low bits of ids are compared.
     pub fn is_local_connection(&self, connection: u64) -> bool {
         connection >> NODE_SHIFT == cluster_connection(self.0.node.id, 0, 0) >> NODE_SHIFT

@@ -26,6 +26,8 @@ pub(crate) struct LocalNode {
     pub(crate) has_recovered: Watched<bool>,
     /// The cluster has an id, and has registered this node's data directory.
     pub(crate) is_registered: AtomicBool,
+    /// The node tells its peers that it is shutting down. It may still serve.
+    pub(crate) is_leaving: Watched<bool>,
     /// New calls are refused, and waiting calls are told to retry at another node.
     pub(crate) is_draining: Watched<bool>,
     /// The message for the operator, once the node knows that it was removed from the cluster.

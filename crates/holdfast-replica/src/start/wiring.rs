@@ -120,6 +120,7 @@ fn local_node(parts: &ReplicaParts) -> LocalNode {
         wall_clock: parts.wall_clock,
         has_recovered: Watched::new(false),
         is_registered: false.into(),
+        is_leaving: Watched::new(false),
         is_draining: Watched::new(false),
         removed: Watched::new(None),
         failure: Watched::new(None),

@@ -40,6 +40,10 @@ impl Acceptor {
         Self { listeners, pause: None, spare: spare(), logged_at: None }
     }
 
+    pub(super) fn close(&mut self, port: PortKind) {
+        self.listeners.close(port);
+    }
+
     /// Tries to restore the reserved descriptor. Returns true if that fails.
     pub(super) fn is_out_of_descriptors(&mut self) -> bool {
         if self.spare.is_none() {

@@ -175,6 +175,11 @@ impl ClientListeners {
         Ok(self)
     }
 
+    /// Closes the sockets of one port.
+    pub(super) fn close(&mut self, port: PortKind) {
+        self.listeners.retain(|(_, kind)| *kind != port);
+    }
+
     /// Accepts the next client. Dropping the future loses no client. Only one task may wait here at a time.
     pub(crate) async fn accept(&self) -> io::Result<(TcpStream, PortKind)> {
         poll_fn(|context| self.poll_accept(context)).await

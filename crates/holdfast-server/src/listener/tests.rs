@@ -47,7 +47,12 @@ async fn any_protocol_is_served_counted_and_drained() {
         stop.send_replace(true);
     };
     tokio::join!(
-        listener.run(ClientListeners::new(PortKind::Http, [socket]).unwrap(), probes, stopped),
+        listener.run(
+            ClientListeners::new(PortKind::Http, [socket]).unwrap(),
+            probes,
+            mpsc::channel(1).1,
+            stopped
+        ),
         client
     );
     assert_eq!((metrics.closed(CloseReason::Malformed), metrics.connections().0), (1, 0));

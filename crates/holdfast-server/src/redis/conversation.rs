@@ -19,6 +19,8 @@ use crate::listener::{ClientStream, Ended, stop_requested};
 /// `nc` closes its side right after its commands, and then reads. A client that has closed its side and is not
 /// answered within this time counts as gone.
 const HALF_CLOSE_GRACE: Duration = Duration::from_millis(250);
+/// How soon a node that shuts down notices a lock that has expired, or was released on another connection.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Conversation<'a, S> {
     session: Session<'a>,
@@ -43,24 +45,48 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
 
     /// Serves until the client leaves or is refused, or the node stops.
     pub(super) async fn run(mut self, stop: &mut watch::Receiver<bool>) -> Ended {
-        let mut stop_of_waits = stop.clone();
-        let mut stopped = pin!(stop_requested(stop));
-        while !self.session.must_close {
-            tokio::select! {
-                () = &mut stopped => break,
-                () = self.session.next_message() => self.deliver_messages().await,
-                () = self.wire.next_input() => match self.wire.has_new_input {
-                    true => self.answer_input(&mut stop_of_waits).await,
-                    false => break,
-                },
-            }
-        }
+        // A Sentinel stays to the end, because it tells its clients where to go.
+        let draining = match self.session.is_sentinel() {
+            true => stop.clone(),
+            false => self.session.port.draining.subscribe(),
+        };
+        self.serve(draining, stop).await;
         self.session.subscriber = None;
         self.wire.close().await;
         if self.session.must_close {
             self.wire.linger().await;
         }
         self.ended
+    }
+
+    async fn serve(&mut self, mut draining: watch::Receiver<bool>, stop: &mut watch::Receiver<bool>) {
+        let mut stop_of_waits = draining.clone();
+        let mut drain_begun = pin!(stop_requested(&mut draining));
+        let mut stopped = pin!(stop_requested(stop));
+        let mut is_draining = false;
+        while !self.session.must_close {
+            tokio::select! {
+                () = &mut stopped => break,
+                () = &mut drain_begun, if !is_draining => is_draining = true,
+                () = async { tokio::time::sleep(IDLE_CHECK_INTERVAL).await }, if is_draining => {}
+                () = self.session.next_message() => self.deliver_messages().await,
+                () = self.wire.next_input() => match self.wire.has_new_input {
+                    true => self.answer_input(&mut stop_of_waits).await,
+                    false => break,
+                },
+            }
+            if is_draining && Box::pin(self.is_idle()).await {
+                // The client's next command must not reset the connection before it has read these replies.
+                self.session.must_close |= !self.wire.output.is_empty();
+                break;
+            }
+        }
+    }
+
+    /// Whether the client is outside of any command and transaction, and has no lock to release.
+    async fn is_idle(&mut self) -> bool {
+        let Session { redis, caller, multi, .. } = &self.session;
+        self.wire.input.is_empty() && multi.is_none() && !redis.awaits_release(caller, &self.presence).await
     }
 
     async fn answer_input(&mut self, stop: &mut watch::Receiver<bool>) {
@@ -121,7 +147,8 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             }
             Err(reply) => Err(reply),
         };
-        if !matches!(routed, Ok((Route::Batch, _))) || self.batch.len() == BATCH_LEN_MAX {
+        let ends_batch = !matches!(routed, Ok((Route::Batch, _))) || self.batch.len() == BATCH_LEN_MAX;
+        if ends_batch && !self.batch.is_empty() {
             self.run_batch().await;
             if self.session.must_close {
                 return;

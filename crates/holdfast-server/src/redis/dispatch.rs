@@ -5,7 +5,7 @@ use holdfast_redis::{Kind, Reply, errors};
 use holdfast_service::redis::Request;
 
 use super::sentinel;
-use super::session::{Session, text, word};
+use super::session::{NO_COMMAND, Session, text, word};
 
 /// How a command is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +28,9 @@ impl Session<'_> {
             return Err(errors::unknown_command(&request.args[0], &request.args[1..]));
         }
         self.redis.metrics().count_command(request.command);
+        if self.is_sentinel() && self.last_command == NO_COMMAND {
+            Box::pin(self.check_first_command(name)).await?;
+        }
         self.last_command = name;
         let route = match name {
             "exec" => Route::Exec,
@@ -93,7 +96,7 @@ impl Session<'_> {
             "script" => self.script(args).await,
             "pubsub" => self.pubsub(args),
             "sentinel" if self.is_sentinel() => self.sentinel(args).await,
-            name => self.describe_server(name, args),
+            name => self.describe_server(name, args).await,
         };
         result.unwrap_or_else(|error| error)
     }

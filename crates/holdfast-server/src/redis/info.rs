@@ -1,4 +1,4 @@
-//! What the server says about itself: every node is a standalone master without replicas.
+//! What the server says about itself: every node that serves is a standalone master without replicas.
 
 use std::fmt::Write;
 
@@ -19,13 +19,13 @@ const SETTINGS: [(&str, &str); 6] = [
 ];
 
 impl Session<'_> {
-    pub(super) fn describe_server(&self, command: &str, args: &[Bytes]) -> Result<Reply, Reply> {
+    pub(super) async fn describe_server(&self, command: &str, args: &[Bytes]) -> Result<Reply, Reply> {
         match command {
-            "info" => Ok(self.info(&args[1..])),
+            "info" => Ok(self.info(&args[1..]).await),
             "role" if self.is_sentinel() => {
                 Ok(Reply::Array(vec![text("sentinel"), Reply::Array(MASTER_NAMES.map(text).into())]))
             }
-            "role" => Ok(Reply::Array(vec![text("master"), Reply::Integer(0), Reply::Array(Vec::new())])),
+            "role" => Ok(self.role().await),
             "config" => self.config(args),
             "command" => Ok(match args.get(1).map(|subcommand| word(subcommand)).as_deref() {
                 Some("count") => Reply::Integer(0),
@@ -69,12 +69,20 @@ impl Session<'_> {
         }
     }
 
-    fn info(&self, asked: &[Bytes]) -> Reply {
+    /// A node that does not serve answers like a replica that has lost its master.
+    async fn role(&self) -> Reply {
+        Reply::Array(match self.redis.is_serving().await {
+            true => vec![text("master"), Reply::Integer(0), Reply::Array(Vec::new())],
+            false => vec![text("slave"), text("?"), Reply::Integer(0), text("connect"), Reply::Integer(-1)],
+        })
+    }
+
+    async fn info(&self, asked: &[Bytes]) -> Reply {
         let asked: Vec<_> = asked.iter().map(|section| word(section)).collect();
         let wants_all = asked.is_empty()
             || asked.iter().any(|word| matches!(&word[..], "all" | "default" | "everything"));
         let mut info = String::new();
-        for (title, lines) in self.sections() {
+        for (title, lines) in self.sections().await {
             if wants_all || asked.contains(&title.to_ascii_lowercase()) {
                 let gap = if info.is_empty() { "" } else { "\r\n" };
                 let _ = write!(info, "{gap}# {title}\r\n{}\r\n", lines.replace(' ', "\r\n"));
@@ -84,7 +92,7 @@ impl Session<'_> {
     }
 
     /// Each section's title, and its lines separated by blanks.
-    fn sections(&self) -> Vec<(&'static str, String)> {
+    async fn sections(&self) -> Vec<(&'static str, String)> {
         let server =
             format!("redis_version:{REDIS_VERSION} redis_mode:{} arch_bits:{}", self.mode(), usize::BITS);
         if self.is_sentinel() {
@@ -105,12 +113,14 @@ impl Session<'_> {
             self.port.connections_max(),
             self.redis.metrics().blocked_clients(),
         );
+        // StackExchange.Redis would remember `slave`, and send no write until its next check a minute later.
+        let role = if self.redis.is_serving().await { "master" } else { "none" };
         vec![
             ("Server", format!("{server} {own}")),
             ("Clients", clients),
             ("Memory", "maxmemory_policy:noeviction".into()),
             ("Persistence", "loading:0 async_loading:0 aof_enabled:0".into()),
-            ("Replication", "role:master connected_slaves:0".into()),
+            ("Replication", format!("role:{role} connected_slaves:0")),
             ("Cluster", "cluster_enabled:0".into()),
         ]
     }

@@ -2,13 +2,20 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use holdfast_service::redis::RedisService;
 use holdfast_tls::TlsMode;
+use tokio::sync::watch;
+use tokio::time::timeout;
 
 use super::clients::Clients;
 use crate::listener::{Connection, InFlight, Waiting, WaitingConnections};
+
+/// How long a node that shuts down waits for its Redis clients to release their locks.
+pub(crate) const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The first part of that time, in which clients and load balancers can leave by themselves.
+const NOTICE: Duration = Duration::from_secs(1);
 
 /// The protocol of both ports.
 #[derive(Debug)]
@@ -19,6 +26,8 @@ pub(crate) struct RedisPort {
     pub(super) started: Instant,
     /// The bytes of large replies that clients have not read yet.
     pub(super) unread_bytes: AtomicUsize,
+    /// Turns true when idle connections must close. Each connection of the Redis port has a receiver.
+    pub(super) draining: watch::Sender<bool>,
     /// The node's connections that are never closed for being idle, of any protocol.
     waiting: Arc<WaitingConnections>,
     /// Those of these two ports.
@@ -44,9 +53,27 @@ impl RedisPort {
             clients: Clients::default(),
             started: Instant::now(),
             unread_bytes: AtomicUsize::new(0),
+            draining: watch::Sender::new(false),
             waiting,
             established: Arc::default(),
         }
+    }
+
+    /// Sends clients to other nodes, calls `stop_accepting`, and closes each connection once it is idle.
+    pub(crate) async fn drain(&self, stop_accepting: impl FnOnce()) {
+        let drained = async {
+            self.redis.announce_shutdown().await;
+            let _ = timeout(NOTICE, self.draining.closed()).await;
+            stop_accepting();
+            self.draining.send_replace(true);
+            self.draining.closed().await;
+        };
+        if !self.draining.is_closed() && timeout(RELEASE_TIMEOUT, drained).await.is_err() {
+            tracing::info!(
+                "some Redis clients are still busy or hold locks: they must go on at another node"
+            );
+        }
+        self.draining.send_replace(true);
     }
 
     /// Redis clients leave a quarter of the waiting connections to those who wait over HTTP.

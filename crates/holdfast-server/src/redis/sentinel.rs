@@ -1,11 +1,12 @@
-//! The answers of a Sentinel. The master is the leader's Redis port, and it has no replicas: a client would send its
-//! reads there, and refuse a server that calls itself a master.
+//! The answers of a Sentinel. The master is the leader's Redis port, and those of the other members are its replicas.
 
 use bytes::Bytes;
 use holdfast_redis::{Reply, errors};
-use holdfast_service::redis::{MASTER_NAMES, OtherSentinel, host_and_port};
+use holdfast_service::redis::{MASTER_NAMES, MemberPort, host_and_port};
 
 use super::session::{Session, text, word};
+
+const NO_LEADER: &str = "LOADING this node knows of no leader with a majority. Ask another Sentinel";
 
 /// Whether the Sentinel port has this command.
 pub(super) fn has_command(name: &str) -> bool {
@@ -30,9 +31,7 @@ impl Session<'_> {
         match (word(&args[1]).as_str(), &args[2..]) {
             ("get-master-addr-by-name", [name]) if master_name(name).is_err() => Ok(Reply::NullArray),
             ("get-master-addr-by-name", [_]) => {
-                let master = self.redis.master().await.ok_or(Reply::error(
-                    "LOADING this node knows of no leader with a majority. Ask another Sentinel",
-                ))?;
+                let master = self.redis.master().await.ok_or(Reply::error(NO_LEADER))?;
                 let (host, port) = host_and_port(&master);
                 Ok(Reply::Array(vec![text(host), text(port)]))
             }
@@ -43,10 +42,17 @@ impl Session<'_> {
             ("master", [name]) => {
                 Ok(self.master_entry(master_name(name)?, self.redis.master().await.as_deref()))
             }
-            ("replicas" | "slaves", [name]) => master_name(name).map(|_| Reply::Array(Vec::new())),
+            ("replicas" | "slaves", [name]) => {
+                master_name(name)?;
+                self.redis.find_members().await;
+                let Some(master) = self.redis.master().await else { return Ok(Reply::Array(Vec::new())) };
+                let replicas = self.redis.replicas_of(&master);
+                Ok(Reply::Array(replicas.iter().map(|replica| replica_entry(replica, &master)).collect()))
+            }
             ("sentinels", [name]) => {
                 master_name(name)?;
-                Ok(Reply::Array(self.redis.find_other_sentinels().await.iter().map(sentinel_entry).collect()))
+                self.redis.find_members().await;
+                Ok(Reply::Array(self.redis.other_sentinels().iter().map(sentinel_entry).collect()))
             }
             ("myid", []) => Ok(text(run_id(self.redis.node_id()))),
             (
@@ -62,12 +68,22 @@ impl Session<'_> {
         }
     }
 
+    /// Fails a client's handshake while there is no master. Lettuce tries the next Sentinel only if connecting fails.
+    pub(super) async fn check_first_command(&mut self, name: &str) -> Result<(), Reply> {
+        if matches!(name, "hello" | "auth" | "ping") && self.redis.master().await.is_none() {
+            self.must_close = true;
+            return Err(Reply::error(NO_LEADER));
+        }
+        Ok(())
+    }
+
     /// Without a master, the entry has this node and is marked as down. Clients then ask the next Sentinel.
     fn master_entry(&self, name: &str, master: Option<&str>) -> Reply {
         let (host, port) =
             host_and_port(master.or(self.redis.addresses().redis.as_deref()).unwrap_or_default());
         let others = self.redis.other_sentinels().len();
         let sentinels = others + 1;
+        let replicas = master.map_or(0, |master| self.redis.replicas_of(master).len());
         entry(&[
             ("name", name),
             ("ip", host),
@@ -76,7 +92,7 @@ impl Session<'_> {
             ("flags", if master.is_some() { "master" } else { "s_down,o_down,master" }),
             ("role-reported", "master"),
             ("config-epoch", "0"),
-            ("num-slaves", "0"),
+            ("num-slaves", &replicas.to_string()),
             ("num-other-sentinels", &others.to_string()),
             ("quorum", &(sentinels / 2 + 1).to_string()),
         ])
@@ -88,7 +104,24 @@ fn master_name(given: &[u8]) -> Result<&'static str, Reply> {
     name.ok_or(Reply::error("ERR No such master with that name"))
 }
 
-fn sentinel_entry(sentinel: &OtherSentinel) -> Reply {
+/// StackExchange.Redis needs the replicas to leave a frozen master, and ignores their flags. `disconnected` keeps other
+/// clients from sending their reads there: Predis would refuse a replica that calls itself a master.
+fn replica_entry(replica: &MemberPort, master: &str) -> Reply {
+    let (host, port) = host_and_port(&replica.address);
+    let (master_host, master_port) = host_and_port(master);
+    entry(&[
+        ("name", &replica.address),
+        ("ip", host),
+        ("port", port),
+        ("runid", &run_id(replica.node_id)),
+        ("flags", if replica.is_up { "slave,disconnected" } else { "s_down,slave,disconnected" }),
+        ("master-link-status", if replica.is_up { "ok" } else { "err" }),
+        ("master-host", master_host),
+        ("master-port", master_port),
+    ])
+}
+
+fn sentinel_entry(sentinel: &MemberPort) -> Reply {
     let ((host, port), id) = (host_and_port(&sentinel.address), run_id(sentinel.node_id));
     let flags = if sentinel.is_up { "sentinel" } else { "s_down,sentinel,disconnected" };
     entry(&[("name", &id), ("ip", host), ("port", port), ("runid", &id), ("flags", flags)])

@@ -14,6 +14,9 @@ use crate::listener::{Connection, PortKind};
 /// Clients compare the whole line with that of Redis.
 pub(super) const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
 
+/// The last command of a new connection, as `CLIENT LIST` shows it.
+pub(super) const NO_COMMAND: &str = "NULL";
+
 pub(super) struct Session<'a> {
     pub(super) port: &'a RedisPort,
     pub(super) redis: &'a RedisService,
@@ -54,7 +57,7 @@ impl<'a> Session<'a> {
             watches: Watches::default(),
             subscriber: None,
             must_close: false,
-            last_command: "NULL",
+            last_command: NO_COMMAND,
             established: None,
         }
     }

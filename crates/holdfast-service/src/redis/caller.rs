@@ -1,13 +1,19 @@
 //! Who sends a command, and what it asks for.
 
+use std::collections::VecDeque;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use holdfast_core::Owner;
+use holdfast_core::keys::Key;
 use holdfast_redis::{Command, Kind};
 
 use crate::context::Client;
+
+/// A node that shuts down waits for the release of so many keys of each connection.
+const LATEST_TAKES_MAX: usize = 16;
 
 /// The sender of a connection's commands.
 #[derive(Clone, Debug)]
@@ -68,6 +74,7 @@ impl Request {
 pub struct Presence {
     is_gone: AtomicBool,
     is_taking: AtomicBool,
+    latest_takes: Mutex<VecDeque<Key>>,
 }
 
 impl Presence {
@@ -90,7 +97,22 @@ impl Presence {
         self.is_gone.load(Relaxed)
     }
 
-    pub(super) fn set_taking(&self, is_taking: bool) {
+    /// Notes the keys that the running call is about to take.
+    pub(super) fn note_takes(&self, keys: &[Key]) {
+        self.set_taking(!keys.is_empty());
+        let mut latest = self.latest_takes.lock().unwrap_or_else(PoisonError::into_inner);
+        for key in keys {
+            latest.retain(|other| other != key);
+            latest.truncate(LATEST_TAKES_MAX - 1);
+            latest.push_front(key.clone());
+        }
+    }
+
+    pub(super) fn latest_takes(&self) -> VecDeque<Key> {
+        self.latest_takes.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn set_taking(&self, is_taking: bool) {
         self.is_taking.store(is_taking, Relaxed);
     }
 }

@@ -18,7 +18,7 @@ use super::channels::{Channels, Message};
 use super::key_listeners::KeyListeners;
 use super::peers::Peers;
 use super::script_cache::ScriptCache;
-use super::state::{RedisOptions, RedisService};
+use super::state::{Master, RedisOptions, RedisService};
 use crate::service::Service;
 
 /// How many applied entries with messages may wait for their delivery.
@@ -53,7 +53,7 @@ impl RedisService {
             messages: messages.into(),
             is_cut_off: AtomicBool::new(false),
             sentinel_channels: Arc::default(),
-            master: watch::Sender::new(None),
+            master: watch::Sender::new(Master { address: None, known_at: Instant::now() }),
             redlock_logged: Mutex::default(),
             browser_logged: Mutex::default(),
             password_logged: OnceLock::new(),
@@ -72,7 +72,7 @@ impl RedisService {
             never = self.deliver_messages() => never,
             never = self.follow_peers() => never,
             never = self.follow_policy() => never,
-            never = self.follow_master(), if self.addresses().sentinel.is_some() => never,
+            never = self.follow_master() => never,
         }
     }
 

@@ -30,9 +30,9 @@ pub struct RedisAddresses {
     pub sentinel: Option<String>,
 }
 
-/// The Sentinel port of another member.
+/// The Redis port or the Sentinel port of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OtherSentinel {
+pub struct MemberPort {
     /// The member.
     pub node_id: u64,
     /// `HOST:PORT`.
@@ -156,12 +156,13 @@ impl Peers {
         up.find_map(|(node, (addresses, _))| Some((*node, addresses.redis.clone()?)))
     }
 
-    pub(super) fn sentinels(&self) -> Vec<OtherSentinel> {
-        let sentinel = |(node, (addresses, seen)): (&u64, &(RedisAddresses, Instant))| {
-            let (address, is_up) = (addresses.sentinel.clone()?, seen.elapsed() < DOWN_AFTER);
-            Some(OtherSentinel { node_id: *node, address, is_up })
+    /// One of the two ports of each other member that has it.
+    pub(super) fn ports(&self, choose: fn(&RedisAddresses) -> Option<String>) -> Vec<MemberPort> {
+        let port = |(node, (addresses, seen)): (&u64, &(RedisAddresses, Instant))| {
+            let (address, is_up) = (choose(addresses)?, seen.elapsed() < DOWN_AFTER);
+            Some(MemberPort { node_id: *node, address, is_up })
         };
-        self.directory().addresses.iter().filter_map(sentinel).collect()
+        self.directory().addresses.iter().filter_map(port).collect()
     }
 
     /// The answers that arrive in time. A member without a Redis port gives none.

@@ -8,17 +8,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_redis::Reply;
 use holdfast_replica::requests::CheckKind;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::channels::{Message, Subscriber, Topic};
-use super::peers::OtherSentinel;
+use super::peers::MemberPort;
 use super::state::RedisService;
 
 /// The names under which clients find the master. The second is the one in most examples.
 pub const MASTER_NAMES: [&str; 2] = ["holdfast", "mymaster"];
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a question for the master waits for an election.
+/// For so long after the loss of a leader, a question for the master waits for the election.
 const ELECTION_PATIENCE: Duration = Duration::from_secs(1);
 
 impl RedisService {
@@ -26,21 +26,44 @@ impl RedisService {
     pub async fn master(&self) -> Option<String> {
         self.update_master().await;
         let mut master = self.master.subscribe();
-        let known = timeout(ELECTION_PATIENCE, master.wait_for(Option::is_some)).await;
-        known.ok()?.ok()?.clone()
+        let deadline = master.borrow().known_at + ELECTION_PATIENCE;
+        let known = timeout_at(deadline, master.wait_for(|master| master.address.is_some())).await;
+        known.ok()?.ok()?.address.clone()
+    }
+
+    /// Whether clients should come to this node. It waits for an election, so that one does not fail all nodes' checks.
+    pub async fn is_serving(&self) -> bool {
+        if self.service.is_closing() || self.master().await.is_none() {
+            return false;
+        }
+        // A node that is short of disk space still serves releases.
+        self.service
+            .status()
+            .checks
+            .iter()
+            .all(|check| check.failure.is_none() || check.kind == CheckKind::Disk)
     }
 
     /// The Sentinel ports of the other members, as last heard.
-    pub fn other_sentinels(&self) -> Vec<OtherSentinel> {
-        self.peers.sentinels()
+    pub fn other_sentinels(&self) -> Vec<MemberPort> {
+        self.peers.ports(|addresses| addresses.sentinel.clone())
     }
 
-    /// Like [`Self::other_sentinels`]. It asks the members if some have not been heard, as after a start.
-    pub async fn find_other_sentinels(&self) -> Vec<OtherSentinel> {
+    /// The Redis ports of all members but `master`, as last heard.
+    pub fn replicas_of(&self, master: &str) -> Vec<MemberPort> {
+        let own =
+            |address| MemberPort { node_id: self.node_id(), address, is_up: !self.service.is_closing() };
+        let mut ports = self.peers.ports(|addresses| addresses.redis.clone());
+        ports.extend(self.addresses().redis.clone().map(own));
+        ports.retain(|port| port.address != master);
+        ports
+    }
+
+    /// Asks the members for their ports if some have not been heard, as after a start.
+    pub async fn find_members(&self) {
         if self.service.status().peers.keys().any(|node| self.peers.addresses_of(*node).is_none()) {
             self.peers.refresh().await;
         }
-        self.peers.sentinels()
     }
 
     /// Subscribes to the Sentinel's events. Only `+switch-master` has any.
@@ -58,7 +81,7 @@ impl RedisService {
         let mut last: Option<String> = None;
         loop {
             self.update_master().await;
-            let current = self.master.borrow().clone();
+            let current = self.master.borrow().address.clone();
             if let Some(new) = current.filter(|new| last.as_ref() != Some(new)) {
                 self.announce_switch(last.as_ref().unwrap_or(&new), &new);
                 last = Some(new);
@@ -84,12 +107,18 @@ impl RedisService {
         if other_leader.is_some_and(|leader| self.peers.addresses_of(leader).is_none()) {
             self.peers.refresh().await;
         }
-        self.master.send_replace(self.serving_leader().and_then(|leader| self.redis_port_for(leader)));
+        let address = self.serving_leader().and_then(|leader| self.redis_port_for(leader));
+        self.master.send_modify(|master| {
+            if address.is_some() {
+                master.known_at = Instant::now();
+            }
+            master.address = address;
+        });
     }
 
     /// The leader's Redis port. If it has none, that of the lowest member.
     fn redis_port_for(&self, leader: u64) -> Option<String> {
-        let own = self.addresses().redis.clone();
+        let own = self.addresses().redis.clone().filter(|_| !self.service.is_closing());
         if leader == self.node_id() {
             return own;
         }

@@ -27,6 +27,14 @@ pub struct RedisOptions {
     pub allows_flush: bool,
 }
 
+/// What a node knows of the master.
+pub(super) struct Master {
+    /// `HOST:PORT`. None while the node knows no leader.
+    pub(super) address: Option<String>,
+    /// When the node last knew one, or else its start.
+    pub(super) known_at: Instant,
+}
+
 /// The service behind the Redis port and the Sentinel port of one node.
 pub struct RedisService {
     pub(super) service: Arc<Service>,
@@ -44,7 +52,7 @@ pub struct RedisService {
     pub(super) sentinel_channels: Arc<Channels>,
     pub(super) peers: Peers,
     /// The Redis port that Sentinel clients are sent to.
-    pub(super) master: watch::Sender<Option<String>>,
+    pub(super) master: watch::Sender<Master>,
     pub(super) redlock_logged: Mutex<Option<Instant>>,
     pub(super) browser_logged: Mutex<Option<Instant>>,
     pub(super) password_logged: OnceLock<()>,

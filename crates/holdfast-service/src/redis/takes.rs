@@ -25,7 +25,7 @@ pub(super) struct Takes {
 impl Takes {
     pub(super) fn note_granted(&mut self, draft: &Draft, presence: &Presence) {
         self.granted.extend(draft.taken().cloned());
-        presence.set_taking(!self.granted.is_empty());
+        presence.note_takes(&self.granted);
     }
 
     /// Notes a command that has tried to take a lock and found it held.
