@@ -12,6 +12,7 @@ mod multi;
 mod port;
 mod sentinel;
 mod session;
+mod stackexchange;
 mod subscribe;
 mod wire;
 

@@ -43,11 +43,13 @@ async fn without_a_quorum_commands_get_loading_and_an_abandoned_take_is_never_ma
     lose_quorum(&cluster, node.id()).await;
     let mut redis = node.redis().await;
     assert_eq!(redis.ask("PING").await, "PONG");
-    redis.ask("INFO replication").await.has("role:none");
+    redis.ask("INFO replication").await.has("role:slave");
     redis.ask("ROLE").await.has("[slave, ");
     for reply in redis.pipeline(&["SET refused t NX", "GET k"]).await.parts() {
         reply.has("-LOADING ");
     }
+    let mut stackexchange = node.redis().await;
+    stackexchange.pipeline(&["SENTINEL MASTERS", "INFO replication"]).await.has("role:slave");
     let mut impatient = node.redis().await;
     impatient.send(&["SET abandoned t NX"]).await;
     impatient.close_output().await;
@@ -58,6 +60,7 @@ async fn without_a_quorum_commands_get_loading_and_an_abandoned_take_is_never_ma
     assert_eq!(ask_until_served(&mut node.redis().await, "EXISTS refused abandoned").await, "0");
     let is_master = async || (node.redis().await.ask("ROLE").await == "[master, 0, []]").then_some(());
     eventually(PATIENCE, "the node is a master again", is_master).await;
+    assert_eq!(stackexchange.reply().await, "(closed)", "it must learn the new role");
 }
 
 #[tokio::test]

@@ -112,3 +112,26 @@ async fn every_sentinel_lists_the_followers_as_replicas_that_get_no_reads() {
         replicas.parts().iter().for_each(|replica| replica.parts()[9].has("slave,disconnected"));
     }
 }
+
+#[tokio::test]
+async fn a_frozen_member_ends_only_the_standby_connections_of_stackexchange_redis() {
+    let cluster = start(3).await;
+    let leader = cluster.leader().await;
+    let followers = cluster.others(leader);
+    let node = cluster.node(followers[0]);
+    for frozen in [followers[1], leader] {
+        eventually(PATIENCE, "the node has heard of both others", async || {
+            let others = sentinel(&cluster, node.id()).await.ask("SENTINEL SENTINELS holdfast").await;
+            (others.parts().len() == 2 && !others.to_string().contains("s_down")).then_some(())
+        })
+        .await;
+        let (mut standby, mut active, mut other) =
+            (node.redis().await, node.redis().await, node.redis().await);
+        standby.pipeline(&["SENTINEL MASTERS", "GET __Booksleeve_TieBreak"]).await;
+        active.pipeline(&["SENTINEL MASTERS", "SET job token NX"]).await;
+        cluster.node(frozen).pause();
+        assert_eq!(standby.reply().await, "(closed)");
+        assert_eq!([active.ask("PING").await, other.ask("PING").await], ["PONG"; 2]);
+        cluster.node(frozen).resume();
+    }
+}

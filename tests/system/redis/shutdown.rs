@@ -18,7 +18,7 @@ async fn a_leader_that_stops_is_no_longer_named_and_keeps_a_holder_until_its_rel
     node.signal(Signal::Term);
     assert_eq!(former.reply().await, "(closed)");
     assert!(!node.is_ready().await);
-    holder.ask("INFO replication").await.has("role:none");
+    holder.ask("INFO replication").await.has("role:slave");
     assert!(TcpStream::connect(node.redis_addr()).await.is_err());
     let named = sentinel(&cluster, node.id()).await.ask("SENTINEL get-master-addr-by-name holdfast").await;
     assert_ne!(named.to_string(), format!("[{}, {}]", node.redis_addr().ip(), node.redis_addr().port()));

@@ -69,6 +69,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
                 () = &mut stopped => break,
                 () = &mut drain_begun, if !is_draining => is_draining = true,
                 () = async { tokio::time::sleep(IDLE_CHECK_INTERVAL).await }, if is_draining => {}
+                () = self.session.stackexchange_outdated() => break,
                 () = self.session.next_message() => self.deliver_messages().await,
                 () = self.wire.next_input() => match self.wire.has_new_input {
                     true => self.answer_input(&mut stop_of_waits).await,

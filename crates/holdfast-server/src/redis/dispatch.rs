@@ -32,6 +32,7 @@ impl Session<'_> {
             Box::pin(self.check_first_command(name)).await?;
         }
         self.last_command = name;
+        self.note_stackexchange_use(request.command);
         let route = match name {
             "exec" => Route::Exec,
             "multi" | "discard" | "watch" | "quit" | "reset" => Route::Connection,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use holdfast_redis::{REDIS_VERSION, Reply, errors, glob_matches, parse_integer};
 use holdfast_service::redis::MASTER_NAMES;
 
-use super::session::{Session, text, word};
+use super::session::{Session, Use, text, word};
 
 /// The settings that clients ask for.
 const SETTINGS: [(&str, &str); 6] = [
@@ -19,7 +19,7 @@ const SETTINGS: [(&str, &str); 6] = [
 ];
 
 impl Session<'_> {
-    pub(super) async fn describe_server(&self, command: &str, args: &[Bytes]) -> Result<Reply, Reply> {
+    pub(super) async fn describe_server(&mut self, command: &str, args: &[Bytes]) -> Result<Reply, Reply> {
         match command {
             "info" => Ok(self.info(&args[1..]).await),
             "role" if self.is_sentinel() => {
@@ -77,7 +77,7 @@ impl Session<'_> {
         })
     }
 
-    async fn info(&self, asked: &[Bytes]) -> Reply {
+    async fn info(&mut self, asked: &[Bytes]) -> Reply {
         let asked: Vec<_> = asked.iter().map(|section| word(section)).collect();
         let wants_all = asked.is_empty()
             || asked.iter().any(|word| matches!(&word[..], "all" | "default" | "everything"));
@@ -92,7 +92,7 @@ impl Session<'_> {
     }
 
     /// Each section's title, and its lines separated by blanks.
-    async fn sections(&self) -> Vec<(&'static str, String)> {
+    async fn sections(&mut self) -> Vec<(&'static str, String)> {
         let server =
             format!("redis_version:{REDIS_VERSION} redis_mode:{} arch_bits:{}", self.mode(), usize::BITS);
         if self.is_sentinel() {
@@ -113,8 +113,12 @@ impl Session<'_> {
             self.port.connections_max(),
             self.redis.metrics().blocked_clients(),
         );
-        // StackExchange.Redis would remember `slave`, and send no write until its next check a minute later.
-        let role = if self.redis.is_serving().await { "master" } else { "none" };
+        let role = if self.redis.is_serving().await {
+            "master"
+        } else {
+            self.stackexchange = self.stackexchange.and(Some(Use::Avoided));
+            "slave master_link_status:down"
+        };
         vec![
             ("Server", format!("{server} {own}")),
             ("Clients", clients),

@@ -31,8 +31,22 @@ pub(super) struct Session<'a> {
     /// The connection ends after the replies so far.
     pub(super) must_close: bool,
     pub(super) last_command: &'static str,
+    /// None for other clients.
+    pub(super) stackexchange: Option<Use>,
     /// None until the caller is known.
     established: Option<Established>,
+}
+
+/// What StackExchange.Redis does with a connection.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Use {
+    /// It has not written here. It knows the cluster as it was after so many failures.
+    Standby {
+        failures: u64,
+    },
+    Active,
+    /// It takes this node for a replica, and refuses to write here.
+    Avoided,
 }
 
 /// The commands of a transaction.
@@ -58,6 +72,7 @@ impl<'a> Session<'a> {
             subscriber: None,
             must_close: false,
             last_command: NO_COMMAND,
+            stackexchange: None,
             established: None,
         }
     }

@@ -66,6 +66,17 @@ impl RedisService {
         }
     }
 
+    /// How often this node has seen the master change, or another member go down.
+    pub fn failures(&self) -> u64 {
+        *self.failures.borrow()
+    }
+
+    /// Resolves when [`Self::failures`] is above `known`.
+    pub async fn failure_after(&self, known: u64) {
+        let mut failures = self.failures.subscribe();
+        failures.wait_for(|failures| *failures > known).await.expect("`self` owns the sender");
+    }
+
     /// Subscribes to the Sentinel's events. Only `+switch-master` has any.
     pub fn subscribe_to_sentinel(
         &self,
@@ -76,15 +87,24 @@ impl RedisService {
         subscriber.get_or_insert_with(|| self.sentinel_channels.subscriber()).subscribe(topic, names, 0)
     }
 
-    /// Follows the leader, and tells subscribers of each new master.
+    /// Follows the leader, tells subscribers of each new master, and counts failures.
     pub(super) async fn follow_master(&self) -> Infallible {
         let mut last: Option<String> = None;
+        let mut members_up = 0;
         loop {
             self.update_master().await;
+            let ports = self.peers.ports(|addresses| addresses.redis.clone());
+            let up_now = ports.iter().filter(|port| port.is_up).count();
+            let mut has_failed = up_now < members_up;
+            members_up = up_now;
             let current = self.master.borrow().address.clone();
             if let Some(new) = current.filter(|new| last.as_ref() != Some(new)) {
                 self.announce_switch(last.as_ref().unwrap_or(&new), &new);
+                has_failed |= last.is_some();
                 last = Some(new);
+            }
+            if has_failed {
+                self.failures.send_modify(|failures| *failures += 1);
             }
             sleep(CHECK_INTERVAL).await;
         }

@@ -53,6 +53,8 @@ pub struct RedisService {
     pub(super) peers: Peers,
     /// The Redis port that Sentinel clients are sent to.
     pub(super) master: watch::Sender<Master>,
+    /// See [`Self::failures`].
+    pub(super) failures: watch::Sender<u64>,
     pub(super) redlock_logged: Mutex<Option<Instant>>,
     pub(super) browser_logged: Mutex<Option<Instant>>,
     pub(super) password_logged: OnceLock<()>,
