@@ -1,0 +1,153 @@
+package holdfast.client;
+
+import holdfast.client.internal.concurrent.Futures;
+import holdfast.client.internal.failover.Outcome;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Consumer;
+
+/** Prepares attempts: it fills in defaults, refuses a wait for the caller's own hold, and tells the listeners. */
+final class Acquirer {
+    private final Leases leases;
+    private final Queries queries;
+    private final Settings settings;
+    private final WaitLimits waitLimits;
+
+    Acquirer(Leases leases, Queries queries, Settings settings) {
+        this.leases = leases;
+        this.queries = queries;
+        this.settings = settings;
+        this.waitLimits = new WaitLimits(settings.maxWaitingRequests());
+    }
+
+    Lease acquire(Target target, Options options) throws InterruptedException {
+        if (Thread.interrupted()) {
+            throw new InterruptedException();
+        }
+        return run(target, options, Futures::get);
+    }
+
+    Lease acquireUninterruptibly(Target target, Options options) {
+        try {
+            return run(target, options, Futures::join);
+        } catch (InterruptedException e) {
+            throw new AssertionError("join ignores interrupts", e);
+        }
+    }
+
+    Lease adopt(Target target, String token) {
+        leases.checkOpen();
+        Outcome outcome = leases.cluster()
+                .call(target.renew(token, Map.of()), target.grantFor(token))
+                .outcome()
+                .join();
+        Outcome.Answer answer = Errors.grantOf(outcome, target, 0);
+        // The hold may be a run of a schedule. Any other hold ignores its completion.
+        Options options =
+                Options.DEFAULTS.with("owner", answer.body().text("owner")).with("once", Map.of());
+        var lease = new Lease(leases, target, options, answer);
+        lease.begin();
+        return lease;
+    }
+
+    private Lease run(Target target, Options options, Attempt.Blocker blocker) throws InterruptedException {
+        target.checkSupports(options);
+        List<Lease> current = CurrentHolds.innermostFirst()
+                .map(Hold::lease)
+                .filter(it -> it.leases() == leases && it.isInForce())
+                .toList();
+        if (options.waitMs() > 0) {
+            target.names().forEach(name -> refuseWaitForItself(name, options.shareOf(name), current));
+        }
+        var attempt =
+                new Attempt(leases, waitLimits, settings.longPollMs(), target, withDefaults(options, current), blocker);
+        return target.isSession() || settings.listeners().isEmpty()
+                ? attempt.run()
+                : observe(attempt, options.metricsPattern());
+    }
+
+    private Options withDefaults(Options options, List<Lease> current) {
+        Options result = options;
+        if (!options.fields().has("owner")) {
+            result = result.with(
+                    "owner",
+                    current.isEmpty()
+                            ? Owners.next(settings.owner())
+                            : current.get(0).owner());
+        }
+        Lease session = options.sessionLease();
+        if (session != null) {
+            return result.with("session", session.target().name()).with("session_token", session.token());
+        }
+        return options.fields().has("ttl_ms") ? result : result.with("ttl_ms", settings.ttlMs());
+    }
+
+    private void refuseWaitForItself(String name, Share wanted, List<Lease> current) {
+        List<Share> own = current.stream()
+                .distinct()
+                .filter(it -> it.target().names().contains(name))
+                .map(it -> it.options().shareOf(name))
+                .toList();
+        if (!wanted.fitsBeside(own)) {
+            throw new DeadlockException(List.of(name), "this thread already works under that lock; use Hold.current()");
+        }
+        if (!wanted.fitsBeside(enclosingShares(name))) {
+            throw new DeadlockException(List.of(name), "this program runs under that lock; leave the inner lock out");
+        }
+    }
+
+    /**
+     * Returns what a {@code holdfast lock} around this process holds. Its variable has a line "FENCE NAME" for each
+     * hold.
+     */
+    private List<Share> enclosingShares(String name) {
+        List<String> lines = settings.enclosingHolds()
+                .lines()
+                .filter(it -> it.endsWith(" " + name))
+                .toList();
+        if (lines.isEmpty()) {
+            return List.of();
+        }
+        try {
+            return queries.lock(name).objects("holders").stream()
+                    .filter(it -> lines.contains(it.number("fence") + " " + name) && !it.isTrue("releasing"))
+                    .map(it -> new Share(it.text("mode").equals("shared"), (int) it.number("permits"), 0))
+                    .toList();
+        } catch (RefusedException e) {
+            return List.of(); // The caller may lack the right to read.
+        }
+    }
+
+    private Lease observe(Attempt attempt, String pattern) throws InterruptedException {
+        long began = System.nanoTime();
+        Lease lease;
+        try {
+            lease = attempt.run();
+        } catch (RuntimeException | InterruptedException e) {
+            tell(it -> it.onNotAcquired(pattern, since(began), e));
+            throw e;
+        }
+        long granted = System.nanoTime();
+        tell(it -> it.onAcquired(pattern, since(began)));
+        Futures.always(lease.ended(), () -> tell(it -> it.onEnded(pattern, since(granted))));
+        Futures.always(
+                lease.stopSignal(),
+                () -> tell(it -> it.onLost(pattern, lease.stopSignal().join().reason())));
+        return lease;
+    }
+
+    private void tell(Consumer<LockListener> event) {
+        for (LockListener listener : settings.listeners()) {
+            try {
+                event.accept(listener);
+            } catch (RuntimeException e) {
+                leases.warn("A LockListener failed: " + e);
+            }
+        }
+    }
+
+    private static Duration since(long nanoTime) {
+        return Duration.ofNanos(System.nanoTime() - nanoTime);
+    }
+}

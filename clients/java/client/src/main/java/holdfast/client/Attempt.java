@@ -1,0 +1,338 @@
+package holdfast.client;
+
+import holdfast.client.internal.concurrent.Scheduler;
+import holdfast.client.internal.failover.Call;
+import holdfast.client.internal.failover.Cluster;
+import holdfast.client.internal.failover.Exchange;
+import holdfast.client.internal.failover.Node;
+import holdfast.client.internal.failover.Outcome;
+import holdfast.client.internal.failover.Outcome.Failure;
+import holdfast.client.internal.failover.Retries;
+import holdfast.client.internal.http.Json;
+import java.security.SecureRandom;
+import java.util.ArrayList;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Asks for a grant, over as many requests, nodes and tokens as it takes. After an error, the cluster keeps nothing of
+ * it.
+ *
+ * <p>A waiting request gets a successor with the same token before a load balancer cuts it, or when its node stops
+ * serving. The older request stays open for a moment, because hanging up would give up the place in the queue.
+ */
+final class Attempt {
+    private static final long REQUEST_WAIT_MAX_MS = 600_000;
+    private static final long OVERLAP_MS = 4000;
+    private static final long PROBE_INTERVAL_MS = 2000;
+    /** How long after the end of a wait the answer may take. */
+    private static final long GRACE_MS = 2000;
+    /** A wait without a limit outlasts an outage of this many timeouts, once it has seen the cluster serve. */
+    private static final int OUTAGE_TIMEOUTS = 6;
+
+    private static final SecureRandom RANDOM = new SecureRandom();
+
+    private final Leases leases;
+    private final Cluster cluster;
+    private final Scheduler scheduler;
+    private final WaitLimits limits;
+    private final long longPollMs;
+    private final Target target;
+    private final Options options;
+    private final Blocker blocker;
+    private final long waitEnd;
+    private final long deadline;
+    private final Retries retries;
+    private final CompletableFuture<Boolean> cancellation;
+    private final List<Exchange> exchanges = new ArrayList<>();
+
+    private String token = "";
+    /** Whether the cluster may have a hold or a wait under the token. */
+    private boolean inDoubt;
+
+    private boolean hadContact;
+    private long outageBegan = Scheduler.NEVER;
+
+    /** Waits for a future, with or without regard for interrupts. */
+    interface Blocker {
+        void await(CompletableFuture<?> future) throws InterruptedException;
+    }
+
+    Attempt(Leases leases, WaitLimits limits, long longPollMs, Target target, Options options, Blocker blocker) {
+        this.leases = leases;
+        this.cluster = leases.cluster();
+        this.scheduler = leases.scheduler();
+        this.limits = limits;
+        this.longPollMs = longPollMs;
+        this.target = target;
+        this.options = options;
+        this.blocker = blocker;
+        this.waitEnd = scheduler.now() + options.waitMs();
+        this.deadline = Math.max(options.waitMs() > 0 ? waitEnd + GRACE_MS : 0, scheduler.now() + cluster.timeoutMs());
+        this.retries = new Retries(cluster);
+        this.cancellation = leases.newCancellation(options.sessionLease());
+    }
+
+    Lease run() throws InterruptedException {
+        var finished = new CompletableFuture<Boolean>();
+        leases.finishBeforeClose(finished);
+        try {
+            checkNotCancelled();
+            return begin(grantOf(options.waitMs() > 0 ? waitInTurn() : tryOnce()));
+        } finally {
+            abandonToken();
+            cancellation.complete(true);
+            finished.complete(true);
+        }
+    }
+
+    private Outcome waitInTurn() throws InterruptedException {
+        // A caller that holds a lock has a queue of its own, so that the cluster can see a deadlock.
+        String owner = options.fields().text("owner");
+        try (var place = limits.join(List.of(target.names(), leases.hasOwner(owner) ? owner : ""))) {
+            if (!await(waitEnd, place.admitted())) {
+                return tryOnce();
+            }
+            try (var connection = limits.connection()) {
+                Optional<Outcome> polled = pollUntil(connection.admitted());
+                return polled.isPresent() ? polled.get() : waitInCluster();
+            }
+        }
+    }
+
+    /** Polls while waiters for other locks occupy all connections: this lock may be free. */
+    private Optional<Outcome> pollUntil(CompletableFuture<Boolean> admitted) throws InterruptedException {
+        while (!admitted.isDone()) {
+            Outcome outcome;
+            try (var turn = limits.poll()) {
+                await(waitEnd, turn.admitted());
+                outcome = tryOnce();
+            }
+            if (scheduler.now() >= waitEnd || !(outcome instanceof Failure || Errors.isBusy(outcome))) {
+                return Optional.of(outcome);
+            }
+            await(Math.min(scheduler.now() + limits.pollPauseMs(), waitEnd), admitted);
+        }
+        return Optional.empty();
+    }
+
+    private Outcome tryOnce() throws InterruptedException {
+        long until = scheduler.now() + cluster.timeoutMs();
+        while (true) {
+            newToken();
+            Call call = cluster.call(target.acquire(token, options, 0), target.grantFor(token), until);
+            Outcome outcome = outcomeOf(call);
+            inDoubt = outcome instanceof Failure failure
+                    ? failure.mayHaveHappened()
+                    : outcome instanceof Outcome.Answer || call.retries().mayHaveHappened();
+            if (!endedUnseen(outcome)) {
+                return outcome;
+            }
+            inDoubt = false;
+            pause(0);
+        }
+    }
+
+    private Outcome waitInCluster() throws InterruptedException {
+        while (true) {
+            newToken();
+            Outcome outcome = waitWithToken();
+            inDoubt = outcome instanceof Outcome.Answer
+                    || retries.mayHaveHappened()
+                    || (outcome instanceof Failure && hadContact);
+            if (outcome instanceof Failure && outageBegan >= deadline) {
+                // The node served to the last, and only its answer is late. A try names the holder.
+                return tryOnce();
+            }
+            boolean startsOver = endedUnseen(outcome)
+                    ? scheduler.now() < deadline
+                    : Errors.isBusy(outcome) && scheduler.now() < waitEnd;
+            if (!startsOver) {
+                return outcome;
+            }
+            pause(0);
+        }
+    }
+
+    private Outcome waitWithToken() throws InterruptedException {
+        while (true) {
+            Node node = cluster.current();
+            long waitMs = Math.min(Math.max(waitEnd - scheduler.now(), 0), REQUEST_WAIT_MAX_MS);
+            Exchange exchange = node.exchange(target.acquire(token, options, waitMs), target.grantFor(token));
+            exchanges.removeIf(it -> it.outcome().isDone());
+            exchanges.add(exchange);
+            scheduler.execute(exchange);
+
+            Outcome outcome = supervise(node, exchange, waitMs);
+            if (!exchange.outcome().isDone()) {
+                scheduler.at(scheduler.now() + Math.min(OVERLAP_MS, longPollMs), exchange::hangUp);
+            }
+            if (outcome instanceof Failure failure) {
+                retries.failed(node, failure);
+                if (givesUp()) {
+                    return retries.summary();
+                }
+                pause(failure.retryAfterMs());
+            } else if (outcome != null) {
+                return outcome;
+            }
+        }
+    }
+
+    /** Returns the outcome of a waiting request, or null when its successor is due. */
+    private @Nullable Outcome supervise(Node node, Exchange exchange, long waitMs) throws InterruptedException {
+        long sent = scheduler.now();
+        long overdue = Math.min(sent + waitMs + Math.max(retries.tryTimeoutMs(), GRACE_MS), deadline);
+        long successorDue = waitMs > longPollMs ? sent + longPollMs : Scheduler.NEVER;
+        long end = Math.min(overdue, successorDue);
+        CompletableFuture<Outcome> outcome = exchange.outcome();
+        while (!await(Math.min(scheduler.now() + PROBE_INTERVAL_MS, end), outcome)) {
+            if (scheduler.now() >= overdue) {
+                return Failure.SILENCE;
+            }
+            CompletableFuture<Boolean> serves = node.probe();
+            await(overdue, CompletableFuture.anyOf(serves, outcome));
+            if (outcome.isDone()) {
+                break;
+            }
+            if (!serves.getNow(false)) {
+                return new Failure(Outcome.Cause.UNKNOWN, "the node is not ready");
+            }
+            noteContact();
+            if (scheduler.now() >= successorDue) {
+                return null;
+            }
+        }
+        return outcome.join();
+    }
+
+    private void noteContact() {
+        if (!hadContact && leases.holds().anyMatch(this::isBlockedByOwn)) {
+            leases.warn("This thread waits for the " + target + ", which it took itself. Holds are not reentrant, "
+                    + "so the wait lasts until another thread closes that hold.");
+        }
+        hadContact = true;
+        outageBegan = Scheduler.NEVER;
+    }
+
+    private boolean isBlockedByOwn(Lease held) {
+        return held.wasTakenBy(Thread.currentThread())
+                && held.target().names().stream()
+                        .filter(target.names()::contains)
+                        .anyMatch(name -> !options.shareOf(name)
+                                .fitsBeside(List.of(held.options().shareOf(name))));
+    }
+
+    private boolean givesUp() {
+        long now = scheduler.now();
+        boolean isNewOutage = outageBegan == Scheduler.NEVER;
+        outageBegan = Math.min(outageBegan, now);
+        if (retries.isHopeless() || now >= deadline) {
+            return true;
+        }
+        if (options.waitMs() < Scheduler.NEVER) {
+            return false;
+        }
+        if (target.kind() == Target.Kind.ELECTION) {
+            if (isNewOutage) {
+                leases.warn("The campaign for the " + target + " keeps trying after: "
+                        + retries.summary().detail());
+            }
+            return false;
+        }
+        return now >= outageBegan + cluster.timeoutMs() * (hadContact ? OUTAGE_TIMEOUTS : 1);
+    }
+
+    private Lease begin(Outcome.Answer grant) throws InterruptedException {
+        Target granted = target.granted(grant.body());
+        var lease = new Lease(leases, granted, options, renewIfLate(granted, grant));
+        inDoubt = false;
+        lease.begin();
+        try {
+            checkNotCancelled(); // A closing client may have missed this lease.
+            lease.check();
+            return lease;
+        } catch (RuntimeException e) {
+            scheduler
+                    .firstOf(scheduler.now() + Release.BRIEF_MS, lease.release(Release.Mode.PLAIN))
+                    .join();
+            throw e;
+        }
+    }
+
+    /** A grant from the queue comes long after its request, so the deadline needs a newer request to count from. */
+    private Outcome.Answer renewIfLate(Target granted, Outcome.Answer grant) throws InterruptedException {
+        Json body = grant.body();
+        long ttlMs = options.sessionLease() == null ? body.number("ttl_ms") : Scheduler.NEVER;
+        long spanMs = body.has("max_left_ms") ? Math.min(ttlMs, body.number("max_left_ms")) : ttlMs;
+        long now = scheduler.now();
+        if (Deadline.safeEnd(grant.sent(), spanMs) - now >= spanMs / 2) {
+            return grant;
+        }
+        long until = now + Math.min(spanMs, cluster.timeoutMs());
+        return grantOf(outcomeOf(cluster.call(granted.renew(token, Map.of()), granted.grantFor(token), until)));
+    }
+
+    private Outcome.Answer grantOf(Outcome outcome) {
+        Lease session = options.sessionLease();
+        if (session != null && LossReason.of(outcome).equals(Optional.of(LossReason.SESSION))) {
+            session.lose(LossReason.EXPIRED);
+        }
+        return Errors.grantOf(outcome, target, options.waitMs());
+    }
+
+    /** Whether the answer with the grant was lost, and the hold has ended since. */
+    private static boolean endedUnseen(Outcome outcome) {
+        return outcome.code().equals("lease_expired") || outcome.code().equals("lease_released");
+    }
+
+    private void newToken() {
+        abandonToken();
+        byte[] bytes = new byte[16];
+        RANDOM.nextBytes(bytes);
+        token = HexFormat.of().formatHex(bytes);
+        inDoubt = true;
+    }
+
+    private void abandonToken() {
+        exchanges.forEach(Exchange::hangUp);
+        if (inDoubt && !target.isSession()) {
+            new Release(leases, target, token, options.sessionLease()).abandon().join();
+        }
+        inDoubt = false;
+    }
+
+    private Outcome outcomeOf(Call call) throws InterruptedException {
+        try {
+            await(Scheduler.NEVER, call.outcome());
+            return call.outcome().join();
+        } finally {
+            call.giveUp();
+        }
+    }
+
+    private void pause(long extraMs) throws InterruptedException {
+        await(Math.min(scheduler.now() + extraMs + retries.nextPauseMs(), deadline), new CompletableFuture<Boolean>());
+    }
+
+    /** Returns whether the event has happened by then. */
+    private boolean await(long until, CompletableFuture<?> event) throws InterruptedException {
+        if (!event.isDone()) {
+            blocker.await(scheduler.firstOf(until, event, cancellation));
+        }
+        checkNotCancelled();
+        return event.isDone();
+    }
+
+    private void checkNotCancelled() {
+        leases.checkOpen();
+        Lease session = options.sessionLease();
+        if (session != null && !session.isInForce()) {
+            throw new LockLostException(target, 0, LossReason.SESSION, "");
+        }
+    }
+}

@@ -1,0 +1,36 @@
+package holdfast.client;
+
+import java.util.Deque;
+import java.util.Objects;
+import java.util.concurrent.ConcurrentLinkedDeque;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The holds that each thread has declared to work under. Merely taking a lock declares nothing: holds move between
+ * threads.
+ */
+final class CurrentHolds {
+    private static final ThreadLocal<@Nullable Deque<Hold>> HOLDS = new ThreadLocal<>();
+
+    private CurrentHolds() {}
+
+    static Hold.Scope add(Hold hold) {
+        Deque<Hold> holds = Objects.requireNonNullElseGet(HOLDS.get(), ConcurrentLinkedDeque::new);
+        HOLDS.set(holds);
+        holds.removeIf(Hold::isClosed);
+        holds.addFirst(hold);
+        var isOpen = new AtomicBoolean(true);
+        return () -> {
+            if (isOpen.getAndSet(false)) {
+                holds.removeFirstOccurrence(hold);
+            }
+        };
+    }
+
+    static Stream<Hold> innermostFirst() {
+        Deque<Hold> holds = HOLDS.get();
+        return holds == null ? Stream.empty() : holds.stream().filter(it -> !it.isClosed());
+    }
+}

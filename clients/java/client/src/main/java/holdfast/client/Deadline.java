@@ -1,0 +1,68 @@
+package holdfast.client;
+
+import holdfast.client.internal.concurrent.Scheduler;
+import holdfast.client.internal.failover.Outcome;
+
+/** Until when a holder may rely on its lease. Its {@link Lease} synchronizes the access. */
+final class Deadline {
+    private final boolean inSession;
+    private long ttlMs;
+    private long renewed = -Scheduler.NEVER;
+    private long expiry = Scheduler.NEVER;
+    private long maxHoldEnd = Scheduler.NEVER;
+    private long nextRenewal = Scheduler.NEVER;
+
+    Deadline(long ttlMs, boolean inSession) {
+        this.ttlMs = ttlMs;
+        this.inSession = inSession;
+    }
+
+    /**
+     * Returns the end of a span that the cluster began after {@code sent}, less time to stop and 0.1 % of clock drift.
+     */
+    static long safeEnd(long sent, long spanMs) {
+        long marginMs = Math.min(Math.max(spanMs / 20, 20), 1000);
+        return sent + spanMs - spanMs / 1000 - marginMs;
+    }
+
+    /** Counts from a grant or renewal, unless a later request has been answered already. */
+    void extend(Outcome.Answer answer) {
+        if (answer.sent() < renewed) {
+            return;
+        }
+        renewed = answer.sent();
+        if (!inSession) {
+            long spanMs = Math.min(ttlMs, answer.body().number("ttl_ms"));
+            expiry = safeEnd(renewed, spanMs);
+            nextRenewal = renewed + spanMs / 3;
+        }
+        if (answer.body().has("max_left_ms")) {
+            maxHoldEnd = safeEnd(renewed, answer.body().number("max_left_ms"));
+        }
+    }
+
+    /** A shorter TTL counts at once, because its request may take effect without an answer. */
+    void changeTtl(long newTtlMs, long now) {
+        ttlMs = newTtlMs;
+        renewed = now;
+        expiry = Math.min(expiry, safeEnd(now, ttlMs));
+        nextRenewal = Math.min(nextRenewal, now + ttlMs / 3);
+    }
+
+    /** Rights and certificates may be repaired within the lease, so a refused renewal is repeated. */
+    void postponeRenewal(long now) {
+        nextRenewal = now + Math.min(ttlMs / 10, 1000);
+    }
+
+    long nextRenewal() {
+        return nextRenewal;
+    }
+
+    long end() {
+        return Math.min(expiry, maxHoldEnd);
+    }
+
+    LossReason reason() {
+        return maxHoldEnd <= expiry ? LossReason.MAX_HOLD : LossReason.DEADLINE;
+    }
+}

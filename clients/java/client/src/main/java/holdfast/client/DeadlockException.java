@@ -1,0 +1,20 @@
+package holdfast.client;
+
+import java.util.List;
+
+/** A wait could never end, because the caller's own holds block it. */
+public final class DeadlockException extends HoldfastException {
+    private static final long serialVersionUID = 1;
+
+    private final List<String> cycle;
+
+    DeadlockException(List<String> cycle, String advice) {
+        super("A wait for " + cycle + " would be a deadlock: " + advice);
+        this.cycle = cycle;
+    }
+
+    /** Returns the locks of the cycle, the requested one first. */
+    public List<String> cycle() {
+        return cycle;
+    }
+}

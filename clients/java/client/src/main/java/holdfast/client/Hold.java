@@ -1,0 +1,250 @@
+package holdfast.client;
+
+import holdfast.client.internal.concurrent.Futures;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/**
+ * A granted lock. It is renewed until it is closed or lost, even if the object is dropped. Any thread may use and close
+ * it.
+ *
+ * <p>A process can pause right after {@link #check}. So send the {@link #fence} with each write, and let the store
+ * refuse a lower one.
+ */
+public class Hold implements AutoCloseable {
+    private final Lease lease;
+    private final Set<Thread> threadsToInterrupt = new HashSet<>();
+    private final AtomicBoolean closed = new AtomicBoolean();
+
+    Hold(Lease lease) {
+        this.lease = lease;
+    }
+
+    /**
+     * Returns the innermost hold that this thread's work runs under.
+     *
+     * @throws IllegalStateException if there is none
+     */
+    public static Hold current() {
+        return CurrentHolds.innermostFirst()
+                .findFirst()
+                .orElseThrow(
+                        () -> new IllegalStateException(
+                                "This thread has no current hold. @Locked, @SchedulerLock, withLock, runOnce, Lock views "
+                                        + "and Hold.makeCurrent set one. The annotations work only in calls from outside their bean."));
+    }
+
+    /**
+     * Returns the current hold of this lock, also if others are nested in it.
+     *
+     * @throws IllegalStateException if there is none
+     */
+    public static Hold current(String name) {
+        return CurrentHolds.innermostFirst()
+                .filter(it -> it.names().contains(name))
+                .findFirst()
+                .orElseThrow(() -> new IllegalStateException("This thread has no current hold of \"" + name + "\""));
+    }
+
+    /** Returns the lock's name, or the first of several. */
+    public String name() {
+        return lease.target().name();
+    }
+
+    /** Returns the names of all locks of this hold. */
+    public List<String> names() {
+        return lease.target().names();
+    }
+
+    /** Returns the label that others see. */
+    public String owner() {
+        return lease.owner();
+    }
+
+    /** Returns the fencing token, which is higher than that of every earlier grant. */
+    public long fence() {
+        return lease.fence();
+    }
+
+    /** Returns the fence of one of several locks. */
+    public long fence(String name) {
+        return lease.grantOf(name).number("fence");
+    }
+
+    /** Returns the numbers of this hold's permits, counted from 0. Without permits, the list is empty. */
+    public List<Integer> slots() {
+        return slots(name());
+    }
+
+    /** Returns the slots of one of several locks. */
+    public List<Integer> slots(String name) {
+        return lease.grantOf(name).integers("slots");
+    }
+
+    /** Returns whether the work may go on. See {@link #check}. */
+    public boolean isHeld() {
+        return lease.isUsable();
+    }
+
+    /**
+     * Throws if the work must stop. It reads the clock and sends nothing, so it is cheap, and right directly after a
+     * pause.
+     *
+     * @throws LockLostException if the lock is lost, or the client is closing
+     * @throws IllegalStateException if the hold is closed
+     */
+    public void check() {
+        lease.check();
+    }
+
+    /**
+     * Asks the cluster before a {@link #check}, and so finds a forced release ahead of the next renewal. Without an
+     * answer in 3 s, the lease decides.
+     */
+    public void verify() {
+        lease.verify();
+    }
+
+    /** Returns how long the hold lasts without another renewal. */
+    public Duration timeLeft() {
+        return Duration.ofMillis(lease.timeLeftMs());
+    }
+
+    /**
+     * Returns a stage that completes when the work must stop. After a regular release, it never completes. Its actions
+     * may block.
+     */
+    public CompletionStage<LockLostException> whenLost() {
+        return lease.whenLost();
+    }
+
+    /** Interrupts the calling thread at a loss, until the returned scope or this hold is closed. */
+    public Scope interruptOnLoss() {
+        Thread thread = Thread.currentThread();
+        synchronized (threadsToInterrupt) {
+            threadsToInterrupt.add(thread);
+        }
+        Futures.always(lease.stopSignal(), () -> {
+            synchronized (threadsToInterrupt) {
+                if (threadsToInterrupt.remove(thread) && !isClosed()) {
+                    thread.interrupt();
+                }
+            }
+        });
+        return () -> {
+            synchronized (threadsToInterrupt) {
+                threadsToInterrupt.remove(thread);
+            }
+        };
+    }
+
+    /**
+     * Makes this the calling thread's {@linkplain #current current hold}, until the returned scope or this hold is
+     * closed. Locks that the thread takes meanwhile get the same owner, so deadlocks are found.
+     */
+    public Scope makeCurrent() {
+        lease.markAsWork();
+        return CurrentHolds.add(this);
+    }
+
+    /** Renews the lease now, and uses this TTL from now on. */
+    public void renew(Duration ttl) {
+        lease.changeTtl(Limits.ttl(ttl));
+    }
+
+    /**
+     * Lets the client release the lock after this time, and report {@link LossReason#MAX_HOLD}. Unlike
+     * {@link LockOptions#maxHold}, the limit can have any length, and another call moves it.
+     */
+    public void limitTo(Duration duration) {
+        lease.limitTo(Limits.span("duration", duration));
+    }
+
+    /**
+     * Stops renewing without a release. Unless another process {@linkplain Holdfast#adopt adopts} the lock, its lease
+     * expires.
+     *
+     * @return the secret token of the hold
+     */
+    public String detach() {
+        if (names().size() > 1) {
+            throw new IllegalStateException("A hold of several locks cannot be detached");
+        }
+        lease.detach();
+        markClosed();
+        return lease.token();
+    }
+
+    /**
+     * Closes the hold, but lets the lock expire only after this time, up to 24 h. That replaces a
+     * {@link LockOptions#minHold}.
+     */
+    public void expireAfter(Duration duration) {
+        long ttlMs = Math.max(Limits.millis("duration", duration, 0, Limits.DAY_MS), Limits.TTL_MIN_MS);
+        lease.detach();
+        markClosed();
+        Errors.answerOf(lease.sendRenewal(Map.of("ttl_ms", ttlMs)).outcome().join());
+    }
+
+    /**
+     * Closes the hold, and marks its {@linkplain LockOptions#oncePer run} as done.
+     *
+     * @throws LockLostException if the lock was lost; the run does not count
+     * @throws UnreachableException if it is unknown whether the run counts
+     */
+    public void complete() {
+        Futures.join(release(lease.options().isOnce() ? Release.Mode.COMPLETE : Release.Mode.PLAIN));
+    }
+
+    /**
+     * Releases the lock, also in an interrupted thread. If no node answers, it logs a warning, and the lease expires.
+     * Further calls do nothing.
+     *
+     * @throws LockLostException if the lock was lost, so that another holder may have worked at the same time
+     */
+    @Override
+    public void close() {
+        Futures.join(release(Release.Mode.PLAIN));
+    }
+
+    /** Works like {@link #close} without blocking. */
+    public CompletionStage<?> closeAsync() {
+        return release(Release.Mode.PLAIN).whenCompleteAsync((released, error) -> {}, lease.scheduler());
+    }
+
+    @Override
+    public String toString() {
+        return "Hold of the " + lease.target() + " with fence " + fence();
+    }
+
+    Lease lease() {
+        return lease;
+    }
+
+    boolean isClosed() {
+        return closed.get();
+    }
+
+    /** Returns whether this was the first call. No interrupt arrives after it. */
+    boolean markClosed() {
+        synchronized (threadsToInterrupt) {
+            return !closed.getAndSet(true);
+        }
+    }
+
+    private CompletableFuture<?> release(Release.Mode mode) {
+        return markClosed() ? lease.release(mode) : CompletableFuture.completedFuture(true);
+    }
+
+    /** A tie between a hold and a thread. Closing it does not release the lock. */
+    public interface Scope extends AutoCloseable {
+        @Override
+        void close();
+    }
+}

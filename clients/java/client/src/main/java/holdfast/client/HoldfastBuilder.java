@@ -1,0 +1,180 @@
+package holdfast.client;
+
+import static java.util.Objects.requireNonNull;
+
+import holdfast.client.internal.concurrent.Scheduler;
+import holdfast.client.internal.concurrent.SystemClock;
+import holdfast.client.internal.credentials.ApiKey;
+import holdfast.client.internal.credentials.CertificateFolder;
+import holdfast.client.internal.failover.Cluster;
+import holdfast.client.internal.http.Endpoint;
+import holdfast.client.internal.http.HttpTransport;
+import holdfast.client.internal.http.Transport;
+import java.net.http.HttpClient;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Consumer;
+import java.util.function.LongSupplier;
+import java.util.function.Supplier;
+import javax.net.ssl.SSLContext;
+import org.jspecify.annotations.Nullable;
+
+/** The settings of a {@link Holdfast} client. An invalid one throws {@link IllegalArgumentException}. */
+public final class HoldfastBuilder {
+    private final List<LockListener> listeners = new ArrayList<>();
+    private Map<String, String> environment = System.getenv();
+    private @Nullable String endpoints;
+    private @Nullable String owner;
+    private @Nullable Supplier<SSLContext> tls;
+    private @Nullable Supplier<String> apiKey;
+    private Consumer<HttpClient.Builder> httpCustomizer = builder -> {};
+    private LongSupplier nanoClock = new SystemClock();
+    private long ttlMs = 30_000;
+    private long timeoutMs = 10_000;
+    private long longPollMs = 25_000;
+    private int maxWaitingRequests = 64;
+    private Duration shutdownTimeout = Duration.ofSeconds(10);
+
+    HoldfastBuilder() {}
+
+    /**
+     * Names all nodes. Without a scheme, an endpoint is https if there are certificates. Default:
+     * {@code HOLDFAST_ENDPOINTS}, or 127.0.0.1:7101.
+     */
+    public HoldfastBuilder endpoints(String... urls) {
+        endpoints = String.join(",", urls);
+        return this;
+    }
+
+    /**
+     * Names a folder with ca.crt, and optionally tls.crt, tls.key and revoked.crl. They are read again when they
+     * change. Default: {@code HOLDFAST_CERTS}, or the JVM's CAs.
+     */
+    public HoldfastBuilder certs(Path folder) {
+        return sslContext(CertificateFolder.open(folder));
+    }
+
+    /**
+     * Replaces {@link #certs}. The supplier is asked for each request, and must return the same context until the
+     * certificates change.
+     */
+    public HoldfastBuilder sslContext(Supplier<SSLContext> context) {
+        tls = requireNonNull(context, "context");
+        return this;
+    }
+
+    /** Sets an API key or identity token. Default: {@code HOLDFAST_API_KEY}. */
+    public HoldfastBuilder apiKey(String key) {
+        apiKey = ApiKey.of(key);
+        return this;
+    }
+
+    /**
+     * Replaces {@link #apiKey} by a file, which is read again when it changes. Default: {@code HOLDFAST_API_KEY_FILE}.
+     */
+    public HoldfastBuilder apiKeyFile(Path file) {
+        apiKey = ApiKey.fromFile(file);
+        return this;
+    }
+
+    /** Sets how default owners begin. A number follows. Default: {@code HOLDFAST_OWNER}, or HOST:PID. */
+    public HoldfastBuilder owner(String label) {
+        owner = Limits.owner(label);
+        return this;
+    }
+
+    /** Sets the {@linkplain LockOptions#ttl TTL} of locks that name none. Default: 30 s. */
+    public HoldfastBuilder ttl(Duration ttl) {
+        ttlMs = Limits.ttl(ttl);
+        return this;
+    }
+
+    /** Sets how long a call is repeated without a usable answer. Default: 10 s. */
+    public HoldfastBuilder timeout(Duration timeout) {
+        timeoutMs = Limits.timeout("timeout", timeout);
+        return this;
+    }
+
+    /**
+     * Sets how often a waiting request is sent again. Keep it below your load balancer's idle timeout. Default: 25 s.
+     */
+    public HoldfastBuilder longPoll(Duration interval) {
+        longPollMs = Limits.millis("longPoll", interval, 1000, 570_000);
+        return this;
+    }
+
+    /**
+     * Sets how many calls wait in the cluster, with up to two connections each. A quarter may wait for the same lock.
+     * Further calls wait in the client. Default: 64.
+     */
+    public HoldfastBuilder maxWaitingRequests(int count) {
+        maxWaitingRequests = Limits.count("maxWaitingRequests", count, 10_000);
+        return this;
+    }
+
+    /** Sets how long {@link Holdfast#close()} waits for open holds. Default: 10 s. */
+    public HoldfastBuilder shutdownTimeout(Duration timeout) {
+        shutdownTimeout = Duration.ofMillis(Limits.span("shutdownTimeout", timeout));
+        return this;
+    }
+
+    /** Adds a listener, for metrics. */
+    public HoldfastBuilder listener(LockListener listener) {
+        listeners.add(requireNonNull(listener, "listener"));
+        return this;
+    }
+
+    /** Adjusts the HTTP clients after their TLS is set up. They use no proxy unless one is set here. */
+    public HoldfastBuilder httpClient(Consumer<HttpClient.Builder> customizer) {
+        httpCustomizer = httpCustomizer.andThen(customizer);
+        return this;
+    }
+
+    /** Replaces the variables of the process. An empty map ignores them. */
+    public HoldfastBuilder environment(Map<String, String> variables) {
+        environment = Map.copyOf(variables);
+        return this;
+    }
+
+    /** Replaces the monotonic clock, in nanoseconds. A test can let it jump forward to cause a loss. */
+    public HoldfastBuilder nanoClock(LongSupplier clock) {
+        nanoClock = requireNonNull(clock, "clock");
+        return this;
+    }
+
+    /** Returns the client, which connects at its first call. */
+    public Holdfast build() {
+        Supplier<SSLContext> context = Optional.ofNullable(tls)
+                .or(() -> variable("HOLDFAST_CERTS").map(Path::of).map(CertificateFolder::open))
+                .orElse(null);
+        Supplier<String> key = Optional.ofNullable(apiKey)
+                .or(() -> variable("HOLDFAST_API_KEY_FILE").map(Path::of).map(ApiKey::fromFile))
+                .or(() -> variable("HOLDFAST_API_KEY").map(ApiKey::of))
+                .orElse(null);
+        String urls =
+                endpoints != null ? endpoints : variable("HOLDFAST_ENDPOINTS").orElse("127.0.0.1:7101");
+        List<Endpoint> nodes = Endpoint.parseAll(urls, context == null ? "http" : "https");
+        return build(nodes, new HttpTransport(context, key, httpCustomizer));
+    }
+
+    Holdfast build(List<Endpoint> nodes, Transport transport) {
+        String label = owner != null ? owner : variable("HOLDFAST_OWNER").orElseGet(Owners::ofProcess);
+        var settings = new Settings(
+                Owners.prefix(label),
+                ttlMs,
+                longPollMs,
+                maxWaitingRequests,
+                shutdownTimeout,
+                variable("HOLDFAST_HOLDS").orElse(""),
+                List.copyOf(listeners));
+        return new Holdfast(new Cluster(nodes, transport, new Scheduler(nanoClock), timeoutMs), settings);
+    }
+
+    private Optional<String> variable(String name) {
+        return Optional.ofNullable(environment.get(name)).filter(it -> !it.isBlank());
+    }
+}

@@ -1,0 +1,380 @@
+package holdfast.client;
+
+import static java.util.Objects.requireNonNull;
+
+import holdfast.client.internal.concurrent.Futures;
+import holdfast.client.internal.concurrent.Scheduler;
+import holdfast.client.internal.failover.Call;
+import holdfast.client.internal.failover.Outcome;
+import holdfast.client.internal.http.Json;
+import holdfast.client.internal.http.Lane;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Predicate;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The life of a hold or a session: it is renewed until it is released or lost.
+ *
+ * <p>The monitor guards only fields. Nothing waits under it, and no callback runs under it.
+ */
+final class Lease {
+    private static final long VERIFY_TIMEOUT_MS = 3000;
+
+    private final Leases leases;
+    private final Scheduler scheduler;
+    private final Target target;
+    private final Options options;
+    private final String token;
+    private final Json grant;
+    private final @Nullable Lease session;
+    private final Thread taker = Thread.currentThread();
+    private final Set<Lease> members = ConcurrentHashMap.newKeySet();
+    private final CompletableFuture<Loss> stopSignal = new CompletableFuture<>();
+    private final CompletableFuture<Optional<Loss>> ended = new CompletableFuture<>();
+    private final AtomicReference<@Nullable CompletableFuture<Boolean>> release = new AtomicReference<>();
+    private volatile boolean isWork;
+    private volatile boolean isHandingOver;
+
+    private final Deadline deadline;
+    private long limit = Scheduler.NEVER;
+    private @Nullable Call renewal;
+    private String renewalError = "";
+    private Scheduler.@Nullable Alarm alarm;
+
+    /** Why work must stop. */
+    record Loss(LossReason reason, String detail) {}
+
+    Lease(Leases leases, Target target, Options options, Outcome.Answer answer) {
+        this.leases = leases;
+        this.scheduler = leases.scheduler();
+        this.target = target;
+        this.options = options;
+        this.grant = answer.body();
+        this.token = grant.text("token");
+        this.session = options.sessionLease();
+        this.deadline = new Deadline(grant.number("ttl_ms"), session != null);
+        deadline.extend(answer);
+    }
+
+    /** Starts the renewals. */
+    void begin() {
+        leases.add(this);
+        if (session != null) {
+            session.members.add(this);
+        }
+        Futures.always(ended, this::cleanUp);
+        tick();
+    }
+
+    Leases leases() {
+        return leases;
+    }
+
+    Scheduler scheduler() {
+        return scheduler;
+    }
+
+    Target target() {
+        return target;
+    }
+
+    Options options() {
+        return options;
+    }
+
+    String token() {
+        return token;
+    }
+
+    String owner() {
+        return options.fields().text("owner");
+    }
+
+    Json grantOf(String name) {
+        return target.partOf(grant, name);
+    }
+
+    long fence() {
+        return grantOf(target.name()).number("fence");
+    }
+
+    boolean wasTakenBy(Thread thread) {
+        return taker == thread;
+    }
+
+    boolean hasMembers() {
+        return members.stream().anyMatch(Lease::isInForce);
+    }
+
+    void markAsWork() {
+        isWork = target.kind() != Target.Kind.ELECTION;
+    }
+
+    boolean isWork() {
+        return isWork;
+    }
+
+    /** Completes when the renewals stop, with the loss if there was one. */
+    CompletableFuture<Optional<Loss>> ended() {
+        return ended;
+    }
+
+    /** Completes at a loss, and when the client begins to close. */
+    CompletableFuture<Loss> stopSignal() {
+        return stopSignal;
+    }
+
+    CompletionStage<LockLostException> whenLost() {
+        return stopSignal.thenApplyAsync(this::exception, scheduler);
+    }
+
+    LockLostException exception(Loss loss) {
+        return new LockLostException(target, fence(), loss.reason(), loss.detail());
+    }
+
+    /** Ends the lease if its time is over, so that the answer is right directly after a pause. */
+    boolean isInForce() {
+        if (ended.isDone()) {
+            return false;
+        }
+        if (session != null && !session.isInForce()) {
+            lose(LossReason.SESSION);
+        }
+        overdue().ifPresent(loss -> ended.complete(Optional.of(loss)));
+        return !ended.isDone();
+    }
+
+    boolean isUsable() {
+        return isInForce() && !stopSignal.isDone();
+    }
+
+    void check() {
+        if (stopSignal.isDone()) {
+            throw exception(stopSignal.join());
+        }
+        checkInForce();
+    }
+
+    void verify() {
+        check();
+        apply(sendRenewal(Map.of(), scheduler.now() + VERIFY_TIMEOUT_MS)
+                .outcome()
+                .join());
+        check();
+    }
+
+    long timeLeftMs() {
+        long leftMs = isInForce() ? Math.max(end() - scheduler.now(), 0) : 0;
+        return session == null ? leftMs : Math.min(leftMs, session.timeLeftMs());
+    }
+
+    void changeTtl(long ttlMs) {
+        checkHasTtl();
+        synchronized (this) {
+            deadline.changeTtl(ttlMs, scheduler.now());
+        }
+        setAlarm();
+        Outcome outcome = sendRenewal(Map.of("ttl_ms", ttlMs)).outcome().join();
+        apply(outcome);
+        checkInForce();
+        Errors.answerOf(outcome);
+    }
+
+    void limitTo(long durationMs) {
+        checkInForce();
+        synchronized (this) {
+            limit = scheduler.now() + durationMs;
+        }
+        setAlarm();
+    }
+
+    void detach() {
+        checkHasTtl();
+        endWithoutLoss();
+    }
+
+    /** Sends a request of a leader. */
+    void send(String action, Map<String, Object> fields, Predicate<Json> usable) {
+        checkInForce();
+        Outcome outcome = leases.cluster()
+                .call(target.request(Lane.RELEASE, action, token, fields), usable)
+                .outcome()
+                .join();
+        LossReason.of(outcome).ifPresent(reason -> {
+            lose(reason);
+            checkInForce();
+        });
+        Errors.answerOf(outcome);
+    }
+
+    void handOver(String candidate) {
+        isHandingOver = true;
+        try {
+            send("hand-over", Map.of("to", candidate), answer -> answer.isTrue("handed_over"));
+            endWithoutLoss();
+        } catch (UnreachableException e) {
+            releaseInBackground();
+            throw e;
+        } finally {
+            isHandingOver = false;
+        }
+    }
+
+    /** Stops the renewals, and frees the lease in the cluster. Only the first call counts. */
+    CompletableFuture<Boolean> release(Release.Mode mode) {
+        var result = new CompletableFuture<Boolean>();
+        if (release.compareAndSet(null, result)) {
+            leases.finishBeforeClose(result);
+            endWithoutLoss();
+            new Release(leases, target, token, session).free(this, mode, result);
+        }
+        return requireNonNull(release.get());
+    }
+
+    @SuppressWarnings("FutureReturnValueIgnored") // A release logs its own failure.
+    void releaseInBackground() {
+        release(Release.Mode.PLAIN);
+    }
+
+    void lose(LossReason reason) {
+        ended.complete(Optional.of(new Loss(reason, "")));
+    }
+
+    /** Tells the work and the log. */
+    void reportLoss(Loss loss) {
+        stopSignal.complete(loss);
+        // A session has one line for all its holds.
+        if (loss.reason() != LossReason.SESSION) {
+            leases.warn(String.valueOf(exception(loss).getMessage()));
+        }
+    }
+
+    Call sendRenewal(Map<String, Object> fields) {
+        return sendRenewal(fields, scheduler.now() + leases.cluster().timeoutMs());
+    }
+
+    private Call sendRenewal(Map<String, Object> fields, long until) {
+        return leases.cluster().call(target.renew(token, fields), target.grantFor(token), until);
+    }
+
+    private void endWithoutLoss() {
+        if (isInForce()) {
+            ended.complete(Optional.empty());
+        }
+    }
+
+    private void checkInForce() {
+        if (!isInForce()) {
+            throw exception(ended.join()
+                    .orElseThrow(() -> new IllegalStateException("The " + target + " was already released")));
+        }
+    }
+
+    private void checkHasTtl() {
+        checkInForce();
+        if (session != null) {
+            throw new IllegalStateException("The " + target + " is in a session, so it has no lease of its own");
+        }
+    }
+
+    private synchronized long end() {
+        return Math.min(deadline.end(), limit);
+    }
+
+    private synchronized boolean isOverLimit() {
+        return scheduler.now() >= limit;
+    }
+
+    private synchronized Optional<Loss> overdue() {
+        if (scheduler.now() < end()) {
+            return Optional.empty();
+        }
+        if (limit <= deadline.end() || deadline.reason() == LossReason.MAX_HOLD) {
+            return Optional.of(new Loss(LossReason.MAX_HOLD, ""));
+        }
+        boolean isFirstRenewal = renewalError.isEmpty();
+        String detail =
+                isFirstRenewal && renewal != null ? renewal.retries().summary().detail() : renewalError;
+        return Optional.of(new Loss(LossReason.DEADLINE, detail));
+    }
+
+    private void tick() {
+        if (isInForce()) {
+            startDueRenewal()
+                    .ifPresent(call -> Futures.always(
+                            call.outcome(), () -> finishRenewal(call.outcome().join())));
+            setAlarm();
+        }
+    }
+
+    private synchronized Optional<Call> startDueRenewal() {
+        if (renewal != null || scheduler.now() < deadline.nextRenewal()) {
+            return Optional.empty();
+        }
+        renewal = sendRenewal(Map.of(), deadline.end());
+        return Optional.of(renewal);
+    }
+
+    private void finishRenewal(Outcome outcome) {
+        apply(outcome);
+        synchronized (this) {
+            renewal = null;
+            renewalError = Errors.describe(outcome);
+            if (!(outcome instanceof Outcome.Answer)) {
+                deadline.postponeRenewal(scheduler.now());
+            }
+        }
+        setAlarm();
+    }
+
+    /** Applies the outcome of a renewal. An answer after the deadline does not take the loss back. */
+    private void apply(Outcome outcome) {
+        if (isInForce() && outcome instanceof Outcome.Answer answer) {
+            synchronized (this) {
+                deadline.extend(answer);
+            }
+            answer.body().objects("forced").forEach(it -> loseMember(it.number("fence")));
+        }
+        LossReason.of(outcome)
+                .filter(reason -> !(isHandingOver && reason == LossReason.RELEASED))
+                .ifPresent(reason -> lose(target.isSession() ? LossReason.EXPIRED : reason));
+    }
+
+    private void loseMember(long fence) {
+        members.stream().filter(it -> it.fence() == fence).forEach(it -> it.lose(LossReason.FORCED));
+    }
+
+    private synchronized void setAlarm() {
+        if (alarm != null) {
+            alarm.cancel();
+        }
+        long next = renewal == null ? Math.min(deadline.nextRenewal(), end()) : end();
+        alarm = ended.isDone() ? null : scheduler.at(next, this::tick);
+    }
+
+    private synchronized Optional<Call> pendingRenewal() {
+        return Optional.ofNullable(renewal);
+    }
+
+    private void cleanUp() {
+        setAlarm();
+        pendingRenewal().ifPresent(Call::giveUp);
+        members.forEach(it -> it.lose(LossReason.SESSION));
+        if (session != null) {
+            session.members.remove(this);
+        }
+        ended.join().ifPresent(loss -> {
+            reportLoss(loss);
+            if (isOverLimit()) {
+                releaseInBackground();
+            }
+        });
+        leases.remove(this);
+    }
+}

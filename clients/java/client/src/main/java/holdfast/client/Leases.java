@@ -1,0 +1,122 @@
+package holdfast.client;
+
+import static java.lang.System.Logger.Level.WARNING;
+
+import holdfast.client.internal.concurrent.Futures;
+import holdfast.client.internal.concurrent.Scheduler;
+import holdfast.client.internal.failover.Cluster;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
+
+/** The leases, waits and watches that a client has open, and the order in which they end when it closes. */
+@SuppressWarnings("CollectionUndefinedEquality") // Futures are meant to be compared by identity.
+final class Leases {
+    private static final System.Logger LOG = System.getLogger("holdfast");
+
+    private final Cluster cluster;
+    private final Set<Lease> open = ConcurrentHashMap.newKeySet();
+    private final Map<String, Integer> countByOwner = new ConcurrentHashMap<>();
+    private final Map<CompletableFuture<Boolean>, Optional<Lease>> cancellations = new ConcurrentHashMap<>();
+    private final Set<CompletableFuture<?>> unfinished = ConcurrentHashMap.newKeySet();
+    private final AtomicBoolean closing = new AtomicBoolean();
+    private final CompletableFuture<Boolean> closed = new CompletableFuture<>();
+
+    Leases(Cluster cluster) {
+        this.cluster = cluster;
+    }
+
+    Cluster cluster() {
+        return cluster;
+    }
+
+    Scheduler scheduler() {
+        return cluster.scheduler();
+    }
+
+    void add(Lease lease) {
+        open.add(lease);
+        countByOwner.merge(lease.owner(), 1, Integer::sum);
+    }
+
+    void remove(Lease lease) {
+        open.remove(lease);
+        countByOwner.computeIfPresent(lease.owner(), (owner, count) -> count == 1 ? null : count - 1);
+        if (lease.target().isSession()) {
+            cancellations.forEach((cancellation, session) -> {
+                if (session.equals(Optional.of(lease))) {
+                    cancellation.complete(true);
+                }
+            });
+        }
+    }
+
+    Stream<Lease> holds() {
+        return open.stream().filter(it -> !it.target().isSession());
+    }
+
+    boolean hasOwner(String owner) {
+        return countByOwner.containsKey(owner);
+    }
+
+    /** Returns a future that completes when the client closes or the session ends. Its user completes it when done. */
+    CompletableFuture<Boolean> newCancellation(@Nullable Lease session) {
+        var cancellation = new CompletableFuture<Boolean>();
+        cancellations.put(cancellation, Optional.ofNullable(session));
+        Futures.always(cancellation, () -> cancellations.remove(cancellation));
+        return cancellation;
+    }
+
+    /** Keeps the connections open for an attempt or a release. */
+    void finishBeforeClose(CompletableFuture<?> task) {
+        unfinished.add(task);
+        Futures.always(task, () -> unfinished.remove(task));
+    }
+
+    boolean isClosing() {
+        return closing.get();
+    }
+
+    void checkOpen() {
+        if (isClosing()) {
+            throw new IllegalStateException("The Holdfast client is closed");
+        }
+    }
+
+    /** Logs on a worker thread, so that a blocked log delays no renewal. */
+    void warn(String message) {
+        finishBeforeClose(CompletableFuture.runAsync(() -> LOG.log(WARNING, message), scheduler()));
+    }
+
+    boolean awaitWork(long timeoutMs) {
+        return awaitAll(holds().filter(Lease::isWork).map(Lease::ended), timeoutMs);
+    }
+
+    void close(long timeoutMs) {
+        if (closing.getAndSet(true)) {
+            awaitAll(Stream.of(closed), timeoutMs);
+            return;
+        }
+        cancellations.keySet().forEach(it -> it.complete(true));
+        holds().forEach(it -> it.stopSignal().complete(new Lease.Loss(LossReason.CLOSED, "")));
+        awaitAll(holds().map(Lease::ended), timeoutMs);
+
+        var late = new Lease.Loss(LossReason.CLOSED, "a hold was still open, so the lease is left to expire");
+        open.stream().filter(it -> it.target().isSession() && !it.hasMembers()).forEach(Lease::releaseInBackground);
+        open.forEach(it -> it.ended().complete(Optional.of(late)));
+        awaitAll(unfinished.stream(), cluster.timeoutMs());
+        cluster.close();
+        closed.complete(true);
+    }
+
+    private boolean awaitAll(Stream<? extends CompletableFuture<?>> futures, long timeoutMs) {
+        var all = CompletableFuture.allOf(futures.toArray(CompletableFuture<?>[]::new));
+        scheduler().firstOf(scheduler().now() + timeoutMs, all).join();
+        return all.isDone();
+    }
+}

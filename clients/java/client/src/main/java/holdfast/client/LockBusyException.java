@@ -1,0 +1,60 @@
+package holdfast.client;
+
+import holdfast.client.internal.http.Json;
+import java.time.Duration;
+import java.util.Optional;
+import org.jspecify.annotations.Nullable;
+
+/** The lock did not become free within {@link LockOptions#maxWait}. */
+public final class LockBusyException extends HoldfastException {
+    private static final long serialVersionUID = 1;
+
+    private final String name;
+    private final @Nullable Holder holder;
+    private final int queueLength;
+    private final Duration waited;
+
+    LockBusyException(String name, Json problem, Duration waited) {
+        super("The lock \"" + name + "\" " + obstacle(problem) + advice(waited));
+        this.name = name;
+        this.holder = problem.has("holder") ? Holder.of(problem.object("holder")) : null;
+        this.queueLength = (int) problem.number("queue_length");
+        this.waited = waited;
+    }
+
+    /** Returns the name of the busy lock. */
+    public String name() {
+        return name;
+    }
+
+    /** Returns a holder. There is none during a delay, or if earlier waiters block a free lock. */
+    public Optional<Holder> holder() {
+        return Optional.ofNullable(holder);
+    }
+
+    /** Returns how many calls wait in the cluster. */
+    public int queueLength() {
+        return queueLength;
+    }
+
+    /** Returns the call's {@code maxWait}. */
+    public Duration waited() {
+        return waited;
+    }
+
+    private static String obstacle(Json problem) {
+        Json holder = problem.object("holder");
+        if (problem.has("holder")) {
+            return "is held by \"" + holder.text("owner") + "\" (fence " + holder.number("fence") + ")";
+        }
+        return problem.has("delay_ms")
+                ? "is blocked for " + Limits.show(problem.duration("delay_ms")) + " after a loss"
+                : "has earlier waiters";
+    }
+
+    private static String advice(Duration waited) {
+        return waited.isZero()
+                ? ". Set maxWait to wait for it."
+                : ". The wait of " + Limits.show(waited) + " is over: try later, or raise maxWait.";
+    }
+}

@@ -1,0 +1,30 @@
+package holdfast.client;
+
+/** A lock or a session is lost, and somebody else may hold it. Stop the work. A loss is final. */
+public final class LockLostException extends HoldfastException {
+    private static final long serialVersionUID = 1;
+
+    private final String name;
+    private final LossReason reason;
+
+    LockLostException(Target target, long fence, LossReason reason, String detail) {
+        super("The %s%s is lost: %s%s"
+                .formatted(
+                        target,
+                        fence == 0 ? "" : " (fence " + fence + ")",
+                        reason.description(),
+                        detail.isEmpty() ? "" : " (" + detail + ")"));
+        this.name = target.name();
+        this.reason = reason;
+    }
+
+    /** Returns the lock's name, or the session's id. */
+    public String name() {
+        return name;
+    }
+
+    /** Returns why it is lost. */
+    public LossReason reason() {
+        return reason;
+    }
+}

@@ -1,0 +1,70 @@
+package holdfast.client;
+
+import java.time.Duration;
+import java.util.Map;
+
+/** How to take a lock. Options are immutable: each method returns a changed copy. */
+public sealed interface LockOptions permits Options {
+    /** Returns the options of an exclusive lock, with the client's TTL and no limit on the wait. */
+    static LockOptions defaults() {
+        return Options.DEFAULTS;
+    }
+
+    /**
+     * Returns the defaults with a TTL: how long the lock outlives a crashed holder, from 100 ms to 24 h. It does not
+     * limit the work.
+     */
+    static LockOptions ttl(Duration ttl) {
+        return defaults().withTtl(ttl);
+    }
+
+    /** Changes the {@linkplain #ttl TTL}. */
+    LockOptions withTtl(Duration ttl);
+
+    /** Limits the wait. With zero, the call tries once, and its exception names the holder. */
+    LockOptions maxWait(Duration wait);
+
+    /** Holds the lock together with other readers. */
+    LockOptions shared();
+
+    /** Holds one of the locks of {@link Holdfast#lockAll} together with other readers. */
+    LockOptions shared(String name);
+
+    /**
+     * Takes some of a semaphore's permits. All users must name the same limit. {@link Hold#slots} has their numbers.
+     */
+    LockOptions permits(int permits, int limit);
+
+    /** Takes permits of one of the locks of {@link Holdfast#lockAll}. */
+    LockOptions permits(String name, int permits, int limit);
+
+    /** Sets the label that others see. Calls with the same owner are one party in the search for deadlocks. */
+    LockOptions owner(String owner);
+
+    /** Sets data that others see: at most 1,024 bytes as JSON. */
+    LockOptions metadata(Map<String, ?> metadata);
+
+    /** Blocks the lock for up to 5 minutes after this hold is lost. */
+    LockOptions delay(Duration delay);
+
+    /** Keeps the lock taken for this long after the grant, up to 24 h, even if the hold is closed earlier. */
+    LockOptions minHold(Duration duration);
+
+    /** Lets the cluster end the hold this long after the grant, from 100 ms to 366 days. */
+    LockOptions maxHold(Duration duration);
+
+    /**
+     * Makes the hold one run of a schedule that all machines share, such as a cron expression. After
+     * {@link Hold#complete}, others get {@link AlreadyDoneException} for the interval, less a tolerance for jitter.
+     */
+    LockOptions oncePer(Duration interval);
+
+    /** Works like {@link #oncePer} without the tolerance, for timers that started at different times. */
+    LockOptions strictlyOncePer(Duration interval);
+
+    /** Lets a session keep the lock, instead of a TTL. */
+    LockOptions session(Session session);
+
+    /** Sets the text that stands for the lock's name in metrics, such as {@code order/*}. Default: {@code other}. */
+    LockOptions pattern(String pattern);
+}

@@ -1,0 +1,147 @@
+package holdfast.client;
+
+import java.time.Duration;
+import java.time.temporal.ChronoUnit;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReadWriteLock;
+
+/** The JDK's lock interfaces on top of holds. A thread's state exists only while it holds the lock. */
+final class LockViews {
+    private static final Duration FOREVER = ChronoUnit.FOREVER.getDuration();
+
+    private final Acquirer acquirer;
+    private final Map<Key, Ownership> owned = new ConcurrentHashMap<>();
+
+    LockViews(Acquirer acquirer) {
+        this.acquirer = acquirer;
+    }
+
+    Lock lock(Target target, Options options) {
+        return new View(target, options);
+    }
+
+    ReadWriteLock readWriteLock(Target target, Options options) {
+        if (!options.shareOf(target.name()).equals(Share.EXCLUSIVE)) {
+            throw new IllegalArgumentException("asReadWriteLock does not take the options shared and permits");
+        }
+        return new Pair(lock(target, options.shared()), lock(target, options));
+    }
+
+    private record Pair(@Override Lock readLock, @Override Lock writeLock) implements ReadWriteLock {}
+
+    private record Key(Thread thread, String name) {}
+
+    /** {@code entries} has one item for each call that is not unlocked yet. */
+    private record Ownership(Hold hold, Hold.Scope scope, Share share, List<Share> entries) {}
+
+    private final class View implements Lock {
+        private final Target target;
+        private final Options options;
+        private final Share share;
+
+        View(Target target, Options options) {
+            this.target = target;
+            this.options = options;
+            this.share = options.shareOf(target.name());
+        }
+
+        @Override
+        public void lock() {
+            enterUninterruptibly(FOREVER);
+        }
+
+        @Override
+        public void lockInterruptibly() throws InterruptedException {
+            enter(FOREVER);
+        }
+
+        @Override
+        public boolean tryLock() {
+            try {
+                enterUninterruptibly(Duration.ZERO);
+                return true;
+            } catch (LockBusyException | DeadlockException e) {
+                return false;
+            }
+        }
+
+        @Override
+        public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
+            try {
+                enter(Duration.ofNanos(unit.toNanos(time)));
+                return true;
+            } catch (LockBusyException | DeadlockException e) {
+                return false;
+            }
+        }
+
+        @Override
+        public void unlock() {
+            Ownership ownership = owned.get(key());
+            if (ownership == null || !ownership.entries().remove(share)) {
+                throw new IllegalMonitorStateException("This thread does not hold the " + target
+                        + ". To release in another thread, use Holdfast.lock.");
+            }
+            if (ownership.entries().isEmpty()) {
+                owned.remove(key());
+                ownership.scope().close();
+                ownership.hold().close();
+            }
+        }
+
+        @Override
+        public Condition newCondition() {
+            throw new UnsupportedOperationException("A distributed lock has no conditions");
+        }
+
+        @Override
+        public String toString() {
+            return "View of the " + target;
+        }
+
+        private void enter(Duration wait) throws InterruptedException {
+            if (Thread.interrupted()) {
+                throw new InterruptedException();
+            }
+            if (!reenter()) {
+                own(acquirer.acquire(target, options.maxWait(wait)));
+            }
+        }
+
+        private void enterUninterruptibly(Duration wait) {
+            if (!reenter()) {
+                own(acquirer.acquireUninterruptibly(target, options.maxWait(wait)));
+            }
+        }
+
+        private boolean reenter() {
+            Ownership ownership = owned.get(key());
+            if (ownership == null) {
+                return false;
+            }
+            if (!ownership.share().equals(share) && !ownership.share().equals(Share.EXCLUSIVE)) {
+                throw new DeadlockException(
+                        target.names(),
+                        "this thread holds a read lock or permits, which cannot be upgraded; unlock first");
+            }
+            ownership.hold().verify();
+            ownership.entries().add(share);
+            return true;
+        }
+
+        private void own(Lease lease) {
+            var hold = new Hold(lease);
+            owned.put(key(), new Ownership(hold, hold.makeCurrent(), share, new ArrayList<>(List.of(share))));
+        }
+
+        private Key key() {
+            return new Key(Thread.currentThread(), target.name());
+        }
+    }
+}

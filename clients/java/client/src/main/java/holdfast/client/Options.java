@@ -1,0 +1,158 @@
+package holdfast.client;
+
+import static java.util.Objects.requireNonNull;
+
+import holdfast.client.internal.concurrent.Scheduler;
+import holdfast.client.internal.http.Json;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/** The implementation of {@link LockOptions}. A copy is changed only before it is returned. */
+final class Options implements LockOptions {
+    static final Options DEFAULTS = new Options();
+
+    private final Map<String, Object> fields = new HashMap<>();
+    private final Map<String, Share> sharesByName = new HashMap<>();
+    private Share share = Share.EXCLUSIVE;
+    private OptionalLong waitMs = OptionalLong.empty();
+    private @Nullable Lease session;
+    private String pattern = "other";
+
+    private Options() {}
+
+    static Options of(LockOptions options) {
+        return (Options) requireNonNull(options, "options");
+    }
+
+    @Override
+    public Options withTtl(Duration ttl) {
+        return with("ttl_ms", Limits.ttl(ttl));
+    }
+
+    @Override
+    public Options maxWait(Duration wait) {
+        return copy(it -> it.waitMs = OptionalLong.of(Limits.span("maxWait", wait)));
+    }
+
+    @Override
+    public Options shared() {
+        return copy(it -> it.share = share.asShared());
+    }
+
+    @Override
+    public Options shared(String name) {
+        return copy(it -> it.sharesByName.put(name, Share.EXCLUSIVE.asShared()));
+    }
+
+    @Override
+    public Options permits(int permits, int limit) {
+        return copy(it -> it.share = share.withPermits(permits, limit));
+    }
+
+    @Override
+    public Options permits(String name, int permits, int limit) {
+        return copy(it -> it.sharesByName.put(name, Share.EXCLUSIVE.withPermits(permits, limit)));
+    }
+
+    @Override
+    public Options owner(String owner) {
+        return with("owner", Limits.owner(owner));
+    }
+
+    @Override
+    public Options metadata(Map<String, ?> metadata) {
+        return with("metadata", Json.copy("metadata", metadata));
+    }
+
+    @Override
+    public Options delay(Duration delay) {
+        return with("delay_ms", Limits.millis("delay", delay, 0, 300_000));
+    }
+
+    @Override
+    public Options minHold(Duration duration) {
+        return with("min_hold_ms", Limits.millis("minHold", duration, 0, Limits.DAY_MS));
+    }
+
+    @Override
+    public Options maxHold(Duration duration) {
+        return with("max_hold_ms", Limits.millis("maxHold", duration, Limits.TTL_MIN_MS, Limits.YEAR_MS));
+    }
+
+    @Override
+    public Options oncePer(Duration interval) {
+        long intervalMs = Limits.millis("The interval", interval, 1, Limits.YEAR_MS);
+        long toleranceMs = Math.max(intervalMs / 10, Math.min(intervalMs / 4, 60_000));
+        return strictlyOncePer(Duration.ofMillis(intervalMs - toleranceMs));
+    }
+
+    @Override
+    public Options strictlyOncePer(Duration interval) {
+        return with("once", Map.of("period_ms", Limits.millis("The interval", interval, 1, Limits.YEAR_MS)));
+    }
+
+    @Override
+    public Options session(Session session) {
+        return copy(it -> it.session = session.lease());
+    }
+
+    @Override
+    public Options pattern(String pattern) {
+        return copy(it -> it.pattern = requireNonNull(pattern, "pattern"));
+    }
+
+    /** Sets a field of the request. */
+    Options with(String field, Object value) {
+        return copy(it -> it.fields.put(field, value));
+    }
+
+    Options orNoWait() {
+        return waitMs.isPresent() ? this : maxWait(Duration.ZERO);
+    }
+
+    Json fields() {
+        return new Json(fields);
+    }
+
+    Share shareOf(String name) {
+        return sharesByName.getOrDefault(name, share);
+    }
+
+    Set<String> namedLocks() {
+        return sharesByName.keySet();
+    }
+
+    long waitMs() {
+        return waitMs.orElse(Scheduler.NEVER);
+    }
+
+    boolean isOnce() {
+        return fields.containsKey("once");
+    }
+
+    @Nullable
+    Lease sessionLease() {
+        return session;
+    }
+
+    String metricsPattern() {
+        return pattern;
+    }
+
+    private Options copy(Consumer<Options> change) {
+        var copy = new Options();
+        copy.fields.putAll(fields);
+        copy.sharesByName.putAll(sharesByName);
+        copy.share = share;
+        copy.waitMs = waitMs;
+        copy.session = session;
+        copy.pattern = pattern;
+        change.accept(copy);
+        return copy;
+    }
+}

@@ -1,0 +1,67 @@
+package holdfast.client;
+
+import holdfast.client.internal.http.Json;
+import holdfast.client.internal.http.Request;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+
+/** The calls that only read. */
+final class Queries {
+    private final Leases leases;
+
+    Queries(Leases leases) {
+        this.leases = leases;
+    }
+
+    Json lock(String name) {
+        return get(Request.path("locks", Limits.name(name), ""), "holders");
+    }
+
+    LockState state(String name) {
+        Json lock = lock(name);
+        return LockState.of(lock, lock.number("seq"));
+    }
+
+    List<LockState> list(String prefix) {
+        var locks = new ArrayList<LockState>();
+        String after = "";
+        while (true) {
+            Json page = get("/v1/locks?limit=1000&prefix=" + Request.encode(prefix) + after, "locks");
+            page.objects("locks").forEach(it -> locks.add(LockState.of(it, page.number("seq"))));
+            if (!page.has("next")) {
+                return List.copyOf(locks);
+            }
+            after = "&after=" + Request.encode(page.text("next"));
+        }
+    }
+
+    Optional<Leader> leader(String election) {
+        Json answer = get(Request.path("elections", Limits.name(election), ""), "name");
+        Json leader = answer.object("leader");
+        return answer.has("leader")
+                ? Optional.of(new Leader(leader.text("owner"), leader.number("fence"), leader.get("value")))
+                : Optional.empty();
+    }
+
+    String ping(long timeoutMs) {
+        leases.checkOpen();
+        long deadline = leases.scheduler().now() + timeoutMs;
+        for (String path : List.of("/readyz", "/v1/whoami")) {
+            Errors.answerOf(leases.cluster()
+                    .call(Request.get(path), it -> !it.fields().isEmpty(), deadline)
+                    .outcome()
+                    .join());
+        }
+        return leases.cluster().current().toString();
+    }
+
+    private Json get(String path, String requiredField) {
+        leases.checkOpen();
+        return Errors.answerOf(leases.cluster()
+                        .call(Request.get(path), it -> it.has(requiredField))
+                        .outcome()
+                        .join())
+                .body();
+    }
+}

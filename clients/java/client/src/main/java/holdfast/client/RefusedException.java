@@ -1,0 +1,18 @@
+package holdfast.client;
+
+/** The cluster refused a call, and would refuse a repeat too. */
+public class RefusedException extends HoldfastException {
+    private static final long serialVersionUID = 1;
+
+    private final String code;
+
+    RefusedException(String code, String message) {
+        super(message);
+        this.code = code;
+    }
+
+    /** Returns the error code of the HTTP API, such as {@code limit_conflict} or {@code wrong_cluster}. */
+    public String code() {
+        return code;
+    }
+}

@@ -1,0 +1,107 @@
+package holdfast.client;
+
+import holdfast.client.internal.concurrent.Futures;
+import holdfast.client.internal.concurrent.Scheduler;
+import holdfast.client.internal.failover.Outcome;
+import holdfast.client.internal.http.Request;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/** Frees what the cluster has under a token. */
+final class Release {
+    /** How long a caller waits for a release whose outcome it does not need. */
+    static final long BRIEF_MS = 1000;
+
+    private final Leases leases;
+    private final Scheduler scheduler;
+    private final Target target;
+    private final String token;
+    private final @Nullable Lease session;
+
+    enum Mode {
+        PLAIN,
+        COMPLETE
+    }
+
+    Release(Leases leases, Target target, String token, @Nullable Lease session) {
+        this.leases = leases;
+        this.scheduler = leases.scheduler();
+        this.target = target;
+        this.token = token;
+        this.session = session;
+    }
+
+    /** Frees a lease that has ended, and completes the result with what its holder must know. */
+    void free(Lease lease, Mode mode, CompletableFuture<Boolean> result) {
+        Optional<Lease.Loss> loss = lease.ended().join();
+        if (loss.isPresent()) {
+            failAfterFreeingRest(lease.exception(loss.get()), result);
+            return;
+        }
+        var outcome = send(mode == Mode.COMPLETE ? target.complete(token) : target.release(token));
+        Futures.always(outcome, () -> finish(lease, mode, outcome.join(), result));
+    }
+
+    /** Gives up an attempt whose grant may be on the way. The future ends in time for the caller to wait for it. */
+    CompletableFuture<?> abandon() {
+        Request request = target.releaseRest(token);
+        var outcome = send(request);
+        Futures.always(outcome, () -> {
+            // The release can overtake the acquire that it undoes.
+            if (outcome.join().code().equals("not_holder")) {
+                repeatLater(request);
+            }
+        });
+        return scheduler.firstOf(scheduler.now() + BRIEF_MS, outcome);
+    }
+
+    private void finish(Lease lease, Mode mode, Outcome outcome, CompletableFuture<Boolean> result) {
+        Optional<LossReason> reason = LossReason.of(outcome);
+        if (outcome instanceof Outcome.Answer) {
+            result.complete(true);
+        } else if (reason.isPresent() && reason.get() != LossReason.RELEASED) {
+            var loss = new Lease.Loss(target.isSession() ? LossReason.EXPIRED : reason.get(), "");
+            lease.reportLoss(loss);
+            failAfterFreeingRest(lease.exception(loss), result);
+        } else if (mode == Mode.COMPLETE) {
+            result.completeExceptionally(Errors.of(outcome));
+        } else {
+            if (reason.isEmpty()) {
+                leases.warn("The release of the " + target + " failed, so its lease will expire: "
+                        + Errors.describe(outcome));
+            }
+            result.complete(true);
+        }
+    }
+
+    private void failAfterFreeingRest(LockLostException error, CompletableFuture<Boolean> result) {
+        if (error.reason() == LossReason.CLOSED || error.reason() == LossReason.SESSION) {
+            result.completeExceptionally(error);
+            return;
+        }
+        var freed = scheduler.firstOf(scheduler.now() + BRIEF_MS, send(target.releaseRest(token)));
+        Futures.always(freed, () -> result.completeExceptionally(error));
+    }
+
+    private CompletableFuture<Outcome> send(Request request) {
+        var outcome = leases.cluster()
+                .call(request, answer -> answer.isTrue("released") || answer.isTrue("ended"))
+                .outcome();
+        Futures.always(outcome, () -> {
+            // A lock in a session does not expire, so its release is repeated as long as the session lives.
+            if (outcome.join() instanceof Outcome.Failure && session != null && session.isInForce()) {
+                repeatLater(request);
+            }
+        });
+        return outcome;
+    }
+
+    private void repeatLater(Request request) {
+        scheduler.at(scheduler.now() + BRIEF_MS, () -> {
+            if (!leases.isClosing()) {
+                leases.finishBeforeClose(send(request));
+            }
+        });
+    }
+}

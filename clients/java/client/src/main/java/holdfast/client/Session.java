@@ -1,0 +1,46 @@
+package holdfast.client;
+
+import holdfast.client.internal.concurrent.Futures;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/** One lease for many locks, which join it with {@link LockOptions#session}. They all end with it. */
+public final class Session implements AutoCloseable {
+    private final Lease lease;
+    private final AtomicBoolean closed = new AtomicBoolean();
+
+    Session(Lease lease) {
+        this.lease = lease;
+    }
+
+    /** Returns the public id. */
+    public String id() {
+        return lease.target().name();
+    }
+
+    /** Returns whether the session is neither lost nor closed. */
+    public boolean isOpen() {
+        return lease.isUsable();
+    }
+
+    /** Returns a stage that completes if the session is lost. */
+    public CompletionStage<LockLostException> whenLost() {
+        return lease.whenLost();
+    }
+
+    /**
+     * Frees all locks of the session at once, so stop their work first.
+     *
+     * @throws LockLostException if the session was lost
+     */
+    @Override
+    public void close() {
+        if (!closed.getAndSet(true)) {
+            Futures.join(lease.release(Release.Mode.PLAIN));
+        }
+    }
+
+    Lease lease() {
+        return lease;
+    }
+}

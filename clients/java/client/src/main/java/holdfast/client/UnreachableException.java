@@ -1,0 +1,18 @@
+package holdfast.client;
+
+/** No node gave a usable answer in time. The message says what each one answered. */
+public final class UnreachableException extends HoldfastException {
+    private static final long serialVersionUID = 1;
+
+    private final boolean mayHaveHappened;
+
+    UnreachableException(String detail, boolean mayHaveHappened) {
+        super("No Holdfast node served the call (" + detail + "). Check the endpoints and the cluster.");
+        this.mayHaveHappened = mayHaveHappened;
+    }
+
+    /** Returns whether the call may have taken effect. */
+    public boolean mayHaveHappened() {
+        return mayHaveHappened;
+    }
+}

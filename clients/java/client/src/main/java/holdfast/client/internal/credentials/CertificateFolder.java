@@ -1,0 +1,35 @@
+package holdfast.client.internal.credentials;
+
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.util.List;
+import java.util.function.Supplier;
+import javax.net.ssl.KeyManager;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManager;
+
+/** A folder with ca.crt, and optionally tls.crt, tls.key and revoked.crl. */
+public final class CertificateFolder {
+    private CertificateFolder() {}
+
+    public static Supplier<SSLContext> open(Path folder) {
+        Path authorities = folder.resolve("ca.crt");
+        Path chain = folder.resolve("tls.crt");
+        Path key = folder.resolve("tls.key");
+        Path revoked = folder.resolve("revoked.crl");
+        return new Reloading<>(List.of(authorities, chain, key, revoked), () -> {
+            try {
+                TrustManager[] trust = {new NodeTrust(authorities, revoked)};
+                KeyManager[] identity = Files.exists(chain) || Files.exists(key)
+                        ? new KeyManager[] {ClientIdentity.read(chain, key)}
+                        : new KeyManager[0];
+                var context = SSLContext.getInstance("TLS");
+                context.init(identity, trust, null);
+                return context;
+            } catch (GeneralSecurityException e) {
+                throw new IllegalArgumentException("The certificates in " + folder + " are unusable: " + e, e);
+            }
+        });
+    }
+}

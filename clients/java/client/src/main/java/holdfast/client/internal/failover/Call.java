@@ -1,0 +1,124 @@
+package holdfast.client.internal.failover;
+
+import holdfast.client.internal.concurrent.Futures;
+import holdfast.client.internal.concurrent.Gate;
+import holdfast.client.internal.concurrent.Scheduler;
+import holdfast.client.internal.failover.Outcome.Failure;
+import holdfast.client.internal.http.Json;
+import holdfast.client.internal.http.Request;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Predicate;
+
+/**
+ * Repeats a request until it has a definite answer or its deadline is over.
+ *
+ * <p>A silent node may be frozen or merely slow. So its request stays open while the next node is asked, and the first
+ * answer counts.
+ */
+public final class Call {
+    private final Cluster cluster;
+    private final Scheduler scheduler;
+    private final Request request;
+    private final Predicate<Json> usable;
+    private final long deadline;
+    private final Retries retries;
+    private final CompletableFuture<Outcome> outcome = new CompletableFuture<>();
+    private final Set<Exchange> open = ConcurrentHashMap.newKeySet();
+
+    Call(Cluster cluster, Request request, Predicate<Json> usable, long deadline) {
+        this.cluster = cluster;
+        this.scheduler = cluster.scheduler();
+        this.request = request;
+        this.usable = usable;
+        this.deadline = deadline;
+        this.retries = new Retries(cluster);
+    }
+
+    public CompletableFuture<Outcome> outcome() {
+        return outcome;
+    }
+
+    public Retries retries() {
+        return retries;
+    }
+
+    /** Ends the call with the failures so far. */
+    public void giveUp() {
+        Failure summary = retries.summary();
+        outcome.complete(open.isEmpty() ? summary : new Failure(Outcome.Cause.UNKNOWN, summary.detail()));
+    }
+
+    void start() {
+        Scheduler.Alarm timeout = scheduler.at(deadline, this::giveUp);
+        Futures.always(outcome, () -> {
+            timeout.cancel();
+            open.forEach(Exchange::hangUp);
+        });
+        enqueue();
+    }
+
+    private void enqueue() {
+        if (outcome.isDone()) {
+            return;
+        }
+        Node node = cluster.current();
+        Gate.Ticket ticket = node.enter(request.lane());
+        Futures.always(
+                ticket.admitted(),
+                () -> scheduler.execute(() -> {
+                    try (ticket) {
+                        if (node == cluster.current()) {
+                            tryAt(node);
+                        } else {
+                            enqueue();
+                        }
+                    }
+                }));
+    }
+
+    private void tryAt(Node node) {
+        Exchange exchange = node.exchange(request, usable);
+        open.add(exchange);
+        if (outcome.isDone()) {
+            return;
+        }
+        var failure = new CompletableFuture<Failure>();
+        Futures.always(failure, () -> retry(node, failure.join()));
+        long now = scheduler.now();
+        long patienceMs = Math.min(retries.tryTimeoutMs(), partOfTimeLeft(3));
+        Scheduler.Alarm moveOn = scheduler.at(now + patienceMs, () -> failure.complete(Failure.SILENCE));
+        Scheduler.Alarm hangUp = scheduler.at(now + Retries.TRY_MAX_MS, exchange::hangUp);
+
+        exchange.run();
+
+        moveOn.cancel();
+        hangUp.cancel();
+        Outcome result = exchange.outcome().join();
+        if (result instanceof Failure failed) {
+            open.remove(exchange);
+            failure.complete(failed);
+        } else if (outcome.complete(result) && failure.isDone()) {
+            cluster.stayWith(node);
+        }
+    }
+
+    private void retry(Node node, Failure failure) {
+        if (outcome.isDone()) {
+            return;
+        }
+        retries.failed(node, failure);
+        if (retries.isHopeless()) {
+            outcome.complete(retries.summary());
+            return;
+        }
+        long pauseMs = failure.retryAfterMs() + Math.min(retries.nextPauseMs(), partOfTimeLeft(10));
+        scheduler.at(scheduler.now() + pauseMs, this::enqueue);
+    }
+
+    /** A try or a pause gets only a part of the time, so that a frozen node does not cost a short lease. */
+    private long partOfTimeLeft(int divisor) {
+        return Math.max((deadline - scheduler.now()) / divisor, Retries.PAUSE_MIN_MS);
+    }
+}

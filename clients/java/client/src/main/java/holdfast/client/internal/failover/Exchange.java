@@ -1,0 +1,96 @@
+package holdfast.client.internal.failover;
+
+import static java.util.Objects.requireNonNull;
+
+import holdfast.client.internal.failover.Outcome.Cause;
+import holdfast.client.internal.failover.Outcome.Failure;
+import holdfast.client.internal.http.Json;
+import holdfast.client.internal.http.Transport;
+import java.net.ConnectException;
+import java.net.http.HttpConnectTimeoutException;
+import java.nio.channels.UnresolvedAddressException;
+import java.security.cert.CertificateException;
+import java.util.Objects;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.function.Predicate;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/** One try of a request at one node. A worker thread runs it, and any thread may hang up. */
+public final class Exchange implements Runnable {
+    private static final Pattern CERTIFICATE_ALERT =
+            Pattern.compile("Received fatal alert: (\\w*certificate\\w*|unknown_ca|decrypt_error|access_denied)");
+
+    private final CompletableFuture<Outcome> outcome = new CompletableFuture<>();
+    private final FutureTask<Transport.Response> task;
+    private final Predicate<Json> usable;
+    private final long sent;
+
+    Exchange(Callable<Transport.Response> send, Predicate<Json> usable, long sent) {
+        this.task = new FutureTask<>(send);
+        this.usable = usable;
+        this.sent = sent;
+    }
+
+    public CompletableFuture<Outcome> outcome() {
+        return outcome;
+    }
+
+    public void hangUp() {
+        if (task.cancel(true)) {
+            outcome.complete(Failure.SILENCE);
+        }
+    }
+
+    @Override
+    public void run() {
+        task.run();
+        try {
+            outcome.complete(classify(task.get()));
+        } catch (ExecutionException e) {
+            outcome.complete(explain(requireNonNull(e.getCause())));
+        } catch (CancellationException | InterruptedException e) {
+            outcome.complete(Failure.SILENCE);
+        }
+    }
+
+    private Outcome classify(Transport.Response response) {
+        int status = response.status();
+        Json body = response.body();
+        if (status == 200 && usable.test(body)) {
+            return new Outcome.Answer(body, sent);
+        }
+        if (status < 400 || body.text("code").isEmpty()) {
+            return new Failure(Cause.UNKNOWN, "an unexpected answer with status " + status);
+        }
+        String detail = body.text("detail") + " (" + body.text("code") + ")";
+        if (status == 408 || status == 429 || status == 503) {
+            return new Failure(Cause.NO_EFFECT, detail, body.number("retry_after_ms"));
+        }
+        return status >= 500 ? new Failure(Cause.UNKNOWN, detail) : new Outcome.Refusal(body);
+    }
+
+    private static Failure explain(Throwable error) {
+        for (Throwable cause = error; cause != null; cause = cause.getCause()) {
+            if (cause instanceof CertificateException) {
+                return new Failure(Cause.CERTIFICATE, "the node's certificate is refused: " + cause.getMessage());
+            }
+            Matcher alert = CERTIFICATE_ALERT.matcher(String.valueOf(cause.getMessage()));
+            if (alert.find()) {
+                return new Failure(
+                        Cause.CERTIFICATE, "the node refuses the client's certificate (tls.crt): " + alert.group(1));
+            }
+            if (cause instanceof UnresolvedAddressException) {
+                return new Failure(Cause.NO_EFFECT, "the host name is unknown");
+            }
+        }
+        if (error instanceof ConnectException || error instanceof HttpConnectTimeoutException) {
+            return new Failure(Cause.NO_EFFECT, Objects.requireNonNullElse(error.getMessage(), "cannot connect"));
+        }
+        return new Failure(Cause.UNKNOWN, error.toString());
+    }
+}

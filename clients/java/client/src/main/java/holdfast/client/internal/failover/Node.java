@@ -1,0 +1,72 @@
+package holdfast.client.internal.failover;
+
+import holdfast.client.internal.concurrent.Futures;
+import holdfast.client.internal.concurrent.Gate;
+import holdfast.client.internal.concurrent.Scheduler;
+import holdfast.client.internal.http.Endpoint;
+import holdfast.client.internal.http.Json;
+import holdfast.client.internal.http.Lane;
+import holdfast.client.internal.http.Request;
+import holdfast.client.internal.http.Transport;
+import java.io.IOException;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Predicate;
+
+/** One node, with the limits of its connections. */
+public final class Node {
+    private static final int REQUESTS_PER_LANE = 32;
+    private static final long PROBE_TIMEOUT_MS = 2000;
+    private static final long PROBE_REUSE_MS = 1000;
+
+    private final Endpoint endpoint;
+    private final Transport transport;
+    private final Scheduler scheduler;
+    private final Map<Lane, Gate> lanes = new ConcurrentHashMap<>();
+    private CompletableFuture<Boolean> probe = CompletableFuture.completedFuture(true);
+    private long nextProbe;
+
+    Node(Endpoint endpoint, Transport transport, Scheduler scheduler) {
+        this.endpoint = endpoint;
+        this.transport = transport;
+        this.scheduler = scheduler;
+    }
+
+    Gate.Ticket enter(Lane lane) {
+        return lanes.computeIfAbsent(lane, it -> new Gate(REQUESTS_PER_LANE)).enter();
+    }
+
+    public Exchange exchange(Request request, Predicate<Json> usable) {
+        return new Exchange(() -> transport.send(endpoint, request), usable, scheduler.now());
+    }
+
+    /** The end of a stream counts as a failure of the node. */
+    public Exchange stream(Request request, Transport.EventSink sink) {
+        return new Exchange(() -> transport.stream(endpoint, request, sink), body -> false, scheduler.now());
+    }
+
+    /** Finds out whether the node serves. All its waiters share the result. */
+    public synchronized CompletableFuture<Boolean> probe() {
+        if (probe.isDone() && scheduler.now() >= nextProbe) {
+            nextProbe = scheduler.now() + PROBE_REUSE_MS;
+            var exchange = new Exchange(this::askReadiness, body -> true, scheduler.now());
+            Futures.always(
+                    exchange.outcome(), scheduler.at(scheduler.now() + PROBE_TIMEOUT_MS, exchange::hangUp)::cancel);
+            probe = exchange.outcome().thenApply(Outcome.Answer.class::isInstance);
+            scheduler.execute(exchange);
+        }
+        return probe;
+    }
+
+    private Transport.Response askReadiness() throws IOException, InterruptedException {
+        Transport.Response response = transport.send(endpoint, Request.get("/readyz"));
+        // A proxy that does not pass this path on says nothing about the node.
+        return response.status() < 500 ? new Transport.Response(200, Json.EMPTY) : response;
+    }
+
+    @Override
+    public String toString() {
+        return endpoint.url();
+    }
+}

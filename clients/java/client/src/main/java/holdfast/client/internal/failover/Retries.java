@@ -1,0 +1,75 @@
+package holdfast.client.internal.failover;
+
+import holdfast.client.internal.failover.Outcome.Cause;
+import holdfast.client.internal.failover.Outcome.Failure;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.StringJoiner;
+import java.util.concurrent.ThreadLocalRandom;
+
+/** The failures of one call, and the timeouts and pauses that follow from them. */
+public final class Retries {
+    /**
+     * A node answers within 5 s whatever happens to the cluster. A frozen one does not, so the first try is shorter.
+     */
+    public static final long TRY_MAX_MS = 6000;
+
+    static final long PAUSE_MIN_MS = 20;
+    private static final long PAUSE_MAX_MS = 500;
+
+    private final Cluster cluster;
+    private final Map<Node, Failure> failures = new LinkedHashMap<>();
+    private long tryTimeoutMs = 1000;
+    private long pauseMs = PAUSE_MIN_MS;
+    private boolean mayHaveHappened;
+
+    public Retries(Cluster cluster) {
+        this.cluster = cluster;
+    }
+
+    /** Records the failure, and moves the client to the next node. */
+    public synchronized void failed(Node node, Failure failure) {
+        failures.put(node, failure);
+        mayHaveHappened |= failure.mayHaveHappened();
+        if (failure.cause() == Cause.TIMEOUT) {
+            tryTimeoutMs = Math.min(2 * tryTimeoutMs, TRY_MAX_MS);
+        }
+        if (failure.retryAfterMs() == 0) {
+            cluster.moveOnFrom(node);
+        }
+    }
+
+    public synchronized long tryTimeoutMs() {
+        return tryTimeoutMs;
+    }
+
+    /** Pauses grow and have jitter, so that clients that failed together do not return together. */
+    public synchronized long nextPauseMs() {
+        long pause = ThreadLocalRandom.current().nextLong(pauseMs / 2, pauseMs);
+        pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
+        return pause;
+    }
+
+    /** Whether a certificate was refused at every node. */
+    public synchronized boolean isHopeless() {
+        return failures.values().stream()
+                        .filter(it -> it.cause() == Cause.CERTIFICATE)
+                        .count()
+                == cluster.size();
+    }
+
+    public synchronized boolean mayHaveHappened() {
+        return mayHaveHappened;
+    }
+
+    /** Says what each node answered last. */
+    public synchronized Failure summary() {
+        if (failures.isEmpty()) {
+            return Failure.SILENCE;
+        }
+        var detail = new StringJoiner("; ");
+        failures.forEach((node, failure) -> detail.add(node + ": " + failure.detail()));
+        Cause cause = mayHaveHappened ? Cause.UNKNOWN : Cause.NO_EFFECT;
+        return new Failure(isHopeless() ? Cause.CERTIFICATE : cause, detail.toString());
+    }
+}

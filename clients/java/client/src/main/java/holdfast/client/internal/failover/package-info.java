@@ -1,0 +1,5 @@
+/** Repeats requests among the nodes. Not part of the API. */
+@NullMarked
+package holdfast.client.internal.failover;
+
+import org.jspecify.annotations.NullMarked;

@@ -1,0 +1,44 @@
+package holdfast.client.internal.http;
+
+import java.net.URI;
+import java.net.URISyntaxException;
+import java.util.List;
+import java.util.regex.Pattern;
+import org.jspecify.annotations.Nullable;
+
+/** A node's base URL. A user and password for a proxy are kept apart, so that no message shows them. */
+public record Endpoint(String url, @Nullable String userInfo) {
+    /** Parses endpoints that are separated by commas or white space. */
+    public static List<Endpoint> parseAll(String text, String defaultScheme) {
+        List<Endpoint> endpoints = Pattern.compile("[,\\s]+")
+                .splitAsStream(text)
+                .filter(it -> !it.isEmpty())
+                .map(it -> parse(it.contains("://") ? it : defaultScheme + "://" + it))
+                .distinct()
+                .toList();
+        if (endpoints.isEmpty()) {
+            throw new IllegalArgumentException("endpoints must name at least one node, such as http://127.0.0.1:7101");
+        }
+        return endpoints;
+    }
+
+    private static Endpoint parse(String text) {
+        String url = text.replaceFirst("://.*@", "://").replaceFirst("/+$", "");
+        String advice = "The endpoint " + url + " must look like http://127.0.0.1:7101";
+        URI uri;
+        try {
+            uri = new URI(text).parseServerAuthority();
+        } catch (URISyntaxException e) {
+            throw new IllegalArgumentException(advice + ": " + e.getReason());
+        }
+        if (!url.matches("(?i)https?://[^?#]+") || uri.getHost() == null || uri.getPort() > 65_535) {
+            throw new IllegalArgumentException(advice);
+        }
+        return new Endpoint(url, uri.getUserInfo());
+    }
+
+    @Override
+    public String toString() {
+        return url;
+    }
+}

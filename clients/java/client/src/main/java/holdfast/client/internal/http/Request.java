@@ -1,0 +1,31 @@
+package holdfast.client.internal.http;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.net.URLEncoder;
+import java.util.Map;
+
+/** A GET, or with a body a POST. Every request of the API is safe to repeat. */
+public record Request(Lane lane, String path, Map<String, Object> body) {
+    public static Request get(String path) {
+        return new Request(Lane.GENERAL, path, Map.of());
+    }
+
+    /** Puts the names "." and ".." into the query, because proxies remove them from a path. */
+    public static String path(String collection, String name, String suffix) {
+        if (name.equals(".") || name.equals("..")) {
+            return "/v1/" + collection + "/-" + suffix + "?name=" + name;
+        }
+        return "/v1/" + collection + "/" + encode(name) + suffix;
+    }
+
+    public static String encode(String text) {
+        return URLEncoder.encode(text, UTF_8).replace("+", "%20");
+    }
+
+    /** Omits the body, which has the token. */
+    @Override
+    public String toString() {
+        return path;
+    }
+}

@@ -1,0 +1,26 @@
+package holdfast.client.internal.memory;
+
+import java.util.HashMap;
+import java.util.Map;
+
+/** An error answer. */
+final class Rejection extends RuntimeException {
+    private static final long serialVersionUID = 1;
+
+    private final transient Map<String, Object> problem;
+
+    Rejection(String code) {
+        this(code, Map.of());
+    }
+
+    Rejection(String code, Map<String, Object> fields) {
+        super(code);
+        problem = new HashMap<>(fields);
+        problem.put("code", code);
+        problem.putIfAbsent("detail", "The cluster in memory refused the call");
+    }
+
+    Map<String, Object> problem() {
+        return problem;
+    }
+}

@@ -1,0 +1,68 @@
+package holdfast.spring.aop;
+
+import holdfast.client.LockLostException;
+import java.util.ArrayList;
+import org.jspecify.annotations.Nullable;
+import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.transaction.ConfigurableTransactionManager;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionExecution;
+import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/** Prevents the commit of a transaction whose lock is lost. It listens to every transaction manager of the context. */
+final class CommitGuard implements BeanPostProcessor {
+    @Override
+    public Object postProcessBeforeInitialization(Object bean, String beanName) {
+        if (bean instanceof ConfigurableTransactionManager manager && bean instanceof PlatformTransactionManager) {
+            var listeners = new ArrayList<>(manager.getTransactionExecutionListeners());
+            listeners.add(new BeginListener());
+            manager.setTransactionExecutionListeners(listeners);
+        }
+        return bean;
+    }
+
+    /** Keeps the hold until the end of the thread's transaction, if there is one. */
+    static void joinTransaction(CountedHold hold) {
+        if (!TransactionSynchronizationManager.isSynchronizationActive()
+                || !TransactionSynchronizationManager.isActualTransactionActive()) {
+            return;
+        }
+        var participant = new Participant(hold);
+        if (!TransactionSynchronizationManager.getSynchronizations().contains(participant)) {
+            hold.enter();
+            TransactionSynchronizationManager.registerSynchronization(participant);
+        }
+    }
+
+    private static final class BeginListener implements TransactionExecutionListener {
+        @Override
+        public void afterBegin(TransactionExecution transaction, @Nullable Throwable failure) {
+            if (failure == null) {
+                CountedHold.ofThread().forEach(CommitGuard::joinTransaction);
+            }
+        }
+    }
+
+    private record Participant(CountedHold counted) implements TransactionSynchronization {
+        @Override
+        public void beforeCommit(boolean readOnly) {
+            if (readOnly) {
+                counted.hold().check();
+            } else {
+                counted.hold().verify();
+            }
+        }
+
+        @Override
+        public void afterCompletion(int status) {
+            counted.leaveThread();
+            try {
+                counted.release();
+            } catch (LockLostException ignored) {
+                // The transaction has ended, and the client has logged the loss.
+            }
+        }
+    }
+}

@@ -1,0 +1,132 @@
+package holdfast.spring.aop;
+
+import static java.util.Objects.requireNonNull;
+
+import holdfast.client.Hold;
+import holdfast.client.Holdfast;
+import holdfast.client.LockLostException;
+import holdfast.client.LockOptions;
+import holdfast.spring.Locked;
+import holdfast.spring.aop.LockedMethods.LockedMethod;
+import java.lang.reflect.Method;
+import java.util.Arrays;
+import java.util.List;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.function.Supplier;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.aopalliance.intercept.MethodInvocation;
+import org.jspecify.annotations.Nullable;
+import org.springframework.aop.framework.AopProxyUtils;
+import org.springframework.aop.support.AopUtils;
+import org.springframework.core.annotation.AnnotatedElementUtils;
+import org.springframework.util.Assert;
+
+/** Takes the lock around a call. */
+final class LockedInterceptor implements MethodInterceptor {
+    private final LockedMethods methods;
+    private final Supplier<Holdfast> client;
+
+    LockedInterceptor(LockedMethods methods, Supplier<Holdfast> client) {
+        this.methods = methods;
+        this.client = client;
+    }
+
+    @Override
+    public @Nullable Object invoke(MethodInvocation call) throws Throwable {
+        Object target = requireNonNull(call.getThis());
+        LockedMethod method = methods.get(annotatedMethod(call.getMethod(), target));
+        CountedHold counted;
+        try {
+            counted = acquire(method.name().evaluate(target, call.getArguments()), method);
+        } catch (InterruptedException e) {
+            throw interruption(call.getMethod(), e);
+        }
+
+        Object result;
+        try {
+            result = proceed(call, counted, method.annotation());
+        } catch (Throwable error) {
+            releaseAfter(error, counted);
+            throw error;
+        }
+        if (result instanceof CompletionStage<?> stage
+                && call.getMethod().getReturnType().isAssignableFrom(CompletableFuture.class)) {
+            return releaseWhenComplete(stage, counted);
+        }
+        counted.release();
+        return result;
+    }
+
+    private static Method annotatedMethod(Method called, Object target) {
+        Method specific = AopUtils.getMostSpecificMethod(called, AopProxyUtils.ultimateTargetClass(target));
+        return AnnotatedElementUtils.hasAnnotation(specific, Locked.class) ? specific : called;
+    }
+
+    private CountedHold acquire(String name, LockedMethod method) throws InterruptedException {
+        Holdfast locks = client.get();
+        List<CountedHold> outer =
+                CountedHold.ofThread().filter(it -> it.belongsTo(locks)).toList();
+        for (CountedHold counted : outer) {
+            if (counted.hold().name().equals(name)) {
+                Assert.state(
+                        counted.covers(method.annotation()),
+                        () -> "This call or its transaction shares the lock \"" + name
+                                + "\" with others, and cannot upgrade it; take the exclusive lock first");
+                counted.hold().check();
+                return counted;
+            }
+        }
+        // The locks of a transaction have one owner, so that the cluster finds deadlocks between transactions.
+        LockOptions options = outer.isEmpty()
+                ? method.options()
+                : method.options().owner(outer.get(0).hold().owner());
+        return new CountedHold(locks, locks.lock(name, options), method.annotation());
+    }
+
+    private static @Nullable Object proceed(MethodInvocation call, CountedHold counted, Locked annotation)
+            throws Throwable {
+        counted.enter();
+        try (var current = counted.hold().makeCurrent();
+                Hold.Scope interrupts =
+                        annotation.interruptOnLoss() ? counted.hold().interruptOnLoss() : () -> {}) {
+            CommitGuard.joinTransaction(counted);
+            return call.proceed();
+        } finally {
+            counted.leaveThread();
+        }
+    }
+
+    private static void releaseAfter(Throwable error, CountedHold counted) {
+        try {
+            counted.release();
+        } catch (LockLostException lost) {
+            error.addSuppressed(lost);
+        }
+    }
+
+    /** Cancelling the returned future does not release the lock, because it does not stop the work. */
+    @SuppressWarnings("FutureReturnValueIgnored")
+    private static CompletableFuture<Object> releaseWhenComplete(CompletionStage<?> work, CountedHold counted) {
+        var result = new CompletableFuture<Object>();
+        work.whenComplete((value, error) -> counted.releaseAsync().whenComplete((released, lost) -> {
+            if (error != null || lost != null) {
+                result.completeExceptionally(error != null ? error : lost);
+            } else {
+                result.complete(value);
+            }
+        }));
+        return result;
+    }
+
+    private static Exception interruption(Method method, InterruptedException cause) {
+        if (Arrays.stream(method.getExceptionTypes()).anyMatch(it -> it.isInstance(cause))) {
+            return cause;
+        }
+        Thread.currentThread().interrupt();
+        var cancelled = new CancellationException("The wait for the lock of " + method.getName() + " was interrupted");
+        cancelled.initCause(cause);
+        return cancelled;
+    }
+}

@@ -1,0 +1,129 @@
+package holdfast.spring.aop;
+
+import static java.util.Objects.requireNonNull;
+
+import holdfast.client.LockOptions;
+import holdfast.spring.Locked;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import org.springframework.aop.support.AopUtils;
+import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.convert.DurationStyle;
+import org.springframework.core.annotation.AnnotatedElementUtils;
+import org.springframework.core.annotation.AnnotationUtils;
+import org.springframework.core.env.Environment;
+import org.springframework.expression.ExpressionException;
+import org.springframework.util.Assert;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+
+/** Reads the annotations, and stops the start if one cannot protect its method. */
+final class LockedMethods implements BeanPostProcessor, SmartInitializingSingleton {
+    private static final Duration DEFAULT_MAX_WAIT = Duration.ofSeconds(30);
+
+    private final ConfigurableListableBeanFactory beans;
+    private final Environment environment;
+    private final Set<Class<?>> checkedTypes = ConcurrentHashMap.newKeySet();
+    private final Map<Method, LockedMethod> methods = new ConcurrentHashMap<>();
+
+    record LockedMethod(Locked annotation, NameTemplate name, LockOptions options) {}
+
+    LockedMethods(ConfigurableListableBeanFactory beans, Environment environment) {
+        this.beans = beans;
+        this.environment = environment;
+    }
+
+    @Override
+    public Object postProcessBeforeInitialization(Object bean, String beanName) {
+        check(AopUtils.getTargetClass(bean));
+        return bean;
+    }
+
+    /** Checks lazy and scoped beans, which do not exist yet. */
+    @Override
+    public void afterSingletonsInstantiated() {
+        for (String name : beans.getBeanNamesForType(Object.class, true, false)) {
+            Class<?> type = beans.getType(name, false);
+            if (type != null) {
+                check(type);
+            }
+        }
+    }
+
+    LockedMethod get(Method method) {
+        return methods.computeIfAbsent(method, this::read);
+    }
+
+    private void check(Class<?> beanType) {
+        Class<?> type = ClassUtils.getUserClass(beanType);
+        if (checkedTypes.contains(type)
+                || Proxy.isProxyClass(type)
+                || !AnnotationUtils.isCandidateClass(type, Locked.class)) {
+            return;
+        }
+        for (Method method : declaredMethods(type)) {
+            if (AnnotatedElementUtils.hasAnnotation(method, Locked.class)) {
+                try {
+                    Unprotectable.refuse(type, method);
+                    methods.put(method, read(method));
+                } catch (IllegalArgumentException | ExpressionException e) {
+                    throw new IllegalStateException(
+                            "@Locked cannot protect " + ClassUtils.getQualifiedMethodName(method) + ": "
+                                    + e.getMessage(),
+                            e);
+                }
+            }
+        }
+        checkedTypes.add(type);
+    }
+
+    private static Method[] declaredMethods(Class<?> type) {
+        try {
+            return ReflectionUtils.getUniqueDeclaredMethods(type, ReflectionUtils.USER_DECLARED_METHODS);
+        } catch (IllegalStateException e) {
+            return new Method[0]; // The class refers to an optional library that is absent.
+        }
+    }
+
+    private LockedMethod read(Method method) {
+        Locked locked = requireNonNull(AnnotatedElementUtils.findMergedAnnotation(method, Locked.class));
+        var name = new NameTemplate(environment.resolveRequiredPlaceholders(locked.value()), method, beans);
+        Duration maxWait = locked.maxWait().isEmpty() ? defaultMaxWait() : duration("maxWait", locked.maxWait());
+        LockOptions options = LockOptions.defaults().pattern(locked.value()).maxWait(maxWait);
+        if (!locked.ttl().isEmpty()) {
+            options = options.withTtl(duration("ttl", locked.ttl()));
+        }
+        if (locked.shared()) {
+            options = options.shared();
+        }
+        if (locked.limit() != 0) {
+            options = options.permits(1, locked.limit());
+        }
+        return new LockedMethod(locked, name, options);
+    }
+
+    /** A post-processor exists before the bean with the properties. */
+    private Duration defaultMaxWait() {
+        return requireNonNull(Binder.get(environment)
+                .bind("holdfast.max-wait", Duration.class)
+                .orElse(DEFAULT_MAX_WAIT));
+    }
+
+    private Duration duration(String attribute, String text) {
+        String resolved = environment.resolveRequiredPlaceholders(text).strip();
+        String advice = attribute + " must be a duration such as 500ms or 10s, not \"" + resolved + "\"";
+        Assert.isTrue(!resolved.startsWith("-"), advice);
+        try {
+            return DurationStyle.detectAndParse(resolved);
+        } catch (IllegalArgumentException e) {
+            throw new IllegalArgumentException(advice, e);
+        }
+    }
+}

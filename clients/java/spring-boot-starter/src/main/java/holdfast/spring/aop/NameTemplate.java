@@ -1,0 +1,111 @@
+package holdfast.spring.aop;
+
+import java.lang.reflect.Method;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import org.jspecify.annotations.Nullable;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.context.expression.BeanFactoryResolver;
+import org.springframework.context.expression.MethodBasedEvaluationContext;
+import org.springframework.core.DefaultParameterNameDiscoverer;
+import org.springframework.core.ParameterNameDiscoverer;
+import org.springframework.expression.BeanResolver;
+import org.springframework.expression.Expression;
+import org.springframework.expression.ParserContext;
+import org.springframework.expression.common.CompositeStringExpression;
+import org.springframework.expression.spel.SpelNode;
+import org.springframework.expression.spel.ast.VariableReference;
+import org.springframework.expression.spel.standard.SpelExpression;
+import org.springframework.expression.spel.standard.SpelExpressionParser;
+import org.springframework.util.Assert;
+
+/** A lock's name with expressions. Their values are inserted as text, and never evaluated again. */
+final class NameTemplate {
+    private static final ParameterNameDiscoverer PARAMETER_NAMES = new DefaultParameterNameDiscoverer();
+
+    private final String template;
+    private final Method method;
+    private final BeanResolver beans;
+    private final List<Expression> parts;
+
+    NameTemplate(String template, Method method, BeanFactory beans) {
+        Assert.hasText(template, "the lock's name is empty");
+        this.template = template;
+        this.method = method;
+        this.beans = new BeanFactoryResolver(beans);
+        Expression whole = new SpelExpressionParser().parseExpression(template, ParserContext.TEMPLATE_EXPRESSION);
+        this.parts = whole instanceof CompositeStringExpression composite
+                ? List.of(composite.getExpressions())
+                : List.of(whole);
+        Set<String> variables = variablesOf(method);
+        for (Expression part : parts) {
+            if (part instanceof SpelExpression expression) {
+                checkVariables(expression.getAST(), variables);
+            } else {
+                checkLiteral(part.getExpressionString(), variables);
+            }
+        }
+    }
+
+    String evaluate(Object target, @Nullable Object[] arguments) {
+        var context = new MethodBasedEvaluationContext(target, method, arguments, PARAMETER_NAMES);
+        context.setBeanResolver(beans);
+        return parts.stream().map(part -> text(part, part.getValue(context))).collect(Collectors.joining());
+    }
+
+    private String text(Expression part, @Nullable Object value) {
+        if (value == null) {
+            throw invalid(part, "is null");
+        }
+        String text = value.toString();
+        if (text.equals(value.getClass().getName() + "@" + Integer.toHexString(value.hashCode()))) {
+            throw invalid(part, "has no toString, so each object would get its own lock; use its id");
+        }
+        return text;
+    }
+
+    private IllegalArgumentException invalid(Expression part, String problem) {
+        return new IllegalArgumentException(
+                part.getExpressionString() + " in @Locked(\"" + template + "\") " + problem);
+    }
+
+    private static Set<String> variablesOf(Method method) {
+        var variables = new HashSet<>(Set.of("root", "this"));
+        var names = PARAMETER_NAMES.getParameterNames(method);
+        for (int i = 0; i < method.getParameterCount(); i++) {
+            variables.add("p" + i);
+            variables.add("a" + i);
+            if (names != null) {
+                variables.add(names[i]);
+            }
+        }
+        return variables;
+    }
+
+    private static void checkVariables(SpelNode node, Set<String> variables) {
+        if (node instanceof VariableReference
+                && !variables.contains(node.toStringAST().substring(1))) {
+            throw new IllegalArgumentException("it has no parameter " + node.toStringAST()
+                    + "; correct the name, compile with -parameters, or write #p0");
+        }
+        for (int i = 0; i < node.getChildCount(); i++) {
+            checkVariables(node.getChild(i), variables);
+        }
+    }
+
+    /** The syntax of {@code @Cacheable} would silently give all calls the same lock. */
+    private static void checkLiteral(String text, Set<String> variables) {
+        Pattern.compile("#(\\w+)")
+                .matcher(text)
+                .results()
+                .filter(it -> variables.contains(it.group(1)))
+                .findFirst()
+                .ifPresent(it -> {
+                    throw new IllegalArgumentException(
+                            it.group() + " is outside of an expression; write #{" + it.group() + "}");
+                });
+    }
+}

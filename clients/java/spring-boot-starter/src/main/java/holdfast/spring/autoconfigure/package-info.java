@@ -1,0 +1,5 @@
+/** The beans and the {@code holdfast.*} properties. */
+@NullMarked
+package holdfast.spring.autoconfigure;
+
+import org.jspecify.annotations.NullMarked;

@@ -1,0 +1,122 @@
+package holdfast.spring.shedlock;
+
+import static java.lang.System.Logger.Level.WARNING;
+
+import holdfast.client.Hold;
+import holdfast.client.Holdfast;
+import holdfast.client.HoldfastException;
+import holdfast.client.LockLostException;
+import holdfast.client.LockOptions;
+import java.time.Duration;
+import java.util.Collections;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.locks.Lock;
+import net.javacrumbs.shedlock.core.ClockProvider;
+import net.javacrumbs.shedlock.core.LockConfiguration;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Maps ShedLock's two limits to a hold.
+ *
+ * <p>The client enforces {@code lockAtMostFor}, because the cluster's maximum hold cannot be extended.
+ * {@code lockAtLeastFor} is the minimum hold. That ends at a day, so a longer one is a completed run with that
+ * interval.
+ */
+final class JobHold {
+    private static final System.Logger LOG = System.getLogger("holdfast");
+    private static final Duration MIN_HOLD_MAX = Duration.ofDays(1);
+    /** A shorter lease could end before its grant arrives. */
+    private static final Duration TTL_MIN = Duration.ofSeconds(3);
+
+    private final Holdfast client;
+    private final Hold hold;
+    private final Hold.Scope scope;
+    private final Duration ttl;
+    private final LockConfiguration first;
+    private @Nullable LockConfiguration extension;
+
+    private JobHold(Holdfast client, Hold hold, Duration ttl, LockConfiguration first) {
+        this.client = client;
+        this.hold = hold;
+        this.ttl = ttl;
+        this.first = first;
+        hold.limitTo(first.getLockAtMostFor());
+        this.scope = hold.makeCurrent();
+    }
+
+    static Optional<JobHold> tryTake(Holdfast client, String name, Duration ttl, LockConfiguration configuration) {
+        LockOptions options = options(leaseFor(configuration, ttl), minimumLeft(configuration));
+        return client.tryLock(name, options).map(hold -> new JobHold(client, hold, ttl, configuration));
+    }
+
+    String name() {
+        return hold.name();
+    }
+
+    boolean extend(LockConfiguration next) {
+        try {
+            hold.renew(leaseFor(next, ttl));
+            hold.limitTo(next.getLockAtMostFor());
+        } catch (LockLostException e) {
+            return false;
+        }
+        extension = next;
+        return true;
+    }
+
+    /** Throws nothing, because ShedLock calls it in a finally block, where it would hide the job's own exception. */
+    void release() {
+        try (hold;
+                scope) {
+            if (extension != null) {
+                keepFor(minimumLeft(extension));
+            } else if (isLong(first.getLockAtLeastFor())) {
+                hold.complete();
+            }
+        } catch (LockLostException ignored) {
+            // The client has logged the loss.
+        } catch (HoldfastException | IllegalStateException e) {
+            LOG.log(WARNING, "The lock \"" + name() + "\" may be free before its lockAtLeastFor", e);
+        }
+    }
+
+    /** The cluster knows only the first minimum, so a moved one is kept by a last lease. */
+    private void keepFor(Duration minimum) {
+        if (isLong(minimum)) {
+            // The successor queues while the lock is still held, so no other instance gets in between.
+            hold.expireAfter(TTL_MIN);
+            Lock successor = client.asLock(name(), options(ttl, minimum.minus(TTL_MIN)));
+            successor.lock();
+            try {
+                Hold.current().complete();
+            } finally {
+                successor.unlock();
+            }
+        } else if (!minimum.isZero() || !minimumLeft(first).isZero()) {
+            hold.expireAfter(minimum);
+        }
+    }
+
+    /** Every attempt has an interval, because only such attempts respect a completed run. */
+    private static LockOptions options(Duration lease, Duration minimum) {
+        LockOptions options = LockOptions.ttl(lease).pattern("shedlock");
+        return isLong(minimum)
+                ? options.strictlyOncePer(minimum)
+                : options.strictlyOncePer(Duration.ofMillis(1)).minHold(minimum);
+    }
+
+    private static Duration leaseFor(LockConfiguration configuration, Duration ttl) {
+        Duration needed = Collections.max(List.of(configuration.getLockAtMostFor(), TTL_MIN));
+        return Collections.min(List.of(needed, ttl));
+    }
+
+    private static Duration minimumLeft(LockConfiguration configuration) {
+        Duration left = Duration.between(ClockProvider.now(), configuration.getLockAtLeastUntil());
+        return left.isNegative() ? Duration.ZERO : left;
+    }
+
+    private static boolean isLong(Duration minimum) {
+        return minimum.compareTo(MIN_HOLD_MAX) > 0;
+    }
+}
