@@ -1,0 +1,60 @@
+package holdfast.client;
+
+import static java.time.Duration.ofHours;
+import static java.time.Duration.ofMillis;
+import static java.time.Duration.ofMinutes;
+import static java.time.Duration.ofSeconds;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import holdfast.testbed.Nodes;
+import java.util.Map;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Test;
+
+class InMemoryClusterTest extends Contract {
+    @AutoClose
+    final InMemoryCluster cluster = new InMemoryCluster();
+
+    @Override
+    Holdfast connect() {
+        return cluster.client(Nodes.builder("unused"));
+    }
+
+    @Override
+    void forceRelease(String lock, long fence) {
+        cluster.lose(lock);
+    }
+
+    @Test
+    void advancingEndsIntervalsAndMaximumHolds() throws Exception {
+        locks.runOnce(name, ofHours(1), Hold::check);
+        Hold limited = locks.lock("limited", PLAIN.maxHold(ofMinutes(5)));
+        Hold renewed = locks.lock("renewed");
+        cluster.advance(ofHours(1));
+        assertThat(locks.runOnce(name, ofHours(1), Hold::check)).isTrue();
+        assertThatThrownBy(limited::check).hasMessageContaining("maximum hold");
+        renewed.verify();
+    }
+
+    @Test
+    void anOutageIsAnErrorAndNoSkippedRun() {
+        cluster.setReachable(false);
+        assertThatThrownBy(() -> cluster.client().runOnce(name, ofHours(1), Hold::check))
+                .isInstanceOf(UnreachableException.class);
+    }
+
+    @Test
+    void anInvalidArgumentNamesItsFieldAndLimit() {
+        assertThatThrownBy(() -> LockOptions.ttl(ofMillis(99))).hasMessage("ttl must be from 0.1s to 24h, not 0.099s");
+        assertThatThrownBy(() -> PLAIN.permits(3, 2)).hasMessage("permits must be from 1 to 2, not 3");
+        assertThatThrownBy(() -> PLAIN.metadata(Map.of("load", Double.NaN))).hasMessageStartingWith("metadata must");
+        assertThatThrownBy(() -> locks.lock("é".repeat(257))).hasMessageContaining("1 to 512 bytes");
+        assertThatThrownBy(() -> locks.lock("\ud800")).hasMessageContaining("surrogates");
+        assertThatThrownBy(() -> locks.tryLock(name, PLAIN.maxWait(ofSeconds(1))))
+                .hasMessageContaining("never waits");
+        assertThatThrownBy(() -> Holdfast.connect("ftp://me:secret@127.0.0.1"))
+                .hasMessageContaining("must look like")
+                .hasMessageNotContaining("secret");
+    }
+}

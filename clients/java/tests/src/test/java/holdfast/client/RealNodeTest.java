@@ -1,0 +1,67 @@
+package holdfast.client;
+
+import static holdfast.testbed.Waiting.inThread;
+import static java.time.Duration.ofMillis;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import holdfast.testbed.Nodes;
+import java.nio.file.FileSystems;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.concurrent.Future;
+import org.junit.jupiter.api.Test;
+
+class RealNodeTest extends Contract {
+    @Override
+    Holdfast connect() {
+        return Nodes.shared().client();
+    }
+
+    @Override
+    void forceRelease(String lock, long fence) {
+        Nodes.shared().forceRelease(lock, fence);
+    }
+
+    @Test
+    void aCycleBetweenThreadsIsADeadlock() throws Exception {
+        Future<Long> other = locks.withLock(name, PLAIN, held -> {
+            var waiter = inThread(() -> locks.withLock(
+                    name + "/2", PLAIN, second -> locks.lock(name).fence()));
+            awaitQueue(1);
+            assertThatThrownBy(() -> locks.lock(name + "/2")).isInstanceOf(DeadlockException.class);
+            return waiter;
+        });
+        assertThat(other.get()).isPositive();
+    }
+
+    @Test
+    void callsBeyondTheLimitOfWaitersGetFreeLocksAndTimeOut() throws Exception {
+        try (var narrow =
+                Nodes.builder(Nodes.shared().endpoints()).maxWaitingRequests(1).build()) {
+            Hold held = others.lock(name, PLAIN.owner("bob"));
+            var waiter = inThread(() -> narrow.withLock(name, PLAIN, Hold::fence));
+            awaitQueue(1);
+            assertThatThrownBy(() -> narrow.lock(name, PLAIN.maxWait(ofMillis(50))))
+                    .hasMessageContaining("bob");
+            others.lock(name + "/2").expireAfter(ofMillis(300));
+            narrow.lock(name + "/2").close();
+            held.close();
+            assertThat(waiter.get()).isGreaterThan(held.fence());
+        }
+    }
+
+    @Test
+    void theJarHasNoClassOutsideItsPackage() throws Exception {
+        try (var jar = FileSystems.newFileSystem(Path.of(Holdfast.class
+                        .getProtectionDomain()
+                        .getCodeSource()
+                        .getLocation()
+                        .toURI()));
+                var files = Files.walk(jar.getPath("/"))) {
+            assertThat(files.map(Path::toString).filter(it -> it.endsWith(".class")))
+                    .isNotEmpty()
+                    .allMatch(it -> it.startsWith("/holdfast/client/"));
+        }
+    }
+}

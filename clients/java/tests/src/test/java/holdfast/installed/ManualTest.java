@@ -1,0 +1,98 @@
+package holdfast.installed;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import holdfast.testbed.Nodes;
+import holdfast.testbed.Postgres;
+import holdfast.testbed.Sandbox;
+import java.nio.file.Files;
+import java.util.List;
+import java.util.regex.Pattern;
+import org.junit.jupiter.api.Test;
+
+/** Compiles and runs the Java blocks of the manual. Each is a program, a method of a bean, or statements. */
+class ManualTest {
+    private static final String FRAME = """
+      import holdfast.client.*;
+      import holdfast.spring.Locked;
+      import java.time.Duration;
+      import java.util.*;
+      import java.util.concurrent.locks.*;
+      import net.javacrumbs.shedlock.spring.annotation.*;
+      import org.springframework.boot.SpringApplication;
+      import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+      import org.springframework.jdbc.core.JdbcTemplate;
+      import org.springframework.scheduling.annotation.Scheduled;
+      import org.springframework.transaction.annotation.Transactional;
+
+      @EnableAutoConfiguration
+      @EnableSchedulerLock(defaultLockAtMostFor = "1h")
+      public class Manual {
+          static JdbcTemplate jdbc;
+
+          METHODS
+
+          public static void main(String[] args) throws Exception {
+              Invoices.main(args);
+              try (var context = SpringApplication.run(Manual.class, args)) {
+                  jdbc = context.getBean(JdbcTemplate.class);
+                  context.getBean(Manual.class).invoices();
+                  context.getBean(Manual.class).ship(7);
+                  var locks = context.getBean(Holdfast.class);
+                  STATEMENTS
+              }
+          }
+      }
+      """;
+
+    @Test
+    void theExamplesRunAndPrintWhatTheirCommentsSay() throws Exception {
+        String page = Files.readString(Sandbox.REPOSITORY.resolve("docs/clients/java.md"));
+        try (var sandbox = new Sandbox();
+                var nodes = new Nodes(1);
+                var postgres = new Postgres()) {
+            var methods = new StringBuilder();
+            var statements = new StringBuilder();
+            for (String block : matches("(?s)```java\n(.*?)```", page)) {
+                if (block.startsWith("import")) {
+                    sandbox.write("Invoices.java", block);
+                } else if (block.startsWith("@")) {
+                    methods.append(block);
+                } else {
+                    statements.append("{\n").append(block).append("}\n");
+                }
+            }
+            sandbox.write("Manual.java", FRAME.replace("METHODS", methods).replace("STATEMENTS", statements));
+            sandbox.run(
+                    Sandbox.quick(Sandbox.JAVA),
+                    "com.sun.tools.javac.Main",
+                    "-proc:none",
+                    "-parameters",
+                    "-cp",
+                    Sandbox.CLASS_PATH,
+                    "Manual.java",
+                    "Invoices.java");
+
+            String output = sandbox.run(
+                    "env",
+                    "HOLDFAST_ENDPOINTS=" + nodes.endpoints(),
+                    Sandbox.quick(Sandbox.JAVA),
+                    "-cp",
+                    ".:" + Sandbox.CLASS_PATH,
+                    "Manual",
+                    "--spring.datasource.url=" + postgres.url());
+
+            assertThat(output).contains(matches("// Prints: ([^…\n]+)", page));
+            assertThat(postgres.sql().queryForList("SELECT lock_name FROM holdfast_fences", String.class))
+                    .containsExactly("order/7");
+        }
+    }
+
+    private static List<String> matches(String regex, String text) {
+        return Pattern.compile(regex)
+                .matcher(text)
+                .results()
+                .map(it -> it.group(1))
+                .toList();
+    }
+}
