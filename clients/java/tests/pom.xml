@@ -11,6 +11,7 @@
 
   <properties>
     <module.name>holdfast.tests</module.name>
+    <tested-boot.version>${spring-boot.version}</tested-boot.version>
     <maven.install.skip>true</maven.install.skip>
     <nullaway.level>OFF</nullaway.level>
     <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
@@ -29,7 +30,7 @@
       <dependency>
         <groupId>org.springframework.boot</groupId>
         <artifactId>spring-boot-dependencies</artifactId>
-        <version>${spring-boot.version}</version>
+        <version>${tested-boot.version}</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>

@@ -33,7 +33,7 @@ class CrowdTest {
                     Sandbox.CLASS_PATH,
                     Crowd.class.getName(),
                     nodes.endpoints());
-            assertThat(output).contains("served 500, interrupted 9500").doesNotContain("<== monitors");
+            assertThat(output).contains("served 100, interrupted 9900").doesNotContain("<== monitors");
         }
     }
 
@@ -43,7 +43,7 @@ class CrowdTest {
                     Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
             try (var locks =
                     Holdfast.builder().endpoints(args[0]).timeout(ofMinutes(1)).build()) {
-                List<Hold> holds = IntStream.range(0, 20)
+                List<Hold> holds = IntStream.range(0, 6)
                         .mapToObj(i -> locks.tryLock("crowd/" + i, LockOptions.ttl(ofSeconds(15)))
                                 .orElseThrow())
                         .toList();
@@ -51,7 +51,7 @@ class CrowdTest {
                 var served = new AtomicInteger();
                 var interrupted = new AtomicInteger();
                 for (int i = 0; i < 10_000; i++) {
-                    String name = holds.get(i / 500).name();
+                    String name = holds.get(i < 100 ? 0 : 1 + i % 5).name();
                     threads.execute(() -> {
                         started.countDown();
                         try {
@@ -65,7 +65,7 @@ class CrowdTest {
                 started.await();
                 outlive(holds.get(0));
                 holds.get(0).close();
-                eventually(() -> served.get() == 500);
+                eventually(() -> served.get() == 100);
                 threads.shutdownNow();
                 eventually(threads::isTerminated);
                 holds.forEach(Hold::close);

@@ -67,7 +67,7 @@ class LockRegistryTest {
     }
 
     @Test
-    @DisabledIfSystemProperty(named = "spring-boot.version", matches = "3.*")
+    @DisabledIfSystemProperty(named = "tested-boot.version", matches = "3.*")
     void aLockTakesAndChangesItsTtl() throws Exception {
         var registry = new HoldfastLockRegistry(others, "");
         assertThat(registry.obtain(name).tryLock(Duration.ZERO, ofHours(1))).isTrue();
