@@ -215,6 +215,25 @@ class LockedTest {
         assertThat(isStored()).isTrue();
     }
 
+    interface Store {
+        @Locked("store/#{#key}")
+        String put(String key);
+    }
+
+    static class FileStore implements Store {
+        @Override
+        public String put(String file) {
+            return Hold.current().name();
+        }
+    }
+
+    @Test
+    void anAnnotationOnAnInterfaceUsesItsParameterNames() {
+        runner.withBean(FileStore.class)
+                .run(context ->
+                        assertThat(context.getBean(Store.class).put("a")).isEqualTo("store/a"));
+    }
+
     static class Hidden {
         @Locked("a")
         @SuppressWarnings("UnusedMethod")

@@ -18,6 +18,8 @@ import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.convert.DurationStyle;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.core.annotation.AnnotationUtils;
+import org.springframework.core.annotation.MergedAnnotation;
+import org.springframework.core.annotation.MergedAnnotations;
 import org.springframework.core.env.Environment;
 import org.springframework.expression.ExpressionException;
 import org.springframework.util.Assert;
@@ -93,8 +95,12 @@ final class LockedMethods implements BeanPostProcessor, SmartInitializingSinglet
     }
 
     private LockedMethod read(Method method) {
-        Locked locked = requireNonNull(AnnotatedElementUtils.findMergedAnnotation(method, Locked.class));
-        var name = new NameTemplate(environment.resolveRequiredPlaceholders(locked.value()), method, beans);
+        MergedAnnotation<Locked> found = MergedAnnotations.from(method, MergedAnnotations.SearchStrategy.TYPE_HIERARCHY)
+                .get(Locked.class);
+        Locked locked = found.synthesize();
+        // An annotation on an interface uses the interface's parameter names.
+        Method declaration = found.getSource() instanceof Method source ? source : method;
+        var name = new NameTemplate(environment.resolveRequiredPlaceholders(locked.value()), declaration, beans);
         Duration maxWait = locked.maxWait().isEmpty() ? defaultMaxWait() : duration("maxWait", locked.maxWait());
         LockOptions options = LockOptions.defaults().pattern(locked.value()).maxWait(maxWait);
         if (!locked.ttl().isEmpty()) {
