@@ -94,14 +94,36 @@ final class Attempt {
         // A caller that holds a lock has a queue of its own, so that the cluster can see a deadlock.
         String owner = options.fields().text("owner");
         try (var place = limits.join(List.of(target.names(), leases.hasOwner(owner) ? owner : ""))) {
-            if (!await(waitEnd, place.admitted())) {
-                return tryOnce();
+            boolean isQueued = !place.admitted().isDone();
+            await(waitEnd, place.admitted());
+            if (isQueued && scheduler.now() >= waitEnd) {
+                return tryAfterLocalWait(place);
             }
             try (var connection = limits.connection()) {
                 Optional<Outcome> polled = pollUntil(connection.admitted());
                 return polled.isPresent() ? polled.get() : waitInCluster();
             }
         }
+    }
+
+    /** Thousands of waits may end together, so they share the answer that the lock is still out of reach. */
+    private Outcome tryAfterLocalWait(WaitLimits.Place place) throws InterruptedException {
+        try (var turn = limits.poll()) {
+            await(deadline, turn.admitted());
+            Optional<Outcome> known = place.missSince(waitEnd);
+            if (known.isPresent()) {
+                return known.get();
+            }
+            Outcome outcome = tryOnce();
+            if (isMiss(outcome)) {
+                place.noteMiss(outcome, scheduler.now());
+            }
+            return outcome;
+        }
+    }
+
+    private static boolean isMiss(Outcome outcome) {
+        return outcome instanceof Failure || Errors.isBusy(outcome);
     }
 
     /** Polls while waiters for other locks occupy all connections: this lock may be free. */
@@ -112,7 +134,7 @@ final class Attempt {
                 await(waitEnd, turn.admitted());
                 outcome = tryOnce();
             }
-            if (scheduler.now() >= waitEnd || !(outcome instanceof Failure || Errors.isBusy(outcome))) {
+            if (scheduler.now() >= waitEnd || !isMiss(outcome)) {
                 return Optional.of(outcome);
             }
             await(Math.min(scheduler.now() + limits.pollPauseMs(), waitEnd), admitted);

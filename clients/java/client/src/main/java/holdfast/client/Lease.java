@@ -163,9 +163,8 @@ final class Lease {
 
     void verify() {
         check();
-        apply(sendRenewal(Map.of(), scheduler.now() + VERIFY_TIMEOUT_MS)
-                .outcome()
-                .join());
+        long until = scheduler.now() + Math.min(VERIFY_TIMEOUT_MS, timeLeftMs());
+        apply(sendRenewal(Map.of(), until).outcome().join());
         check();
     }
 

@@ -3,7 +3,9 @@ package holdfast.client;
 import static java.util.Objects.requireNonNull;
 
 import holdfast.client.internal.concurrent.Gate;
+import holdfast.client.internal.failover.Outcome;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicReference;
@@ -13,7 +15,7 @@ final class WaitLimits {
     private final Gate polls = new Gate(16);
     private final Gate all;
     private final int perLock;
-    private final Map<Object, Gate> queues = new ConcurrentHashMap<>();
+    private final Map<Object, LocalQueue> queues = new ConcurrentHashMap<>();
 
     WaitLimits(int maxWaitingRequests) {
         this.all = new Gate(maxWaitingRequests);
@@ -22,13 +24,13 @@ final class WaitLimits {
 
     /** Joins the callers with the same key, of whom only the first few ask the cluster. */
     Place join(Object key) {
-        var ticket = new AtomicReference<Gate.Ticket>();
+        var place = new AtomicReference<Place>();
         queues.compute(key, (unused, known) -> {
-            Gate queue = known == null ? new Gate(perLock) : known;
-            ticket.set(queue.enter());
+            LocalQueue queue = known == null ? new LocalQueue() : known;
+            place.set(new Place(key, queue));
             return queue;
         });
-        return new Place(key, requireNonNull(ticket.get()));
+        return requireNonNull(place.get());
     }
 
     Gate.Ticket connection() {
@@ -44,14 +46,32 @@ final class WaitLimits {
         return 250 + 5L * all.queueLength();
     }
 
+    /** A try that did not get the lock, and when it ended. */
+    private record Miss(Outcome outcome, long time) {}
+
+    private final class LocalQueue {
+        final Gate gate = new Gate(perLock);
+        volatile Optional<Miss> lastMiss = Optional.empty();
+    }
+
     /** A place in the client's queue for one lock. */
     final class Place implements AutoCloseable {
         private final Object key;
+        private final LocalQueue queue;
         private final Gate.Ticket ticket;
 
-        private Place(Object key, Gate.Ticket ticket) {
+        private Place(Object key, LocalQueue queue) {
             this.key = key;
-            this.ticket = ticket;
+            this.queue = queue;
+            this.ticket = queue.gate.enter();
+        }
+
+        void noteMiss(Outcome outcome, long time) {
+            queue.lastMiss = Optional.of(new Miss(outcome, time));
+        }
+
+        Optional<Outcome> missSince(long time) {
+            return queue.lastMiss.filter(it -> it.time() >= time).map(Miss::outcome);
         }
 
         CompletableFuture<Boolean> admitted() {
@@ -61,7 +81,7 @@ final class WaitLimits {
         @Override
         public void close() {
             ticket.close();
-            queues.computeIfPresent(key, (unused, queue) -> queue.isEmpty() ? null : queue);
+            queues.computeIfPresent(key, (unused, known) -> known.gate.isEmpty() ? null : known);
         }
     }
 }

@@ -2,6 +2,7 @@ package holdfast.client;
 
 import static holdfast.testbed.Waiting.inThread;
 import static java.time.Duration.ofMillis;
+import static java.time.Duration.ofSeconds;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -10,6 +11,7 @@ import java.nio.file.FileSystems;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.concurrent.Future;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
 class RealNodeTest extends Contract {
@@ -49,6 +51,16 @@ class RealNodeTest extends Contract {
             held.close();
             assertThat(waiter.get()).isGreaterThan(held.fence());
         }
+    }
+
+    @Test
+    void aCrowdThatTimesOutTogetherLearnsTheHolder() throws Exception {
+        others.lock(name, PLAIN.owner("bob"));
+        var waiters = Stream.generate(() -> inThread(() -> locks.lock(name, PLAIN.maxWait(ofSeconds(1)))))
+                .limit(200)
+                .toList();
+        waiters.forEach(it -> assertThatThrownBy(it::get).hasMessageContaining("bob"));
+        awaitQueue(0);
     }
 
     @Test
