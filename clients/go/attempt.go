@@ -15,7 +15,7 @@ const (
 	overlap = 5 * time.Second
 	// waitGrace is how long after its end a wait may take, for the answer that it is over.
 	waitGrace = time.Second
-	// An endless wait outlasts an outage of this many timeouts, once it has seen the cluster serve.
+	// An endless wait outlasts an outage of this many timeouts, once it has seen the cluster serve. A campaign always does.
 	timeoutsAfterContact = 6
 )
 
@@ -32,6 +32,8 @@ type attempt struct {
 	token          string
 	waitEnd, limit time.Duration
 	inDoubt        bool // Whether the cluster may have a hold or a wait under the token.
+	mayWait        bool // Whether it has a permit to wait in the cluster.
+	hasBegun       bool // Whether its context was alive at its start.
 	hadContact     bool
 	failing        bool
 }
@@ -48,9 +50,9 @@ func (c *Client) acquire(ctx context.Context, s *spec) (*lease, error) {
 		ctx, cancel = endWith(ctx, s.session.context())
 		defer cancel()
 	}
-	a := &attempt{client: c, spec: s, waitEnd: c.now() + s.wait}
+	a := &attempt{client: c, spec: s, waitEnd: c.now() + s.wait, hasBegun: ctx.Err() == nil}
 	a.limit = max(a.waitEnd+waitGrace, c.now()+c.timeout)
-	result := a.run(ctx)
+	result := a.runWithinLimits(ctx)
 	l := newLease(values, c, s, a.token)
 	if result.err == nil {
 		if result.err = l.begin(ctx, result.answer, result.sent); result.err == nil {
@@ -103,7 +105,10 @@ func (a *attempt) askWithToken(ctx context.Context) granted {
 	defer func() { hangUpOlder() }()
 	for {
 		index, sent := c.current.Load(), c.now()
-		wait := min(max(a.waitEnd-sent, 0), requestWaitMax)
+		var wait time.Duration
+		if a.mayWait {
+			wait = min(max(a.waitEnd-sent, 0), requestWaitMax)
+		}
 		timeout := tryTimeoutMax // The probes find a frozen node.
 		if wait <= probeEvery {
 			timeout = r.patience()
@@ -161,7 +166,7 @@ func (a *attempt) supervise(
 
 func (a *attempt) afterFailure(ctx context.Context, r *retries, index int64, f *failure) error {
 	now, patience := a.client.now(), a.client.timeout
-	if a.hadContact {
+	if a.hadContact || a.spec.kind == election {
 		patience *= timeoutsAfterContact
 	}
 	if !a.failing && a.hadContact && now >= a.limit { // The node serves, but did not end the wait in time.
@@ -186,7 +191,7 @@ func (a *attempt) explain(ctx context.Context, err error) error {
 		return ErrClosed
 	case s.session != nil && s.session.err() != nil:
 		return &LostError{Name: s.name(), Reason: LostSession}
-	case errors.Is(ctx.Err(), context.DeadlineExceeded) && a.inDoubt && s.kind != session && s.wait > 0:
+	case errors.Is(ctx.Err(), context.DeadlineExceeded) && a.hasBegun && code == "" && s.wait > 0:
 		return a.nameHolder(ctx)
 	case lossByCode[code] != "":
 		return &LostError{Name: s.name(), Reason: lossByCode[code]}

@@ -19,9 +19,19 @@ var errNoAnswer = errors.New("no answer in time")
 
 // A request is a GET, or with a body a POST. Every request of the API is safe to repeat.
 type request struct {
-	path string
-	body map[string]any
+	path    string
+	body    map[string]any
+	purpose purpose
 }
+
+// A purpose selects the connections and the limit of a request.
+type purpose int
+
+const (
+	forOther purpose = iota
+	forRenewal
+	forRelease
+)
 
 // A failure is a try without a usable answer. Another try may succeed.
 type failure struct {
@@ -73,6 +83,11 @@ type outcome[T any] struct {
 // may be frozen or merely slow, so its request stays open while the next node is asked, and the first answer counts.
 func call[T any](ctx context.Context, r *retries, req request, usable func(*T) bool) outcome[T] {
 	c, first := r.client, make(chan outcome[T], 1)
+	release, err := c.callPermit(ctx, req.purpose, r.until)
+	if err != nil {
+		return outcome[T]{err: err}
+	}
+	defer release()
 	open, hangUp := context.WithCancel(ctx)
 	defer hangUp()
 	for {
@@ -142,6 +157,7 @@ func (c *Client) send(ctx context.Context, index int64, req request) (*http.Resp
 			return nil, invalid("%w", err)
 		}
 	}
+	ctx = context.WithValue(ctx, purposeKey{}, req.purpose)
 	message, err := http.NewRequestWithContext(ctx, method, c.nodes[index].url+req.path, body)
 	if err != nil {
 		return nil, invalid("%w", err)
@@ -153,7 +169,7 @@ func (c *Client) send(ctx context.Context, index int64, req request) (*http.Resp
 		password, _ := user.Password()
 		message.SetBasicAuth(user.Username(), password)
 	}
-	response, err := c.connections.roundTrip(message)
+	response, err := c.connections.send(message)
 	if err != nil {
 		var op *net.OpError
 		return nil, &failure{error: err, noEffect: errors.As(err, &op) && op.Op == "dial" || errors.Is(err, ErrAccessDenied)}

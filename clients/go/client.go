@@ -12,9 +12,6 @@ import (
 	"time"
 )
 
-// closeWait is how long Close waits for its releases.
-const closeWait = 3 * time.Second
-
 // A Client talks to one cluster. Make one for your program: it is safe for concurrent use, and connects at its first
 // call. When a node fails, it repeats the call at the next one.
 type Client struct {
@@ -25,7 +22,9 @@ type Client struct {
 	timeout     time.Duration
 	longPoll    time.Duration
 	logger      *slog.Logger
-	parties     parties
+	limits      *limits
+	label       string // The first part of each default owner.
+	goroutines  goroutines
 	enclosing   []Grant // The holds of the `holdfast lock` commands that this process runs under.
 
 	calls          context.Context // Ends when Close begins.
@@ -33,10 +32,13 @@ type Client struct {
 	background     context.Context // Ends when Close stops waiting for releases.
 	stopBackground context.CancelCauseFunc
 
+	work    group // The calls of Do, Once and Lead.
+	active  group // The client's own calls and goroutines.
+	closing atomic.Bool
+	closed  chan struct{}
+
 	mu     sync.Mutex
 	leases map[*lease]struct{} // Those in force.
-	active int                 // Calls and goroutines that Close waits for.
-	idle   sync.Cond
 }
 
 // New returns a client for the cluster in HOLDFAST_ENDPOINTS, with the credentials in HOLDFAST_CERTS and
@@ -48,9 +50,12 @@ func New(options ...ClientOption) (*Client, error) {
 	}
 	c := &Client{
 		now: s.clock, timeout: s.timeout, longPoll: s.longPoll, logger: s.logger,
-		parties:   parties{label: s.label(), byGoroutine: map[string]*party{}},
-		enclosing: enclosingHolds(s.getenv("HOLDFAST_HOLDS")),
-		leases:    map[*lease]struct{}{},
+		limits:     newLimits(descriptorLimit()),
+		label:      s.label(),
+		goroutines: goroutines{holds: map[goroutineKey][]*lease{}},
+		closed:     make(chan struct{}),
+		enclosing:  enclosingHolds(s.getenv("HOLDFAST_HOLDS")),
+		leases:     map[*lease]struct{}{},
 	}
 	if c.nodes, err = s.nodes(); err != nil {
 		return nil, err
@@ -58,30 +63,9 @@ func New(options ...ClientOption) (*Client, error) {
 	if c.connections, err = newConnections(&s); err != nil {
 		return nil, err
 	}
-	c.idle.L = &c.mu
 	c.calls, c.stopCalls = context.WithCancelCause(context.Background())
 	c.background, c.stopBackground = context.WithCancelCause(context.Background())
 	return c, nil
-}
-
-// Close ends all calls, releases all holds and sessions, and closes the connections. Stop the work under the locks
-// first. Close waits at most 3 s for the cluster; what is not released by then runs out with its lease. The error is
-// always nil.
-func (c *Client) Close() error {
-	c.stopCalls(ErrClosed)
-	for _, l := range c.leasesInForce() {
-		_ = l.lose(LostClosed, nil)
-		l.startRelease(unfinished)
-	}
-	defer time.AfterFunc(closeWait, func() { c.stopBackground(ErrClosed) }).Stop()
-	c.mu.Lock()
-	for c.active > 0 {
-		c.idle.Wait()
-	}
-	c.mu.Unlock()
-	c.stopBackground(ErrClosed)
-	c.connections.close()
-	return nil
 }
 
 // RenewAll renews all holds and sessions now, so that a loss shows at once and not at the next regular renewal.
@@ -102,29 +86,21 @@ func (c *Client) RenewAll(ctx context.Context) error {
 
 // enter begins a user's call. Close ends the returned context, and waits for leave.
 func (c *Client) enter(ctx context.Context) (_ context.Context, leave func()) {
-	c.addActive(1)
+	end := c.active.begin()
 	ctx, cancel := endWith(ctx, c.calls)
 	return ctx, func() {
 		cancel()
-		c.addActive(-1)
+		end()
 	}
 }
 
 // spawn starts a goroutine that Close waits for.
 func (c *Client) spawn(task func()) {
-	c.addActive(1)
+	end := c.active.begin()
 	go func() {
-		defer c.addActive(-1)
+		defer end()
 		task()
 	}()
-}
-
-func (c *Client) addActive(n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.active += n; c.active == 0 {
-		c.idle.Broadcast()
-	}
 }
 
 func (c *Client) leasesInForce() []*lease {

@@ -3,6 +3,7 @@ package holdfast
 import (
 	"context"
 	"math"
+	"sync"
 	"time"
 )
 
@@ -45,7 +46,29 @@ func (now clock) sleep(ctx context.Context, deadline time.Duration) error {
 	return contextError(ctx)
 }
 
-func monotonicClock() clock {
+// portableClock is for systems whose monotonic clock may stop during a suspension, as on macOS.
+func portableClock() clock {
 	start := time.Now()
-	return func() time.Duration { return time.Since(start) }
+	return countingJumps(func() (monotonic, wall time.Duration) {
+		now := time.Now()
+		return now.Sub(start), now.Round(0).Sub(start)
+	})
+}
+
+// countingJumps adds the forward jumps of the wall clock to the monotonic clock. It cannot tell a suspension from a
+// clock that was set forward, so both shorten a lease. Nothing lengthens one.
+func countingJumps(read func() (monotonic, wall time.Duration)) clock {
+	const jumpMin = 10 * time.Millisecond
+	var mu sync.Mutex
+	var offset, jumps time.Duration
+	return func() time.Duration {
+		mu.Lock()
+		defer mu.Unlock()
+		monotonic, wall := read()
+		if jump := wall - monotonic - offset; jump >= jumpMin {
+			jumps += jump
+		}
+		offset = wall - monotonic
+		return monotonic + jumps
+	}
 }

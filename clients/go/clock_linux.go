@@ -9,7 +9,7 @@ import (
 // systemClock is CLOCK_BOOTTIME. Unlike Go's monotonic clock, it runs while the machine is suspended.
 func systemClock() clock {
 	if _, errno := bootTime(); errno != 0 {
-		return monotonicClock()
+		return portableClock()
 	}
 	return func() time.Duration {
 		now, _ := bootTime()

@@ -2,4 +2,4 @@
 
 package holdfast
 
-func systemClock() clock { return monotonicClock() }
+func systemClock() clock { return portableClock() }

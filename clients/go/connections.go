@@ -19,19 +19,31 @@ import (
 // connections sends requests with the current credentials. It uses HTTP/1.1, so that each request has a connection to
 // itself and no renewal waits behind another request.
 type connections struct {
-	custom http.RoundTripper
-	pool   *reloading[*pool]
-	apiKey *reloading[string]
+	transport http.RoundTripper // These connections themselves or their replacement, within the user's wrappers.
+	pool      *reloading[*pool]
+	apiKey    *reloading[string]
 }
 
 // A pool has the connections that were made with one state of the certificate folder.
 type pool struct {
-	*http.Transport
-	certs *certificates
+	holders *http.Transport // For renewals and releases, so that no wait takes their connections.
+	others  *http.Transport
+	certs   *certificates
 }
 
+// purposeKey carries the purpose of a request through the wrappers.
+type purposeKey struct{}
+
 func newConnections(s *settings) (*connections, error) {
-	c := &connections{custom: s.transport}
+	c := &connections{transport: s.transport}
+	if c.transport == nil {
+		c.transport = c
+	}
+	for _, wrap := range s.wrappers {
+		if c.transport = wrap(c.transport); c.transport == nil {
+			return nil, invalid("the function of WithTransportWrapper must return a transport, not nil")
+		}
+	}
 	var folder string
 	var certFiles, keyFiles []string
 	// The paths are absolute, because the program may change its directory.
@@ -47,7 +59,7 @@ func newConnections(s *settings) (*connections, error) {
 		keyFiles, loadKey = []string{file}, func() (string, error) { return readAPIKey(file) }
 	}
 	c.pool = &reloading[*pool]{
-		files: certFiles, load: func() (*pool, error) { return newPool(folder) }, retire: (*pool).CloseIdleConnections,
+		files: certFiles, load: func() (*pool, error) { return newPool(folder) }, retire: (*pool).closeIdle,
 	}
 	c.apiKey = &reloading[string]{files: keyFiles, load: loadKey, retire: func(string) {}}
 	_, certsErr := c.pool.get()
@@ -63,25 +75,40 @@ func newPool(folder string) (*pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &pool{certs: certs, Transport: &http.Transport{
+	return &pool{certs: certs, holders: newTransport(certs), others: newTransport(certs)}, nil
+}
+
+func newTransport(certs *certificates) *http.Transport {
+	return &http.Transport{
 		DialContext:         (&net.Dialer{Timeout: tryTimeoutMax}).DialContext,
 		TLSClientConfig:     certs.config(),
 		TLSHandshakeTimeout: tryTimeoutMax,
+		MaxIdleConns:        descriptorLimit() / 8,
 		MaxIdleConnsPerHost: 64,
 		IdleConnTimeout:     30 * time.Second,
 		DisableCompression:  true,
-	}}, nil
+	}
 }
 
-func (c *connections) roundTrip(request *http.Request) (*http.Response, error) {
+func (p *pool) closeIdle() {
+	p.holders.CloseIdleConnections()
+	p.others.CloseIdleConnections()
+}
+
+func (c *connections) send(request *http.Request) (*http.Response, error) {
 	if key, _ := c.apiKey.get(); key != "" {
 		request.Header.Set("Authorization", "Bearer "+key)
 	}
-	if c.custom != nil {
-		return c.custom.RoundTrip(request)
-	}
+	return c.transport.RoundTrip(request)
+}
+
+func (c *connections) RoundTrip(request *http.Request) (*http.Response, error) {
 	pool, reloadErr := c.pool.get()
-	response, err := pool.RoundTrip(request)
+	transport := pool.holders
+	if p, _ := request.Context().Value(purposeKey{}).(purpose); p == forOther {
+		transport = pool.others
+	}
+	response, err := transport.RoundTrip(request)
 	if err == nil {
 		return response, nil
 	}
@@ -93,7 +120,7 @@ func (c *connections) roundTrip(request *http.Request) (*http.Response, error) {
 
 func (c *connections) close() {
 	pool, _ := c.pool.get()
-	pool.CloseIdleConnections()
+	pool.closeIdle()
 }
 
 // keyOrToken matches an API key or an identity token.

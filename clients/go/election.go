@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"iter"
 	"slices"
 )
@@ -19,6 +20,8 @@ type Leader struct {
 }
 
 // Campaign waits like [Client.Lock] until this candidate leads. The value is public: any JSON of at most 1024 bytes.
+//
+// Without [Wait], it fails after an outage of six timeouts. [Client.Lead] outlasts any outage.
 func (c *Client) Campaign(ctx context.Context, name string, value any, options ...Option) (*Leadership, error) {
 	withValue := func(s *spec) (err error) {
 		s.fields["value"], err = frozenJSON("the value", value)
@@ -29,6 +32,38 @@ func (c *Client) Campaign(ctx context.Context, name string, value any, options .
 		return nil, err
 	}
 	return &Leadership{held}, nil
+}
+
+// Lead runs work whenever this candidate leads. The context of work ends when ctx ends or the lead is lost, and the
+// lead is given up only after work has returned. After a loss, and through any outage, Lead campaigns again.
+//
+// It returns the result of a work that has not lost its lead. Otherwise it returns an error when ctx ends, the client
+// is closed, or the cluster refuses the campaign. The leader's value is null until [Leadership.Proclaim].
+func (c *Client) Lead(ctx context.Context, name string, work func(context.Context, *Leadership) error, options ...Option) error {
+	defer c.work.begin()()
+	for {
+		lead, err := c.Campaign(ctx, name, nil, options...)
+		switch {
+		case err == nil:
+			err = lead.run(ctx, func(ctx context.Context, _ *Held) error { return work(ctx, lead) })
+			if !errors.Is(lead.Err(), ErrLost) {
+				return err
+			}
+		case isOutage(err):
+			c.warn("the campaign starts over", "lock", name, "error", err)
+			_ = c.now.sleep(ctx, c.now()+pauseMax) // The next campaign reports the end of ctx.
+		default:
+			return err
+		}
+	}
+}
+
+// isOutage reports whether a campaign failed only because answers were missing or late.
+func isOutage(err error) bool {
+	if lost := (*LostError)(nil); errors.As(err, &lost) {
+		return lost.Reason == LostDeadline || lost.Reason == LostExpired
+	}
+	return errors.Is(err, ErrUnreachable) && !errors.Is(err, ErrAccessDenied)
 }
 
 // Proclaim changes the leader's value.
@@ -61,8 +96,7 @@ func (l *Leadership) HandOver(ctx context.Context, owner string) error {
 	err := l.send(ctx, "/hand-over", "to", owner)
 	switch {
 	case err == nil:
-		_ = lease.end(ErrReleased)
-		lease.releaseOnce.Do(func() { close(lease.released) })
+		_ = lease.endWithoutRelease()
 	case refusalCode(err) != "":
 		lease.mu.Lock()
 		defer lease.mu.Unlock()
@@ -82,7 +116,7 @@ func (l *Leadership) send(ctx context.Context, action, field string, value any) 
 	c := l.lease.client
 	ctx, leave := c.enter(ctx)
 	defer leave()
-	req := request{namedPath("elections", l.Name(), action), map[string]any{"token": l.lease.token, field: value}}
+	req := request{namedPath("elections", l.Name(), action), map[string]any{"token": l.lease.token, field: value}, forOther}
 	result := call(ctx, c.retries(), req, func(answer *Grant) bool { return answer.Fence == l.Fence() })
 	return l.lease.loseIfRefused(result.err)
 }

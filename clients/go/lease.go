@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -35,7 +36,8 @@ type lease struct {
 	handingOver bool
 	members     map[*lease]struct{} // The holds of a session.
 
-	party *party
+	isOwnerLent atomic.Bool // Whether an inner attempt or hold uses its owner.
+	taker       taker
 }
 
 func newLease(values context.Context, c *Client, s *spec, token string) *lease {
@@ -207,7 +209,10 @@ func (l *lease) end(ending error) error {
 		delete(session.members, l)
 		session.mu.Unlock()
 	}
-	l.client.parties.leave(l)
+	l.client.goroutines.forget(l)
+	if lender := l.spec.lender; lender != nil {
+		lender.isOwnerLent.Store(false)
+	}
 	l.client.mu.Lock()
 	delete(l.client.leases, l)
 	l.client.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 //
 // As with [net.Dialer.DialContext], ctx governs only the call. The lock is renewed until [Held.Release].
 //
-// Locks are not reentrant. A wait for a lock that this goroutine holds, or that ctx runs under, fails with
-// [ErrDeadlock].
+// Locks are not reentrant. A wait for a lock that ctx runs under fails with [ErrDeadlock]. So does one for a lock that
+// this goroutine took with a context that has not ended.
 func (c *Client) Lock(ctx context.Context, name string, options ...Option) (*Held, error) {
 	return c.lock(ctx, oneLock, []string{name}, options)
 }
@@ -33,6 +33,7 @@ func (c *Client) LockMany(ctx context.Context, names []string, options ...Option
 //
 // The error joins that of work and a loss. A release without an answer is only logged, because the work is done.
 func (c *Client) Do(ctx context.Context, name string, work func(context.Context, *Held) error, options ...Option) error {
+	defer c.work.begin()()
 	held, err := c.Lock(ctx, name, options...)
 	if err != nil {
 		return err
@@ -43,9 +44,12 @@ func (c *Client) Do(ctx context.Context, name string, work func(context.Context,
 // Once runs work on one of the machines that call it, once in each interval of their schedule, and reports whether it
 // ran here. A run counts if work returns nil. While another machine runs or has completed it, Once returns false and
 // nil. With [Wait] it waits for that run, and takes over if it fails. An unreachable cluster is an error.
+//
+// The interval has a tolerance for the jitter of cron. With a [time.Ticker] on each machine, add [Strict].
 func (c *Client) Once(
 	ctx context.Context, name string, interval time.Duration, work func(context.Context, *Held) error, options ...Option,
 ) (ran bool, err error) {
+	defer c.work.begin()()
 	held, err := c.Lock(ctx, name, slices.Concat([]Option{Wait(0), Every(interval)}, options)...)
 	if errors.Is(err, ErrAlreadyDone) || errors.Is(err, ErrBusy) && ctx.Err() == nil {
 		return false, nil
@@ -60,28 +64,22 @@ func (c *Client) lock(ctx context.Context, kind kind, names []string, options []
 	if err != nil {
 		return nil, err
 	}
-	goroutine, defaultOwner := goroutineID(), ""
 	if s.wait > 0 {
-		if err := c.refuseWaitForItself(ctx, goroutine, s); err != nil {
+		if err := c.refuseWaitForItself(ctx, s); err != nil {
 			return nil, err
 		}
 		if err := c.refuseWaitForEnclosing(ctx, s); err != nil {
 			return nil, err
 		}
 	}
-	if s.owner == "" && s.takesPermits() {
-		s.owner = c.parties.newOwner()
-	} else if s.owner == "" {
-		defaultOwner = c.parties.defaultOwner(goroutine)
-		s.owner = defaultOwner
+	if s.owner == "" {
+		c.setDefaultOwner(ctx, s)
 	}
 	l, err := c.acquire(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	if !s.takesPermits() {
-		c.parties.join(goroutine, defaultOwner, l)
-	}
+	c.goroutines.remember(ctx, l)
 	return &Held{l}, nil
 }
 
@@ -129,9 +127,9 @@ func (h *Held) Grants() []Grant {
 func (h *Held) TimeLeft() time.Duration { return h.lease.timeLeft() }
 
 // Detach says that another goroutine will release the lock, so that the goroutine which took it may wait for it again.
-// It returns h, as in "go work(held.Detach())".
+// It returns h, as in "go work(held.Detach())". For another process, see [Held.Export].
 func (h *Held) Detach() *Held {
-	h.lease.client.parties.detach(h.lease)
+	h.lease.client.goroutines.detach(h.lease)
 	return h
 }
 

@@ -101,9 +101,17 @@ func MaxHold(d time.Duration) Option {
 // get [ErrAlreadyDone] until the interval is over, less a tolerance for the jitter of schedulers.
 func Every(interval time.Duration) Option {
 	return func(s *spec) error {
-		tolerance := max(interval/10, min(interval/4, time.Minute))
-		s.fields["once"] = map[string]millis{"period_ms": inMillis(interval - tolerance)}
+		s.interval = interval
 		return checkRange("the interval", interval, time.Millisecond, 366*day)
+	}
+}
+
+// Strict takes the tolerance from the interval of [Client.Once] or [Every], so that runs begin at least a whole
+// interval apart. Choose it for callers without a common schedule, such as tickers that started at different times.
+func Strict() Option {
+	return func(s *spec) error {
+		s.strict = true
+		return nil
 	}
 }
 

@@ -1,118 +1,57 @@
 package holdfast
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"runtime"
-	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 )
-
-// A party is a goroutine with the holds that it took and has not detached. They share a default owner, so that the
-// cluster finds cycles among goroutines. Permits belong to no party: one goroutine usually takes them for many others.
-type party struct {
-	goroutine string
-	owner     string
-	holds     map[string][]*lease // By the name of the lock.
-}
-
-type parties struct {
-	label       string
-	mu          sync.Mutex // Also guards lease.party.
-	byGoroutine map[string]*party
-}
 
 // ownerCount numbers the default owners of all clients in this process.
 var ownerCount atomic.Uint64
 
-// goroutineID reads the number in "goroutine 7 [running]". It is used only to find deadlocks, never for exclusion.
-func goroutineID() string {
-	var stack [32]byte
-	id, _, _ := strings.Cut(strings.TrimPrefix(string(stack[:runtime.Stack(stack[:], false)]), "goroutine "), " ")
-	return id
-}
+func (c *Client) newOwner() string { return fmt.Sprintf("%s/%d", c.label, ownerCount.Add(1)) }
 
-func (p *parties) newOwner() string { return fmt.Sprintf("%s/%d", p.label, ownerCount.Add(1)) }
-
-// defaultOwner returns the owner of the goroutine's holds, or a new one.
-func (p *parties) defaultOwner(goroutine string) string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if party := p.byGoroutine[goroutine]; party != nil && party.owner != "" {
-		return party.owner
-	}
-	return p.newOwner()
-}
-
-// join adds a hold to the goroutine's party. The owner is "" if the user has chosen it.
-func (p *parties) join(goroutine, owner string, l *lease) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if l.life.Err() != nil {
-		return
-	}
-	if p.byGoroutine[goroutine] == nil {
-		p.byGoroutine[goroutine] = &party{goroutine: goroutine, holds: map[string][]*lease{}}
-	}
-	l.party = p.byGoroutine[goroutine]
-	l.party.owner = cmp.Or(owner, l.party.owner)
-	for _, name := range l.spec.names {
-		l.party.holds[name] = append(l.party.holds[name], l)
+// setDefaultOwner gives an inner lock the owner of the enclosing hold, so that the cluster finds cycles. Inner locks
+// that exist side by side are different parties, so a hold lends its owner to one of them at a time.
+func (c *Client) setDefaultOwner(ctx context.Context, s *spec) {
+	s.isOwnerDefault = true
+	if outer := c.enclosingHold(ctx, s); outer != nil && !outer.isOwnerLent.Swap(true) {
+		s.owner, s.lender = outer.spec.owner, outer
+	} else {
+		s.owner = c.newOwner()
 	}
 }
 
-// detach also retires the party's owner, which the hold keeps.
-func (p *parties) detach(l *lease) {
-	p.mu.Lock()
-	if l.party != nil {
-		l.party.owner = ""
-	}
-	p.mu.Unlock()
-	p.leave(l)
-}
-
-func (p *parties) leave(l *lease) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if l.party == nil {
-		return
-	}
-	holds := l.party.holds
-	for _, name := range l.spec.names {
-		if holds[name] = slices.DeleteFunc(holds[name], func(other *lease) bool { return other == l }); len(holds[name]) == 0 {
-			delete(holds, name)
+// enclosingHold returns the caller's innermost hold that has a default owner, or nil.
+func (c *Client) enclosingHold(ctx context.Context, s *spec) *lease {
+	var ofContext *lease
+	for _, l := range c.holdsAround(ctx) {
+		// Two holders of one lock are two parties.
+		if _, isSameLock := l.spec.shares[s.name()]; !isSameLock && l.spec.isOwnerDefault && l.err() == nil {
+			ofContext = l
+			break
 		}
 	}
-	if len(holds) == 0 {
-		delete(p.byGoroutine, l.party.goroutine)
+	// The context goes first, unless this goroutine has taken a further hold since.
+	own := c.goroutines.lender()
+	if own != nil && !s.takesPermits() && (ofContext == nil || own.grant.Fence > ofContext.grant.Fence) {
+		return own
 	}
-	l.party = nil
-}
-
-func (p *parties) holdsOf(goroutine, name string) []*lease {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if party := p.byGoroutine[goroutine]; party != nil {
-		return slices.Clone(party.holds[name])
-	}
-	return nil
+	return ofContext
 }
 
 // refuseWaitForItself fails if the caller's own holds block a lock: those that ctx runs under, and those of its
 // goroutine. A call with another Owner than the hold's stands for somebody else.
-func (c *Client) refuseWaitForItself(ctx context.Context, goroutine string, s *spec) error {
+func (c *Client) refuseWaitForItself(ctx context.Context, s *spec) error {
 	for _, name := range s.names {
 		if blocks(c.holdsAround(ctx), name, s.shares[name]) {
 			return &DeadlockError{[]string{name}, "the context of this call runs under that lock, which is not reentrant"}
 		}
-		own := slices.DeleteFunc(c.parties.holdsOf(goroutine, name), func(l *lease) bool {
-			return s.owner != "" && s.owner != l.spec.owner
-		})
-		if blocks(own, name, s.shares[name]) {
+		own := c.goroutines.newest(name)
+		isOwn := own != nil && (s.owner == "" || s.owner == own.spec.owner)
+		if isOwn && blocks([]*lease{own}, name, s.shares[name]) {
 			return &DeadlockError{[]string{name}, "this goroutine holds that lock, which is not reentrant; " +
 				"if another goroutine is to release it, call Detach on the hold"}
 		}

@@ -48,7 +48,7 @@ func (l *lease) startRelease(mode releaseMode) <-chan struct{} {
 		if l.spec.kind == session {
 			sessionID = l.grant.SessionID
 		}
-		req := l.spec.action("release", l.token, sessionID)
+		req := l.spec.action(forRelease, l.token, sessionID)
 		if lost || mode == abandoned {
 			delete(req.body, "names") // With names, the cluster releases nothing if one of them is not held.
 		} else if mode == completed && l.spec.fields["once"] != nil {
@@ -57,6 +57,13 @@ func (l *lease) startRelease(mode releaseMode) <-chan struct{} {
 		l.client.spawn(func() { l.free(req, mode) })
 	})
 	return l.released
+}
+
+// endWithoutRelease ends a lease that somebody else continues. A later release does nothing.
+func (l *lease) endWithoutRelease() error {
+	ending := l.end(ErrReleased)
+	l.releaseOnce.Do(func() { close(l.released) })
+	return ending
 }
 
 func (l *lease) free(req request, mode releaseMode) {
@@ -69,7 +76,7 @@ func (l *lease) free(req request, mode releaseMode) {
 		c.warn("the release failed; the lock is free when its lease ends", "lock", l.spec.name(), "error", err)
 	default:
 		if l.spec.kind == manyLocks && req.body["names"] != nil {
-			_ = c.sendRelease(request{req.path, map[string]any{"token": l.token}}) // Frees the other locks.
+			_ = c.sendRelease(request{req.path, map[string]any{"token": l.token}, forRelease}) // Frees the other locks.
 		}
 		l.mu.Lock()
 		if !errors.Is(l.ending, ErrLost) {

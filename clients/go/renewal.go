@@ -9,10 +9,7 @@ import (
 func (l *lease) keepRenewing() {
 	c, ttl := l.client, l.grant.TTL.duration()
 	for {
-		l.mu.Lock()
-		due := l.renewed + ttl/3
-		l.mu.Unlock()
-		if c.now.sleep(l.life, due) != nil || l.err() != nil {
+		if c.now.sleep(l.life, l.renewalDue()) != nil || l.err() != nil {
 			return
 		}
 		if l.renew(l.life, l.deadline()) != nil {
@@ -22,10 +19,16 @@ func (l *lease) keepRenewing() {
 	}
 }
 
+func (l *lease) renewalDue() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.renewed + l.grant.TTL.duration()/3
+}
+
 func (l *lease) renew(ctx context.Context, until time.Duration) error {
 	r := l.client.retries()
 	r.until, r.renewing, r.pauseMax = until, l, min(l.grant.TTL.duration()/10, r.pauseMax)
-	result := call(ctx, r, l.spec.action("renew", l.token, l.grant.SessionID), l.spec.ownGrant(l.token))
+	result := call(ctx, r, l.spec.action(forRenewal, l.token, l.grant.SessionID), l.spec.ownGrant(l.token))
 	if result.err != nil {
 		l.noteTrouble(result.err)
 		return l.loseIfRefused(result.err)

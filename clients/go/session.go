@@ -16,7 +16,7 @@ func (c *Client) OpenSession(ctx context.Context, options ...Option) (*Session, 
 	if err != nil {
 		return nil, err
 	}
-	s.owner = cmp.Or(s.owner, c.parties.newOwner())
+	s.owner = cmp.Or(s.owner, c.newOwner())
 	l, err := c.acquire(ctx, s)
 	if err != nil {
 		return nil, err

@@ -24,6 +24,7 @@ type settings struct {
 	logger     *slog.Logger
 	clock      clock
 	transport  http.RoundTripper
+	wrappers   []func(http.RoundTripper) http.RoundTripper
 	getenv     func(string) string
 }
 
@@ -57,9 +58,15 @@ func WithLogger(logger *slog.Logger) ClientOption { return func(s *settings) { s
 // WithClock replaces the monotonic clock that the deadlines are counted on. Let it jump in a test to cause a loss.
 func WithClock(now func() time.Duration) ClientOption { return func(s *settings) { s.clock = now } }
 
-// WithTransport replaces the client's connections, including their TLS settings.
+// WithTransport replaces the client's connections, including their TLS settings. See [WithTransportWrapper].
 func WithTransport(transport http.RoundTripper) ClientOption {
 	return func(s *settings) { s.transport = transport }
+}
+
+// WithTransportWrapper puts a transport for tracing or logging around the client's own, which keeps its TLS settings
+// and reloads its certificates. The last wrapper is the outermost. It sees the API key and the tokens of holds.
+func WithTransportWrapper(wrap func(http.RoundTripper) http.RoundTripper) ClientOption {
+	return func(s *settings) { s.wrappers = append(s.wrappers, wrap) }
 }
 
 // WithoutEnvironment ignores all HOLDFAST_ variables.

@@ -18,14 +18,18 @@ const (
 
 // A spec is what the user asks for. It makes the requests for that, and recognises their answers.
 type spec struct {
-	kind    kind
-	names   []string
-	shares  map[string]share
-	share   share // For the locks without one of their own.
-	wait    time.Duration
-	owner   string
-	session *lease
-	fields  map[string]any // The rest of the acquire's body.
+	kind           kind
+	names          []string
+	shares         map[string]share
+	share          share // For the locks without one of their own.
+	wait           time.Duration
+	owner          string
+	isOwnerDefault bool
+	lender         *lease // The enclosing hold whose owner this one uses.
+	interval       time.Duration
+	strict         bool
+	session        *lease
+	fields         map[string]any // The rest of the acquire's body.
 }
 
 // A share is how much of a lock to take. The zero value is all of it.
@@ -45,6 +49,9 @@ func newSpec(kind kind, names []string, options []Option) (*spec, error) {
 	if err := s.apply(options); err != nil {
 		return nil, err
 	}
+	if s.interval > 0 {
+		s.fields["once"] = once{inMillis(s.period())}
+	}
 	if err := s.checkCombination(); err != nil {
 		return nil, err
 	}
@@ -59,6 +66,8 @@ func (s *spec) checkCombination() error {
 	switch {
 	case s.share.shared && s.share.permits > 0:
 		return invalid("give either Shared or Permits, not both")
+	case s.strict && s.interval == 0:
+		return invalid("Strict needs an interval: use it with Once or Every")
 	case s.session != nil && s.fields["ttl_ms"] != nil:
 		return invalid("a lock in a session lives as long as the session; leave TTL out")
 	case s.kind == election && s.shares[s.name()] != share{}:
@@ -71,6 +80,18 @@ func (s *spec) checkCombination() error {
 		return invalid("LockMany takes 1 to %d different names, not %d of which %d differ", manyMax, len(s.names), len(s.shares))
 	}
 	return nil
+}
+
+type once struct {
+	Period millis `json:"period_ms"`
+}
+
+// period is the interval less its tolerance, so that a tick which is less late than the previous one gets its run.
+func (s *spec) period() time.Duration {
+	if s.strict {
+		return s.interval
+	}
+	return s.interval - max(s.interval/10, min(s.interval/4, time.Minute))
 }
 
 // name returns the first lock, or "" for a session.
@@ -89,7 +110,7 @@ func (s *spec) acquire(token string, wait time.Duration) request {
 	body := maps.Clone(s.fields)
 	body["token"], body["owner"] = token, s.owner
 	if s.kind == session {
-		return request{"/v1/sessions", body}
+		return request{"/v1/sessions", body, forOther}
 	}
 	body["wait_ms"] = inMillis(wait)
 	switch s.kind {
@@ -99,11 +120,11 @@ func (s *spec) acquire(token string, wait time.Duration) request {
 			locks = append(locks, s.shares[name].addTo(map[string]any{"name": name}))
 		}
 		body["locks"] = locks
-		return request{"/v1/acquire", body}
+		return request{"/v1/acquire", body, forOther}
 	case election:
-		return request{namedPath("elections", s.name(), "/campaign"), body}
+		return request{namedPath("elections", s.name(), "/campaign"), body, forOther}
 	default:
-		return request{namedPath("locks", s.name(), "/acquire"), s.shares[s.name()].addTo(body)}
+		return request{namedPath("locks", s.name(), "/acquire"), s.shares[s.name()].addTo(body), forOther}
 	}
 }
 
@@ -116,20 +137,24 @@ func (s share) addTo(body map[string]any) map[string]any {
 	return body
 }
 
-// action returns the request to "renew" or "release".
-func (s *spec) action(verb, token, sessionID string) request {
+// action returns the request for a renewal or a release.
+func (s *spec) action(p purpose, token, sessionID string) request {
+	verb := "renew"
+	if p == forRelease {
+		verb = "release"
+	}
 	body := map[string]any{"token": token}
 	switch s.kind {
 	case session:
-		if verb == "release" {
+		if p == forRelease {
 			verb = "end"
 		}
-		return request{"/v1/sessions/" + url.PathEscape(sessionID) + "/" + verb, body}
+		return request{"/v1/sessions/" + url.PathEscape(sessionID) + "/" + verb, body, p}
 	case manyLocks:
 		body["names"] = s.names
-		return request{"/v1/" + verb, body}
+		return request{"/v1/" + verb, body, p}
 	default:
-		return request{namedPath("locks", s.name(), "/"+verb), body}
+		return request{namedPath("locks", s.name(), "/"+verb), body, p}
 	}
 }
 

@@ -22,6 +22,7 @@ type Cluster struct {
 	table       table
 	changed     chan struct{} // Closed and replaced at each change of the table.
 	unreachable bool
+	following   time.Time // Up to when the table has followed the clock. Zero without FollowClock.
 	clients     []*holdfast.Client
 }
 
@@ -33,10 +34,12 @@ func NewCluster() *Cluster {
 // Client returns a new client of the cluster. It ignores the environment, logs nothing, and has a timeout of 1 s,
 // unless the options say otherwise. It panics if an option is invalid.
 func (c *Cluster) Client(options ...holdfast.ClientOption) *holdfast.Client {
+	start := time.Now()
 	client, err := holdfast.New(slices.Concat([]holdfast.ClientOption{
 		holdfast.WithoutEnvironment(),
 		holdfast.WithEndpoints("http://holdfasttest.invalid"),
 		holdfast.WithTransport(transport{c}),
+		holdfast.WithClock(func() time.Duration { return time.Since(start) }), // testing/synctest fakes this one.
 		holdfast.WithTimeout(time.Second),
 		holdfast.WithLogger(slog.New(slog.DiscardHandler)),
 	}, options)...)
@@ -79,6 +82,11 @@ func (c *Cluster) Advance(d time.Duration) {
 	c.eachClient(renewAll)
 }
 
+// FollowClock lets the cluster's time also pass with [time.Now], which testing/synctest fakes.
+func (c *Cluster) FollowClock() {
+	c.update(func() { c.following = time.Now() })
+}
+
 // SetReachable begins or ends an outage. During one, calls fail with [holdfast.ErrUnreachable] after their timeout,
 // and holds are lost at their deadline.
 func (c *Cluster) SetReachable(reachable bool) {
@@ -107,6 +115,12 @@ func (c *Cluster) eachClient(visit func(*holdfast.Client)) {
 func (c *Cluster) update(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if !c.following.IsZero() {
+		passed := time.Since(c.following).Truncate(time.Millisecond)
+		c.following = c.following.Add(passed)
+		c.table.now += passed.Milliseconds()
+		c.table.grantWaiters()
+	}
 	change()
 	c.table.grantWaiters()
 	close(c.changed)

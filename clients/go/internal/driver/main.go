@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log"
 	"log/slog"
 	"os"
@@ -16,16 +17,17 @@ import (
 )
 
 type command struct {
-	Command, Name, Prefix, To string
-	Names                     []string
-	Shared, Session, Done     bool
-	Permits, Limit            int
-	Value                     any
-	Ms                        int64
-	TTL                       int64 `json:"ttl_ms"`
-	Wait                      int64 `json:"wait_ms"`
-	MaxHold                   int64 `json:"max_hold_ms"`
-	Once                      int64 `json:"once_ms"`
+	Command, Name, Prefix, To     string
+	Names                         []string
+	Shared, Session, Done, Strict bool
+	Permits, Limit, Count, Locks  int
+	Value                         any
+	Ms                            int64
+	TTL                           int64 `json:"ttl_ms"`
+	Wait                          int64 `json:"wait_ms"`
+	MaxHold                       int64 `json:"max_hold_ms"`
+	Timeout                       int64 `json:"timeout_ms"`
+	Once                          int64 `json:"once_ms"`
 }
 
 type event map[string]any
@@ -35,6 +37,7 @@ type driver struct {
 	held    atomic.Pointer[holdfast.Held]
 	lead    atomic.Pointer[holdfast.Leadership]
 	session atomic.Pointer[holdfast.Session]
+	finish  chan struct{}
 	output  sync.Mutex
 }
 
@@ -48,7 +51,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	d, input := &driver{locks: locks}, json.NewDecoder(os.Stdin)
+	d, input := &driver{locks: locks, finish: make(chan struct{})}, json.NewDecoder(os.Stdin)
 	var pending []context.CancelFunc
 	for {
 		var c command
@@ -61,6 +64,8 @@ func main() {
 			d.emit(event{"event": "advanced"})
 		case "status":
 			d.emit(status(d.held.Load()))
+		case "finish":
+			close(d.finish)
 		case "cancel":
 			pending[len(pending)-1]()
 		default:
@@ -111,10 +116,33 @@ func (d *driver) call(ctx context.Context, c command) (event, error) {
 		return event{"event": "released"}, d.held.Load().Release(ctx)
 	case c.Command == "hand_over":
 		return event{"event": "released"}, d.lead.Load().HandOver(ctx, c.To)
+	case c.Command == "crowd":
+		for i := range c.Count {
+			go func() {
+				if _, err := d.locks.Lock(ctx, fmt.Sprint("crowd/", i%c.Locks), d.options(c)...); err != nil {
+					d.emit(event{"event": "crowd_failed", "error": err.Error()})
+				}
+			}()
+		}
+		return event{"event": "crowded"}, nil
+	case c.Command == "work":
+		return event{"event": "released"}, d.locks.Do(ctx, c.Name, d.work, d.options(c)...)
+	case c.Command == "close":
+		limited, cancel := context.WithTimeout(ctx, ms(c.Timeout))
+		defer cancel()
+		_ = d.locks.Shutdown(limited)
+		return event{"event": "closed"}, nil
 	case c.Command == "watch":
 		return nil, d.watch(ctx, c.Prefix)
 	}
 	return nil, errors.New("unknown command " + c.Command)
+}
+
+func (d *driver) work(ctx context.Context, held *holdfast.Held) error {
+	d.emit(event{"event": "acquired", "fence": held.Fence()})
+	defer context.AfterFunc(ctx, func() { d.emit(event{"event": "lost"}) })()
+	<-d.finish
+	return nil
 }
 
 func (d *driver) options(c command) []holdfast.Option {
@@ -129,6 +157,7 @@ func (d *driver) options(c command) []holdfast.Option {
 	add(c.Permits > 0, holdfast.Permits(c.Permits, c.Limit))
 	add(c.MaxHold > 0, holdfast.MaxHold(ms(c.MaxHold)))
 	add(c.Once > 0, holdfast.Every(ms(c.Once)))
+	add(c.Strict, holdfast.Strict())
 	add(c.Session, holdfast.InSession(d.session.Load()))
 	return options
 }

@@ -3,6 +3,9 @@ package tests
 import (
 	"context"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"holdfast.example/holdfast"
@@ -78,4 +81,57 @@ func TestWaitForTheEnclosingCommandsLockIsADeadlock(t *testing.T) {
 	inner := connect(t)
 	is(t, errorOf(inner.Lock(s.ctx, s.name)), holdfast.ErrDeadlock)
 	ok(t, errorOf(inner.Lock(s.ctx, s.name, holdfast.Shared())))
+}
+
+func TestNextRequestOfAConnectionWaitsForTheLockOfAWorker(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *scene) {
+		toWorker := make(chan *holdfast.Held, 2)
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			ctx := r.Context()
+			if r.URL.Path == "/without-cancel" {
+				ctx = context.WithoutCancel(ctx)
+			}
+			held, err := s.locks.Lock(ctx, s.name)
+			toWorker <- held
+			_, _ = fmt.Fprint(w, r.RemoteAddr, err)
+		}))
+		defer server.Close()
+		for _, path := range []string{"/", "/without-cancel"} {
+			get := func() ([]byte, error) {
+				response := must(server.Client().Get(server.URL + path))
+				defer response.Body.Close()
+				return io.ReadAll(response.Body)
+			}
+			first := must(get())
+			second := later(get)
+			s.awaitQueue(1)
+			ok(t, (<-toWorker).Release(s.ctx))
+			same(t, string(must(second())), string(first))
+			ok(t, (<-toWorker).Release(s.ctx))
+		}
+	})
+}
+
+func TestCycleThroughChildGoroutinesIsADeadlock(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, connect(t), connect(t))
+	a, b := s.lock(), must(s.others.Lock(s.ctx, s.name+"/b"))
+	childOfB := later(func() (*holdfast.Held, error) { return s.others.Lock(b.Context(), a.Name()) })
+	s.awaitQueue(1)
+	childOfA := later(func() (*holdfast.Held, error) { return s.locks.Lock(a.Context(), b.Name(), holdfast.Wait(patience)) })
+	is(t, errorOf(childOfA()), holdfast.ErrDeadlock)
+	ok(t, a.Release(s.ctx))
+	ok(t, errorOf(childOfB()))
+}
+
+func TestChildrenOfOneHoldMayWaitForEachOther(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *scene) {
+		outer := must(s.locks.Lock(s.ctx, s.name+"/outer"))
+		child := func() (*holdfast.Held, error) { return s.locks.Lock(outer.Context(), s.name) }
+		first := must(later(child)())
+		second := later(child)
+		s.awaitQueue(1)
+		ok(t, first.Release(s.ctx))
+		same(t, must(second()).Owner() != first.Owner(), true)
+	})
 }

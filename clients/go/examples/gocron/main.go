@@ -1,0 +1,61 @@
+// Start this program several times, with the argument "locker" or "elector". One process at a time runs the job.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/go-co-op/gocron/v2"
+	"holdfast.example/holdfast"
+)
+
+func main() {
+	if err := schedule(os.Args[len(os.Args)-1]); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func schedule(mode string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	locks, err := holdfast.New()
+	if err != nil {
+		return err
+	}
+	defer locks.Close()
+
+	var distributed gocron.SchedulerOption
+	switch mode {
+	case "locker":
+		distributed = gocron.WithDistributedLocker(locker{locks, time.Second})
+	case "elector":
+		distributed = gocron.WithDistributedElector(&elector{locks: locks})
+	default:
+		return errors.New("usage: gocron locker|elector")
+	}
+	scheduler, err := gocron.NewScheduler(distributed)
+	if err != nil {
+		return err
+	}
+	// An elector keeps only the other processes out, so the job must not overlap itself.
+	alone := gocron.WithSingletonMode(gocron.LimitModeReschedule)
+	everySecond := gocron.CronJob("* * * * * *", true)
+	if _, err := scheduler.NewJob(everySecond, gocron.NewTask(report), gocron.WithName("report"), alone); err != nil {
+		return err
+	}
+	scheduler.Start()
+	<-ctx.Done()
+	return scheduler.Shutdown() // Waits for the job, before the client releases its locks.
+}
+
+func report() {
+	fmt.Println("begin", os.Getpid())
+	time.Sleep(300 * time.Millisecond)
+	fmt.Println("end", os.Getpid())
+}

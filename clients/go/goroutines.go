@@ -1,0 +1,94 @@
+package holdfast
+
+import (
+	"context"
+	"net/http"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// goroutines remembers which goroutine took which hold, for callers that do not pass a hold's context on. It is a
+// guess, and only serves to find deadlocks.
+type goroutines struct {
+	mu    sync.Mutex // Also guards lease.taker.
+	holds map[goroutineKey][]*lease
+}
+
+// The key with the name "" has the holds that lend their owner.
+type goroutineKey struct{ goroutine, name string }
+
+// A taker is the call that took a hold. Servers reuse goroutines, so the guess ends with the context of that call.
+type taker struct {
+	goroutine string
+	done      <-chan struct{}
+}
+
+// goroutineID reads the number in "goroutine 7 [running]".
+func goroutineID() string {
+	var stack [32]byte
+	header := string(stack[:runtime.Stack(stack[:], false)])
+	return strings.Fields(header)[1]
+}
+
+func (g *goroutines) remember(ctx context.Context, l *lease) {
+	// One goroutine usually takes permits for many others. A request's context without an end is for background work.
+	if l.spec.takesPermits() || ctx.Done() == nil && ctx.Value(http.ServerContextKey) != nil {
+		return
+	}
+	caller := taker{goroutineID(), ctx.Done()}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if l.life.Err() == nil {
+		l.taker = caller
+		for _, key := range keysOf(l) {
+			g.holds[key] = append(g.holds[key], l)
+		}
+	}
+}
+
+func (g *goroutines) forget(l *lease) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, key := range keysOf(l) {
+		g.holds[key] = slices.DeleteFunc(g.holds[key], func(other *lease) bool { return other == l })
+		if len(g.holds[key]) == 0 {
+			delete(g.holds, key)
+		}
+	}
+}
+
+// detach forgets a hold. Its owner goes with it, so the goroutine's other holds stop lending it.
+func (g *goroutines) detach(l *lease) {
+	g.forget(l)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.holds, goroutineKey{l.taker.goroutine, ""})
+}
+
+// newest returns this goroutine's last hold under the key's name, or nil.
+func (g *goroutines) newest(name string) *lease {
+	key := goroutineKey{goroutineID(), name}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, l := range slices.Backward(g.holds[key]) {
+		if !isClosed(l.taker.done) {
+			return l
+		}
+	}
+	return nil
+}
+
+// lender returns this goroutine's last hold with a default owner, or nil.
+func (g *goroutines) lender() *lease { return g.newest("") }
+
+func keysOf(l *lease) (keys []goroutineKey) {
+	for _, name := range l.spec.names {
+		keys = append(keys, goroutineKey{l.taker.goroutine, name})
+	}
+	if l.spec.isOwnerDefault {
+		keys = append(keys, goroutineKey{l.taker.goroutine, ""})
+	}
+	return keys
+}

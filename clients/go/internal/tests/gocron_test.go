@@ -1,0 +1,79 @@
+package tests
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Three processes run the same schedule. The cluster's leader is killed, and then the process that is at work.
+func TestGocronHasOneRunnerAtATime(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "gocron")
+	run(t, "../../examples/gocron", "go", "build", "-o", program, ".")
+	t.Parallel()
+	for _, mode := range []string{"locker", "elector"} {
+		t.Run(mode, func(t *testing.T) {
+			nodes := startCluster(t)
+			runs := startSchedulers(t, program, mode, nodes)
+			runs.await(2)
+			ok(t, nodes[0].Process.Kill())
+			runs.await(3)
+			runs.killRunner()
+			runs.await(2)
+		})
+	}
+}
+
+// runLog reads the lines "begin PID" and "end PID" of all schedulers from one pipe, in their order.
+type runLog struct {
+	*testing.T
+	lines          *bufio.Reader
+	runner, killed int
+}
+
+func startSchedulers(t *testing.T, program, mode string, nodes []node) *runLog {
+	reader, writer, err := os.Pipe()
+	ok(t, err)
+	defer writer.Close()
+	t.Cleanup(func() { _ = reader.Close() })
+	ok(t, reader.SetDeadline(time.Now().Add(2*patience)))
+	for range 3 {
+		cmd := process(program, mode)
+		cmd.Env = append(os.Environ(), "HOLDFAST_ENDPOINTS="+strings.Join([]string{nodes[0].url, nodes[1].url, nodes[2].url}, ","))
+		cmd.Stdout = writer
+		ok(t, cmd.Start())
+		t.Cleanup(func() {
+			_ = cmd.Process.Kill()
+			_ = cmd.Wait()
+		})
+	}
+	return &runLog{T: t, lines: bufio.NewReader(reader)}
+}
+
+// await returns when this many runs have begun, none of them during another.
+func (l *runLog) await(count int) {
+	for count > 0 {
+		var event string
+		var pid int
+		ok(l.T, errorOf(fmt.Fscanln(l.lines, &event, &pid)))
+		switch {
+		case event == "end":
+			same(l.T, pid, l.runner)
+			l.runner = 0
+		case l.runner != 0 && l.runner != l.killed:
+			l.Fatalf("process %d began during the run of process %d", pid, l.runner)
+		default:
+			l.runner = pid
+			count--
+		}
+	}
+}
+
+func (l *runLog) killRunner() {
+	l.killed = l.runner
+	ok(l.T, must(os.FindProcess(l.runner)).Kill())
+}

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package holdfast
+
+func descriptorLimit() int { return descriptorsMax }
