@@ -4,13 +4,13 @@ import { Cluster } from "./calls/cluster.js";
 import { checkFence, getElection, getLock, listLocks } from "./calls/queries.js";
 import { lockTarget, parseTarget } from "./calls/target.js";
 import { watch } from "./calls/watch.js";
-import { finish, HeldHandle, LeadershipHandle, leaseOf, SessionHandle } from "./holds/handles.js";
-import { runInScope } from "./holds/parties.js";
+import { HeldHandle, LeadershipHandle, SessionHandle } from "./holds/handles.js";
 import { Registry } from "./holds/registry.js";
 import { readTicket } from "./holds/ticket.js";
+import { lead, runUnder } from "./holds/work.js";
 import { HttpTransport } from "./http/transport.js";
 import type { Call } from "./http/wire.js";
-import { injected, registries } from "./internals.js";
+import { injected, REGISTRY } from "./internals.js";
 import type { Leader, LockEvent, LockInfo, LockList, ResetEvent } from "./model/answers.js";
 import { checkJob, checkKeys, checkName, DAY_MS, inRange } from "./model/arguments.js";
 import { AlreadyDoneError, LockBusyError } from "./model/errors.js";
@@ -19,6 +19,7 @@ import type {
   CallOptions,
   CampaignOptions,
   ClientOptions,
+  CloseOptions,
   ListOptions,
   LockOptions,
   Names,
@@ -27,7 +28,19 @@ import type {
 } from "./model/options.js";
 import { systemClock } from "./time/clock.js";
 
-const OPTIONS = ["endpoints", "certs", "apiKey", "apiKeyFile", "timeoutMs", "longPollMs", "logger", "clock"];
+const OPTIONS = [
+  "endpoints",
+  "certs",
+  "apiKey",
+  "apiKeyFile",
+  "timeoutMs",
+  "longPollMs",
+  "waitMs",
+  "agent",
+  "logger",
+  "clock",
+];
+const CLOSE_TIMEOUT_MS = 5000;
 
 type Work<T> = (held: Held) => T | PromiseLike<T>;
 type Job<This, Args extends unknown[], T> = (this: This, held: Held, ...args: Args) => T | PromiseLike<T>;
@@ -42,7 +55,8 @@ type Wrapped<This, Args extends unknown[], T> = (this: This, ...args: Args) => P
  * ```
  */
 export class Client implements AsyncDisposable {
-  readonly #registry: Registry;
+  /** @internal */
+  readonly [REGISTRY]: () => Registry;
 
   constructor(options: ClientOptions = {}) {
     checkKeys(options, OPTIONS);
@@ -51,10 +65,11 @@ export class Client implements AsyncDisposable {
       clock: options.clock ?? systemClock(),
       timeoutMs: inRange("timeoutMs", options.timeoutMs ?? 10_000, 1, DAY_MS),
       longPollMs: inRange("longPollMs", options.longPollMs ?? 25_000, 1000, 570_000),
+      waitMs: inRange("waitMs", options.waitMs ?? 0, 0, Infinity),
       warn,
     });
-    this.#registry = new Registry(cluster);
-    registries.set(this, this.#registry);
+    const registry = new Registry(cluster);
+    this[REGISTRY] = () => registry;
   }
 
   /**
@@ -66,17 +81,17 @@ export class Client implements AsyncDisposable {
   async withLock<T>(names: Names, ...rest: [Work<T>] | [LockOptions, Work<T>]): Promise<T> {
     const [options, work] = rest.length === 1 ? [{}, ...rest] : rest;
     checkJob(work);
-    return runUnder(await this.#lock(names, options), work);
+    return runUnder(await acquireWaiting(this, names, options), work);
   }
 
   /** Takes the lock, or throws `LockBusyError`. Use `await using`, or call `release()`. */
   lock(names: Names, options: LockOptions = {}): Promise<Held> {
-    return this.#lock(names, options);
+    return acquireWaiting(this, names, options);
   }
 
   /** Like {@link lock}, but returns null if the lock is busy or its run is done. */
   tryLock(names: Names, options: LockOptions = {}): Promise<Held | null> {
-    return this.#lock(names, options).catch(nullIfTaken);
+    return acquire(this, names, options).catch(nullIfTaken);
   }
 
   /**
@@ -99,49 +114,57 @@ export class Client implements AsyncDisposable {
     job: Job<This, Args, T>,
   ): Wrapped<This, Args, T> {
     checkJob(job);
-    const [first] = lockTarget(names, options).claims;
-    const take = () => this.#lock(names, options).catch(nullIfTaken);
+    lockTarget(names, options); // A mistake in the options shows at start-up, not at the first tick.
+    const take = () => acquire(this, names, options).catch(nullIfTaken);
     async function wrapped(this: This, ...args: Args) {
       const held = await take();
       return held ? runUnder(held, () => job.call(this, held, ...args)) : undefined;
     }
-    // `await` looks for this property. Without the warning, the slip would skip the job in silence.
-    const slip = `the wrapper of job ${JSON.stringify(first?.name)} was awaited. It runs the job only when it is called`;
-    // biome-ignore lint/suspicious/noThenProperty: its value is undefined, so the wrapper is no thenable.
-    return Object.defineProperty(wrapped, "then", { get: () => void this.#registry.cluster.settings.warn(slip) });
+    return wrapped;
   }
 
   /** Continues a hold that `held.detach()` has passed on. Throws `LockLostError` if it has ended meanwhile. */
   async adopt(ticket: string, options: CallOptions = {}): Promise<Held> {
-    return new HeldHandle(await this.#registry.adopt(readTicket(ticket), options.signal), this.#registry.cleanUp);
+    return new HeldHandle(await this[REGISTRY]().adopt(readTicket(ticket), options.signal), this[REGISTRY]().cleanUp);
   }
 
   /** Opens a session. Locks with the option `session` share its renewals, and end with it. */
   async session(options: SessionOptions = {}): Promise<Session> {
-    const lease = await this.#registry.acquire(parseTarget("session", [], options), options);
-    return new SessionHandle(lease, this.#registry.cleanUp);
+    const lease = await this[REGISTRY]().acquire(parseTarget("session", [], options), options);
+    return new SessionHandle(lease, this[REGISTRY]().cleanUp);
   }
 
   /** Waits until the caller leads the election. */
   async campaign(name: string, options: CampaignOptions = {}): Promise<Leadership> {
-    const lease = await this.#registry.acquire(parseTarget("election", [checkName(name)], options), options);
-    return new LeadershipHandle(lease, this.#registry.cleanUp);
+    const lease = await this[REGISTRY]().acquire(parseTarget("election", [checkName(name)], options), options);
+    return new LeadershipHandle(lease, this[REGISTRY]().cleanUp);
+  }
+
+  /**
+   * Runs `work` whenever the caller leads. `lead.signal` aborts at a loss and with `options.signal`, and the lead is
+   * given up only after `work` has ended. After a loss, and through any outage, it campaigns again. Otherwise it ends as
+   * `work` does.
+   */
+  async lead<T>(name: string, options: CampaignOptions, work: (lead: Leadership) => T | PromiseLike<T>): Promise<T> {
+    checkJob(work);
+    const target = parseTarget("election", [checkName(name)], options);
+    return lead(this[REGISTRY](), target, { forwardSignal: true, ...options }, work);
   }
 
   /** The leader of an election, or null. */
   async leader(name: string, options: CallOptions = {}): Promise<Leader | null> {
-    return (await this.#call(getElection(name), options)).leader;
+    return (await read(this, getElection(name), options)).leader;
   }
 
   /** Yields the leader or null, and again when the leader or its value has changed. */
   async *observe(name: string, options: CallOptions = {}): AsyncGenerator<Leader | null, void, undefined> {
-    let { leader, seq } = await this.#call(getElection(name), options);
+    let { leader, seq } = await read(this, getElection(name), options);
     yield leader;
     const identity = (it: Leader | null) => JSON.stringify([it?.fence, it?.value]);
     for await (const event of this.watch(name, { ...options, exact: true, since: seq })) {
       if (event.kind === "queued" || event.kind === "left" || (event.kind !== "reset" && event.seq <= seq)) continue;
       const before = identity(leader);
-      ({ leader, seq } = await this.#call(getElection(name), options));
+      ({ leader, seq } = await read(this, getElection(name), options));
       if (identity(leader) !== before) yield leader;
     }
   }
@@ -149,64 +172,56 @@ export class Client implements AsyncDisposable {
   /** Yields the events of the locks with this prefix, in order and across failovers. */
   watch(prefix = "", options: WatchOptions = {}): AsyncGenerator<LockEvent | ResetEvent, void, undefined> {
     checkKeys(options, ["since", "exact", "signal"]);
-    const { cluster, closed } = this.#registry;
+    const { cluster, closed } = this[REGISTRY]();
     const filter = options.exact ? { name: checkName(prefix) } : { prefix: prefix === "" ? "" : checkName(prefix) };
     return watch(cluster, filter, options.since, [options.signal, closed]);
   }
 
   /** The holders and the queue of a lock. */
   async get(name: string, options: CallOptions = {}): Promise<LockInfo> {
-    return this.#call(getLock(name), options);
+    return read(this, getLock(name), options);
   }
 
   /** One page of the locks in use with this prefix. */
   async list(prefix = "", options: ListOptions = {}): Promise<LockList> {
     checkKeys(options, ["after", "limit", "signal"]);
-    return this.#call(listLocks(prefix, options), options);
+    return read(this, listLocks(prefix, options), options);
   }
 
   /** Whether the fence belongs to a current hold. That can change right after the answer. */
   async checkFence(name: string, fence: number, options: CallOptions = {}): Promise<boolean> {
-    return this.#call(checkFence(name, fence), options);
+    return read(this, checkFence(name, fence), options);
   }
 
-  /** Cancels all calls, aborts the signals of all holds, and releases them. A program can also end without this. */
-  close(): Promise<void> {
-    return this.#registry.close();
+  /**
+   * Cancels all calls, and aborts the signals of all holds. It renews them until their work has ended, and then releases
+   * them. If work outlasts `timeoutMs`, the remaining leases run out instead. A program can also end without this.
+   */
+  close(): Promise<void>;
+  close(options: CloseOptions): Promise<void>;
+  async close(options?: CloseOptions): Promise<void> {
+    return this[REGISTRY]().close(inRange("timeoutMs", options?.timeoutMs ?? CLOSE_TIMEOUT_MS, 0, Infinity));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
-
-  async #lock(names: Names, options: LockOptions): Promise<HeldHandle> {
-    return new HeldHandle(await this.#registry.acquire(lockTarget(names, options), options), this.#registry.cleanUp);
-  }
-
-  async #call<T>(call: Call<T>, options: CallOptions): Promise<T> {
-    const { cluster } = this.#registry;
-    return (await this.#registry.run([options.signal], (signal) => cluster.call(call, signal))).value;
-  }
 }
 
-async function runUnder<T>(held: HeldHandle, work: Work<T>): Promise<T> {
-  const lease = leaseOf(held);
-  // The work may wait for nothing but the loss.
-  const keepAlive = setInterval(() => {}, 60_000);
-  let result: T;
-  try {
-    result = await runInScope(lease, () => work(held));
-  } catch (error) {
-    await finish(held, false).catch(() => {});
-    // Node's own functions wrap the reason of a signal in an AbortError.
-    throw lease.loss && (error as Error | undefined)?.cause === lease.loss && (error as Error).name === "AbortError"
-      ? lease.loss
-      : error;
-  } finally {
-    clearInterval(keepAlive);
-  }
-  await finish(held, lease.requests.target.fields.once !== undefined);
-  return result;
+async function acquire(client: Client, names: Names, options: LockOptions, defaultWaitMs = 0): Promise<HeldHandle> {
+  const registry = client[REGISTRY]();
+  const target = lockTarget(names, options);
+  const waitMs = options.waitMs === undefined ? defaultWaitMs : target.waitMs;
+  return new HeldHandle(await registry.acquire({ ...target, waitMs }, options), registry.cleanUp);
+}
+
+function acquireWaiting(client: Client, names: Names, options: LockOptions): Promise<HeldHandle> {
+  return acquire(client, names, options, client[REGISTRY]().cluster.settings.waitMs);
+}
+
+async function read<T>(client: Client, call: Call<T>, options: CallOptions): Promise<T> {
+  const registry = client[REGISTRY]();
+  return (await registry.run([options.signal], (signal) => registry.cluster.call(call, signal))).value;
 }
 
 function nullIfTaken(error: unknown): null {

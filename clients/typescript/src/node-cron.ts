@@ -2,7 +2,6 @@
 
 import type { Client } from "./client.js";
 import { checkKeys, DAY_MS } from "./model/arguments.js";
-import type { Held } from "./model/held.js";
 
 /** How long the service remembers a run, for machines whose clocks are behind. */
 const REMEMBER_MS = 3_600_000;
@@ -19,18 +18,29 @@ export interface RunCoordinator {
 export function nodeCronCoordinator(locks: Client, options: { prefix?: string } = {}): RunCoordinator {
   checkKeys(options, ["prefix"]);
   const { prefix = "cron/" } = options;
-  const running = new Map<string, Held>();
+  /** For each running tick, the function that ends its work and waits for the release. */
+  const running = new Map<string, () => Promise<unknown>>();
   return {
-    async shouldRun(key, ttlMs) {
+    shouldRun(key, ttlMs) {
       const lease = { ttlMs: Math.min(Math.max(ttlMs, 1000), DAY_MS), everyMs: REMEMBER_MS };
-      const held = await locks.tryLock(prefix + key, lease);
-      if (held) running.set(key, held);
-      return held !== null;
+      return new Promise((decide, fail) => {
+        // As the work of `once`, the task is awaited by `close()`.
+        const work = () =>
+          new Promise<void>((end) => {
+            running.set(key, () => {
+              end();
+              return run;
+            });
+            decide(true);
+          });
+        const run: Promise<unknown> = locks.once(prefix + key, lease, work)();
+        run.then(() => decide(false), fail);
+      });
     },
     async onComplete(key) {
-      const held = running.get(key);
+      const complete = running.get(key);
       running.delete(key);
-      await held?.release({ done: true });
+      await complete?.();
     },
   };
 }

@@ -8,6 +8,7 @@ const locks = new holdfast.Client({ clock: () => performance.now() + offset, log
 const cancel = new AbortController();
 let held;
 let session;
+let finish;
 
 const emit = (event, fields) => console.log(JSON.stringify({ event, ...fields }));
 
@@ -22,11 +23,28 @@ const commands = {
     offset += ms;
     emit("advanced");
   },
-  async acquire({ name, names, shared, permits, limit, ...given }) {
+  async acquire({ name, names, shared, permits, limit, strict, ...given }) {
     const times = { ttlMs: given.ttl_ms, waitMs: given.wait_ms, maxHoldMs: given.max_hold_ms, everyMs: given.once_ms };
-    store(await locks.lock(names ?? name, { ...times, shared, permits, limit, session, signal: cancel.signal }));
+    store(
+      await locks.lock(names ?? name, { ...times, shared, permits, limit, strict, session, signal: cancel.signal }),
+    );
   },
   campaign: async ({ name, ttl_ms, value }) => store(await locks.campaign(name, { ttlMs: ttl_ms, value })),
+  crowd({ count, locks: names, ttl_ms, wait_ms }) {
+    for (let number = 0; number < count; number++) {
+      locks.lock(`crowd/${number % names}`, { ttlMs: ttl_ms, waitMs: wait_ms }).catch(() => emit("crowd_failed"));
+    }
+    emit("crowded");
+  },
+  work: ({ name, ttl_ms }) =>
+    locks.withLock(name, { ttlMs: ttl_ms }, (granted) => {
+      store(granted);
+      return new Promise((resolve) => {
+        finish = resolve;
+      });
+    }),
+  finish: () => finish(),
+  close: ({ timeout_ms }) => locks.close({ timeoutMs: timeout_ms }).then(() => emit("closed")),
   cancel: () => cancel.abort(),
   async open_session({ ttl_ms }) {
     session = await locks.session({ ttlMs: ttl_ms });

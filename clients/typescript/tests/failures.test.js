@@ -93,13 +93,46 @@ test("a holder's process", { concurrency: true }, async (t) => {
       await locks.lock(name);
     }),
 
+    it("that gave its signal to fetch and forgets the release ends too", async (name) => {
+      const source = `const { signal } = await locks.lock("${name}", { ttlMs: ${HOUR} });
+        await (await fetch("${endpoints[0]}/readyz", { signal })).text();`;
+      assert.equal(await startScript(endpoints, source).status, 0);
+      await locks.lock(name);
+    }),
+
+    ...["setImmediate", "setTimeout"].map((pause) =>
+      it(`that blocks for half of the TTL between each ${pause} keeps its lock`, async (name) => {
+        const source = `await locks.withLock("${name}", { ttlMs: 7000 }, async (held) => {
+          for (const ms of [3500, 3500, 3500, 3500]) {
+            Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+            await new Promise((resolve) => ${pause}(resolve));
+          }
+        });`;
+        assert.equal(await startScript(endpoints, source).status, 0);
+      }),
+    ),
+
+    ...[1, 150].map((count) =>
+      it(`with 128 descriptors serves 150 waiters for ${count} locks`, async (name) => {
+        const source = `const names = Array.from({ length: 150 }, (_, index) => "${name}/" + (index % ${count}));
+          const holds = await Promise.all([...new Set(names)].map((it) => locks.lock(it, { ttlMs: ${HOUR} })));
+          const turns = names.map((it) => locks.withLock(it, { waitMs: Infinity }, (held) => held.fence));
+          console.log(await locks.lock(names[0], { waitMs: 50 }).catch((error) => error.name));
+          await locks.withLock("${name}", { minHoldMs: 1000 }, () => {});
+          await locks.withLock("${name}", { waitMs: Infinity }, () => {});
+          await Promise.all(holds.map((it) => it.release()));
+          console.log(new Set(await Promise.all(turns)).size);`;
+        const crowd = startScript(endpoints, source, 128);
+        assert.deepEqual([await crowd.line(), await crowd.line(), await crowd.status], ["WaitTimeoutError", "150", 0]);
+      }),
+    ),
+
     it("that waits only for the loss stays alive", async (name) => {
       const holder = startScript(
         endpoints,
         `const lead = await locks.campaign("${name}", { ttlMs: 4000 });
         console.log(lead.fence);
-        await new Promise((resolve) => lead.signal.addEventListener("abort", resolve));
-        console.log(lead.signal.reason.reason);`,
+        console.log((await lead.lost()).reason);`,
       );
       await cli("force-release", name, `--fence=${await holder.line()}`, "--reason=test");
       assert.deepEqual([await holder.line(), await holder.status], ["forced", 0]);

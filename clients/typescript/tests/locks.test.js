@@ -51,6 +51,25 @@ describe("a cluster", () => {
     await assert.rejects(locks.lock(unique()), /client is closed/);
   });
 
+  test("closing waits for a task of node-cron and for a block of `await using`", async (t) => {
+    const [locks, other] = [0, 1].map(() => connect(t, { endpoints: cluster.endpoints }));
+    const [tick, name] = [unique(), unique()];
+    const coordinator = nodeCronCoordinator(locks, { prefix: "" });
+    await coordinator.shouldRun(tick, HOUR);
+    const session = await locks.session({ ttlMs: HOUR });
+    const endBlock = await locks.lock(name, { session }).then((held) => held[Symbol.asyncDispose]);
+    const closing = locks.close({ timeoutMs: HOUR });
+    for (const [lock, end] of [
+      [tick, () => coordinator.onComplete(tick)],
+      [name, endBlock],
+    ]) {
+      await assert.rejects(other.lock(lock, { waitMs: 200 }), WaitTimeoutError);
+      await assert.rejects(end(), { reason: "closed" });
+      await other.lock(lock, { waitMs: 60_000 });
+    }
+    await closing;
+  });
+
   test("a wait keeps its place while its request is sent again", async (t) => {
     const other = connect(t, { endpoints: cluster.endpoints });
     const locks = connect(t, { endpoints: cluster.endpoints, longPollMs: 1000 });
@@ -85,6 +104,27 @@ describe("the stand-in", () => {
     await assert.rejects(locks.lock("printer"), /because its holder was lost/);
     locks.advance(60_000);
     await locks.lock("printer");
+  });
+
+  test("lead outlasts an outage", async (t) => {
+    const locks = open(t);
+    locks.reachable = false;
+    const leading = locks.lead("manager", {}, () => "led");
+    await eventually(() => locks.warnings.length > 0);
+    locks.reachable = true;
+    assert.equal(await leading, "led");
+  });
+
+  test("a client's default wait applies to lock and withLock, and not to tries and jobs", async () => {
+    const locks = new FakeClient({ waitMs: Infinity });
+    const held = await locks.lock("db");
+    assert.equal(await locks.tryLock("db"), null);
+    assert.equal(await locks.singleton("db", {}, assert.fail)(), undefined);
+    await assert.rejects(locks.lock("db", { waitMs: 0 }), /set the option waitMs/);
+    const waits = [locks.withLock("db", () => {}), locks.lock("db")];
+    await queued(locks, "db", 2);
+    await Promise.all([held.release(), ...waits]);
+    await locks.close();
   });
 
   test("an unreachable service fails a job, and does not skip it", async (t) => {
@@ -322,9 +362,34 @@ function behavesLikeALockService(open, force) {
     assert.deepEqual(await job(), ["ran", undefined]);
   });
 
-  it("a wrapper that is awaited instead of called is logged", async (locks, name) => {
-    await locks.once(name, { everyMs: HOUR }, assert.fail);
-    assert.match(locks.warnings[0], /runs the job only when it is called/);
+  it("a forwarded signal stops the work, which keeps its lock until it ends", async (locks, name) => {
+    const caller = new AbortController();
+    const work = async (held) => {
+      caller.abort(new SyntaxError("mine"));
+      assert.throws(() => held.check(), SyntaxError);
+      assert(held.isHeld && (await locks.checkFence(name, held.fence)));
+      await setTimeout(HOUR, null, { signal: held.signal });
+    };
+    await assert.rejects(locks.withLock(name, { signal: caller.signal, forwardSignal: true }, work), SyntaxError);
+    await locks.lock(name);
+  });
+
+  it("lead campaigns again after a loss, and stops its work at the caller's signal", async (locks, name) => {
+    const caller = new AbortController();
+    let terms = 0;
+    const work = (lead) => {
+      if (++terms === 1) return force(locks, lead);
+      caller.abort();
+      return lead.signal.aborted;
+    };
+    assert.equal(await locks.lead(name, { signal: caller.signal }, work), true);
+    assert.deepEqual([terms, await locks.leader(name)], [2, null]);
+  });
+
+  it("a proxy and a copy of a client are the same client", async (locks, name) => {
+    const held = await new Proxy(locks, {}).lock(name);
+    await Object.assign(Object.create(Object.getPrototypeOf(locks)), locks).close();
+    assert.equal((await held.lost()).reason, "closed");
   });
 
   it("one coordinator of node-cron runs each tick", async (locks, name) => {
@@ -334,6 +399,7 @@ function behavesLikeALockService(open, force) {
     await first.onComplete(tick);
     assert.equal(await late.shouldRun(tick, 30_000), false);
     assert.equal(await late.shouldRun(tick.replace("T03", "T04"), 30_000), true);
+    await late.onComplete(tick.replace("T03", "T04"));
   });
 
   it("a detached hold is adopted with its fence", async (locks, name) => {

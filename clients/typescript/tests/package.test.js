@@ -2,25 +2,22 @@
 
 import assert from "node:assert/strict";
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { test } from "node:test";
-import { PACKAGE, ROOT, run, startCluster, temporaryFolder } from "./support.js";
+import { PACKAGE, ROOT, run, startCluster, TARBALL, temporaryFolder } from "./support.js";
 
 test("the packed package", async (t) => {
-  const [source, cwd] = [temporaryFolder(), temporaryFolder()];
+  const cwd = temporaryFolder();
   const { endpoints, stop } = await startCluster({ size: 1 });
   t.after(stop);
   const env = { ...process.env, HOLDFAST_ENDPOINTS: String(endpoints), npm_config_cache: temporaryFolder() };
-  const call = async (program, args, folder = cwd) => {
+  const call = async (program, args) => {
     const failed = (error) => assert.fail(`${error.message}\n${error.stdout}`);
-    return (await run(program, args, { cwd: folder, env }).catch(failed)).stdout;
+    return (await run(program, args, { cwd, env }).catch(failed)).stdout;
   };
 
-  cpSync(PACKAGE, source, { recursive: true, filter: (path) => !["dist", "node_modules"].includes(basename(path)) });
-  await call("npm", ["pack", "--offline", `--pack-destination=${cwd}`], source);
-  const [tarball] = readdirSync(cwd);
   writeFileSync(join(cwd, "package.json"), '{"type":"module"}');
-  await call("npm", ["install", "--offline", "--no-audit", `./${tarball}`]);
+  await call("npm", ["install", "--offline", "--no-audit", TARBALL]);
 
   // An example that needs a scheduler's package cannot run here.
   const pages = [join(ROOT, "docs/clients/typescript.md"), join(PACKAGE, "README.md")].map((it) =>

@@ -17,6 +17,9 @@ import { Client } from "holdfast-client";
 export const PACKAGE = fileURLToPath(new URL("..", import.meta.url));
 export const ROOT = join(PACKAGE, "../..");
 export const BINARY = process.env.HOLDFAST_BINARY ?? join(ROOT, "target/debug/holdfast");
+/** `check` packs it, and unpacks it among the dependencies of the projects. */
+export const TARBALL = join(PACKAGE, "packed.tgz");
+export const PROJECTS = join(PACKAGE, "tests/projects");
 export const HOUR = 3_600_000;
 export const run = promisify(execFile);
 export const unique = () => `test/${randomUUID()}`;
@@ -46,10 +49,11 @@ export function start(program, args, options = {}) {
 }
 
 /** Runs a module in which `locks` is a client of these endpoints. */
-export function startScript(endpoints, source) {
-  const module = `import { Client } from "holdfast-client"; const locks = new Client({ logger: { warn() {} } }); ${source}`;
+export function startScript(endpoints, source, descriptors = 1024) {
+  const module = `import { Client } from "holdfast-client"; const locks = new Client({ timeoutMs: 30000, logger: { warn() {} } }); ${source}`;
   const env = { ...process.env, HOLDFAST_ENDPOINTS: String(endpoints) };
-  return start(process.execPath, ["--input-type=module", "--eval", module], { env });
+  const node = [process.execPath, "--input-type=module", "--eval", module];
+  return start("sh", ["-c", 'ulimit -n "$0" && exec "$@"', descriptors, ...node], { env });
 }
 
 export async function eventually(condition) {

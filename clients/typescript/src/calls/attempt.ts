@@ -26,6 +26,9 @@ const REQUEST_WAIT_MAX_MS = 600_000;
 const OVERLAP_MS = 5000;
 /** How long after its end a wait may take, for the answer that it is over. */
 const GRACE_MS = 1000;
+const POLL_PAUSE_MS = 250;
+/** Keeps all polls of a client below 200 a second. */
+const POLL_PAUSE_PER_WAITER_MS = 5;
 
 export class Attempt {
   requests: Requests;
@@ -33,8 +36,10 @@ export class Attempt {
   inDoubt = false;
   readonly #cluster: Cluster;
   readonly #signal: AbortSignal;
-  readonly #waitEnd: number;
-  readonly #limit: number;
+  readonly #waitLeftMs: () => number;
+  #limit: number;
+  /** Whether it has a permit to wait in the cluster. */
+  #mayWait = false;
   #open: Try<Granted>[] = [];
   #tryMs = TRY_MS;
   #hadContact = false;
@@ -44,11 +49,56 @@ export class Attempt {
     this.requests = new Requests(target);
     this.#cluster = cluster;
     this.#signal = signal;
-    this.#waitEnd = cluster.clock() + target.waitMs;
-    this.#limit = Math.max(target.waitMs ? this.#waitEnd + GRACE_MS : 0, new Retries(cluster).until);
+    const waitClock = cluster.transport.waitClock ?? cluster.clock;
+    const waitEnd = waitClock() + target.waitMs;
+    this.#waitLeftMs = () => Math.max(waitEnd - waitClock(), 0);
+    this.#limit = cluster.clock() + Math.max(target.waitMs ? target.waitMs + GRACE_MS : 0, cluster.settings.timeoutMs);
   }
 
+  /** A waiter first queues behind the client's other waiters for the same locks. If its wait ends there, it tries once. */
   async run(): Promise<Answered<Granted>> {
+    const { target } = this.requests;
+    const { clock, limits } = this.#cluster;
+    if (!target.waitMs)
+      return this.#cluster.withPermit("other", this.#limit, this.#signal, () => this.#askWithTokens());
+    const key = target.claims.map((it) => it.name).join("\n");
+    const until = clock() + this.#waitLeftMs();
+    const granted = await limits.ofLock(key, (permits) => permits.run(until, this.#signal, () => this.#waitOrPoll()));
+    return granted ?? this.#poll();
+  }
+
+  /** Polls while waits for other locks have all the permits. */
+  async #waitOrPoll(): Promise<Answered<Granted>> {
+    const { clock, limits } = this.#cluster;
+    for (let pauseMs = 0; ; pauseMs = POLL_PAUSE_MS + POLL_PAUSE_PER_WAITER_MS * limits.waits.queueLength) {
+      const granted = await limits.waits.run(clock() + Math.min(pauseMs, this.#waitLeftMs()), this.#signal, () => {
+        this.#mayWait = true;
+        return this.#askAfterQueue();
+      });
+      try {
+        return granted ?? (await this.#poll());
+      } catch (error) {
+        if (!(error instanceof LockBusyError) || this.#waitLeftMs() === 0) throw error;
+      }
+      this.#hadContact = true;
+      this.#failingSince = undefined;
+    }
+  }
+
+  async #poll(): Promise<Answered<Granted>> {
+    const granted = await this.#cluster.limits.polls.run(this.#limit, this.#signal, () => this.#askAfterQueue());
+    if (!granted) throw explain(refusal("", { code: "wait_timeout" }), this.requests.target);
+    return granted;
+  }
+
+  /** Gives the cluster a whole timeout, however long the attempt has queued in the client. */
+  #askAfterQueue(): Promise<Answered<Granted>> {
+    this.#limit = Math.max(this.#limit, new Retries(this.#cluster).until);
+    this.requests = new Requests(this.requests.target);
+    return this.#askWithTokens();
+  }
+
+  async #askWithTokens(): Promise<Answered<Granted>> {
     const { target } = this.requests;
     const pauses = new Retries(this.#cluster, Infinity);
     for (;;) {
@@ -71,7 +121,7 @@ export class Attempt {
   #mayRestart({ code }: RefusedError): boolean {
     const now = this.#cluster.clock();
     if (now + PAUSE_MAX_MS >= this.#limit) return false;
-    if (code === "wait_timeout" || code === "queue_full") return now < this.#waitEnd;
+    if (code === "wait_timeout" || code === "queue_full") return this.#waitLeftMs() > 0;
     // The answer with the grant was lost, and the hold has ended since.
     return code === "lease_expired" || code === "lease_released";
   }
@@ -80,7 +130,7 @@ export class Attempt {
     const cluster = this.#cluster;
     const retries = new Retries(cluster, this.#limit);
     for (;;) {
-      const waitMs = Math.ceil(Math.min(Math.max(this.#waitEnd - cluster.clock(), 0), REQUEST_WAIT_MAX_MS));
+      const waitMs = this.#mayWait ? Math.ceil(Math.min(this.#waitLeftMs(), REQUEST_WAIT_MAX_MS)) : 0;
       const newest = cluster.send(cluster.node, this.requests.acquire(waitMs));
       this.#open.push(newest);
       this.#keepOpen(2);
@@ -120,7 +170,8 @@ export class Attempt {
     const { clock, settings } = this.#cluster;
     this.#failingSince ??= clock();
     if (this.#limit < Infinity) return this.#limit;
-    return this.#failingSince + settings.timeoutMs * (this.#hadContact ? TIMEOUTS_AFTER_CONTACT : 1);
+    const isPatient = this.#hadContact || this.requests.target.kind === "election";
+    return this.#failingSince + settings.timeoutMs * (isPatient ? TIMEOUTS_AFTER_CONTACT : 1);
   }
 }
 
@@ -138,7 +189,7 @@ function explain(error: RefusedError, target: Target): Error {
   const { holder } = error;
   let obstacle = holder ? `held by ${JSON.stringify(holder.owner)} (fence ${holder.fence})` : "busy";
   if (problem.delayMs) obstacle = `blocked for another ${problem.delayMs} ms, because its holder was lost`;
-  if (!target.waitMs) return refusal(`${label} is ${obstacle}`, problem);
+  if (!target.waitMs) return refusal(`${label} is ${obstacle}; set the option waitMs to wait for it`, problem);
   // The last request of a wait can be a plain try.
   return refusal(`${label} is ${obstacle} after a wait of ${target.waitMs} ms`, { ...problem, code: "wait_timeout" });
 }

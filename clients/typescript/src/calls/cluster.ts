@@ -1,9 +1,10 @@
 /** Repeats a request at node after node until it is answered. Every request of the API is safe to repeat. */
 
-import { type Call, Failure, readReply, type Transport } from "../http/wire.js";
+import { type Call, Failure, type Purpose, readReply, type Transport } from "../http/wire.js";
 import { AccessDeniedError, UnreachableError } from "../model/errors.js";
 import type { Clock } from "../time/clock.js";
 import { wait, whenSettled } from "../time/wait.js";
+import { Limits } from "./limits.js";
 
 /** How long a node may be silent before the next one is asked. */
 export const TRY_MS = 1000;
@@ -19,6 +20,8 @@ export interface Settings {
   readonly clock: Clock;
   readonly timeoutMs: number;
   readonly longPollMs: number;
+  /** The default of `lock` and `withLock`. */
+  readonly waitMs: number;
   warn(message: string): void;
 }
 
@@ -41,6 +44,7 @@ export class Cluster {
   /** The node that gets the next request. */
   node = 0;
   readonly clock: Clock;
+  readonly limits: Limits;
   readonly #probes = new Map<number, { began: number; serves: Promise<boolean> }>();
 
   constructor(
@@ -48,13 +52,30 @@ export class Cluster {
     readonly settings: Settings,
   ) {
     this.clock = settings.clock;
+    this.limits = new Limits(this.clock, transport.socketsMax);
+  }
+
+  /** Throws `RefusedError` or `UnreachableError`. */
+  call<T>(call: Call<T>, signal?: AbortSignal, retries = new Retries(this)): Promise<Answered<T>> {
+    return this.withPermit(call.purpose ?? "other", retries.until, signal, () => this.#repeat(call, signal, retries));
+  }
+
+  async withPermit<T>(
+    purpose: Purpose,
+    until: number,
+    signal: AbortSignal | undefined,
+    call: () => Promise<Answered<T>>,
+  ): Promise<Answered<T>> {
+    const answered = await this.limits.calls[purpose].run(until, signal, call);
+    if (!answered) throw new UnreachableError("earlier calls of this client still wait for their answers");
+    return answered;
   }
 
   /**
    * A silent node gets only a part of the remaining time before the next one is asked. Its request stays open, and the
-   * first answer counts, so that a slow cluster still answers. Throws `RefusedError` or `UnreachableError`.
+   * first answer counts, so that a slow cluster still answers.
    */
-  async call<T>(call: Call<T>, signal?: AbortSignal, retries = new Retries(this)): Promise<Answered<T>> {
+  async #repeat<T>(call: Call<T>, signal: AbortSignal | undefined, retries: Retries): Promise<Answered<T>> {
     const open = new Set<Try<T>>();
     const finish = (it: Try<T>) => {
       it.hangUp();

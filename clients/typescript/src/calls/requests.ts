@@ -41,13 +41,14 @@ export class Requests {
   }
 
   renew(): Call<Granted> {
-    return this.#granting(this.#path("renew"), { names: this.#names() });
+    return { ...this.#granting(this.#path("renew"), { names: this.#names() }), purpose: "renewal" };
   }
 
   release(done: boolean): Call<true> {
     const { kind } = this.target;
     return {
       path: this.#path(kind === "session" ? "end" : "release"),
+      purpose: "release",
       body: { token: this.token, names: this.#names(), done: (done && kind !== "many") || undefined },
       read: (answer) => answer.released === true || answer.ended === true || undefined,
     };

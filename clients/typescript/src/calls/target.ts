@@ -10,10 +10,10 @@ const PERMITS_MAX = 1_000_000;
 const TTL_DEFAULT_MS = 30_000;
 const SHARE = ["shared", "limit", "permits"];
 const LEASE = ["ttlMs", "owner", "signal"];
-const HOLD = [...LEASE, "waitMs", "session", "delayMs", "minHoldMs", "maxHoldMs", "everyMs"];
+const HOLD = [...LEASE, "waitMs", "session", "delayMs", "minHoldMs", "maxHoldMs", "everyMs", "strict", "forwardSignal"];
 const OPTIONS = {
   lock: [...HOLD, ...SHARE, "metadata"],
-  many: [...LEASE, ...SHARE, "waitMs"],
+  many: [...LEASE, ...SHARE, "waitMs", "forwardSignal"],
   election: [...HOLD, "value"],
   session: LEASE,
 };
@@ -57,12 +57,13 @@ export function parseTarget(
   const span = (field: keyof LockOptions, least: number, most: number) =>
     options[field] === undefined ? undefined : inRange(field, options[field], least, most);
   const everyMs = span("everyMs", 1, 366 * DAY_MS);
+  if (options.strict && !everyMs) throw new TypeError("strict needs an interval; give everyMs too");
   const fields = {
     ttl_ms: options.session ? undefined : (span("ttlMs", 100, DAY_MS) ?? TTL_DEFAULT_MS),
     delay_ms: span("delayMs", 0, 300_000),
     min_hold_ms: span("minHoldMs", 0, DAY_MS),
     max_hold_ms: span("maxHoldMs", 100, 366 * DAY_MS),
-    once: everyMs && { period_ms: schedulePeriod(everyMs) },
+    once: everyMs && { period_ms: options.strict ? everyMs : schedulePeriod(everyMs) },
     metadata: copyJson("metadata", options.metadata),
     value: copyJson("value", options.value),
   };

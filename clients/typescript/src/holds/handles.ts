@@ -52,6 +52,15 @@ export class Handle implements Renewing {
   }
 
   check(): void {
+    this.requireHeld();
+    this.signal.throwIfAborted();
+  }
+
+  lost(): Promise<LockLostError | undefined> {
+    return this.#lease.lost();
+  }
+
+  protected requireHeld(): void {
     if (this.isHeld) return;
     this.#hasThrownLoss = true;
     throw this.#lease.loss ?? new LockLostError(this.#lease.label, "released");
@@ -82,7 +91,7 @@ export class Handle implements Renewing {
 
   /** Ends the hold by other means than a release. A later release does nothing. */
   protected giveUp(): void {
-    this.check();
+    this.requireHeld();
     this.#lease.stop();
     this.#ending = Promise.resolve();
   }
@@ -97,6 +106,7 @@ export class Handle implements Renewing {
     const { cluster, requests, session } = lease;
     lease.isHeld();
     lease.stop();
+    lease.finish();
     if (!lease.loss) {
       try {
         await cluster.call(requests.release(done));
@@ -143,13 +153,14 @@ export class HeldHandle extends Handle implements Held {
     const { requests, session } = leaseOf(this);
     if (session) throw new TypeError("a lock in a session cannot be detached; acquire it with ttlMs instead");
     this.giveUp();
+    leaseOf(this).finish();
     return writeTicket(requests);
   }
 }
 
 export class LeadershipHandle extends HeldHandle implements Leadership {
   async proclaim(value: Json): Promise<void> {
-    this.check();
+    this.requireHeld();
     await this.#call(leaseOf(this).requests.asLeader("/proclaim", { value: copyJson("value", value ?? null) }));
   }
 
@@ -159,6 +170,7 @@ export class LeadershipHandle extends HeldHandle implements Leadership {
     this.giveUp();
     try {
       await this.#call(lease.requests.asLeader("/hand-over", { to }));
+      lease.finish();
     } catch (error) {
       if (error instanceof RefusedError) this.takeBack();
       // The other candidate may lead already, so this one must not continue.

@@ -6,7 +6,8 @@ import { labelOf } from "../calls/target.js";
 import { lossOf } from "../http/wire.js";
 import { LockLostError, type LossReason } from "../model/errors.js";
 import { localDeadline } from "../time/clock.js";
-import { wait } from "../time/wait.js";
+import { afterIo } from "../time/timers.js";
+import { childController, wait } from "../time/wait.js";
 
 export class Lease {
   readonly signal: AbortSignal;
@@ -16,6 +17,15 @@ export class Lease {
   granted: Granted;
   /** Called when it begins and ceases to be in force. */
   onChange: (isInForce: boolean) => void = () => {};
+  /** What runs under it, as far as the client knows: a callback as of `withLock`, or a block of `await using`. */
+  scope: "callback" | "block" | undefined;
+  /** Whether the holder has let go of it, by a release or by passing it on. A loss alone does not stop the work. */
+  isFinished = false;
+  readonly finished: Promise<void>;
+  #resolveFinished = () => {};
+  /** Fulfilled when it is finished or lost. */
+  readonly #ended: Promise<void>;
+  #resolveEnded = () => {};
   readonly #lost = new AbortController();
   /** Set while the lease is in force. It stops the timers and the renewals. */
   #running: AbortController | undefined;
@@ -30,6 +40,12 @@ export class Lease {
   ) {
     this.#renewedAt = sent;
     this.granted = value;
+    this.#ended = new Promise((resolve) => {
+      this.#resolveEnded = resolve;
+    });
+    this.finished = new Promise((resolve) => {
+      this.#resolveFinished = resolve;
+    });
     this.signal = checkingFirst(this.#lost.signal, () => this.isHeld());
   }
 
@@ -73,6 +89,39 @@ export class Lease {
     for (const member of this.members) member.lose("session");
   }
 
+  finish(): void {
+    this.isFinished = true;
+    this.#resolveFinished();
+    this.#resolveEnded();
+  }
+
+  /** Aborts the holder's signal with the caller's. The lease stays in force. */
+  forward(signal: AbortSignal): void {
+    const caller = childController(signal);
+    const forward = () => {
+      if (signal.aborted) this.#lost.abort(signal.reason);
+    };
+    caller.signal.addEventListener("abort", forward);
+    void this.#ended.then(() => caller.abort());
+    forward();
+  }
+
+  async lost(): Promise<LockLostError | undefined> {
+    await wait(this.cluster.clock, { until: Infinity, or: this.#ended, lazy: true });
+    return this.loss;
+  }
+
+  /** Keeps others out while the work of a closed client stops. Throws the signal's reason. */
+  async renewUntilFinished(signal: AbortSignal): Promise<void> {
+    const { clock } = this.cluster;
+    const { ttlMs } = this.granted;
+    let until = this.#renewedAt + ttlMs / 3;
+    while (!(await wait(clock, { until, or: this.finished, signal }))) {
+      until = clock() + ttlMs / 3;
+      await this.#renew(clock() + ttlMs, signal);
+    }
+  }
+
   /** A loss is final. */
   lose(reason: LossReason): LockLostError {
     if (this.loss) return this.loss;
@@ -82,6 +131,7 @@ export class Lease {
     const isNews = this.#running && reason !== "closed" && !(this.session && reason === "session");
     this.stop();
     this.#lost.abort(loss);
+    this.#resolveEnded();
     if (isNews) this.cluster.settings.warn(loss.message);
     return loss;
   }
@@ -101,15 +151,21 @@ export class Lease {
 
   /** Runs apart from the renewals, so that the loss is reported in time whatever they do. */
   async #watchDeadline(signal: AbortSignal): Promise<void> {
-    do await wait(this.cluster.clock, { until: this.deadline(), signal, background: true });
-    while (this.isHeld());
+    for (;;) {
+      const until = this.deadline();
+      await wait(this.cluster.clock, { until, signal, background: true });
+      await afterIo();
+      if (this.deadline() === until && !this.isHeld()) return;
+    }
   }
 
   async #keepRenewing(signal: AbortSignal): Promise<void> {
     const { clock } = this.cluster;
     let until = this.#renewedAt + this.granted.ttlMs / 3;
     for (;;) {
-      await wait(clock, { until, signal, background: true });
+      // A timer would let blocking work run first.
+      if (clock() < until) await wait(clock, { until, signal, background: true });
+      signal.throwIfAborted();
       if (!this.isHeld()) return;
       const isRenewed = await this.#renew(this.deadline(), signal);
       // Refusals are repeated rarely, because the node audits each.
@@ -124,7 +180,8 @@ export class Lease {
     this.#trouble = () => earlier || retries.summary();
     try {
       const { sent, value } = await this.cluster.call(this.requests.renew(), signal, retries);
-      if (this.#running && !this.isHeld()) return false;
+      // An answer that is read late still proves an unbroken lease, unless the holder has been told of a loss.
+      if (this.loss) return false;
       this.#renewedAt = sent;
       this.granted = value;
       this.#trouble = () => "";

@@ -15,25 +15,25 @@ import { DeadlockError } from "../model/errors.js";
 import type { Lease } from "./lease.js";
 
 const scopes = new AsyncLocalStorage<readonly Lease[]>();
-const scoped = new WeakSet<Lease>();
 /** The holds whose owner an inner attempt uses. */
 const lent = new WeakSet<Lease>();
 let ownerCount = 0;
 
 export function runInScope<T>(lease: Lease, work: () => T): T {
+  lease.scope = "callback";
   return scopes.run(extended(lease), work);
 }
 
 export function enterScope(lease: Lease): void {
+  lease.scope ??= "block";
   scopes.enterWith(extended(lease));
 }
 
 function extended(lease: Lease): Lease[] {
-  scoped.add(lease);
   return [...new Set([...(scopes.getStore() ?? []), lease])].filter((it) => it.isHeld());
 }
 
-function enclosing(cluster: Cluster): Lease[] {
+export function enclosing(cluster: Cluster): Lease[] {
   const { endpoints } = cluster.transport;
   const isSameCluster = (it: Lease) => it.cluster.transport.endpoints.some((url) => endpoints.includes(url));
   return (scopes.getStore() ?? []).filter((it) => isSameCluster(it) && it.isHeld() && it.granted.grants.length > 0);
@@ -63,7 +63,7 @@ export function refuseWaitForItself(cluster: Cluster, target: Target, owner: str
 
 /** The lock that blocks the target and was taken without a scope, so that its holder may be the waiter itself. */
 export function blockedByUnscoped(target: Target, all: Iterable<Lease>): string | undefined {
-  const unscoped = [...all].filter((it) => !scoped.has(it));
+  const unscoped = [...all].filter((it) => !it.scope);
   return blockedBy(target, unscoped);
 }
 

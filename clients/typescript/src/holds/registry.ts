@@ -1,6 +1,5 @@
 /** All that one client holds or asks for. It leaves nothing behind when an attempt, the client or the process ends. */
 
-import { getEventListeners } from "node:events";
 import { Attempt } from "../calls/attempt.js";
 import { type Cluster, Retries } from "../calls/cluster.js";
 import { Requests } from "../calls/requests.js";
@@ -11,7 +10,7 @@ import type { HoldOptions } from "../model/options.js";
 import { childController, wait } from "../time/wait.js";
 import { type CleanUp, leaseOf, SessionHandle } from "./handles.js";
 import { Lease } from "./lease.js";
-import { blockedByUnscoped, defaultOwner, refuseWaitForCommand, refuseWaitForItself } from "./parties.js";
+import { blockedByUnscoped, defaultOwner, enclosing, refuseWaitForCommand, refuseWaitForItself } from "./parties.js";
 
 /** How long a caller waits for a release whose outcome changes nothing for it, and how long that release is tried. */
 const CLEAN_UP_WAIT_MS = 500;
@@ -22,7 +21,8 @@ export class Registry {
   readonly leases = new Set<Lease>();
   readonly #closing = new AbortController();
   readonly #pending = new Set<Promise<unknown>>();
-  #keepAlive: NodeJS.Timeout | undefined;
+  #closed: Promise<void> | undefined;
+  #quietUntil = -Infinity;
 
   constructor(readonly cluster: Cluster) {}
 
@@ -62,7 +62,9 @@ export class Registry {
             this.#warnOfSuspiciousWait(target, signal);
           }
           const answered = await attempt.run();
-          return await this.#start(new Lease(cluster, attempt.requests, answered, session), signal, giveBack);
+          const lease = await this.#start(new Lease(cluster, attempt.requests, answered, session), signal, giveBack);
+          if (options.forwardSignal && options.signal) lease.forward(options.signal);
+          return lease;
         } catch (error) {
           if (attempt.inDoubt) await this.cleanUp(attempt.requests, session);
           throw error;
@@ -90,11 +92,38 @@ export class Registry {
     await wait(clock, { until: clock() + CLEAN_UP_WAIT_MS, or: releasing });
   };
 
-  async close(): Promise<void> {
+  close(timeoutMs: number): Promise<void> {
+    // The listener of a signal may call this again, before the first call has returned.
+    if (!this.closed.aborted) this.#closed = this.#close(timeoutMs);
+    return Promise.resolve().then(() => this.#closed);
+  }
+
+  async #close(timeoutMs: number): Promise<void> {
+    // The caller's own blocks cannot end while it waits.
+    const own = enclosing(this.cluster).filter((it) => it.scope === "block");
     this.#closing.abort(new HoldfastError("the client is closed"));
-    this.#releaseAll();
+    const leases = this.#loseAll();
+    const working = leases.filter((it) => it.scope && !own.includes(it));
+    if (working.length === 0 || (await this.#awaitWork(working, leases, timeoutMs))) this.#release(leases);
+    else
+      this.cluster.settings.warn(
+        `work still runs ${timeoutMs} ms after close(), so its locks stay taken until their leases end`,
+      );
     while (this.#pending.size > 0) await Promise.allSettled(this.#pending);
     this.cluster.transport.close();
+  }
+
+  /** Returns whether the work has ended in time. It may rely on any of the leases, so all are renewed. */
+  async #awaitWork(working: Lease[], leases: Lease[], timeoutMs: number): Promise<boolean> {
+    const { clock } = this.cluster;
+    const renewing = childController();
+    for (const lease of leases) if (!lease.session) lease.renewUntilFinished(renewing.signal).catch(() => {});
+    const hasEnded = await wait(clock, {
+      until: clock() + timeoutMs,
+      or: Promise.all(working.map((it) => it.finished)),
+    });
+    renewing.abort();
+    return hasEnded;
   }
 
   async #openSession(target: Target, signal: AbortSignal, onEnd?: () => void): Promise<Lease> {
@@ -119,8 +148,8 @@ export class Registry {
   }
 
   #add(lease: Lease): void {
-    if (this.leases.size === 0) holding.add(this.#beforeExit);
-    if (!process.listeners("beforeExit").includes(beforeExit)) process.on("beforeExit", beforeExit);
+    if (holding.size === 0) process.on("beforeExit", beforeExit);
+    holding.add(this.#beforeExit);
     this.leases.add(lease);
   }
 
@@ -128,36 +157,35 @@ export class Registry {
     this.leases.delete(lease);
     if (this.leases.size === 0) holding.delete(this.#beforeExit);
     if (holding.size === 0) process.off("beforeExit", beforeExit);
-    clearInterval(this.#keepAlive);
   }
 
-  /** The program has nothing left to do. Unless it waits for a loss, nobody would ever release its locks. */
-  readonly #beforeExit = () => {
-    if ([...this.leases].some((it) => getEventListeners(it.signal, "abort").length > 0)) {
-      this.#keepAlive = setInterval(() => {}, 60_000);
-      return;
-    }
-    this.#releaseAll();
-  };
+  /** The program has nothing left to do, so nobody would ever release its locks. */
+  readonly #beforeExit = () => this.#release(this.#loseAll());
+
+  #loseAll(): Lease[] {
+    const leases = [...this.leases].reverse();
+    for (const lease of leases) lease.lose("closed");
+    return leases;
+  }
 
   /** The end of a session frees its locks. */
-  #releaseAll(): void {
-    for (const lease of [...this.leases].reverse()) {
-      lease.lose("closed");
-      if (!lease.session) void this.cleanUp(lease.requests, undefined);
-    }
+  #release(leases: Lease[]): void {
+    for (const lease of leases) if (!lease.session && !lease.isFinished) void this.cleanUp(lease.requests, undefined);
   }
 
   #warnOfSuspiciousWait(target: Target, signal: AbortSignal): void {
     const { clock, settings } = this.cluster;
     const warn = () => {
+      // A crowd gets one line.
+      if (clock() < this.#quietUntil) return;
       const name = blockedByUnscoped(target, this.leases);
       if (name === undefined) return;
+      this.#quietUntil = clock() + SUSPICIOUS_WAIT_MS;
       settings.warn(
         `a call waits for lock ${JSON.stringify(name)}, which the same client holds. Is a release missing?`,
       );
     };
-    wait(clock, { until: clock() + SUSPICIOUS_WAIT_MS, signal }).then(warn, () => {});
+    wait(clock, { until: clock() + SUSPICIOUS_WAIT_MS, signal, lazy: true }).then(warn, () => {});
   }
 
   /** A lock in a session never expires, so there the release is repeated as long as the session lives. */

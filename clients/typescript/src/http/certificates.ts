@@ -1,6 +1,6 @@
 /** A folder of certificates, as `holdfast certs` makes it, and the causes of a failed handshake. */
 
-import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
+import { createPrivateKey, type KeyObject, randomBytes, X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import type { AgentOptions } from "node:https";
 import { resolve } from "node:path";
@@ -41,6 +41,8 @@ export class Certificates {
     const revocations = new Revocations(existsSync(files.revoked) ? files.revoked : undefined);
     this.options = {
       secureContext: createSecureContext({ ...trust, ...identity }),
+      // A user's agent pools connections and sessions by this name, so those of other certificates are not reused.
+      sessionIdContext: randomBytes(8).toString("hex"),
       // A resumed session would skip the checks of the node's certificate.
       maxCachedSessions: 0,
       checkServerIdentity(host, node) {

@@ -5,17 +5,22 @@ import https from "node:https";
 import type { ClientOptions } from "../model/options.js";
 import { Certificates } from "./certificates.js";
 import { apiKeySource, type Reloading, reloading } from "./credentials.js";
-import { Failure, type Reply, type Request, type Transport } from "./wire.js";
+import { descriptorLimit, Pools } from "./pools.js";
+import { Failure, type Purpose, type Reply, type Request, type Transport } from "./wire.js";
 
-/** Idle connections close before a node or a load balancer would close them. */
-const POOL = { keepAlive: true, timeout: 20_000 };
+interface Tls {
+  readonly certificates: Certificates;
+  readonly pools: Pools;
+}
 
 export class HttpTransport implements Transport {
   readonly endpoints: readonly string[];
-  readonly #plain = new http.Agent(POOL);
-  readonly #tls: Reloading<{ certificates: Certificates; agent: https.Agent }>;
+  readonly socketsMax: number;
+  readonly #agent: http.Agent | undefined;
+  readonly #plain: Pools;
+  readonly #tls: Reloading<Tls>;
   readonly #apiKey: () => string | undefined;
-  #tlsAgent: https.Agent | undefined;
+  #tlsPools: Pools | undefined;
 
   constructor(options: ClientOptions, warn: (message: string) => void) {
     const { env } = process;
@@ -25,15 +30,22 @@ export class HttpTransport implements Transport {
     if (!texts) throw new TypeError("endpoints must name at least one node, such as http://127.0.0.1:7101");
     this.endpoints = texts.map((text) => parseEndpoint(text, certs ? "https" : "http"));
     this.#apiKey = apiKeySource(options, warn);
+    this.#agent = checkAgent(options.agent);
+    this.socketsMax = Math.min(
+      descriptorLimit(),
+      this.#agent?.maxSockets || Infinity,
+      this.#agent?.maxTotalSockets || Infinity,
+    );
+    this.#plain = new Pools(http.Agent, this.socketsMax);
     const files = Certificates.files(certs);
     const load = () => {
       const certificates = new Certificates(files);
-      return { certificates, agent: new https.Agent({ ...POOL, ...certificates.options }) };
+      return { certificates, pools: new Pools(https.Agent, this.socketsMax, certificates.options) };
     };
     this.#tls = reloading(Object.values(files ?? {}), load, warn);
   }
 
-  async send(node: number, { path, body }: Request, signal: AbortSignal): Promise<Reply> {
+  async send(node: number, { path, body, purpose = "other" }: Request, signal: AbortSignal): Promise<Reply> {
     const url = new URL(this.endpoints[node] + path);
     const tls = url.protocol === "https:" ? this.#currentTls() : undefined;
     const key = this.#apiKey();
@@ -41,7 +53,8 @@ export class HttpTransport implements Transport {
       ...(body && { "content-type": "application/json" }),
       ...(key && { authorization: `Bearer ${key}` }),
     };
-    const options = { method: body ? "POST" : "GET", headers, agent: tls?.agent ?? this.#plain };
+    const agent = this.#agent ?? this.#ownAgent(node, purpose, tls);
+    const options = { ...tls?.certificates.options, method: body ? "POST" : "GET", headers, agent };
     const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
       const request = (tls ? https : http).request(url, options, resolve);
       // Node's own `signal` option would also destroy a connection that is back in the pool.
@@ -58,19 +71,41 @@ export class HttpTransport implements Transport {
   }
 
   close(): void {
-    this.#plain.destroy();
-    this.#tlsAgent?.destroy();
+    this.#plain.close();
+    this.#tlsPools?.close();
+  }
+
+  /**
+   * Connecting takes several turns of the event loop, and blocking work makes each turn long. So a renewal borrows a
+   * ready connection, and meanwhile its own is opened in the background.
+   */
+  #ownAgent(node: number, purpose: Purpose, tls: Tls | undefined): http.Agent {
+    const pools = tls?.pools ?? this.#plain;
+    if (purpose === "other") return pools.others;
+    if (purpose === "release" || !pools.hasOnlyOtherIdle()) return pools.holders;
+    if (!pools.isHolderBusy()) {
+      const opening = (tls ? https : http).get(`${this.endpoints[node]}/readyz`, { agent: pools.holders });
+      opening.on("socket", (socket) => socket.unref());
+      opening.on("timeout", () => opening.destroy());
+      opening.on("error", () => {}); // The next renewal connects again.
+    }
+    return pools.others;
   }
 
   /** New files mean new connections: a node closes or refuses those of a certificate that has expired. */
-  #currentTls(): { certificates: Certificates; agent: https.Agent } {
+  #currentTls(): Tls {
     const tls = this.#tls();
-    if (tls.agent !== this.#tlsAgent) {
-      for (const socket of Object.values(this.#tlsAgent?.freeSockets ?? {}).flat()) socket?.destroy();
-      this.#tlsAgent = tls.agent;
+    if (tls.pools !== this.#tlsPools) {
+      this.#tlsPools?.closeIdle();
+      this.#tlsPools = tls.pools;
     }
     return tls;
   }
+}
+
+function checkAgent(agent: unknown): http.Agent | undefined {
+  if (agent === undefined || typeof Object(agent).addRequest === "function") return agent as http.Agent | undefined;
+  throw new TypeError("agent must be an http.Agent, such as `new HttpsProxyAgent(url)` of https-proxy-agent");
 }
 
 async function* chunks(response: http.IncomingMessage): AsyncGenerator<string> {

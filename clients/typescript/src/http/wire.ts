@@ -15,10 +15,14 @@ import {
 
 export type Fields = Record<string, unknown>;
 
+/** Renewals and releases have their own connections and limits. */
+export type Purpose = "renewal" | "release" | "other";
+
 /** A POST if it has a body, else a GET. */
 export interface Request {
   readonly path: string;
   readonly body?: Fields;
+  readonly purpose?: Purpose;
 }
 
 /** A request whose success `read` understands. It returns undefined for an answer that is not the expected one. */
@@ -35,6 +39,10 @@ export interface Reply {
 /** The way to the nodes: HTTP, or the memory of the stand-in. It throws `Failure`, and hangs up at the signal. */
 export interface Transport {
   readonly endpoints: readonly string[];
+  /** How many connections may be open at a time. */
+  readonly socketsMax: number;
+  /** The clock of `waitMs`, if it is not the client's. */
+  readonly waitClock?: () => number;
   send(node: number, request: Request, signal: AbortSignal): Promise<Reply>;
   close(): void;
 }

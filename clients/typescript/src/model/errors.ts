@@ -77,3 +77,18 @@ export class LockLostError extends HoldfastError {
     this.reason = reason;
   }
 }
+
+// A minifier renames classes, but not these keys. Errors take their `name` from their class.
+const CLASSES = {
+  HoldfastError,
+  RefusedError,
+  LockBusyError,
+  WaitTimeoutError,
+  DeadlockError,
+  AlreadyDoneError,
+  AccessDeniedError,
+  WrongClusterError,
+  UnreachableError,
+  LockLostError,
+};
+for (const [value, type] of Object.entries(CLASSES)) Object.defineProperty(type, "name", { value });

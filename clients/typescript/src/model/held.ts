@@ -3,6 +3,7 @@
 /** What a caller has while it holds something. */
 
 import type { Json } from "./answers.js";
+import type { LockLostError } from "./errors.js";
 
 /** A lease that renews itself until it is released or lost. */
 export interface Renewing extends AsyncDisposable {
@@ -17,6 +18,8 @@ export interface Renewing extends AsyncDisposable {
   readonly timeLeftMs: number;
   /** Throws `LockLostError` unless it is held. It only reads the clock, so call it before each step. */
   check(): void;
+  /** Gives the loss, or undefined after a release. Until then it keeps the process alive. */
+  lost(): Promise<LockLostError | undefined>;
   /** Throws `LockLostError` if it was lost before. After an `UnreachableError`, it may be called again. */
   release(): Promise<void>;
 }

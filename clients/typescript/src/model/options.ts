@@ -16,10 +16,19 @@ export interface ClientOptions {
   timeoutMs?: number | undefined;
   /** How often a waiting request is sent again, so that no load balancer cuts it. Default: 25 s. */
   longPollMs?: number | undefined;
+  /** The default `waitMs` of `lock` and `withLock`. Tries, jobs and campaigns keep their own. Default: 0. */
+  waitMs?: number | undefined;
+  /** An `http.Agent` that makes the connections, such as one for a proxy. `certs` still apply. You close it. */
+  agent?: object | undefined;
   /** Hears of lost locks and failed releases. Default: `console`. */
   logger?: { warn(message: string): void } | undefined;
   /** Monotonic milliseconds. The default also counts while the machine is suspended. */
   clock?: (() => number) | undefined;
+}
+
+export interface CloseOptions {
+  /** How long to wait for running work. Default: 5 s. */
+  timeoutMs?: number | undefined;
 }
 
 export interface CallOptions {
@@ -47,6 +56,10 @@ export interface HoldOptions extends SessionOptions {
   maxHoldMs?: number | undefined;
   /** The interval of a schedule. After a completed run, attempts in the same interval get `AlreadyDoneError`. */
   everyMs?: number | undefined;
+  /** Takes the tolerance from `everyMs`. Choose it for callers without a common schedule, such as `setInterval`. */
+  strict?: boolean | undefined;
+  /** `held.signal` also aborts with `signal`, and `check()` then throws its reason. The lock stays until its release. */
+  forwardSignal?: boolean | undefined;
 }
 
 /** How much of a lock to take. Default: all of it. */

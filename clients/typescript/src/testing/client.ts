@@ -1,7 +1,7 @@
 /** A stand-in for unit tests: the real client, with a service in memory instead of a cluster. */
 
 import { Client } from "../client.js";
-import { injected, registries } from "../internals.js";
+import { injected, REGISTRY } from "../internals.js";
 import type { ClientOptions } from "../model/options.js";
 import { MemoryTransport } from "./transport.js";
 
@@ -10,40 +10,40 @@ import { MemoryTransport } from "./transport.js";
  * and credentials. To play somebody else, take a lock with another `owner`.
  */
 export class FakeClient extends Client {
-  readonly #transport: MemoryTransport;
-
-  constructor(options: Pick<ClientOptions, "logger"> = {}) {
-    const transport = new MemoryTransport();
-    const all = { logger: options.logger ?? { warn() {} } };
-    injected.set(all, transport);
+  constructor(options: Pick<ClientOptions, "logger" | "waitMs"> = {}) {
+    const all = { logger: options.logger ?? { warn() {} }, waitMs: options.waitMs };
+    injected.set(all, new MemoryTransport());
     super(all);
-    this.#transport = transport;
   }
 
   /** While this is false, calls fail at once with `UnreachableError`. */
   get reachable(): boolean {
-    return this.#transport.reachable;
+    return transportOf(this).reachable;
   }
 
   set reachable(value: boolean) {
-    this.#transport.reachable = value;
+    transportOf(this).reachable = value;
   }
 
   /** The names of the locks that are held, sorted. */
   held(): string[] {
-    return this.#transport.table.names("");
+    return transportOf(this).table.names("");
   }
 
   /** Ends the holds of this lock as an operator would. Their signals have aborted when this returns. */
   lose(name: string): void {
     if (!this.held().includes(name)) throw new Error(`nobody holds lock ${JSON.stringify(name)}`);
-    const leases = [...(registries.get(this)?.leases ?? [])];
-    this.#transport.table.force(name);
+    const leases = [...this[REGISTRY]().leases];
+    transportOf(this).table.force(name);
     for (const lease of leases) if (lease.granted.grants.some((it) => it.name === name)) lease.lose("forced");
   }
 
   /** Lets time pass for periods, minimum holds and delays. Held locks stay held. */
   advance(ms: number): void {
-    this.#transport.table.advance(ms);
+    transportOf(this).table.advance(ms);
   }
+}
+
+function transportOf(client: FakeClient): MemoryTransport {
+  return client[REGISTRY]().cluster.transport as MemoryTransport;
 }

@@ -1,9 +1,9 @@
 /** The locks of the stand-in. Leases do not expire, because their holders live in the same process. */
 
 import { EventEmitter } from "node:events";
-import { performance } from "node:perf_hooks";
 import type { Claim } from "../calls/target.js";
 import type { Fields } from "../http/wire.js";
+import { testClock } from "./clock.js";
 
 /** An acquire, with the fields of the HTTP API. */
 export interface Asked {
@@ -29,6 +29,7 @@ export interface Hold {
 }
 
 export class Table {
+  readonly clock = testClock();
   holds: Hold[] = [];
   queue: Asked[] = [];
   readonly events: Fields[] = [];
@@ -42,7 +43,7 @@ export class Table {
   #offset = 0;
 
   now(): number {
-    return performance.now() + this.#offset;
+    return this.clock() + this.#offset;
   }
 
   advance(ms: number): void {

@@ -15,6 +15,8 @@ const POLL_MS = 20;
 export class MemoryTransport implements Transport {
   readonly endpoints = [`memory:${randomUUID()}`];
   readonly table = new Table();
+  readonly socketsMax = Infinity;
+  readonly waitClock = this.table.clock;
   reachable = true;
   readonly #sessions: Fields[] = [];
 
@@ -88,15 +90,15 @@ export class MemoryTransport implements Transport {
 
   /** Waits for the next event, and returns how long that took. */
   async #change(withinMs: number, signal: AbortSignal): Promise<number> {
-    const began = performance.now();
+    const began = this.waitClock();
     const listening = new AbortController();
     const or = once(this.table.changes, "change", { signal: listening.signal });
     try {
-      await wait(() => performance.now(), { until: began + withinMs, or, signal });
+      await wait(this.waitClock, { until: began + withinMs, or, signal });
     } finally {
       listening.abort();
     }
-    return performance.now() - began;
+    return this.waitClock() - began;
   }
 
   #grant(token: string, names: string[] = []): Fields {

@@ -7,12 +7,15 @@ export type Clock = () => number;
 
 const JUMP_MS = 50;
 
+/** Bound at load, before a test can fake it. */
+export const monotonicClock: Clock = performance.now.bind(performance);
+
 /**
  * Node's monotonic clock stops while the machine is suspended. The uptime does not, but it is coarse and slow to read.
  * So it is only asked after the wall clock has jumped, which a suspension causes too.
  */
 export function systemClock(
-  monotonic: Clock = () => performance.now(),
+  monotonic: Clock = monotonicClock,
   wall: Clock = () => Date.now(),
   sinceBoot: Clock = () => uptime() * 1000,
 ): Clock {

@@ -2,35 +2,51 @@
 
 import { setMaxListeners } from "node:events";
 import type { Clock } from "./clock.js";
+import { afterIo, clearTimeout, onLongTurn, setTimeout } from "./timers.js";
 
 /** Timers stop during a suspension, so a wait reads the clock this often. */
 const TICK_MS = 250;
+const LAZY_TICK_MS = 10_000;
 
 export interface Wait {
   until: number;
   /** Ends the wait when it is fulfilled or rejected. */
   or?: Promise<unknown> | undefined;
   signal?: AbortSignal | undefined;
-  /** The wait does not keep the process alive. */
+  /** The wait does not keep the process alive, and ends between two steps of blocking work. */
   background?: boolean;
+  /** It may end late after a suspension, so that thousands of such waits cost little. */
+  lazy?: boolean;
 }
 
 /** Returns whether `or` has ended the wait. Throws the signal's reason. */
-export function wait(clock: Clock, { until, or, signal, background }: Wait): Promise<boolean> {
+export function wait(clock: Clock, { until, or, signal, background, lazy }: Wait): Promise<boolean> {
   return new Promise((resolve, reject) => {
     let timer: NodeJS.Timeout | undefined;
     const end = (settle: () => void) => {
       clearTimeout(timer);
+      stopWatching?.();
       signal?.removeEventListener("abort", abort);
       settle();
     };
     const abort = () => end(() => reject(signal?.reason));
     const settled = () => end(() => resolve(true));
+    const expire = () => end(() => resolve(false));
+    const tick = () => {
+      if (clock() < until) arm();
+      else if (or) afterIo().then(expire);
+      else expire();
+    };
     const arm = () => {
-      const tick = () => (clock() < until ? arm() : end(() => resolve(false)));
-      timer = setTimeout(tick, Math.max(0, Math.min(Math.ceil(until - clock()), TICK_MS)));
+      const leftMs = Math.max(Math.ceil(until - clock()), 0);
+      timer = setTimeout(tick, Math.min(leftMs, lazy ? LAZY_TICK_MS : TICK_MS));
       if (background) timer.unref();
     };
+    const stopWatching = background
+      ? onLongTurn(() => {
+          if (clock() >= until) expire();
+        })
+      : undefined;
     or?.then(settled, settled);
     if (signal?.aborted) return abort();
     signal?.addEventListener("abort", abort);
@@ -38,19 +54,34 @@ export function wait(clock: Clock, { until, or, signal, background }: Wait): Pro
   });
 }
 
+/** The children of a signal share one listener, because adding a listener takes longer with each that it has. */
+const families = new WeakMap<AbortSignal, { children: Set<AbortController>; abortAll(): void }>();
+
 /** Aborts when a parent does. Unlike with `AbortSignal.any`, an aborted child leaves nothing at its parents. */
 export function childController(...parents: (AbortSignal | undefined)[]): AbortController {
   const child = new AbortController();
   setMaxListeners(0, child.signal);
   for (const parent of parents) {
     if (parent?.aborted) child.abort(parent.reason);
-    if (!parent || child.signal.aborted) continue;
-    const abort = () => child.abort(parent.reason);
-    setMaxListeners(0, parent);
-    parent.addEventListener("abort", abort);
-    child.signal.addEventListener("abort", () => parent.removeEventListener("abort", abort));
+    if (parent && !child.signal.aborted) follow(parent, child);
   }
   return child;
+}
+
+function follow(parent: AbortSignal, child: AbortController): void {
+  const family = families.get(parent) ?? {
+    children: new Set<AbortController>(),
+    abortAll(): void {
+      for (const it of family.children) it.abort(parent.reason);
+    },
+  };
+  families.set(parent, family);
+  family.children.add(child);
+  parent.addEventListener("abort", family.abortAll);
+  child.signal.addEventListener("abort", () => {
+    family.children.delete(child);
+    if (family.children.size === 0) parent.removeEventListener("abort", family.abortAll);
+  });
 }
 
 /** Gives `value` when the promise is fulfilled or rejected. */

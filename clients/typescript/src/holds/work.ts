@@ -1,0 +1,58 @@
+/** Runs a caller's function under a hold. */
+
+import { PAUSE_MAX_MS } from "../calls/cluster.js";
+import { labelOf, type Target } from "../calls/target.js";
+import { LockLostError, UnreachableError } from "../model/errors.js";
+import type { CampaignOptions } from "../model/options.js";
+import { wait } from "../time/wait.js";
+import { finish, type HeldHandle, LeadershipHandle, leaseOf } from "./handles.js";
+import { runInScope } from "./parties.js";
+import type { Registry } from "./registry.js";
+
+type Work<H, T> = (held: H) => T | PromiseLike<T>;
+
+export async function runUnder<H extends HeldHandle, T>(held: H, work: Work<H, T>): Promise<T> {
+  const lease = leaseOf(held);
+  // This keeps the process alive, because the work may wait for nothing but the loss.
+  void lease.lost();
+  let result: T;
+  try {
+    held.check();
+    result = await runInScope(lease, () => work(held));
+  } catch (error) {
+    await finish(held, false).catch(() => {});
+    // Node's own functions wrap the reason of a signal in an AbortError.
+    const { name, cause } = Object(error);
+    throw name === "AbortError" && held.signal.aborted && cause === held.signal.reason ? cause : error;
+  }
+  await finish(held, lease.requests.target.fields.once !== undefined);
+  return result;
+}
+
+export async function lead<T>(
+  registry: Registry,
+  target: Target,
+  options: CampaignOptions,
+  work: Work<LeadershipHandle, T>,
+): Promise<T> {
+  const { clock, settings } = registry.cluster;
+  for (;;) {
+    let leadership: LeadershipHandle | undefined;
+    try {
+      leadership = new LeadershipHandle(await registry.acquire(target, options), registry.cleanUp);
+      return await runUnder(leadership, work);
+    } catch (error) {
+      if (leadership && leaseOf(leadership).loss) continue;
+      if (leadership || !isOutage(error)) throw error;
+      settings.warn(`the campaign for ${labelOf(target)} starts over: ${error}`);
+      await wait(clock, { until: clock() + PAUSE_MAX_MS, signal: options.signal });
+      options.session?.check();
+    }
+  }
+}
+
+/** Whether a campaign failed only because answers were missing or late. */
+function isOutage(error: unknown): boolean {
+  if (error instanceof LockLostError) return error.reason === "deadline" || error.reason === "expired";
+  return error instanceof UnreachableError;
+}

@@ -1,0 +1,53 @@
+/** The client's connections, and how many the process can afford. */
+
+import { readFileSync } from "node:fs";
+import type { Agent, AgentOptions } from "node:http";
+
+/** What a system without `/proc` is taken to allow. Node raises its limit at start-up, on macOS to 10,240 or more. */
+const DESCRIPTORS_ASSUMED = 8192;
+/** Idle connections close before a node or a load balancer would close them. */
+const IDLE_MS = 20_000;
+
+export function descriptorLimit(): number {
+  try {
+    return Number(/^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1] ?? Infinity);
+  } catch {
+    return DESCRIPTORS_ASSUMED;
+  }
+}
+
+export class Pools {
+  /** For renewals and releases, so that no wait takes their connections. */
+  readonly holders: Agent;
+  readonly others: Agent;
+
+  constructor(type: new (options: AgentOptions) => Agent, socketsMax: number, tls: AgentOptions = {}) {
+    const options = { keepAlive: true, timeout: IDLE_MS, maxFreeSockets: Math.min(socketsMax / 16, 256), ...tls };
+    this.holders = new type(options);
+    this.others = new type(options);
+  }
+
+  /** Whether a renewal would have to connect, while another connection is ready. */
+  hasOnlyOtherIdle(): boolean {
+    return isEmpty(this.holders.freeSockets) && !isEmpty(this.others.freeSockets);
+  }
+
+  isHolderBusy(): boolean {
+    return !isEmpty(this.holders.sockets);
+  }
+
+  closeIdle(): void {
+    for (const agent of [this.holders, this.others]) {
+      for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
+    }
+  }
+
+  close(): void {
+    this.holders.destroy();
+    this.others.destroy();
+  }
+}
+
+function isEmpty(sockets: Agent["sockets"]): boolean {
+  return Object.keys(sockets).length === 0;
+}

@@ -1,0 +1,49 @@
+// The packed package with the usual tools and frameworks. The folder `projects` pins their versions.
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { BINARY, loopbackHost, PROJECTS, run, startCluster, TARBALL, temporaryFolder } from "./support.js";
+
+test("the packed package", async (t) => {
+  const [host, pki] = [loopbackHost(), temporaryFolder()];
+  for (const args of [["ca"], ["node", "n1", "--host", host], ["operator", "olga"]])
+    await run(BINARY, ["certs", ...args], { cwd: pki });
+  const certs = join(pki, "olga");
+  const { endpoints, stop } = await startCluster({ size: 1, host, nodeCerts: join(pki, "n1"), certs });
+  t.after(stop);
+  const PATH = `${join(PROJECTS, "node_modules/.bin")}:${process.env.PATH}`;
+  const env = { ...process.env, PATH, HOLDFAST_ENDPOINTS: String(endpoints), HOLDFAST_CERTS: certs };
+  const call = async (program, args, cwd = PROJECTS) => {
+    const failed = (error) => assert.fail(`${error.message}\n${error.stdout}`);
+    return (await run(program, args, { cwd, env }).catch(failed)).stdout;
+  };
+
+  await t.test("passes publint", () => call("publint", ["run", "--strict", TARBALL]));
+  await t.test("passes arethetypeswrong", () => call("attw", ["--no-definitely-typed", TARBALL]));
+  await t.test("compiles in a CommonJS project of NestJS", () => call("tsc", ["--project", "nest-jest", "--noEmit"]));
+  await t.test("works in Jest", () =>
+    call("jest", ["--runInBand", `--cacheDirectory=${temporaryFolder()}`], join(PROJECTS, "nest-jest")),
+  );
+  await t.test("works in Vitest", () => call("vitest", ["run", "--dir=vitest", "--no-cache", "--testTimeout=120000"]));
+  await t.test("keeps its certificates through a proxy's agent", async () => {
+    assert.equal(await call("node", ["proxy.mjs"]), `${new URL(endpoints[0]).host}\n`);
+  });
+  await t.test("is one module for import and require", async () => {
+    const source =
+      'import("holdfast-client").then((it) => console.log(it.Client === require("holdfast-client").Client))';
+    assert.equal(await call("node", ["--eval", source]), "true\n");
+  });
+  for (const [format, file] of [
+    ["cjs", "handler.cjs"],
+    ["esm", "handler.mjs"],
+  ]) {
+    await t.test(`runs in a minified ${format} bundle of a serverless function`, async () => {
+      const folder = temporaryFolder();
+      const options = ["--bundle", "--minify", "--platform=node", `--format=${format}`, `--outfile=${folder}/${file}`];
+      await call("esbuild", ["handler.mjs", ...options]);
+      const source = `import("./${file}").then((it) => it.handler({ order: 7 })).then(console.log)`;
+      assert.equal(await call("node", ["--eval", source], folder), "LockBusyError\n");
+    });
+  }
+});

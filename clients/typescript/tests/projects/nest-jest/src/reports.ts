@@ -1,0 +1,18 @@
+import { Injectable, Module, type OnModuleDestroy } from "@nestjs/common";
+import { Client } from "holdfast-client";
+
+@Injectable()
+export class Reports implements OnModuleDestroy {
+  constructor(private readonly locks: Client) {}
+
+  nightly(): Promise<string | undefined> {
+    return this.locks.once("nightly", { everyMs: 86_400_000 }, () => "made")();
+  }
+
+  onModuleDestroy(): Promise<void> {
+    return this.locks.close();
+  }
+}
+
+@Module({ providers: [Reports, { provide: Client, useFactory: () => new Client({ timeoutMs: 30_000 }) }] })
+export class ReportsModule {}
