@@ -7,6 +7,7 @@ import queue
 import signal
 import sys
 import threading
+from contextlib import suppress
 
 import holdfast
 from support import Clock
@@ -14,7 +15,7 @@ from support import Clock
 
 def options_of(command):
     options = {key.removesuffix("_ms"): value / 1000 for key, value in command.items() if key.endswith("_ms")}
-    options |= {key: command[key] for key in ("shared", "value") if key in command}
+    options |= {key: command[key] for key in ("shared", "value", "strict") if key in command}
     if "permits" in command:
         options["permits"] = command["permits"], command["limit"]
     return options
@@ -52,6 +53,8 @@ class Driver:
         self.clock = Clock()
         self.calls = queue.Queue()
         self.held = self.session = None
+        self.locks = holdfast.Client(clock=self.clock)
+        self.finish = threading.Event()
         threading.Thread(target=self.read, daemon=True).start()
 
     def read(self):
@@ -65,9 +68,24 @@ class Driver:
                     emit("status", state=state, reason=self.held.loss_reason, time_left_ms=self.held.time_left * 1000)
                 case "cancel":
                     self.cancel()
+                case "finish":
+                    self.finish.set()
+                case "crowd":
+                    threading.Thread(target=asyncio.run, args=[self.crowd(command)], daemon=True).start()
                 case _:
                     self.calls.put(command)
         os._exit(0)
+
+    async def crowd(self, command):
+        async def wait(number):
+            try:
+                await self.locks.aio.lock(f"crowd/{number % command['locks']}", **options_of(command)).acquire()
+            except holdfast.HoldfastError:
+                emit("crowd_failed")
+
+        waiters = asyncio.gather(*map(wait, range(command["count"])))
+        asyncio.get_running_loop().call_soon(emit, "crowded")
+        await waiters
 
     def call(self, locks, command):
         """Returns the result, or with the async client a coroutine."""
@@ -85,12 +103,18 @@ class Driver:
                 return self.held.release(done=command.get("done", False))
             case {"command": "hand_over", "to": to}:
                 return self.held.hand_over(to)
+            case {"command": "work", "name": name}:
+                return self.start_work(locks.lock(name, **options))
+            case {"command": "close"}:
+                return self.close(**options)
             case {"command": "watch", "prefix": prefix}:
                 return self.follow(locks.watch(prefix))
 
     def report(self, result):
         if result is None:
             emit("released")
+        elif isinstance(result, str):
+            emit(result)
         elif isinstance(result, holdfast.Session | holdfast.AsyncSession):
             self.session = result
             emit("opened")
@@ -103,7 +127,7 @@ class Driver:
 class SyncDriver(Driver):
     def run(self):
         signal.signal(signal.SIGUSR1, signal.default_int_handler)
-        locks = holdfast.Client(clock=self.clock)
+        locks = self.locks
         for command in iter(self.calls.get, None):
             try:
                 self.report(self.call(locks, command))
@@ -113,6 +137,19 @@ class SyncDriver(Driver):
     def cancel(self):
         # The kernel may give a signal to any thread. On this one it does not interrupt the main thread's wait.
         signal.pthread_kill(threading.get_ident(), signal.SIGUSR1)
+
+    def start_work(self, lock):
+        def work():
+            with suppress(holdfast.LockLost), lock as held:
+                self.report(held)
+                self.finish.wait()
+
+        threading.Thread(target=work, daemon=True).start()
+        return "started"
+
+    def close(self, timeout):
+        self.locks.close(timeout=timeout)
+        return "closed"
 
     def follow(self, watch):
         for event in watch:
@@ -124,7 +161,7 @@ class SyncDriver(Driver):
 
 class AsyncDriver(Driver):
     async def run(self):
-        locks = holdfast.Client(clock=self.clock).aio
+        locks = self.locks.aio
         while command := await asyncio.to_thread(self.calls.get):
             self.task = asyncio.create_task(self.call(locks, command))
             try:
@@ -134,6 +171,23 @@ class AsyncDriver(Driver):
 
     def cancel(self):
         self.task.get_loop().call_soon_threadsafe(self.task.cancel)
+
+    async def start_work(self, lock):
+        async def work():
+            with suppress(holdfast.LockLost):
+                async with lock as held:
+                    self.report(held)
+                    try:
+                        await asyncio.Future()
+                    finally:
+                        await asyncio.to_thread(self.finish.wait)
+
+        self.work = asyncio.create_task(work())
+        return "started"
+
+    async def close(self, timeout):
+        await self.locks.aio.aclose(timeout=timeout)
+        return "closed"
 
     async def follow(self, watch):
         async for event in watch:

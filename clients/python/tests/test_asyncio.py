@@ -7,6 +7,7 @@ import sys
 import pytest
 
 import holdfast
+from holdfast._io.descriptors import descriptor_limit
 from support import HOUR, PATIENCE, SHORT, ending, eventually, has_outlived_its_ttl, in_loop, is_free
 
 
@@ -163,7 +164,7 @@ async def test_a_hundred_waiters_delay_no_renewal_and_all_get_their_turn(locks, 
 
     async with locks.aio.lock(name, ttl=300) as held:
         waiters = [await started(take_turn()) for _ in range(100)]
-        eventually(lambda: locks.get(name).queue_length == 100)
+        eventually(lambda: locks.get(name).queue_length == min(100, descriptor_limit() // 32))
         clock.jump(100)
         eventually(lambda: held.time_left > 200)
     assert len(set(await asyncio.gather(*waiters))) == 100

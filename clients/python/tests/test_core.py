@@ -48,7 +48,7 @@ def requests(client, action):
 
 def test_the_core_imports_no_io():
     allowed = "__future__ collections collections.abc dataclasses datetime functools heapq itertools json math random"
-    allowed += " re typing urllib.parse"
+    allowed += " contextlib re typing urllib.parse weakref"
     for file in Path(_core.__file__).parent.glob("*.py"):
         for node in ast.walk(ast.parse(file.read_text())):
             match node:
@@ -90,9 +90,11 @@ def test_a_wait_outlives_the_limit_of_one_request_with_one_token_and_two_connect
     assert (len(sent), len({it.body for it in sent}), sum(it.open for it in sent)) == (29, 1, 2)
 
 
-@pytest.mark.parametrize(("healthy_for", "gives_up_after"), [(0, 10), (3, 60)])
-def test_an_endless_wait_ends_when_the_cluster_stays_away(healthy_for, gives_up_after):
-    client = begin("campaign")
+@pytest.mark.parametrize(
+    ("command", "healthy_for", "gives_up_after"), [("acquire", 0, 10), ("acquire", 3, 60), ("campaign", 0, 60)]
+)
+def test_an_endless_wait_ends_when_the_cluster_stays_away(command, healthy_for, gives_up_after):
+    client = begin(command, wait_ms=float("inf"))
     serve(client, healthy_for, lambda request: request.target == "/readyz" and agree(request))
     serve(client, gives_up_after - 1, lambda _: CLOSE)
     assert not client.outputs

@@ -1,6 +1,5 @@
 """Fork, exit, signals and gevent, in processes of their own."""
 
-import multiprocessing
 import signal
 
 import pytest
@@ -45,13 +44,6 @@ def test_a_forked_child_does_not_renew_for_its_dead_parent(python, patch, locks,
             print(locks.history(name).endings[0].ended)
     """
     assert python(code, first=patch).line() == "expired"
-
-
-def test_spawn_refuses_clients_locks_and_guards(locks, name):
-    with locks.lock(name) as held:
-        for argument in (locks, locks.aio, locks.lock(name), held):
-            with pytest.raises(TypeError, match="cannot be pickled; create a client"):
-                multiprocessing.get_context("spawn").Process(target=print, args=[argument]).start()
 
 
 def test_the_interpreters_exit_releases_quietly(python, patch, locks, name, tmp_path):
@@ -209,3 +201,39 @@ def test_a_wait_for_the_lock_of_an_enclosing_command_is_a_deadlock(python, name)
             print(deadlock)
     """
     assert "would wait for itself" in python(code, under=[BINARY, "lock", name, "--shared", "--"]).line()
+
+
+@pytest.mark.parametrize("count", [1, 150])
+def test_more_waiters_than_descriptors_all_get_their_turn(python, count):
+    code = f"""
+        async def turn(name, **options):
+            async with locks.aio.lock(name, wait=None, **options) as held:
+                return held.fence
+        async def main():
+            names = [name + str(number % {count}) for number in range(150)]
+            holds = await asyncio.gather(*(locks.aio.try_lock(it, ttl={HOUR}) for it in set(names)))
+            turns = asyncio.gather(*map(turn, names))
+            await turn(name, min_hold=1)
+            await turn(name)
+            assert not await locks.aio.try_lock(names[0], wait=0.05)
+            await asyncio.gather(*(it.release() for it in holds))
+            print(len(set(await turns)))
+        asyncio.run(main())
+    """
+    first = "import asyncio, resource; resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))"
+    assert python(code, first=first).line() == "150"
+
+
+def test_closing_in_a_signal_handler_releases_only_after_the_block(python, locks, name):
+    code = f"""
+        signal.signal(signal.SIGTERM, lambda *_: locks.close(timeout={HOUR}))
+        with contextlib.suppress(holdfast.LockLost), locks.lock(name, ttl={HOUR}) as held:
+            signal.raise_signal(signal.SIGTERM)
+            print(held.loss_reason)
+            input()
+    """
+    holder = python(code, first="import contextlib, signal")
+    assert holder.line() == "closed"
+    assert not locks.try_lock(name, wait=0.3)
+    holder.proceed()
+    assert ending(locks, name) == "released"

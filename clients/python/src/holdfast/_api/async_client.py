@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 
@@ -10,14 +9,14 @@ from .._core import queries
 from .._core.calls import Core
 from .._core.target import Target
 from .._core.tasks import Operation, T
-from .._core.values import Duration
+from .._core.values import Duration, seconds
 from ..errors import LockBusy
 from ..models import Holder, Leader
 from .async_guards import AsyncHeld, AsyncLeadership, AsyncLock, AsyncSession
 from .base_client import BaseClient, present_as_method
 from .guard import SessionGuard
 from .options import options_in
-from .waiting import run
+from .waiting import current_caller, run
 from .watch import AsyncWatch
 
 if TYPE_CHECKING:
@@ -60,6 +59,7 @@ class AsyncClient(BaseClient[AsyncLock[AsyncHeld], AsyncLock[AsyncSession], Asyn
         min_hold: Duration | None = None,
         max_hold: Duration | None = None,
         once: Duration | None = None,
+        strict: bool = False,
         session: SessionGuard | None = None,
         token: str | None = None,
     ) -> AsyncHeld | None:
@@ -91,13 +91,11 @@ class AsyncClient(BaseClient[AsyncLock[AsyncHeld], AsyncLock[AsyncSession], Asyn
         """As `watch`, for exactly one lock. It needs only the right to read that name."""
         return AsyncWatch(self._source(), {"name": name}, since)
 
-    async def aclose(self) -> None:
+    async def aclose(self, *, timeout: Duration = 5) -> None:
         """As `Client.close`. It closes the sync side too."""
+        limit = seconds("timeout", timeout)
         if engine := self._source.own().close():
-            try:
-                await run(engine, engine.abandon_holds(threading.current_thread()))
-            finally:
-                engine.stop(0)
+            await run(engine, engine.close(current_caller(), limit), shielded=True)
 
     async def __aenter__(self) -> Self:
         return self

@@ -82,7 +82,7 @@ class KeptHold:
         self.hold: Hold = Hold(self.engine.core, target, session.hold if session else None)
         self.listeners = LossListeners()
         self.hold.on_loss = partial(_on_loss, self.engine, weakref.ref(self.hold), self.listeners)
-        self.engine.track(self.hold)
+        self.engine.holders.track(self.hold)
         self.finalizer = weakref.finalize(self, _on_collected, self.engine, self.hold)
         self.finalizer.atexit = False
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 
@@ -11,7 +10,8 @@ from .._core import queries
 from .._core.calls import Core
 from .._core.target import Target
 from .._core.tasks import Operation, T
-from .._core.values import Duration
+from .._core.values import Duration, seconds
+from .._io.holders import Caller
 from ..errors import LockBusy
 from ..models import Holder, Leader
 from .async_client import AsyncClient
@@ -37,7 +37,7 @@ def _method(query: Callable[Concatenate[Core, P], Operation[T]]) -> Callable[Con
 
 
 class Client(BaseClient[Lock[Held], Lock[Session], Lock[Leadership]]):
-    """A client of one cluster. Make one and share it: among threads, event loops and forked children.
+    """A client of one cluster. Make one and share it: among threads, event loops and processes.
 
     Args:
         endpoints: The URLs of all nodes, as a list or with commas. By default `HOLDFAST_ENDPOINTS`.
@@ -73,6 +73,7 @@ class Client(BaseClient[Lock[Held], Lock[Session], Lock[Leadership]]):
         min_hold: Duration | None = None,
         max_hold: Duration | None = None,
         once: Duration | None = None,
+        strict: bool = False,
         session: SessionGuard | None = None,
         token: str | None = None,
     ) -> Held | None:
@@ -104,13 +105,14 @@ class Client(BaseClient[Lock[Held], Lock[Session], Lock[Leadership]]):
         """As `watch`, for exactly one lock. It needs only the right to read that name."""
         return Watch(self._source(), {"name": name}, since)
 
-    def close(self) -> None:
-        """Ends all holds, calls and connections. The end of the program does this too."""
+    def close(self, *, timeout: Duration = 5) -> None:
+        """Ends all calls, tells all holders to stop, and releases their locks when their `with` blocks have ended.
+
+        If a block outlasts `timeout`, the remaining leases run out instead.
+        """
+        limit = seconds("timeout", timeout)
         if engine := self._source.own().close():
-            try:
-                engine.run(engine.abandon_holds(threading.current_thread()))
-            finally:
-                engine.stop(0)
+            engine.run(engine.close(Caller(), limit), shielded=True)
 
     def __enter__(self) -> Self:
         return self

@@ -32,6 +32,7 @@ class LockFactory(Generic[LockType]):
         min_hold: Duration | None = None,
         max_hold: Duration | None = None,
         once: Duration | None = None,
+        strict: bool = False,
         session: SessionGuard | None = None,
         token: str | None = None,
     ) -> LockType:
@@ -52,6 +53,7 @@ class LockFactory(Generic[LockType]):
             min_hold: How long after the grant a release takes effect at the earliest.
             max_hold: How long after the grant the hold is lost at the latest.
             once: The interval of a schedule. Raises `AlreadyDone` if a run of this interval was completed.
+            strict: Take the tolerance from `once`, for callers without a common schedule.
             session: The session that keeps the hold, instead of a `ttl`.
             token: The attempt's secret, for `look_up`. By default each attempt gets a random one.
         """

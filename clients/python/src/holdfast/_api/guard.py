@@ -9,11 +9,11 @@ from typing import NoReturn
 
 from .._core.tasks import Operation
 from .._io.log import log
-from .._io.runtime import refuse_pickling
 from ..errors import HoldfastError, LockLost, LossReason
 from . import abandoned, nesting
 from .claim import Claim
 from .place import Place
+from .waiting import current_caller
 
 
 class Guard:
@@ -68,12 +68,16 @@ class Guard:
         )
 
     def __reduce__(self) -> NoReturn:
-        refuse_pickling()
+        raise TypeError(
+            "a guard cannot be pickled; pass held.fence to a process that writes, "
+            "or held.detach() to one that takes the lock over"
+        )
 
     def _begin_block(self) -> None:
         self.check()
         claim = self._claim
         claim.is_block, claim.place = True, Place.of_acquire()
+        self._engine.holders.begin_block(self._hold, current_caller())
         nesting.remember(claim)
         abandoned.watch(claim)
 
@@ -88,6 +92,8 @@ class Guard:
             body.needs_lock = False
         is_last = self._claim.close()
         if (reason := self.loss_reason) and (reason == "closed" or not is_last):
+            if is_last:
+                self._engine.post(hold.work_ended.fire)
             raise hold.error(reason)
         if not is_last:
             return None

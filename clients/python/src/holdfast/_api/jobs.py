@@ -56,6 +56,7 @@ class Decorators:
         name: JobName,
         every: Duration,
         *,
+        strict: bool = False,
         ttl: Duration | None = None,
         wait: Duration | None = 0,
         on_wait: Callable[[Holder], object] | None = None,
@@ -92,6 +93,7 @@ class Decorators:
         min_hold: Duration | None = None,
         max_hold: Duration | None = None,
         once: Duration | None = None,
+        strict: bool = False,
         session: SessionGuard | None = None,
         token: str | None = None,
     ) -> SkippingDecorator:
@@ -116,6 +118,7 @@ class Decorators:
         min_hold: Duration | None = None,
         max_hold: Duration | None = None,
         once: Duration | None = None,
+        strict: bool = False,
         session: SessionGuard | None = None,
         token: str | None = None,
     ) -> Callable[[Callable[P, R]], Callable[P, R]]:

@@ -42,6 +42,10 @@ def in_context() -> list[Claim]:
     return [claim for reference in _claims.get() if (claim := reference()) and claim.is_open]
 
 
+def has_rival_in_context(runtime: Runtime, target: Target) -> bool:
+    return bool(_rivals(in_context(), runtime, target))
+
+
 def default_owner(runtime: Runtime, target: Target, place: Place) -> str:
     """The service's deadlock search takes one owner for one party: a lock and those that are taken inside it."""
     if runtime.settings.owner:

@@ -38,6 +38,7 @@ class LockOptions(TypedDict, total=False):
     min_hold: Duration | None
     max_hold: Duration | None
     once: Duration | None
+    strict: bool
     session: SessionGuard | None
     token: str | None
 

@@ -17,6 +17,7 @@ from .claim import Claim, KeptHold
 from .guard import Guard, SessionGuard
 from .open_claims import OpenClaims
 from .place import Place
+from .waiting import current_caller
 
 G = TypeVar("G", bound=Guard)
 
@@ -30,6 +31,7 @@ class LockRequest(Generic[G]):
         self._source = source
         self._guard = guard
         self._target = target
+        self._options = options
         self._session: SessionGuard | None = options.get("session")
         self._on_wait: Callable[[Holder], object] | None = options.get("on_wait")
         self._is_reentrant: bool = options.get("reentrant", False)
@@ -48,6 +50,10 @@ class LockRequest(Generic[G]):
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} of {self._target.label}>"
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """A copy asks for the same lock, and has none of this object's holds."""
+        return type(self), (self._source, self._guard, self._target, self._options)
 
     def _with_wait(self, blocking: bool | None, timeout: Duration | None, blocking_timeout: Duration | None) -> Target:
         """Reads the arguments of `acquire` as `threading`, kazoo and redis-py do."""
@@ -78,10 +84,12 @@ class LockRequest(Generic[G]):
             owner = session.owner if session else nesting.default_owner(runtime, target, place)
         kept = KeptHold(runtime, target, owner, session._claim.kept if session else None)
         # A task may begin to wait before the task that holds the lock begins to await it.
-        may_be_nested = target.wait and nesting.in_context()
+        may_be_nested = target.wait and nesting.has_rival_in_context(runtime, target)
         return self._guard(Claim(kept, target, place, is_block=is_block)), check if may_be_nested else None
 
     def _keep(self, guard: G) -> G:
+        if guard._claim.is_block and len(guard._claim.kept.open_claims) == 1:
+            guard._engine.holders.begin_block(guard._hold, current_caller())
         guard.check()
         self._claims.add(guard._claim)
         nesting.remember(guard._claim)
@@ -93,4 +101,5 @@ class LockRequest(Generic[G]):
         self._claims.discard(guard._claim)
         if is_last := guard._claim.close():
             guard._claim.kept.finalizer.detach()
+            guard._engine.post(guard._hold.work_ended.fire)
         return is_last

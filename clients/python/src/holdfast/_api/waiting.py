@@ -11,6 +11,10 @@ from typing import Any
 
 from .._core.tasks import Operation, T, Task
 from .._io.engine import SLEEP_MAX, Engine
+from .._io.holders import Caller
+
+# The checks of a long wait become rarer, so that thousands of waiters leave the event loop time to work.
+_CHECK_PAUSE_MAX = 8.0
 
 
 async def run(
@@ -18,10 +22,13 @@ async def run(
 ) -> T:
     """Awaits an operation. Cancelling the caller cancels it, unless it is `shielded`. So does an error of `check`."""
     task, done, loop = Task(operation), asyncio.Event(), running_loop()
+    task.is_cancellable = not shielded
     try:
         engine.submit(task, partial(call_in_loop, loop, done.set))
+        pause = SLEEP_MAX
         while check and not task.done:
-            timer = loop.call_later(SLEEP_MAX, done.set)
+            timer = loop.call_later(pause, done.set)
+            pause = min(2 * pause, _CHECK_PAUSE_MAX)
             await done.wait()
             timer.cancel()
             if not task.done:
@@ -63,6 +70,11 @@ def current_task() -> asyncio.Task[object] | None:
         return asyncio.current_task()
     except RuntimeError:
         return None
+
+
+def current_caller() -> Caller:
+    task = current_task()
+    return Caller(id(task) if task else None)
 
 
 def call_in_loop(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> None:

@@ -24,8 +24,11 @@ _REQUEST_WAIT_MAX = 600.0
 _OVERLAP = 5.0
 # How long after its end a wait may take, for the answer that it is over.
 _GRACE = 1.0
-# An endless wait outlasts an outage of this many timeouts, once it has seen the cluster serve.
+# An endless wait outlasts an outage of this many timeouts, once it has seen the cluster serve. A campaign always does.
 _TIMEOUTS_AFTER_CONTACT = 6
+_POLL_PAUSE = 0.25
+# Keeps all polls of a client below 200 a second.
+_POLL_PAUSE_PER_WAITER = 0.005
 
 Granted = tuple[float, Grant]
 
@@ -39,6 +42,7 @@ class Attempt:
         self._core = core
         self._target = target
         self._requests: list[Task[Granted]] = []
+        self._may_wait = False
         self._had_contact = False
         self._failing_since: float | None = None
 
@@ -49,7 +53,7 @@ class Attempt:
             return (yield from self._take_over())
         self._wait_end = core.now + self._target.wait
         self._limit = max(self._wait_end + (_GRACE if self._target.wait else 0), core.now + core.config.timeout)
-        asking, checking = core.spawn(self._with_tokens()), core.spawn(self._refuse_wait_for_itself())
+        asking, checking = core.spawn(self._within_limits()), core.spawn(self._refuse_wait_for_itself())
         try:
             yield Wait(asking, checking)
             if not asking.done and isinstance(checking.error, Deadlock):
@@ -70,6 +74,42 @@ class Attempt:
             raise self._explain(refusal) from None
         self.in_doubt = True
         return granted
+
+    def _within_limits(self) -> Operation[Granted]:
+        """A waiter queues behind the client's other waiters for its locks. If its wait ends there, it tries once."""
+        limits, target = self._core.limits, self._target
+        if target.wait:
+            granted = yield from limits.of_lock(tuple(target.shares)).run(self._wait_or_poll(), until=self._wait_end)
+            return granted or (yield from self._poll())
+        if granted := (yield from limits.tries.run(self._with_tokens(), until=self._limit)):
+            return granted
+        raise Unreachable("earlier calls of this client still wait for their answers", may_have_happened=False)
+
+    def _wait_or_poll(self) -> Operation[Granted]:
+        """Polls while waits for other locks have all the permits."""
+        core, waits, pause = self._core, self._core.limits.waits, 0.0
+        while True:
+            granted = yield from waits.run(
+                self._after_queue(may_wait=True), until=min(core.now + pause, self._wait_end)
+            )
+            try:
+                return granted or (yield from self._poll())
+            except LockBusy:
+                if core.now >= self._wait_end:
+                    raise
+            self._had_contact, self._failing_since = True, None
+            pause = _POLL_PAUSE + _POLL_PAUSE_PER_WAITER * len(waits.queue)
+
+    def _poll(self) -> Operation[Granted]:
+        if granted := (yield from self._core.limits.polls.run(self._after_queue(may_wait=False), until=self._limit)):
+            return granted
+        raise self._explain(WaitTimeout("", {"code": "wait_timeout"}))
+
+    def _after_queue(self, *, may_wait: bool) -> Operation[Granted]:
+        """Gives the cluster a whole timeout, however long the attempt has queued in the client."""
+        self._may_wait = may_wait
+        self._limit = max(self._limit, self._core.now + self._core.config.timeout)
+        return (yield from self._with_tokens())
 
     def _with_tokens(self) -> Operation[Granted]:
         core = self._core
@@ -113,7 +153,7 @@ class Attempt:
         retries = Retries(core, self._limit)
         read = partial(self._target.read_grant, self.token)
         while True:
-            node, wait = core.node, min(max(self._wait_end - core.now, 0), _REQUEST_WAIT_MAX)
+            node, wait = core.node, min(max(self._wait_end - core.now, 0), _REQUEST_WAIT_MAX) if self._may_wait else 0
             timeout = min(
                 wait + (TIMEOUT_MAX if wait > PROBE_EVERY else retries.next_timeout()), self._limit - core.now
             )
@@ -158,7 +198,8 @@ class Attempt:
             self._failing_since = now
         if self._limit < math.inf:
             return self._limit
-        return self._failing_since + self._core.config.timeout * (_TIMEOUTS_AFTER_CONTACT if self._had_contact else 1)
+        is_patient = self._had_contact or self._target.kind == "election"
+        return self._failing_since + self._core.config.timeout * (_TIMEOUTS_AFTER_CONTACT if is_patient else 1)
 
     def _explain(self, refusal: Refused) -> HoldfastError:
         target = self._target
@@ -169,7 +210,7 @@ class Attempt:
             message = f"lock {problem['name']!r} is {_obstacle(refusal)}"
             if target.wait:
                 return WaitTimeout(f"{message} after a wait of {target.wait:g} s", problem)
-            return LockBusy(message, problem)
+            return LockBusy(f"{message}; give wait= to wait for it", problem)
         if isinstance(refusal, AlreadyDone):
             message = f"{target.name!r} was already done by {refusal.owner!r}; next run in {refusal.next_in:.0f} s"
             return AlreadyDone(message, refusal.problem)

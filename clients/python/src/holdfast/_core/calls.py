@@ -10,6 +10,7 @@ from random import Random
 
 from ..errors import Unreachable
 from ..models import Fenced
+from .limits import DESCRIPTORS_MAX, Limits
 from .tasks import Operation, Scheduler, T, Task, Wait
 from .wire import Exchange, Failure, Json, Request
 
@@ -36,10 +37,11 @@ class Config:
 class Core(Scheduler):
     """The state that all operations of a client share. The transport takes new exchanges from `outbox`."""
 
-    def __init__(self, config: Config, now: float, random: Random) -> None:
+    def __init__(self, config: Config, now: float, random: Random, descriptors: int = DESCRIPTORS_MAX) -> None:
         super().__init__(now)
         self.config = config
         self.random = random
+        self.limits = Limits(descriptors)
         self.outbox: deque[Exchange] = deque()
         self.node = 0
         self.on_failure: Callable[[str], object] = lambda _: None

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
@@ -39,6 +40,8 @@ class Hold:
         self.lease: Lease = Lease(session.lease if session else None)
         self.is_granted = False
         self.is_releasing = False
+        self.has_block = False
+        self.work_ended = Signal()
         self.on_loss: Callable[[], object] = lambda: None
         self.is_orphaned: Callable[[], bool] = lambda: False
         self._core = core
@@ -48,6 +51,7 @@ class Hold:
         self._acquiring: Task[None] | None = None
         self._renewing: Task[None] | None = None
         self._cleanup_answered: Signal | None = None
+        self._renewal_due = math.inf
         self._renewal_trouble: Callable[[], str] = str
 
     @property
@@ -95,6 +99,7 @@ class Hold:
 
     def release(self, *, done: bool = False) -> Operation[None]:
         """Raises `LockLost` if the hold had ended before. After another error it may be called again."""
+        self.work_ended.fire()
         self._stop_using()
         if not self.lease.ending(self._core.now):
             try:
@@ -121,6 +126,22 @@ class Hold:
         self.lease.end(reason)
         if self._attempt.in_doubt and not self.is_detached and (self.is_granted or self.target.kind != "session"):
             yield Wait(self._clean_up(), until=self._core.now + CLEANUP_WAIT)
+
+    def release_after_work(self) -> Operation[None]:
+        """Keeps others out while the work of a closed client stops."""
+        renewing = self._core.spawn(self._renew_without_deadline())
+        try:
+            yield Wait(self.work_ended)
+        finally:
+            self._core.cancel(renewing)
+        yield from self.abandon()
+
+    def _renew_without_deadline(self) -> Operation[None]:
+        while True:
+            yield Wait(until=self._renewal_due)
+            self._renewal_due = self._core.now + self.grant.ttl / 3
+            with suppress(Refused, Unreachable):
+                yield from self._renew(self._core.now + self.grant.ttl)
 
     def proclaim(self, value: object) -> Operation[None]:
         self._require_held()
@@ -229,6 +250,7 @@ class Hold:
         core, lease = self._core, self.lease
         pauses = Retries.of_renewal(core, math.inf, self.grant.ttl)
         while True:
+            self._renewal_due = due
             yield Wait(until=due)
             if self.is_releasing:
                 return

@@ -72,7 +72,7 @@ class Target:
             case "lock":
                 path = named_path("locks", self.name, "/acquire")
                 fields |= self.shares[self.name]
-        return post(path, {**fields, "wait_ms": whole_ms(wait)}, "waits" if wait else "calls")
+        return post(path, {**fields, "wait_ms": whole_ms(wait)}, "waits" if self.wait else "calls")
 
     def renew(self, token: str, session_id: str) -> Request:
         if self.kind == "session":
@@ -84,10 +84,10 @@ class Target:
     def release(self, token: str, session_id: str, *, done: bool = False, partial: bool = False) -> Request:
         """The service refuses a release of many locks when one is lost, unless it is `partial`."""
         if self.kind == "session":
-            return post(f"/v1/sessions/{session_id}/end", {"token": token})
+            return post(f"/v1/sessions/{session_id}/end", {"token": token}, "releases")
         if self.kind == "many":
-            return post("/v1/release", {"token": token, "names": None if partial else list(self.shares)})
-        return post(named_path("locks", self.name, "/release"), {"token": token, "done": done or None})
+            return post("/v1/release", {"token": token, "names": None if partial else list(self.shares)}, "releases")
+        return post(named_path("locks", self.name, "/release"), {"token": token, "done": done or None}, "releases")
 
     def read_release(self, answer: Json) -> bool:
         return parse(bool, answer.get("ended" if self.kind == "session" else "released"))
@@ -124,7 +124,10 @@ def _fields(options: Mapping[str, Any]) -> Json:
         if name in given:
             fields[f"{name}_ms"] = whole_ms(seconds(name, given[name], least, most))
     if "once" in given:
-        fields["once"] = {"period_ms": whole_ms(schedule_period(interval("once", given["once"])))}
+        span = interval("once", given["once"])
+        fields["once"] = {"period_ms": whole_ms(span if given.get("strict") else schedule_period(span))}
+    elif given.get("strict"):
+        raise ValueError("strict needs an interval; give once too")
     return fields
 
 

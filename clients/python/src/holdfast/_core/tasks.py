@@ -50,6 +50,8 @@ class Task(Signal, Generic[T]):
     def __init__(self, operation: Operation[T]) -> None:
         super().__init__()
         self.operation = operation
+        self.is_cancellable = False
+        """Whether it is a user's call that closing the client ends at once."""
         self.error: Exception | None = None
 
     def result(self) -> T:

@@ -14,7 +14,7 @@ from .tasks import Signal, T
 from .values import checked_name
 
 Json = dict[str, Any]
-Pool = Literal["calls", "renewals", "waits", "streams"]
+Pool = Literal["calls", "renewals", "releases", "waits", "streams"]
 
 _BODY_BYTES_MAX = 64 << 20
 _STREAM_BUFFER_BYTES_MAX = 1 << 20

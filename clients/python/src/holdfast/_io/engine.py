@@ -17,11 +17,12 @@ from random import SystemRandom
 from typing import Any, Protocol
 
 from .._core.calls import Config, Core
-from .._core.hold import Hold
 from .._core.tasks import Operation, T, Task, Wait
 from .._core.wire import Exchange
 from ..errors import ClientClosed
 from . import threads
+from .descriptors import descriptor_limit
+from .holders import Caller, Holders
 from .log import BackgroundLog
 
 # Timers stop while the machine is suspended, so the thread reads the clock at least this often.
@@ -45,13 +46,13 @@ class Engine:
 
     def __init__(self, config: Config, transport: Carrier, now: Callable[[], float]) -> None:
         self.now = now
-        self.core = Core(config, now(), SystemRandom())
+        self.core = Core(config, now(), SystemRandom(), descriptor_limit())
         self.log = BackgroundLog()
         self.core.on_failure = self.log.debug
         self._pid = os.getpid()
         self._transport = transport
         self._inbox: deque[Task[Any] | Callable[[], object]] = deque()
-        self._holds: dict[Hold, threading.Thread] = {}
+        self.holders = Holders(self.core, self.log.warning)
         self._stop_at = math.inf
         self._has_stopped = False
         threads.start("holdfast", self._serve)
@@ -83,6 +84,7 @@ class Engine:
     def run(self, operation: Operation[T], *, shielded: bool = False, check: Callable[[], object] | None = None) -> T:
         """Blocks until the operation ends. An interruption, also by `check`, cancels it unless it is `shielded`."""
         task, (on_done, wait) = Task(operation), threads.new_signal()
+        task.is_cancellable = not shielded
         if _serving.get() == (id(self), threading.get_ident()) and not self.is_inherited:
             # The garbage collector runs finalizers on any thread, and this one cannot wait for itself.
             self.post(task)
@@ -99,26 +101,13 @@ class Engine:
             raise
         return task.result()
 
-    def track(self, hold: Hold) -> None:
-        """Remembers a new hold until it ends, for `abandon_holds`."""
-        hold.lease.ended.listeners[self] = lambda: self._holds.pop(hold, None)
-        self._holds[hold] = threading.current_thread()
-
-    def holds(self) -> list[Hold]:
-        """The attempts and holds that have not ended."""
-        return list(self._holds.copy())
-
-    def abandon_holds(self, caller: threading.Thread) -> Operation[None]:
-        """Frees all locks, except those that another running thread may still work under: their leases run out."""
-        holds = self._holds.copy()
-        in_use = {
-            hold for hold, thread in holds.items() if hold.is_granted and thread is not caller and thread.is_alive()
-        }
-        in_use |= {hold.session for hold in in_use if hold.session}
-        for hold in in_use:
-            hold.lease.end("closed")
-        for task in [self.core.spawn(hold.abandon("closed")) for hold in holds if hold not in in_use]:
-            yield Wait(task)
+    def close(self, caller: Caller, timeout: float) -> Operation[None]:
+        """Ends calls, holds and the thread. Inside a block it returns at once, and the rest follows when that ends."""
+        core = self.core
+        closing = core.spawn(self.holders.close(caller, core.now + timeout))
+        closing.listeners[self] = lambda: self.stop(0)
+        core.cancel(*(task for task in core.tasks if task.is_cancellable))
+        yield Wait(closing, until=core.now if self.holders.has_block_of(caller) else math.inf)
 
     def stop(self, within: float) -> None:
         """Ends the thread when its tasks have ended, at the latest after this many seconds."""

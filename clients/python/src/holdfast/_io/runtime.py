@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import atexit
 import os
-import threading
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
-from typing import ClassVar, NoReturn
+from typing import ClassVar
 
 from ..errors import ClientClosed
 from . import threads
 from .engine import Carrier, Engine
+from .holders import Caller
 from .settings import Settings
 from .transport import Transport
 
@@ -53,6 +53,10 @@ class Runtime:
         self._is_closed = True
         return self._by_pid.pop(os.getpid(), None)
 
+    def __reduce__(self) -> tuple[object, ...]:
+        """The copy has the same settings, and no holds."""
+        return Runtime, (self.settings, self._now)
+
 
 class Source:
     """Finds a client's runtime at each use, so that locks and jobs made at import follow a test's settings."""
@@ -67,15 +71,15 @@ class Source:
     def __call__(self) -> Runtime:
         return self.own() if self._is_fixed else Source.stand_in or self.own()
 
-    def __reduce__(self) -> NoReturn:
-        refuse_pickling()
+    def __deepcopy__(self, memo: object) -> Source:
+        return self
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return _unpickle_source, (self(), self._is_fixed)
 
 
-def refuse_pickling() -> NoReturn:
-    raise TypeError(
-        "Holdfast clients, locks and guards cannot be pickled; create a client in the other process, "
-        "and pass it held.fence if it writes, or held.detach() if it takes the lock over"
-    )
+def _unpickle_source(runtime: Runtime, is_fixed: bool) -> Source:
+    return Source(lambda: runtime, is_fixed=is_fixed)
 
 
 def _live_engines() -> list[Engine]:
@@ -92,7 +96,7 @@ def _after_fork_in_child() -> None:
 def _release_at_exit() -> None:
     for engine in _live_engines():
         with suppress(ClientClosed):
-            engine.run(engine.abandon_holds(threading.current_thread()))
+            engine.run(engine.holders.abandon_unused(Caller()), shielded=True)
 
 
 if hasattr(os, "register_at_fork"):

@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlsplit
 
 from .._core.calls import Config
@@ -87,6 +88,23 @@ class Settings:
             enclosing_holds=enclosing_holds(env),
             unreachable_note=_proxy_note(env, self.endpoints),
         )
+        self._arguments = {
+            "endpoints": self.config.endpoints,
+            "certs": self.certs,
+            "api_key": api_key,
+            "api_key_file": Path(api_key_file).expanduser().absolute() if api_key_file else None,
+            "owner": owner,
+            "timeout": timeout,
+            "long_poll": long_poll,
+        }
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """A key from a file or from the environment stays out of the pickle. The other process reads its own."""
+        return _unpickle_settings, (self._arguments,)
+
+
+def _unpickle_settings(arguments: dict[str, Any]) -> Settings:
+    return Settings(os.environ, **arguments)
 
 
 def _api_key(file: StrPath | None, key: str | None, key_source: str) -> Callable[[], str | None]:

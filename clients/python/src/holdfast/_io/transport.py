@@ -12,16 +12,17 @@ from functools import cached_property, partial
 
 import h11
 
+from .._core.limits import short_calls_max
 from .._core.wire import Exchange, Failure, Pool
 from . import clock
 from .connection import Connection
+from .descriptors import descriptor_limit
 from .resolver import Resolver
 from .settings import Settings
 from .tls import Tls, reloading_tls
 
-# A wait keeps its connection until it ends, so a limit there would block later waits.
-_BUSY_MAX: dict[Pool, float] = {"calls": 32, "renewals": 32, "waits": math.inf, "streams": math.inf}
-_IDLE_MAX = 32
+# A wait keeps its connection until it ends, so a queue here would block later waits. The core limits them.
+_UNLIMITED: tuple[Pool, ...] = ("waits", "streams")
 # Firewalls forget idle connections without closing them.
 _IDLE_SECONDS_MAX = 50
 
@@ -39,6 +40,7 @@ class Transport:
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
+        self._pool_size = short_calls_max(descriptor_limit())
         # Made here and not with the settings: gevent may have patched `ssl` in between.
         self._tls = reloading_tls(settings.certs) if any(it.is_tls for it in settings.endpoints) else None
         self._resolvers = [Resolver(endpoint, self.wake) for endpoint in settings.endpoints]
@@ -69,7 +71,9 @@ class Transport:
     def enqueue(self, exchange: Exchange) -> None:
         if not exchange.done:
             kind = exchange.request.pool
-            pool = self._pools.setdefault((exchange.node, kind), _Pool(_BUSY_MAX[kind]))
+            pool = self._pools.setdefault(
+                (exchange.node, kind), _Pool(math.inf if kind in _UNLIMITED else self._pool_size)
+            )
             pool.queue[exchange] = None
             exchange.listeners[self] = partial(pool.queue.pop, exchange, None)
 
@@ -151,7 +155,7 @@ class Transport:
         has_failed = not 0 < exchange.status < 500
         if has_failed:
             self._resolvers[exchange.node].note_failure(connection.address)
-        if connection.is_reusable() and not has_failed and len(pool.idle_since) < _IDLE_MAX:
+        if connection.is_reusable() and not has_failed and len(pool.idle_since) < self._pool_size:
             pool.idle_since[connection] = clock.now()
         else:
             self._discard(connection)

@@ -27,6 +27,7 @@ class LockedCommandMixin(BaseCommand):
     lock_wait: Duration | None = 0
     lock_every: Duration | None = None
     """The interval of the command's schedule. A further run in the same interval is skipped."""
+    lock_strict: bool = False
 
     held: Held
 
@@ -47,8 +48,11 @@ class LockedCommandMixin(BaseCommand):
 
     def _handle_locked(self, handle: Callable[..., object], /, *args: Any, **options: Any) -> object:
         name = self.get_lock_name(*args, **options)
+        lock = get_client().lock(
+            name, ttl=self.lock_ttl, wait=self.lock_wait, once=self.lock_every, strict=self.lock_strict
+        )
         try:
-            self.held = get_client().lock(name, ttl=self.lock_ttl, wait=self.lock_wait, once=self.lock_every).acquire()
+            self.held = lock.acquire()
         except AlreadyDone as done:
             if options.get("verbosity", 1):
                 self.stdout.write(f"Skipped: {done}")

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import cast
 
 from .._api.client import Client
 from .._core.tasks import Operation, Wait
 from .._core.values import Duration, checked_name, seconds
 from .._io.clock import now
-from .._io.runtime import Runtime, Source
-from .._io.settings import Settings
+from .._io.runtime import Source
+from ._runtime import MemoryRuntime
 from ._table import Attempt, Table
-from ._transport import MemoryTransport
 
 
 class FakeClient(Client):
@@ -22,11 +22,7 @@ class FakeClient(Client):
     """
 
     def __init__(self, *, owner: str | None = None, clock: Callable[[], float] = now) -> None:
-        self._table = table = Table(now)
-        settings = Settings(
-            {}, "in-memory", certs=None, api_key=None, api_key_file=None, owner=owner, timeout=10, long_poll=25
-        )
-        runtime = Runtime(settings, clock, lambda _: MemoryTransport(table))
+        runtime = MemoryRuntime(owner, clock)
         self._source = Source(lambda: runtime, is_fixed=True)
 
     @contextmanager
@@ -65,7 +61,7 @@ class FakeClient(Client):
         def force() -> None:
             if not (holders := self._table.holders(name)):
                 raise ValueError(f"nobody holds lock {name!r}; call lose() while the code under test does")
-            for hold in engine.holds():
+            for hold in engine.holders.holds():
                 if hold.is_granted and name in hold.target.shares:
                     hold.lease.end("forced")
             for holder in holders:
@@ -89,6 +85,10 @@ class FakeClient(Client):
 
     def __repr__(self) -> str:
         return "<holdfast.testing.FakeClient>"
+
+    @property
+    def _table(self) -> Table:
+        return cast(MemoryRuntime, self._source()).table
 
     def _change(self, change: Callable[[], None]) -> None:
         """Only the engine's thread uses the table."""

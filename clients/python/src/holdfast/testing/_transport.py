@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import datetime
 import json
 import math
 import threading
 from contextlib import suppress
 
 from .._core.wire import Exchange, Failure
+from .._io.clock import now
 from ._routes import Call
 from ._table import Rejection, Table
 
 # While a call waits, the table's leases and the end of the wait are checked this often.
 _TICK = 0.02
+# Smaller steps of the wall clock are noise.
+_JUMP_MIN = 0.1
 
 
 class MemoryTransport:
@@ -22,17 +26,20 @@ class MemoryTransport:
         self._table = table
         self._calls: dict[Exchange, Call] = {}
         self._asleep = threading.Lock()  # Unlocked while a wake is pending.
+        self._wall_offset = math.inf
 
     def wake(self) -> None:
         with suppress(RuntimeError):
             self._asleep.release()
 
     def enqueue(self, exchange: Exchange) -> None:
+        self._follow_wall_clock()
         self._table.tick()
         self._calls[exchange] = Call(self._table, exchange.request)
 
     def dispatch(self) -> None:
         table = self._table
+        self._follow_wall_clock()
         table.tick()
         for exchange, call in self._calls.items():
             if not table.is_reachable:
@@ -48,6 +55,14 @@ class MemoryTransport:
 
     def close(self) -> None:
         self._calls.clear()
+
+    def _follow_wall_clock(self) -> None:
+        """Lets periods pass when freezegun or time-machine moves the date. freezegun hides `time.time` from threads."""
+        with suppress(IndexError):  # freezegun raises it while another thread ends the freeze.
+            offset = datetime.datetime.now(datetime.timezone.utc).timestamp() - now()
+            if (jump := offset - self._wall_offset) > _JUMP_MIN:
+                self._table.skip(jump)
+            self._wall_offset = offset
 
     def _answer(self, exchange: Exchange, call: Call) -> None:
         try:

@@ -1,0 +1,41 @@
+"""The runtime of a fake, and what a pickle makes of it."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable
+from weakref import WeakValueDictionary
+
+from .._io.clock import now
+from .._io.log import log
+from .._io.runtime import Runtime
+from .._io.settings import Settings
+from ._table import Table
+from ._transport import MemoryTransport
+
+_by_key: WeakValueDictionary[str, MemoryRuntime] = WeakValueDictionary()
+# The fakes of other processes. They stay, so that all jobs of a pool's worker see the same locks.
+_foreign: list[MemoryRuntime] = []
+
+
+class MemoryRuntime(Runtime):
+    def __init__(self, owner: str | None, clock: Callable[[], float], key: str | None = None) -> None:
+        self.table = table = Table(now)
+        settings = Settings(
+            {}, "in-memory", certs=None, api_key=None, api_key_file=None, owner=owner, timeout=10, long_poll=25
+        )
+        super().__init__(settings, clock, lambda _: MemoryTransport(table))
+        self._key = key or secrets.token_hex(16)
+        _by_key[self._key] = self
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return _unpickle, (self._key, self.settings.owner)
+
+
+def _unpickle(key: str, owner: str | None) -> MemoryRuntime:
+    if known := _by_key.get(key):
+        return known
+    log.warning("a FakeClient has its own locks in each process; use `holdfast dev` to test exclusion among processes")
+    runtime = MemoryRuntime(owner, now, key)
+    _foreign.append(runtime)
+    return runtime
