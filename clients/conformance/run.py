@@ -31,13 +31,15 @@ def main() -> int:
     known = sorted({feature for case in cases for feature in case["needs"]})
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--features", default=",".join(known), help="what the client has (default: %(default)s)")
+    parser.add_argument("--without", default="", metavar="FEATURES", help="what the client lacks")
     parser.add_argument("--only", default="", metavar="TEXT", help="play the cases with this text in their name")
     parser.add_argument("--jobs", type=int, default=4, help="cases at a time (default: %(default)s)")
     parser.add_argument("driver", nargs="+", help="the driver's command line, after --")
     args = parser.parse_args()
-    features = set(args.features.replace(",", " ").split())
+    lacking = set(args.without.replace(",", " ").split())
+    features = set(args.features.replace(",", " ").split()) - lacking
     chosen = [case for case in cases if args.only in case["name"] and features.issuperset(case["needs"])]
-    if unknown := sorted(features.difference(known)):
+    if unknown := sorted((features | lacking).difference(known)):
         parser.error(f"there is no feature {unknown[0]}; choose from {', '.join(known)}")
     if not chosen:
         parser.error(f"no case of these features has {args.only!r} in its name")
@@ -58,6 +60,8 @@ def main() -> int:
 
 def play(case: Json, command: Sequence[str], features: Collection[str]) -> Failure | None:
     """Plays one case against a new driver process."""
+    if "descriptors" in case:
+        command = ["sh", "-c", 'ulimit -n "$0" && exec "$@"', str(case["descriptors"]), *command]
     with closing(Driver(command, case.get("env", {}))) as driver:
         try:
             Player(driver, features).play(case)
@@ -119,6 +123,8 @@ class Driver:
 
 class Node(ThreadingHTTPServer):
     """Records requests, and sends the answers that the player gives them."""
+
+    request_queue_size = 512  # A crowd connects all at once.
 
     def __init__(self, number: int, requests: list[Request]) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)

@@ -2,6 +2,7 @@
 
 mod access;
 pub(crate) mod acquire;
+mod admission;
 pub(crate) mod attempt;
 pub(crate) mod cluster;
 pub(crate) mod elections;

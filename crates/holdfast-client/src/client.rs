@@ -9,15 +9,17 @@ use holdfast_api::Fenced;
 use holdfast_tls::Certificates;
 use reqwest::{Response, Url};
 use serde::de::DeserializeOwned;
+use tokio::sync::{AcquireError, SemaphorePermit};
 
 use crate::http::classify::Failure;
 use crate::http::credentials::{ApiKey, Credentials};
 use crate::http::endpoint::{EndpointError, Endpoints, parse_endpoint};
-use crate::http::request::Request;
+use crate::http::limits::Limits;
+use crate::http::request::{Purpose, Request};
 use crate::http::retry::{Retries, RetryPolicy};
 use crate::http::transport::{Tls, Transport, number_header, read_body, within};
 use crate::model::answer::Answer;
-use crate::model::error::CallError;
+use crate::model::error::{CallError, Unanswered};
 use crate::model::outer_holds::outer_holds;
 use crate::time::clock::{Clock, Moment};
 
@@ -40,6 +42,7 @@ pub struct Client {
 pub(crate) struct Shared {
     pub(crate) endpoints: Endpoints,
     pub(crate) transport: Transport,
+    pub(crate) limits: Limits,
     pub(crate) api_key: Option<ApiKey>,
     pub(crate) timeout: Duration,
     pub(crate) long_poll: Duration,
@@ -128,7 +131,8 @@ impl ClientBuilder {
         };
         let (transport, api_key) = (Transport::new(tls, endpoints.connect_timeout()), credentials.api_key);
         let outer_holds = self.outer_holds.unwrap_or_else(|| outer_holds(|name| std::env::var(name).ok()));
-        let shared = Shared { endpoints, transport, api_key, timeout, long_poll, clock, outer_holds };
+        let limits = Limits::of_this_process();
+        let shared = Shared { endpoints, transport, limits, api_key, timeout, long_poll, clock, outer_holds };
         Ok(Client { shared: Arc::new(shared) })
     }
 }
@@ -171,6 +175,43 @@ impl Client {
     }
 
     pub(crate) async fn call_with<T: DeserializeOwned>(
+        &self,
+        request: Request,
+        policy: RetryPolicy,
+    ) -> Result<Answer<T>, CallError> {
+        let _permit = self.call_permit(request.purpose(), Some(policy.until)).await?;
+        self.call_unlimited(request, policy).await
+    }
+
+    pub(crate) async fn call_permit(
+        &self,
+        purpose: Purpose,
+        until: Option<Moment>,
+    ) -> Result<SemaphorePermit<'_>, CallError> {
+        let Shared { endpoints, limits, .. } = &*self.shared;
+        self.permit(limits.calls(purpose).acquire(), until).await.ok_or_else(|| {
+            let why = "earlier calls of this client still wait for their answers";
+            let said = vec![(endpoints.url(endpoints.current()).to_owned(), why.to_owned())];
+            CallError::Unanswered(Unanswered { may_have_happened: false, said })
+        })
+    }
+
+    /// Waits for a semaphore, but not beyond `until`.
+    pub(crate) async fn permit<P>(
+        &self,
+        permit: impl Future<Output = Result<P, AcquireError>>,
+        until: Option<Moment>,
+    ) -> Option<P> {
+        let Some(until) = until else { return permit.await.ok() };
+        tokio::select! {
+            biased;
+            permit = permit => permit.ok(),
+            () = self.clock().sleep_until(until) => None,
+        }
+    }
+
+    /// A call outside of the limits, for a long poll, which would keep a permit from the short calls.
+    pub(crate) async fn call_unlimited<T: DeserializeOwned>(
         &self,
         request: Request,
         policy: RetryPolicy,

@@ -3,6 +3,7 @@
 pub(crate) mod classify;
 pub(crate) mod credentials;
 pub(crate) mod endpoint;
+pub(crate) mod limits;
 pub(crate) mod request;
 pub(crate) mod retry;
 pub(crate) mod sse;

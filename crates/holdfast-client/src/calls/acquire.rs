@@ -2,6 +2,7 @@
 
 use holdfast_api::{ErrorCode, Grant, GrantMany, Holder, Lock, Mode, Problem, Token};
 
+use super::admission::Admission;
 use super::attempt::Attempt;
 use super::grant::GrantBody;
 use super::target::Target;
@@ -11,7 +12,7 @@ use crate::model::answer::Answer;
 use crate::model::error::CallError;
 use crate::model::options::{Acquire, Consistency, HoldOptions, Share, Wait, fresh_token};
 use crate::time::backoff::{self, Backoff};
-use crate::time::clock::Moment;
+use crate::time::schedule::Interval;
 
 impl Client {
     /// Acquires a lock, or repeats the acquire of a given token. Nothing renews the lease: see [`Client::lock`].
@@ -19,7 +20,12 @@ impl Client {
     /// A busy lock is refused with `held` or `wait_timeout`. An unanswered call may have taken the lock: repeat it with
     /// the same token, or release that token.
     pub async fn acquire(&self, name: &str, acquire: &Acquire) -> Result<Answer<Grant>, CallError> {
-        self.acquire_target(&Target::One(lock_name(name)?), acquire, &mut None).await
+        self.acquire_target(&Target::One(lock_name(name)?), acquire, Interval::Tolerant, &mut None).await
+    }
+
+    /// Like [`Client::acquire`], with a [strict](crate::LockRequest::strict) interval of `once`.
+    pub async fn acquire_strict(&self, name: &str, acquire: &Acquire) -> Result<Answer<Grant>, CallError> {
+        self.acquire_target(&Target::One(lock_name(name)?), acquire, Interval::Strict, &mut None).await
     }
 
     /// Acquires all of these locks or none. `acquire.share` is ignored. Metadata, a session and hold options are refused.
@@ -28,7 +34,8 @@ impl Client {
         locks: &[(&str, Share)],
         acquire: &Acquire,
     ) -> Result<Answer<GrantMany>, CallError> {
-        self.acquire_target(&Target::many(locks.iter().copied())?, acquire, &mut None).await
+        self.acquire_target(&Target::many(locks.iter().copied())?, acquire, Interval::Tolerant, &mut None)
+            .await
     }
 
     /// Stores each token in `in_use` before sending it, so that a caller that cancels can release it.
@@ -36,19 +43,27 @@ impl Client {
         &self,
         target: &Target,
         acquire: &Acquire,
+        interval: Interval,
         in_use: &mut Option<Token>,
     ) -> Result<Answer<T>, CallError> {
         if let (Target::Many(_), Some(detail)) = (target, invalid_for_many(acquire)) {
             return Err(CallError::invalid_argument(detail));
         }
-        let started = self.now();
-        let until = acquire.wait.until(started);
+        let mut admission = Admission::new(self, target, acquire);
         let mut backoff = Backoff::up_to(backoff::PAUSE_MAX);
         let attempts = async {
             loop {
+                let _permit = admission.next().await?;
                 let token = in_use.insert(acquire.token.clone().unwrap_or_else(fresh_token));
-                match Attempt::new(self, target, token, acquire, started).run().await {
-                    Err(error) if acquire.token.is_none() && self.can_start_over(&error, started, until) => {}
+                match Attempt::new(self, target, token, acquire, interval, &admission).run().await {
+                    Err(CallError::Refused(refusal))
+                        if refusal.is(ErrorCode::Held) && admission.is_polling() =>
+                    {
+                        admission.has_polled = true;
+                        *in_use = None;
+                        continue;
+                    }
+                    Err(error) if acquire.token.is_none() && self.can_start_over(&error, &admission) => {}
                     result => return result,
                 }
                 tokio::time::sleep(backoff.pause()).await;
@@ -61,13 +76,13 @@ impl Client {
         }
     }
 
-    fn can_start_over(&self, error: &CallError, started: Moment, until: Option<Moment>) -> bool {
+    fn can_start_over(&self, error: &CallError, admission: &Admission<'_>) -> bool {
         let CallError::Refused(refusal) = error else { return false };
-        let is_waiting = until.is_none_or(|until| self.now() < until);
+        let is_waiting = admission.is_waiting();
         match refusal.code {
             // The answer with the grant was lost, and the hold has ended since.
             Some(ErrorCode::LeaseReleased | ErrorCode::LeaseExpired) => {
-                is_waiting || self.now() < started.after(self.shared.timeout)
+                is_waiting || self.now() < admission.admitted.after(self.shared.timeout)
             }
             // The place in the queue was lost before the end of the wait.
             Some(ErrorCode::WaitTimeout) => is_waiting,

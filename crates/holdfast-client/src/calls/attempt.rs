@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, select_all};
 use holdfast_api::{ErrorCode, Problem, Token};
 
+use super::admission::{Admission, DEADLINE_GRACE};
 use super::grant::{GrantBody, verify};
 use super::target::Target;
 use crate::client::Client;
@@ -21,24 +22,26 @@ use crate::model::error::CallError;
 use crate::model::options::Acquire;
 use crate::time::backoff;
 use crate::time::clock::Moment;
+use crate::time::schedule::Interval;
 
 /// The service's longest wait for one request.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 /// How long a replaced request stays open.
 const OVERLAP: Duration = Duration::from_secs(5);
-/// The time after a deadline in which the answer that ends the wait may still arrive.
-pub(crate) const DEADLINE_GRACE: Duration = Duration::from_secs(1);
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// An endless wait tolerates an outage of this many client timeouts, once it has seen a ready node.
-const TIMEOUTS_AFTER_CONTACT: u32 = 6;
+pub(crate) const TIMEOUTS_AFTER_CONTACT: u32 = 6;
 
-pub(crate) struct Attempt<'a, T> {
+pub(super) struct Attempt<'a, T> {
     client: &'a Client,
     target: &'a Target,
     token: &'a Token,
     acquire: &'a Acquire,
+    interval: Interval,
     started: Moment,
+    /// Until when its requests wait in the cluster.
+    wait_end: Option<Moment>,
     /// The later of the wait's end and the client's timeout. An endless wait has none.
     deadline: Option<Moment>,
     /// At most two, the newest last.
@@ -60,33 +63,33 @@ struct InFlight<'a, T> {
 }
 
 impl<'a, T: GrantBody> Attempt<'a, T> {
-    pub(crate) fn new(
+    pub(super) fn new(
         client: &'a Client,
         target: &'a Target,
         token: &'a Token,
         acquire: &'a Acquire,
-        started: Moment,
+        interval: Interval,
+        admission: &Admission<'_>,
     ) -> Self {
         Self {
             client,
             target,
             token,
             acquire,
-            started,
-            deadline: acquire
-                .wait
-                .until(started)
-                .map(|until| until.max(started.after(client.shared.timeout))),
+            interval,
+            started: admission.admitted,
+            wait_end: if admission.may_wait() { admission.wait_end } else { Some(admission.admitted) },
+            deadline: admission.deadline(),
             requests: Vec::new(),
             retries: Retries::new(&client.shared.endpoints, backoff::PAUSE_MAX),
             failing_since: None,
-            had_contact: false,
+            had_contact: admission.has_polled,
             timeout: RetryPolicy::FIRST_TIMEOUT,
         }
     }
 
     /// Returns by the caller's deadline, whatever the service does.
-    pub(crate) async fn run(mut self) -> Result<Answer<T>, CallError> {
+    pub(super) async fn run(mut self) -> Result<Answer<T>, CallError> {
         let (client, Some(deadline)) = (self.client, self.deadline) else { return self.retry().await };
         tokio::select! {
             result = self.retry() => return result,
@@ -131,7 +134,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
     /// Starts a request to the current endpoint, and returns the index of that endpoint.
     fn send(&mut self) -> usize {
         let (client, token, now) = (self.client, self.token, self.client.now());
-        let wait = self.acquire.wait.until(self.started).map_or(WAIT_MAX, |end| end.since(now).min(WAIT_MAX));
+        let wait = self.wait_end.map_or(WAIT_MAX, |end| end.since(now).min(WAIT_MAX));
         let left = self.started.after(client.shared.timeout).since(now);
         let timeout = match (wait.is_zero(), left.is_zero()) {
             (true, true) => self.timeout,
@@ -139,8 +142,10 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             (false, _) => wait + RetryPolicy::TIMEOUT_MAX,
         };
         self.timeout = (self.timeout * 2).min(RetryPolicy::TIMEOUT_MAX);
-        let (at, request) =
-            (client.shared.endpoints.current(), self.target.acquire(self.acquire, token, wait));
+        let (at, request) = (
+            client.shared.endpoints.current(),
+            self.target.acquire(self.acquire.body(token, wait, self.interval)),
+        );
         let answer = Box::pin(async move {
             verify(within(timeout, client.exchange(at, &request)).await?, token).map_err(Failure::Protocol)
         });

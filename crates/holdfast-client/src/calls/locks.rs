@@ -8,7 +8,7 @@ use holdfast_api::{
 };
 use holdfast_core::Run;
 
-use super::attempt::DEADLINE_GRACE;
+use super::admission::DEADLINE_GRACE;
 use super::target::Target;
 use crate::client::Client;
 use crate::http::request::{Request, lock_name, lock_path};
@@ -94,7 +94,7 @@ impl Client {
                 timeout_max: poll + RetryPolicy::TIMEOUT_MAX,
                 ..RetryPolicy::until(deadline_for(poll).min(deadline))
             };
-            match self.call_with(request.query("wait_ms", Some(whole_ms(poll))), policy).await {
+            match self.call_unlimited(request.query("wait_ms", Some(whole_ms(poll))), policy).await {
                 Ok(_) if (sent.after(poll)..end).contains(&self.now()) => {}
                 Err(CallError::Unanswered(_)) if self.now() < end => {}
                 result => return result,

@@ -15,7 +15,7 @@ use crate::http::request::{Request, election_path, lock_name, lock_path};
 use crate::http::retry::RetryPolicy;
 use crate::model::answer::Answer;
 use crate::model::error::CallError;
-use crate::model::options::{Acquire, Share};
+use crate::model::options::Share;
 use crate::time::clock::whole_ms;
 
 /// What one token holds or waits for.
@@ -57,8 +57,7 @@ impl Target {
         }
     }
 
-    pub(crate) fn acquire(&self, acquire: &Acquire, token: &Token, wait: Duration) -> Request {
-        let body = acquire.body(token, wait);
+    pub(crate) fn acquire(&self, body: AcquireRequest) -> Request {
         match self {
             Self::One(name) => Request::post(lock_path(name, "/acquire"), &body),
             Self::Election(name, value) => {

@@ -10,11 +10,13 @@ use super::error::AcquireError;
 use super::leadership::Leadership;
 use super::request::{LockRequest, WaitNotice};
 use super::session::Session;
+use crate::calls::attempt::TIMEOUTS_AFTER_CONTACT;
 use crate::calls::target::Target;
 use crate::client::Client;
 use crate::http::request::lock_name;
 use crate::model::error::CallError;
-use crate::model::options::Consistency;
+use crate::model::options::{Consistency, Wait};
+use crate::time::backoff;
 
 /// The polling interval of an [`Observer`].
 pub const OBSERVE_EVERY: Duration = Duration::from_millis(500);
@@ -23,7 +25,8 @@ impl Client {
     /// An election, to campaign in or to observe. It is the lock of the same name.
     pub fn election(&self, name: impl Into<String>) -> Election {
         let name = name.into();
-        Election { request: self.lock(name.clone()).wait_forever(), name }
+        let retry_for = self.shared.timeout.saturating_mul(TIMEOUTS_AFTER_CONTACT);
+        Election { request: self.lock(name.clone()).wait_forever(), name, retry_for }
     }
 }
 
@@ -32,6 +35,7 @@ impl Client {
 pub struct Election {
     name: String,
     request: LockRequest,
+    retry_for: Duration,
 }
 
 impl Election {
@@ -45,6 +49,13 @@ impl Election {
     #[must_use]
     pub fn wait(self, wait: Duration) -> Self {
         Self { request: self.request.wait(wait), ..self }
+    }
+
+    /// For how long from its start an endless campaign starts over when the cluster is unreachable. The default is six
+    /// timeouts of the client. With [`Duration::MAX`] a standby outlasts any outage.
+    #[must_use]
+    pub fn retry_for(self, retry_for: Duration) -> Self {
+        Self { retry_for, ..self }
     }
 
     /// See [`LockRequest::owner`].
@@ -77,7 +88,19 @@ impl Election {
         stop: impl Future<Output = ()>,
     ) -> Result<Leadership, AcquireError> {
         let name = lock_name(&self.name).map_err(|error| self.request.acquire_error(error))?;
-        Ok(Leadership { guard: self.request.run(Target::Election(name, value), stop).await? })
+        let client = &self.request.client;
+        let retry_end = client.now().after(self.retry_for);
+        let is_endless = self.request.acquire.wait == Wait::Forever;
+        let mut stop = std::pin::pin!(stop);
+        loop {
+            match self.request.run(Target::Election(name.clone(), value.clone()), &mut stop).await {
+                Err(AcquireError::Unreachable(outage)) if is_endless && client.now() < retry_end => {
+                    tracing::warn!(election = self.name, %outage, "the campaign starts over");
+                    tokio::time::sleep(backoff::PAUSE_MAX).await;
+                }
+                result => return result.map(|guard| Leadership { guard }),
+            }
+        }
     }
 
     /// The current leader, from a linearizable read.

@@ -20,6 +20,7 @@ use crate::http::retry::RetryPolicy;
 use crate::model::error::CallError;
 use crate::model::options::{Acquire, HoldOptions, Share, Wait};
 use crate::time::margin::local_deadline;
+use crate::time::schedule::Interval;
 
 /// The timeout for releasing an attempt that is given up.
 const ABANDON_TIMEOUT: Duration = Duration::from_millis(800);
@@ -39,6 +40,7 @@ impl Client {
             locks: names.into_iter().map(|name| (name.into(), None)).collect(),
             is_many: true,
             acquire: Acquire::default(),
+            interval: Interval::Tolerant,
             session: None,
             accepts_any_limit: false,
             listener: None,
@@ -54,7 +56,8 @@ pub struct LockRequest {
     locks: Vec<(String, Option<Share>)>,
     /// Whether to use the calls for several locks. If not, `locks` has exactly one.
     is_many: bool,
-    acquire: Acquire,
+    pub(super) acquire: Acquire,
+    interval: Interval,
     session: Option<Arc<Lease>>,
     accepts_any_limit: bool,
     listener: Option<Listener>,
@@ -199,6 +202,13 @@ impl LockRequest {
         self
     }
 
+    /// Takes the tolerance from [`LockRequest::once`], so that runs begin at least a whole interval apart. Choose it for
+    /// callers without a common schedule, such as timers that started at different times.
+    #[must_use]
+    pub fn strict(self) -> Self {
+        Self { interval: Interval::Strict, ..self }
+    }
+
     /// Sets `delay`, `min_hold`, `max_hold` and `once` together.
     #[must_use]
     pub fn hold_options(mut self, options: HoldOptions) -> Self {
@@ -274,13 +284,17 @@ impl LockRequest {
         let until = acquire.wait.until(client.now());
         loop {
             let result = match target {
-                Target::One(_) => client.acquire_target::<Grant>(target, &acquire, in_use).await.map(granted),
-                Target::Election(..) => {
-                    client.acquire_target::<Leadership>(target, &acquire, in_use).await.map(granted)
+                Target::One(_) => {
+                    client.acquire_target::<Grant>(target, &acquire, self.interval, in_use).await.map(granted)
                 }
-                Target::Many(_) => {
-                    client.acquire_target::<GrantMany>(target, &acquire, in_use).await.map(granted)
-                }
+                Target::Election(..) => client
+                    .acquire_target::<Leadership>(target, &acquire, self.interval, in_use)
+                    .await
+                    .map(granted),
+                Target::Many(_) => client
+                    .acquire_target::<GrantMany>(target, &acquire, self.interval, in_use)
+                    .await
+                    .map(granted),
             };
             let (Err(CallError::Refused(refusal)), true) = (&result, self.accepts_any_limit) else {
                 return result;

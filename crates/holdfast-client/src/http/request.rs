@@ -20,6 +20,14 @@ pub(crate) struct Request {
     pub(crate) is_read: bool,
 }
 
+/// Renewals and releases have their own connections and limits.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Purpose {
+    Renewal,
+    Release,
+    Other,
+}
+
 impl Request {
     pub(crate) fn get(path: impl Into<String>) -> Self {
         Self { method: Method::GET, path: path.into(), json: None, is_read: true }
@@ -37,6 +45,17 @@ impl Request {
     pub(crate) fn new(method: Method, path: impl Into<String>, body: &impl Serialize) -> Self {
         let json = serde_json::to_vec(body).expect("requests of the API have string keys only");
         Self { method, path: path.into(), json: Some(json.into()), is_read: false }
+    }
+
+    /// The path of a write ends with its action.
+    pub(crate) fn purpose(&self) -> Purpose {
+        let route = self.path.split('?').next().unwrap_or_default();
+        match route.rsplit('/').next() {
+            _ if self.is_read => Purpose::Other,
+            Some("renew") => Purpose::Renewal,
+            Some("release" | "resign" | "end") => Purpose::Release,
+            _ => Purpose::Other,
+        }
     }
 
     /// Adds a query parameter, if it has a value.

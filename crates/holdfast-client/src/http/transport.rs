@@ -12,7 +12,7 @@ use reqwest::header::{ACCEPT, CONTENT_TYPE};
 
 use super::classify::Failure;
 use super::credentials::ApiKey;
-use super::request::Request;
+use super::request::{Purpose, Request};
 
 /// The largest body that is read. A full page of locks with full queues fits.
 const BODY_LEN_MAX: usize = 64 * 1024 * 1024;
@@ -41,7 +41,9 @@ pub(crate) enum Tls {
 /// The connections that were made with one state of the certificate folder.
 #[derive(Clone, Debug)]
 struct Pool {
-    client: reqwest::Client,
+    /// For renewals and releases, so that no wait takes their connections.
+    holders: reqwest::Client,
+    others: reqwest::Client,
     handshake: Option<Handshake>,
     generation: u64,
 }
@@ -56,22 +58,6 @@ impl Tls {
 
 impl Pool {
     fn new(tls: &Tls, generation: u64, connect_timeout: Duration) -> Self {
-        let builder = reqwest::Client::builder()
-            .user_agent(concat!("holdfast-client/", env!("CARGO_PKG_VERSION")))
-            // Tokens and keys go to the endpoints only, and the caller must know of every request that was sent.
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .retry(reqwest::retry::never())
-            // Each request in flight has its own connection, so a renewal never queues behind a wait.
-            .http1_only()
-            .connect_timeout(connect_timeout)
-            .tcp_keepalive(DEAD_PEER_AFTER / 2)
-            .tcp_keepalive_interval(DEAD_PEER_AFTER / 4)
-            .tcp_keepalive_retries(2)
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
-        #[cfg(any(target_os = "android", target_os = "fuchsia", target_os = "linux"))]
-        let builder = builder.tcp_user_timeout(DEAD_PEER_AFTER);
         let (config, handshake) = match tls {
             Tls::None => (None, None),
             Tls::Fixed(config) => (Some(ClientConfig::clone(config)), None),
@@ -80,16 +66,37 @@ impl Pool {
                 (Some(handshake.client_config()), Some(handshake))
             }
         };
-        let builder = match config {
-            Some(config) => builder.tls_backend_preconfigured(config),
-            None => builder.tls_certs_only([]),
-        };
         Self {
-            client: builder.build().expect("these settings are valid and read no files"),
+            holders: http_client(config.clone(), connect_timeout),
+            others: http_client(config, connect_timeout),
             handshake,
             generation,
         }
     }
+}
+
+fn http_client(config: Option<ClientConfig>, connect_timeout: Duration) -> reqwest::Client {
+    let builder = reqwest::Client::builder()
+        .user_agent(concat!("holdfast-client/", env!("CARGO_PKG_VERSION")))
+        // Tokens and keys go to the endpoints only, and the caller must know of every request that was sent.
+        .no_proxy()
+        .redirect(reqwest::redirect::Policy::none())
+        .retry(reqwest::retry::never())
+        // Each request in flight has its own connection, so a renewal never queues behind a wait.
+        .http1_only()
+        .connect_timeout(connect_timeout)
+        .tcp_keepalive(DEAD_PEER_AFTER / 2)
+        .tcp_keepalive_interval(DEAD_PEER_AFTER / 4)
+        .tcp_keepalive_retries(2)
+        .pool_idle_timeout(IDLE_TIMEOUT)
+        .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
+    #[cfg(any(target_os = "android", target_os = "fuchsia", target_os = "linux"))]
+    let builder = builder.tcp_user_timeout(DEAD_PEER_AFTER);
+    let builder = match config {
+        Some(config) => builder.tls_backend_preconfigured(config),
+        None => builder.tls_certs_only([]),
+    };
+    builder.build().expect("these settings are valid and read no files")
 }
 
 impl Transport {
@@ -120,7 +127,11 @@ impl Transport {
         key: Option<&ApiKey>,
     ) -> Result<Response, Failure> {
         let url = format!("{base}{}", request.path);
-        let Pool { client, handshake, .. } = self.pool();
+        let Pool { holders, others, handshake, .. } = self.pool();
+        let client = match request.purpose() {
+            Purpose::Renewal | Purpose::Release => holders,
+            Purpose::Other => others,
+        };
         let mut builder = client.request(request.method.clone(), url).header(ACCEPT, "application/json");
         if let Some(key) = key {
             builder = builder.bearer_auth(key.latest());

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::error::Refusal;
 use crate::time::clock::{Moment, whole_ms};
-use crate::time::schedule::schedule_period;
+use crate::time::schedule::{Interval, schedule_period};
 
 /// The options of an acquire. Every field has a default.
 #[derive(Clone, Debug, Default)]
@@ -31,7 +31,7 @@ pub struct Acquire {
 }
 
 impl Acquire {
-    pub(crate) fn body(&self, token: &Token, wait: Duration) -> AcquireRequest {
+    pub(crate) fn body(&self, token: &Token, wait: Duration, kind: Interval) -> AcquireRequest {
         AcquireRequest {
             owner: self.owner.clone(),
             token: Some(token.expose().into()),
@@ -46,16 +46,18 @@ impl Acquire {
             delay_ms: self.terms.delay.map(whole_ms),
             min_hold_ms: self.terms.min_hold.map(whole_ms),
             max_hold_ms: self.terms.max_hold.map(whole_ms),
-            once: self.terms.once.map(|interval| Once { period_ms: period_ms(interval) }),
+            once: self.terms.once.map(|interval| Once { period_ms: period_ms(interval, kind) }),
         }
     }
 }
 
 /// An interval out of range is sent unchanged, so that the refusal names the caller's number.
-fn period_ms(interval: Duration) -> u64 {
+fn period_ms(interval: Duration, kind: Interval) -> u64 {
     match whole_ms(interval) {
-        1..=holdfast_core::HoldOptions::PERIOD_MS_MAX => whole_ms(schedule_period(interval)),
-        out_of_range => out_of_range,
+        1..=holdfast_core::HoldOptions::PERIOD_MS_MAX if kind == Interval::Tolerant => {
+            whole_ms(schedule_period(interval))
+        }
+        unchanged => unchanged,
     }
 }
 

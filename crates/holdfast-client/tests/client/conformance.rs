@@ -17,7 +17,8 @@ use tokio::sync::{Mutex, Notify, watch};
 fn the_client_passes_the_conformance_kit() {
     let mut runner =
         std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/conformance/run.py"));
-    runner.arg("--").arg(std::env::current_exe().unwrap());
+    // The client runs no work, and has no `close`: a guard outlives it.
+    runner.args(["--without", "close", "--"]).arg(std::env::current_exe().unwrap());
     runner.args(["--exact", "conformance::driver", "--ignored", "--nocapture", "--quiet"]);
     assert!(runner.env("PYTHONDONTWRITEBYTECODE", "1").status().unwrap().success());
 }
@@ -83,6 +84,7 @@ impl Driver {
                 let result = election.campaign_until(command["value"].clone(), self.cancel.notified()).await;
                 self.store(result.map(Held::Lead)).await
             }
+            "crowd" => self.crowd(command),
             "cancel" => {
                 self.cancel.notify_one();
                 json!({"event": "cancelling"})
@@ -100,6 +102,20 @@ impl Driver {
         }
     }
 
+    fn crowd(&self, command: &Value) -> Value {
+        for number in 0..command["count"].as_u64().unwrap() {
+            let request = self.client.lock(format!("crowd/{}", number % command["locks"].as_u64().unwrap()));
+            let request =
+                request.ttl(span(&command["ttl_ms"]).unwrap()).wait(span(&command["wait_ms"]).unwrap());
+            tokio::spawn(async move {
+                if request.acquire().await.is_err() {
+                    println!("{}", json!({"event": "crowd_failed"}));
+                }
+            });
+        }
+        json!({"event": "crowded"})
+    }
+
     async fn request(&self, command: &Value) -> LockRequest {
         let mut request = match command["names"].as_array() {
             Some(names) => self.client.lock_many(names.iter().map(|name| name.as_str().unwrap())),
@@ -113,6 +129,9 @@ impl Driver {
             request = request.permits(permits.try_into().unwrap(), limit.try_into().unwrap());
         } else if command["shared"] == true {
             request = request.shared();
+        }
+        if command["strict"] == true {
+            request = request.strict();
         }
         let (max_hold, once) = (span(&command["max_hold_ms"]), span(&command["once_ms"]));
         let options = HoldOptions { max_hold, once, ..HoldOptions::default() };

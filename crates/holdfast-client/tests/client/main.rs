@@ -8,6 +8,7 @@ mod calls;
 mod certificate_cases;
 mod certificates;
 mod conformance;
+mod crowd;
 mod elections;
 mod fake;
 mod guards;

@@ -18,8 +18,7 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use holdfast_client::{
-    AcquireError, AlreadyDone, Client, Guard, HoldOptions, Leadership, LossReason, Refusal, ReleaseError,
-    Wait, WaitNotice,
+    AcquireError, AlreadyDone, Client, Guard, Leadership, LossReason, Refusal, ReleaseError, Wait, WaitNotice,
 };
 use serde_json::Value;
 
@@ -33,7 +32,7 @@ use self::system::SignalMask;
 use self::terminal::Terminal;
 use self::watchdog::Watchdog;
 use super::locks::election;
-use super::locks::options::{ShareArgs, resolve_wait};
+use super::locks::options::{HoldOptionArgs, ShareArgs, resolve_wait};
 use crate::api;
 use crate::output::exit::{self, BUSY, CONFLICT, Failure, LOST, OTHER, SYSTEM, UNREACHABLE, deadlock, note};
 use crate::output::{duration, outage, print};
@@ -47,14 +46,14 @@ const LATE_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 /// What to acquire before the command runs.
 enum Target {
     /// A lock, with further locks and options.
-    Lock(ShareArgs, Vec<String>, HoldOptions),
+    Lock(ShareArgs, Vec<String>, HoldOptionArgs),
     /// An election, with the candidate's value.
     Election(Value),
 }
 
 /// Runs the command while it holds a lock.
 pub(crate) fn lock(args: &LockArgs, matches: Option<&ArgMatches>) -> Result<ExitCode, Failure> {
-    let options = args.hold_options.options();
+    let options = args.hold_options.clone();
     if args.once_exit.is_some() && options.once.is_none() {
         return Err(Failure::usage("--once-exit needs --once: how long the period is"));
     }
@@ -90,7 +89,7 @@ enum Outcome {
 impl Target {
     /// Whether a command that succeeds is the run of its period.
     fn is_once(&self) -> bool {
-        matches!(self, Self::Lock(_, _, HoldOptions { once: Some(_), .. }))
+        matches!(self, Self::Lock(_, _, HoldOptionArgs { once: Some(_), .. }))
     }
 }
 
@@ -177,7 +176,10 @@ async fn acquire(
             for name in also.iter().filter(|name| !name.is_empty()) {
                 request = request.also(name, share);
             }
-            let request = request.hold_options(*options);
+            if options.strict {
+                request = request.strict();
+            }
+            let request = request.hold_options(options.options());
             let request = match waiting {
                 Wait::No => request,
                 Wait::AtMost(wait) => request.wait(wait),
@@ -190,7 +192,8 @@ async fn acquire(
             let election = match waiting {
                 Wait::No => election.wait(Duration::ZERO),
                 Wait::AtMost(wait) => election.wait(wait),
-                Wait::Forever => election,
+                // Like `lock`, it exits after --timeout if it never reaches the cluster. A supervisor restarts it.
+                Wait::Forever => election.retry_for(Duration::ZERO),
             };
             election.campaign_until(value.clone(), stop).await.map(Leadership::into_guard)
         }

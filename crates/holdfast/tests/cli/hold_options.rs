@@ -41,6 +41,20 @@ async fn once_reports_a_completed_run_and_does_not_repeat_it() {
 }
 
 #[tokio::test]
+async fn strict_sends_the_whole_interval_and_minimum_hold() {
+    let fake = agreeing(60_000).await;
+    let options = ["--once", "2s", "--min-hold", "1m", "--strict"];
+    assert!(run(lock(&fake, &options, "true")).await.status.success());
+    let mut acquire = holdfast(&fake.url());
+    acquire.args(["acquire", "db"]).args(options);
+    assert!(run(acquire).await.status.success());
+    for seen in fake.seen("acquire") {
+        assert_eq!(seen.body["once"], json!({"period_ms": 2_000}));
+        assert_eq!(seen.body["min_hold_ms"], 60_000);
+    }
+}
+
+#[tokio::test]
 async fn only_a_command_that_succeeds_is_done() {
     for (script, done) in [("exit 0", json!(true)), ("exit 3", Value::Null), ("kill -TERM $$", Value::Null)] {
         let fake = agreeing(60_000).await;

@@ -97,7 +97,10 @@ pub(crate) fn acquire(args: AcquireArgs, matches: Option<&ArgMatches>) -> Result
     let client = client(&args.client)?;
     let acquired = async {
         loop {
-            let acquired = client.acquire(&args.name, &acquire).await;
+            let acquired = match args.hold_options.strict {
+                true => client.acquire_strict(&args.name, &acquire).await,
+                false => client.acquire(&args.name, &acquire).await,
+            };
             let share = match &acquired {
                 Err(CallError::Refused(refusal)) if any_limit => acquire.share.under_limit_in_force(refusal),
                 _ => None,

@@ -93,13 +93,17 @@ pub(crate) struct HoldOptionArgs {
     /// shortened like --min-hold
     #[arg(long, env = "HOLDFAST_ONCE", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) once: Option<Duration>,
+    /// Do not shorten --once and --min-hold. Choose it for callers without a common schedule, not for cron
+    #[arg(long, env = "HOLDFAST_STRICT", value_parser = FalseyValueParser::new())]
+    pub(crate) strict: bool,
 }
 
 impl HoldOptionArgs {
     pub(crate) fn options(&self) -> HoldOptions {
-        let Self { delay, min_hold, max_hold, once } = *self;
+        let Self { delay, min_hold, max_hold, once, strict } = *self;
         // A value out of range is sent unchanged, so that the refusal names it.
-        let min_hold = min_hold.map(|span| if span <= MIN_HOLD_MAX { schedule_period(span) } else { span });
+        let min_hold =
+            min_hold.map(|span| if !strict && span <= MIN_HOLD_MAX { schedule_period(span) } else { span });
         HoldOptions { delay, min_hold, max_hold, once }
     }
 }
