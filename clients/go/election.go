@@ -49,6 +49,8 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 			if !errors.Is(lead.Err(), ErrLost) {
 				return err
 			}
+		case ctx.Err() != nil:
+			return contextError(ctx)
 		case isOutage(err):
 			c.warn("the campaign starts over", "lock", name, "error", err)
 			_ = c.now.sleep(ctx, c.now()+pauseMax) // The next campaign reports the end of ctx.

@@ -58,6 +58,12 @@ func TestLeadCampaignsAgainAfterALossAndResignsAfterItsWork(t *testing.T) {
 	})
 }
 
+func TestLeadReturnsWhenItsContextEndsWithTheLossOfAnotherLock(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(&holdfast.LostError{Name: "outer", Reason: holdfast.LostDeadline})
+	is(t, connect(t).Lead(ctx, t.Name(), nil), context.Canceled, holdfast.ErrLost)
+}
+
 type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(request *http.Request) (*http.Response, error) { return f(request) }
