@@ -343,9 +343,7 @@ final class Attempt {
 
     /** Returns whether the event has happened by then. */
     private boolean await(long until, CompletableFuture<?> event) throws InterruptedException {
-        if (!event.isDone()) {
-            blocker.await(scheduler.firstOf(until, event, cancellation));
-        }
+        blocker.await(event.isDone() ? event : scheduler.firstOf(until, event, cancellation));
         checkNotCancelled();
         return event.isDone();
     }

@@ -34,10 +34,9 @@ public class Hold implements AutoCloseable {
     public static Hold current() {
         return CurrentHolds.innermostFirst()
                 .findFirst()
-                .orElseThrow(
-                        () -> new IllegalStateException(
-                                "This thread has no current hold. @Locked, @SchedulerLock, withLock, runOnce, Lock views "
-                                        + "and Hold.makeCurrent set one. The annotations work only in calls from outside their bean."));
+                .orElseThrow(() -> new IllegalStateException("This thread has no current hold. "
+                        + "@Locked, @SchedulerLock, withLock, runOnce, Lock views and Hold.makeCurrent set one. "
+                        + "The annotations work only in calls from outside their bean."));
     }
 
     /**

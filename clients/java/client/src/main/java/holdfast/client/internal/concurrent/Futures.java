@@ -31,9 +31,14 @@ public final class Futures {
         }
     }
 
+    /** An interrupt counts even if the future is complete, so that an interrupted caller starts nothing more. */
     public static <T> T get(CompletableFuture<T> future) throws InterruptedException {
         try {
-            return future.get();
+            T value = future.get();
+            if (Thread.interrupted()) {
+                throw new InterruptedException();
+            }
+            return value;
         } catch (ExecutionException e) {
             throw unwrap(e);
         }
