@@ -70,7 +70,7 @@ async fn a_sentinel_keeps_a_subscriber_without_credentials_beyond_the_idle_timeo
     secured.apply(&section("billing", "hold = ['invoices:*']")).await;
     let stranger = || connect(tls_config(&secured, "ca"), secured.cluster.node(1).sentinel_addr());
     let mut subscriber = stranger().await.unwrap();
-    subscriber.ask("SUBSCRIBE +sdown").await.has("[subscribe, ");
+    subscriber.ask("SUBSCRIBE +odown").await.has("[subscribe, ");
     assert_eq!(stranger().await.unwrap().reply().await, "(closed)");
     assert_eq!(subscriber.ask("PING").await, "[pong, ]");
 }

@@ -59,6 +59,10 @@ async fn sentinels_announce_the_next_leader_and_name_none_without_a_quorum() {
     assert_eq!(cluster.node(old).redis().await.ask("SET job token NX").await, "OK");
     let mut subscriber = sentinel(&cluster, others[0]).await;
     assert_eq!(subscriber.ask("SUBSCRIBE +switch-master").await, "[subscribe, +switch-master, 1]");
+    let mut demotions = sentinel(&cluster, others[0]).await;
+    demotions.ask("SUBSCRIBE +slave").await;
+    let mut losses = sentinel(&cluster, others[0]).await;
+    losses.ask("SUBSCRIBE +sdown").await;
     cluster.node(old).kill();
     let new = all_name_the_leader(&cluster, &others).await;
     let address = cluster.node(new).redis_addr();
@@ -74,8 +78,10 @@ async fn sentinels_announce_the_next_leader_and_name_none_without_a_quorum() {
         "{switch}"
     );
     assert_eq!(ask_until_served(&mut cluster.node(new).redis().await, "GET job").await, "token");
+    demotions.reply().await.has(" @ holdfast ");
 
     cluster.node(others[1]).kill();
+    losses.reply().await.has("[message, +sdown, master holdfast ");
     let mut alone = sentinel(&cluster, others[0]).await;
     eventually(PATIENCE, "the Sentinel names no master", async || {
         alone

@@ -77,7 +77,7 @@ impl RedisService {
         failures.wait_for(|failures| *failures > known).await.expect("`self` owns the sender");
     }
 
-    /// Subscribes to the Sentinel's events. Only `+switch-master` has any.
+    /// Subscribes to the Sentinel's events: `+switch-master`, `+slave` and `+sdown`.
     pub fn subscribe_to_sentinel(
         &self,
         subscriber: &mut Option<Subscriber>,
@@ -87,16 +87,15 @@ impl RedisService {
         subscriber.get_or_insert_with(|| self.sentinel_channels.subscriber()).subscribe(topic, names, 0)
     }
 
-    /// Follows the leader, tells subscribers of each new master, and counts failures.
+    /// Follows the leader, tells subscribers of each new or lost master, and counts failures.
     pub(super) async fn follow_master(&self) -> Infallible {
         let mut last: Option<String> = None;
-        let mut members_up = 0;
+        let (mut members_up, mut was_lost) = (0, false);
         loop {
             self.update_master().await;
             let ports = self.peers.ports(|addresses| addresses.redis.clone());
             let up_now = ports.iter().filter(|port| port.is_up).count();
             let mut has_failed = up_now < members_up;
-            members_up = up_now;
             let current = self.master.borrow().address.clone();
             if let Some(new) = current.filter(|new| last.as_ref() != Some(new)) {
                 self.announce_switch(last.as_ref().unwrap_or(&new), &new);
@@ -106,19 +105,32 @@ impl RedisService {
             if has_failed {
                 self.failures.send_modify(|failures| *failures += 1);
             }
+            let is_lost = self.master.borrow().known_at.elapsed() >= ELECTION_PATIENCE;
+            if let Some(lost) = last.as_ref().filter(|_| is_lost && !was_lost) {
+                let (host, port) = host_and_port(lost);
+                self.announce("+sdown", |name| format!("master {name} {host} {port}"));
+            }
+            (members_up, was_lost) = (up_now, is_lost);
             sleep(CHECK_INTERVAL).await;
         }
     }
 
     fn announce_switch(&self, old: &str, new: &str) {
         let ((old_host, old_port), (host, port)) = (host_and_port(old), host_and_port(new));
-        for name in MASTER_NAMES {
-            let payload = format!("{name} {old_host} {old_port} {host} {port}").into();
-            self.sentinel_channels.deliver(&Message {
-                revision: 1,
-                channel: "+switch-master".into(),
-                payload,
+        self.announce("+switch-master", |name| format!("{name} {old_host} {old_port} {host} {port}"));
+        // node-redis does not listen to `+switch-master`.
+        if old != new {
+            self.announce("+slave", |name| {
+                format!("slave {old} {old_host} {old_port} @ {name} {host} {port}")
             });
+        }
+    }
+
+    /// Publishes an event once for each name of the master.
+    fn announce(&self, channel: &'static str, payload: impl Fn(&str) -> String) {
+        for name in MASTER_NAMES {
+            let message = Message { revision: 1, channel: channel.into(), payload: payload(name).into() };
+            self.sentinel_channels.deliver(&message);
         }
     }
 
