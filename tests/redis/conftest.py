@@ -9,7 +9,8 @@ from typing import NamedTuple
 
 import pytest
 
-from servers import Address, HoldfastCluster, RedisWithReplica, find_redis
+from clusters import Holdfast, Redis
+from servers import Address, RedisWithReplica, find_redis
 
 BINARY = os.environ.get("HOLDFAST_BINARY")
 
@@ -60,11 +61,12 @@ def own_node():
 
 
 @pytest.fixture
-def processes():
-    """Servers that the test may kill."""
-    with HoldfastCluster() if BINARY else RedisWithReplica() as servers:
-        servers.start(BINARY or find_redis())
-        yield servers
+def machines():
+    """Servers that the test may break."""
+    # A hundred clients that start together must not cause an election.
+    with Holdfast(BINARY, "--election-timeout=1s") if BINARY else Redis() as machines:
+        machines.start()
+        yield machines
 
 
 @pytest.fixture

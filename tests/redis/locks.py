@@ -3,8 +3,26 @@
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
+from typing import Literal
 
-from servers import eventually
+from servers import Address, eventually
+
+LONG_S = 600
+
+# How clients reach the cluster: each at its own node, or by a list of all nodes, the Sentinels, or HAProxy.
+ROUTES = ("node", "list", "sentinels", "haproxy")
+ONE_ADDRESS = ("node", "haproxy")
+WITH_SENTINELS = (*ONE_ADDRESS, "sentinels")
+
+
+@dataclass
+class Settings:
+    addresses: list[Address]
+    name: str
+    ttl_s: int = LONG_S
+    route: str = "node"
+    # How long the client waits for a reply, if it has such a setting.
+    timeout_s: int = 30
 
 
 class Lock(ExitStack):
@@ -17,14 +35,23 @@ class Lock(ExitStack):
         """Takes the lock as soon as it is free. A library that has a way to wait uses that."""
         return eventually("the lock", self.take)
 
+    def abort(self):
+        """Ends another thread's call, if that would outlast the servers."""
+
+
+class ClientEnded(Exception):
+    """The client cannot go on, as when it could not connect at its start."""
+
 
 @dataclass
 class Library:
     name: str
-    # Takes a list of addresses, the lock's name, and its TTL in seconds.
-    open: Callable[..., Lock]
-    # What the library puts before the lock's name to get the key.
-    prefix: str = ""
-    can_extend: bool = True
+    open: Callable[[Settings], Lock]
+    # The key that exists while the lock is held, with {} for the lock's name. None if there is no such key.
+    key: str | None = "{}"
+    routes: tuple[str, ...] = ONE_ADDRESS
+    renewal: Literal["by call", "automatic", "none"] = "by call"
     # Otherwise a late release or renewal hits the next holder, as it does in Redis.
     checks_token: bool = True
+    # What ends a hold that is not released.
+    ends_with: Literal["ttl", "connection", "nothing"] = "ttl"

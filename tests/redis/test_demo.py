@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from libraries import HERE
+from folders import HERE
 
 
 @pytest.mark.holdfast_only

@@ -12,11 +12,12 @@ import pytest
 import redis
 
 from libraries import REAL
+from locks import LONG_S, Settings
 from replays import REPLAYED
 from servers import PATIENCE_S, eventually
 
-LIBRARIES = REAL + REPLAYED
-LONG_S = 600
+LIBRARIES = [library for library in REAL + REPLAYED if "node" in library.routes]
+WITH_KEY = [library for library in LIBRARIES if library.key]
 
 
 def each(libraries):
@@ -25,12 +26,12 @@ def each(libraries):
 
 @pytest.fixture
 def client(library, nodes, name, keep):
-    return lambda node, ttl_s=LONG_S: keep(library.open([nodes[node]], name, ttl_s))
+    return lambda node, ttl_s=LONG_S: keep(library.open(Settings([nodes[node]], name, ttl_s)))
 
 
 @pytest.fixture
 def key(library, name):
-    return library.prefix + name
+    return library.key and library.key.format(name)
 
 
 @each(LIBRARIES)
@@ -38,14 +39,14 @@ def test_a_second_client_is_refused_until_the_release(client, nodes, key):
     first, second = client(0), client(1)
     assert first.take()
     assert not second.take()
-    assert LONG_S - PATIENCE_S < nodes[2].ask("TTL", key) <= 3 * LONG_S
+    assert not key or LONG_S - PATIENCE_S < nodes[2].ask("TTL", key) <= 3 * LONG_S
     first.release()
-    assert not nodes[2].ask("EXISTS", key)
+    assert not key or not nodes[2].ask("EXISTS", key)
     assert second.take()
     assert not first.take()
 
 
-@each([library for library in LIBRARIES if library.can_extend])
+@each([library for library in WITH_KEY if library.renewal == "by call"])
 def test_extending_resets_the_ttl(client, nodes, key):
     holder = client(0)
     assert holder.take()
@@ -54,14 +55,21 @@ def test_extending_resets_the_ttl(client, nodes, key):
     assert nodes[2].ask("TTL", key) > LONG_S - PATIENCE_S
 
 
-@each(LIBRARIES)
+@each([library for library in WITH_KEY if library.renewal == "automatic"])
+def test_a_holder_renews_by_itself(client, nodes, key):
+    assert client(0, ttl_s=12).take()
+    assert nodes[1].ask("EXPIRE", key, LONG_S)
+    eventually("a renewal", lambda: 0 < nodes[2].ask("TTL", key) < LONG_S - 2 * PATIENCE_S)
+
+
+@each(WITH_KEY)
 def test_an_expired_lock_passes_on_and_its_former_holder_is_too_late(library, client, nodes, key):
     former, successor = client(0), client(1)
     assert former.take()
     assert nodes[2].ask("PEXPIRE", key, 50)
     eventually("the end of the TTL", lambda: not nodes[2].ask("EXISTS", key))
     assert successor.take()
-    if library.can_extend:
+    if library.renewal == "by call":
         assert former.extend() != library.checks_token
     # Some libraries report the loss as an error.
     with suppress(redis.RedisError):
@@ -98,7 +106,7 @@ def http(url, lock, action="", **body):
 
 
 @pytest.mark.holdfast_only
-@each(LIBRARIES)
+@each(WITH_KEY)
 def test_a_library_and_http_exclude_each_other_and_share_the_fences(client, cluster, key):
     url, lock = cluster.urls[0], client(1)
     before, after = str(uuid.uuid4()), str(uuid.uuid4())

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from libraries import HERE
+from folders import HERE
+from locks import Settings
 from replays import DOTNET_RESP3
 from replays.connection import Connection
 from replays.strings import StackExchange
@@ -38,7 +39,9 @@ def test_the_first_example_prints_what_the_page_shows(nodes):
 
 def test_the_script_of_the_invoice_job_draws_a_fence_only_with_the_lock(nodes, keep):
     script = block("csharp").split('"""')[1]
-    first, second = (keep(StackExchange([node], "invoice-job", 60, connect=DOTNET_RESP3)) for node in nodes[:2])
+    first, second = (
+        keep(StackExchange(Settings([node], "invoice-job", 60), connect=DOTNET_RESP3)) for node in nodes[:2]
+    )
 
     def take(job):
         return job.redis.eval(script, ["invoice-job", "invoice-job:fence"], job.token)
@@ -86,7 +89,7 @@ def test_the_port_has_the_commands_that_the_page_lists(nodes):
 @pytest.mark.holdfast_only
 def test_the_port_lacks_the_commands_that_the_page_names(nodes):
     with Connection(nodes[0]) as connection:
-        for reply in connection.pipeline(("KEYS", "*"), ("MONITOR",), ("XLEN", "stream"), ("FCALL", "f", 0)):
+        for reply in connection.pipeline(("MONITOR",), ("XLEN", "stream"), ("FCALL", "f", 0)):
             assert str(reply).startswith("ERR unknown command")
 
 

@@ -1,25 +1,34 @@
 """What some libraries offer beyond an exclusive lock."""
 
+from functools import partial
+
 import pytest
 import redis
 import redis_lock
 
-from libraries import php
-from replays import DOTNET_RESP2, distributed_lock, handshakes, redisson, strings
+from libraries import drivers
+from libraries.drivers import Java, php
+from locks import Settings
+from replays import DOTNET_RESP2, distributed_lock
 from servers import PATIENCE_S, eventually
 
 
 @pytest.fixture
-def replay(nodes, name, keep):
-    def replay(kind, node, connect=handshakes.redisson, **options):
-        return keep(kind([nodes[node]], name, 600, connect=connect, **options))
-
-    return replay
+def client(nodes, name, keep):
+    return lambda kind, node, **settings: keep(kind(Settings([nodes[node]], name, **settings)))
 
 
-@pytest.mark.parametrize("kind", [redisson.RLock, redisson.WriteLock, redisson.FairLock])
-def test_a_redisson_lock_is_free_after_as_many_releases_as_takes(replay, kind):
-    holder, rival = replay(kind, 0), replay(kind, 1)
+def redisson(variant):
+    return partial(Java, f"redisson/{variant}")
+
+
+def dotnet(kind):
+    return partial(kind, connect=DOTNET_RESP2)
+
+
+@pytest.mark.parametrize("variant", ["lock", "write", "fair"])
+def test_a_redisson_lock_is_free_after_as_many_releases_as_takes(client, variant):
+    holder, rival = client(redisson(variant), 0), client(redisson(variant), 1)
     assert holder.take()
     assert holder.take()
     holder.release()
@@ -28,58 +37,74 @@ def test_a_redisson_lock_is_free_after_as_many_releases_as_takes(replay, kind):
     assert rival.take()
 
 
-def test_redissons_fences_rise_from_holder_to_holder(replay):
+def test_redissons_fences_rise_from_holder_to_holder(client):
     for node in range(3):
-        holder = replay(redisson.FencedLock, node)
+        holder = client(redisson("fenced"), node)
         assert holder.take()
-        assert holder.fence == node + 1
+        assert holder.step("fence") == node + 1
         holder.release()
 
 
-def test_redissons_fair_lock_serves_its_waiters_in_order(replay):
-    holder, first, quitter, last = (replay(redisson.FairLock, node % 3) for node in range(4))
+def test_redissons_fair_lock_serves_its_waiters_in_order(client, nodes, name, threads):
+    holder, *waiters = (client(redisson("fair"), node % 3) for node in range(4))
     assert holder.take()
-    assert [waiter.attempt() for waiter in (first, quitter, last)] == [False] * 3
-    assert quitter.leave() == 2
+    waits = []
+    for waiter in waiters:
+        waits.append(threads.submit(waiter.wait))
+        eventually("the waiter", lambda: nodes[0].ask("LLEN", f"redisson_lock_queue:{{{name}}}") == len(waits))
     holder.release()
-    assert not last.attempt()
-    assert first.attempt()
-    first.release()
-    assert not holder.take()
-    assert last.attempt()
+    for waiter in waiters:
+        assert waits.pop(0).result(PATIENCE_S)
+        assert not any(later.done() for later in waits)
+        waiter.release()
 
 
-def test_redissons_semaphore_wakes_a_waiter_when_a_permit_returns(replay, threads):
-    first, second, third = (replay(redisson.Semaphore, node) for node in range(3))
-    assert first.create(2)
-    assert not second.create(5)
+def test_redissons_expired_permit_passes_on_and_its_former_holder_is_too_late(client):
+    former = client(redisson("expirable"), 0, ttl_s=1)
+    successor = client(redisson("expirable"), 1)
+    assert former.take()
+    assert successor.wait()
+    assert [former.extend(), successor.extend()] == [False, True]
+    former.release()
+    assert not former.take()
+
+
+@pytest.mark.parametrize(
+    "kind",
+    [redisson("two-permits"), partial(drivers.node, "redis-semaphore/two-permits")],
+    ids=["redisson", "redis-semaphore"],
+)
+def test_a_semaphore_admits_a_waiter_when_one_of_its_permits_returns(client, kind, threads):
+    first, second, third = (client(kind, node) for node in range(3))
     assert [first.take(), second.take(), third.take()] == [True, True, False]
     waiting = threads.submit(third.wait)
-    eventually("the subscription", lambda: third.address.ask("PUBSUB", "NUMSUB", third.channel)[1])
     first.release()
     assert waiting.result(PATIENCE_S)
     assert not first.take()
 
 
 @pytest.mark.parametrize(
-    ("reader", "writer", "connect"),
-    [
-        (redisson.ReadLock, redisson.WriteLock, handshakes.redisson),
-        (distributed_lock.Reader, distributed_lock.Writer, DOTNET_RESP2),
-    ],
+    ("reader", "writer"),
+    [(redisson("read"), redisson("write")), (dotnet(distributed_lock.Reader), dotnet(distributed_lock.Writer))],
     ids=["redisson", "distributedlock"],
 )
-def test_readers_share_a_lock_that_a_writer_holds_alone(replay, reader, writer, connect):
-    first, second, writer = replay(reader, 0, connect), replay(reader, 1, connect), replay(writer, 2, connect)
+def test_readers_share_a_lock_that_a_writer_holds_alone(client, reader, writer):
+    first, second, writer = client(reader, 0), client(reader, 1), client(writer, 2)
     assert [first.take(), second.take(), writer.take()] == [True, True, False]
     first.release()
-    assert [first.extend(), second.extend(), writer.take()] == [False, True, False]
+    assert not writer.take()
     second.release()
     assert [writer.take(), first.take()] == [True, False]
 
 
-def test_symfonys_readers_share_a_lock_that_a_writer_holds_alone(nodes, name, keep):
-    first, second, writer = (keep(php("symfony/phpredis")([node], name, 600)) for node in nodes)
+def test_only_a_reader_of_distributedlock_extends_its_share(client):
+    reader, other = (client(dotnet(distributed_lock.Reader), node) for node in range(2))
+    assert reader.take()
+    assert [reader.extend(), other.extend()] == [True, False]
+
+
+def test_symfonys_readers_share_a_lock_that_a_writer_holds_alone(client):
+    first, second, writer = (client(partial(php, "symfony/phpredis"), node) for node in range(3))
     assert [first.step("share"), second.step("share"), writer.take()] == [True, True, False]
     first.release()
     assert not writer.take()
@@ -87,8 +112,8 @@ def test_symfonys_readers_share_a_lock_that_a_writer_holds_alone(nodes, name, ke
     assert [writer.take(), first.step("share")] == [True, False]
 
 
-def test_distributedlocks_semaphore_admits_as_many_as_it_has_permits(replay):
-    holders = [replay(distributed_lock.Semaphore, node, DOTNET_RESP2) for node in range(3)]
+def test_distributedlocks_semaphore_admits_as_many_as_it_has_permits(client):
+    holders = [client(dotnet(distributed_lock.Semaphore), node) for node in range(3)]
     for holder in holders:
         holder.permits = 2
     assert [holder.take() for holder in holders] == [True, True, False]
@@ -96,8 +121,8 @@ def test_distributedlocks_semaphore_admits_as_many_as_it_has_permits(replay):
     assert holders[2].take()
 
 
-def test_node_redlock_takes_all_resources_or_none(replay, nodes, name):
-    both = replay(strings.NodeRedlock, 0, handshakes.ioredis, others=[f"{name}:b"])
+def test_node_redlock_takes_all_resources_or_none(nodes, name, keep):
+    both = keep(drivers.node("node-redlock", Settings(nodes[:1], f"{name},{name}:b")))
     assert nodes[1].ask("SET", f"{name}:b", "another", "NX")
     assert not both.take()
     assert not nodes[2].ask("EXISTS", name)

@@ -6,6 +6,7 @@ import pytest
 import redis
 
 from conftest import BINARY
+from folders import HERE
 from servers import Servers, eventually, free_addresses
 
 pytestmark = pytest.mark.holdfast_only
@@ -16,6 +17,14 @@ certificates = ["billing"]
 keys = ["{key_hash}"]
 hold = ["invoices/*"]
 """
+
+
+def client_of_the_manual(address, certificates):
+    page = (HERE / "../../docs/clients/redis.md").read_text()
+    example = page.split("### With TLS")[1].split("```")[1].removeprefix("python")
+    names = {"redis": redis}
+    exec(example.replace("localhost:6379", address).replace("/etc/holdfast/ca/client", str(certificates)), names)
+    return names["locks"]
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -36,11 +45,11 @@ def test_redis_py_locks_its_own_names_with_an_api_key_or_a_certificate(keep, pro
     apply = f"access apply access.toml --certs olga --endpoints https://{http}"
     eventually("the policy", lambda: holdfast(apply).returncode == 0)
 
-    def client(password="", query=""):
-        return redis.from_url(f"rediss://:{password}@{port}?protocol={protocol}&ssl_ca_certs={folder}/ca.crt{query}")
+    def client(password=""):
+        return redis.from_url(f"rediss://:{password}@{port}?protocol={protocol}&ssl_ca_certs={folder}/ca.crt")
 
     with_key = client(key)
-    with_certificate = client(query=f"&ssl_certfile={folder}/billing/tls.crt&ssl_keyfile={folder}/billing/tls.key")
+    with_certificate = client_of_the_manual(f"{port}?protocol={protocol}", folder / "billing")
     with with_key.lock("invoices/7", timeout=600, blocking=False):
         assert not with_certificate.lock("invoices/7").acquire(blocking=False)
     assert with_certificate.lock("invoices/7").acquire(blocking=False)

@@ -1,65 +1,51 @@
 """Clients that know only the Sentinels' addresses follow the leader."""
 
-import pytest
+from libraries import REAL
+from libraries.drivers import Java
+from locks import Settings
+from servers import eventually
 
-from libraries import WITH_SENTINEL
-from replays.connection import Connection
-from servers import MASTER, eventually
 
-
-def test_locks_outlive_the_leader_and_their_clients_fail_over(processes, name, keep):
-    pairs = {}
-    for library in WITH_SENTINEL:
-        holder, rival = (keep(library.open(processes.sentinels, f"{name}:{library.name}", 600)) for _ in range(2))
+def test_locks_outlive_the_leader_and_their_clients_fail_over(machines, name, keep):
+    sentinels = machines.addresses("sentinels", machines.leader())
+    pairs = []
+    for library in (library for library in REAL if "sentinels" in library.routes):
+        settings = Settings(sentinels, f"{name}:{library.name}", route="sentinels")
+        holder, rival = keep(library.open(settings)), keep(library.open(settings))
         assert holder.take(), library.name
         assert not rival.take(), library.name
-        pairs[library.name] = holder, rival
+        pairs.append((library, holder, rival))
 
-    processes.kill(processes.leader())
+    machines.kill(machines.leader())
+    machines.leader()
 
-    for library, (holder, rival) in pairs.items():
-        # A call may fail while its client looks for the leader. The first answer counts.
-        assert eventually(f"an answer for {library}", lambda: [holder.extend()]) == [True], library  # noqa: B023
-        assert eventually(f"an answer for {library}", lambda: [rival.take()]) == [False], library  # noqa: B023
-        holder.release()
-        assert rival.take(), library
-
-
-def fields(reply):
-    return dict(zip(reply[::2], reply[1::2], strict=True))
+    for library, holder, rival in pairs:
+        assert first_answer(library, rival.take) is False, library.name
+        if library.renewal == "by call":
+            assert first_answer(library, holder.extend) is True, library.name
+        first_answer(library, holder.release)
+        assert rival.take(), library.name
 
 
-@pytest.mark.holdfast_only
-def test_a_sentinel_answers_what_redisson_jedis_go_redis_ioredis_and_stackexchange_ask(processes, keep):
-    for address in processes.sentinels:
-        sentinel = keep(Connection(address))
-        assert sentinel.call("PING") == "PONG"
-        assert sentinel.call("ROLE")[0] == "sentinel"
-        assert "redis_mode:sentinel" in sentinel.call("INFO", "server")
-        host, port = eventually("a leader", lambda it=sentinel: it.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", MASTER))
-        assert (host, int(port)) in processes.nodes
-        assert keep(Connection((host, int(port)))).call("ROLE")[0] == "master"
-        assert "holdfast" in [fields(master)["name"] for master in sentinel.call("SENTINEL", "MASTERS")]
-        for subcommand in ("SLAVES", "REPLICAS"):
-            assert isinstance(sentinel.call("SENTINEL", subcommand, MASTER), list)
-
-        def others(sentinel=sentinel):
-            listed = map(fields, sentinel.call("SENTINEL", "SENTINELS", MASTER))
-            return {(other["ip"], int(other["port"])) for other in listed if other["flags"] == "sentinel"}
-
-        eventually("the other Sentinels", lambda it=address: others() == set(processes.sentinels) - {it})
+def first_answer(library, call):
+    """A call may fail while its client looks for the leader."""
+    [answer] = eventually(f"an answer for {library.name}", lambda: [call()])
+    return answer
 
 
-def test_a_sentinel_announces_the_new_leader_as_jedis_and_go_redis_expect(processes, keep):
-    old = processes.leader()
-    # Each node has its own Sentinel port, which ends with it.
-    address = processes.sentinels[list(processes.nodes).index(old) - 1]
-    listener = keep(Connection(address))
-    assert listener.call("SUBSCRIBE", "+switch-master") == ["subscribe", "+switch-master", 1]
-    processes.kill(old)
-    while True:
-        kind, channel, text = listener.read()
-        assert (kind, channel) == ("message", "+switch-master")
-        master, _, _, host, port = text.split(" ")
-        if master == MASTER and (host, int(port)) in processes.nodes:
-            break
+def test_springs_election_has_one_leader_across_a_failover_and_a_resignation(machines, name, keep):
+    settings = Settings(machines.addresses("sentinels", machines.leader()), name, ttl_s=20, route="sentinels")
+    candidates = [keep(Java("spring/election", settings)) for _ in range(2)]
+
+    def elected():
+        leaders = [candidate for candidate in candidates if candidate.step("leads")]
+        # The first is asked again, because leadership may have passed on between the two questions.
+        assert len(leaders) < 2 or not leaders[0].step("leads"), "two candidates lead"
+        return leaders[-1] if leaders else None
+
+    eventually("an elected candidate", elected)
+    machines.kill(machines.leader())
+    machines.leader()
+    former = eventually("an elected candidate", elected)
+    former.step("resign")
+    eventually("a successor", lambda: elected() not in (None, former))

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from libraries import DEBIAN, HERE, INSTALLED
+from folders import DEBIAN, HERE, INSTALLED
 
 # How many tests of each unit must pass, so that a skip that is too wide is noticed.
 PASSES_MIN = {"type/string": 41, "expire": 47, "multi": 20, "pubsub": 17}

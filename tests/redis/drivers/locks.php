@@ -1,6 +1,6 @@
 <?php
 
-// Drives Symfony Lock and Laravel's cache locks. `Driver` in tests/redis/libraries.py has the protocol.
+// Drives Symfony Lock and Laravel's cache locks. tests/redis/libraries/drivers.py has the protocol.
 
 declare(strict_types=1);
 
@@ -15,13 +15,17 @@ require 'Symfony/Component/Lock/autoload.php';
 require 'Illuminate/Cache/autoload.php';
 
 /** @return array<string, callable(): bool> */
-function symfony(string $client, array $addresses, string $name, int $ttl): array
+function symfony(string $client, array $addresses, string $name, int $ttl, int $timeout): array
 {
-    $urls = array_map(fn ($address) => "tcp://$address", $addresses);
+    $urls = array_map(fn ($address) => "tcp://$address?read_write_timeout=$timeout", $addresses);
     $redis = match ($client) {
         'phpredis' => new Redis(server($addresses[0])),
         'predis' => new Predis\Client($urls[0]),
-        'sentinel' => new Predis\Client($urls, ['replication' => 'sentinel', 'service' => 'mymaster']),
+        'sentinels' => new Predis\Client($urls, [
+            'replication' => 'sentinel',
+            'service' => 'mymaster',
+            'parameters' => ['read_write_timeout' => $timeout],
+        ]),
     };
     $lock = (new LockFactory(new SymfonyStore($redis, $ttl)))->createLock($name, $ttl, false);
     return [
@@ -41,9 +45,10 @@ function symfony(string $client, array $addresses, string $name, int $ttl): arra
 }
 
 /** @return array<string, callable(): bool> */
-function laravel(string $client, array $addresses, string $name, int $ttl): array
+function laravel(string $client, array $addresses, string $name, int $ttl, int $timeout): array
 {
-    $manager = new RedisManager(null, $client, ['default' => server($addresses[0]) + ['database' => 0]]);
+    $options = ['database' => 0, 'read_timeout' => $timeout, 'read_write_timeout' => $timeout];
+    $manager = new RedisManager(null, $client, ['default' => server($addresses[0]) + $options]);
     $lock = (new LaravelStore($manager))->lock($name, $ttl);
     return [
         'take' => fn () => $lock->get(),
@@ -58,9 +63,10 @@ function server(string $address): array
     return ['host' => $host, 'port' => (int) $port];
 }
 
-[, $variant, $addresses, $name, $ttl] = $argv;
+[, $variant, $route, $addresses, $name, $ttl, $timeout] = $argv;
 [$framework, $client] = explode('/', $variant);
-$steps = $framework($client, explode(',', $addresses), $name, (int) $ttl);
+$client = $route === 'sentinels' ? $route : $client;
+$steps = $framework($client, explode(',', $addresses), $name, (int) $ttl, (int) $timeout);
 while ($step = fgets(STDIN)) {
     try {
         echo json_encode($steps[trim($step)]()), "\n";

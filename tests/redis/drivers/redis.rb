@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-# Drives a home-made lock over Ruby's clients. `Driver` in tests/redis/libraries.py has the protocol.
+# Drives a home-made lock over Ruby's clients. tests/redis/libraries/drivers.py has the protocol.
 require 'redis'
 require 'securerandom'
 
@@ -9,14 +9,18 @@ IF_OWNED = <<~LUA
   return redis.call(ARGV[2], KEYS[1], unpack(ARGV, 3))
 LUA
 
-variant, addresses, name, ttl = ARGV
+variant, route, addresses, name, ttl, timeout = ARGV
 servers = addresses.split(',').map { |address| %i[host port].zip(address.split(':')).to_h }
 servers.each { |server| server[:port] = server[:port].to_i }
+options = route == 'sentinels' ? { name: 'mymaster', sentinels: servers } : servers.first
+options[:timeout] = timeout.to_i
 client =
-  case variant
-  when 'redis' then Redis.new(**servers.first, timeout: 30)
-  when 'redis-client' then RedisClient.config(**servers.first, timeout: 30).new_client
-  when 'sentinel' then RedisClient.sentinel(name: 'mymaster', sentinels: servers, timeout: 30).new_client
+  if variant == 'ruby/redis'
+    Redis.new(**options)
+  elsif route == 'sentinels'
+    RedisClient.sentinel(**options).new_client
+  else
+    RedisClient.config(**options).new_client
   end
 token = SecureRandom.hex
 steps = {

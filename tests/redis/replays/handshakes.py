@@ -4,8 +4,6 @@ import os
 
 from .connection import Connection
 
-NOTIFICATIONS = ("CLIENT", "MAINT_NOTIFICATIONS", "ON", "moving-endpoint-type", "internal-ip")
-
 
 def describe(library):
     return ("CLIENT", "SETINFO", "LIB-NAME", library), ("CLIENT", "SETINFO", "LIB-VER", "1.0.0")
@@ -18,43 +16,10 @@ def jedis(address):
     return connection
 
 
-def lettuce(address):
-    connection = Connection(address)
-    hello = connection.call("HELLO", 3)
-    assert isinstance(hello["id"], int)
-    assert (hello["mode"], hello["role"]) == ("standalone", "master")
-    assert all(part.isdigit() for part in hello["version"].split("."))
-    connection.pipeline(*describe("Lettuce"), NOTIFICATIONS)
-    return connection
-
-
-def go_redis(address):
-    connection = Connection(address)
-    assert connection.call("HELLO", 3)["proto"] == 3
-    connection.pipeline(NOTIFICATIONS)
-    connection.pipeline(*describe("go-redis(,go1.26.3)"))
-    return connection
-
-
-def ioredis(address):
-    connection = Connection(address)
-    connection.pipeline(*describe("ioredis"))
-    assert "loading:0" in connection.call("INFO").split("\r\n")
-    return connection
-
-
-def redisson(address):
-    connection = Connection(address)
-    assert connection.call("PING") == "PONG"
-    [probe] = connection.pipeline(("EVAL", "redis.call('get', KEYS[1]) redis.call('get', KEYS[2])", 2, "a", "b"))
-    assert not str(probe).startswith("CROSSSLOT")
-    return connection
-
-
 def stackexchange(address, protocol):
     connection = Connection(address)
     marker = os.urandom(16).decode("latin-1")
-    *_, sentinel, replication, server, cluster, tie_breaker, echo = connection.pipeline(
+    *_, sentinel, replication, server, cluster, tie_breaker, echo, _ = connection.pipeline(
         ("HELLO", protocol),
         ("CLIENT", "SETNAME", "host(SE.Redis-v3.1)"),
         *describe("SE.Redis"),
@@ -67,6 +32,8 @@ def stackexchange(address, protocol):
         ("CLUSTER", "NODES"),
         ("GET", "__Booksleeve_TieBreak"),
         ("ECHO", marker),
+        # Only the replay sends this. It cannot reconnect, and an election closes a connection that has not written.
+        ("DEL", marker),
     )
     assert isinstance(sentinel, Exception), "the client would take the node for a Sentinel"
     assert isinstance(cluster, Exception), "the client would take the node for a Redis Cluster"

@@ -1,4 +1,4 @@
-//! Drives rslock over redis-rs. `Driver` in `tests/redis/libraries.py` has the protocol.
+//! Drives rslock over redis-rs. `tests/redis/libraries/drivers.py` has the protocol.
 #![allow(clippy::print_stdout, reason = "the answers go there")]
 
 use std::time::Duration;
@@ -8,9 +8,10 @@ use rslock::LockManager;
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [variant, address, name, ttl_s] = &arguments[..] else { panic!("four arguments are needed") };
+    let [variant, _, address, name, ttl_s, _] = &arguments[..] else { panic!("six arguments are needed") };
+    let protocol = variant.trim_start_matches("rslock/");
     let ttl = Duration::from_secs(ttl_s.parse().expect("the TTL is a number"));
-    let mut manager = LockManager::new(vec![format!("redis://{address}/?protocol={variant}")]);
+    let mut manager = LockManager::new(vec![format!("redis://{address}/?protocol={protocol}")]);
     manager.set_retry(1, Duration::from_millis(10));
     let mut held = None;
     for line in std::io::stdin().lines() {

@@ -1,0 +1,134 @@
+"""Three machines, each with a server and a Sentinel, and the faults that can happen to one of them."""
+
+import shutil
+import signal
+
+from folders import HERE
+from servers import MASTER, RedisWithReplica, Servers, eventually, find_redis, free_addresses
+
+
+class Machines(Servers):
+    """A machine goes by the address of its Redis port."""
+
+    def __init__(self, addresses):
+        super().__init__()
+        self.ports, self.sentinels, self.balancer = addresses[:3], addresses[3:6], addresses[6]
+        self.processes = {}
+
+    def addresses(self, route, first):
+        """What a client is given. The machine `first` comes first in a list."""
+        index = self.ports.index(first)
+        match route:
+            case "node":
+                return [first]
+            case "list":
+                return self.ports[index:] + self.ports[:index]
+            case "sentinels":
+                return self.sentinels[index:] + self.sentinels[:index]
+            case "haproxy":
+                return [self.balancer]
+
+    def signal(self, machine, number):
+        for process in self.processes[machine]:
+            process.send_signal(number)
+
+    def kill(self, machine):
+        self.signal(machine, signal.SIGKILL)
+
+    def freeze(self, machine):
+        self.signal(machine, signal.SIGSTOP)
+
+
+class Holdfast(Machines):
+    def __init__(self, program, *arguments):
+        addresses = free_addresses(16)
+        super().__init__(addresses)
+        self.command = [program, "serve", *arguments]
+        self.http, self.peers, self.relays = addresses[7:10], addresses[10:13], addresses[13:]
+
+    def start(self):
+        for machine in self.ports:
+            self.start_node(machine)
+        eventually("all nodes", lambda: all(port.ask("SET", "ready", "yes", "PX", 1) for port in self.ports))
+        self.start_balancer()
+
+    def start_node(self, machine):
+        index = self.ports.index(machine)
+        options = {
+            "node-id": index + 1,
+            "data-dir": f"data-{machine.port}",
+            "initial-cluster": ",".join(f"{number}={relay}" for number, relay in enumerate(self.relays, 1)),
+            "listen": self.http[index],
+            "peer-listen": self.peers[index],
+            "redis-listen": machine,
+            "sentinel-listen": self.sentinels[index],
+        }
+        arguments = [f"--{name}={value}" for name, value in options.items()]
+        self.nodes[machine] = self.spawn(f"node-{index + 1}", *self.command, *arguments)
+        # The other nodes reach it through a relay, so that it can be cut off from them alone.
+        lines = f"listen relay\n bind {self.relays[index]}\n retries 0\n server node {self.peers[index]}\n"
+        self.processes[machine] = [self.nodes[machine], self.haproxy(f"relay-{index + 1}", lines)]
+
+    def start_balancer(self):
+        """Runs HAProxy with the manual's lines."""
+        page = (HERE / "../../docs/operate/load-balancer.md").read_text()
+        lines = page[page.index("listen holdfast-redis") :].split("```")[0]
+        lines = lines.replace("bind :6379", f"bind {self.balancer}")
+        for number, (port, http) in enumerate(zip(self.ports, self.http, strict=True), 1):
+            lines = lines.replace(f"10.0.0.{number}:6379", f"{port} port {http.port}")
+        assert " 10.0.0." not in lines
+        self.haproxy("balancer", lines)
+        eventually("HAProxy", lambda: self.balancer.ask("PING"))
+
+    def haproxy(self, name, lines):
+        (self.folder / f"{name}.cfg").write_text(f"global\n maxconn 400\n nbthread 1\n{lines}")
+        return self.spawn(name, shutil.which("haproxy") or "/usr/sbin/haproxy", "-db", "-f", f"{name}.cfg")
+
+    def shut_down(self, machine):
+        self.nodes[machine].terminate()
+        assert self.nodes[machine].wait() == 0
+
+    def lose_disk(self, machine):
+        self.kill(machine)
+        for process in self.processes[machine]:
+            process.wait()
+        shutil.rmtree(self.folder / f"data-{machine.port}")
+        self.start_node(machine)
+        eventually("the empty node", lambda: machine.ask("ECHO", "up"))
+
+    def lose_quorum(self, machine):
+        """The node answers its clients and hears no leader. It is frozen until the others have elected one."""
+        _, relay = self.processes[machine]
+        relay.kill()
+        self.freeze(machine)
+        other = next(port for port in self.ports if port != machine)
+        eventually("another leader", lambda: other.ask("SET", "ready", "yes", "PX", 1))
+        self.thaw(machine)
+
+
+class Redis(Machines, RedisWithReplica):
+    """A master and two replicas. Their Sentinels suspect it after 1 s, and not after the default of 30 s."""
+
+    def __init__(self):
+        super().__init__(free_addresses(7))
+
+    def start(self):
+        program, master = find_redis(), self.ports[0]
+        for port in self.ports:
+            follow = [] if port == master else [f"replicaof {master.host} {master.port}"]
+            self.nodes[port] = self._server(program, port, f"replica-announce-ip {port.host}", *follow)
+        for replica in self.ports[1:]:
+            eventually("a replica", lambda it=replica: it.ask("INFO")["master_link_status"] == "up")
+        lines = [
+            f"sentinel monitor {MASTER} {master.host} {master.port} 2",
+            f"sentinel down-after-milliseconds {MASTER} 1000",
+            f"sentinel failover-timeout {MASTER} 5000",
+            f"sentinel announce-ip {master.host}",
+        ]
+        for port, sentinel in zip(self.ports, self.sentinels, strict=True):
+            self.processes[port] = [self.nodes[port], self._server(program, sentinel, *lines)]
+        eventually("the Sentinels", lambda: all(map(knows_the_others, self.sentinels)))
+
+
+def knows_the_others(sentinel):
+    return all(len(sentinel.ask("SENTINEL", kind, MASTER)) == 2 for kind in ("replicas", "sentinels"))
