@@ -12,7 +12,10 @@ fn everything_that_is_released_has_the_version_of_the_program() {
         ("clients/typescript/package.json", format!("\"version\": \"{version}\"")),
         ("clients/typescript/package-lock.json", format!("\n  \"version\": \"{version}\"")),
         ("deploy/helm/holdfast/Chart.yaml", format!("\nversion: {version}\nappVersion: \"{version}\"")),
-        ("CHANGELOG.md", format!("# Changelog\n\n## {version}\n")),
+        ("clients/java/pom.xml", format!("<version>{version}</version>")),
+        ("clients/java/example/pom.xml", format!("<version>{version}</version>")),
+        ("docs/clients/java.md", format!("<version>{version}</version>")),
+        ("CHANGELOG.md", format!("\n## {version}\n")),
         ("README.md", format!("version {version}")),
     ];
     let outdated = places.iter().filter(|(path, text)| !files::text(Path::new(path)).contains(text));
