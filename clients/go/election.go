@@ -89,6 +89,8 @@ func (l *Leadership) HandOver(ctx context.Context, owner string) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
+	ctx, stop := outlastingRelease(ctx)
+	defer stop()
 	lease := l.lease
 	lease.mu.Lock()
 	lease.handingOver = true
@@ -109,6 +111,20 @@ func (l *Leadership) HandOver(ctx context.Context, owner string) error {
 		awaitBriefly(lease.startRelease(unfinished))
 	}
 	return err
+}
+
+// outlastingRelease returns a context that ends with ctx, unless a release ends ctx. A hand-over may be called with the
+// context of the leadership that it ends.
+func outlastingRelease(ctx context.Context) (outlasting context.Context, stop func() bool) {
+	outlasting, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	if ctx.Err() != nil {
+		outlasting = ctx
+	}
+	return outlasting, context.AfterFunc(ctx, func() {
+		if cause := context.Cause(ctx); !errors.Is(cause, ErrReleased) {
+			cancel(cause)
+		}
+	})
 }
 
 func (l *Leadership) send(ctx context.Context, action, field string, value any) error {

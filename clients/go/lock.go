@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -144,7 +145,8 @@ func (h *Held) Complete(ctx context.Context) error { return h.lease.release(ctx,
 
 func (h *Held) run(ctx context.Context, work func(context.Context, *Held) error) (err error) {
 	workCtx, cancel := context.WithCancelCause(context.WithValue(ctx, leaseKey{}, h.lease))
-	stop := context.AfterFunc(h.Context(), func() { cancel(h.Err()) })
+	// A hand-over ends the context before the hold has an error.
+	stop := context.AfterFunc(h.Context(), func() { cancel(cmp.Or(h.Err(), ErrReleased)) })
 	mode := unfinished
 	defer func() {
 		stop()

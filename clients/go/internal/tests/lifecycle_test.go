@@ -64,6 +64,16 @@ func TestLeadReturnsWhenItsContextEndsWithTheLossOfAnotherLock(t *testing.T) {
 	is(t, connect(t).Lead(ctx, t.Name(), nil), context.Canceled, holdfast.ErrLost)
 }
 
+func TestAHandOverWithTheContextOfItsLeadReachesTheCluster(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *scene) {
+		err := s.locks.Lead(s.ctx, s.name, func(ctx context.Context, lead *holdfast.Leadership) error {
+			return lead.HandOver(ctx, "nobody")
+		}, hour)
+		var refused *holdfast.RefusedError
+		same(t, errors.As(err, &refused), true)
+	})
+}
+
 type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(request *http.Request) (*http.Response, error) { return f(request) }
