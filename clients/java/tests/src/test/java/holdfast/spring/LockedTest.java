@@ -20,6 +20,7 @@ import java.util.concurrent.CompletionStage;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.stream.Stream;
 import org.assertj.core.api.ThrowingConsumer;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeAll;
@@ -38,6 +39,8 @@ import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
 import reactor.core.publisher.Mono;
 
@@ -171,6 +174,23 @@ class LockedTest {
     }
 
     @Test
+    void aLockThatIsTakenAndLostJustBeforeTheCommitPreventsIt() {
+        withShop(shop -> {
+            var callback = new TransactionSynchronization() {
+                @Override
+                public void beforeCommit(boolean readOnly) {
+                    shop.ship(id, LockedTest.this::insert);
+                    lose();
+                }
+            };
+            assertThatThrownBy(() -> transactions.executeWithoutResult(
+                            status -> TransactionSynchronizationManager.registerSynchronization(callback)))
+                    .isInstanceOf(LockLostException.class);
+        });
+        assertThat(isStored()).isFalse();
+    }
+
+    @Test
     void aStageHoldsTheLockUntilItEndsEvenAgainstItsOwnThread() {
         withShop(shop -> {
             var work = new CompletableFuture<String>();
@@ -252,6 +272,13 @@ class LockedTest {
         }
     }
 
+    static class Lazy {
+        @Locked("a")
+        public Stream<String> run() {
+            return Stream.empty();
+        }
+    }
+
     static class Misspelt {
         @Locked("a/#{#idd}")
         public void run(long id) {}
@@ -272,6 +299,7 @@ class LockedTest {
         "Hidden, is private",
         "Fixed, is final",
         "Reactive, returns Mono",
+        "Lazy, returns Stream",
         "Misspelt, no parameter #idd",
         "Unbraced, write #{#id}",
         "Vague, ttl must be"

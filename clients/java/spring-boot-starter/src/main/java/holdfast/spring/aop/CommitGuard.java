@@ -2,6 +2,8 @@ package holdfast.spring.aop;
 
 import holdfast.client.LockLostException;
 import java.util.ArrayList;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.transaction.ConfigurableTransactionManager;
@@ -17,7 +19,7 @@ final class CommitGuard implements BeanPostProcessor {
     public Object postProcessBeforeInitialization(Object bean, String beanName) {
         if (bean instanceof ConfigurableTransactionManager manager && bean instanceof PlatformTransactionManager) {
             var listeners = new ArrayList<>(manager.getTransactionExecutionListeners());
-            listeners.add(new BeginListener());
+            listeners.add(new Listener());
             manager.setTransactionExecutionListeners(listeners);
         }
         return bean;
@@ -29,26 +31,39 @@ final class CommitGuard implements BeanPostProcessor {
                 || !TransactionSynchronizationManager.isActualTransactionActive()) {
             return;
         }
-        var participant = new Participant(hold);
-        if (!TransactionSynchronizationManager.getSynchronizations().contains(participant)) {
+        if (participants().noneMatch(it -> it.counted().equals(hold))) {
             hold.enter();
-            TransactionSynchronizationManager.registerSynchronization(participant);
+            TransactionSynchronizationManager.registerSynchronization(new Participant(hold, new AtomicBoolean()));
         }
     }
 
-    private static final class BeginListener implements TransactionExecutionListener {
+    private static Stream<Participant> participants() {
+        return TransactionSynchronizationManager.getSynchronizations().stream()
+                .filter(Participant.class::isInstance)
+                .map(Participant.class::cast);
+    }
+
+    private static final class Listener implements TransactionExecutionListener {
         @Override
         public void afterBegin(TransactionExecution transaction, @Nullable Throwable failure) {
             if (failure == null) {
                 CountedHold.ofThread().forEach(CommitGuard::joinTransaction);
             }
         }
+
+        /** Spring skips a participant that joins during the callbacks before a commit. */
+        @Override
+        public void beforeCommit(TransactionExecution transaction) {
+            if (transaction.isNewTransaction() && TransactionSynchronizationManager.isSynchronizationActive()) {
+                participants().forEach(it -> it.beforeCommit(transaction.isReadOnly()));
+            }
+        }
     }
 
-    private record Participant(CountedHold counted) implements TransactionSynchronization {
+    private record Participant(CountedHold counted, AtomicBoolean isVerified) implements TransactionSynchronization {
         @Override
         public void beforeCommit(boolean readOnly) {
-            if (readOnly) {
+            if (readOnly || isVerified.getAndSet(true)) {
                 counted.hold().check();
             } else {
                 counted.hold().verify();

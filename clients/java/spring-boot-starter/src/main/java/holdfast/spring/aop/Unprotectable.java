@@ -18,6 +18,7 @@ final class Unprotectable {
     private static final Set<String> DEFERRED_TYPES = Set.of(
             "java.util.concurrent.Callable",
             "java.util.concurrent.Flow$Publisher",
+            "java.util.stream.BaseStream",
             "kotlinx.coroutines.flow.Flow",
             "org.reactivestreams.Publisher",
             "org.springframework.web.context.request.async.DeferredResult",
