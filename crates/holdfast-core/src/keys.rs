@@ -15,7 +15,9 @@ pub use crate::transactions::key::{Blob, DATABASES, Key, KeyError};
 pub use crate::transactions::limits::{
     COLLECTION_BYTES_MAX, EFFECTS_MAX, ELEMENTS_MAX, KEY_BYTES_DEFAULT, TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
 };
-pub use crate::transactions::transaction::{Author, CallId, Proposal, Transaction, TransactionId, Verdict};
+pub use crate::transactions::transaction::{
+    Author, CallId, ClockReading, Condition, Proposal, Step, Transaction, TransactionId, Verdict,
+};
 pub use crate::transactions::value::{Score, SortedSet, Value};
 pub use draft::{Checkpoint, Draft, Found, Stamp, TimeLeft};
 pub use reservations::RESERVATION_MS;

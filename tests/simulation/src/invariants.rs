@@ -2,26 +2,19 @@
 
 pub(super) mod attempts;
 mod client_history;
-mod deadlocks;
-mod elections;
 pub(super) mod events;
 mod expiry_bound;
 mod forced;
 mod gone_waiters;
 mod grants;
 mod healing;
-mod hold_options;
 mod increments;
-mod many;
+mod model;
 mod outcomes;
-mod presence;
-mod queue_order;
 mod releasing;
 mod replicas_equal;
 #[cfg(test)]
 mod sample;
-mod session_leases;
-mod sessions;
 pub(super) mod shares;
 mod slots;
 mod takes;
@@ -71,19 +64,13 @@ pub(crate) fn check(
     violations.extend(grants::check(journal));
     violations.extend(slots::check(journal, lines));
     violations.extend(expiry_bound::check(journal));
-    violations.extend(queue_order::check(journal));
-    violations.extend(sessions::check(journal));
-    violations.extend(many::check(journal));
-    violations.extend(elections::check(journal));
-    violations.extend(deadlocks::check(journal));
-    violations.extend(hold_options::check(journal));
     violations.extend(forced::check(journal, lines));
     violations.extend(gone_waiters::check(journal, probes));
     violations.extend(check_state(journal, probes));
     violations
 }
 
-/// Checks a run with clients of the key space. The models of the locks know no takes, so they are left out.
+/// Checks a run with clients of the key space. The model judges its locks and its keys together.
 pub(crate) fn check_with_keys(journal: &Journal, calls: &KeyCalls, probes: &[Probe]) -> Vec<Violation> {
     let mut violations = increments::check(&calls.records);
     violations.extend(takes::check(journal, &calls.records));
@@ -103,5 +90,6 @@ fn check_state(journal: &Journal, probes: &[Probe]) -> Vec<Violation> {
         usage.map(|what| Violation::new("callers are counted exactly and stay within their quotas", what)),
     );
     violations.extend(replicas_equal::check(journal));
+    violations.extend(model::check(journal));
     violations
 }

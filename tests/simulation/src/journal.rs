@@ -1,6 +1,6 @@
 //! The journal: what the replicas applied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use holdfast_core::{Answer, Batch, Event, EventKind, LockTable, Op, Outcome, Share};
@@ -20,6 +20,9 @@ pub(crate) struct Entry {
     pub(crate) first_at: Nanos,
     /// Cluster time of the table behind it, in milliseconds.
     pub(crate) cluster_ms: u64,
+    /// None for an entry of Raft's own.
+    pub(crate) batch: Option<Batch>,
+    /// The commands without their callers.
     pub(crate) ops: Vec<Op>,
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
@@ -38,10 +41,13 @@ pub(crate) enum Divergence {
 
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
+    /// The table before the first entry.
+    pub(crate) founding: LockTable,
     pub(crate) entries: BTreeMap<u64, Entry>,
     pub(crate) divergences: Vec<Divergence>,
     /// Hashes of the whole state, at some indexes.
     digests: BTreeMap<u64, u64>,
+    pub(crate) nodes: BTreeSet<NodeId>,
     reached: BTreeMap<NodeId, u64>,
     /// From when until when nodes were down.
     pub(crate) downs: Vec<(NodeId, Nanos, Nanos)>,
@@ -70,12 +76,16 @@ impl SharedJournal {
     pub(crate) fn listener(&self, node: NodeId) -> OnApplied {
         let journal = self.clone();
         journal.lock().reached.remove(&node);
+        journal.lock().nodes.insert(node);
         Arc::new(move |index, change, table: &LockTable| journal.lock().observe(node, index, change, table))
     }
 }
 
 impl Journal {
     fn observe(&mut self, node: NodeId, index: u64, change: StateChange<'_>, table: &LockTable) {
+        if self.founding.cluster().is_none() && matches!(change, StateChange::Snapshot) {
+            self.founding = table.clone();
+        }
         if index == 0 && matches!(change, StateChange::Snapshot) {
             return; // It begins with nothing.
         }
@@ -112,9 +122,7 @@ impl Journal {
         table: &LockTable,
     ) {
         let ops = group.map_or(&[][..], |group| &group.ops);
-        // Only the check of usage looks at callers. The others see each command and outcome in its plain form.
         let ops: Vec<_> = ops.iter().map(|op| op.without_caller().clone()).collect();
-        let outcomes: Vec<_> = outcomes.iter().map(without_forced).collect();
         if let Some(known) = self.entries.get(&index) {
             let cluster_ms = table.now().0;
             let is_same = known.term == term
@@ -134,8 +142,9 @@ impl Journal {
             term,
             first_at: now(),
             cluster_ms: table.now().0,
+            batch: group.cloned(),
             ops,
-            outcomes,
+            outcomes: outcomes.to_vec(),
             events: events.to_vec(),
         };
         tell(node, &entry);
@@ -174,13 +183,6 @@ impl Journal {
     /// All events with the entry that they belong to, in their order.
     pub(crate) fn events(&self) -> impl Iterator<Item = (&Entry, &Event)> {
         self.entries.values().flat_map(|entry| entry.events.iter().map(move |event| (entry, event)))
-    }
-}
-
-fn without_forced(outcome: &Outcome) -> Outcome {
-    match outcome {
-        Ok(Answer::SessionWithForced(session, _)) => Ok(Answer::Session(session.clone())),
-        other => other.clone(),
     }
 }
 

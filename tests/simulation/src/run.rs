@@ -146,7 +146,7 @@ fn run(plan: &Plan) -> Report {
 /// What the wall clock of the running node shows, for a planted bug that asks for it: no two are set alike.
 #[cfg(feature = "planted-bugs")]
 fn wall_clock_ms() -> u64 {
-    executor::local_now() / MS + executor::running_on() * 1_700 % 4_000
+    executor::local_now() / MS + executor::running_on() % 40 * 1_700 % 4_000
 }
 
 fn see_plan(plan: &Plan) {

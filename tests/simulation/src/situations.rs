@@ -1,6 +1,7 @@
 //! Finds rare situations in a journal, for the coverage counters.
 
 mod related_attempts;
+mod waits;
 mod watching;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ const INSTANT_MS: u64 = 20;
 pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
     note_shares(journal);
     related_attempts::note(journal);
+    waits::note(journal);
     watching::note(journal, watchers);
     let mut queued_in: BTreeMap<AttemptKey, u64> = BTreeMap::new();
     let mut deadlines: BTreeMap<AttemptKey, u64> = BTreeMap::new();

@@ -55,11 +55,14 @@ pub struct Author {
 /// The reads and the effects of a [`crate::keys::Draft`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    pub(crate) conditions: Vec<(Key, Condition)>,
-    pub(crate) clock: Option<ClockReading>,
-    pub(crate) steps: Vec<Step>,
+    /// What it has read of each key.
+    pub conditions: Vec<(Key, Condition)>,
+    /// The time, if it has read it.
+    pub clock: Option<ClockReading>,
+    /// What it does, in order.
+    pub steps: Vec<Step>,
     /// The node's limit of all keys together. It travels with the command, so that all replicas apply the same.
-    pub(crate) bytes_max: u64,
+    pub bytes_max: u64,
 }
 
 impl Proposal {
@@ -86,25 +89,29 @@ impl Proposal {
 
 /// What was read of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Condition {
+pub struct Condition {
     /// None if it had no entry.
-    pub(crate) version: Option<u64>,
+    pub version: Option<u64>,
     /// Whether the lock of its name was in use; none if that did not matter.
-    pub(crate) is_locked: Option<bool>,
+    pub is_locked: Option<bool>,
 }
 
 /// The time that was read. The commit must not be earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ClockReading {
-    pub(crate) now: ClusterTime,
-    pub(crate) epoch_unix_ms: u64,
+pub struct ClockReading {
+    /// The cluster time.
+    pub now: ClusterTime,
+    /// The Unix time of cluster time 0, in milliseconds.
+    pub epoch_unix_ms: u64,
 }
 
+/// One effect of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Step {
-    pub(crate) effect: Effect,
+pub struct Step {
+    /// What it does.
+    pub effect: Effect,
     /// Whether the client has looked at the key before.
-    pub(crate) has_looked: bool,
+    pub has_looked: bool,
 }
 
 /// How a transaction has ended. `revision` is that of the key space afterwards.

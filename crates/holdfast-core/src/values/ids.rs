@@ -29,7 +29,7 @@ pub struct AttemptKey(pub [u8; 16]);
 
 impl AttemptKey {
     /// Identifies the events of a key that was taken as a lock. It has no token.
-    pub(crate) fn of_take(fence: Fence) -> Self {
+    pub fn of_take(fence: Fence) -> Self {
         Self((u128::from(fence.0) << 64 | u128::from(u64::MAX)).to_le_bytes())
     }
 }

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{
-    AttemptKey, HoldOptions, LockList, LockName, Op, Origin, Owner, Place, SessionId, Share,
-};
+use holdfast_core::{AttemptKey, HoldOptions, LockList, LockName, Op, Origin, Place, SessionId, Share};
 
 use crate::journal::Journal;
 
@@ -14,9 +12,7 @@ pub(crate) struct Requested<'a> {
     pub(crate) lock: &'a LockName,
     pub(crate) key: AttemptKey,
     pub(crate) share: Share,
-    pub(crate) owner: &'a Owner,
     pub(crate) origin: Origin,
-    pub(crate) wait_ms: u64,
 }
 
 /// The attempts that an operation makes or repeats.
@@ -34,18 +30,14 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Requested<'_>> {
         lock: &acquire.lock,
         key: acquire.key,
         share,
-        owner: &acquire.owner,
         origin: acquire.origin,
-        wait_ms: acquire.wait.ms(),
     });
     let of_many = many.into_iter().flat_map(|many| {
         many.items.iter().map(|item| Requested {
             lock: &item.place.lock,
             key: item.place.key,
             share: item.share,
-            owner: &many.owner,
             origin: many.origin,
-            wait_ms: many.wait.ms(),
         })
     });
     single.into_iter().chain(of_many)
@@ -109,21 +101,11 @@ impl<'a> Asked<'a> {
         self.parts.get(whole).map_or(&[], Vec::as_slice)
     }
 
-    /// All attempts at many.
-    pub(crate) fn wholes(&self) -> impl Iterator<Item = (&AttemptKey, &[&'a Place])> {
-        self.parts.iter().map(|(key, places)| (key, places.as_slice()))
-    }
-
     /// Those that are named, else all.
     pub(crate) fn parts(&self, whole: &AttemptKey, named: Option<&LockList<Place>>) -> Vec<AttemptKey> {
         match named {
             Some(named) => named.iter().map(|place| place.key).collect(),
             None => self.places(whole).iter().map(|place| place.key).collect(),
         }
-    }
-
-    /// The representative of an attempt at many locks is its first part. Any other attempt represents itself.
-    pub(crate) fn representative_of(&self, key: &AttemptKey) -> AttemptKey {
-        self.whole_of(key).and_then(|whole| self.places(&whole).first()).map_or(*key, |place| place.key)
     }
 }

@@ -22,12 +22,12 @@ const BEHIND_MS_MAX: u64 = 2_000;
 /// A second, and what a commit takes where disk and network are slow.
 const GRACE: Nanos = 1_200 * MS;
 
-/// The lease of a hold or a session.
+/// The lease of a hold.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lease {
-    pub(super) ttl_ms: u64,
+struct Lease {
+    ttl_ms: u64,
     /// Cluster time.
-    pub(super) deadline_ms: u64,
+    deadline_ms: u64,
     /// From its last renewal to its deadline.
     span_ms: u64,
     /// The end of its maximum hold.
@@ -50,7 +50,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
         };
         for event in &entry.events {
             match event.what {
-                // `sessions` checks the expiry of sessions.
+                // The model checks the expiry of sessions.
                 EventKind::Acquired { ttl, .. } if asked.session_of(&event.key).is_none() => {
                     let max_ms = asked.options_of(&event.key).max_hold_ms();
                     let latest_ms = max_ms.map_or(u64::MAX, |ms| entry.cluster_ms + ms);
@@ -114,7 +114,7 @@ fn renewed(op: &Op, asked: &Asked<'_>) -> Vec<AttemptKey> {
     }
 }
 
-pub(super) fn begin(entry: &Entry, ttl_ms: u64) -> Lease {
+fn begin(entry: &Entry, ttl_ms: u64) -> Lease {
     let deadline_ms = entry.cluster_ms + ttl_ms;
     let (begun, begun_index) = (entry.first_at, entry.index);
     Lease { ttl_ms, deadline_ms, span_ms: ttl_ms, latest_ms: u64::MAX, begun, begun_index }
@@ -133,7 +133,7 @@ impl Lease {
 }
 
 /// By how much it was too late, in true time; none if it was not.
-pub(super) fn lateness(journal: &Journal, end: &Entry, lease: &Lease) -> Option<Nanos> {
+fn lateness(journal: &Journal, end: &Entry, lease: &Lease) -> Option<Nanos> {
     let longest = lease.span_ms * MS * 1_000 / SLOWEST_PER_MILLE;
     let (mut excused, mut last, mut term) = (GRACE, lease.begun, None);
     for entry in journal.entries.range(lease.begun_index..=end.index).map(|(_, entry)| entry) {

@@ -1,0 +1,175 @@
+//! Hold options in the model: delays, minimum and maximum holds, and completed runs.
+
+use holdfast_core::{Answer, Cause, Fence, HoldOptions, LockName, Outcome, Owner, Rejection};
+
+use crate::rules::{Attempt, Model, State};
+
+/// Nobody is granted the lock before then.
+pub(crate) struct Delay {
+    lock: LockName,
+    until: u64,
+}
+
+/// A run that was completed.
+pub(crate) struct Done {
+    lock: LockName,
+    owner: Owner,
+    fence: u64,
+    at: u64,
+    until: u64,
+}
+
+impl Done {
+    pub(crate) fn rejection_for(&self, now: u64) -> Rejection {
+        Rejection::AlreadyDone {
+            owner: self.owner.clone(),
+            fence: Fence(self.fence),
+            next_in_ms: self.until - now,
+            done_ms_ago: now - self.at,
+        }
+    }
+}
+
+pub(crate) trait OptionsExt {
+    /// Caps a deadline at the maximum hold.
+    fn cap(&self, granted_at: u64, deadline: u64) -> u64;
+}
+
+impl OptionsExt for HoldOptions {
+    fn cap(&self, granted_at: u64, deadline: u64) -> u64 {
+        self.max_hold_ms().map_or(deadline, |max| deadline.min(granted_at + max))
+    }
+}
+
+impl Model {
+    pub(crate) fn delay_of(&self, lock: &LockName) -> Option<u64> {
+        self.delays.iter().filter(|delay| delay.lock == *lock).map(|delay| delay.until).max()
+    }
+
+    pub(crate) fn done_of(&self, lock: &LockName) -> Option<&Done> {
+        self.done.iter().find(|done| done.lock == *lock)
+    }
+
+    pub(crate) fn next_cooldown_end(&self) -> Option<u64> {
+        let delays = self.delays.iter().filter_map(|delay| self.delay_of(&delay.lock));
+        delays.chain(self.done.iter().map(|done| done.until)).min()
+    }
+
+    /// Ends the earliest delay or period if it is due and no other deadline is earlier. Returns whether it did.
+    pub(crate) fn end_cooldown_before(&mut self, other: Option<u64>) -> bool {
+        let Some(first) = self.next_cooldown_end().filter(|at| *at <= self.now) else { return false };
+        if other.is_some_and(|other| other < first) {
+            return false;
+        }
+        self.done.retain(|done| done.until > first);
+        let mut over: Vec<_> = self.delays.iter().map(|delay| delay.lock.clone()).collect();
+        over.sort_unstable();
+        over.retain(|lock| self.delay_of(lock) == Some(first));
+        match over.first() {
+            Some(lock) => {
+                self.delays.retain(|delay| delay.lock != *lock);
+                self.grant_next(lock);
+            }
+            None => self.delays.retain(|delay| delay.until > first),
+        }
+        true
+    }
+
+    pub(crate) fn start_delay(&mut self, lock: &LockName, options: HoldOptions, cause: Cause) {
+        if [Cause::Expired, Cause::SessionExpired, Cause::Forced].contains(&cause) && options.delay_ms() > 0 {
+            self.delays.push(Delay { lock: lock.clone(), until: self.now + options.delay_ms() });
+        }
+    }
+
+    /// Releases a hold, which may have been released before.
+    pub(crate) fn release_hold(&mut self, at: usize, done: bool) -> Answer {
+        let Attempt { asked, options, .. } = self.attempts[at].clone();
+        let State::Holds(hold) = self.attempts[at].state.clone() else { panic!("it holds") };
+        let least = hold.granted_at + options.min_hold_ms();
+        if let (true, false, Some(period)) = (done, hold.is_releasing, options.period_ms()) {
+            self.start_period(at, hold.granted_at + period);
+        }
+        let at = self.find_live(&asked.key).unwrap();
+        if least <= self.now {
+            self.end(at, Cause::Released);
+        } else if !hold.is_releasing {
+            let attempt = &mut self.attempts[at];
+            attempt.origins.clear();
+            attempt.session = None;
+            let State::Holds(hold) = &mut attempt.state else { panic!("it holds") };
+            (hold.deadline, hold.is_releasing, hold.unclaimed_wait) = (least, true, None);
+            self.grant_next(&asked.lock);
+        }
+        self.released(&asked.lock, Some(Fence(hold.fence)), least.saturating_sub(self.now))
+    }
+
+    pub(crate) fn released(&self, lock: &LockName, fence: Option<Fence>, effective_in_ms: u64) -> Answer {
+        let is_done = self.done_of(lock).is_some_and(|done| Some(Fence(done.fence)) == fence);
+        match fence {
+            Some(fence) if is_done || effective_in_ms > 0 => {
+                Answer::ReleasedWithOptions { fence, effective_in_ms, is_done }
+            }
+            _ => Answer::Released { fence },
+        }
+    }
+
+    fn start_period(&mut self, at: usize, until: u64) {
+        let Attempt { asked, .. } = self.attempts[at].clone();
+        let State::Holds(hold) = &self.attempts[at].state else { panic!("it holds") };
+        let fence = hold.fence;
+        if until <= self.now || self.done_of(&asked.lock).is_some_and(|done| done.until > until) {
+            return;
+        }
+        self.done.retain(|done| done.lock != asked.lock);
+        let (lock, owner, at) = (asked.lock.clone(), asked.owner, self.now);
+        self.done.push(Done { lock, owner, fence, at, until });
+        let waiting = self.waiters(&asked.lock).filter(|(_, waiter)| waiter.options.period_ms().is_some());
+        let mut obsolete: Vec<_> = waiting.map(|(_, waiter)| (waiter.number, waiter.asked.key)).collect();
+        obsolete.sort_unstable();
+        for (_, key) in obsolete {
+            self.finish(self.find_live(&key).unwrap(), Cause::AlreadyDone);
+        }
+    }
+
+    /// Whether the run of a requeued attempt was completed in the meantime.
+    pub(crate) fn is_run_done(&self, at: usize) -> bool {
+        let Attempt { asked, options, .. } = &self.attempts[at];
+        options.period_ms().is_some() && self.done_of(&asked.lock).is_some()
+    }
+
+    pub(crate) fn is_free_or_unused(&self, lock: &LockName, share: holdfast_core::Share) -> bool {
+        !self.is_closed(lock) && (!self.is_used(lock) || self.is_free(lock, share))
+    }
+
+    /// Rejects the renewal of a hold that was already released.
+    pub(crate) fn check_not_releasing(&self, key: &holdfast_core::AttemptKey) -> Outcome {
+        match self.find(key).is_some_and(|at| self.attempts[at].is_releasing()) {
+            true => Err(Rejection::LeaseReleased),
+            false => Ok(Answer::Done),
+        }
+    }
+}
+
+impl Attempt {
+    pub(crate) fn is_releasing(&self) -> bool {
+        matches!(&self.state, State::Holds(hold) if hold.is_releasing)
+    }
+
+    /// Whether only the end of its session can end the hold.
+    pub(crate) fn ends_only_with_session(&self) -> bool {
+        self.holds() && self.session.is_some() && self.options.max_hold_ms().is_none()
+    }
+
+    pub(crate) fn cause_at_deadline(&self) -> Cause {
+        match &self.state {
+            State::Holds(hold) if hold.is_releasing => Cause::Released,
+            State::Holds(_) => Cause::Expired,
+            _ => Cause::WaitTimeout,
+        }
+    }
+
+    pub(crate) fn max_left_ms(&self, now: u64) -> Option<u64> {
+        let State::Holds(hold) = &self.state else { return None };
+        self.options.max_hold_ms().map(|max| (hold.granted_at + max).saturating_sub(now))
+    }
+}

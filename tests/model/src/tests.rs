@@ -1,0 +1,39 @@
+//! The table against the model, on random scripts.
+//!
+//! A failure prints the shrunk script and the results of table and model. `PROPTEST_CASES=100000` runs more cases.
+
+mod drafts;
+mod invariants;
+mod queries;
+mod replay;
+mod script;
+mod versus;
+
+use proptest::test_runner::Config;
+
+/// At least this many scripts, and more if the environment asks for them.
+fn config(cases: u32) -> Config {
+    let default = Config::default();
+    Config {
+        cases: default.cases.max(cases),
+        failure_persistence: None,
+        max_shrink_iters: 100_000,
+        ..default
+    }
+}
+
+proptest::proptest! {
+    #![proptest_config(config(3_000))]
+
+    /// Outcomes, events and views are those of the model, and no invariant is ever broken.
+    #[test]
+    fn the_table_matches_the_naive_model(script in script::strategies::scripts()) {
+        versus::run(&script)?;
+    }
+
+    /// The same log gives the same digest on every replica, with or without a snapshot in between.
+    #[test]
+    fn a_replica_that_restored_a_snapshot_goes_on_as_the_others(script in script::strategies::scripts()) {
+        replay::run(&script)?;
+    }
+}
