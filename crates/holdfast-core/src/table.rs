@@ -20,7 +20,6 @@ use crate::locks::presence::Nodes;
 use crate::locks::tombstone::Tombstones;
 use crate::locks::wait_index::Waits;
 use crate::locks::waiter::Waiter;
-use crate::planted::{Bug, planted};
 use crate::sessions::registry::Sessions;
 use crate::time::lease::{Lease, LeaseRequest, LeaseSpan};
 use crate::time::timers::Timers;
@@ -227,13 +226,17 @@ impl LockTable {
         })
     }
 
+    pub(crate) fn has_present_waiter(&self, lock: &Lock) -> bool {
+        self.present_waiters(lock).next().is_some()
+    }
+
     /// Whether one of the waiter's calls is at a present node.
     ///
     /// The waiters of a session that expires in this entry are absent.
     pub(crate) fn is_present(&self, waiter: &Waiter) -> bool {
         let mut origins = waiter.origins.iter();
         let is_present = origins.any(|origin| self.nodes.is_present(origin, self.now));
-        (is_present || planted(Bug::GoneWaitersNeverSkipped)) && !self.is_overdue(waiter.requested)
+        is_present && !self.is_overdue(waiter.requested)
     }
 
     pub(crate) fn lock_entry(&mut self, name: &LockName) -> &mut Lock {

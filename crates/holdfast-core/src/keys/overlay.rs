@@ -113,9 +113,7 @@ impl Overlay {
             return Err(Refusal::SpaceFull(self.bytes_max));
         }
         if let Some(entry) = &mut entry {
-            if former.is_none() || !planted(Bug::KeyKeepsVersion) {
-                entry.version = self.version;
-            }
+            entry.version = self.version;
             if matches!(change, Change::SetCounter(_)) {
                 entry.take = None;
             } else if is_take(key, former, entry, change, has_looked) {

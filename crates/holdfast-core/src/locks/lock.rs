@@ -10,7 +10,6 @@ use crate::locks::cooldown::{Cooldown, Done};
 use crate::locks::hold::Hold;
 use crate::locks::holders::Holders;
 use crate::locks::waiter::Waiter;
-use crate::planted::if_planted;
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Ticket};
 use crate::values::share::Share;
@@ -107,7 +106,7 @@ impl Lock {
 
     /// Whether this share fits beside the current holders.
     pub(crate) fn has_room_for(&self, share: Share) -> bool {
-        self.is_wrongly_admitted(share) || !self.is_delayed() && self.fits(share)
+        !self.is_delayed() && self.fits(share)
     }
 
     fn fits(&self, share: Share) -> bool {
@@ -124,8 +123,6 @@ impl Lock {
 
     /// Whether no share of any size fits.
     pub(crate) fn is_full(&self) -> bool {
-        if_planted!(WritersShare, return false);
-        if_planted!(PermitsCountedByHolders, return false);
         if self.is_delayed() {
             return true;
         }

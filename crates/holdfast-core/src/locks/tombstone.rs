@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::outcome::Rejection;
 use crate::events::cause::Cause;
-use crate::planted::{Bug, planted};
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Fence};
 use crate::values::owner::Owner;
@@ -67,8 +66,7 @@ pub(crate) trait Timestamped {
     fn at(&self) -> ClusterTime;
 
     fn is_remembered(&self, now: ClusterTime) -> bool {
-        let kept_ms = if planted(Bug::TokenForgottenTooEarly) { 400 } else { TOMBSTONE_TTL_MS };
-        self.at().after(kept_ms) > now
+        self.at().after(TOMBSTONE_TTL_MS) > now
     }
 }
 

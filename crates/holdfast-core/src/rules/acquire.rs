@@ -9,7 +9,6 @@ use crate::locks::origins::Origins;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::wait_index::Party;
 use crate::locks::waiter::{Waiter, Waiting};
-use crate::planted::{Bug, if_planted, planted};
 use crate::table::{Arrival, LockTable};
 use crate::time::hold_options::HoldOptions;
 use crate::time::lease::{Lease, LeaseRequest};
@@ -75,13 +74,8 @@ impl LockTable {
 
     /// Whether a new attempt gets the lock without waiting. It never overtakes a present waiter, even if its share fits.
     fn can_grant_now(&self, lock: &Lock, share: Share) -> Result<bool, Rejection> {
-        if !planted(Bug::LimitConflictUnnoticed) {
-            lock.check_limit(share)?;
-        }
-        let passes = planted(Bug::ReaderPassesWriter) && share == Share::Shared;
-        let nobody_can_wait = lock.holders.is_empty() && self.many.is_empty();
-        let is_next = || nobody_can_wait || passes || self.present_waiters(lock).next().is_none();
-        Ok(lock.has_room_for(share) && is_next())
+        lock.check_limit(share)?;
+        Ok(lock.has_room_for(share) && !self.has_present_waiter(lock))
     }
 
     /// Whether the token of an ended attempt may acquire again. It may if its client never learnt of the grant.
@@ -91,7 +85,6 @@ impl LockTable {
 
     /// Returns the same grant and renews its lease.
     fn repeat_held(&mut self, attempt: &Acquire) -> Outcome {
-        if_planted!(RepeatedAcquireGrantsAnew, self.grant_anew(&attempt.lock, &attempt.key));
         let is_same_call = |hold: &Hold| hold.origin() == Some(attempt.origin);
         let hold = self.locks.get(&attempt.lock).and_then(|lock| lock.hold(&attempt.key));
         let delivered_to = hold.is_some_and(is_same_call).then_some(attempt.origin);
@@ -107,8 +100,6 @@ impl LockTable {
             .expect("the caller has seen the waiter");
         let former = std::mem::replace(&mut waiter.waiting.until, until);
         waiter.origins.add(attempt.origin);
-        let requested = waiter.requested;
-        if_planted!(SessionExtendedByWaiter, self.extend_session_of(requested));
         self.timers.clear(former, ticket);
         self.timers.set(until, ticket, &attempt.lock);
         self.arrive(attempt.key, attempt.origin);
@@ -223,8 +214,6 @@ impl LockTable {
     }
 
     pub(crate) fn renew(&mut self, lock: &LockName, key: &AttemptKey, ttl: Option<Ttl>) -> Outcome {
-        if_planted!(RenewalRevivesExpiredLease, self.revive(lock, key, Cause::Expired));
-        if_planted!(ForcedHoldRenewed, self.revive(lock, key, Cause::Forced));
         if self.locks.get(lock).and_then(|lock| lock.hold(key)).is_none() {
             return Err(self.why_not_held(key));
         }
@@ -250,7 +239,7 @@ impl LockTable {
             return Answer::Granted(self.grant_of(&hold));
         };
         let renewed = former.renewed(now, ttl);
-        let span = if planted(Bug::MaxHoldPassedByRenewal) { renewed } else { hold.within_max(renewed) };
+        let span = hold.within_max(renewed);
         hold.lease = span.into();
         let (ticket, grant) = (hold.ticket, hold.grant(span, now));
         self.timers.clear(former.deadline, ticket);

@@ -66,9 +66,10 @@ impl LockTable {
 
     fn is_free_for(&self, item: &Item) -> bool {
         !self.is_blocked_by_key(&item.place.lock)
-            && self.locks.get(&item.place.lock).is_none_or(|lock| {
-                lock.has_room_for(item.share) && self.present_waiters(lock).next().is_none()
-            })
+            && self
+                .locks
+                .get(&item.place.lock)
+                .is_none_or(|lock| lock.has_room_for(item.share) && !self.has_present_waiter(lock))
     }
 
     fn acquire_many_free(&mut self, attempt: &AcquireMany) -> Outcome {

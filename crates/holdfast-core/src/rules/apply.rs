@@ -9,7 +9,6 @@ use crate::events::cause::Cause;
 use crate::events::event::Event;
 use crate::keys::space::KeyChange;
 use crate::locks::hold::Hold;
-use crate::planted::{Bug, if_planted, planted};
 use crate::table::LockTable;
 use crate::time::lease::LeaseRequest;
 use crate::time::timers::Due;
@@ -170,11 +169,8 @@ impl LockTable {
             if let Some(hold) = record.holders.remove(|hold| hold.ticket == ticket) {
                 let cause = hold.cause_at_deadline();
                 self.end_hold(&lock, hold, cause);
-                if_planted!(ExpiryEndsAllShares, self.expire_all(&lock));
                 self.grant_next(&lock);
-            } else if !planted(Bug::WaitDeadlineIgnored)
-                && let Some(waiter) = record.remove_waiter(ticket)
-            {
+            } else if let Some(waiter) = record.remove_waiter(ticket) {
                 self.end_wait(&lock, waiter, Cause::WaitTimeout);
                 self.grant_next(&lock);
             }

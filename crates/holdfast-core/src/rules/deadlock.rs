@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use crate::commands::outcome::Rejection;
 use crate::locks::lock::Lock;
 use crate::locks::wait_index::Party;
-use crate::planted::{Bug, if_planted, planted};
+use crate::planted::if_planted;
 use crate::table::LockTable;
 use crate::values::ids::{AttemptKey, Ticket};
 use crate::values::lock_list::Place;
@@ -101,8 +101,7 @@ impl Search<'_> {
         let table = self.table;
         for party in self.blocking_holders(wait) {
             if party == self.me {
-                let is_seen = !planted(Bug::CycleSeenInOneOrder) || *wait.name < *self.wanted[0].0;
-                if is_seen && self.wanted.iter().all(|(name, _)| *name != wait.name) {
+                if self.wanted.iter().all(|(name, _)| *name != wait.name) {
                     return true;
                 }
             } else if self.seen_parties.insert(party.clone()) {

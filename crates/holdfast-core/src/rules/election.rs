@@ -6,7 +6,7 @@ use crate::events::event::EventKind;
 use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
 use crate::locks::waiter::Waiter;
-use crate::planted::{Bug, if_planted, planted};
+use crate::planted::{Bug, planted};
 use crate::table::LockTable;
 use crate::values::ids::{AttemptKey, Fence, Ticket};
 use crate::values::owner::Owner;
@@ -17,7 +17,6 @@ impl LockTable {
     /// Replaces the holder's metadata without renewing the lease.
     pub(crate) fn proclaim(&mut self, name: &LockName, key: &AttemptKey, metadata: &Metadata) -> Outcome {
         self.check_not_releasing(name, key)?;
-        if_planted!(ProclaimRenews, drop(self.renew(name, key, None)));
         let Some(hold) = self.lock_mut(name).and_then(|lock| lock.hold_mut(key)) else {
             return Err(self.why_not_held(key));
         };
@@ -68,9 +67,8 @@ impl LockTable {
         let has_quota =
             |owner: &Owner| owner.caller() == hold.owner.caller() || self.callers.may_hold(owner, 1);
         let mut candidates = self.present_waiters(lock).filter(|_| leads(hold.share));
-        let is_chosen = |waiter: &Waiter| waiter.owner == *to || planted(Bug::HandOverToAnyCandidate);
         candidates
-            .find(|waiter| can_lead(waiter) && is_chosen(waiter) && has_quota(&waiter.owner))
+            .find(|waiter| can_lead(waiter) && waiter.owner == *to && has_quota(&waiter.owner))
             .map(|waiter| waiter.ticket)
     }
 

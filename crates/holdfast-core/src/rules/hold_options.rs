@@ -4,7 +4,6 @@ use crate::commands::op::{AcquireWithOptions, Run};
 use crate::commands::outcome::{Answer, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
-use crate::planted::{Bug, planted};
 use crate::table::LockTable;
 use crate::time::lease::{Lease, LeaseRequest};
 use crate::values::ids::{AttemptKey, Fence};
@@ -26,7 +25,7 @@ impl LockTable {
     /// Rejects a hold that was released and only waits for its minimum to pass.
     pub(crate) fn check_not_releasing(&self, name: &LockName, key: &AttemptKey) -> Result<(), Rejection> {
         let hold = self.locks.get(name).and_then(|lock| lock.hold(key));
-        match hold.is_some_and(Hold::is_releasing) && !planted(Bug::ReleasingHoldRenewed) {
+        match hold.is_some_and(Hold::is_releasing) {
             true => Err(Rejection::LeaseReleased),
             false => Ok(()),
         }
@@ -42,10 +41,10 @@ impl LockTable {
         let hold = self.locks.get(name)?.hold(key)?;
         let (fence, is_first) = (hold.fence, !hold.is_releasing());
         let left_ms = hold.granted_at.after(hold.options()?.min_hold_ms()).since(self.now);
-        if is_first && run == Run::Done && !planted(Bug::DoneNotRecorded) {
+        if is_first && run == Run::Done {
             self.start_period(name, key);
         }
-        if left_ms == 0 || planted(Bug::MinimumHoldIgnored) {
+        if left_ms == 0 {
             let hold = self.lock_mut(name).and_then(|lock| lock.holders.remove(|hold| hold.key == *key));
             self.end_hold(name, hold.expect("it was there a moment ago"), Cause::Released);
         } else if is_first {

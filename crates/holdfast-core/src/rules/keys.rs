@@ -38,8 +38,7 @@ impl LockTable {
         self.keys.state.revision += 1;
         self.keys.state.epoch_unix_ms = self.key_epoch();
         self.keys.state.reservations.prune(self.now);
-        let decided = self.keys.state.decisions.get(id);
-        if let Some(is_committed) = decided.filter(|_| !planted(Bug::TransactionAppliedTwice)) {
+        if let Some(is_committed) = self.keys.state.decisions.get(id) {
             return Ok(self.verdict(id.call, is_committed));
         }
         let is_blocked = self.is_blocked(id.call, proposal);
@@ -70,8 +69,7 @@ impl LockTable {
         proposal.conditions.iter().all(|(key, condition)| {
             let version = self.keys.entries.get(key).map(|entry| entry.version);
             let is_as_locked = |was_locked| was_locked == self.key_base().lock_in_use(key).is_some();
-            (version == condition.version || condition.version.is_none() && planted(Bug::AbsenceNotChecked))
-                && condition.is_locked.is_none_or(is_as_locked)
+            version == condition.version && condition.is_locked.is_none_or(is_as_locked)
         })
     }
 
@@ -201,7 +199,7 @@ impl LockTable {
 
     /// Whether a key keeps the lock of its name from being granted.
     pub(crate) fn is_blocked_by_key(&self, name: &LockName) -> bool {
-        self.keys.twin_of(name).is_some() && !planted(Bug::LockIgnoresKey)
+        self.keys.twin_of(name).is_some()
     }
 
     fn remove_key(&mut self, key: &Key, cause: Cause) {

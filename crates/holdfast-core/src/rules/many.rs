@@ -11,7 +11,6 @@ use crate::locks::hold::Hold;
 use crate::locks::many::Many;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::waiter::Waiter;
-use crate::planted::if_planted;
 use crate::table::LockTable;
 use crate::values::ids::{AttemptKey, Fence};
 use crate::values::lock_list::Place;
@@ -48,7 +47,6 @@ impl LockTable {
             return false;
         }
         for (at, place) in many.places.iter().enumerate() {
-            if_planted!(ManyGrantedInHalf if at > 0, return self.drop_places(&many.places[at..]));
             let waiter = self.take_place(place);
             let fence = self.next_fence().expect("there are enough of them");
             self.grant_waiter(&place.lock, waiter, fence, at == 0);

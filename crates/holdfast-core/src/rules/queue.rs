@@ -4,7 +4,6 @@ use crate::events::cause::Cause;
 use crate::locks::hold::{Hold, HoldExtras, Unclaimed};
 use crate::locks::origins::SoleOrigin;
 use crate::locks::waiter::Waiter;
-use crate::planted::{Bug, if_planted, planted};
 use crate::table::LockTable;
 use crate::time::lease::Lease;
 use crate::values::ids::Fence;
@@ -51,7 +50,6 @@ impl LockTable {
                 continue;
             }
             let waiter = self.take_waiter(name, next);
-            if_planted!(WaiterGrantedTwice, self.keep_queued(name, &waiter));
             if !self.grant_from_queue(name, waiter) {
                 break;
             }
@@ -62,8 +60,7 @@ impl LockTable {
     /// The first present waiter, if its share fits here and at its other locks.
     fn next_in_turn(&self, name: &LockName) -> Option<&Waiter> {
         let lock = self.locks.get(name).filter(|lock| !lock.is_full())?;
-        let next = self.waiter_out_of_turn(lock).or_else(|| self.present_waiters(lock).next());
-        let next = next.filter(|next| lock.has_room_for(next.share))?;
+        let next = self.present_waiters(lock).next().filter(|next| lock.has_room_for(next.share))?;
         (!self.is_blocked_by_key(name) && self.is_in_turn_elsewhere(&next.key)).then_some(next)
     }
 
@@ -79,8 +76,7 @@ impl LockTable {
 
     /// Turns a waiter into a hold. `needs_claim` marks the grant that the attempt's node has to claim.
     pub(crate) fn grant_waiter(&mut self, name: &LockName, waiter: Waiter, fence: Fence, needs_claim: bool) {
-        let begin = if planted(Bug::LeaseBeginsWithTheWait) { waiter.waiting.since } else { self.now };
-        let lease = Lease::begin(waiter.requested, begin);
+        let lease = Lease::begin(waiter.requested, self.now);
         let hold = Hold {
             ticket: waiter.ticket,
             key: waiter.key,

@@ -4,7 +4,6 @@ use crate::commands::op::Run;
 use crate::commands::outcome::{Answer, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::{Hold, Unclaimed};
-use crate::planted::{Bug, planted};
 use crate::table::LockTable;
 use crate::values::ids::{AttemptKey, Fence, Origin};
 use crate::values::text::LockName;
@@ -62,7 +61,7 @@ impl LockTable {
                 .and_then(|ticket| record.waiter_mut(ticket))
                 .is_some_and(|waiter| waiter.origins.remove(origin)),
         };
-        if is_given_up || planted(Bug::AnyCallAbandons) {
+        if is_given_up {
             self.give_up(lock, key, Cause::Abandoned);
         } else {
             self.grant_next(lock); // The calls that are left may be at absent nodes.
@@ -83,18 +82,17 @@ impl LockTable {
         if cause == Cause::Released && record.hold(key).is_some_and(|hold| hold.extras.options.is_some()) {
             return None;
         }
-        let fence =
-            if let Some(hold) = record.holders.remove(|hold| hold.key == *key || hold.is_mistaken_for(key)) {
-                let fence = hold.fence;
-                self.end_hold(lock, hold, cause);
-                self.grant_next(lock);
-                Some(fence)
-            } else {
-                let waiter = record.remove_waiter(ticket?)?;
-                self.end_wait(lock, waiter, cause);
-                self.grant_next(lock);
-                None
-            };
+        let fence = if let Some(hold) = record.holders.remove(|hold| hold.key == *key) {
+            let fence = hold.fence;
+            self.end_hold(lock, hold, cause);
+            self.grant_next(lock);
+            Some(fence)
+        } else {
+            let waiter = record.remove_waiter(ticket?)?;
+            self.end_wait(lock, waiter, cause);
+            self.grant_next(lock);
+            None
+        };
         Some(fence)
     }
 

@@ -5,7 +5,6 @@ use crate::events::cause::Cause;
 use crate::locks::hold::Unclaimed;
 use crate::locks::many::Many;
 use crate::locks::tombstone::Tombstone;
-use crate::planted::{Bug, planted};
 use crate::table::LockTable;
 use crate::time::units::Ttl;
 use crate::values::ids::{AttemptKey, Origin};
@@ -31,8 +30,7 @@ impl LockTable {
     }
 
     pub(crate) fn extend_all(&mut self, places: &[Place], ttl: Option<Ttl>) {
-        let few = if planted(Bug::RenewalOfManyRenewsFirst) { 1 } else { places.len() };
-        for Place { lock, key } in &places[..few] {
+        for Place { lock, key } in places {
             self.extend(lock, key, ttl, None);
         }
     }

@@ -10,7 +10,6 @@ use crate::commands::outcome::{Answer, Outcome, Rejection, SessionGrant};
 use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
 use crate::locks::tombstone::TOMBSTONE_TTL_MS;
-use crate::planted::{Bug, if_planted, planted};
 use crate::sessions::session::{EndedSession, Session};
 use crate::table::LockTable;
 use crate::time::lease::{LeaseRequest, LeaseSpan};
@@ -68,13 +67,10 @@ impl LockTable {
 
     /// Ends all waits and holds of a session, and only then grants their locks. Returns the number of holds.
     pub(crate) fn close_session(&mut self, id: SessionId, cause: Cause) -> u64 {
-        let ended_before =
-            if planted(Bug::SessionEndLetsItselfIn) { self.end_holds_first(id, cause) } else { 0 };
-        if_planted!(SessionEndFreesHalf, self.detach_all_but_first_hold(id));
         let (session, contents) = self.sessions.take(id).expect("only a session that lives is closed");
         self.timers.clear_session(session.span.deadline, id);
         self.callers.count(&session.owner, |usage| usage.sessions -= 1);
-        let released = ended_before + contents.holds.len() as u64;
+        let released = contents.holds.len() as u64;
         let mut changed = BTreeSet::new();
         for (ticket, lock) in contents.waits {
             let waiter = self.lock_mut(&lock).and_then(|lock| lock.remove_waiter(ticket));

@@ -151,7 +151,7 @@ impl LockTable {
         let Some(lock) = self.locks.get(name) else { return };
         let (is_unused, is_free) = (lock.is_unused(), lock.holders.is_empty());
         // A free lock has a present waiter only if that waiter needs other locks too.
-        let is_waited_for = || !self.many.is_empty() && self.present_waiters(lock).next().is_some();
+        let is_waited_for = || !self.many.is_empty() && self.has_present_waiter(lock);
         let is_head_blocked = lock.extras.queue.is_some() && !lock.is_full() && (!is_free || is_waited_for());
         let is_cooling_down = is_unused && lock.extras.cooldown.is_some();
         if is_cooling_down && lock.extras.limit.is_some() {

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::planted::{Bug, planted};
 use crate::time::units::{ClusterTime, Ttl};
 use crate::values::ids::SessionId;
 
@@ -83,8 +82,7 @@ impl LeaseSpan {
     /// Sets what is left to the TTL; it never adds.
     #[must_use]
     pub(crate) fn renewed(self, now: ClusterTime, ttl: Option<Ttl>) -> Self {
-        let from = if planted(Bug::RenewalAddsTtl) { self.deadline } else { now };
-        Self::begin(from, ttl.unwrap_or(self.ttl))
+        Self::begin(now, ttl.unwrap_or(self.ttl))
     }
 
     pub(crate) fn left_ms(self, now: ClusterTime) -> u64 {

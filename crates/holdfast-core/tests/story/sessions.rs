@@ -311,3 +311,10 @@ fn sessions_are_listed_in_the_order_in_which_they_were_opened() {
     story.leader_does(20, end_session(BOB, bob)).unwrap();
     assert_eq!(story.table.sessions_len(), 2);
 }
+
+#[test]
+fn a_waiter_that_repeats_its_call_does_not_renew_its_session() {
+    let (mut story, id) = alice_keeps_three();
+    story.queues(900, acquire(ALICE, "busy").session(id).wait_ms(60_000));
+    assert_eq!(story.tick(1_000).wait_ends_of(ALICE), [(1_000, Cause::SessionExpired)]);
+}

@@ -251,3 +251,13 @@ fn the_standing_of_an_attempt_tells_its_whole_life() {
     story.releases(2, release(BOB, "db"));
     assert_eq!(story.attempt_state(&attempt, "db"), AttemptState::Ended(Cause::Released));
 }
+
+#[test]
+fn a_release_needs_the_whole_key_of_the_hold() {
+    let mut story = Story::default();
+    story.grants(0, acquire(ALICE, "db"));
+    let mut key = release(ALICE, "db").key();
+    key.0[15] ^= 1;
+    let lock = holdfast_core::LockName::new("db").unwrap();
+    assert_eq!(story.leader_does(1, holdfast_core::Op::Release { lock, key }), Err(Rejection::NotHolder));
+}
