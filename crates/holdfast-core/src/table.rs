@@ -40,53 +40,70 @@ use crate::values::version::ClusterVersion;
 #[derive(Clone, Debug, Default)]
 pub struct LockTable {
     pub(crate) now: ClusterTime,
-    pub(crate) cluster: Option<ClusterId>,
-    pub(crate) version: ClusterVersion,
-    /// The last fence that was handed out; 0 if none was.
-    pub(crate) fence: u64,
-    /// The last ticket that was handed out.
-    pub(crate) ticket: u64,
-    /// The number of the last event.
-    pub(crate) seq: u64,
+    pub(crate) cluster: ClusterState,
+    pub(crate) counters: Counters,
     pub(crate) locks: OrdMap<LockName, Arc<Lock>>,
+    /// Attempts at many locks.
+    pub(crate) many: ManyIndex,
     pub(crate) tombstones: Tombstones,
-    pub(crate) nodes: Nodes,
     pub(crate) sessions: Sessions,
     pub(crate) keys: KeySpace,
-    pub(crate) access: AccessPolicy,
-    pub(crate) prefixes: OwnedPrefixes,
     pub(crate) callers: Callers,
     pub(crate) history: EventHistory,
     pub(crate) activity: Activity,
+    pub(crate) indexes: Indexes,
+    pub(crate) entry: CurrentEntry,
+}
+
+/// What the table knows about its cluster.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClusterState {
+    pub(crate) id: Option<ClusterId>,
+    pub(crate) version: ClusterVersion,
+    pub(crate) nodes: Nodes,
+    pub(crate) access: AccessPolicy,
+    pub(crate) prefixes: OwnedPrefixes,
     pub(crate) wall_clock: WallClock,
     /// See [`LockTable::reopens_since`].
     pub(crate) reopens_since: Option<u64>,
-    /// Derived.
+}
+
+/// The last fence, ticket and event number that were handed out; 0 before the first.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Counters {
+    pub(crate) fence: u64,
+    pub(crate) ticket: u64,
+    pub(crate) seq: u64,
+}
+
+/// What follows from the rest of the table. A snapshot leaves it out, and a restore rebuilds it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Indexes {
     pub(crate) timers: Timers,
-    /// Attempts at many locks.
-    pub(crate) many: ManyIndex,
-    /// The attempts that wait, wherever. Derived.
+    /// The attempts that wait, at any lock.
     pub(crate) waits: Waits,
-    /// Free locks with waiters: all are absent, or the first needs other locks too. Derived.
+    /// Free locks with waiters: all are absent, or the first needs other locks too.
     pub(crate) free_with_waiters: BTreeSet<LockName>,
-    /// Locks with room whose first present waiter blocks the others. They are served again when a node becomes
-    /// absent. Derived.
+    /// Locks with room whose first present waiter blocks the others. They are served again when a node becomes absent.
     pub(crate) head_blocked: BTreeSet<LockName>,
-    /// How many holds have a deadline of their own. Derived.
+    /// How many holds have a deadline of their own.
     pub(crate) deadlines: usize,
-    /// The ends of the cooldowns. Derived.
+    /// The ends of the cooldowns.
     pub(crate) cooldown: CooldownTimers,
-    /// Locks that have only a cooldown. Derived.
+    /// Locks that have only a cooldown.
     pub(crate) cooling_down: BTreeSet<LockName>,
-    /// The slots in use. Derived.
+    /// The slots in use.
     pub(crate) pools: Pools,
-    /// Not part of a snapshot.
     pub(crate) owners: OwnerPool,
+}
+
+/// The state of the log entry that is being applied. A snapshot leaves it out.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CurrentEntry {
     /// Locks whose queues must be served before the current command ends.
     pub(crate) grant_pending: VecDeque<LockName>,
-    /// The events of the entry that is being applied.
     pub(crate) events: Vec<Event>,
-    /// The arrivals of the last entry. Derived.
+    /// They stay until the next entry begins.
     pub(crate) arrivals: Vec<Arrival>,
 }
 
@@ -109,44 +126,50 @@ impl LockTable {
 
     /// When the leader has to append the next entry, even without a command.
     pub fn next_due(&self) -> Option<ClusterTime> {
-        let lapse = if self.head_blocked.is_empty() { None } else { self.nodes.next_lapse(self.now) };
-        self.timers
+        let lapse =
+            if self.indexes.head_blocked.is_empty() { None } else { self.cluster.nodes.next_lapse(self.now) };
+        self.indexes
+            .timers
             .next_due()
             .into_iter()
             .chain(lapse)
-            .chain(self.cooldown.next_due())
+            .chain(self.indexes.cooldown.next_due())
             .chain(self.keys.next_due())
             .min()
     }
 
     /// Whether time has to go on: some lease, wait, session, delay, period or TTL is running.
     pub fn is_busy(&self) -> bool {
-        self.timers.len() > 0 || self.cooldown.next_due().is_some() || self.keys.next_due().is_some()
+        self.indexes.timers.len() > 0
+            || self.indexes.cooldown.next_due().is_some()
+            || self.keys.next_due().is_some()
     }
 
     /// Whether the only running timers are periods of completed runs, which are long.
     pub fn has_only_period_timers(&self) -> bool {
-        self.timers.len() == 0 && self.cooldown.has_no_delay() && self.keys.next_due().is_none()
+        self.indexes.timers.len() == 0
+            && self.indexes.cooldown.has_no_delay()
+            && self.keys.next_due().is_none()
     }
 
     /// The calls that started or joined a wait in the last entry, in order.
     pub fn arrivals(&self) -> &[Arrival] {
-        &self.arrivals
+        &self.entry.arrivals
     }
 
     /// The cluster id, assigned at bootstrap.
     pub fn cluster(&self) -> Option<ClusterId> {
-        self.cluster
+        self.cluster.id
     }
 
     /// The version that the cluster is at.
     pub fn version(&self) -> ClusterVersion {
-        self.version
+        self.cluster.version
     }
 
     /// The access policy.
     pub fn access(&self) -> &AccessPolicy {
-        &self.access
+        &self.cluster.access
     }
 
     /// The holds, waits and sessions of a caller.
@@ -166,22 +189,22 @@ impl LockTable {
 
     /// The folder that a node has registered.
     pub fn storage_of(&self, node: NodeId) -> Option<StorageId> {
-        self.nodes.storage(node)
+        self.cluster.nodes.storage(node)
     }
 
     /// The last fence that was handed out; 0 if none was.
     pub fn last_fence(&self) -> u64 {
-        self.fence
+        self.counters.fence
     }
 
     /// The number of the last event.
     pub fn seq(&self) -> u64 {
-        self.seq
+        self.counters.seq
     }
 
     /// The wall clock time of `at` in milliseconds since 1970, for display; none before a leader has reported one.
     pub fn wall_clock(&self, at: ClusterTime) -> Option<u64> {
-        self.wall_clock.at(at)
+        self.cluster.wall_clock.at(at)
     }
 
     /// Whether this grant is in force.
@@ -208,7 +231,7 @@ impl LockTable {
 
     /// The attempt's place in the queue of the lock, if it waits there.
     pub(crate) fn waiter(&self, name: &LockName, key: &AttemptKey) -> Option<&Waiter> {
-        let ticket = self.waits.ticket(key)?;
+        let ticket = self.indexes.waits.ticket(key)?;
         self.locks.get(name)?.waiter(ticket)
     }
 
@@ -235,7 +258,7 @@ impl LockTable {
     /// The waiters of a session that expires in this entry are absent.
     pub(crate) fn is_present(&self, waiter: &Waiter) -> bool {
         let mut origins = waiter.origins.iter();
-        let is_present = origins.any(|origin| self.nodes.is_present(origin, self.now));
+        let is_present = origins.any(|origin| self.cluster.nodes.is_present(origin, self.now));
         is_present && !self.is_overdue(waiter.requested)
     }
 
@@ -244,16 +267,16 @@ impl LockTable {
     }
 
     pub(crate) fn next_fence(&mut self) -> Option<Fence> {
-        if self.fence >= Fence::MAX.0 {
+        if self.counters.fence >= Fence::MAX.0 {
             return None;
         }
-        self.fence += 1;
-        Some(Fence(self.fence))
+        self.counters.fence += 1;
+        Some(Fence(self.counters.fence))
     }
 
     pub(crate) fn next_ticket(&mut self) -> Ticket {
-        self.ticket += 1;
-        Ticket(self.ticket)
+        self.counters.ticket += 1;
+        Ticket(self.counters.ticket)
     }
 
     pub(crate) fn hold(&self, place: &Place) -> Option<&Hold> {
@@ -266,7 +289,7 @@ impl LockTable {
     }
 
     pub(crate) fn waiter_mut(&mut self, place: &Place) -> &mut Waiter {
-        let ticket = self.waits.ticket(&place.key);
+        let ticket = self.indexes.waits.ticket(&place.key);
         let lock = self.lock_mut(&place.lock);
         lock.and_then(|lock| lock.waiter_mut(ticket?)).expect("the caller has seen the waiter")
     }

@@ -3,30 +3,25 @@
 //! A snapshot is a stream of records, each a length (u32, little endian) and a postcard-encoded [`Record`]; the first
 //! is the header. The stream may be cut into pieces anywhere.
 
-use std::collections::BTreeSet;
+mod restore;
+
 use std::ops::Bound;
 
 use imbl::{OrdMap, Vector};
 use serde::{Deserialize, Serialize};
 use triomphe::Arc;
 
+use self::restore::restore;
 use crate::activity::recent::Activity;
-use crate::callers::Callers;
 use crate::events::event::Event;
-use crate::events::history::EventHistory;
 use crate::keys::space::{Entries, KeySpace, KeyState};
-use crate::locks::cooldown::CooldownTimers;
 use crate::locks::lock::Lock;
-use crate::locks::many::{Many, ManyIndex};
+use crate::locks::many::Many;
 use crate::locks::presence::Nodes;
-use crate::locks::tombstone::{Tombstone, Tombstones};
-use crate::locks::wait_index::Waits;
+use crate::locks::tombstone::Tombstone;
 use crate::planted::{Bug, if_planted, planted};
-use crate::rules::planted_bugs::lose_lock_state;
-use crate::sessions::registry::Sessions;
 use crate::sessions::session::{EndedSession, ForcedHold, Session};
 use crate::table::LockTable;
-use crate::time::timers::Timers;
 use crate::time::units::ClusterTime;
 use crate::time::wall_clock::WallClock;
 use crate::transactions::entry::Entry;
@@ -398,30 +393,7 @@ impl SnapshotReader {
         if !complete {
             return Err(SnapshotError::Incomplete);
         }
-        let (tombstones, many) = (Tombstones::restore(body.tombstones), ManyIndex::restore(body.many));
-        let mut sessions = Sessions::restore(body.sessions, body.ended_sessions);
-        let are_known = body.locks.iter().all(|(name, lock)| sessions.restore_contents(name, lock));
-        if !are_known || !many.is_consistent_with(&body.locks) {
-            return Err(SnapshotError::Malformed);
-        }
-        let history = EventHistory::restore(body.events, header.seq).ok_or(SnapshotError::Malformed)?;
-        sessions.forced = body.forced;
-        let activity = match header.version < ClusterVersion::THIRD {
-            true => Activity::after(header.seq, header.now),
-            false => *body.activity.unwrap_or_default(),
-        };
-        let mut table = LockTable::restore(header, body.locks, tombstones, many, sessions);
-        if !table.restore_pools() {
-            return Err(SnapshotError::Malformed);
-        }
-        table.callers.hold_limits = body.hold_limits;
-        for take in self.keys.takes_from("") {
-            table.callers.count(take.owner, |usage| usage.holds += 1);
-        }
-        table.keys = self.keys;
-        table.prefixes = body.prefixes;
-        let access = body.access.unwrap_or_default();
-        Ok(LockTable { history, activity, access, reopens_since: body.reopens_since, ..table })
+        restore(header, body, self.keys).ok_or(SnapshotError::Malformed)
     }
 }
 
@@ -455,20 +427,20 @@ impl LockTable {
     /// The table as it is now, for writing it out.
     pub fn snapshot(&self) -> SnapshotView {
         let header = Header {
-            version: self.version,
+            version: self.cluster.version,
             now: self.now,
-            cluster: self.cluster,
-            fence: if planted(Bug::FenceKeptInMemory) { self.highest_held() } else { self.fence },
-            ticket: self.ticket,
-            seq: self.seq,
-            nodes: self.nodes.clone(),
+            cluster: self.cluster.id,
+            fence: if planted(Bug::FenceKeptInMemory) { self.highest_held() } else { self.counters.fence },
+            ticket: self.counters.ticket,
+            seq: self.counters.seq,
+            nodes: self.cluster.nodes.clone(),
             locks: self.locks.len() as u64,
             tombstones: self.tombstones.map().len() as u64,
             many: self.many.records().len() as u64,
             sessions: self.sessions.live().len() as u64,
             ended_sessions: self.sessions.ended_map().len() as u64,
             events: self.history.kept().len() as u64,
-            wall_clock: self.wall_clock.clone(),
+            wall_clock: self.cluster.wall_clock.clone(),
         };
         let body = Body {
             locks: self.locks.clone(),
@@ -477,15 +449,15 @@ impl LockTable {
             sessions: self.sessions.live().clone(),
             ended_sessions: self.sessions.ended_map().clone(),
             events: self.history.kept().clone(),
-            reopens_since: self.reopens_since,
+            reopens_since: self.cluster.reopens_since,
             forced: self.sessions.forced.clone(),
             hold_limits: self.callers.hold_limits.clone(),
             keys: self.keys.entries.clone(),
             key_state: self.keys.state.clone(),
-            activity: (self.version >= ClusterVersion::THIRD && self.activity != Activity::default())
+            activity: (self.cluster.version >= ClusterVersion::THIRD && self.activity != Activity::default())
                 .then(|| Box::new(self.activity.clone())),
-            access: (self.version >= ClusterVersion::SECOND).then(|| self.access.clone()),
-            prefixes: self.prefixes.clone(),
+            access: (self.cluster.version >= ClusterVersion::SECOND).then(|| self.cluster.access.clone()),
+            prefixes: self.cluster.prefixes.clone(),
         };
         SnapshotView { header, body, position: Position::Header }
     }
@@ -495,69 +467,5 @@ impl LockTable {
     /// It takes about a second for a million locks; [`SnapshotView::digest`] needs the table for a moment only.
     pub fn digest(&self) -> u64 {
         self.snapshot().digest()
-    }
-
-    fn restore(
-        header: Header,
-        mut locks: OrdMap<LockName, Arc<Lock>>,
-        tombstones: Tombstones,
-        many: ManyIndex,
-        sessions: Sessions,
-    ) -> Self {
-        lose_lock_state(&mut locks);
-        let mut timers = Timers::default();
-        let mut waits = Waits::default();
-        let mut to_reindex = BTreeSet::new();
-        let mut callers = Callers::default();
-        let mut deadlines = 0;
-        let mut cooldown = CooldownTimers::default();
-        for (name, lock) in &locks {
-            for hold in lock.holders.iter() {
-                callers.count(&hold.owner, |usage| usage.holds += 1);
-                if let Some(at) = hold.own_deadline() {
-                    timers.set(at, hold.ticket, name);
-                    deadlines += 1;
-                }
-            }
-            for waiter in lock.waiters() {
-                callers.count(&waiter.owner, |usage| usage.waits += 1);
-                if many.has_timer_at(&waiter.key) {
-                    timers.set(waiter.waiting.until, waiter.ticket, name);
-                }
-                waits.insert(name, waiter, &many);
-            }
-            if let Some(of_lock) = &lock.extras.cooldown {
-                cooldown.restore(name, of_lock);
-            }
-            if lock.extras.queue.is_some() || lock.extras.cooldown.is_some() {
-                to_reindex.insert(name.clone());
-            }
-        }
-        for (id, session) in sessions.live() {
-            callers.count(&session.owner, |usage| usage.sessions += 1);
-            timers.set_session(session.span.deadline, *id);
-        }
-        let mut table = Self {
-            now: header.now,
-            cluster: header.cluster,
-            version: header.version,
-            fence: if planted(Bug::FenceResetBySnapshot) { 0 } else { header.fence },
-            ticket: header.ticket,
-            seq: header.seq,
-            locks,
-            tombstones,
-            nodes: header.nodes,
-            wall_clock: header.wall_clock,
-            sessions,
-            callers,
-            timers,
-            many,
-            waits,
-            deadlines,
-            cooldown,
-            ..Self::default()
-        };
-        to_reindex.iter().for_each(|name| table.reindex(name));
-        table
     }
 }

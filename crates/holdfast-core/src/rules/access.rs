@@ -11,16 +11,16 @@ impl LockTable {
     /// Replaces the text by compare-and-set. A repeated command succeeds again.
     pub(crate) fn set_access(&mut self, replaces: u64, text: &AccessText) -> Outcome {
         let wanted = AccessPolicy { revision: replaces.saturating_add(1), text: text.clone() };
-        if self.access.revision != replaces && self.access != wanted {
-            return Err(Rejection::RevisionConflict { current: self.access.revision });
+        if self.cluster.access.revision != replaces && self.cluster.access != wanted {
+            return Err(Rejection::RevisionConflict { current: self.cluster.access.revision });
         }
-        self.access = wanted;
+        self.cluster.access = wanted;
         Ok(Answer::Done)
     }
 
     /// The rejection for a waiter that has just left the queue with [`crate::Cause::QuotaFull`].
     pub fn quota_rejection(&self, key: &AttemptKey) -> Rejection {
-        let last = self.history.kept().iter().chain(&self.events).rfind(|event| event.key == *key);
+        let last = self.history.kept().iter().chain(&self.entry.events).rfind(|event| event.key == *key);
         let caller = last.and_then(|event| event.owner.caller()).unwrap_or_default();
         let used = self.usage(caller).holds;
         let limit = self.callers.hold_limits.get(caller).copied().unwrap_or(used);

@@ -56,7 +56,7 @@ impl LockTable {
         if let Some(tombstone) = tombstone.filter(|tombstone| !self.allows_restart(tombstone)) {
             return Err(tombstone.rejection());
         }
-        let (is_restart, last_ticket) = (tombstone.is_some(), self.ticket);
+        let (is_restart, last_ticket) = (tombstone.is_some(), self.counters.ticket);
         self.check_owned(&attempt.lock)?;
         self.check_not_done(&attempt.lock, options.as_ref())?;
         self.check_room_in(requested)?;
@@ -66,7 +66,7 @@ impl LockTable {
             false => self.acquire_busy(attempt, share, requested, options),
         };
         // The attempt has started again if it got a ticket.
-        if is_restart && self.ticket > last_ticket {
+        if is_restart && self.counters.ticket > last_ticket {
             self.tombstones.remove(&attempt.key);
         }
         outcome
@@ -80,7 +80,7 @@ impl LockTable {
 
     /// Whether the token of an ended attempt may acquire again. It may if its client never learnt of the grant.
     pub(crate) fn allows_restart(&self, tombstone: &Tombstone) -> bool {
-        tombstone.cause == Cause::Abandoned && self.version >= ClusterVersion::SECOND
+        tombstone.cause == Cause::Abandoned && self.cluster.version >= ClusterVersion::SECOND
     }
 
     /// Returns the same grant and renews its lease.
@@ -100,8 +100,8 @@ impl LockTable {
             .expect("the caller has seen the waiter");
         let former = std::mem::replace(&mut waiter.waiting.until, until);
         waiter.origins.add(attempt.origin);
-        self.timers.clear(former, ticket);
-        self.timers.set(until, ticket, &attempt.lock);
+        self.indexes.timers.clear(former, ticket);
+        self.indexes.timers.set(until, ticket, &attempt.lock);
         self.arrive(attempt.key, attempt.origin);
         self.answer_waiter(attempt, ticket)
     }
@@ -173,8 +173,8 @@ impl LockTable {
 
     /// Records that a call joined a waiting attempt. This counts as a heartbeat of its node.
     pub(crate) fn arrive(&mut self, key: AttemptKey, origin: Origin) {
-        self.arrivals.push(Arrival { key, origin, events_before: self.events.len() });
-        if self.nodes.node_heartbeat(origin.node, origin.boot, self.now) {
+        self.entry.arrivals.push(Arrival { key, origin, events_before: self.entry.events.len() });
+        if self.cluster.nodes.node_heartbeat(origin.node, origin.boot, self.now) {
             self.grant_after_node_up();
         }
     }
@@ -242,8 +242,8 @@ impl LockTable {
         let span = hold.within_max(renewed);
         hold.lease = span.into();
         let (ticket, grant) = (hold.ticket, hold.grant(span, now));
-        self.timers.clear(former.deadline, ticket);
-        self.timers.set(span.deadline, ticket, lock);
+        self.indexes.timers.clear(former.deadline, ticket);
+        self.indexes.timers.set(span.deadline, ticket, lock);
         self.claim_with(key);
         Answer::Granted(grant)
     }

@@ -21,7 +21,7 @@ use crate::values::text::Metadata;
 impl LockTable {
     pub(crate) fn acquire_many(&mut self, attempt: &AcquireMany) -> Outcome {
         if let Some(many) = self.many.get(&attempt.key).cloned() {
-            return match self.waits.ticket(&many.places[0].key) {
+            return match self.indexes.waits.ticket(&many.places[0].key) {
                 Some(_) => self.repeat_queued_many(attempt, &many),
                 None => self.repeat_held_many(attempt, &many),
             };
@@ -30,13 +30,13 @@ impl LockTable {
             self.check_new(&attempt.key, item).map_err(|rejection| rejection.at(&item.place.lock))?;
             self.check_owned(&item.place.lock)?;
         }
-        let last_ticket = self.ticket;
+        let last_ticket = self.counters.ticket;
         let outcome = match attempt.items.iter().find(|item| !self.is_free_for(item)) {
             None => self.acquire_many_free(attempt),
             Some(Item { place, .. }) if attempt.wait.ms() == 0 => Err(self.held(&place.lock).at(&place.lock)),
             Some(_) => self.acquire_many_busy(attempt),
         };
-        if self.ticket == last_ticket {
+        if self.counters.ticket == last_ticket {
             return outcome; // The attempt has not started.
         }
         for key in attempt.items.iter().map(|item| &item.place.key).chain([&attempt.key]) {
@@ -173,8 +173,8 @@ impl LockTable {
             let former = std::mem::replace(&mut waiter.waiting.until, until);
             let ticket = waiter.ticket;
             if self.many.has_timer_at(&place.key) {
-                self.timers.clear(former, ticket);
-                self.timers.set(until, ticket, &place.lock);
+                self.indexes.timers.clear(former, ticket);
+                self.indexes.timers.set(until, ticket, &place.lock);
             }
         }
         self.arrive(attempt.items.first().place.key, attempt.origin);
@@ -191,14 +191,14 @@ impl LockTable {
             hold.mark_delivered(hold.origin()); // This call delivers the grant.
             return self.granted_many(&places);
         }
-        if self.waits.ticket(&first.key).is_none() {
+        if self.indexes.waits.ticket(&first.key).is_none() {
             return Err(self.quota_rejection(&first.key));
         }
         if attempt.wait.ms() == 0 {
             return self.stop_waiting_for_many(attempt);
         }
         let place_of = |place: &Place| {
-            let ticket = self.waits.ticket(&place.key)?;
+            let ticket = self.indexes.waits.ticket(&place.key)?;
             self.locks.get(&place.lock)?.place_of(ticket)
         };
         let ahead = places.iter().filter_map(place_of).max().expect("it waits, as it was not granted");

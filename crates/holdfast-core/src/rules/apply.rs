@@ -40,10 +40,10 @@ impl LockTable {
 
     /// Advances the time and returns the previous one.
     pub(crate) fn begin(&mut self, batch: &Batch) -> ClusterTime {
-        if self.reopens_since.is_some() {
+        if self.cluster.reopens_since.is_some() {
             self.reopen(batch);
         }
-        self.arrivals.clear();
+        self.entry.arrivals.clear();
         let before = self.now;
         self.now = self.now.max(batch.now);
         before
@@ -52,14 +52,14 @@ impl LockTable {
     /// Processes the remaining deadlines, then the commands.
     pub(crate) fn finish(&mut self, batch: &Batch, before: ClusterTime) -> Applied {
         self.end_due(usize::MAX);
-        if !self.head_blocked.is_empty() && self.nodes.has_one_lapsed(before, self.now) {
+        if !self.indexes.head_blocked.is_empty() && self.cluster.nodes.has_one_lapsed(before, self.now) {
             self.grant_after_node_down();
         }
         self.tombstones.prune(self.now, |_, _| {});
         self.sessions.prune(self.now);
-        self.events.reserve(batch.ops.len());
+        self.entry.events.reserve(batch.ops.len());
         let outcomes = batch.ops.iter().map(|op| self.run_and_count(op)).collect();
-        let events = std::mem::take(&mut self.events);
+        let events = std::mem::take(&mut self.entry.events);
         self.history.extend(&events);
         self.count_events(&events);
         Applied { outcomes, events, key_changes: std::mem::take(&mut self.keys.changes) }
@@ -90,7 +90,7 @@ impl LockTable {
             }
             Op::Register { node, storage } => self.register(*node, *storage),
             Op::Found { cluster } => {
-                self.cluster.get_or_insert(*cluster);
+                self.cluster.id.get_or_insert(*cluster);
                 Ok(Answer::Done)
             }
             Op::AcquireMany(attempt) => self.acquire_many(attempt),
@@ -99,7 +99,7 @@ impl LockTable {
             Op::ForceRelease { lock, fence, by } => self.force_release(lock, *fence, by),
             Op::ForceLeave { lock, owner, by } => self.force_leave(lock, owner, by),
             Op::RecordWallClock { unix_ms } => {
-                self.wall_clock.record(self.now, *unix_ms);
+                self.cluster.wall_clock.record(self.now, *unix_ms);
                 Ok(Answer::Done)
             }
             Op::AcquireWithOptions(attempt) => self.acquire_with_options(attempt),
@@ -122,20 +122,24 @@ impl LockTable {
     }
 
     fn raise_version(&mut self, to: ClusterVersion) {
-        if self.version < ClusterVersion::THIRD && to >= ClusterVersion::THIRD {
+        if self.cluster.version < ClusterVersion::THIRD && to >= ClusterVersion::THIRD {
             self.assign_slots_to_existing_holds();
             // Until now each node has counted for itself, from its last snapshot on.
-            self.activity = Activity::after(self.seq, self.now);
+            self.activity = Activity::after(self.counters.seq, self.now);
         }
-        self.version = self.version.max(to);
+        self.cluster.version = self.cluster.version.max(to);
     }
 
     fn register(&mut self, node: NodeId, storage: StorageId) -> Outcome {
-        if self.nodes.register(node, storage) { Ok(Answer::Done) } else { Err(Rejection::ForeignStorage) }
+        if self.cluster.nodes.register(node, storage) {
+            Ok(Answer::Done)
+        } else {
+            Err(Rejection::ForeignStorage)
+        }
     }
 
     fn node_heartbeat(&mut self, node: NodeId, boot: u32) {
-        if self.nodes.node_heartbeat(node, boot, self.now) {
+        if self.cluster.nodes.node_heartbeat(node, boot, self.now) {
             self.grant_after_node_up();
         }
     }
@@ -187,12 +191,12 @@ impl LockTable {
 
     /// Pops the next deadline. A cooldown that ends at the same time goes first, so that it blocks no grant.
     fn pop_due(&mut self) -> Option<Due> {
-        while let Some(at) = self.cooldown.next_due().filter(|at| *at <= self.now) {
-            if self.timers.next_due().is_some_and(|due| due < at) {
+        while let Some(at) = self.indexes.cooldown.next_due().filter(|at| *at <= self.now) {
+            if self.indexes.timers.next_due().is_some_and(|due| due < at) {
                 break;
             }
             self.end_first_cooldown();
         }
-        self.timers.pop_due(self.now)
+        self.indexes.timers.pop_due(self.now)
     }
 }

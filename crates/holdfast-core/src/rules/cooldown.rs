@@ -22,8 +22,8 @@ impl LockTable {
         let former = lock.delayed_until();
         if former.is_none_or(|former| former < until) {
             lock.change_cooldown(|cooldown| cooldown.delayed_until = Some(until));
-            self.cooldown.delays.extend([(until, name.clone())]);
-            former.map(|former| self.cooldown.delays.remove(&(former, name.clone())));
+            self.indexes.cooldown.delays.extend([(until, name.clone())]);
+            former.map(|former| self.indexes.cooldown.delays.remove(&(former, name.clone())));
         }
     }
 
@@ -43,8 +43,8 @@ impl LockTable {
         let is_one = |options: &HoldOptions| options.period_ms().is_some();
         let waiting = lock.waiters().filter(|waiter| waiter.options.as_deref().is_some_and(is_one));
         let finished: Vec<_> = waiting.map(|waiter| waiter.ticket).collect();
-        former.map(|former| self.cooldown.periods.remove(&(former, name.clone())));
-        self.cooldown.periods.extend([(until, name.clone())]);
+        former.map(|former| self.indexes.cooldown.periods.remove(&(former, name.clone())));
+        self.indexes.cooldown.periods.extend([(until, name.clone())]);
         for ticket in finished {
             let waiter = self.lock_mut(name).and_then(|lock| lock.remove_waiter(ticket));
             self.end_wait(name, waiter.expect("it was there a moment ago"), Cause::AlreadyDone);
@@ -76,7 +76,7 @@ impl LockTable {
 
     /// Ends the earliest cooldown.
     pub(crate) fn end_first_cooldown(&mut self) {
-        let Some((at, name)) = self.cooldown.pop() else { return };
+        let Some((at, name)) = self.indexes.cooldown.pop() else { return };
         let Some(lock) = self.lock_mut(&name) else { return };
         lock.extras.change(|extras| {
             if let Some(cooldown) = &mut extras.cooldown {

@@ -16,11 +16,11 @@ use crate::values::text::LockName;
 impl LockTable {
     /// Runs a command, and counts it if it finds its lock busy.
     pub(crate) fn run_and_count(&mut self, op: &Op) -> Outcome {
-        let events_before = self.events.len();
+        let events_before = self.entry.events.len();
         let outcome = self.run(op);
         // A waiter that gives up is counted by its event.
         if let Err(rejection) = &outcome
-            && self.events.len() == events_before
+            && self.entry.events.len() == events_before
             && let Some((lock, owner)) = refused(op, rejection)
         {
             self.count_refusals(lock, owner, 1);

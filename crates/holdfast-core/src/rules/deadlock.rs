@@ -105,7 +105,7 @@ impl Search<'_> {
                     return true;
                 }
             } else if self.seen_parties.insert(party.clone()) {
-                for (ticket, name) in table.waits.places(&party) {
+                for (ticket, name) in table.indexes.waits.places(&party) {
                     let waiter = table.locks.get(name).and_then(|lock| lock.waiter(ticket));
                     if let Some(waiter) = waiter {
                         self.push_blocker(from, wait, name, waiter.key);
@@ -113,7 +113,7 @@ impl Search<'_> {
                 }
             }
         }
-        for key in table.waits.for_many_before(wait.name, wait.ticket) {
+        for key in table.indexes.waits.for_many_before(wait.name, wait.ticket) {
             if_planted!(CyclesThroughManyUnseen, break);
             self.push_blocker(from, wait, wait.name, key);
         }
@@ -144,7 +144,7 @@ impl Search<'_> {
         for hold in wait.lock.holders.iter().take(VISITS_MAX.saturating_sub(self.visits)) {
             self.visits += 1;
             let Some(party) = Party::of_hold(hold).filter(|_| !hold.is_releasing()) else { continue };
-            if party == self.me || self.table.waits.is_waiting(&party) {
+            if party == self.me || self.table.indexes.waits.is_waiting(&party) {
                 keepers.push((party, hold.share));
             }
         }

@@ -46,7 +46,7 @@ impl LockTable {
         self.check_owned(name)?;
         let fence = hold.fence;
         let candidate = self.candidate(lock, hold, to).ok_or(Rejection::NoSuchCandidate)?;
-        if self.fence >= Fence::MAX.0 {
+        if self.counters.fence >= Fence::MAX.0 {
             return Err(Rejection::FencesExhausted);
         }
         let candidate = self.take_waiter(name, candidate);

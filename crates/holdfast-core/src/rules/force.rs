@@ -17,7 +17,7 @@ impl LockTable {
     /// Ends the hold with this fence. A recent identical command is reported as such ([`Answer::is_duplicate`]),
     /// so that a retry learns what its first try did.
     pub(crate) fn force_release(&mut self, name: &LockName, fence: Fence, by: &Intervention) -> Outcome {
-        let first = self.events.len();
+        let first = self.entry.events.len();
         let is_match = |hold: &&Hold| hold.fence == fence || planted(Bug::ForceIgnoresFence);
         let hold = self.locks.get(name).and_then(|lock| lock.holders.iter().find(is_match));
         match hold.map(|hold| hold.key) {
@@ -34,7 +34,7 @@ impl LockTable {
 
     /// Takes all attempts of an owner out of the queue. Repetitions are answered as by [`LockTable::force_release`].
     pub(crate) fn force_leave(&mut self, name: &LockName, owner: &Owner, by: &Intervention) -> Outcome {
-        let first = self.events.len();
+        let first = self.entry.events.len();
         let waiters = self.locks.get(name).into_iter().flat_map(|lock| lock.waiters());
         let tickets: Vec<_> =
             waiters.filter(|waiter| waiter.owner == *owner).map(|waiter| waiter.ticket).collect();
@@ -72,7 +72,7 @@ impl LockTable {
         if newest.zip(last_ticket).is_some_and(|(newest, seen)| newest.0 > seen) {
             return Ok(Answer::Done);
         }
-        let first = self.events.len();
+        let first = self.entry.events.len();
         let released = self.close_session(id, Cause::Forced);
         self.sessions.forced.remove(&id); // No renewal is left to report them.
         self.attribute_events(first, by);
@@ -81,7 +81,7 @@ impl LockTable {
 
     /// The number of the last attempt or session that was started.
     pub fn last_ticket(&self) -> u64 {
-        self.ticket
+        self.counters.ticket
     }
 
     /// Whether a recent event shows that the command is a repetition.
@@ -96,14 +96,14 @@ impl LockTable {
             of.is_none_or(|(owner, by)| event.owner == *owner && event.by.as_deref() == Some(by))
         };
         let kept = self.history.kept().iter().rev().take_while(is_recent);
-        let mut events = self.events.iter().chain(kept).filter(|event| event.lock == *name);
+        let mut events = self.entry.events.iter().chain(kept).filter(|event| event.lock == *name);
         events.any(|event| is_match(&event.what) && is_of(event))
     }
 
     /// Attaches the operator to the forced ends from event `first` on.
     fn attribute_events(&mut self, first: usize, by: &Intervention) {
         let by = Arc::new(by.clone());
-        for event in self.events[first..].iter_mut().filter(|event| is_forced(&event.what)) {
+        for event in self.entry.events[first..].iter_mut().filter(|event| is_forced(&event.what)) {
             event.by = Some(by.clone());
         }
     }

@@ -20,9 +20,9 @@ impl LockTable {
     /// Starts to apply an entry to a copy. Returns none if too few deadlines are due to pay for the copy: use
     /// [`LockTable::apply`] then. `step_len` is at least one.
     pub fn apply_in_steps(&self, batch: &Batch, step_len: usize) -> Option<AppliedInSteps> {
-        let deadlines = self.timers.len() + self.key_usage().expiring as usize;
+        let deadlines = self.indexes.timers.len() + self.key_usage().expiring as usize;
         let (many, now) = (step_len.max(deadlines / CLONES_PER_EXPIRY), batch.now.max(self.now));
-        if !self.timers.are_due(now, many) && self.keys.due(now).nth(many - 1).is_none() {
+        if !self.indexes.timers.are_due(now, many) && self.keys.due(now).nth(many - 1).is_none() {
             return None;
         }
         let mut table = self.clone();

@@ -88,8 +88,8 @@ impl LockTable {
         Base {
             entries: &self.keys.entries,
             locks: &self.locks,
-            nodes: &self.nodes,
-            prefixes: &self.prefixes.prefixes,
+            nodes: &self.cluster.nodes,
+            prefixes: &self.cluster.prefixes.prefixes,
             now: self.now,
         }
     }
@@ -105,8 +105,8 @@ impl LockTable {
     /// Computes the writes. None if an effect is refused: the node then runs its commands again, and sees why.
     fn stage<'a>(&mut self, author: &Author, proposal: &'a Proposal) -> Option<Staged<'a>> {
         let mut owner = author.owner.clone();
-        self.owners.intern(&mut owner);
-        let (fence, connection) = (Fence(self.fence + 1), author.connection);
+        self.indexes.owners.intern(&mut owner);
+        let (fence, connection) = (Fence(self.counters.fence + 1), author.connection);
         let mut overlay = Overlay {
             written: BTreeMap::new(),
             bytes: self.keys.bytes,
@@ -142,7 +142,7 @@ impl LockTable {
     }
 
     fn commit(&mut self, author: &Author, proposal: &Proposal, Staged { writes, overlay }: &Staged<'_>) {
-        self.fence = overlay.next_take.fence.0 - 1;
+        self.counters.fence = overlay.next_take.fence.0 - 1;
         for (key, entry, step) in writes {
             let former = self.put_key(key, entry.clone());
             let take = former.as_ref().and_then(|former| former.take.as_ref());
@@ -169,7 +169,7 @@ impl LockTable {
 
     /// Expires the first key, if its deadline has come and no other deadline is earlier.
     pub(crate) fn expire_first_key(&mut self) -> bool {
-        let is_first = |at: &ClusterTime| self.timers.next_due().is_none_or(|other| *at <= other);
+        let is_first = |at: &ClusterTime| self.indexes.timers.next_due().is_none_or(|other| *at <= other);
         let Some((_, key)) = self.keys.due(self.now).next().filter(|(at, _)| is_first(at)) else {
             return false;
         };

@@ -50,13 +50,13 @@ impl LockTable {
             let waiter = self.take_place(place);
             let fence = self.next_fence().expect("there are enough of them");
             self.grant_waiter(&place.lock, waiter, fence, at == 0);
-            self.grant_pending.push_back(place.lock.clone());
+            self.entry.grant_pending.push_back(place.lock.clone());
         }
         true
     }
 
     pub(crate) fn has_fences(&self, count: usize) -> bool {
-        self.fence + count as u64 <= Fence::MAX.0
+        self.counters.fence + count as u64 <= Fence::MAX.0
     }
 
     /// Removes an attempt from its other queues after it left one.
@@ -65,7 +65,7 @@ impl LockTable {
         for place in many.places.iter().filter(|place| place.key != *key) {
             let waiter = self.take_place(place);
             self.end_wait(&place.lock, waiter, cause);
-            self.grant_pending.push_back(place.lock.clone());
+            self.entry.grant_pending.push_back(place.lock.clone());
         }
         if matches!(cause, Cause::Released | Cause::Forced) {
             self.tombstones.insert(whole, Tombstone::new(cause, None, self.now));
@@ -122,7 +122,7 @@ impl LockTable {
     }
 
     pub(crate) fn take_place(&mut self, place: &Place) -> Waiter {
-        let ticket = self.waits.ticket(&place.key).expect("the attempt waits");
+        let ticket = self.indexes.waits.ticket(&place.key).expect("the attempt waits");
         self.take_waiter(&place.lock, ticket)
     }
 

@@ -16,12 +16,12 @@ pub const FENCES_ABOVE_MAX: u64 = 1 << 52;
 impl LockTable {
     /// The prefixes that the cluster owns.
     pub fn prefixes(&self) -> &OwnedPrefixes {
-        &self.prefixes
+        &self.cluster.prefixes
     }
 
     /// The foreign locks with this prefix that still have a hold, a take, a delay or a completed run, in order.
     pub fn foreign_locks(&self, prefix: &str) -> impl Iterator<Item = LockName> {
-        self.prefixes.prefixes.foreign_names(prefix, |from| {
+        self.cluster.prefixes.prefixes.foreign_names(prefix, |from| {
             let mut locks = self.locks.range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded));
             let (Bound::Included(start) | Bound::Excluded(start)) = from else { return None };
             let take = self.keys.takes_from(start).find(|take| from != Bound::Excluded(take.name));
@@ -31,7 +31,7 @@ impl LockTable {
 
     /// Rejects a new grant or wait of a foreign name.
     pub fn check_owned(&self, name: &LockName) -> Result<(), Rejection> {
-        match self.prefixes.revision == 0 || self.prefixes.prefixes.owns(name.as_str()) {
+        match self.cluster.prefixes.revision == 0 || self.cluster.prefixes.prefixes.owns(name.as_str()) {
             true => Ok(()),
             false => Err(Rejection::WrongCluster { lock: name.clone() }),
         }
@@ -47,11 +47,11 @@ impl LockTable {
         fences_above: Fence,
     ) -> Outcome {
         let wanted = OwnedPrefixes { revision: replaces.saturating_add(1), prefixes: prefixes.clone() };
-        if self.prefixes.revision != replaces && self.prefixes != wanted {
-            return Err(Rejection::PrefixesChanged { current: self.prefixes.revision });
+        if self.cluster.prefixes.revision != replaces && self.cluster.prefixes != wanted {
+            return Err(Rejection::PrefixesChanged { current: self.cluster.prefixes.revision });
         }
-        self.prefixes = wanted;
-        self.fence = self.fence.max(fences_above.0.min(FENCES_ABOVE_MAX));
+        self.cluster.prefixes = wanted;
+        self.counters.fence = self.counters.fence.max(fences_above.0.min(FENCES_ABOVE_MAX));
         self.end_foreign_waits();
         Ok(Answer::Done)
     }
@@ -70,7 +70,7 @@ impl LockTable {
         }
         for place in &places {
             // A waiter for several locks has left all its queues with the first.
-            if self.waits.ticket(&place.key).is_some() {
+            if self.indexes.waits.ticket(&place.key).is_some() {
                 self.leave(place, Cause::WrongCluster);
             }
         }

@@ -16,21 +16,21 @@ impl LockTable {
     /// ends.
     pub(crate) fn grant_next(&mut self, name: &LockName) {
         self.grant_waiters(name);
-        while let Some(name) = self.grant_pending.pop_front() {
+        while let Some(name) = self.entry.grant_pending.pop_front() {
             self.grant_waiters(&name);
         }
     }
 
     /// Serves all queues with room after a node became present.
     pub(crate) fn grant_after_node_up(&mut self) {
-        let stalled = std::mem::take(&mut self.free_with_waiters);
-        self.head_blocked.extend(stalled);
+        let stalled = std::mem::take(&mut self.indexes.free_with_waiters);
+        self.indexes.head_blocked.extend(stalled);
         self.grant_after_node_down();
     }
 
     /// Serves all queues with room after a node became absent.
     pub(crate) fn grant_after_node_down(&mut self) {
-        for lock in std::mem::take(&mut self.head_blocked) {
+        for lock in std::mem::take(&mut self.indexes.head_blocked) {
             self.grant_next(&lock);
         }
     }

@@ -53,7 +53,7 @@ impl LockTable {
             self.abandon_many(&many, origin);
             return Ok(Answer::Done);
         }
-        let ticket = self.waits.ticket(key);
+        let ticket = self.indexes.waits.ticket(key);
         let Some(record) = self.lock_mut(lock) else { return Ok(Answer::Done) };
         let is_given_up = match record.hold_mut(key) {
             Some(hold) => hold.is_given_up_by(origin),
@@ -77,7 +77,7 @@ impl LockTable {
         key: &AttemptKey,
         cause: Cause,
     ) -> Option<Option<Fence>> {
-        let ticket = self.waits.ticket(key);
+        let ticket = self.indexes.waits.ticket(key);
         let record = self.lock_mut(lock)?;
         if cause == Cause::Released && record.hold(key).is_some_and(|hold| hold.extras.options.is_some()) {
             return None;
@@ -119,7 +119,7 @@ impl LockTable {
         let mut hold = record.holders.remove(|hold| hold.key == *key).expect("the caller has seen the hold");
         let Unclaimed { waiting, origins } = hold.take_unclaimed().expect("only such a hold was taken out");
         for origin in origins.iter() {
-            self.nodes.mark_absent(origin, self.now);
+            self.cluster.nodes.mark_absent(origin, self.now);
         }
         let waiter = hold.to_waiter(waiting, origins);
         self.end_hold(lock, hold, Cause::Unclaimed);

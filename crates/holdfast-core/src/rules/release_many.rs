@@ -101,7 +101,7 @@ impl LockTable {
             return;
         };
         for origin in origins.iter() {
-            self.nodes.mark_absent(origin, self.now);
+            self.cluster.nodes.mark_absent(origin, self.now);
         }
         for place in &many.places {
             let hold =
@@ -110,7 +110,7 @@ impl LockTable {
             let waiter = hold.to_waiter(waiting, origins.clone());
             self.end_hold(&place.lock, hold, Cause::Unclaimed);
             self.enqueue(&place.lock, waiter);
-            self.grant_pending.push_back(place.lock.clone());
+            self.entry.grant_pending.push_back(place.lock.clone());
         }
         // Meanwhile its wait may have run out, a name may have been given up, and a limit may have been lowered.
         if waiting.until <= self.now {

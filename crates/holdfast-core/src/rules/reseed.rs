@@ -70,23 +70,22 @@ impl LockTable {
         members: impl IntoIterator<Item = (NodeId, StorageId)>,
         unix_ms: u64,
     ) -> Self {
-        let mut table = Self {
-            cluster: Some(cluster),
-            fence: first_fence(unix_ms).filter(|_| !planted(Bug::FencesBeginAtOne)).unwrap_or(0),
-            // The cluster has not started, and has no predecessor whose running time it must skip.
-            reopens_since: Some(u64::MAX),
-            ..Self::default()
-        };
+        let mut table = Self::default();
+        table.cluster.id = Some(cluster);
+        table.counters.fence = first_fence(unix_ms).filter(|_| !planted(Bug::FencesBeginAtOne)).unwrap_or(0);
+        // The cluster has not started, and has no predecessor whose running time it must skip.
+        table.cluster.reopens_since = Some(u64::MAX);
         for (node, storage) in members {
-            table.nodes.register(node, storage);
+            table.cluster.nodes.register(node, storage);
         }
         table
     }
 
     /// Starts a [bootstrapped](Self::bootstrap) cluster at a version that all its first members support.
     #[must_use]
-    pub fn at_version(self, version: ClusterVersion) -> Self {
-        Self { version, ..self }
+    pub fn at_version(mut self, version: ClusterVersion) -> Self {
+        self.cluster.version = version;
+        self
     }
 
     /// Makes it the state of a new cluster.
@@ -97,13 +96,13 @@ impl LockTable {
     /// # Errors
     /// If the fences would not suffice. Nothing is changed then.
     pub fn reseed(&mut self, reseed: &Reseed) -> Result<(), FencesUsedUp> {
-        if self.fence > Fence::MAX.0 - 2 * JUMP {
-            return Err(FencesUsedUp(Fence(self.fence)));
+        if self.counters.fence > Fence::MAX.0 - 2 * JUMP {
+            return Err(FencesUsedUp(Fence(self.counters.fence)));
         }
-        let last_known = reseed.last_known_fence.unwrap_or(Fence(self.fence));
+        let last_known = reseed.last_known_fence.unwrap_or(Fence(self.counters.fence));
         self.jump(reseed.since_unix_ms);
-        self.cluster = Some(reseed.cluster);
-        self.nodes = Nodes::default();
+        self.cluster.id = Some(reseed.cluster);
+        self.cluster.nodes = Nodes::default();
         let names: Vec<LockName> = self.locks.keys().cloned().collect();
         names.iter().for_each(|name| self.restart_leases(name, last_known));
         self.restart_sessions();
@@ -119,7 +118,7 @@ impl LockTable {
     /// The wall clock time of the state that the cluster was seeded with, in milliseconds since 1970; none once it
     /// has started.
     pub fn reopens_since(&self) -> Option<u64> {
-        self.reopens_since
+        self.cluster.reopens_since
     }
 
     /// Makes the second jump, from the first leader's wall clock.
@@ -128,39 +127,41 @@ impl LockTable {
             Op::Reopen { unix_ms } => Some(*unix_ms),
             _ => None,
         });
-        let Some((since, now)) = self.reopens_since.zip(unix_ms) else { return };
-        self.reopens_since = None;
+        let Some((since, now)) = self.cluster.reopens_since.zip(unix_ms) else { return };
+        self.cluster.reopens_since = None;
         let by = now.saturating_sub(since).saturating_mul(FENCES_PER_MS).min(JUMP_FOR_TIME_MAX);
         if !planted(Bug::RestoredClusterSkipsClock) {
-            self.fence = self.fence.saturating_add(by).min(Fence::MAX.0);
+            self.counters.fence = self.counters.fence.saturating_add(by).min(Fence::MAX.0);
         }
         self.shift_numbers(by);
     }
 
     /// Makes the first jump, to the first fence of the time `since`.
     fn jump(&mut self, since: u64) {
-        match first_fence(since).filter(|first| *first > self.fence) {
+        match first_fence(since).filter(|first| *first > self.counters.fence) {
             Some(first) => {
-                self.fence = first;
-                self.reopens_since = Some(since);
+                self.counters.fence = first;
+                self.cluster.reopens_since = Some(since);
             }
             // The clock is behind the fences or implausible, so jump by a fixed distance.
             None => {
-                self.fence += JUMP;
-                self.reopens_since.get_or_insert(since);
+                self.counters.fence += JUMP;
+                self.cluster.reopens_since.get_or_insert(since);
             }
         }
         self.shift_numbers(JUMP);
     }
 
     fn shift_numbers(&mut self, by: u64) {
-        self.ticket += by;
-        self.seq += by;
+        self.counters.ticket += by;
+        self.counters.seq += by;
         self.history.shift(by);
     }
 
     fn restart_leases(&mut self, name: &LockName, last_known: Fence) {
-        let Self { locks, timers, fence: last_fence, now, .. } = self;
+        let Self { locks, indexes, counters, now, .. } = self;
+        let timers = &mut indexes.timers;
+        let last_fence = &mut counters.fence;
         let lock = Arc::make_mut(locks.get_mut(name).expect("it was there a moment ago"));
         for hold in lock.holders.iter_mut() {
             hold.delivered_to = SoleOrigin::NONE;
@@ -190,15 +191,15 @@ impl LockTable {
             let span = &mut self.sessions.get_mut(id).expect("it lives").span;
             let former = std::mem::replace(span, LeaseSpan::begin(self.now, span.ttl));
             let deadline = span.deadline;
-            self.timers.clear_session(former.deadline, id);
-            self.timers.set_session(deadline, id);
+            self.indexes.timers.clear_session(former.deadline, id);
+            self.indexes.timers.set_session(deadline, id);
         }
     }
 
     fn end_takes(&mut self, by: &Intervention) {
         for take in self.takes().from("") {
             self.force_release(&take.lock(), take.fence, by).expect("it holds the lock");
-            let events = std::mem::take(&mut self.events);
+            let events = std::mem::take(&mut self.entry.events);
             self.history.extend(&events);
             self.keys.changes.clear();
         }
@@ -210,7 +211,7 @@ impl LockTable {
         for fence in holders.unwrap_or_default() {
             self.force_release(name, fence, by).expect("it holds the lock");
         }
-        let events = std::mem::take(&mut self.events);
+        let events = std::mem::take(&mut self.entry.events);
         self.history.extend(&events);
     }
 }

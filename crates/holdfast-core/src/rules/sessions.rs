@@ -30,7 +30,7 @@ impl LockTable {
             self.callers.count(owner, |usage| usage.sessions += 1);
             let id = SessionId(self.next_ticket().0);
             let session = Session { key, owner: owner.clone(), span: LeaseSpan::begin(self.now, ttl) };
-            self.timers.set_session(session.span.deadline, id);
+            self.indexes.timers.set_session(session.span.deadline, id);
             self.sessions.open(id, session);
             return Ok(self.session_answer(id));
         };
@@ -47,8 +47,8 @@ impl LockTable {
         let span = &mut self.sessions.get_mut(session.id).expect("it was checked").span;
         let former = std::mem::replace(span, span.renewed(now, None));
         let deadline = span.deadline;
-        self.timers.clear_session(former.deadline, session.id);
-        self.timers.set_session(deadline, session.id);
+        self.indexes.timers.clear_session(former.deadline, session.id);
+        self.indexes.timers.set_session(deadline, session.id);
         Ok(self.session_answer(session.id))
     }
 
@@ -68,7 +68,7 @@ impl LockTable {
     /// Ends all waits and holds of a session, and only then grants their locks. Returns the number of holds.
     pub(crate) fn close_session(&mut self, id: SessionId, cause: Cause) -> u64 {
         let (session, contents) = self.sessions.take(id).expect("only a session that lives is closed");
-        self.timers.clear_session(session.span.deadline, id);
+        self.indexes.timers.clear_session(session.span.deadline, id);
         self.callers.count(&session.owner, |usage| usage.sessions -= 1);
         let released = contents.holds.len() as u64;
         let mut changed = BTreeSet::new();

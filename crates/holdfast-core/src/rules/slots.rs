@@ -16,8 +16,8 @@ use crate::values::version::ClusterVersion;
 impl LockTable {
     /// Gives a new hold its slots.
     pub(crate) fn assign_slots(&mut self, name: &LockName, hold: &mut Hold) {
-        if self.version >= ClusterVersion::THIRD {
-            hold.set_slots(self.pools.take(name, hold.share.permits()));
+        if self.cluster.version >= ClusterVersion::THIRD {
+            hold.set_slots(self.indexes.pools.take(name, hold.share.permits()));
         }
     }
 
@@ -28,7 +28,7 @@ impl LockTable {
         for name in names.iter().filter(|_| !planted(Bug::ExistingHoldsGetNoSlots)) {
             let lock = Arc::make_mut(self.locks.get_mut(name).expect("it was there a moment ago"));
             for hold in lock.holders.iter_mut() {
-                hold.set_slots(self.pools.take(name, hold.share.permits()));
+                hold.set_slots(self.indexes.pools.take(name, hold.share.permits()));
             }
         }
     }
@@ -38,11 +38,12 @@ impl LockTable {
         let mut pools = Pools::default();
         let is_valid = self.locks.iter().all(|(name, lock)| {
             lock.holders.iter().all(|hold| {
-                let count = if self.version >= ClusterVersion::THIRD { hold.share.permits() } else { 0 };
+                let count =
+                    if self.cluster.version >= ClusterVersion::THIRD { hold.share.permits() } else { 0 };
                 hold.extras.slots.len() == count as usize && pools.restore(name, &hold.extras.slots)
             })
         });
-        self.pools = pools;
+        self.indexes.pools = pools;
         is_valid || BUGS_THAT_LOSE_SLOTS.into_iter().any(planted)
     }
 }

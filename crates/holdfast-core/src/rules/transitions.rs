@@ -29,7 +29,7 @@ impl LockTable {
         if let Some(own) = hold.lease.own() {
             hold.lease = hold.within_max(own).into();
         }
-        self.owners.intern(&mut hold.owner);
+        self.indexes.owners.intern(&mut hold.owner);
         self.assign_slots(name, &mut hold);
         self.set_deadline(hold.own_deadline(), hold.ticket, name);
         self.sessions.add_hold(hold.lease.session(), hold.ticket, name);
@@ -55,11 +55,11 @@ impl LockTable {
     /// Finishes a hold that was already removed from its lock.
     pub(crate) fn end_hold(&mut self, name: &LockName, mut hold: Hold, cause: Cause) {
         self.clear_deadline(hold.own_deadline(), hold.ticket);
-        self.pools.free(name, &hold.extras.slots);
+        self.indexes.pools.free(name, &hold.extras.slots);
         self.start_delay(name, &hold, cause);
         self.sessions.remove(hold.lease.session(), hold.ticket);
         if let (Cause::Forced, Some(session)) = (cause, hold.lease.session())
-            && self.version >= ClusterVersion::SECOND
+            && self.cluster.version >= ClusterVersion::SECOND
         {
             self.sessions
                 .add_forced(session, ForcedHold { lock: name.clone(), fence: hold.fence, at: self.now });
@@ -76,9 +76,9 @@ impl LockTable {
 
     pub(crate) fn enqueue(&mut self, name: &LockName, waiter: Waiter) {
         if self.many.has_timer_at(&waiter.key) {
-            self.timers.set(waiter.waiting.until, waiter.ticket, name);
+            self.indexes.timers.set(waiter.waiting.until, waiter.ticket, name);
         }
-        self.waits.insert(name, &waiter, &self.many);
+        self.indexes.waits.insert(name, &waiter, &self.many);
         self.sessions.add_wait(waiter.requested.session(), waiter.ticket, name);
         let lock = self.lock_entry(name);
         lock.adopt_limit(waiter.share);
@@ -113,8 +113,8 @@ impl LockTable {
 
     /// Removes a waiter from the indexes.
     fn unindex_waiter(&mut self, name: &LockName, waiter: &Waiter) {
-        self.timers.clear(waiter.waiting.until, waiter.ticket);
-        self.waits.remove(name, waiter);
+        self.indexes.timers.clear(waiter.waiting.until, waiter.ticket);
+        self.indexes.waits.remove(name, waiter);
         self.sessions.remove(waiter.requested.session(), waiter.ticket);
     }
 
@@ -141,9 +141,9 @@ impl LockTable {
             usage.holds = usage.holds.saturating_add_signed(change.holders);
             usage.waits = usage.waits.saturating_add_signed(change.waiters);
         });
-        self.seq += 1;
-        let (seq, at, lock) = (self.seq, self.now, lock.clone());
-        self.events.push(Event { seq, at, lock, owner, key, origin, share, what, by: None, slots });
+        self.counters.seq += 1;
+        let (seq, at, lock) = (self.counters.seq, self.now, lock.clone());
+        self.entry.events.push(Event { seq, at, lock, owner, key, origin, share, what, by: None, slots });
     }
 
     /// Updates the indexes after a change of a lock.
@@ -159,23 +159,23 @@ impl LockTable {
         } else if is_unused && !is_cooling_down {
             self.locks.remove(name);
         }
-        set_membership(&mut self.cooling_down, name, is_cooling_down);
-        set_membership(&mut self.free_with_waiters, name, is_free && !is_unused);
-        set_membership(&mut self.head_blocked, name, is_head_blocked);
+        set_membership(&mut self.indexes.cooling_down, name, is_cooling_down);
+        set_membership(&mut self.indexes.free_with_waiters, name, is_free && !is_unused);
+        set_membership(&mut self.indexes.head_blocked, name, is_head_blocked);
     }
 
     /// Sets the timer of a hold.
     pub(crate) fn set_deadline(&mut self, at: Option<ClusterTime>, ticket: Ticket, name: &LockName) {
         if let Some(at) = at {
-            self.timers.set(at, ticket, name);
-            self.deadlines += 1;
+            self.indexes.timers.set(at, ticket, name);
+            self.indexes.deadlines += 1;
         }
     }
 
     pub(crate) fn clear_deadline(&mut self, at: Option<ClusterTime>, ticket: Ticket) {
         if let Some(at) = at {
-            self.timers.clear(at, ticket);
-            self.deadlines -= 1;
+            self.indexes.timers.clear(at, ticket);
+            self.indexes.deadlines -= 1;
         }
     }
 }

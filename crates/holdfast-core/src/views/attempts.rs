@@ -65,7 +65,7 @@ impl LockTable {
             let expires_in_ms = self.span_of(hold).left_ms(now);
             return Lookup::Held { fence: hold.fence, expires_in_ms, slots: hold.extras.slots.clone() };
         }
-        let ticket = self.waits.ticket(key);
+        let ticket = self.indexes.waits.ticket(key);
         if let Some(ahead) = ticket.and_then(|ticket| lock?.place_of(ticket)) {
             return Lookup::Queued { place: ahead as u64 + 1 };
         }

@@ -137,7 +137,7 @@ impl LockTable {
         let names: BTreeSet<_> = locks.take(len).chain(takes.take(len)).collect();
         let locks: Vec<_> = names.iter().take(limit).map(|name| self.view(name, now)).collect();
         let next = locks.last().filter(|_| names.len() > limit).map(|last| last.name.clone());
-        LockPage { locks, next, seq: self.seq }
+        LockPage { locks, next, seq: self.counters.seq }
     }
 
     /// The fence of the exclusive holder, if there is one.
@@ -161,8 +161,8 @@ impl LockTable {
 
     /// How many locks are held, and how many attempts wait.
     pub fn counts(&self) -> (u64, u64) {
-        let held = self.locks.len() - self.free_with_waiters.len() - self.cooling_down.len();
-        let waiting = self.timers.len() - self.deadlines - self.sessions.live().len();
+        let held = self.locks.len() - self.indexes.free_with_waiters.len() - self.indexes.cooling_down.len();
+        let waiting = self.indexes.timers.len() - self.indexes.deadlines - self.sessions.live().len();
         (held as u64 + self.key_usage().takes, waiting as u64)
     }
 
@@ -219,7 +219,7 @@ impl LockTable {
             limit: lock.extras.limit,
             queue,
             queue_length,
-            seq: self.seq,
+            seq: self.counters.seq,
             delay_ms,
         }
     }

@@ -89,7 +89,7 @@ impl LockTable {
         LockScan {
             locks: self.locks.clone(),
             takes: self.takes(),
-            nodes: self.nodes.clone(),
+            nodes: self.cluster.nodes.clone(),
             sessions: self.sessions.live().clone(),
             activity: self.activity.clone(),
             events: self.history.clone(),

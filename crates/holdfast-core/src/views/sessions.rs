@@ -61,7 +61,7 @@ impl LockTable {
         let contents = self.sessions.contents(id);
         let holds = contents.holds.values().cloned().collect();
         let waits = contents.waits.values().cloned().collect();
-        Some(SessionDetail { session, holds, waits, seq: self.seq })
+        Some(SessionDetail { session, holds, waits, seq: self.counters.seq })
     }
 
     /// Sessions that live and come after `after`.
@@ -71,7 +71,7 @@ impl LockTable {
         let sessions: Vec<_> =
             live.by_ref().take(limit).map(|(id, session)| self.session_view(*id, session, now)).collect();
         let next = live.next().and_then(|_| sessions.last()).map(|last| last.id);
-        SessionPage { sessions, next, seq: self.seq }
+        SessionPage { sessions, next, seq: self.counters.seq }
     }
 
     /// How many sessions live.

@@ -89,8 +89,9 @@ fn through_bytes(table: &LockTable) -> LockTable {
 
 /// Reverts exactly the documented changes.
 fn undone(mut new: LockTable, old: &LockTable) -> LockTable {
-    (new.cluster, new.fence, new.ticket, new.seq) = (old.cluster, old.fence, old.ticket, old.seq);
-    (new.nodes, new.reopens_since) = (old.nodes.clone(), old.reopens_since);
+    (new.cluster.id, new.counters.fence, new.counters.ticket, new.counters.seq) =
+        (old.cluster.id, old.counters.fence, old.counters.ticket, old.counters.seq);
+    (new.cluster.nodes, new.cluster.reopens_since) = (old.cluster.nodes.clone(), old.cluster.reopens_since);
     let shifted = new.history.kept().iter().zip(old.history.kept());
     shifted.for_each(|(new, old)| assert_eq!((new.seq, &new.what), (old.seq + JUMP, &old.what)));
     assert_eq!(new.history.kept().len(), old.history.kept().len());
@@ -140,7 +141,7 @@ proptest! {
         let old = lived(&steps);
         let mut new = reseeded(&old, holds, Some(Fence(known)));
         let mut other = through_bytes(&new);
-        let first_seq = new.seq + 4_000 * FENCES_PER_MS;
+        let first_seq = new.counters.seq + 4_000 * FENCES_PER_MS;
         prop_assert_eq!((new.next_due(), new.counts()), (other.next_due(), other.counts()));
         if drops {
             prop_assert!(new.locks.values().all(|lock| lock.holders.is_empty()));
@@ -154,7 +155,7 @@ proptest! {
             prop_assert_eq!(one.events, two.events);
             prop_assert_eq!(new.digest(), other.digest());
         }
-        let least = old.fence + JUMP;
+        let least = old.counters.fence + JUMP;
         let granted = new.history.kept().iter().filter(|event| event.seq > first_seq);
         let fences = granted.filter(|event| event.what.change().holders > 0).filter_map(|event| event.fence());
         prop_assert!(fences.into_iter().all(|fence| fence.0 > least + 4_000 * FENCES_PER_MS));

@@ -1,0 +1,93 @@
+//! Builds a table from the records of a snapshot, and rebuilds its indexes.
+
+use super::{Body, Header};
+use crate::activity::recent::Activity;
+use crate::callers::Callers;
+use crate::events::history::EventHistory;
+use crate::keys::space::KeySpace;
+use crate::locks::lock::Lock;
+use crate::locks::many::ManyIndex;
+use crate::locks::tombstone::Tombstones;
+use crate::planted::if_planted;
+use crate::rules::planted_bugs::lose_lock_state;
+use crate::sessions::registry::Sessions;
+use crate::table::{ClusterState, Counters, LockTable};
+use crate::values::text::LockName;
+use crate::values::version::ClusterVersion;
+
+/// None if the records contradict each other.
+pub(super) fn restore(header: Header, body: Body, keys: KeySpace) -> Option<LockTable> {
+    let many = ManyIndex::restore(body.many);
+    let mut sessions = Sessions::restore(body.sessions, body.ended_sessions);
+    sessions.forced = body.forced;
+    let are_known = body.locks.iter().all(|(name, lock)| sessions.restore_contents(name, lock));
+    if !are_known || !many.is_consistent_with(&body.locks) {
+        return None;
+    }
+    let activity = if header.version < ClusterVersion::THIRD {
+        Activity::after(header.seq, header.now)
+    } else {
+        *body.activity.unwrap_or_default()
+    };
+    let mut table = LockTable {
+        now: header.now,
+        cluster: ClusterState {
+            id: header.cluster,
+            version: header.version,
+            nodes: header.nodes,
+            access: body.access.unwrap_or_default(),
+            prefixes: body.prefixes,
+            wall_clock: header.wall_clock,
+            reopens_since: body.reopens_since,
+        },
+        counters: Counters { fence: header.fence, ticket: header.ticket, seq: header.seq },
+        locks: body.locks,
+        many,
+        tombstones: Tombstones::restore(body.tombstones),
+        sessions,
+        keys,
+        callers: Callers { hold_limits: body.hold_limits, ..Callers::default() },
+        history: EventHistory::restore(body.events, header.seq)?,
+        activity,
+        ..LockTable::default()
+    };
+    if_planted!(FenceResetBySnapshot, table.counters.fence = 0);
+    lose_lock_state(&mut table.locks);
+    table.rebuild_indexes();
+    table.restore_pools().then_some(table)
+}
+
+impl LockTable {
+    fn rebuild_indexes(&mut self) {
+        for (name, lock) in &self.locks.clone() {
+            self.index_lock(name, lock);
+        }
+        for (id, session) in self.sessions.live() {
+            self.callers.count(&session.owner, |usage| usage.sessions += 1);
+            self.indexes.timers.set_session(session.span.deadline, *id);
+        }
+        for take in self.keys.takes_from("") {
+            self.callers.count(take.owner, |usage| usage.holds += 1);
+        }
+    }
+
+    fn index_lock(&mut self, name: &LockName, lock: &Lock) {
+        for hold in lock.holders.iter() {
+            self.callers.count(&hold.owner, |usage| usage.holds += 1);
+            self.set_deadline(hold.own_deadline(), hold.ticket, name);
+        }
+        for waiter in lock.waiters() {
+            self.callers.count(&waiter.owner, |usage| usage.waits += 1);
+            if self.many.has_timer_at(&waiter.key) {
+                self.indexes.timers.set(waiter.waiting.until, waiter.ticket, name);
+            }
+            self.indexes.waits.insert(name, waiter, &self.many);
+        }
+        if let Some(cooldown) = &lock.extras.cooldown {
+            self.indexes.cooldown.restore(name, cooldown);
+        }
+        if lock.extras.queue.is_some() || lock.extras.cooldown.is_some() {
+            self.reindex(name);
+        }
+    }
+}
