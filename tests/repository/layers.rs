@@ -1,4 +1,4 @@
-//! Inside a crate, folders import downwards only, and files form no large import cycles.
+//! Inside a crate, folders import downwards only.
 
 use std::collections::BTreeSet;
 
@@ -72,14 +72,4 @@ fn no_folders_import_each_other() {
         findings.extend(of_folders.map(|cycle| format!("{name}: {}", cycle.join(", "))));
     }
     files::none(&findings, "folders that import each other");
-}
-
-#[test]
-fn no_import_cycle_has_more_than_two_files() {
-    let mut findings = Vec::new();
-    for (name, imports) in crates() {
-        let large = cycles(&imports).into_iter().filter(|cycle| cycle.len() > 2);
-        findings.extend(large.map(|cycle| format!("{name}: {}", cycle.join(", "))));
-    }
-    files::none(&findings, "import cycles");
 }

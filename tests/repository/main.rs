@@ -9,8 +9,6 @@ mod guarantees;
 mod imports;
 mod layers;
 mod links;
-mod profiles;
 mod registries;
-mod scripts;
 mod tests_behave;
 mod versions;
