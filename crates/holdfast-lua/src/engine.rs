@@ -79,7 +79,7 @@ impl Engine {
         draft: &mut Draft,
         environment: &Environment,
     ) -> Outcome {
-        let call = Call { script, eval, draft, environment };
+        let call = ScriptJob { script, eval, draft, environment };
         let Some(run) = self.schedule(&call).await else {
             let reply = Reply::error("ERR the script was not run: too many slow scripts wait at this node");
             return Outcome { reply, must_close: false };
@@ -95,7 +95,7 @@ impl Engine {
         Outcome { reply, must_close: run.time > 2 * LONG_BUDGET }
     }
 
-    async fn schedule(&self, call: &Call<'_>) -> Option<Run> {
+    async fn schedule(&self, call: &ScriptJob<'_>) -> Option<Run> {
         let mut run = None;
         if call.script.is_quick() {
             // A run that is ahead in the queue may show that the script is not quick after all.
@@ -119,14 +119,14 @@ fn stopped(script: &Script, limit: &str) -> Reply {
     ))
 }
 
-struct Call<'a> {
+struct ScriptJob<'a> {
     script: &'a Script,
     eval: &'a Eval,
     draft: &'a Draft,
     environment: &'a Environment,
 }
 
-impl Call<'_> {
+impl ScriptJob<'_> {
     /// Runs the script on a copy of the draft, unless `is_wanted` says no when its turn comes.
     async fn run(
         &self,

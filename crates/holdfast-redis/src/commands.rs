@@ -6,7 +6,7 @@
 //! A lock that is held over HTTP is a key that exists. Each type shows it so that its lock libraries find it taken.
 //! A command that has a reply for "not done" gives that, and any other write to it is an error.
 
-pub(crate) mod call;
+pub(crate) mod context;
 pub(crate) mod expiry;
 pub(crate) mod hashes;
 pub(crate) mod keys;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use holdfast_core::keys::Draft;
 
-use crate::commands::call::{Answer, Call, Clock, check_right};
+use crate::commands::context::{Answer, Clock, CommandContext, check_right};
 use crate::environment::{Access, Environment};
 use crate::protocol::reply::{REPLY_BYTES_MAX, Reply};
 use crate::table::{Command, Handler, Kind, lookup};
@@ -40,7 +40,7 @@ pub(crate) fn run(
     let access = if command.kind == Kind::Write { Access::Write } else { Access::Read };
     command.keys(parts).try_for_each(|key| check_right(environment, access, key))?;
     let checkpoint = draft.checkpoint();
-    let answer = handler(&mut Call { name: command.name, parts, draft, environment, clock });
+    let answer = handler(&mut CommandContext { name: command.name, parts, draft, environment, clock });
     answer.and_then(within_limit).inspect_err(|_| draft.roll_back(checkpoint))
 }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use holdfast_core::keys::Draft;
 
-use crate::commands::call::{Clock, integer};
+use crate::commands::context::{Clock, integer};
 use crate::environment::Environment;
 use crate::execute::run;
 use crate::protocol::errors::{self, fixed};

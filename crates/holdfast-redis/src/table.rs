@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::commands::call::{Answer, Call};
+use crate::commands::context::{Answer, CommandContext};
 use crate::commands::{expiry, hashes, keys, lists, server, sets, sorted_sets, strings};
 use crate::environment::Environment;
 use crate::protocol::errors;
@@ -56,7 +56,7 @@ pub(crate) enum Handler {
     Caller,
 }
 
-type OnDraft = fn(&mut Call<'_>) -> Answer;
+type OnDraft = fn(&mut CommandContext<'_>) -> Answer;
 type Stateless = fn(&[Bytes], &mut Environment) -> Answer;
 
 /// The most frequent commands come first.

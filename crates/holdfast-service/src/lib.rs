@@ -11,13 +11,13 @@ mod backups;
 mod checks;
 mod context;
 mod error;
-mod keys;
 mod metrics;
 mod operation;
 mod operations;
 mod overview;
 pub mod redis;
 mod service;
+mod token_hashes;
 
 pub use access::{AuditConfig, AuditLevel, AuditLog, KeySource};
 pub use backups::BackupPlan;

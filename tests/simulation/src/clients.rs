@@ -22,7 +22,7 @@ use holdfast_core::{
     AttemptKey, Caller, CallerName, HoldOptions, LockName, Metadata, Owner, Quota, Rejection, Run,
     SessionKey, SessionRef, Share, Ttl, Wait,
 };
-use holdfast_replica::requests::{Acquired, Attempt, CallFailure, Replica, Unanswered};
+use holdfast_replica::requests::{Attempt, CallFailure, Replica, Unanswered, WaitOutcome};
 use holdfast_replica::runtime::env::{AsyncRuntime, NodeId};
 use tokio::sync::oneshot;
 
@@ -428,11 +428,11 @@ async fn pause_ms(ms: u64) {
     SimRuntime::sleep(Duration::from_millis(ms)).await;
 }
 
-fn result_of_acquire<G>(answer: Reply<Acquired<G>>, told: impl FnOnce(G) -> CallResult) -> CallResult {
+fn result_of_acquire<G>(answer: Reply<WaitOutcome<G>>, told: impl FnOnce(G) -> CallResult) -> CallResult {
     result_of(answer, |acquired| match acquired {
-        Acquired::Granted(grant) => told(grant),
-        Acquired::WaitTimeout => CallResult::WaitTimeout,
-        Acquired::Ended(rejection) => CallResult::Refused(rejection),
+        WaitOutcome::Granted(grant) => told(grant),
+        WaitOutcome::WaitTimeout => CallResult::WaitTimeout,
+        WaitOutcome::Ended(rejection) => CallResult::Refused(rejection),
     })
 }
 

@@ -1,7 +1,7 @@
 //! Scripted scenarios that random runs seldom reach.
 
 use holdfast_core::{Cause, EventKind, Rejection, command};
-use holdfast_replica::requests::{Acquired, CallFailure, Consistency, Unanswered};
+use holdfast_replica::requests::{CallFailure, Consistency, Unanswered, WaitOutcome};
 
 use super::executor::{self, MS};
 use super::faults::{DiskFault, Fault, Target};
@@ -81,7 +81,7 @@ fn a_discarded_entry_is_never_reported_as_not_done_and_has_one_effect() {
         journal.events().filter(acquired).count()
     };
     match told.now().unwrap() {
-        Ok(Acquired::Granted(_)) => assert_eq!(grants(&scenario), 1),
+        Ok(WaitOutcome::Granted(_)) => assert_eq!(grants(&scenario), 1),
         Err(CallFailure::Unanswered(Unanswered::UnknownOutcome(_))) => assert!(grants(&scenario) <= 1),
         other => panic!("nobody may say so: {other:?}"),
     }
@@ -124,7 +124,7 @@ fn waiters_of_a_dead_node_are_skipped_together_within_two_seconds() {
     assert!(released.is_ok());
     scenario.run_until("the live one is served", |_| live.at().is_some());
     let cost = live.at().unwrap() - released_at;
-    assert!(matches!(live.now(), Some(Ok(Acquired::Granted(_)))), "{:?}", live.now());
+    assert!(matches!(live.now(), Some(Ok(WaitOutcome::Granted(_)))), "{:?}", live.now());
     assert!(cost <= 2_000 * MS, "the gone ones cost {} ms", cost / MS);
     assert!(gone.iter().all(|told| told.now().is_none()));
     assert_eq!(scenario.end(), []);
@@ -234,7 +234,7 @@ fn a_waiter_that_resumes_at_another_node_keeps_its_grant() {
     scenario.inject(Fault::Disk { who: Target::Node(second), how: DiskFault::Slow, ms: 5_000 });
     let back = scenario.acquire(second, 2, 30_000, 50_000);
     scenario.run_until("it is told", |_| back.at().is_some());
-    let Some(Ok(Acquired::Granted(grant))) = back.now() else { panic!("{:?}", back.now()) };
+    let Some(Ok(WaitOutcome::Granted(grant))) = back.now() else { panic!("{:?}", back.now()) };
     scenario.run_ms(2_000);
     assert_eq!(scenario.holder(), Some(grant.fence.0));
     assert_eq!(scenario.end(), []);
@@ -286,7 +286,7 @@ fn a_wait_that_is_proposed_again_after_it_ended_leaves_no_waiter_behind() {
     assert!(told.now().is_none());
     scenario.inject(Fault::Crash { who: Target::Node(leader), power: false, back_ms: 0 });
     scenario.run_until("an answer", |_| told.at().is_some());
-    assert!(matches!(told.now(), Some(Ok(Acquired::WaitTimeout))), "{:?}", told.now());
+    assert!(matches!(told.now(), Some(Ok(WaitOutcome::WaitTimeout))), "{:?}", told.now());
     let waiters = scenario.ask(follower, |replica| async move {
         replica.read(Consistency::Linearizable, |table, _| table.counts().1).await.unwrap()
     });

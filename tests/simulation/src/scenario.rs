@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use holdfast_core::{AttemptKey, Metadata, Owner, Ttl, Wait, command};
-use holdfast_replica::requests::{Acquired, Attempt, CallFailure};
+use holdfast_replica::requests::{Attempt, CallFailure, WaitOutcome};
 use holdfast_replica::runtime::env::NodeId;
 
 use super::clients::SimReplica;
@@ -118,7 +118,7 @@ impl Scenario {
         attempt: u8,
         ttl_ms: u64,
         wait_ms: u64,
-    ) -> PendingReply<Result<Acquired, CallFailure>> {
+    ) -> PendingReply<Result<WaitOutcome, CallFailure>> {
         let wanted = attempt_of(attempt, ttl_ms, wait_ms);
         self.call(node, |replica| async move {
             let (acquired, delivery) = replica.acquire(wanted).await?;
@@ -132,7 +132,7 @@ impl Scenario {
         let told = self.acquire(node, attempt, ttl_ms, 0);
         self.run_until("a grant", |_| told.at().is_some());
         match told.now() {
-            Some(Ok(Acquired::Granted(grant))) => grant.fence.0,
+            Some(Ok(WaitOutcome::Granted(grant))) => grant.fence.0,
             other => panic!("lock 0 is free: {other:?}"),
         }
     }

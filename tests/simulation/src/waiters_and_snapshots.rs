@@ -3,7 +3,7 @@
 use holdfast_core::command;
 use std::time::Duration;
 
-use holdfast_replica::requests::{Acquired, CallFailure, Unanswered};
+use holdfast_replica::requests::{CallFailure, Unanswered, WaitOutcome};
 use holdfast_replica::runtime::env::{AsyncRuntime, NodeId};
 
 use super::faults::{Fault, Target};
@@ -54,6 +54,6 @@ fn a_call_ignores_the_end_of_an_earlier_call_that_it_found_in_a_snapshot() {
         .ask(leader, |replica| async move { replica.propose(command::Release::new(name(0), key(1))).await })
         .unwrap();
     scenario.run_until("an answer", |_| reply.at().is_some());
-    assert!(matches!(reply.now(), Some(Ok(Acquired::Granted(_)))), "{:?}", reply.now());
+    assert!(matches!(reply.now(), Some(Ok(WaitOutcome::Granted(_)))), "{:?}", reply.now());
     assert_eq!(scenario.end(), []);
 }

@@ -38,7 +38,7 @@ impl<'a> Base<'a> {
         if self.locks.is_empty() || planted(Bug::KeyIgnoresLock) {
             return None;
         }
-        self.locks.get(key.twin()?).map(|lock| &**lock).filter(|lock| self.is_in_use(lock))
+        self.locks.get(key.lock_name()?).map(|lock| &**lock).filter(|lock| self.is_in_use(lock))
     }
 
     /// Whether a lock is held, is in its delay, or is owed to a present waiter.

@@ -103,7 +103,7 @@ impl KeySpace {
     }
 
     /// The entry that has the name of a lock.
-    pub(crate) fn twin_of(&self, lock: &LockName) -> Option<&Entry> {
+    pub(crate) fn of_lock(&self, lock: &LockName) -> Option<&Entry> {
         if self.lens[0] == 0 {
             return None;
         }
@@ -173,7 +173,7 @@ fn takes_from<'a>(
 /// A key that was taken as a lock, as everybody may see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TakeView<'a> {
-    /// See [`Key::shown`].
+    /// See [`Key::display_name`].
     pub name: &'a str,
     /// The key.
     pub key: &'a Key,
@@ -203,7 +203,7 @@ impl<'a> TakeView<'a> {
 
     /// The name as that of a lock.
     pub fn lock(&self) -> LockName {
-        self.key.shown()
+        self.key.display_name()
     }
 
     /// What is left of the TTL, in milliseconds. A key without one shows the longest lease.
@@ -229,7 +229,7 @@ pub(crate) fn left_ms(deadline: Option<ClusterTime>, now: ClusterTime) -> u64 {
 /// A taken key in the order of the shown names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Listed {
-    /// The key itself if it has a twin.
+    /// The key itself if a lock can have its name.
     shown: Key,
     /// None only in the lower bound of a search.
     key: Option<Key>,
@@ -237,7 +237,7 @@ struct Listed {
 
 impl Listed {
     fn of(key: Key) -> Self {
-        let shown = if key.twin().is_some() { key.clone() } else { Key::of_lock(&key.shown()) };
+        let shown = if key.lock_name().is_some() { key.clone() } else { Key::of_lock(&key.display_name()) };
         Self { shown, key: Some(key) }
     }
 }

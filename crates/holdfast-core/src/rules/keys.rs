@@ -163,7 +163,7 @@ impl LockTable {
             }
         }
         for (key, _) in overlay.written.iter().filter(|(_, entry)| entry.is_none()) {
-            self.grant_twin(key);
+            self.grant_lock_of(key);
         }
     }
 
@@ -199,7 +199,7 @@ impl LockTable {
 
     /// Whether a key keeps the lock of its name from being granted.
     pub(crate) fn is_blocked_by_key(&self, name: &LockName) -> bool {
-        self.keys.twin_of(name).is_some()
+        self.keys.of_lock(name).is_some()
     }
 
     fn remove_key(&mut self, key: &Key, cause: Cause) {
@@ -208,7 +208,7 @@ impl LockTable {
         if let Some(take) = former.as_ref().and_then(|former| former.take.as_ref()) {
             self.end_take(key, take, cause);
         }
-        self.grant_twin(key);
+        self.grant_lock_of(key);
     }
 
     fn put_key(&mut self, key: &Key, entry: Written) -> Written {
@@ -217,15 +217,15 @@ impl LockTable {
     }
 
     /// Serves the waiters of the lock whose key has gone.
-    fn grant_twin(&mut self, key: &Key) {
-        let lock = key.twin().and_then(|name| self.locks.get_key_value(name));
+    fn grant_lock_of(&mut self, key: &Key) {
+        let lock = key.lock_name().and_then(|name| self.locks.get_key_value(name));
         if let Some(name) = lock.map(|(name, _)| name.clone()).filter(|_| !planted(Bug::KeyLeavesWaiters)) {
             self.grant_next(&name);
         }
     }
 
     fn begin_take(&mut self, key: &Key, entry: &Entry) {
-        let name = key.shown();
+        let name = key.display_name();
         let Some(take) = TakeView::of(name.as_str(), key, entry) else { return };
         let what = EventKind::Acquired {
             fence: take.fence,
@@ -241,7 +241,7 @@ impl LockTable {
 
     fn end_take(&mut self, key: &Key, take: &Take, cause: Cause) {
         let what = EventKind::Ended { fence: take.fence, cause, held_ms: self.now.since(take.granted_at) };
-        self.emit_of_take(&key.shown(), &take.owner, take.fence, what);
+        self.emit_of_take(&key.display_name(), &take.owner, take.fence, what);
     }
 
     fn emit_of_take(&mut self, name: &LockName, owner: &Owner, fence: Fence, what: EventKind) {

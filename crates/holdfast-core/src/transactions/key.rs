@@ -175,14 +175,14 @@ impl Key {
     }
 
     /// The lock of the same name. Only a key of database 0 with a valid lock name has one.
-    pub fn twin(&self) -> Option<&str> {
+    pub fn lock_name(&self) -> Option<&str> {
         self.text_in_database_0().filter(|name| check_text(name, LockName::LEN_MAX).is_ok())
     }
 
-    /// The name in lists, events and logs: that of the twin, or else the escaped name with its database.
-    pub fn shown(&self) -> LockName {
-        let twin = self.text_in_database_0().and_then(|name| LockName::new(name).ok());
-        twin.unwrap_or_else(|| {
+    /// The name in lists, events and logs: that of its lock, or else the escaped name with its database.
+    pub fn display_name(&self) -> LockName {
+        let lock = self.text_in_database_0().and_then(|name| LockName::new(name).ok());
+        lock.unwrap_or_else(|| {
             LockName::new(&self.escaped()).expect("an escaped name is short and has no control characters")
         })
     }
@@ -258,8 +258,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_without_a_twin_is_shown_escaped_and_with_its_database() {
-        let shown = |db, name: &[u8]| Key::new(db, name).unwrap().shown().to_string();
+    fn a_key_without_a_lock_name_is_shown_escaped_and_with_its_database() {
+        let shown = |db, name: &[u8]| Key::new(db, name).unwrap().display_name().to_string();
         assert_eq!(shown(0, "jobs/ß".as_bytes()), "jobs/ß");
         assert_eq!(shown(0, b"\xac\xed\0job"), r"\xac\xed\x00job");
         assert_eq!(shown(1, b"jobs/1"), "jobs/1 (db 1)");

@@ -54,7 +54,7 @@ impl LockTable {
 
     /// The key that blocks a lock. One that was never taken has fence 0.
     pub(crate) fn key_summary(&self, name: &LockName) -> Option<HolderSummary> {
-        let entry = self.keys.twin_of(name)?;
+        let entry = self.keys.of_lock(name)?;
         let (owner, fence) =
             entry.take.as_ref().map_or((Owner::PLAIN_KEY, Fence(0)), |take| (take.owner.clone(), take.fence));
         Some(HolderSummary { owner, fence, expires_in_ms: left_ms(entry.deadline(), self.now) })

@@ -178,7 +178,7 @@ fn a_scan_returns_each_lasting_key_and_lock_of_its_database_once() {
     for round in 0.. {
         let page = story.draft().scan(0, cursor, 4);
         assert!(page.keys.len() <= 4);
-        names.extend(page.keys.iter().map(|(key, _)| key.shown().to_string()));
+        names.extend(page.keys.iter().map(|(key, _)| key.display_name().to_string()));
         story.writes(0, 1, &format!("new-{round}"), set("a"));
         cursor = page.next;
         if cursor == 0 {

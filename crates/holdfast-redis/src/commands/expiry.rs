@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use holdfast_core::keys::{Change, Expiry, Found, TimeLeft};
 
-use super::call::{Answer, Call, Clock, flag, integer, is};
+use super::context::{Answer, Clock, CommandContext, flag, integer, is};
 use crate::protocol::errors::fixed;
 use crate::protocol::reply::Reply;
 
@@ -28,7 +28,11 @@ impl Unit {
     }
 
     /// The expiry that `SET` asks for; none if that time is past.
-    pub(super) fn expiry_of_set(self, call: &mut Call<'_>, amount: &[u8]) -> Result<Option<Expiry>, Reply> {
+    pub(super) fn expiry_of_set(
+        self,
+        call: &mut CommandContext<'_>,
+        amount: &[u8],
+    ) -> Result<Option<Expiry>, Reply> {
         match integer(amount)? {
             ..=0 => Err(invalid_time(call)),
             amount => Ok(expiry_after(self.span_ms(call, amount)?)),
@@ -36,7 +40,7 @@ impl Unit {
     }
 
     /// The time from now, which is negative for the past. Only an absolute time in a script reads cluster time.
-    fn span_ms(self, call: &mut Call<'_>, amount: i64) -> Result<i64, Reply> {
+    fn span_ms(self, call: &mut CommandContext<'_>, amount: i64) -> Result<i64, Reply> {
         let wall_clock_ms = call.environment.wall_clock_ms;
         let ms = match self {
             Self::Seconds | Self::UnixSeconds => {
@@ -58,7 +62,7 @@ fn expiry_after(span_ms: i64) -> Option<Expiry> {
     (span_ms > 0).then(|| Expiry::AfterMs(span_ms.unsigned_abs()))
 }
 
-fn invalid_time(call: &Call<'_>) -> Reply {
+fn invalid_time(call: &CommandContext<'_>) -> Reply {
     Reply::error(format!("ERR invalid expire time in '{}' command", call.name))
 }
 
@@ -99,23 +103,23 @@ impl Conditions {
     }
 }
 
-pub(crate) fn expire(call: &mut Call<'_>) -> Answer {
+pub(crate) fn expire(call: &mut CommandContext<'_>) -> Answer {
     expire_in(call, Unit::Seconds)
 }
 
-pub(crate) fn pexpire(call: &mut Call<'_>) -> Answer {
+pub(crate) fn pexpire(call: &mut CommandContext<'_>) -> Answer {
     expire_in(call, Unit::Milliseconds)
 }
 
-pub(crate) fn expireat(call: &mut Call<'_>) -> Answer {
+pub(crate) fn expireat(call: &mut CommandContext<'_>) -> Answer {
     expire_in(call, Unit::UnixSeconds)
 }
 
-pub(crate) fn pexpireat(call: &mut Call<'_>) -> Answer {
+pub(crate) fn pexpireat(call: &mut CommandContext<'_>) -> Answer {
     expire_in(call, Unit::UnixMilliseconds)
 }
 
-fn expire_in(call: &mut Call<'_>, unit: Unit) -> Answer {
+fn expire_in(call: &mut CommandContext<'_>, unit: Unit) -> Answer {
     let (key, conditions) = (call.key()?, Conditions::parse(&call.parts[3..])?);
     let span_ms = unit.span_ms(call, integer(&call.parts[2])?)?;
     // Reading the time left costs a round to the leader, which a plain renewal does not need.
@@ -127,7 +131,7 @@ fn expire_in(call: &mut Call<'_>, unit: Unit) -> Answer {
     Ok(flag(is_allowed))
 }
 
-pub(crate) fn persist(call: &mut Call<'_>) -> Answer {
+pub(crate) fn persist(call: &mut CommandContext<'_>) -> Answer {
     let key = call.key()?;
     let has_ttl =
         matches!(call.draft.peek(&key), Found::Value(_)) && call.draft.time_left(&key) != TimeLeft::Forever;
@@ -137,15 +141,15 @@ pub(crate) fn persist(call: &mut Call<'_>) -> Answer {
     Ok(flag(has_ttl))
 }
 
-pub(crate) fn ttl(call: &mut Call<'_>) -> Answer {
+pub(crate) fn ttl(call: &mut CommandContext<'_>) -> Answer {
     time_left(call, |ms| ms.saturating_add(500) / 1_000)
 }
 
-pub(crate) fn pttl(call: &mut Call<'_>) -> Answer {
+pub(crate) fn pttl(call: &mut CommandContext<'_>) -> Answer {
     time_left(call, |ms| ms)
 }
 
-fn time_left(call: &mut Call<'_>, from_ms: fn(u64) -> u64) -> Answer {
+fn time_left(call: &mut CommandContext<'_>, from_ms: fn(u64) -> u64) -> Answer {
     Ok(Reply::Integer(match call.draft.time_left(&call.key()?) {
         TimeLeft::Absent => -2,
         TimeLeft::Forever => -1,

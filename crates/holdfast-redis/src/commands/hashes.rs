@@ -4,7 +4,7 @@ use holdfast_core::keys::{Blob, Change, Found, Value};
 use imbl::OrdMap;
 use triomphe::Arc;
 
-use super::call::{Answer, Call, add, bulk, bulk_or_null, counter, flag, integer};
+use super::context::{Answer, CommandContext, add, bulk, bulk_or_null, counter, flag, integer};
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::numbers::parse_integer;
 use crate::protocol::reply::Reply;
@@ -21,11 +21,11 @@ fn hash(found: Found) -> Result<Hash, Reply> {
     }
 }
 
-fn look(call: &mut Call<'_>) -> Result<Hash, Reply> {
+fn look(call: &mut CommandContext<'_>) -> Result<Hash, Reply> {
     hash(call.draft.get(&call.key()?))
 }
 
-pub(crate) fn hset(call: &mut Call<'_>) -> Answer {
+pub(crate) fn hset(call: &mut CommandContext<'_>) -> Answer {
     let (key, pairs) = (call.key()?, call.pairs(2)?);
     let former_len = hash(call.draft.peek(&key))?.len();
     for [field, value] in pairs {
@@ -34,7 +34,7 @@ pub(crate) fn hset(call: &mut Call<'_>) -> Answer {
     Ok(Reply::count(hash(call.draft.peek(&key))?.len() - former_len))
 }
 
-pub(crate) fn hincrby(call: &mut Call<'_>) -> Answer {
+pub(crate) fn hincrby(call: &mut CommandContext<'_>) -> Answer {
     let (key, field, increment) = (call.key()?, Blob::new(&call.parts[2]), integer(&call.parts[3])?);
     let former = hash(call.draft.peek(&key))?.get(&field).map_or(Some(0), |text| parse_integer(text));
     let sum = add(former.ok_or(fixed("ERR hash value is not an integer"))?, increment)?;
@@ -42,7 +42,7 @@ pub(crate) fn hincrby(call: &mut Call<'_>) -> Answer {
     Ok(Reply::Integer(sum))
 }
 
-pub(crate) fn hdel(call: &mut Call<'_>) -> Answer {
+pub(crate) fn hdel(call: &mut CommandContext<'_>) -> Answer {
     let (key, mut deleted) = (call.key()?, 0);
     for field in &call.parts[2..] {
         if hash(call.draft.peek(&key))?.contains_key(&field[..]) {
@@ -53,22 +53,22 @@ pub(crate) fn hdel(call: &mut Call<'_>) -> Answer {
     Ok(Reply::Integer(deleted))
 }
 
-pub(crate) fn hget(call: &mut Call<'_>) -> Answer {
+pub(crate) fn hget(call: &mut CommandContext<'_>) -> Answer {
     Ok(bulk_or_null(look(call)?.get(&call.parts[2][..])))
 }
 
-pub(crate) fn hexists(call: &mut Call<'_>) -> Answer {
+pub(crate) fn hexists(call: &mut CommandContext<'_>) -> Answer {
     Ok(flag(look(call)?.contains_key(&call.parts[2][..])))
 }
 
-pub(crate) fn hlen(call: &mut Call<'_>) -> Answer {
+pub(crate) fn hlen(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::count(look(call)?.len()))
 }
 
-pub(crate) fn hkeys(call: &mut Call<'_>) -> Answer {
+pub(crate) fn hkeys(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Array(look(call)?.keys().map(bulk).collect()))
 }
 
-pub(crate) fn hgetall(call: &mut Call<'_>) -> Answer {
+pub(crate) fn hgetall(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Map(look(call)?.iter().map(|(field, value)| (bulk(field), bulk(value))).collect()))
 }

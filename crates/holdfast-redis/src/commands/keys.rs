@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use holdfast_core::keys::{Change, Found, Key, Value};
 
-use super::call::{Answer, Call, integer, is};
+use super::context::{Answer, CommandContext, integer, is};
 use crate::environment::Access;
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::glob::glob_matches;
@@ -14,7 +14,7 @@ const SCAN_COUNT_MAX: usize = 1_000;
 /// A page has so few keys that their number times the pattern's length stays below this.
 const SCAN_MATCHING_MAX: usize = 32 * 1_024;
 
-pub(crate) fn del(call: &mut Call<'_>) -> Answer {
+pub(crate) fn del(call: &mut CommandContext<'_>) -> Answer {
     let mut deleted = 0;
     for name in &call.parts[1..] {
         let key = call.key_named(name)?;
@@ -26,7 +26,7 @@ pub(crate) fn del(call: &mut Call<'_>) -> Answer {
     Ok(Reply::Integer(deleted))
 }
 
-pub(crate) fn exists(call: &mut Call<'_>) -> Answer {
+pub(crate) fn exists(call: &mut CommandContext<'_>) -> Answer {
     let mut found = 0;
     for name in &call.parts[1..] {
         found += i64::from(call.draft.get(&call.key_named(name)?) != Found::Absent);
@@ -34,7 +34,7 @@ pub(crate) fn exists(call: &mut Call<'_>) -> Answer {
     Ok(Reply::Integer(found))
 }
 
-pub(crate) fn type_of(call: &mut Call<'_>) -> Answer {
+pub(crate) fn type_of(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::status(type_name(&call.draft.get(&call.key()?))))
 }
 
@@ -49,7 +49,7 @@ fn type_name(found: &Found) -> &'static str {
     }
 }
 
-pub(crate) fn scan(call: &mut Call<'_>) -> Answer {
+pub(crate) fn scan(call: &mut CommandContext<'_>) -> Answer {
     let cursor = str::from_utf8(&call.parts[1]).ok().and_then(|cursor| cursor.parse().ok());
     let cursor = cursor.ok_or(fixed("ERR invalid cursor"))?;
     let (mut count, mut pattern, mut wanted_type) = (SCAN_COUNT_DEFAULT, &b"*"[..], None);

@@ -7,7 +7,7 @@ use holdfast_core::keys::{Blob, Change, End, Found, Value};
 use imbl::Vector;
 use triomphe::Arc;
 
-use super::call::{Answer, Call, bulk, bulk_or_null, index_range, integer};
+use super::context::{Answer, CommandContext, bulk, bulk_or_null, index_range, integer};
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::numbers::{parse_double, parse_integer};
 use crate::protocol::reply::Reply;
@@ -21,15 +21,15 @@ fn list(found: Found) -> Result<Arc<Vector<Blob>>, Reply> {
     }
 }
 
-pub(crate) fn lpush(call: &mut Call<'_>) -> Answer {
+pub(crate) fn lpush(call: &mut CommandContext<'_>) -> Answer {
     push(call, End::Front)
 }
 
-pub(crate) fn rpush(call: &mut Call<'_>) -> Answer {
+pub(crate) fn rpush(call: &mut CommandContext<'_>) -> Answer {
     push(call, End::Back)
 }
 
-fn push(call: &mut Call<'_>, end: End) -> Answer {
+fn push(call: &mut CommandContext<'_>, end: End) -> Answer {
     let key = call.key()?;
     for element in &call.parts[2..] {
         call.write(&key, Change::ListPush(end, Blob::new(element)))?;
@@ -37,7 +37,7 @@ fn push(call: &mut Call<'_>, end: End) -> Answer {
     Ok(Reply::count(list(call.draft.peek(&key))?.len()))
 }
 
-pub(crate) fn lpop(call: &mut Call<'_>) -> Answer {
+pub(crate) fn lpop(call: &mut CommandContext<'_>) -> Answer {
     let count = match &call.parts[2..] {
         [] => None,
         [count] => {
@@ -59,7 +59,7 @@ pub(crate) fn lpop(call: &mut Call<'_>) -> Answer {
     })
 }
 
-pub(crate) fn blpop(call: &mut Call<'_>) -> Answer {
+pub(crate) fn blpop(call: &mut CommandContext<'_>) -> Answer {
     blpop_timeout(call.parts)?;
     for name in &call.parts[1..call.parts.len() - 1] {
         let key = call.key_named(name)?;
@@ -84,7 +84,7 @@ pub fn blpop_timeout(parts: &[Bytes]) -> Result<Option<Duration>, Reply> {
     Ok((ms > 0.0).then(|| Duration::from_millis(ms as u64)))
 }
 
-pub(crate) fn lrem(call: &mut Call<'_>) -> Answer {
+pub(crate) fn lrem(call: &mut CommandContext<'_>) -> Answer {
     let (key, limit, element) = (call.key()?, integer(&call.parts[2])?, Blob::new(&call.parts[3]));
     if limit == i64::MIN {
         let max = i64::MAX;
@@ -99,7 +99,7 @@ pub(crate) fn lrem(call: &mut Call<'_>) -> Answer {
     Ok(Reply::Integer(count))
 }
 
-pub(crate) fn ltrim(call: &mut Call<'_>) -> Answer {
+pub(crate) fn ltrim(call: &mut CommandContext<'_>) -> Answer {
     let (key, first, last) = (call.key()?, integer(&call.parts[2])?, integer(&call.parts[3])?);
     let len = list(call.draft.peek(&key))?.len();
     // Even a trim that removes nothing is a change for `WATCH`.
@@ -110,7 +110,7 @@ pub(crate) fn ltrim(call: &mut Call<'_>) -> Answer {
     Ok(Reply::OK)
 }
 
-pub(crate) fn lindex(call: &mut Call<'_>) -> Answer {
+pub(crate) fn lindex(call: &mut CommandContext<'_>) -> Answer {
     let list = list(call.draft.get(&call.key()?))?;
     if list.is_empty() {
         return Ok(Reply::Null);
@@ -119,11 +119,11 @@ pub(crate) fn lindex(call: &mut Call<'_>) -> Answer {
     Ok(bulk_or_null(index_range(index, index, list.len()).next().and_then(|index| list.get(index))))
 }
 
-pub(crate) fn llen(call: &mut Call<'_>) -> Answer {
+pub(crate) fn llen(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::count(list(call.draft.get(&call.key()?))?.len()))
 }
 
-pub(crate) fn lrange(call: &mut Call<'_>) -> Answer {
+pub(crate) fn lrange(call: &mut CommandContext<'_>) -> Answer {
     let (first, last) = (integer(&call.parts[2])?, integer(&call.parts[3])?);
     let list = list(call.draft.get(&call.key()?))?;
     Ok(Reply::Array(index_range(first, last, list.len()).map(|index| bulk(&list[index])).collect()))

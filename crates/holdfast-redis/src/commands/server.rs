@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use holdfast_core::keys::{Blob, DATABASES, Effect};
 
-use super::call::{Answer, Call, check_right, integer, is};
+use super::context::{Answer, CommandContext, check_right, integer, is};
 use crate::environment::{Access, Environment};
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::reply::Reply;
@@ -26,28 +26,28 @@ pub(crate) fn select(parts: &[Bytes], environment: &mut Environment) -> Answer {
     Ok(Reply::OK)
 }
 
-pub(crate) fn time(call: &mut Call<'_>) -> Answer {
+pub(crate) fn time(call: &mut CommandContext<'_>) -> Answer {
     let now_ms = call.draft.now_unix_ms();
     let (seconds, microseconds) = (now_ms / 1_000, now_ms % 1_000 * 1_000);
     Ok(Reply::Array(vec![Reply::bulk(seconds.to_string()), Reply::bulk(microseconds.to_string())]))
 }
 
-pub(crate) fn publish(call: &mut Call<'_>) -> Answer {
+pub(crate) fn publish(call: &mut CommandContext<'_>) -> Answer {
     let (channel, message) = (&call.parts[1], &call.parts[2]);
     check_right(call.environment, Access::Publish, channel)?;
     call.apply(Effect::Publish { channel: Blob::new(channel), message: Blob::new(message) })?;
     Ok(Reply::count((call.environment.subscribers)(channel)))
 }
 
-pub(crate) fn flushdb(call: &mut Call<'_>) -> Answer {
+pub(crate) fn flushdb(call: &mut CommandContext<'_>) -> Answer {
     flush(call, Some(call.environment.db))
 }
 
-pub(crate) fn flushall(call: &mut Call<'_>) -> Answer {
+pub(crate) fn flushall(call: &mut CommandContext<'_>) -> Answer {
     flush(call, None)
 }
 
-fn flush(call: &mut Call<'_>, db: Option<u8>) -> Answer {
+fn flush(call: &mut CommandContext<'_>, db: Option<u8>) -> Answer {
     if !call.environment.may_flush {
         let name = call.name.to_uppercase();
         return Err(Reply::error(format!(

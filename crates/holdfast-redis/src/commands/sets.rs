@@ -4,7 +4,7 @@ use holdfast_core::keys::{Blob, Change, Found, Value};
 use imbl::OrdSet;
 use triomphe::Arc;
 
-use super::call::{Answer, Call, flag};
+use super::context::{Answer, CommandContext, flag};
 use crate::protocol::errors;
 use crate::protocol::reply::Reply;
 
@@ -16,7 +16,7 @@ fn set(found: Found) -> Result<Arc<OrdSet<Blob>>, Reply> {
     }
 }
 
-pub(crate) fn sadd(call: &mut Call<'_>) -> Answer {
+pub(crate) fn sadd(call: &mut CommandContext<'_>) -> Answer {
     let (key, mut added) = (call.key()?, 0);
     for member in &call.parts[2..] {
         if !set(call.draft.peek(&key))?.contains(&member[..]) {
@@ -27,7 +27,7 @@ pub(crate) fn sadd(call: &mut Call<'_>) -> Answer {
     Ok(Reply::Integer(added))
 }
 
-pub(crate) fn srem(call: &mut Call<'_>) -> Answer {
+pub(crate) fn srem(call: &mut CommandContext<'_>) -> Answer {
     let (key, mut removed) = (call.key()?, 0);
     for member in &call.parts[2..] {
         if set(call.draft.peek(&key))?.contains(&member[..]) {
@@ -38,11 +38,11 @@ pub(crate) fn srem(call: &mut Call<'_>) -> Answer {
     Ok(Reply::Integer(removed))
 }
 
-pub(crate) fn sismember(call: &mut Call<'_>) -> Answer {
+pub(crate) fn sismember(call: &mut CommandContext<'_>) -> Answer {
     Ok(flag(set(call.draft.get(&call.key()?))?.contains(&call.parts[2][..])))
 }
 
-pub(crate) fn scard(call: &mut Call<'_>) -> Answer {
+pub(crate) fn scard(call: &mut CommandContext<'_>) -> Answer {
     match call.draft.get(&call.key()?) {
         // A key that exists is never empty.
         Found::Locked => Ok(Reply::Integer(1)),

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use holdfast_core::keys::{Blob, Change, ELEMENTS_MAX, Found, Score, SortedSet, Value};
 use triomphe::Arc;
 
-use super::call::{Answer, Call, bulk, index_range, integer, is};
+use super::context::{Answer, CommandContext, bulk, index_range, integer, is};
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::numbers::parse_double;
 use crate::protocol::reply::Reply;
@@ -20,7 +20,7 @@ fn sorted_set(found: Found) -> Result<Arc<SortedSet>, Reply> {
     }
 }
 
-fn look(call: &mut Call<'_>) -> Result<Arc<SortedSet>, Reply> {
+fn look(call: &mut CommandContext<'_>) -> Result<Arc<SortedSet>, Reply> {
     sorted_set(call.draft.get(&call.key()?))
 }
 
@@ -75,15 +75,15 @@ impl AddOptions {
     }
 }
 
-pub(crate) fn zadd(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zadd(call: &mut CommandContext<'_>) -> Answer {
     add(call, AddOptions::default())
 }
 
-pub(crate) fn zincrby(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zincrby(call: &mut CommandContext<'_>) -> Answer {
     add(call, AddOptions { increments: true, ..AddOptions::default() })
 }
 
-fn add(call: &mut Call<'_>, mut options: AddOptions) -> Answer {
+fn add(call: &mut CommandContext<'_>, mut options: AddOptions) -> Answer {
     let (key, mut count, mut last_score) = (call.key()?, 0, None);
     for (given, member) in options.parse(&call.parts[2..])? {
         let found = if options.if_absent { call.draft.get(&key) } else { call.draft.peek(&key) };
@@ -101,7 +101,7 @@ fn score_or_null(score: Option<Score>) -> Reply {
     score.map_or(Reply::Null, |score| Reply::Double(score.get()))
 }
 
-pub(crate) fn zrem(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zrem(call: &mut CommandContext<'_>) -> Answer {
     let (key, mut removed) = (call.key()?, 0);
     for member in &call.parts[2..] {
         if sorted_set(call.draft.peek(&key))?.score(member).is_some() {
@@ -112,7 +112,7 @@ pub(crate) fn zrem(call: &mut Call<'_>) -> Answer {
     Ok(Reply::Integer(removed))
 }
 
-pub(crate) fn zremrangebyscore(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zremrangebyscore(call: &mut CommandContext<'_>) -> Answer {
     let (key, range) = (call.key()?, ScoreRange::parse(&call.parts[2], &call.parts[3])?);
     let set = sorted_set(call.draft.peek(&key))?;
     let count = range.members(&set).count();
@@ -123,11 +123,11 @@ pub(crate) fn zremrangebyscore(call: &mut Call<'_>) -> Answer {
     Ok(Reply::count(count))
 }
 
-pub(crate) fn zscore(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zscore(call: &mut CommandContext<'_>) -> Answer {
     Ok(score_or_null(look(call)?.score(&call.parts[2])))
 }
 
-pub(crate) fn zrank(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zrank(call: &mut CommandContext<'_>) -> Answer {
     let with_score = match &call.parts[3..] {
         [] => false,
         [option] if is(option, "withscore") => true,
@@ -142,7 +142,7 @@ pub(crate) fn zrank(call: &mut Call<'_>) -> Answer {
     Ok(if with_score { Reply::Array(vec![rank, Reply::Double(score.get())]) } else { rank })
 }
 
-pub(crate) fn zcard(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zcard(call: &mut CommandContext<'_>) -> Answer {
     match call.draft.get(&call.key()?) {
         // A semaphore finds no room in a full set.
         Found::Locked => Ok(Reply::count(ELEMENTS_MAX)),
@@ -150,7 +150,7 @@ pub(crate) fn zcard(call: &mut Call<'_>) -> Answer {
     }
 }
 
-pub(crate) fn zcount(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zcount(call: &mut CommandContext<'_>) -> Answer {
     let range = ScoreRange::parse(&call.parts[2], &call.parts[3])?;
     Ok(Reply::count(range.members(&*look(call)?).count()))
 }
@@ -195,15 +195,15 @@ struct RangeOptions {
     limit: Option<(i64, i64)>,
 }
 
-pub(crate) fn zrange(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zrange(call: &mut CommandContext<'_>) -> Answer {
     range(call, RangeOptions::default())
 }
 
-pub(crate) fn zrevrange(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zrevrange(call: &mut CommandContext<'_>) -> Answer {
     range(call, RangeOptions { is_reversed: true, ..RangeOptions::default() })
 }
 
-pub(crate) fn zrangebyscore(call: &mut Call<'_>) -> Answer {
+pub(crate) fn zrangebyscore(call: &mut CommandContext<'_>) -> Answer {
     range(call, RangeOptions { by_score: true, ..RangeOptions::default() })
 }
 
@@ -248,7 +248,7 @@ impl RangeOptions {
     }
 }
 
-fn range(call: &mut Call<'_>, options: RangeOptions) -> Answer {
+fn range(call: &mut CommandContext<'_>, options: RangeOptions) -> Answer {
     let (from, to, options) = (&call.parts[2], &call.parts[3], options.parse(&call.parts[4..])?);
     if !options.by_score {
         let (first, last, set) = (integer(from)?, integer(to)?, look(call)?);

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use holdfast_core::keys::{Blob, Change, Expiry, Found, Key, Refusal, Value};
 
-use super::call::{Answer, Call, add, bulk, bulk_or_null, counter, flag, index_range, integer, is, refused};
+use super::context::{
+    Answer, CommandContext, add, bulk, bulk_or_null, counter, flag, index_range, integer, is, refused,
+};
 use super::expiry::Unit;
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::reply::Reply;
@@ -66,7 +68,7 @@ impl<'a> SetOptions<'a> {
     }
 
     /// A plain `SET` reads nothing, so it never conflicts.
-    fn read(&self, call: &mut Call<'_>, key: &Key) -> Found {
+    fn read(&self, call: &mut CommandContext<'_>, key: &Key) -> Found {
         if self.if_absent || self.returns_former || self.if_equal.or(self.if_different).is_some() {
             call.draft.get(key)
         } else if self.if_present {
@@ -91,7 +93,7 @@ impl<'a> SetOptions<'a> {
 }
 
 /// Sets the first argument's key, and answers as `SET` does.
-fn set_with(call: &mut Call<'_>, value: &[u8], options: &SetOptions<'_>) -> Answer {
+fn set_with(call: &mut CommandContext<'_>, value: &[u8], options: &SetOptions<'_>) -> Answer {
     let key = call.key()?;
     let expiry = match options.ttl {
         Some((unit, amount)) => unit.expiry_of_set(call, amount)?,
@@ -106,48 +108,48 @@ fn set_with(call: &mut Call<'_>, value: &[u8], options: &SetOptions<'_>) -> Answ
     Ok(former.unwrap_or(Reply::OK))
 }
 
-pub(crate) fn set(call: &mut Call<'_>) -> Answer {
+pub(crate) fn set(call: &mut CommandContext<'_>) -> Answer {
     let parts = call.parts;
     set_with(call, &parts[2], &SetOptions::parse(&parts[3..])?)
 }
 
-pub(crate) fn setnx(call: &mut Call<'_>) -> Answer {
+pub(crate) fn setnx(call: &mut CommandContext<'_>) -> Answer {
     let parts = call.parts;
     Ok(flag(
         set_with(call, &parts[2], &SetOptions { if_absent: true, ..SetOptions::default() })? == Reply::OK,
     ))
 }
 
-pub(crate) fn setex(call: &mut Call<'_>) -> Answer {
+pub(crate) fn setex(call: &mut CommandContext<'_>) -> Answer {
     set_for(call, Unit::Seconds)
 }
 
-pub(crate) fn psetex(call: &mut Call<'_>) -> Answer {
+pub(crate) fn psetex(call: &mut CommandContext<'_>) -> Answer {
     set_for(call, Unit::Milliseconds)
 }
 
-fn set_for(call: &mut Call<'_>, unit: Unit) -> Answer {
+fn set_for(call: &mut CommandContext<'_>, unit: Unit) -> Answer {
     let parts = call.parts;
     set_with(call, &parts[3], &SetOptions { ttl: Some((unit, &parts[2])), ..SetOptions::default() })
 }
 
-pub(crate) fn getset(call: &mut Call<'_>) -> Answer {
+pub(crate) fn getset(call: &mut CommandContext<'_>) -> Answer {
     let parts = call.parts;
     set_with(call, &parts[2], &SetOptions { returns_former: true, ..SetOptions::default() })
 }
 
-pub(crate) fn get(call: &mut Call<'_>) -> Answer {
+pub(crate) fn get(call: &mut CommandContext<'_>) -> Answer {
     Ok(bulk_or_null(string(&call.draft.get(&call.key()?))?.as_ref()))
 }
 
-pub(crate) fn getdel(call: &mut Call<'_>) -> Answer {
+pub(crate) fn getdel(call: &mut CommandContext<'_>) -> Answer {
     let key = call.key()?;
     let Some(value) = string(&call.draft.peek(&key))? else { return Ok(Reply::Null) };
     call.write(&key, Change::Delete)?;
     Ok(bulk(&value))
 }
 
-pub(crate) fn getrange(call: &mut Call<'_>) -> Answer {
+pub(crate) fn getrange(call: &mut CommandContext<'_>) -> Answer {
     let (first, last) = (integer(&call.parts[2])?, integer(&call.parts[3])?);
     let value = string(&call.draft.get(&call.key()?))?;
     let value = value.as_deref().filter(|_| !(last < first && first < 0)).unwrap_or_default();
@@ -156,7 +158,7 @@ pub(crate) fn getrange(call: &mut Call<'_>) -> Answer {
     Ok(Reply::bulk(value[index_range(first, last, value.len())].to_vec()))
 }
 
-pub(crate) fn delex(call: &mut Call<'_>) -> Answer {
+pub(crate) fn delex(call: &mut CommandContext<'_>) -> Answer {
     let key = call.key()?;
     let is_allowed = match &call.parts[2..] {
         [] => matches!(call.draft.peek(&key), Found::Value(_)),
@@ -177,7 +179,7 @@ pub(crate) fn delex(call: &mut Call<'_>) -> Answer {
     Ok(flag(is_allowed))
 }
 
-pub(crate) fn mget(call: &mut Call<'_>) -> Answer {
+pub(crate) fn mget(call: &mut CommandContext<'_>) -> Answer {
     let parts = call.parts;
     let value = |name: &Bytes| {
         let found = call.draft.get(&call.key_named(name)?);
@@ -186,14 +188,14 @@ pub(crate) fn mget(call: &mut Call<'_>) -> Answer {
     parts[1..].iter().map(value).collect::<Result<_, _>>().map(Reply::Array)
 }
 
-pub(crate) fn mset(call: &mut Call<'_>) -> Answer {
+pub(crate) fn mset(call: &mut CommandContext<'_>) -> Answer {
     for [name, value] in call.pairs(1)? {
         call.write(&call.key_named(name)?, Change::Set(Blob::new(value), Expiry::Never))?;
     }
     Ok(Reply::OK)
 }
 
-pub(crate) fn msetnx(call: &mut Call<'_>) -> Answer {
+pub(crate) fn msetnx(call: &mut CommandContext<'_>) -> Answer {
     for [name, _] in call.pairs(1)? {
         if call.draft.get(&call.key_named(name)?) != Found::Absent {
             return Ok(flag(false));
@@ -202,23 +204,23 @@ pub(crate) fn msetnx(call: &mut Call<'_>) -> Answer {
     mset(call).map(|_| flag(true))
 }
 
-pub(crate) fn incr(call: &mut Call<'_>) -> Answer {
+pub(crate) fn incr(call: &mut CommandContext<'_>) -> Answer {
     count(call, 1)
 }
 
-pub(crate) fn decr(call: &mut Call<'_>) -> Answer {
+pub(crate) fn decr(call: &mut CommandContext<'_>) -> Answer {
     count(call, -1)
 }
 
-pub(crate) fn incrby(call: &mut Call<'_>) -> Answer {
+pub(crate) fn incrby(call: &mut CommandContext<'_>) -> Answer {
     count(call, integer(&call.parts[2])?)
 }
 
-pub(crate) fn decrby(call: &mut Call<'_>) -> Answer {
+pub(crate) fn decrby(call: &mut CommandContext<'_>) -> Answer {
     count(call, integer(&call.parts[2])?.checked_neg().ok_or(fixed("ERR decrement would overflow"))?)
 }
 
-fn count(call: &mut Call<'_>, increment: i64) -> Answer {
+fn count(call: &mut CommandContext<'_>, increment: i64) -> Answer {
     let key = call.key()?;
     let former = match call.draft.peek(&key) {
         Found::Locked => return Err(refused(Refusal::Locked)),

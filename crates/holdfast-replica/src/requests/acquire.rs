@@ -20,7 +20,7 @@ use crate::network::messages::{ClaimCall, ClaimReply};
 use crate::propose::error::{CallFailure, Unanswered};
 use crate::propose::queue::Reply;
 use crate::raft::listener::Position;
-use crate::requests::calls::{Acquired, Attempt, ManyAttempt};
+use crate::requests::calls::{Attempt, ManyAttempt, WaitOutcome};
 use crate::requests::components::Components;
 use crate::runtime::env::Runtime;
 use crate::runtime::request_timing::{self, StepKind};
@@ -39,13 +39,13 @@ pub enum Started<G = Grant> {
 }
 
 /// The rest of a queued call. Dropping it leaves the queue.
-pub type Waiting<G> = BoxFuture<'static, Result<(Acquired<G>, Delivery), CallFailure>>;
+pub type Waiting<G> = BoxFuture<'static, Result<(WaitOutcome<G>, Delivery), CallFailure>>;
 
 impl<G> Started<G> {
     /// Waits for the end of the call.
-    pub(crate) async fn finish(self) -> Result<(Acquired<G>, Delivery), CallFailure> {
+    pub(crate) async fn finish(self) -> Result<(WaitOutcome<G>, Delivery), CallFailure> {
         match self {
-            Self::Granted(grant, delivery) => Ok((Acquired::Granted(grant), delivery)),
+            Self::Granted(grant, delivery) => Ok((WaitOutcome::Granted(grant), delivery)),
             Self::Queued(waiting) => waiting.await,
         }
     }
@@ -109,7 +109,7 @@ impl<R: Runtime> Drop for AcquireCall<R> {
 }
 
 enum Step {
-    Over(Acquired),
+    Over(WaitOutcome),
     Waiting,
     /// It waited for more permits than there are now.
     LimitChanged,
@@ -194,7 +194,7 @@ pub(crate) async fn start_one<R: Runtime>(
     attempt: Attempt,
 ) -> Result<Started, CallFailure> {
     inner.check_serving()?;
-    inner.check_disk_reserve()?;
+    inner.check_may_add_state()?;
     let place = Place { lock: attempt.lock.clone(), key: attempt.key };
     let (call, notices) = AcquireCall::begin(inner, place, attempt.wait);
     let op = command_of(attempt, &call);
@@ -228,34 +228,34 @@ pub(crate) async fn start_many<R: Runtime>(
     attempt: ManyAttempt,
 ) -> Result<Started<ManyGrant>, CallFailure> {
     inner.check_serving()?;
-    inner.check_disk_reserve()?;
+    inner.check_may_add_state()?;
     let ManyAttempt { key, items, owner, ttl, wait, caller } = attempt;
     let (call, notices) = AcquireCall::begin(inner, items.first().place.clone(), wait);
     let op =
         Op::AcquireMany(AcquireMany { key, items: items.clone(), owner, ttl, wait, origin: call.origin });
     let op = call.inner.as_caller(caller, op);
     let after_wait = move |inner: &Components<R>, first| match first {
-        Acquired::Granted(first) => {
+        WaitOutcome::Granted(first) => {
             inner.consensus.machine.read(|state| all_of(&state.table, &items, &first))
         }
-        Acquired::WaitTimeout => Acquired::WaitTimeout,
-        Acquired::Ended(Rejection::LimitConflict { .. }) => {
-            Acquired::Ended(inner.consensus.machine.read(|state| changed_limit(&state.table, &items)))
+        WaitOutcome::WaitTimeout => WaitOutcome::WaitTimeout,
+        WaitOutcome::Ended(Rejection::LimitConflict { .. }) => {
+            WaitOutcome::Ended(inner.consensus.machine.read(|state| changed_limit(&state.table, &items)))
         }
-        Acquired::Ended(of_first @ Rejection::WrongCluster { .. }) => {
+        WaitOutcome::Ended(of_first @ Rejection::WrongCluster { .. }) => {
             let foreign = inner
                 .consensus
                 .machine
                 .read(|state| items.iter().find_map(|item| state.table.check_owned(&item.place.lock).err()));
-            Acquired::Ended(foreign.unwrap_or(of_first))
+            WaitOutcome::Ended(foreign.unwrap_or(of_first))
         }
-        Acquired::Ended(rejection) => Acquired::Ended(rejection),
+        WaitOutcome::Ended(rejection) => WaitOutcome::Ended(rejection),
     };
     start(call, &op, notices, RenewMany::reply, after_wait).await
 }
 
 /// Builds a multi-lock grant from the notice for its first lock. Fails if one of the holds has ended.
-fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> Acquired<ManyGrant> {
+fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> WaitOutcome<ManyGrant> {
     let (mut fences, mut slots) = (Vec::new(), Vec::new());
     for Item { place, .. } in items.iter() {
         match table.attempt_state(&place.lock, &place.key) {
@@ -263,14 +263,14 @@ fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> Acquired<
                 fences.push((place.lock.clone(), grant.fence));
                 slots.extend((!grant.slots.is_empty()).then_some((grant.fence, grant.slots)));
             }
-            AttemptState::Ended(Cause::Expired) => return Acquired::Ended(Rejection::LeaseExpired),
-            AttemptState::Ended(Cause::Forced) => return Acquired::Ended(Rejection::LeaseForced),
+            AttemptState::Ended(Cause::Expired) => return WaitOutcome::Ended(Rejection::LeaseExpired),
+            AttemptState::Ended(Cause::Forced) => return WaitOutcome::Ended(Rejection::LeaseForced),
             AttemptState::Ended(_) | AttemptState::Queued | AttemptState::Unknown => {
-                return Acquired::Ended(Rejection::LeaseReleased);
+                return WaitOutcome::Ended(Rejection::LeaseReleased);
             }
         }
     }
-    Acquired::Granted(ManyGrant { fences, ttl: first.ttl, expires_in_ms: first.expires_in_ms, slots })
+    WaitOutcome::Granted(ManyGrant { fences, ttl: first.ttl, expires_in_ms: first.expires_in_ms, slots })
 }
 
 /// Finds the lock whose permit limit changed during the wait.
@@ -288,7 +288,7 @@ async fn start<R: Runtime, G>(
     op: &Op,
     notices: Option<Notices>,
     grant_of: fn(Answer) -> Option<G>,
-    after_wait: impl FnOnce(&Components<R>, Acquired) -> Acquired<G> + Send + 'static,
+    after_wait: impl FnOnce(&Components<R>, WaitOutcome) -> WaitOutcome<G> + Send + 'static,
 ) -> Result<Started<G>, CallFailure> {
     let proposed = call.in_time(pin!(propose(&call, op))).await;
     // A rejected call holds nothing. An unanswered one is retried with the same token.
@@ -302,7 +302,7 @@ async fn start<R: Runtime, G>(
     };
     Ok(Started::Queued(Box::pin(async move {
         let result = call.in_time(pin!(wait_in_queue(&call, notices, is_repeated))).await;
-        if !matches!(result, Ok(Acquired::Granted(_))) {
+        if !matches!(result, Ok(WaitOutcome::Granted(_))) {
             call.disarm();
         }
         Ok((after_wait(&call.inner, result?), Delivery(Box::new(call))))
@@ -329,7 +329,7 @@ async fn wait_in_queue<R: Runtime>(
     call: &AcquireCall<R>,
     mut notices: Notices,
     mut may_be_stale: bool,
-) -> Result<Acquired, CallFailure> {
+) -> Result<WaitOutcome, CallFailure> {
     let mut notice = next_notice::<R>(&mut notices).await;
     loop {
         let step = match *notice.ok_or(Unanswered::Closing)? {
@@ -352,19 +352,19 @@ async fn wait_in_queue<R: Runtime>(
             }
             Step::LimitChanged => {
                 let limit = call.inner.consensus.machine.read(|state| state.table.limit_of(&call.lock));
-                return Ok(Acquired::Ended(Rejection::LimitConflict { limit }));
+                return Ok(WaitOutcome::Ended(Rejection::LimitConflict { limit }));
             }
             Step::QuotaFull => {
                 let full = call.inner.consensus.machine.read(|state| state.table.quota_rejection(&call.key));
-                return Ok(Acquired::Ended(full));
+                return Ok(WaitOutcome::Ended(full));
             }
             Step::WrongCluster => {
-                return Ok(Acquired::Ended(Rejection::WrongCluster { lock: call.lock.clone() }));
+                return Ok(WaitOutcome::Ended(Rejection::WrongCluster { lock: call.lock.clone() }));
             }
             Step::AlreadyDone => {
                 let done = call.inner.consensus.machine.read(|state| state.table.already_done(&call.lock));
                 // Its period may be over by now; the attempt has left the queue anyway.
-                return Ok(done.map_or(Acquired::WaitTimeout, Acquired::Ended));
+                return Ok(done.map_or(WaitOutcome::WaitTimeout, WaitOutcome::Ended));
             }
             Step::Claim(grant, at) => {
                 let since = R::Instant::now();
@@ -375,7 +375,7 @@ async fn wait_in_queue<R: Runtime>(
                 });
                 match R::select2(claim, notices.next()).await {
                     Select2::First(ClaimReply::Confirmed) => {
-                        return Ok(Acquired::Granted(aged(grant, R::Instant::now() - since)));
+                        return Ok(WaitOutcome::Granted(aged(grant, R::Instant::now() - since)));
                     }
                     // The grant is revoked or has ended. An event will follow.
                     Select2::First(ClaimReply::Refused | ClaimReply::NotLeader) => {
@@ -405,7 +405,7 @@ fn on_notice(notice: Notice) -> Step {
         Notice::Acquired { grant, at, from_queue: true } => Step::Claim(grant, at),
         // The command's outcome reports this grant.
         Notice::Acquired { from_queue: false, .. } => Step::Waiting,
-        Notice::Left(Cause::WaitTimeout) => Step::Over(Acquired::WaitTimeout),
+        Notice::Left(Cause::WaitTimeout) => Step::Over(WaitOutcome::WaitTimeout),
         Notice::Left(Cause::LimitChanged) => Step::LimitChanged,
         Notice::Left(Cause::AlreadyDone) => Step::AlreadyDone,
         Notice::Left(Cause::QuotaFull) => Step::QuotaFull,
@@ -413,16 +413,16 @@ fn on_notice(notice: Notice) -> Step {
         // The client has not seen a grant yet.
         Notice::Left(Cause::SessionExpired | Cause::SessionEnded)
         | Notice::Ended(Cause::SessionExpired | Cause::SessionEnded) => {
-            Step::Over(Acquired::Ended(Rejection::SessionExpired))
+            Step::Over(WaitOutcome::Ended(Rejection::SessionExpired))
         }
-        Notice::Left(Cause::Forced) => Step::Over(Acquired::Ended(Rejection::LeaseForced)),
-        Notice::Left(_) => Step::Over(Acquired::Ended(Rejection::LeaseReleased)),
+        Notice::Left(Cause::Forced) => Step::Over(WaitOutcome::Ended(Rejection::LeaseForced)),
+        Notice::Left(_) => Step::Over(WaitOutcome::Ended(Rejection::LeaseReleased)),
         Notice::Gap => Step::Recheck,
         // It is back in the queue.
         Notice::Ended(Cause::Unclaimed) => Step::Waiting,
-        Notice::Ended(Cause::Expired) => Step::Over(Acquired::Ended(Rejection::LeaseExpired)),
-        Notice::Ended(Cause::Forced) => Step::Over(Acquired::Ended(Rejection::LeaseForced)),
-        Notice::Ended(Cause::HandedOver) => Step::Over(Acquired::Ended(Rejection::HandedOver)),
+        Notice::Ended(Cause::Expired) => Step::Over(WaitOutcome::Ended(Rejection::LeaseExpired)),
+        Notice::Ended(Cause::Forced) => Step::Over(WaitOutcome::Ended(Rejection::LeaseForced)),
+        Notice::Ended(Cause::HandedOver) => Step::Over(WaitOutcome::Ended(Rejection::HandedOver)),
         Notice::Ended(
             Cause::Released
             | Cause::Abandoned
@@ -432,6 +432,6 @@ fn on_notice(notice: Notice) -> Step {
             | Cause::Deleted
             | Cause::QuotaFull
             | Cause::WrongCluster,
-        ) => Step::Over(Acquired::Ended(Rejection::LeaseReleased)),
+        ) => Step::Over(WaitOutcome::Ended(Rejection::LeaseReleased)),
     }
 }

@@ -7,7 +7,7 @@ use holdfast_core::{
 
 /// The result of an acquire.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Acquired<G = Grant> {
+pub enum WaitOutcome<G = Grant> {
     /// It holds the lock, or all of them.
     Granted(G),
     /// The wait was over; the attempt has left the queue.

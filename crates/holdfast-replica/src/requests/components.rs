@@ -34,14 +34,14 @@ use crate::runtime::tasks::Tasks;
 use crate::storage::stores::Storage;
 
 /// Answers a question of another member. It must not block.
-pub type Answerer = Arc<dyn Fn(&[u8]) -> Bytes + Send + Sync>;
+pub type PeerMessageHandler = Arc<dyn Fn(&[u8]) -> Bytes + Send + Sync>;
 
 /// Handles to the lower layers. Only `requests` and `start` see all of them.
 pub(crate) struct Components<R: Runtime> {
     pub(crate) node: Arc<LocalNode>,
     pub(crate) storage: Arc<Storage>,
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) answerer: OnceLock<Answerer>,
+    pub(crate) peer_message_handler: OnceLock<PeerMessageHandler>,
     pub(crate) consensus: Arc<Consensus<R>>,
     pub(crate) effects: Arc<Effects>,
     pub(crate) proposals: Proposals<R>,
@@ -79,7 +79,7 @@ impl<R: Runtime> Components<R> {
     }
 
     /// Refuses new holds and sessions in a split brain, and while disk space is short.
-    pub(crate) fn check_disk_reserve(&self) -> Result<(), Unanswered> {
+    pub(crate) fn check_may_add_state(&self) -> Result<(), Unanswered> {
         self.other_clusters.check_grants()?;
         match self.storage.space.is_short() {
             true => Err(Unanswered::NoSpace(format!("node {} has nearly none left", self.node.id))),

@@ -242,7 +242,9 @@ impl<R: Runtime> PeerService for SharedService<R> {
                         .await
                         .unwrap_or(MALFORMED)
                 }
-                CallKind::Question => service.inner.answerer.get().map_or(MALFORMED, |answer| answer(&body)),
+                CallKind::Question => {
+                    service.inner.peer_message_handler.get().map_or(MALFORMED, |answer| answer(&body))
+                }
                 CallKind::Claim => service.claim(body).await,
                 CallKind::Status => service.inner.reports.own().encode(),
                 CallKind::Operate => service.operate(body).await,

@@ -11,7 +11,7 @@ use openraft_rt::Select3;
 
 use crate::propose::error::{CallFailure, Unanswered};
 use crate::requests::acquire::{self, Delivery, Started};
-use crate::requests::calls::{Acquired, Attempt, Consistency, ManyAttempt};
+use crate::requests::calls::{Attempt, Consistency, ManyAttempt, WaitOutcome};
 use crate::requests::components::Components;
 use crate::requests::inbound_rpc::SharedService;
 use crate::runtime::env::{NodeId, PeerService, Runtime};
@@ -50,7 +50,7 @@ impl<R: Runtime> Replica<R> {
     pub fn acquire(
         &self,
         attempt: Attempt,
-    ) -> impl Future<Output = Result<(Acquired, Delivery), CallFailure>> + Send + use<R> {
+    ) -> impl Future<Output = Result<(WaitOutcome, Delivery), CallFailure>> + Send + use<R> {
         let started = self.start_acquire(attempt);
         async move { started.await?.finish().await }
     }
@@ -59,14 +59,14 @@ impl<R: Runtime> Replica<R> {
     pub async fn acquire_many(
         &self,
         attempt: ManyAttempt,
-    ) -> Result<(Acquired<ManyGrant>, Delivery), CallFailure> {
+    ) -> Result<(WaitOutcome<ManyGrant>, Delivery), CallFailure> {
         self.start_acquire_many(attempt).await?.finish().await
     }
 
     /// Commits a command, and returns what the rules have answered.
     pub async fn propose<C: Command>(&self, command: C) -> Result<C::Reply, CallFailure> {
         if C::ADDS_STATE {
-            self.0.check_disk_reserve()?;
+            self.0.check_may_add_state()?;
         }
         let op = self.0.as_caller(command.caller(), command.into_op());
         let early = if planted(Bug::RenewalAnsweredBeforeCommit) { self.0.renew_early(&op) } else { None };

@@ -76,7 +76,7 @@ impl<R: Runtime> Replica<R> {
         mut run: impl FnMut(Draft) -> F + Send,
     ) -> Result<T, TransactFailure> {
         self.0.check_serving()?;
-        let mut call = Call::new(&self.0, client);
+        let mut call = Transactor::new(&self.0, client);
         loop {
             let (draft, basis) = call.draft().await?;
             let (draft, result) = run(draft).await;
@@ -126,7 +126,7 @@ struct Basis {
 }
 
 /// One call, through all its tries.
-struct Call<'a, R: Runtime> {
+struct Transactor<'a, R: Runtime> {
     inner: &'a Components<R>,
     client: &'a KeyCall,
     id: CallId,
@@ -144,7 +144,7 @@ struct Call<'a, R: Runtime> {
     may_be_reserved: bool,
 }
 
-impl<'a, R: Runtime> Call<'a, R> {
+impl<'a, R: Runtime> Transactor<'a, R> {
     fn new(inner: &'a Components<R>, client: &'a KeyCall) -> Self {
         let (calls, begun) = (&inner.key_calls, R::Instant::now());
         Self {
@@ -239,7 +239,7 @@ impl<'a, R: Runtime> Call<'a, R> {
     /// Whether the draft was committed.
     async fn write(&mut self, draft: Draft) -> Result<bool, TransactFailure> {
         if draft.adds_state() {
-            self.inner.check_disk_reserve()?;
+            self.inner.check_may_add_state()?;
         }
         let reserves =
             self.conflicts >= CONFLICTS_OF_A_TAKE_BEFORE_RESERVING || draft.taken().next().is_none();
@@ -353,7 +353,7 @@ impl<'a, R: Runtime> Call<'a, R> {
     }
 }
 
-impl<R: Runtime> Drop for Call<'_, R> {
+impl<R: Runtime> Drop for Transactor<'_, R> {
     fn drop(&mut self) {
         self.step_back();
     }

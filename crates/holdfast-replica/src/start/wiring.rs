@@ -272,7 +272,7 @@ async fn assemble<R: Runtime>(
         node,
         storage,
         transport,
-        answerer: Default::default(),
+        peer_message_handler: Default::default(),
         consensus,
         effects,
         proposals,

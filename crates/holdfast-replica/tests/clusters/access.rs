@@ -4,7 +4,7 @@ use holdfast_core::{
     AccessText, AttemptKey, Caller, CallerName, ClusterVersion, Quota, QuotaKind, Rejection, VersionRange,
     Wait, command,
 };
-use holdfast_replica::requests::{Acquired, Attempt, CallFailure, Consistency, Unanswered};
+use holdfast_replica::requests::{Attempt, CallFailure, Consistency, Unanswered, WaitOutcome};
 use holdfast_replica::start::NodeReplica;
 
 use crate::locks::{attempt, hold};
@@ -23,9 +23,9 @@ async fn acquire_as_billing(node: &NodeReplica, lock: &str, key: u8) -> Result<O
     let (acquired, delivery) = node.acquire(Attempt { caller, key, wait, ..attempt(lock) }).await?;
     delivery.delivered();
     match acquired {
-        Acquired::Granted(grant) => Ok(grant.owner.caller().map(str::to_owned)),
-        Acquired::Ended(rejection) => Err(rejection.into()),
-        Acquired::WaitTimeout => panic!("its turn never came"),
+        WaitOutcome::Granted(grant) => Ok(grant.owner.caller().map(str::to_owned)),
+        WaitOutcome::Ended(rejection) => Err(rejection.into()),
+        WaitOutcome::WaitTimeout => panic!("its turn never came"),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Locks that are held while nodes come and go.
 
 use holdfast_core::{AttemptKey, LockName, Metadata, Owner, Share, Ttl, Wait};
-use holdfast_replica::requests::{Acquired, Attempt, Consistency};
+use holdfast_replica::requests::{Attempt, Consistency, WaitOutcome};
 use holdfast_replica::start::NodeReplica;
 
 /// Takes a lock for ten minutes; its fence.
@@ -11,7 +11,7 @@ pub(crate) async fn hold(node: &NodeReplica, lock: &str) -> u64 {
 
 pub(crate) async fn grant(node: &NodeReplica, attempt: Attempt) -> u64 {
     match node.acquire(attempt).await {
-        Ok((Acquired::Granted(grant), delivery)) => {
+        Ok((WaitOutcome::Granted(grant), delivery)) => {
             delivery.delivered();
             grant.fence.0
         }

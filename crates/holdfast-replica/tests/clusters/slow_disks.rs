@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_replica::leader::{ChangeFailure, ChangeRefusal};
-use holdfast_replica::requests::{Acquired, Unanswered};
+use holdfast_replica::requests::{Unanswered, WaitOutcome};
 use holdfast_replica::storage::log::LogLimits;
 use tokio::time::Instant;
 
@@ -33,7 +33,7 @@ async fn fail_over(nodes: &[Node]) -> Duration {
         advance(10).await;
     }
     loop {
-        if let Ok((Acquired::Granted(_), delivery)) = nodes[1].replica.acquire(attempt("after")).await {
+        if let Ok((WaitOutcome::Granted(_), delivery)) = nodes[1].replica.acquire(attempt("after")).await {
             delivery.delivered();
             return begin.elapsed();
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_core::command::{Release, Renew};
 use holdfast_core::{AttemptKey, LockName, VersionRange, Wait};
-use holdfast_replica::requests::{Acquired, Attempt, Consistency, HealthStatus};
+use holdfast_replica::requests::{Attempt, Consistency, HealthStatus, WaitOutcome};
 use holdfast_replica::start::NodeReplica;
 
 use crate::locks::{attempt, hold};
@@ -80,7 +80,7 @@ async fn a_waiter_gets_no_grant_during_a_split_brain() {
     first.propose(Release::new(held, AttemptKey([1; 16]))).await.unwrap();
     assert!(tokio::time::timeout(Duration::from_secs(1), &mut waiting).await.is_err());
     end(second).await;
-    assert!(matches!(waiting.await.unwrap(), Ok((Acquired::Granted(_), _))));
+    assert!(matches!(waiting.await.unwrap(), Ok((WaitOutcome::Granted(_), _))));
     end(first).await;
 }
 

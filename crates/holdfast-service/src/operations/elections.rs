@@ -8,9 +8,9 @@ use holdfast_replica::requests::Consistency;
 use super::answers;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
-use crate::keys::attempt_key;
 use crate::operation::{Operation, Scope};
 use crate::service::Service;
+use crate::token_hashes::attempt_key;
 
 impl Service {
     /// Changes the leader's value without renewing the lease.

@@ -4,16 +4,16 @@ use futures_util::FutureExt;
 use holdfast_api::latest::{Acquisition, AttemptStatus, ErrorCode, Grant, Released, Token};
 use holdfast_core::command::{Release, Renew};
 use holdfast_core::{LockName, Place, Rejection, Run, Ttl};
-use holdfast_replica::requests::{Acquired as WaitResult, Attempt, CallFailure, Consistency, Started};
+use holdfast_replica::requests::{Attempt, CallFailure, Consistency, Started, WaitOutcome};
 
 use super::answers;
 use crate::checks::{Acquired, Granted};
 use crate::context::RequestContext;
 use crate::error::{ServiceError, ServiceResult};
-use crate::keys::{KeyFn, attempt_key, session_ref, token_or_new};
 use crate::metrics::AcquireCounter;
 use crate::operation::{Operation, Scope};
 use crate::service::Service;
+use crate::token_hashes::{KeyFn, attempt_key, session_ref, token_or_new};
 
 impl Service {
     /// Takes a lock or the lead of an election, or joins its queue. The metrics also count a request that is an error.
@@ -67,9 +67,9 @@ impl Service {
         Ok(Acquired::Queued(Box::pin(waiting.map(move |ended| {
             let result = ended.map_err(ServiceError::from).and_then(|(ended, delivery)| {
                 let error = match ended {
-                    WaitResult::Granted(grant) => return Ok(Granted { grant: answer(grant), delivery }),
-                    WaitResult::WaitTimeout => timeout(),
-                    WaitResult::Ended(rejection) => rejection.into(),
+                    WaitOutcome::Granted(grant) => return Ok(Granted { grant: answer(grant), delivery }),
+                    WaitOutcome::WaitTimeout => timeout(),
+                    WaitOutcome::Ended(rejection) => rejection.into(),
                 };
                 delivery.delivered();
                 Err(error)

@@ -17,9 +17,9 @@ use super::locks::wait_timeout;
 use crate::checks::Acquired;
 use crate::context::RequestContext;
 use crate::error::{ServiceError, ServiceResult};
-use crate::keys::{attempt_key, many_key, token_or_new};
 use crate::operation::{Operation, Scope};
 use crate::service::Service;
+use crate::token_hashes::{attempt_key, many_key, token_or_new};
 
 /// How long a call waits for its turn to search for the locks of its token.
 const SEARCH_QUEUE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -11,9 +11,9 @@ use holdfast_replica::requests::Consistency;
 
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
-use crate::keys::{session_key, session_ref, token_or_new};
 use crate::operation::{Operation, Scope};
 use crate::service::Service;
+use crate::token_hashes::{session_key, session_ref, token_or_new};
 
 /// How many sessions are looked at in one step of the search for those that a caller may see.
 const SEARCH_STEP: usize = 256;

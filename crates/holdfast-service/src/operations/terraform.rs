@@ -16,9 +16,9 @@ use serde_json::{Map, Value, json};
 use crate::checks::{Acquired, Granted};
 use crate::context::RequestContext;
 use crate::error::{ServiceError, ServiceResult};
-use crate::keys::{KeyFn, attempt_key, hash, terraform_key};
 use crate::operation::{Operation, Scope};
 use crate::service::Service;
+use crate::token_hashes::{KeyFn, attempt_key, hash, terraform_key};
 
 /// Longer than nearly all runs. `force-unlock` frees the lock of a run that was killed.
 const TTL_MS_DEFAULT: u64 = 12 * 3_600_000;

@@ -99,7 +99,7 @@ impl RedisService {
                 if let (Some(name), None) = (names.next(), names.next())
                     && let Ok(key) = Key::new(caller.db, name)
                 {
-                    context.audit_field("lock", key.shown().as_str());
+                    context.audit_field("lock", key.display_name().as_str());
                 }
                 context.refuse(None, ErrorCode::WrongCluster);
             }

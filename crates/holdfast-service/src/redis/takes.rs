@@ -77,12 +77,12 @@ impl RedisService {
     /// Counts the takes of the run whose replies the client gets.
     pub(super) fn count_takes(&self, takes: Takes, caller: &RedisCaller) {
         let count = |key: &Key, code| {
-            self.service.lock_metrics.begin_acquire(key.twin().unwrap_or_default()).answered(code);
+            self.service.lock_metrics.begin_acquire(key.lock_name().unwrap_or_default()).answered(code);
         };
         takes.granted.iter().for_each(|key| count(key, None));
         for key in &takes.refused {
             count(key, Some(ErrorCode::Held));
-            self.service.count_refusal(&key.shown(), &caller.owner);
+            self.service.count_refusal(&key.display_name(), &caller.owner);
         }
         if let Some((key, connection)) = takes.repeated
             && !self.service.replica.is_local_connection(connection)
@@ -90,7 +90,7 @@ impl RedisService {
             self.metrics().count_redlock();
             if is_warning_due(&self.redlock_logged) {
                 tracing::warn!(
-                    lock = key.shown().as_str(),
+                    lock = key.display_name().as_str(),
                     client = caller.client.address.map(|address| address.to_string()),
                     "a Redlock client seems to use the nodes of this cluster as independent masters, and will never \
                      get its majority: change its list of Redis servers to one address"

@@ -80,9 +80,9 @@ impl Model {
 
     /// Whether the lock of the key's name is held, is in its delay, or has a present waiter.
     pub(crate) fn is_locked(&self, key: &Key) -> bool {
-        let lock = key.shown();
+        let lock = key.display_name();
         let is_used = !self.holders(&lock).is_empty() || !self.present_waiters(&lock).is_empty();
-        key.twin().is_some() && (is_used || self.delay_of(&lock).is_some())
+        key.lock_name().is_some() && (is_used || self.delay_of(&lock).is_some())
     }
 
     /// Runs the steps on a copy of the keys. None if one is refused.
@@ -173,7 +173,7 @@ impl Model {
         let mut written: Vec<_> = staged.writes.iter().map(|(key, ..)| key).collect();
         written.sort();
         for key in written {
-            self.grant_next(&key.shown());
+            self.grant_next(&key.display_name());
         }
     }
 
@@ -187,8 +187,10 @@ impl Model {
     }
 
     pub(super) fn force_take(&mut self, lock: &LockName, fence: Fence, by: &Intervention) -> bool {
-        let found =
-            self.keys.iter().find(|(key, stored)| key.shown() == *lock && stored.fence() == Some(fence));
+        let found = self
+            .keys
+            .iter()
+            .find(|(key, stored)| key.display_name() == *lock && stored.fence() == Some(fence));
         let Some(key) = found.map(|(key, _)| key.clone()) else { return false };
         self.operator = Some(Arc::new(by.clone()));
         self.remove_key(&key, Cause::Forced);
@@ -200,7 +202,7 @@ impl Model {
         self.transactions.revision += 1;
         let former = self.keys.remove(key);
         self.end_take(key, former, cause);
-        self.grant_next(&key.shown());
+        self.grant_next(&key.display_name());
     }
 
     fn begin_take(&mut self, key: &Key, stored: &StoredKey) {
@@ -228,7 +230,7 @@ impl Model {
         self.record(Event {
             seq: self.seq,
             at: ClusterTime(self.now),
-            lock: key.shown(),
+            lock: key.display_name(),
             owner: take.author.owner.clone(),
             key: AttemptKey::of_take(take.fence),
             origin: None,

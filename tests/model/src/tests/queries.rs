@@ -8,7 +8,7 @@ use crate::rules::{Model, State};
 impl Model {
     /// The leader may or may not wake up when such a waiter's node becomes absent. Nothing follows from that.
     pub(crate) fn has_waiter_behind_key(&self) -> bool {
-        self.keys.keys().any(|key| self.waiters(&key.shown()).next().is_some())
+        self.keys.keys().any(|key| self.waiters(&key.display_name()).next().is_some())
     }
 
     pub(crate) fn next_due(&self) -> Option<u64> {

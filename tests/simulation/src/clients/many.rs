@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_core::{
     AttemptKey, Fence, Item, LockList, LockName, ManyGrant, Place as LockPlace, Rejection, command,
 };
-use holdfast_replica::requests::{Acquired, ManyAttempt};
+use holdfast_replica::requests::{ManyAttempt, WaitOutcome};
 
 use super::nested::shuffled;
 use super::single_lock::{hangs_up, pause_before_asking_again, pause_while_holding};
@@ -125,7 +125,7 @@ impl Client {
                 async move {
                     let (acquired, delivery) = replica.acquire_many(wanted).await?;
                     delivery.delivered();
-                    if matches!(acquired, Acquired::Granted(_)) {
+                    if matches!(acquired, WaitOutcome::Granted(_)) {
                         triggers.reach(TriggerPoint::ClientTold, Place::at(node)); // The answer is about to be sent.
                     }
                     Ok(acquired)

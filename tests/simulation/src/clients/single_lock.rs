@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use holdfast_core::{HolderSummary, HolderView, Limit, Rejection, command};
-use holdfast_replica::requests::{Acquired, Consistency};
+use holdfast_replica::requests::{Consistency, WaitOutcome};
 
 use super::{AttemptSpec, CALL_TIMEOUT, Client, any_lock, pause_ms, result_of, result_of_acquire};
 use crate::coverage::saw;
@@ -70,7 +70,7 @@ impl Client {
                 async move {
                     let (acquired, delivery) = replica.acquire(wanted).await?;
                     delivery.delivered();
-                    if matches!(acquired, Acquired::Granted(_)) {
+                    if matches!(acquired, WaitOutcome::Granted(_)) {
                         triggers.reach(TriggerPoint::ClientTold, Place::at(node)); // The answer is about to be sent.
                     }
                     Ok(acquired)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::{AttemptKey, HoldOptions, LockName, Metadata, Owner, Share, Ttl, Wait};
-use holdfast_replica::requests::{Acquired, Attempt};
+use holdfast_replica::requests::{Attempt, WaitOutcome};
 use holdfast_replica::runtime::env::NodeId;
 
 use crate::cluster::World;
@@ -108,7 +108,7 @@ impl Holders {
         };
         let (grants, generation, asked) = (self.grants.clone(), self.generation_of[&node], executor::now());
         executor::spawn_on(node, async move {
-            if let Ok((Acquired::Granted(grant), delivery)) = replica.acquire(wanted).await {
+            if let Ok((WaitOutcome::Granted(grant), delivery)) = replica.acquire(wanted).await {
                 delivery.delivered();
                 let (fence, told) = (grant.fence.0, executor::now());
                 grants.lock().expect("one thread").push(Grant { lock, fence, node, generation, asked, told });

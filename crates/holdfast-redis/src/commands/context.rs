@@ -13,7 +13,7 @@ use crate::protocol::reply::Reply;
 /// A reply, or an error after which the command's effects are undone.
 pub(crate) type Answer = Result<Reply, Reply>;
 
-pub(crate) struct Call<'a> {
+pub(crate) struct CommandContext<'a> {
     pub(crate) name: &'static str,
     /// The name, then as many arguments as the table allows.
     pub(crate) parts: &'a [Bytes],
@@ -31,7 +31,7 @@ pub(crate) enum Clock {
     Cluster,
 }
 
-impl<'a> Call<'a> {
+impl<'a> CommandContext<'a> {
     /// The first argument, as a key.
     pub(crate) fn key(&self) -> Result<Key, Reply> {
         self.key_named(&self.parts[1])

@@ -8,14 +8,14 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, Stream};
 use holdfast_core::ClusterVersion;
 
-use crate::requests::components::Answerer;
+use crate::requests::components::PeerMessageHandler;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{CallKind, NodeId, PeerLane, Runtime};
 
 impl<R: Runtime> Replica<R> {
     /// Sets who answers the other members, once. Until then their questions get an empty answer.
-    pub fn answer_peers(&self, answerer: Answerer) {
-        self.0.answerer.get_or_init(|| answerer);
+    pub fn answer_peers(&self, peer_message_handler: PeerMessageHandler) {
+        self.0.peer_message_handler.get_or_init(|| peer_message_handler);
     }
 
     /// Asks the other members but the `skipped` ones, and yields their answers as they come; none for a member that
