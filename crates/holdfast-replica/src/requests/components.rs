@@ -22,7 +22,7 @@ use crate::propose::error::{CallFailure, Unanswered};
 use crate::propose::queue::Proposals;
 use crate::raft::consensus::Consensus;
 use crate::raft::leadership::Leader;
-use crate::requests::key_calls::KeyCalls;
+use crate::requests::keys::numbers::KeyCalls;
 use crate::requests::read_ahead::ReadAhead;
 use crate::requests::read_index::Reads;
 use crate::runtime::env::{Runtime, Transport};

@@ -2,8 +2,13 @@
 
 use std::time::Duration;
 
+use holdfast_core::Grant;
+use holdfast_core::planted::if_planted;
+
+use super::delivery::AcquireCall;
 use crate::network::messages::{self, ClaimCall, ClaimReply};
 use crate::raft::leadership::Leader;
+use crate::raft::listener::Position;
 use crate::requests::components::Components;
 use crate::runtime::env::{CallKind, PeerLane, Runtime};
 
@@ -11,9 +16,25 @@ use crate::runtime::env::{CallKind, PeerLane, Runtime};
 const CLAIM_TIMEOUT: Duration = Duration::from_millis(700);
 /// How long the leader waits to apply the claimed grant itself.
 const APPLY_TIMEOUT: Duration = Duration::from_millis(500);
+const CLAIM_RETRY_DELAY: Duration = Duration::from_millis(30);
+
+impl<R: Runtime> AcquireCall<R> {
+    /// Retries the claim until a leader confirms or refuses it.
+    pub(super) async fn claim(&self, grant: &Grant, at: Position) -> ClaimReply {
+        if_planted!(ClaimNotConfirmed, return ClaimReply::Confirmed);
+        let call = ClaimCall { lock: self.lock.clone(), fence: grant.fence, index: at.index };
+        loop {
+            let reply = self.inner.claim_once(&call).await;
+            if reply != ClaimReply::NotLeader {
+                return reply;
+            }
+            R::sleep(CLAIM_RETRY_DELAY).await;
+        }
+    }
+}
 
 impl<R: Runtime> Components<R> {
-    pub(crate) async fn claim_once(&self, call: &ClaimCall) -> ClaimReply {
+    async fn claim_once(&self, call: &ClaimCall) -> ClaimReply {
         match self.consensus.leadership.leader() {
             Leader::Me(_) => self.answer_claim(call).await,
             Leader::Other(leader) => {

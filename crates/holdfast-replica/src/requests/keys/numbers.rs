@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
-use crate::requests::turns::Turns;
+use crate::requests::keys::turns::Turns;
 
 #[derive(Default)]
 pub(crate) struct KeyCalls {

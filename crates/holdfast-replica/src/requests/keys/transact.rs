@@ -10,14 +10,15 @@ use holdfast_core::keys::{
     Author, CallId, Draft, Proposal, RESERVATION_MS, Refusal, Transaction, TransactionId, Verdict,
 };
 use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{Answer, Caller, ClusterTime, ClusterVersion, LockTable, Op, Owner};
+use holdfast_core::{Answer, Caller, ClusterTime, LockTable, Op, Owner};
 use openraft_rt::Instant as _;
 
+use super::clock::DraftClock;
 use crate::apply::key_feed::KeyListener;
 use crate::propose::error::{CallFailure, Unanswered};
 use crate::requests::components::Components;
+use crate::requests::keys::turns::Turn;
 use crate::requests::replica::Replica;
-use crate::requests::turns::Turn;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 
@@ -27,9 +28,6 @@ pub const TRANSACT_TIMEOUT: Duration = Duration::from_secs(60);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
 /// The pause before another read index, while an expiry or the wall clock is not in the log yet.
 const POLL_EVERY: Duration = Duration::from_millis(2);
-/// No answered Unix time is further ahead of the log. A new leader's clock starts at the log's time, so readers of the
-/// time wait until it has run for this long. It exceeds the tick interval, so that ticks usually suffice.
-const TIME_LEAD_MAX_MS: u64 = 600;
 /// A take that loses is usually refused next, and a reservation would only delay the winner's release.
 const CONFLICTS_OF_A_TAKE_BEFORE_RESERVING: u32 = 3;
 /// The position of the node's id in [`Author::connection`]. The boot count takes the 8 bits below.
@@ -76,17 +74,13 @@ impl<R: Runtime> Replica<R> {
         mut run: impl FnMut(Draft) -> F + Send,
     ) -> Result<T, TransactFailure> {
         self.0.check_serving()?;
-        let mut call = Transactor::new(&self.0, client);
+        let mut transactor = Transactor::new(&self.0, client);
         loop {
-            let (draft, basis) = call.draft().await?;
+            let (draft, basis) = transactor.draft().await?;
             let (draft, result) = run(draft).await;
-            let is_final = call.check_basis(&draft, basis).await?
-                && match draft.has_effects() {
-                    true => call.write(draft).await?,
-                    false => call.read(draft, basis).await?,
-                };
-            if is_final {
-                return Ok(result);
+            match transactor.settle(draft, basis).await? {
+                Settled::Committed | Settled::ReadConfirmed => return Ok(result),
+                Settled::RunAgain(reason) => tracing::trace!(?reason, "the draft was outdated"),
             }
         }
     }
@@ -117,12 +111,30 @@ fn cluster_connection(node: NodeId, boot: u32, connection: u64) -> u64 {
 struct Basis {
     /// It has every write that was answered before the call, and its time is from after the call's start.
     is_fresh: bool,
-    has_epoch: bool,
-    now: ClusterTime,
-    /// No earlier leader's clock has given a reader a later time.
-    time_floor: ClusterTime,
-    /// Whether a reader of the Unix time needs an entry: to bring the log's time close to `now`, or to fix the epoch.
-    is_time_uncommitted: bool,
+    clock: DraftClock,
+}
+
+/// What has become of a draft.
+enum Settled {
+    Committed,
+    /// It has no effects, and its reads were true at some moment of the call.
+    ReadConfirmed,
+    RunAgain(Outdated),
+}
+
+/// Why commands must run again.
+#[derive(Debug)]
+enum Outdated {
+    /// A key that they have read has changed.
+    Conflict,
+    /// They have read something that no condition covers, such as a TTL.
+    NeededReadIndex,
+    /// An earlier writer of the same key at this node went first.
+    WaitedForTurn,
+    /// They have read a key whose deadline has passed.
+    ExpiryPending,
+    /// They have read a time that must not be told yet.
+    WaitedForClock,
 }
 
 /// One call, through all its tries.
@@ -137,7 +149,7 @@ struct Transactor<'a, R: Runtime> {
     first_read_ahead: Option<ClusterTime>,
     /// The applied term before a read index that this node has applied, and the leader's time at that index.
     confirmed: Option<(u64, ClusterTime)>,
-    /// The revision of its last conflict. That entry is younger than the call, so it does what a read index does.
+    /// The revision of its last conflict.
     conflict: Option<u64>,
     conflicts: u32,
     turn: Option<Turn<'a>>,
@@ -188,98 +200,104 @@ impl<'a, R: Runtime> Transactor<'a, R> {
     ) -> (Draft, Basis) {
         let now = confirmed.unwrap_or_default().max(table.now());
         let is_fresh = confirmed.is_some() || self.conflict.is_some_and(|at| table.key_revision() >= at);
-        let basis = Basis {
-            is_fresh,
-            has_epoch: table.key_epoch().is_some(),
-            now,
-            time_floor: term_begun.after(TIME_LEAD_MAX_MS),
-            is_time_uncommitted: table.version() >= ClusterVersion::THIRD
-                && (now.since(table.now()) > TIME_LEAD_MAX_MS || table.key_revision() == 0),
-        };
+        let basis = Basis { is_fresh, clock: DraftClock::of(table, now, term_begun) };
         (table.draft(now, self.client.bytes_max), basis)
     }
 
-    /// Whether the draft's basis suffices for what it has read. If not, this prepares a better one.
-    async fn check_basis(&mut self, draft: &Draft, basis: Basis) -> Result<bool, Unanswered> {
-        let behind = Duration::from_millis(basis.time_floor.since(basis.now));
-        let is_early = draft.reads_unix_time() && (!basis.has_epoch || !behind.is_zero());
-        if draft.needs_read_index() && !basis.is_fresh {
-            if !draft.has_effects() {
-                self.step_back();
-            }
-            self.confirm().await?;
-        } else if is_early {
-            self.confirm_after(behind.max(POLL_EVERY)).await?;
-        } else {
-            return Ok(true);
+    /// Commits the draft, or confirms its reads, or prepares the next run.
+    async fn settle(&mut self, draft: Draft, basis: Basis) -> Result<Settled, TransactFailure> {
+        if !draft.has_effects() {
+            self.step_back();
         }
-        Ok(false)
+        if draft.needs_read_index() && !basis.is_fresh {
+            self.confirm().await?;
+            return Ok(Settled::RunAgain(Outdated::NeededReadIndex));
+        }
+        if draft.reads_unix_time()
+            && let Some(pause) = basis.clock.too_early_by()
+        {
+            self.confirm_after(pause.max(POLL_EVERY)).await?;
+            return Ok(Settled::RunAgain(Outdated::WaitedForClock));
+        }
+        if draft.has_effects() { self.write(draft).await } else { self.read(draft, basis).await }
     }
 
-    /// Whether the reads of a draft without effects were true at some moment of the call.
-    async fn read(&mut self, draft: Draft, basis: Basis) -> Result<bool, TransactFailure> {
-        self.step_back();
-        let commits_time = draft.reads_unix_time() && basis.is_time_uncommitted;
-        let (deadline, proposal) = (draft.first_deadline(), draft.into_proposal()?);
-        let mut now = basis.now;
+    async fn read(&mut self, draft: Draft, basis: Basis) -> Result<Settled, TransactFailure> {
+        let commits_time = draft.reads_unix_time() && basis.clock.needs_entry;
+        let first_deadline = draft.first_deadline();
+        let proposal = draft.into_proposal()?;
+        let mut now = basis.clock.now;
         if !basis.is_fresh && !planted(Bug::KeyReadNotConfirmed) {
             now = self.confirm().await?;
             if !self.is_current(&proposal) {
-                return Ok(false);
+                return Ok(Settled::RunAgain(Outdated::Conflict));
             }
         }
         // A key whose deadline has passed is neither shown nor gone until the leader has committed its expiry.
-        if deadline.is_some_and(|deadline| deadline <= now) {
+        if first_deadline.is_some_and(|deadline| deadline <= now) {
             self.confirm_after(POLL_EVERY).await?;
-            return Ok(false);
+            return Ok(Settled::RunAgain(Outdated::ExpiryPending));
         }
-        Ok(!commits_time || self.commit(proposal.only_clock(), false).await?)
+        if commits_time {
+            return self.commit(proposal.only_clock(), false).await;
+        }
+        Ok(Settled::ReadConfirmed)
     }
 
-    /// Whether the draft was committed.
-    async fn write(&mut self, draft: Draft) -> Result<bool, TransactFailure> {
+    async fn write(&mut self, draft: Draft) -> Result<Settled, TransactFailure> {
         if draft.adds_state() {
             self.inner.check_may_add_state()?;
         }
         let reserves =
             self.conflicts >= CONFLICTS_OF_A_TAKE_BEFORE_RESERVING || draft.taken().next().is_none();
         let proposal = draft.into_proposal()?;
-        if self.turn.is_none() && !proposal.is_blind() && !self.take_turn(&proposal).await? {
-            return Ok(false);
+        if self.turn.is_none() && !proposal.is_blind() {
+            let (turn, ready) = self.inner.key_calls.turns.join(proposal.written().cloned().collect());
+            self.turn = Some(turn);
+            if let Some(ready) = ready {
+                self.wait_for_turn(ready).await?;
+                return Ok(Settled::RunAgain(Outdated::WaitedForTurn));
+            }
+            if !self.is_current(&proposal) {
+                return Ok(Settled::RunAgain(Outdated::Conflict));
+            }
         }
         self.commit(proposal, reserves).await
     }
 
-    /// Whether the proposal was committed. After a conflict, this prepares the next try.
-    async fn commit(&mut self, proposal: Proposal, reserves: bool) -> Result<bool, TransactFailure> {
+    async fn commit(&mut self, proposal: Proposal, reserves: bool) -> Result<Settled, TransactFailure> {
         let (verdict, op) = self.propose(proposal, reserves).await?;
         let (Verdict::Committed { revision } | Verdict::Conflict { revision, .. }) = verdict;
         self.inner.key_calls.last_revision.fetch_max(revision, Ordering::Relaxed);
         self.may_be_reserved = matches!(verdict, Verdict::Conflict { is_reserved: true, .. });
         if matches!(verdict, Verdict::Committed { .. }) {
-            return Ok(true);
+            return Ok(Settled::Committed);
         }
-        (self.confirmed, self.conflict, self.conflicts) = (None, Some(revision), self.conflicts + 1);
+        // The conflicting entry is younger than this call, so it serves as its read index.
+        self.confirmed = None;
+        self.conflict = Some(revision);
+        self.conflicts += 1;
         if !self.inner.read_ahead.is_needed() && !self.catch_up(revision, CALL_TIMEOUT).await {
             return Err(Unanswered::NoLeader("this node has fallen behind the leader".into()).into());
         }
-        if let (true, Op::Transact(transaction)) = (self.may_be_reserved, op.without_caller()) {
+        if self.may_be_reserved
+            && let Op::Transact(transaction) = op.without_caller()
+        {
             self.wait_for_older_calls(&transaction.proposal).await;
         }
         self.progressed = R::Instant::now();
-        Ok(false)
+        Ok(Settled::RunAgain(Outdated::Conflict))
     }
 
-    /// Waits for the call's turn. Returns whether the proposal is still worth proposing.
-    async fn take_turn(&mut self, proposal: &Proposal) -> Result<bool, Unanswered> {
-        let (turn, ready) = self.inner.key_calls.turns.join(proposal.written().cloned().collect());
-        self.turn = Some(turn);
-        let Some(mut ready) = ready else { return Ok(self.is_current(proposal)) };
+    async fn wait_for_turn(
+        &mut self,
+        mut ready: tokio::sync::oneshot::Receiver<()>,
+    ) -> Result<(), Unanswered> {
         loop {
             let revision = self.inner.effects.keys.revision.get();
             if R::timeout(CALL_TIMEOUT, &mut ready).await.is_ok() {
                 self.progressed = R::Instant::now();
-                return Ok(false);
+                return Ok(());
             }
             let is_stuck = revision == self.inner.effects.keys.revision.get();
             if is_stuck || self.begun + TRANSACT_TIMEOUT <= R::Instant::now() {

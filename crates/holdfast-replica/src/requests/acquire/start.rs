@@ -1,0 +1,130 @@
+//! The start of a call: its command goes into the log, and is granted, queued or rejected.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use holdfast_core::{Acquire, AcquireMany, AcquireWithOptions, Answer, Grant, ManyGrant, Op, Place, Share};
+
+use super::delivery::{AcquireCall, Delivery, Undelivered as _};
+use super::target::{OneLock, Target};
+use super::wait::wait_in_queue;
+use crate::apply::waiters::Notices;
+use crate::propose::error::CallFailure;
+use crate::propose::queue::Reply;
+use crate::requests::calls::{Attempt, ManyAttempt, WaitOutcome};
+use crate::requests::components::Components;
+use crate::runtime::env::Runtime;
+use crate::runtime::settings::CALL_TIMEOUT;
+
+/// How an acquire stands once its command is committed.
+pub enum Started<G = Grant> {
+    /// It holds the lock, or all of them.
+    Granted(G, Delivery),
+    /// It has a place in the queue.
+    Queued(Waiting<G>),
+}
+
+/// The rest of a queued call. Dropping it leaves the queue.
+pub type Waiting<G> = BoxFuture<'static, Result<(WaitOutcome<G>, Delivery), CallFailure>>;
+
+impl<G> Started<G> {
+    /// Waits for the end of the call.
+    pub(crate) async fn finish(self) -> Result<(WaitOutcome<G>, Delivery), CallFailure> {
+        match self {
+            Self::Granted(grant, delivery) => Ok((WaitOutcome::Granted(grant), delivery)),
+            Self::Queued(waiting) => waiting.await,
+        }
+    }
+}
+
+pub(crate) async fn start_one<R: Runtime>(
+    inner: Arc<Components<R>>,
+    attempt: Attempt,
+) -> Result<Started, CallFailure> {
+    inner.check_serving()?;
+    inner.check_may_add_state()?;
+    let place = Place { lock: attempt.lock.clone(), key: attempt.key };
+    let (call, notices) = AcquireCall::begin(inner, place, attempt.wait);
+    let op = command_of(attempt, &call);
+    start(call, &op, notices, OneLock).await
+}
+
+fn command_of<R: Runtime>(attempt: Attempt, call: &AcquireCall<R>) -> Op {
+    let acquire = Acquire {
+        lock: attempt.lock,
+        key: attempt.key,
+        owner: attempt.owner,
+        ttl: attempt.ttl,
+        wait: attempt.wait,
+        metadata: attempt.metadata,
+        origin: call.origin,
+    };
+    let (share, session, options) = (attempt.share, attempt.session, attempt.options);
+    let op = match (session, share) {
+        _ if !options.is_plain() => {
+            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, options }))
+        }
+        (Some(session), share) => Op::AcquireInSession(acquire, share, session),
+        (None, Share::Exclusive) => Op::Acquire(acquire),
+        (None, share) => Op::AcquireShare(acquire, share),
+    };
+    call.inner.as_caller(attempt.caller, op)
+}
+
+pub(crate) async fn start_many<R: Runtime>(
+    inner: Arc<Components<R>>,
+    attempt: ManyAttempt,
+) -> Result<Started<ManyGrant>, CallFailure> {
+    inner.check_serving()?;
+    inner.check_may_add_state()?;
+    let ManyAttempt { key, items, owner, ttl, wait, caller } = attempt;
+    let (call, notices) = AcquireCall::begin(inner, items.first().place.clone(), wait);
+    let op =
+        Op::AcquireMany(AcquireMany { key, items: items.clone(), owner, ttl, wait, origin: call.origin });
+    let op = call.inner.as_caller(caller, op);
+    start(call, &op, notices, items).await
+}
+
+/// Proposes the acquire, and returns its grant or its wait.
+async fn start<R: Runtime, T: Target>(
+    mut call: AcquireCall<R>,
+    op: &Op,
+    notices: Option<Notices>,
+    target: T,
+) -> Result<Started<T::Grant>, CallFailure> {
+    let proposed = call.in_time(pin!(propose(&call, op))).await;
+    // A rejected call holds nothing. An unanswered one is retried with the same token.
+    let (answer, is_repeated) = proposed.inspect_err(|_| call.disarm())?;
+    let (Answer::Queued { .. }, Some(notices)) = (&answer, notices) else {
+        if call.may_wait {
+            call.inner.effects.waiters.mark_answered(call.origin.call);
+        }
+        let grant = T::grant_in(answer).expect("an acquire that is not queued is granted or rejected");
+        return Ok(Started::Granted(grant, call.into_delivery()));
+    };
+    Ok(Started::Queued(Box::pin(async move {
+        let result = call.in_time(pin!(wait_in_queue(&call, notices, is_repeated))).await;
+        if !matches!(result, Ok(WaitOutcome::Granted(_))) {
+            call.disarm();
+        }
+        let of_first = result?;
+        let outcome = call.read(|table| target.complete(table, of_first));
+        Ok((outcome, call.into_delivery()))
+    })))
+}
+
+/// Returns the answer, and whether the command was proposed more than once.
+async fn propose<R: Runtime>(call: &AcquireCall<R>, op: &Op) -> Result<(Answer, bool), CallFailure> {
+    let Reply { outcome, is_repeated, .. } = match call.may_wait && call.has_waiters() {
+        true => call.inner.proposals.propose_lingering(op, CALL_TIMEOUT).await,
+        false => call.inner.proposals.propose_for_reply(op, CALL_TIMEOUT).await,
+    }?;
+    let decided = outcome?;
+    let answer = decided?;
+    if is_repeated && matches!(answer, Answer::Queued { .. }) {
+        // The wait of an earlier try may have ended. This node must apply the last try to know that it goes on.
+        call.catch_up().await?;
+    }
+    Ok((answer, is_repeated))
+}

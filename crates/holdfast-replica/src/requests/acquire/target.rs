@@ -1,0 +1,82 @@
+//! What differs between an acquire of one lock and one of many.
+
+use holdfast_core::{Answer, AttemptState, Cause, Grant, Item, LockList, LockTable, ManyGrant, Rejection};
+
+use crate::requests::calls::WaitOutcome;
+
+/// The lock or the locks that a call asks for.
+pub(super) trait Target: Send + 'static {
+    type Grant;
+
+    /// The grant in the answer to the command, if it has one.
+    fn grant_in(answer: Answer) -> Option<Self::Grant>;
+
+    /// Completes the outcome of a wait, which is about the first lock only.
+    fn complete(&self, table: &LockTable, of_first: WaitOutcome) -> WaitOutcome<Self::Grant>;
+}
+
+pub(super) struct OneLock;
+
+impl Target for OneLock {
+    type Grant = Grant;
+
+    fn grant_in(answer: Answer) -> Option<Grant> {
+        let Answer::Granted(grant) = answer else { return None };
+        Some(grant)
+    }
+
+    fn complete(&self, _: &LockTable, of_first: WaitOutcome) -> WaitOutcome {
+        of_first
+    }
+}
+
+impl Target for LockList<Item> {
+    type Grant = ManyGrant;
+
+    fn grant_in(answer: Answer) -> Option<ManyGrant> {
+        let Answer::GrantedMany(grant) = answer else { return None };
+        Some(grant)
+    }
+
+    fn complete(&self, table: &LockTable, of_first: WaitOutcome) -> WaitOutcome<ManyGrant> {
+        match of_first {
+            WaitOutcome::Granted(first) => all_of(table, self, &first),
+            WaitOutcome::WaitTimeout => WaitOutcome::WaitTimeout,
+            WaitOutcome::Ended(Rejection::LimitConflict { .. }) => {
+                WaitOutcome::Ended(changed_limit(table, self))
+            }
+            WaitOutcome::Ended(rejection @ Rejection::WrongCluster { .. }) => {
+                let foreign = self.iter().find_map(|item| table.check_owned(&item.place.lock).err());
+                WaitOutcome::Ended(foreign.unwrap_or(rejection))
+            }
+            WaitOutcome::Ended(rejection) => WaitOutcome::Ended(rejection),
+        }
+    }
+}
+
+/// Builds a multi-lock grant from the notice for its first lock. Fails if one of the holds has ended.
+fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> WaitOutcome<ManyGrant> {
+    let (mut fences, mut slots) = (Vec::new(), Vec::new());
+    for Item { place, .. } in items.iter() {
+        match table.attempt_state(&place.lock, &place.key) {
+            AttemptState::Held(grant) => {
+                fences.push((place.lock.clone(), grant.fence));
+                slots.extend((!grant.slots.is_empty()).then_some((grant.fence, grant.slots)));
+            }
+            AttemptState::Ended(Cause::Expired) => return WaitOutcome::Ended(Rejection::LeaseExpired),
+            AttemptState::Ended(Cause::Forced) => return WaitOutcome::Ended(Rejection::LeaseForced),
+            AttemptState::Ended(_) | AttemptState::Queued | AttemptState::Unknown => {
+                return WaitOutcome::Ended(Rejection::LeaseReleased);
+            }
+        }
+    }
+    WaitOutcome::Granted(ManyGrant { fences, ttl: first.ttl, expires_in_ms: first.expires_in_ms, slots })
+}
+
+/// Finds the lock whose permit limit changed during the wait.
+fn changed_limit(table: &LockTable, items: &LockList<Item>) -> Rejection {
+    let limit = |item: &Item| table.limit_of(&item.place.lock);
+    let changed = items.iter().find(|item| item.share.limit() != limit(item)).unwrap_or(items.first());
+    let why = Rejection::LimitConflict { limit: limit(changed) };
+    Rejection::Of { lock: changed.place.lock.clone(), why: Box::new(why) }
+}
