@@ -11,8 +11,8 @@ mod info;
 mod multi;
 mod port;
 mod sentinel;
-mod session;
 mod stackexchange;
+mod state;
 mod subscribe;
 mod wire;
 
@@ -24,7 +24,7 @@ use tokio::sync::watch;
 
 use self::conversation::Conversation;
 pub(crate) use self::port::{RELEASE_TIMEOUT, RedisPort};
-use self::session::Session;
+use self::state::ConnectionState;
 use crate::listener::{ClientStream, Connection, Ended, Protocol};
 
 impl Protocol for RedisPort {
@@ -36,10 +36,10 @@ impl Protocol for RedisPort {
     ) -> Ended {
         let listed = self.clients.list(connection.peer);
         let _open = self.redis.metrics().connected();
-        let session = Session::new(self, connection, &listed);
+        let state = ConnectionState::new(self, connection, &listed);
         // Some clients connect when their program starts, and send nothing before their first lock.
-        connection.may_idle.set(self.redis.is_known(&session.caller));
-        let conversation = Conversation::new(session, stream);
+        connection.may_idle.set(self.redis.is_known(&state.caller));
+        let conversation = Conversation::new(state, stream);
         tokio::select! {
             biased;
             ended = conversation.run(stop) => ended,

@@ -24,7 +24,7 @@ mod transaction;
 pub use holdfast_core::keys::KEY_BYTES_DEFAULT;
 
 pub use self::batch::BATCH_LEN_MAX;
-pub use self::caller::{Presence, RedisCaller, Request};
+pub use self::caller::{ClientLiveness, RedisCaller, Request};
 pub use self::channels::{Subscriber, Topic};
 pub use self::key_listeners::Watches;
 pub use self::peers::{MemberPort, RedisAddresses};

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use holdfast_redis::{Reply, errors, parse_integer};
 
 use super::clients::ClientEntry;
-use super::session::{Session, text, word};
+use super::state::{ConnectionState, text, word};
 
 /// The longest name of a client or its library, in bytes.
 const NAME_LEN_MAX: usize = 256;
 
-impl Session<'_> {
+impl ConnectionState<'_> {
     pub(super) async fn client(&mut self, args: &[Bytes]) -> Result<Reply, Reply> {
         match (word(&args[1]).as_str(), &args[2..]) {
             ("id", []) => Ok(Reply::Integer(self.entry.id.cast_signed())),

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_redis::{ParseError, Parser, Reply, lookup};
-use holdfast_service::redis::{BATCH_LEN_MAX, Presence, Request};
+use holdfast_service::redis::{BATCH_LEN_MAX, ClientLiveness, Request};
 use holdfast_tls::TlsMode;
 use tokio::sync::watch;
 
 use super::dispatch::Route;
-use super::session::{Session, TOO_MANY_CLIENTS};
+use super::state::{ConnectionState, TOO_MANY_CLIENTS};
 use super::wire::{UNREAD_BYTES_MAX, Wire};
 use crate::listener::{ClientStream, Ended, stop_requested};
 
@@ -23,22 +23,22 @@ const HALF_CLOSE_GRACE: Duration = Duration::from_millis(250);
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Conversation<'a, S> {
-    session: Session<'a>,
+    state: ConnectionState<'a>,
     wire: Wire<'a, S>,
     parser: Parser,
     batch: Vec<Request>,
-    presence: Presence,
+    liveness: ClientLiveness,
     ended: Ended,
 }
 
 impl<'a, S: ClientStream> Conversation<'a, S> {
-    pub(super) fn new(session: Session<'a>, stream: S) -> Self {
+    pub(super) fn new(state: ConnectionState<'a>, stream: S) -> Self {
         Self {
-            wire: Wire::new(stream, &session.port.unread_bytes),
-            session,
+            wire: Wire::new(stream, &state.port.unread_bytes),
+            state,
             parser: Parser::default(),
             batch: Vec::new(),
-            presence: Presence::default(),
+            liveness: ClientLiveness::default(),
             ended: Ended::Closed,
         }
     }
@@ -46,14 +46,14 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
     /// Serves until the client leaves or is refused, or the node stops.
     pub(super) async fn run(mut self, stop: &mut watch::Receiver<bool>) -> Ended {
         // A Sentinel stays to the end, because it tells its clients where to go.
-        let draining = match self.session.is_sentinel() {
+        let draining = match self.state.is_sentinel() {
             true => stop.clone(),
-            false => self.session.port.draining.subscribe(),
+            false => self.state.port.draining.subscribe(),
         };
         self.serve(draining, stop).await;
-        self.session.subscriber = None;
+        self.state.subscriber = None;
         self.wire.close().await;
-        if self.session.must_close {
+        if self.state.must_close {
             self.wire.linger().await;
         }
         self.ended
@@ -64,13 +64,13 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
         let mut drain_begun = pin!(stop_requested(&mut draining));
         let mut stopped = pin!(stop_requested(stop));
         let mut is_draining = false;
-        while !self.session.must_close {
+        while !self.state.must_close {
             tokio::select! {
                 () = &mut stopped => break,
                 () = &mut drain_begun, if !is_draining => is_draining = true,
                 () = async { tokio::time::sleep(IDLE_CHECK_INTERVAL).await }, if is_draining => {}
-                () = self.session.stackexchange_outdated() => break,
-                () = self.session.next_message() => self.deliver_messages().await,
+                () = self.state.stackexchange_outdated() => break,
+                () = self.state.next_message() => self.deliver_messages().await,
                 () = self.wire.next_input() => match self.wire.has_new_input {
                     true => self.answer_input(&mut stop_of_waits).await,
                     false => break,
@@ -78,7 +78,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             }
             if is_draining && Box::pin(self.is_idle()).await {
                 // The client's next command must not reset the connection before it has read these replies.
-                self.session.must_close |= !self.wire.output.is_empty();
+                self.state.must_close |= !self.wire.output.is_empty();
                 break;
             }
         }
@@ -86,12 +86,12 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
 
     /// Whether the client is outside of any command and transaction, and has no lock to release.
     async fn is_idle(&mut self) -> bool {
-        let Session { redis, caller, multi, .. } = &self.session;
-        self.wire.input.is_empty() && multi.is_none() && !redis.awaits_release(caller, &self.presence).await
+        let ConnectionState { redis, caller, multi, .. } = &self.state;
+        self.wire.input.is_empty() && multi.is_none() && !redis.awaits_release(caller, &self.liveness).await
     }
 
     async fn answer_input(&mut self, stop: &mut watch::Receiver<bool>) {
-        let _in_flight = (!self.session.is_established()).then(|| self.session.connection.begin());
+        let _in_flight = (!self.state.is_established()).then(|| self.state.connection.begin());
         self.check_tls();
         while self.has_room().await {
             match self.parser.parse(&mut self.wire.input) {
@@ -102,13 +102,13 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
         }
         self.wire.has_new_input = false;
         self.run_batch().await;
-        self.session.show();
+        self.state.show();
     }
 
     fn check_tls(&mut self) {
-        match self.session.port.tls.filter(|_| !self.session.connection.is_tls()) {
+        match self.state.port.tls.filter(|_| !self.state.connection.is_tls()) {
             None => {}
-            Some(TlsMode::Both) => self.session.redis.record_plain_call(&self.session.caller),
+            Some(TlsMode::Both) => self.state.redis.record_plain_call(&self.state.caller),
             Some(TlsMode::Only) => self.close_with(&Reply::error(
                 "ERR this port takes only TLS. Use rediss:// and the cluster's ca.crt",
             )),
@@ -117,20 +117,20 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
 
     /// Whether the next command may run. It waits for a client that is behind with its replies.
     async fn has_room(&mut self) -> bool {
-        if !self.session.must_close && !self.wire.has_room() && !self.wire.make_room().await {
+        if !self.state.must_close && !self.wire.has_room() && !self.wire.make_room().await {
             self.batch.clear();
             self.close_with(&Reply::error(format!(
                 "ERR the client does not read its replies (limit: {UNREAD_BYTES_MAX} bytes). No later command was \
                  run. Send shorter pipelines"
             )));
         }
-        !self.session.must_close
+        !self.state.must_close
     }
 
     async fn refuse_input(&mut self, error: &ParseError) {
         self.run_batch().await;
         if matches!(error, ParseError::Http) {
-            self.session.redis.refuse_browser(&self.session.caller);
+            self.state.redis.refuse_browser(&self.state.caller);
         }
         if error.is_fatal() {
             self.ended = Ended::Malformed;
@@ -144,14 +144,14 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
         let routed = match lookup(&args) {
             Ok(command) => {
                 let request = Request { command, args };
-                self.session.route(&request).await.map(|route| (route, request))
+                self.state.route(&request).await.map(|route| (route, request))
             }
             Err(reply) => Err(reply),
         };
         let ends_batch = !matches!(routed, Ok((Route::Batch, _))) || self.batch.len() == BATCH_LEN_MAX;
         if ends_batch && !self.batch.is_empty() {
             self.run_batch().await;
-            if self.session.must_close {
+            if self.state.must_close {
                 return;
             }
         }
@@ -166,64 +166,64 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
     async fn answer_alone(&mut self, route: Route, request: Request, stop: &mut watch::Receiver<bool>) {
         let reply = match route {
             Route::Batch => return self.batch.push(request),
-            Route::Queue => match self.session.queue(request).await {
+            Route::Queue => match self.state.queue(request).await {
                 Ok(()) => Reply::status("QUEUED"),
                 Err(reply) => return self.refuse(&reply),
             },
             Route::Exec => {
-                let exec = pin!(self.session.exec(&self.presence));
-                attend(&mut self.wire, &self.presence, exec).await.unwrap_or_else(abandoned)
+                let exec = pin!(self.state.exec(&self.liveness));
+                await_while_connected(&mut self.wire, &self.liveness, exec).await.unwrap_or_else(abandoned)
             }
             Route::Blocking => self.pop(&request, stop).await,
             Route::Subscriptions => {
-                let replies = self.session.change_subscriptions(&request).await;
-                self.session.show();
+                let replies = self.state.change_subscriptions(&request).await;
+                self.state.show();
                 return replies.iter().for_each(|reply| self.send(reply));
             }
-            Route::Connection => self.session.answer(&request).await,
+            Route::Connection => self.state.answer(&request).await,
         };
         self.send(&reply);
     }
 
     async fn run_batch(&mut self) {
         while !self.batch.is_empty() && self.has_room().await {
-            let Session { redis, caller, .. } = &self.session;
+            let ConnectionState { redis, caller, .. } = &self.state;
             let answered = {
-                let run = pin!(redis.run_batch(caller, &self.batch, &self.presence));
-                attend(&mut self.wire, &self.presence, run).await
+                let run = pin!(redis.run_batch(caller, &self.batch, &self.liveness));
+                await_while_connected(&mut self.wire, &self.liveness, run).await
             };
             let Some(answered) = answered else {
                 return self.close_with(&abandoned());
             };
             self.batch.drain(..answered.replies.len());
             answered.replies.iter().for_each(|reply| self.send(reply));
-            self.session.must_close |= answered.must_close;
+            self.state.must_close |= answered.must_close;
         }
     }
 
     /// Runs `BLPOP`. It ends when its client leaves, so that an abandoned call takes no element.
     async fn pop(&mut self, request: &Request, stop: &mut watch::Receiver<bool>) -> Reply {
-        self.session.show();
-        self.session.entry.details().is_blocked = true;
-        let popped = self.session.redis.blocking_pop(&self.session.caller, request, stop_requested(stop));
+        self.state.show();
+        self.state.entry.details().is_blocked = true;
+        let popped = self.state.redis.blocking_pop(&self.state.caller, request, stop_requested(stop));
         let reply = tokio::select! {
             biased;
             () = self.wire.input_closed() => Reply::NullArray,
             reply = popped => reply,
         };
-        self.session.entry.details().is_blocked = false;
+        self.state.entry.details().is_blocked = false;
         reply
     }
 
     async fn deliver_messages(&mut self) {
         if self.has_room().await {
-            self.session.take_messages().iter().for_each(|message| self.send(message));
+            self.state.take_messages().iter().for_each(|message| self.send(message));
         }
     }
 
     /// Answers a command that was not run. That spoils a transaction.
     fn refuse(&mut self, reply: &Reply) {
-        if let Some(queue) = &mut self.session.multi {
+        if let Some(queue) = &mut self.state.multi {
             queue.has_failed = true;
         }
         self.send(reply);
@@ -231,29 +231,29 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
 
     fn close_with(&mut self, reply: &Reply) {
         self.send(reply);
-        self.session.must_close = true;
+        self.state.must_close = true;
     }
 
     fn send(&mut self, reply: &Reply) {
         if let Reply::Error(line) = reply {
-            self.session.redis.metrics().count_error(line);
+            self.state.redis.metrics().count_error(line);
             // The pool of an outdated connection then connects again, with its newest credentials.
-            let is_outdated = line.starts_with(b"NOAUTH") && self.session.caller.has_password();
+            let is_outdated = line.starts_with(b"NOAUTH") && self.state.caller.has_password();
             // Most clients ask their load balancer or their Sentinels again only when a connection ends.
-            let is_cut_off = line.starts_with(b"LOADING") && self.session.redis.is_cut_off();
-            self.session.must_close |= is_outdated || is_cut_off || line == TOO_MANY_CLIENTS;
+            let is_cut_off = line.starts_with(b"LOADING") && self.state.redis.is_cut_off();
+            self.state.must_close |= is_outdated || is_cut_off || line == TOO_MANY_CLIENTS;
         }
-        reply.encode(self.session.protocol, &mut self.wire.output);
+        reply.encode(self.state.protocol, &mut self.wire.output);
     }
 }
 
 /// Awaits `work`. None if it was given up, because it would take a lock for a client that has gone.
-async fn attend<S: ClientStream, T>(
+async fn await_while_connected<S: ClientStream, T>(
     wire: &mut Wire<'_, S>,
-    presence: &Presence,
+    liveness: &ClientLiveness,
     mut work: Pin<&mut impl Future<Output = T>>,
 ) -> Option<T> {
-    presence.begin_call();
+    liveness.begin_call();
     let gone = async {
         wire.input_closed().await;
         if !wire.is_broken {
@@ -265,8 +265,8 @@ async fn attend<S: ClientStream, T>(
         () = gone => {}
         result = &mut work => return Some(result),
     }
-    presence.leave();
-    if presence.is_taking() { None } else { Some(work.await) }
+    liveness.leave();
+    if liveness.is_taking() { None } else { Some(work.await) }
 }
 
 fn abandoned() -> Reply {

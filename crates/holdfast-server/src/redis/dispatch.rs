@@ -5,7 +5,7 @@ use holdfast_redis::{Kind, Reply, errors};
 use holdfast_service::redis::Request;
 
 use super::sentinel;
-use super::session::{NO_COMMAND, Session, text, word};
+use super::state::{ConnectionState, NO_COMMAND, text, word};
 
 /// How a command is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(super) enum Route {
     Connection,
 }
 
-impl Session<'_> {
+impl ConnectionState<'_> {
     /// Fails if the command may not run in the state of this connection.
     pub(super) async fn route(&mut self, request: &Request) -> Result<Route, Reply> {
         let name = request.command.name;

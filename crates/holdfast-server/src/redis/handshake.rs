@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use holdfast_redis::{Protocol, REDIS_VERSION, Reply, errors, parse_integer};
 
-use super::session::{Session, text, word};
+use super::state::{ConnectionState, text, word};
 
-impl Session<'_> {
+impl ConnectionState<'_> {
     pub(super) async fn hello(&mut self, args: &[Bytes]) -> Result<Reply, Reply> {
         let protocol = match args.get(1).map(|number| parse_integer(number)) {
             None => self.protocol,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use holdfast_redis::{REDIS_VERSION, Reply, errors, glob_matches, parse_integer};
 use holdfast_service::redis::MASTER_NAMES;
 
-use super::session::{Session, Use, text, word};
+use super::state::{ConnectionState, Use, text, word};
 
 /// The settings that clients ask for.
 const SETTINGS: [(&str, &str); 6] = [
@@ -18,7 +18,7 @@ const SETTINGS: [(&str, &str); 6] = [
     ("save", ""),
 ];
 
-impl Session<'_> {
+impl ConnectionState<'_> {
     pub(super) async fn describe_server(&mut self, command: &str, args: &[Bytes]) -> Result<Reply, Reply> {
         match command {
             "info" => Ok(self.info(&args[1..]).await),

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use holdfast_redis::{Kind, Reply};
-use holdfast_service::redis::{Presence, Request, Watches};
+use holdfast_service::redis::{ClientLiveness, Request, Watches};
 
-use super::session::{Queue, Session};
+use super::state::{ConnectionState, Queue};
 
 /// The most commands of a transaction, and the most bytes of their arguments.
 const QUEUE_LEN_MAX: usize = 1_024;
@@ -12,7 +12,7 @@ const QUEUE_BYTES_MAX: usize = 256 << 10;
 /// What each argument counts beyond its length.
 const ARGUMENT_OVERHEAD_BYTES: usize = 32;
 
-impl Session<'_> {
+impl ConnectionState<'_> {
     pub(super) fn begin_multi(&mut self) -> Result<Reply, Reply> {
         if self.multi.is_some() {
             return Err(Reply::error("ERR MULTI calls can not be nested"));
@@ -57,7 +57,7 @@ impl Session<'_> {
     }
 
     /// Runs the commands on keys as one transaction, and then those that concern only the connection.
-    pub(super) async fn exec(&mut self, presence: &Presence) -> Reply {
+    pub(super) async fn exec(&mut self, liveness: &ClientLiveness) -> Reply {
         let Some(queue) = self.multi.take() else { return Reply::error("ERR EXEC without MULTI") };
         let watches = std::mem::take(&mut self.watches);
         if queue.has_failed {
@@ -65,7 +65,7 @@ impl Session<'_> {
         }
         let is_atomic = |request: &Request| request.command.kind != Kind::Connection;
         let atomic: Vec<_> = queue.requests.iter().filter(|request| is_atomic(request)).cloned().collect();
-        let answered = match self.redis.run_transaction(&mut self.caller, &atomic, &watches, presence).await {
+        let answered = match self.redis.run_transaction(&mut self.caller, &atomic, &watches, liveness).await {
             Ok(answered) => answered,
             Err(reply) => return reply,
         };

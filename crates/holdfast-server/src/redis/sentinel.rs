@@ -4,7 +4,7 @@ use bytes::Bytes;
 use holdfast_redis::{Reply, errors};
 use holdfast_service::redis::{MASTER_NAMES, MemberPort, host_and_port};
 
-use super::session::{Session, text, word};
+use super::state::{ConnectionState, text, word};
 
 const NO_LEADER: &str = "LOADING this node knows of no leader with a majority. Ask another Sentinel";
 
@@ -26,7 +26,7 @@ pub(super) fn has_command(name: &str) -> bool {
     ) || name.ends_with("subscribe")
 }
 
-impl Session<'_> {
+impl ConnectionState<'_> {
     pub(super) async fn sentinel(&self, args: &[Bytes]) -> Result<Reply, Reply> {
         match (word(&args[1]).as_str(), &args[2..]) {
             ("get-master-addr-by-name", [name]) if master_name(name).is_err() => Ok(Reply::NullArray),

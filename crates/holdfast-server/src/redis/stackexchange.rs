@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use holdfast_redis::{Command, Kind};
 
-use super::session::{Session, Use};
+use super::state::{ConnectionState, Use};
 
 const ROLE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-impl Session<'_> {
+impl ConnectionState<'_> {
     pub(super) fn note_stackexchange_use(&mut self, command: &Command) {
         match (self.stackexchange, command.kind) {
             // No other client asks the Redis port whether it is a Sentinel.

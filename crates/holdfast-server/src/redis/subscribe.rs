@@ -4,9 +4,9 @@ use bytes::Bytes;
 use holdfast_redis::{Reply, errors};
 use holdfast_service::redis::{Request, Topic};
 
-use super::session::{Session, text, word};
+use super::state::{ConnectionState, text, word};
 
-impl Session<'_> {
+impl ConnectionState<'_> {
     /// Runs one of the four commands that begin and end subscriptions. Each name gets a reply of its own.
     pub(super) async fn change_subscriptions(&mut self, request: &Request) -> Vec<Reply> {
         let (command, names) = (request.command.name, &request.args[1..]);

@@ -6,11 +6,11 @@ use holdfast_api::latest::ErrorCode;
 use holdfast_core::keys::Draft;
 use holdfast_replica::requests::KeyCall;
 
-use super::caller::{Presence, RedisCaller, Request};
+use super::caller::{ClientLiveness, RedisCaller, Request};
 use super::errors::{error_of, reply_of};
 use super::state::RedisService;
-use super::step::{Answered, Before, Step};
-use super::takes::Takes;
+use super::step::{Answered, CommandStart, Step};
+use super::takes::TakeCounts;
 use crate::error::ServiceResult;
 use crate::operation::Operation;
 
@@ -26,7 +26,7 @@ impl RedisService {
         &self,
         caller: &RedisCaller,
         requests: &[Request],
-        presence: &Presence,
+        liveness: &ClientLiveness,
     ) -> Answered {
         let all_fail = |reply, len| Answered { replies: vec![reply; len], must_close: false };
         let call = match self.admit_as(caller, Operation::RunCommands, requests[0].command.name).await {
@@ -37,14 +37,14 @@ impl RedisService {
         for request in requests {
             steps.push(self.prepare(request, self.command_check(caller, request.command.name)).await);
         }
-        let mut result = self.commit_batch(&call, caller, &steps, presence).await;
+        let mut result = self.commit_batch(&call, caller, &steps, liveness).await;
         // A quota or a limit refuses a whole transaction. It must not hit the neighbours of the command that it means.
         let is_refused = |code| {
             !matches!(code, ErrorCode::NoLeader | ErrorCode::UnknownOutcome | ErrorCode::UpgradePending)
         };
         if steps.len() > 1 && result.as_ref().is_err_and(|error| is_refused(error.code())) {
             steps.truncate(1);
-            result = Box::pin(self.commit_batch(&call, caller, &steps, presence)).await;
+            result = Box::pin(self.commit_batch(&call, caller, &steps, liveness)).await;
         }
         let failure = result.as_ref().err().map(|error| error.code());
         let answered = result.unwrap_or_else(|error| all_fail(reply_of(&error), steps.len()));
@@ -58,10 +58,10 @@ impl RedisService {
         call: &KeyCall,
         caller: &RedisCaller,
         steps: &[Step<'_>],
-        presence: &Presence,
+        liveness: &ClientLiveness,
     ) -> ServiceResult<Answered> {
         let begun = Instant::now();
-        let run = |draft| self.run_steps(draft, caller.db, steps, presence);
+        let run = |draft| self.run_steps(draft, caller.db, steps, liveness);
         let result = self.service.replica.transact(call, run).await;
         self.metrics().count_batch(begun.elapsed());
         let (answered, takes) = result.map_err(error_of)?;
@@ -74,14 +74,14 @@ impl RedisService {
         mut draft: Draft,
         db: u8,
         steps: &[Step<'_>],
-        presence: &Presence,
-    ) -> (Draft, (Answered, Takes)) {
+        liveness: &ClientLiveness,
+    ) -> (Draft, (Answered, TakeCounts)) {
         let (mut environment, begun) = (self.environment(db), Instant::now());
-        let (mut answered, mut takes, mut bytes) = (Answered::default(), Takes::default(), 0);
+        let (mut answered, mut takes, mut bytes) = (Answered::default(), TakeCounts::default(), 0);
         for (at, step) in steps.iter().enumerate() {
             draft.begin_command();
             let check = step.check.as_deref().filter(|_| !step.request.command.only_ends_or_extends());
-            let before = Before::of(&draft, check, presence);
+            let before = CommandStart::of(&draft, check, liveness);
             bytes += self.run_step(step, &mut draft, &mut environment, &mut answered).await;
             if at > 0 && draft.has_overflowed() {
                 // It has room in a transaction of its own.
@@ -89,7 +89,7 @@ impl RedisService {
                 answered.replies.pop();
                 break;
             }
-            match before.check(&mut draft, check, presence) {
+            match before.check(&mut draft, check, liveness) {
                 Ok(()) => takes.note_refused(&mut draft, db, step, &answered.replies[at], before.checkpoint),
                 Err(reply) => answered.replies[at] = reply,
             }
@@ -98,7 +98,7 @@ impl RedisService {
                 break;
             }
         }
-        takes.note_granted(&draft, presence);
+        takes.note_granted(&draft, liveness);
         (draft, (answered, takes))
     }
 }

@@ -71,13 +71,13 @@ impl Request {
 
 /// Whether the client of a connection is still there. No lock is taken for one that has gone.
 #[derive(Debug, Default)]
-pub struct Presence {
+pub struct ClientLiveness {
     is_gone: AtomicBool,
     is_taking: AtomicBool,
     latest_takes: Mutex<VecDeque<Key>>,
 }
 
-impl Presence {
+impl ClientLiveness {
     /// Forgets what the last call has done.
     pub fn begin_call(&self) {
         self.set_taking(false);

@@ -2,7 +2,7 @@
 
 use holdfast_replica::requests::Consistency;
 
-use super::caller::{Presence, RedisCaller};
+use super::caller::{ClientLiveness, RedisCaller};
 use super::state::RedisService;
 
 impl RedisService {
@@ -12,8 +12,8 @@ impl RedisService {
     }
 
     /// Whether one of the connection's latest takes still holds. False without a leader, as no release would work.
-    pub async fn awaits_release(&self, caller: &RedisCaller, presence: &Presence) -> bool {
-        let keys = presence.latest_takes();
+    pub async fn awaits_release(&self, caller: &RedisCaller, liveness: &ClientLiveness) -> bool {
+        let keys = liveness.latest_takes();
         if keys.is_empty() || self.serving_leader().is_none() {
             return false;
         }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use holdfast_core::keys::{Change, Checkpoint, Draft, Effect, Expiry};
 use holdfast_redis::{Environment, Eval, Kind, Reply, Rights, execute, execute_stateless};
 
-use super::caller::{Presence, RedisCaller, Request};
+use super::caller::{ClientLiveness, RedisCaller, Request};
 use super::errors::reply_of;
 use super::script_cache::CachedScript;
 use super::state::RedisService;
@@ -97,15 +97,15 @@ impl RedisService {
 }
 
 /// The state of a draft before a command or a transaction, for the checks that depend on what it has done.
-pub(super) struct Before {
+pub(super) struct CommandStart {
     pub(super) checkpoint: Checkpoint,
     /// None if no check needs it.
     takes: Option<usize>,
 }
 
-impl Before {
-    pub(super) fn of(draft: &Draft, check: Option<&CommandCheck>, presence: &Presence) -> Self {
-        let takes = (check.is_some() || presence.is_gone()).then(|| draft.taken().count());
+impl CommandStart {
+    pub(super) fn of(draft: &Draft, check: Option<&CommandCheck>, liveness: &ClientLiveness) -> Self {
+        let takes = (check.is_some() || liveness.is_gone()).then(|| draft.taken().count());
         Self { checkpoint: draft.checkpoint(), takes }
     }
 
@@ -114,11 +114,11 @@ impl Before {
         &self,
         draft: &mut Draft,
         check: Option<&CommandCheck>,
-        presence: &Presence,
+        liveness: &ClientLiveness,
     ) -> Result<(), Reply> {
         let has_taken = self.takes.is_some_and(|before| draft.taken().count() > before);
         let result = match check {
-            _ if has_taken && presence.is_gone() => {
+            _ if has_taken && liveness.is_gone() => {
                 Err(Reply::error("ERR the client has closed the connection, so no lock was taken for it"))
             }
             Some(check)

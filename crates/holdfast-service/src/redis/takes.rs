@@ -5,7 +5,7 @@ use holdfast_api::latest::ErrorCode;
 use holdfast_core::keys::{Checkpoint, Draft, Found, Key, Value};
 use holdfast_redis::Reply;
 
-use super::caller::{Presence, RedisCaller};
+use super::caller::{ClientLiveness, RedisCaller};
 use super::state::{RedisService, is_warning_due};
 use super::step::Step;
 
@@ -15,17 +15,17 @@ const REDLOCK_WINDOW_MS: u64 = 1_000;
 
 /// The takes of one run of a batch or a transaction.
 #[derive(Default)]
-pub(super) struct Takes {
+pub(super) struct TakeCounts {
     granted: Vec<Key>,
     refused: Vec<Key>,
     /// A key that was refused although it has just been taken with the same value, and the taker's connection.
     repeated: Option<(Key, u64)>,
 }
 
-impl Takes {
-    pub(super) fn note_granted(&mut self, draft: &Draft, presence: &Presence) {
+impl TakeCounts {
+    pub(super) fn note_granted(&mut self, draft: &Draft, liveness: &ClientLiveness) {
         self.granted.extend(draft.taken().cloned());
-        presence.note_takes(&self.granted);
+        liveness.note_takes(&self.granted);
     }
 
     /// Notes a command that has tried to take a lock and found it held.
@@ -75,7 +75,7 @@ fn refused_take<'a>(step: &'a Step<'_>, reply: &Reply) -> Option<(&'a Bytes, &'a
 
 impl RedisService {
     /// Counts the takes of the run whose replies the client gets.
-    pub(super) fn count_takes(&self, takes: Takes, caller: &RedisCaller) {
+    pub(super) fn count_takes(&self, takes: TakeCounts, caller: &RedisCaller) {
         let count = |key: &Key, code| {
             self.service.lock_metrics.begin_acquire(key.lock_name().unwrap_or_default()).answered(code);
         };

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use holdfast_core::keys::{Draft, Key, Refusal};
 use holdfast_redis::{Access, Reply};
 
-use super::caller::{Presence, RedisCaller, Request};
+use super::caller::{ClientLiveness, RedisCaller, Request};
 use super::errors::{error_of, reply_of};
 use super::key_listeners::{WATCHES_MAX, Watches};
 use super::state::RedisService;
-use super::step::{Answered, Before, Step};
-use super::takes::Takes;
+use super::step::{Answered, CommandStart, Step};
+use super::takes::TakeCounts;
 use crate::checks::CommandCheck;
 use crate::operation::Operation;
 
@@ -21,7 +21,7 @@ const REPLY_BYTES_MAX: usize = 4 << 20;
 /// What a transaction has done. Its commands may have selected another database.
 struct Done {
     answered: Answered,
-    takes: Takes,
+    takes: TakeCounts,
     db: u8,
 }
 
@@ -82,7 +82,7 @@ impl RedisService {
         caller: &mut RedisCaller,
         requests: &[Request],
         watches: &Watches,
-        presence: &Presence,
+        liveness: &ClientLiveness,
     ) -> Result<Answered, Reply> {
         let call = self.admit_as(caller, Operation::RunCommands, "exec").await?;
         let check = self.command_check(caller, "exec");
@@ -93,7 +93,7 @@ impl RedisService {
         let (db, check) = (caller.db, check.as_deref());
         let run = async |mut draft: Draft| {
             let done = match watches.are_unchanged(&mut draft) {
-                true => self.run_all(&mut draft, db, &steps, check, presence).await,
+                true => self.run_all(&mut draft, db, &steps, check, liveness).await,
                 false => Err(Reply::NullArray),
             };
             (draft, done)
@@ -113,10 +113,10 @@ impl RedisService {
         db: u8,
         steps: &[Step<'_>],
         check: Option<&CommandCheck>,
-        presence: &Presence,
+        liveness: &ClientLiveness,
     ) -> Result<Done, Reply> {
-        let (mut environment, before) = (self.environment(db), Before::of(draft, check, presence));
-        let (mut answered, mut takes, mut bytes) = (Answered::default(), Takes::default(), 0);
+        let (mut environment, before) = (self.environment(db), CommandStart::of(draft, check, liveness));
+        let (mut answered, mut takes, mut bytes) = (Answered::default(), TakeCounts::default(), 0);
         for (at, step) in steps.iter().enumerate() {
             let checkpoint = draft.checkpoint();
             bytes += self.run_step(step, draft, &mut environment, &mut answered).await;
@@ -131,8 +131,8 @@ impl RedisService {
             draft.roll_back(before.checkpoint);
             return Err(Reply::error(format!("EXECABORT Transaction discarded because of: {obstacle}")));
         }
-        before.check(draft, check, presence)?;
-        takes.note_granted(draft, presence);
+        before.check(draft, check, liveness)?;
+        takes.note_granted(draft, liveness);
         Ok(Done { answered, takes, db: environment.db })
     }
 }

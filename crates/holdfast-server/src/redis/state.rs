@@ -17,7 +17,7 @@ pub(super) const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
 /// The last command of a new connection, as `CLIENT LIST` shows it.
 pub(super) const NO_COMMAND: &str = "NULL";
 
-pub(super) struct Session<'a> {
+pub(super) struct ConnectionState<'a> {
     pub(super) port: &'a RedisPort,
     pub(super) redis: &'a RedisService,
     pub(super) connection: &'a Arc<Connection>,
@@ -58,7 +58,7 @@ pub(super) struct Queue {
     pub(super) has_failed: bool,
 }
 
-impl<'a> Session<'a> {
+impl<'a> ConnectionState<'a> {
     pub(super) fn new(port: &'a RedisPort, connection: &'a Arc<Connection>, entry: &'a ClientEntry) -> Self {
         Self {
             port,
