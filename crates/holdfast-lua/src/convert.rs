@@ -1,7 +1,9 @@
 //! Redis' conversions between Lua values and commands and replies.
 
 use bytes::Bytes;
-use holdfast_redis::{COMMAND_BYTES_MAX, ParseError, Protocol, REPLY_BYTES_MAX, Reply, format_double};
+use holdfast_redis::{
+    COMMAND_BYTES_MAX, ErrorReply, ParseError, Protocol, REPLY_BYTES_MAX, Reply, format_double,
+};
 use mlua::{IntoLua, Lua, LuaString, MultiValue, Table, Value};
 
 /// A table may contain itself.
@@ -45,7 +47,7 @@ pub(crate) fn to_value(lua: &Lua, reply: Reply, protocol: Protocol) -> mlua::Res
     };
     match (reply, protocol) {
         (Reply::Status(line), _) => tagged("ok", text(&line)?),
-        (Reply::Error(line), _) => tagged("err", text(&line)?),
+        (Reply::Error(error), _) => tagged("err", text(&error.line)?),
         (Reply::Integer(number), _) => Ok(Value::Number(number as f64)),
         (Reply::Bulk(bytes) | Reply::BigNumber(bytes) | Reply::Verbatim(bytes), _) => text(&bytes),
         (Reply::Null | Reply::NullArray, Resp2) => Ok(Value::Boolean(false)),
@@ -103,7 +105,7 @@ impl ReplyBuilder {
     fn table(&mut self, table: &Table, depth: usize) -> Option<Reply> {
         let field = |name: &str| table.raw_get(name).unwrap_or(Value::Nil);
         if let Value::String(line) = field("err") {
-            return self.text(&line).map(Reply::Error);
+            return self.text(&line).map(ErrorReply::of_script).map(Reply::Error);
         }
         if let Value::String(line) = field("ok") {
             return self.text(&line).map(Reply::Status);

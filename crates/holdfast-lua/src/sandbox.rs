@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_redis::{Eval, Protocol, Reply, ScriptHost};
+use holdfast_redis::{ErrorReply, Eval, Protocol, Reply, ScriptHost};
 use mlua::chunk::ChunkMode;
 use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value, VmState};
 
@@ -175,5 +175,5 @@ fn failure(error: &Value, script: &Script, line: Option<usize>) -> Reply {
     if let Some(line) = line {
         message.extend(format!(" script: {}, on {CHUNK_NAME}:{line}.", script.sha()).into_bytes());
     }
-    Reply::error(message)
+    Reply::Error(ErrorReply::of_script(message.into()))
 }

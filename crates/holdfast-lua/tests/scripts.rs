@@ -49,7 +49,7 @@ impl Client {
         for (text, words) in cases {
             let reply = self.eval(text).await;
             let has_words =
-                matches!(&reply, Reply::Error(line) if String::from_utf8_lossy(line).contains(words));
+                matches!(&reply, Reply::Error(error) if String::from_utf8_lossy(&error.line).contains(words));
             assert!(has_words, "{text:.200}: {:.300}", format!("{reply:?}"));
             assert_eq!(self.eval("return #string.rep('x', 300000)").await, Reply::Integer(300_000));
         }

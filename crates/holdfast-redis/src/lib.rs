@@ -12,6 +12,7 @@ mod table;
 pub use crate::commands::lists::blpop_timeout;
 pub use crate::environment::{Access, Environment, Rights, Subscribers};
 pub use crate::execute::{execute, execute_stateless};
+pub use crate::protocol::error_kind::{ErrorKind, ErrorReply};
 pub use crate::protocol::errors;
 pub use crate::protocol::glob::glob_matches;
 pub use crate::protocol::numbers::{format_double, parse_integer};

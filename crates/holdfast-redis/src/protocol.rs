@@ -1,5 +1,6 @@
 //! RESP, the wire format: commands in, replies out, and the numbers and patterns inside arguments.
 
+pub(crate) mod error_kind;
 pub mod errors;
 pub(crate) mod glob;
 mod inline;

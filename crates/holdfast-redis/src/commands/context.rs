@@ -6,6 +6,7 @@ use bytes::Bytes;
 use holdfast_core::keys::{Blob, Change, Draft, Effect, Key, Refusal};
 
 use crate::environment::{Access, Environment};
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::errors;
 use crate::protocol::numbers::parse_integer;
 use crate::protocol::reply::Reply;
@@ -59,14 +60,16 @@ impl<'a> CommandContext<'a> {
 }
 
 pub(crate) fn refused(refusal: Refusal) -> Reply {
-    let code = match refusal {
+    let kind = match refusal {
         Refusal::WrongType => return errors::WRONG_TYPE,
-        Refusal::Locked => "LOCKED",
-        Refusal::WrongCluster => "WRONGCLUSTER",
-        Refusal::SpaceFull(_) => "OOM",
-        Refusal::ValueTooLong(_) | Refusal::CollectionFull | Refusal::TransactionTooLarge => "ERR",
+        Refusal::Locked => return Reply::failure(ErrorKind::Other, format_args!("LOCKED {refusal}")),
+        Refusal::WrongCluster => ErrorKind::WrongCluster,
+        Refusal::SpaceFull(_) => ErrorKind::OutOfMemory,
+        Refusal::ValueTooLong(_) | Refusal::CollectionFull | Refusal::TransactionTooLarge => {
+            ErrorKind::Generic
+        }
     };
-    Reply::error(format!("{code} {refusal}"))
+    Reply::failure(kind, refusal)
 }
 
 pub(crate) fn check_right(environment: &Environment, access: Access, name: &[u8]) -> Result<(), Reply> {
@@ -74,12 +77,13 @@ pub(crate) fn check_right(environment: &Environment, access: Access, name: &[u8]
         return Ok(());
     }
     let name = name[..name.len().min(Key::LEN_MAX)].escape_ascii();
-    Err(Reply::error(match access {
-        Access::Read | Access::List => format!("NOPERM No permissions to access a key: reading '{name}'"),
-        Access::Write => format!("NOPERM No permissions to access a key: writing '{name}'"),
-        Access::Publish => format!("NOPERM No permissions to access a channel: publishing on '{name}'"),
-        Access::Flush => "NOPERM No permissions to delete all keys".to_owned(),
-    }))
+    let detail = match access {
+        Access::Read | Access::List => format!("No permissions to access a key: reading '{name}'"),
+        Access::Write => format!("No permissions to access a key: writing '{name}'"),
+        Access::Publish => format!("No permissions to access a channel: publishing on '{name}'"),
+        Access::Flush => "No permissions to delete all keys".to_owned(),
+    };
+    Err(Reply::failure(ErrorKind::NoPerm, detail))
 }
 
 pub(crate) fn integer(text: &[u8]) -> Result<i64, Reply> {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::error_kind::{ErrorKind, ErrorReply};
 use super::reply::Reply;
 
 /// An option is unknown, lacks its value, or contradicts another.
@@ -9,9 +10,10 @@ pub const SYNTAX: Reply = fixed("ERR syntax error");
 /// An argument or a counter is no integer of 64 bits.
 pub const NOT_AN_INTEGER: Reply = fixed("ERR value is not an integer or out of range");
 /// No script has this hash.
-pub const NO_SCRIPT: Reply = fixed("NOSCRIPT No matching script. Please use EVAL.");
+pub const NO_SCRIPT: Reply = of_kind(ErrorKind::NoScript, "NOSCRIPT No matching script. Please use EVAL.");
 /// The key has a value of another type.
-pub const WRONG_TYPE: Reply = fixed("WRONGTYPE Operation against a key holding the wrong kind of value");
+pub const WRONG_TYPE: Reply =
+    of_kind(ErrorKind::WrongType, "WRONGTYPE Operation against a key holding the wrong kind of value");
 
 /// How much of a client's text an error repeats.
 const QUOTED_BYTES_MAX: usize = 128;
@@ -39,7 +41,11 @@ pub fn unknown_command(name: &[u8], arguments: &[Bytes]) -> Reply {
 }
 
 pub(crate) const fn fixed(line: &'static str) -> Reply {
-    Reply::Error(Bytes::from_static(line.as_bytes()))
+    of_kind(ErrorKind::Generic, line)
+}
+
+const fn of_kind(kind: ErrorKind, line: &'static str) -> Reply {
+    Reply::Error(ErrorReply { kind, line: Bytes::from_static(line.as_bytes()) })
 }
 
 /// The text up to its first NUL, and at most `len_max` bytes of it.

@@ -1,7 +1,10 @@
 //! What a command answers, and its encoding in RESP2 and RESP3.
 
+use std::fmt::Display;
+
 use bytes::{BufMut, Bytes};
 
+use super::error_kind::{ErrorKind, ErrorReply};
 use super::numbers::format_double;
 
 /// The largest reply of one command or script, as [`Reply::size`] counts.
@@ -22,8 +25,8 @@ pub enum Protocol {
 pub enum Reply {
     /// One line, such as `OK`.
     Status(Bytes),
-    /// One line that begins with a code, such as `ERR`.
-    Error(Bytes),
+    /// A command has failed.
+    Error(ErrorReply),
     /// A signed number.
     Integer(i64),
     /// Any bytes.
@@ -64,9 +67,21 @@ impl Reply {
         Self::Status(Bytes::from_static(text.as_bytes()))
     }
 
-    /// An error. `line` begins with the code.
+    /// An error without a kind of its own. `line` begins with `ERR`.
     pub fn error(line: impl Into<Bytes>) -> Self {
-        Self::Error(line.into())
+        Self::Error(ErrorReply { kind: ErrorKind::Generic, line: line.into() })
+    }
+
+    /// An error whose line is the kind's code, followed by `detail`.
+    pub fn failure(kind: ErrorKind, detail: impl Display) -> Self {
+        let line = kind.code().map_or_else(|| detail.to_string(), |code| format!("{code} {detail}"));
+        Self::Error(ErrorReply { kind, line: line.into() })
+    }
+
+    /// None unless the reply itself is an error.
+    pub fn error_kind(&self) -> Option<ErrorKind> {
+        let Self::Error(error) = self else { return None };
+        Some(error.kind)
     }
 
     /// A bulk string.
@@ -88,7 +103,7 @@ impl Reply {
     pub fn size(&self) -> usize {
         let content = match self {
             Self::Status(text)
-            | Self::Error(text)
+            | Self::Error(ErrorReply { line: text, .. })
             | Self::Bulk(text)
             | Self::BigNumber(text)
             | Self::Verbatim(text) => text.len(),
@@ -104,7 +119,7 @@ impl Reply {
         use Protocol::{Resp2, Resp3};
         match (self, protocol) {
             (Self::Status(text), _) => line(b'+', text, out),
-            (Self::Error(text), _) => line(b'-', text, out),
+            (Self::Error(ErrorReply { line: text, .. }), _) => line(b'-', text, out),
             (Self::Integer(number), _) => header(b':', *number, out),
             (Self::Bulk(bytes), _) | (Self::BigNumber(bytes) | Self::Verbatim(bytes), Resp2) => {
                 blob(b'$', bytes, out);

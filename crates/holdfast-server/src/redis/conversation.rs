@@ -6,13 +6,13 @@ use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_redis::{ParseError, Parser, Reply, lookup};
+use holdfast_redis::{ErrorKind, ParseError, Parser, Reply, lookup};
 use holdfast_service::redis::{BATCH_LEN_MAX, ClientLiveness, Request};
 use holdfast_tls::TlsMode;
 use tokio::sync::watch;
 
 use super::dispatch::Route;
-use super::state::{ConnectionState, TOO_MANY_CLIENTS};
+use super::state::ConnectionState;
 use super::wire::{UNREAD_BYTES_MAX, Wire};
 use crate::listener::{ClientStream, Ended, stop_requested};
 
@@ -235,13 +235,13 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
     }
 
     fn send(&mut self, reply: &Reply) {
-        if let Reply::Error(line) = reply {
-            self.state.redis.metrics().count_error(line);
+        if let Some(kind) = reply.error_kind() {
+            self.state.redis.metrics().count_error(kind);
             // The pool of an outdated connection then connects again, with its newest credentials.
-            let is_outdated = line.starts_with(b"NOAUTH") && self.state.caller.has_password();
+            let is_outdated = kind == ErrorKind::NoAuth && self.state.caller.has_password();
             // Most clients ask their load balancer or their Sentinels again only when a connection ends.
-            let is_cut_off = line.starts_with(b"LOADING") && self.state.redis.is_cut_off();
-            self.state.must_close |= is_outdated || is_cut_off || line == TOO_MANY_CLIENTS;
+            let is_cut_off = kind == ErrorKind::Loading && self.state.redis.is_cut_off();
+            self.state.must_close |= is_outdated || is_cut_off || kind == ErrorKind::TooManyClients;
         }
         reply.encode(self.state.protocol, &mut self.wire.output);
     }

@@ -1,7 +1,7 @@
 //! Decides how a command is run, and answers those that concern only the connection.
 
 use bytes::Bytes;
-use holdfast_redis::{Kind, Reply, errors};
+use holdfast_redis::{ErrorKind, Kind, Reply, errors};
 use holdfast_service::redis::Request;
 
 use super::sentinel;
@@ -113,7 +113,9 @@ impl ConnectionState<'_> {
             }
             ("flush", _) => Err(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")),
             // A script that runs away is stopped without being asked.
-            ("kill", []) => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
+            ("kill", []) => {
+                Err(Reply::failure(ErrorKind::Other, "NOTBUSY No scripts in execution right now."))
+            }
             (name @ ("load" | "exists" | "kill"), _) => Err(errors::wrong_arity(&format!("script|{name}"))),
             _ => Err(errors::unknown_subcommand("SCRIPT", &args[1])),
         }

@@ -1,7 +1,7 @@
 //! `HELLO` and `AUTH`.
 
 use bytes::Bytes;
-use holdfast_redis::{Protocol, REDIS_VERSION, Reply, errors, parse_integer};
+use holdfast_redis::{ErrorKind, Protocol, REDIS_VERSION, Reply, errors, parse_integer};
 
 use super::state::{ConnectionState, text, word};
 
@@ -11,7 +11,9 @@ impl ConnectionState<'_> {
             None => self.protocol,
             Some(Some(2)) => Protocol::Resp2,
             Some(Some(3)) => Protocol::Resp3,
-            Some(Some(_)) => return Err(Reply::error("NOPROTO unsupported protocol version")),
+            Some(Some(_)) => {
+                return Err(Reply::failure(ErrorKind::Other, "NOPROTO unsupported protocol version"));
+            }
             Some(None) => return Err(Reply::error("ERR Protocol version is not an integer or out of range")),
         };
         let (mut options, mut password, mut name) = (args.get(2..).unwrap_or_default(), None, None);

@@ -1,7 +1,7 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
 
 use bytes::Bytes;
-use holdfast_redis::{Kind, Reply};
+use holdfast_redis::{ErrorKind, Kind, Reply};
 use holdfast_service::redis::{ClientLiveness, Request, Watches};
 
 use super::state::{ConnectionState, Queue};
@@ -61,7 +61,7 @@ impl ConnectionState<'_> {
         let Some(queue) = self.multi.take() else { return Reply::error("ERR EXEC without MULTI") };
         let watches = std::mem::take(&mut self.watches);
         if queue.has_failed {
-            return Reply::error("EXECABORT Transaction discarded because of previous errors.");
+            return Reply::failure(ErrorKind::ExecAbort, "Transaction discarded because of previous errors.");
         }
         let is_atomic = |request: &Request| request.command.kind != Kind::Connection;
         let atomic: Vec<_> = queue.requests.iter().filter(|request| is_atomic(request)).cloned().collect();

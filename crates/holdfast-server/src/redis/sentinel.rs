@@ -1,12 +1,12 @@
 //! The answers of a Sentinel. The master is the leader's Redis port, and those of the other members are its replicas.
 
 use bytes::Bytes;
-use holdfast_redis::{Reply, errors};
+use holdfast_redis::{ErrorKind, Reply, errors};
 use holdfast_service::redis::{MASTER_NAMES, MemberPort, host_and_port};
 
 use super::state::{ConnectionState, text, word};
 
-const NO_LEADER: &str = "LOADING this node knows of no leader with a majority. Ask another Sentinel";
+const NO_LEADER: &str = "this node knows of no leader with a majority. Ask another Sentinel";
 
 /// Whether the Sentinel port has this command.
 pub(super) fn has_command(name: &str) -> bool {
@@ -31,7 +31,8 @@ impl ConnectionState<'_> {
         match (word(&args[1]).as_str(), &args[2..]) {
             ("get-master-addr-by-name", [name]) if master_name(name).is_err() => Ok(Reply::NullArray),
             ("get-master-addr-by-name", [_]) => {
-                let master = self.redis.master().await.ok_or(Reply::error(NO_LEADER))?;
+                let master =
+                    self.redis.master().await.ok_or_else(|| Reply::failure(ErrorKind::Loading, NO_LEADER))?;
                 let (host, port) = host_and_port(&master);
                 Ok(Reply::Array(vec![text(host), text(port)]))
             }
@@ -72,7 +73,7 @@ impl ConnectionState<'_> {
     pub(super) async fn check_first_command(&mut self, name: &str) -> Result<(), Reply> {
         if matches!(name, "hello" | "auth" | "ping") && self.redis.master().await.is_none() {
             self.must_close = true;
-            return Err(Reply::error(NO_LEADER));
+            return Err(Reply::failure(ErrorKind::Loading, NO_LEADER));
         }
         Ok(())
     }

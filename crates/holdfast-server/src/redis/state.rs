@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use holdfast_redis::{Protocol, Reply};
+use holdfast_redis::{ErrorKind, Protocol, Reply};
 use holdfast_service::redis::{RedisCaller, RedisService, Request, Subscriber, Watches};
 use holdfast_service::{Authorization, Client};
 
@@ -12,7 +12,7 @@ use super::port::{Established, RedisPort};
 use crate::listener::{Connection, PortKind};
 
 /// Clients compare the whole line with that of Redis.
-pub(super) const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
+const TOO_MANY_CLIENTS: &str = "max number of clients reached";
 
 /// The last command of a new connection, as `CLIENT LIST` shows it.
 pub(super) const NO_COMMAND: &str = "NULL";
@@ -98,7 +98,11 @@ impl<'a> ConnectionState<'a> {
         if self.established.is_none() {
             self.established = self.port.establish(self.connection);
         }
-        if self.established.is_some() { Ok(()) } else { Err(Reply::error(TOO_MANY_CLIENTS)) }
+        if self.established.is_some() {
+            Ok(())
+        } else {
+            Err(Reply::failure(ErrorKind::TooManyClients, TOO_MANY_CLIENTS))
+        }
     }
 
     pub(super) fn subscriptions(&self) -> usize {

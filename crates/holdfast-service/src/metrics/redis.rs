@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use holdfast_core::CallerName;
 use holdfast_core::keys::KeyUsage;
-use holdfast_redis::Command;
+use holdfast_redis::{Command, ErrorKind};
 use holdfast_replica::runtime::histogram::LatencyHistogram;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -52,9 +52,8 @@ impl RedisMetrics {
     }
 
     /// Counts an error reply by its first word.
-    pub fn count_error(&self, line: &[u8]) {
-        let word = line.split(|byte| *byte == b' ').next().unwrap_or_default();
-        let at = ERRORS.iter().position(|known| known.as_bytes() == word).unwrap_or(ERRORS.len() - 1);
+    pub fn count_error(&self, kind: ErrorKind) {
+        let at = ERRORS.iter().position(|known| Some(*known) == kind.code()).unwrap_or(ERRORS.len() - 1);
         self.errors[at].fetch_add(1, Relaxed);
     }
 

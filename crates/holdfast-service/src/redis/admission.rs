@@ -6,7 +6,7 @@ use holdfast_access::Need;
 use holdfast_api::latest::ErrorCode;
 use holdfast_core::ClusterVersion;
 use holdfast_core::keys::Key;
-use holdfast_redis::{Access, Kind, Reply};
+use holdfast_redis::{Access, ErrorKind, Kind, Reply};
 use holdfast_replica::requests::KeyCall;
 
 use super::caller::{RedisCaller, Request};
@@ -17,7 +17,7 @@ use crate::context::{Authorization, RequestContext};
 use crate::error::ServiceError;
 use crate::operation::{Operation, Scope};
 
-const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+const WRONG_PASSWORD: &str = "invalid username-password pair or user is disabled.";
 
 impl RedisService {
     /// Makes an API key or a token the caller's credentials. A cluster that enforces no access policy ignores any other
@@ -32,7 +32,7 @@ impl RedisService {
         let context = self.context(&candidate, "auth");
         match context.finish(self.service.admit(&context, Operation::Connect, &Scope::Any).await) {
             Err(error) if error.code() == ErrorCode::Unauthenticated => {
-                return Err(unauthenticated(WRONG_PASSWORD, &candidate, &error));
+                return Err(unauthenticated(ErrorKind::WrongPassword, WRONG_PASSWORD, &candidate, &error));
             }
             result => result.map_err(|error| reply_of(&error))?,
         }
@@ -93,7 +93,7 @@ impl RedisService {
     /// Audits the takes that were refused because another cluster owns their name.
     pub(super) fn audit_foreign_takes(&self, caller: &RedisCaller, requests: &[Request], replies: &[Reply]) {
         for (request, reply) in requests.iter().zip(replies) {
-            if matches!(reply, Reply::Error(line) if line.starts_with(b"WRONGCLUSTER")) {
+            if reply.error_kind() == Some(ErrorKind::WrongCluster) {
                 let context = self.context(caller, request.command.name);
                 let mut names = request.command.keys(&request.args);
                 if let (Some(name), None) = (names.next(), names.next())
@@ -124,7 +124,7 @@ impl RedisService {
             let context = self.context(caller, command);
             let admitted = Box::pin(self.service.admit(&context, operation, &Scope::Any)).await;
             context.finish(admitted).map_err(|error| match error.code() {
-                ErrorCode::Unauthenticated => unauthenticated(NO_AUTH, caller, &error),
+                ErrorCode::Unauthenticated => unauthenticated(ErrorKind::NoAuth, NO_AUTH, caller, &error),
                 _ => reply_of(&error),
             })?;
             call.caller = context.caller();
@@ -149,9 +149,9 @@ impl RedisService {
 }
 
 /// Redis' own line, which clients recognise. An identity token can fail in many ways, so its cause follows.
-fn unauthenticated(line: &'static str, caller: &RedisCaller, error: &ServiceError) -> Reply {
+fn unauthenticated(kind: ErrorKind, line: &str, caller: &RedisCaller, error: &ServiceError) -> Reply {
     match caller.client.token() {
-        Some(_) => Reply::error(format!("{line} {}", error.0.detail)),
-        None => Reply::error(line),
+        Some(_) => Reply::failure(kind, format_args!("{line} {}", error.0.detail)),
+        None => Reply::failure(kind, line),
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::keys::{Draft, Key};
-use holdfast_redis::{Access, Reply, blpop_timeout, execute};
+use holdfast_redis::{Access, ErrorKind, Reply, blpop_timeout, execute};
 use holdfast_replica::requests::{Consistency, KeyCall};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
@@ -76,7 +76,7 @@ impl RedisService {
             tokio::select! {
                 () = wake.notified() => {}
                 () = until(next_look) => {}
-                () = &mut stop => return Err(Reply::error("LOADING This node is shutting down. Nothing was done.")),
+                () = &mut stop => return Err(Reply::failure(ErrorKind::Loading, "This node is shutting down. Nothing was done.")),
             }
         }
     }

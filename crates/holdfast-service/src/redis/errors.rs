@@ -1,28 +1,28 @@
 //! The service's errors in the words that Redis clients read.
 
 use holdfast_api::latest::ErrorCode;
-use holdfast_redis::Reply;
+use holdfast_redis::{ErrorKind, Reply};
 use holdfast_replica::requests::TransactFailure;
 
 use crate::error::ServiceError;
 
-pub(super) const NO_AUTH: &str = "NOAUTH Authentication required.";
+pub(super) const NO_AUTH: &str = "Authentication required.";
 
 /// Clients repeat a command after `LOADING`, so only an error that has done nothing begins with it.
 pub(super) fn reply_of(error: &ServiceError) -> Reply {
     let detail = &error.0.detail;
-    Reply::error(match error.code() {
-        ErrorCode::NoLeader => format!("LOADING {detail}"),
-        ErrorCode::Unauthenticated => NO_AUTH.into(),
-        ErrorCode::Forbidden => format!("NOPERM {detail}"),
-        ErrorCode::NoSpace => format!("OOM {detail}"),
+    match error.code() {
+        ErrorCode::NoLeader => Reply::failure(ErrorKind::Loading, detail),
+        ErrorCode::Unauthenticated => Reply::failure(ErrorKind::NoAuth, NO_AUTH),
+        ErrorCode::Forbidden => Reply::failure(ErrorKind::NoPerm, detail),
+        ErrorCode::NoSpace => Reply::failure(ErrorKind::OutOfMemory, detail),
         // The advice for HTTP does not hold here: a repeated command runs twice.
-        ErrorCode::UnknownOutcome => {
-            "ERR the outcome is unknown: the cluster did not answer in time. The command may or may not have run"
-                .into()
-        }
-        code => format!("ERR {}: {detail}", code.as_str()),
-    })
+        ErrorCode::UnknownOutcome => Reply::failure(
+            ErrorKind::UnknownOutcome,
+            "the outcome is unknown: the cluster did not answer in time. The command may or may not have run",
+        ),
+        code => Reply::error(format!("ERR {}: {detail}", code.as_str())),
+    }
 }
 
 pub(super) fn error_of(failure: TransactFailure) -> ServiceError {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_core::keys::KeyChange;
 use holdfast_lua::Engine;
-use holdfast_redis::Reply;
+use holdfast_redis::{ErrorKind, Reply};
 use holdfast_replica::apply::KeyFeed;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
@@ -105,8 +105,10 @@ impl RedisService {
                 in_touch = Instant::now();
             } else if in_touch.max(sent_away).elapsed() >= LISTENERS_LEAVE_AFTER {
                 sent_away = Instant::now();
-                self.channels
-                    .close_all(&Reply::error("LOADING This node has no leader, and gets no messages."));
+                self.channels.close_all(&Reply::failure(
+                    ErrorKind::Loading,
+                    "This node has no leader, and gets no messages.",
+                ));
                 self.key_listeners.wake_all();
             }
             self.is_cut_off.store(in_touch.elapsed() >= CUT_OFF_AFTER, Ordering::Relaxed);

@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use holdfast_core::keys::{Change, Checkpoint, Draft, Effect, Expiry};
-use holdfast_redis::{Environment, Eval, Kind, Reply, Rights, execute, execute_stateless};
+use holdfast_redis::{Environment, ErrorKind, Eval, Kind, Reply, Rights, execute, execute_stateless};
 
 use super::caller::{ClientLiveness, RedisCaller, Request};
 use super::errors::reply_of;
@@ -86,7 +86,7 @@ impl RedisService {
             }
         };
         if let Some(refusal) = step.check.as_ref().and_then(|check| check.refusal())
-            && matches!(&reply, Reply::Error(line) if line.starts_with(b"NOPERM"))
+            && reply.error_kind() == Some(ErrorKind::NoPerm)
         {
             reply = reply_of(&refusal);
         }

@@ -4,7 +4,7 @@ use std::future::ready;
 
 use bytes::Bytes;
 use holdfast_core::keys::{Draft, Key, Refusal};
-use holdfast_redis::{Access, Reply};
+use holdfast_redis::{Access, ErrorKind, Reply};
 
 use super::caller::{ClientLiveness, RedisCaller, Request};
 use super::errors::{error_of, reply_of};
@@ -34,7 +34,7 @@ impl RedisService {
         names: &[Bytes],
     ) -> Result<(), Reply> {
         let result = self.try_watch(caller, watches, names).await;
-        if matches!(&result, Err(Reply::Error(line)) if line.starts_with(b"LOADING")) {
+        if matches!(&result, Err(Reply::Error(error)) if error.kind == ErrorKind::Loading) {
             watches.miss(names.iter().filter_map(|name| Key::new(caller.db, name).ok()));
         }
         result
@@ -129,7 +129,10 @@ impl RedisService {
                 continue;
             };
             draft.roll_back(before.checkpoint);
-            return Err(Reply::error(format!("EXECABORT Transaction discarded because of: {obstacle}")));
+            return Err(Reply::failure(
+                ErrorKind::ExecAbort,
+                format!("Transaction discarded because of: {obstacle}"),
+            ));
         }
         before.check(draft, check, liveness)?;
         takes.note_granted(draft, liveness);
