@@ -135,7 +135,7 @@ fn the_rules_depend_on_nothing_that_reads_a_clock_or_does_io() {
 }
 
 #[test]
-fn the_service_knows_no_protocol_and_keeps_the_replica_private() {
+fn the_service_knows_no_http_and_keeps_the_replica_private() {
     let manifest = files::text(Path::new("crates/holdfast-service/Cargo.toml"));
     let is_protocol =
         |name: &String| ["axum", "hyper", "http", "tower", "utoipa"].iter().any(|it| name.starts_with(it));
@@ -156,24 +156,36 @@ fn the_service_knows_no_protocol_and_keeps_the_replica_private() {
     files::none(&findings, "ways to the replica from outside the service");
 }
 
-#[test]
-fn every_public_operation_runs_through_the_checks() {
-    let mut findings = Vec::new();
-    for path in files::with_ending(".rs")
-        .iter()
-        .filter(|path| path.starts_with("crates/holdfast-service/src/operations"))
-    {
-        for function in files::text(path)
+/// The public methods in a folder of the service, each with its file and its text.
+fn public_methods(folder: &str) -> Vec<(String, String)> {
+    let folder = Path::new("crates/holdfast-service/src").join(folder);
+    let mut methods = Vec::new();
+    for path in files::with_ending(".rs").iter().filter(|path| path.starts_with(&folder)) {
+        for rest in files::text(path)
             .split("\n    pub ")
             .filter(|rest| rest.starts_with("async fn") || rest.starts_with("fn"))
         {
-            let body = function.split("\n    }\n").next().unwrap();
-            if !body.contains("self.run(context, Operation::")
-                && !body.contains("self.run_acquire(context, Operation::")
-            {
-                findings.push(format!("{}: {}", path.display(), body.lines().next().unwrap()));
-            }
+            methods.push((path.display().to_string(), rest.split("\n    }\n").next().unwrap().to_owned()));
         }
     }
+    methods
+}
+
+#[test]
+fn every_public_operation_runs_through_the_checks() {
+    const CHECKS: [&str; 5] = [
+        "self.run(context, Operation::",
+        "self.run_acquire(context, Operation::",
+        "self.admit",
+        "self.service.admit(",
+        "self.command_check(",
+    ];
+    let is_command =
+        |text: &str| text.starts_with("async fn") && text.split('{').next().unwrap().contains("Reply");
+    let commands = public_methods("redis").into_iter().filter(|(_, text)| is_command(text));
+    let all = public_methods("operations").into_iter().chain(commands);
+    let unchecked = all.filter(|(_, text)| !CHECKS.iter().any(|check| text.contains(check)));
+    let findings: Vec<_> =
+        unchecked.map(|(path, text)| format!("{path}: {}", text.lines().next().unwrap())).collect();
     files::none(&findings, "operations without a check of their right");
 }

@@ -1,9 +1,12 @@
 //! The Redis port and the Sentinel port, on real nodes.
 
 mod blocking;
+mod budgets;
 mod connection;
 mod contention;
+mod deadlines;
 mod failures;
+mod fences;
 mod limits;
 mod oracle;
 mod pubsub;
@@ -43,6 +46,13 @@ async fn metric_becomes(node: &Node, series: &str, value: u32) {
         (node.client().metric(series).await? == f64::from(value)).then_some(())
     })
     .await;
+}
+
+/// Kills all other nodes.
+async fn lose_quorum(cluster: &Cluster, last: u64) {
+    cluster.others(last).into_iter().for_each(|other| cluster.node(other).kill());
+    let is_alone = async || (!cluster.node(last).is_ready().await).then_some(());
+    eventually(PATIENCE, "the node has no leader", is_alone).await;
 }
 
 /// The length of the leader's log.

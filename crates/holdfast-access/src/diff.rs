@@ -48,11 +48,16 @@ fn statements(policy: &Policy) -> BTreeSet<String> {
         }
         all.extend(section.admin.map(|_| format!("[{name}] admin")));
         all.extend(section.metrics.map(|_| format!("[{name}] metrics")));
-        let Quotas { holds, waits, sessions, calls_per_s } = section.quotas;
+        let Quotas { holds, waits, sessions, key_bytes, subscriptions, calls_per_s } = section.quotas;
         let calls_per_s = calls_per_s.map(u32::from);
-        for (which, limit) in
-            [("holds", holds), ("waits", waits), ("sessions", sessions), ("calls_per_s", calls_per_s)]
-        {
+        for (which, limit) in [
+            ("holds", holds),
+            ("waits", waits),
+            ("sessions", sessions),
+            ("key_bytes", key_bytes),
+            ("subscriptions", subscriptions),
+            ("calls_per_s", calls_per_s),
+        ] {
             all.extend(limit.map(|limit| format!("[{name}] most.{which} = {limit}")));
         }
     }

@@ -17,7 +17,7 @@ use crate::policy::{ANYBODY, Policy, Quotas, Right, Rule, Section, check_caller_
 pub const TEXT_LEN_MAX: usize = 64 * 1024;
 
 const FIELDS: &str = "certificates, keys, tokens, read, hold, operate, admin, metrics, most";
-const QUOTAS: &str = "holds, waits, sessions, calls_per_s";
+const QUOTAS: &str = "holds, waits, sessions, calls_per_s, key_bytes, subscriptions";
 const PATTERNS: &str = r#"lock names and prefixes that end in *, such as ["nightly", "jobs/*"]"#;
 const CERTIFICATES: &str = r#"whole names of certificates, such as ["billing"]"#;
 const HASHES: &str = "key hashes as `holdfast access key` prints them: sha256: and 64 hexadecimal digits";
@@ -147,6 +147,8 @@ fn quotas(most: &Field<'_>) -> Result<Quotas, TextError> {
         match key {
             "holds" => quotas.holds = Some(field.count(0)?),
             "waits" => quotas.waits = Some(field.count(0)?),
+            "key_bytes" => quotas.key_bytes = Some(field.count(0)?),
+            "subscriptions" => quotas.subscriptions = Some(field.count(0)?),
             "sessions" => quotas.sessions = Some(field.count(0)?),
             "calls_per_s" => quotas.calls_per_s = NonZeroU32::new(field.count(1)?),
             _ => return Err(field.error(format!("is unknown; allowed are {QUOTAS}"))),

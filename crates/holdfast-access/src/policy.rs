@@ -64,6 +64,13 @@ impl Policy {
     pub fn has_tokens(&self) -> bool {
         self.sections.iter().any(|section| section.has_tokens)
     }
+
+    /// Whether it limits bytes of keys or subscriptions, which programs before cluster version 4 cannot read.
+    pub fn has_redis_quotas(&self) -> bool {
+        self.sections
+            .iter()
+            .any(|section| section.quotas.key_bytes.or(section.quotas.subscriptions).is_some())
+    }
 }
 
 /// Checks the name of a section.
@@ -148,6 +155,10 @@ pub struct Quotas {
     pub waits: Option<u32>,
     /// Sessions in the whole cluster.
     pub sessions: Option<u32>,
+    /// Bytes of Redis keys in the whole cluster.
+    pub key_bytes: Option<u32>,
+    /// Subscriptions at each node.
+    pub subscriptions: Option<u32>,
     /// Calls per second at each node.
     pub calls_per_s: Option<NonZeroU32>,
 }

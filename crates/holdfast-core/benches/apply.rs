@@ -219,14 +219,15 @@ fn batch_decode(bencher: Bencher) {
     bencher.counter(ItemsCount::new(GROUP_LEN)).bench_local(|| Batch::decode(&bytes));
 }
 
-/// The entry in which 100,000 leases are over, in steps, as a node applies it.
+/// The entries that end 100,000 leases which are over at the same time.
 #[divan::bench(sample_count = 10, sample_size = 1)]
 fn leases_over_at_once(bencher: Bencher) {
     let batch = batch(Ttl::default().ms(), Vec::new());
     bencher.with_inputs(full_table).bench_local_refs(|table| {
-        let mut steps = table.apply_in_steps(&batch, 500).expect("very many are due");
-        while steps.step() {}
-        steps.finish(&batch)
+        table.apply(&batch);
+        while table.has_overdue() {
+            table.apply(&batch);
+        }
     });
 }
 

@@ -26,7 +26,11 @@ impl Callers {
 
     /// Changes the usage of the owner's caller, if it has one.
     pub(crate) fn count(&mut self, owner: &Owner, change: impl FnOnce(&mut Usage)) {
-        let Some(caller) = owner.caller() else { return };
+        self.count_by_name(owner.caller(), change);
+    }
+
+    pub(crate) fn count_by_name(&mut self, caller: Option<&str>, change: impl FnOnce(&mut Usage)) {
+        let Some(caller) = caller else { return };
         let usage = match self.usages.get_mut(caller) {
             Some(usage) => usage,
             None => self.usages.entry(caller.into()).or_default(),
@@ -44,6 +48,7 @@ impl Callers {
             QuotaKind::Holds => (self.quota.holds, usage.holds),
             QuotaKind::Waits => (self.quota.waits, usage.waits),
             QuotaKind::Sessions => (self.quota.sessions, usage.sessions),
+            QuotaKind::KeyBytes => (None, usage.key_bytes),
         };
         match limit {
             Some(limit) if used + more as u64 > limit => Err(Rejection::QuotaFull { which, limit, used }),

@@ -3,13 +3,16 @@
 //! A node runs commands on a [`Draft`] of its own state. The draft becomes a [`Transaction`]: effects, on the condition
 //! that what was read is unchanged. Nothing here knows Redis' syntax.
 
+mod budget;
 pub(crate) mod decisions;
 pub(crate) mod draft;
 pub(crate) mod overlay;
 pub(crate) mod reservations;
 pub(crate) mod scan;
 pub(crate) mod space;
+mod summary;
 
+pub use crate::time::epoch::{Epoch, TIME_LEAD_MAX_MS};
 pub use crate::transactions::effect::{Change, Effect, End, Expiry, Refusal};
 pub use crate::transactions::key::{Blob, DATABASES, Key, KeyError};
 pub use crate::transactions::limits::{
@@ -19,7 +22,7 @@ pub use crate::transactions::transaction::{
     Author, CallId, ClockReading, Condition, Proposal, Step, Transaction, TransactionId, Verdict,
 };
 pub use crate::transactions::value::{Score, SortedSet, Value};
-pub use draft::{Checkpoint, Draft, Found, Stamp, TimeLeft};
+pub use draft::{Checkpoint, Draft, Found, Stamp, TakeFence, TimeLeft};
 pub use reservations::RESERVATION_MS;
 pub use scan::{LOCKS_SCANNED_MAX, ScanPage};
 pub use space::{KeyChange, KeyUsage, TakeView, Takes};

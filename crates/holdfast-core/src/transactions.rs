@@ -4,5 +4,6 @@ pub(crate) mod effect;
 pub(crate) mod entry;
 pub(crate) mod key;
 pub(crate) mod limits;
+mod ranked;
 pub(crate) mod transaction;
 pub(crate) mod value;

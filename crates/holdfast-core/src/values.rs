@@ -11,3 +11,4 @@ pub(crate) mod share;
 pub(crate) mod slots;
 pub(crate) mod text;
 pub(crate) mod version;
+pub mod work;

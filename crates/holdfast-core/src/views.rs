@@ -1,6 +1,7 @@
 //! Read-only queries of the table.
 
 pub(crate) mod attempts;
+pub(crate) mod commands;
 pub(crate) mod contention;
 pub(crate) mod filter;
 pub(crate) mod keys;

@@ -407,7 +407,7 @@ fn a_log_and_a_snapshot_of_the_second_format_keep_their_meaning() {
     for mut table in [reader.finish().unwrap(), table_of(&read(&[LOG, LOG_2].concat()))] {
         assert_eq!(snapshot_of(&table), SNAPSHOT_2);
         assert_eq!((table.access().revision, table.access().text.as_str()), (1, "[billing]\n"));
-        assert_eq!(table.usage("billing"), Usage { holds: 1, waits: 1, sessions: 1 });
+        assert_eq!(table.usage("billing"), Usage { holds: 1, waits: 1, sessions: 1, key_bytes: 0 });
         assert!(meaning(&table).contains("of a session: vera Left(QuotaFull)"));
         let renewal = Batch { now: table.now(), ops: history_2().ops.pop().into_iter().collect() };
         let outcome = table.apply(&renewal).outcomes.remove(0);

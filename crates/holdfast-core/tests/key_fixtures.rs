@@ -1,19 +1,22 @@
-//! The key space's log, outcomes and snapshot in version 3. Once released, these bytes never change.
+//! The key space's log, outcomes and snapshot in versions 3 and 4. Once released, these bytes never change.
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use holdfast_core::keys::{
-    Author, CallId, Change, Effect, End, Expiry, Found, KEY_BYTES_DEFAULT, Key, Score, TimeLeft, Transaction,
-    TransactionId, Value,
+    Author, CallId, Change, Draft, Effect, End, Expiry, Found, KEY_BYTES_DEFAULT, Key, Score, TimeLeft,
+    Transaction, TransactionId, Value,
 };
 use holdfast_core::{
-    Batch, BatchEncoder, ClusterTime, ClusterVersion, EncodedOp, LockName, LockTable, Op, Owner,
-    SnapshotReader,
+    Batch, BatchEncoder, Caller, CallerName, ClusterTime, ClusterVersion, EncodedOp, LockName, LockTable, Op,
+    Owner, Quota, SnapshotReader,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-3-keys.log");
 const OUTCOMES: &[u8] = include_bytes!("fixtures/format-3-keys.outcomes");
 const SNAPSHOT: &[u8] = include_bytes!("fixtures/format-3-keys.snapshot");
+const LOG_4: &[u8] = include_bytes!("fixtures/format-4.log");
+const OUTCOMES_4: &[u8] = include_bytes!("fixtures/format-4.outcomes");
+const SNAPSHOT_4: &[u8] = include_bytes!("fixtures/format-4.snapshot");
 
 fn empty() -> LockTable {
     LockTable::default().at_version(ClusterVersion::THIRD)
@@ -50,26 +53,70 @@ fn every_effect() -> Vec<Effect> {
         .collect()
 }
 
+fn call(node: u64) -> CallId {
+    CallId { node, boot: 2, number: 3 }
+}
+
+fn transaction(node: u64, mut draft: Draft, effects: Vec<Effect>) -> Box<Transaction> {
+    effects.into_iter().for_each(|effect| draft.apply(effect).unwrap());
+    Box::new(Transaction {
+        id: TransactionId { call: call(node), number: 5, oldest_awaited: 4 },
+        reserves: true,
+        author: Author { owner: Owner::new("rita").unwrap(), connection: 6 },
+        proposal: draft.into_proposal().unwrap(),
+    })
+}
+
 /// A commit, a conflict that reserves, and a reservation that is given up.
 fn history() -> Batch {
-    let call = |node| CallId { node, boot: 2, number: 3 };
-    let transact = |node, effects: Vec<Effect>| {
+    let transact = |node, effects| {
         let mut draft = empty().draft(ClusterTime(90), KEY_BYTES_DEFAULT);
         draft.get(&key("string"));
         draft.now_unix_ms();
-        effects.into_iter().for_each(|effect| draft.apply(effect).unwrap());
-        let id = TransactionId { call: call(node), number: 5, oldest_awaited: 4 };
-        let author = Author { owner: Owner::new("rita").unwrap(), connection: 6 };
-        Op::Transact(Box::new(Transaction {
-            id,
-            reserves: true,
-            author,
-            proposal: draft.into_proposal().unwrap(),
-        }))
+        Op::Transact(transaction(node, draft, effects))
     };
     let ops =
         vec![transact(1, every_effect()), transact(2, vec![]), transact(3, vec![]), Op::Unreserve(call(3))];
     Batch { now: ClusterTime(100), ops }
+}
+
+/// A time that slows down, and a caller's key with a named deadline and a copy: beyond a quota, then within one.
+fn history_4() -> Batch {
+    let transact = |node, key_bytes| {
+        let effects = vec![
+            Effect::Write(
+                key("named"),
+                Change::Set("a".into(), Expiry::At { after_ms: 900, unix_ms: 51_000 }),
+            ),
+            Effect::Write(key("copy"), Change::CopyOf(key("named"))),
+        ];
+        let transaction = transaction(node, empty().draft(ClusterTime(90), KEY_BYTES_DEFAULT), effects);
+        let caller = Caller { name: CallerName::new("billing").unwrap(), quota: Quota::default() };
+        Op::AsCaller { caller, op: Box::new(Op::TransactWithQuota { transaction, key_bytes }) }
+    };
+    let ops = vec![
+        Op::RaiseVersion { to: ClusterVersion::FOURTH },
+        Op::SetEpoch { unix_ms: 60_000 },
+        Op::SetEpoch { unix_ms: 50_000 },
+        transact(1, 10),
+        transact(2, 1_000),
+    ];
+    Batch { now: ClusterTime(100), ops }
+}
+
+/// The log, the outcomes and the snapshot.
+fn written(history: &Batch) -> [Vec<u8>; 3] {
+    let (mut table, mut log) = (empty(), BatchEncoder::new(history.now));
+    history.ops.iter().for_each(|op| log.push(&EncodedOp::new(op)));
+    let outcomes = postcard::to_stdvec(&table.apply(history).outcomes).unwrap();
+    [log.finish(), outcomes, snapshot_of(&table)]
+}
+
+fn replayed_and_restored(log: &[u8], snapshot: &[u8]) -> [LockTable; 2] {
+    let (mut replayed, mut reader) = (empty(), SnapshotReader::default());
+    replayed.apply(&Batch::decode(log).unwrap());
+    reader.push(snapshot).unwrap();
+    [replayed, reader.finish().unwrap()]
 }
 
 fn snapshot_of(table: &LockTable) -> Vec<u8> {
@@ -79,25 +126,32 @@ fn snapshot_of(table: &LockTable) -> Vec<u8> {
 
 #[test]
 fn the_key_space_is_written_as_it_always_was() {
-    let (mut table, mut log) = (empty(), BatchEncoder::new(history().now));
-    history().ops.iter().for_each(|op| log.push(&EncodedOp::new(op)));
-    let outcomes = postcard::to_stdvec(&table.apply(&history()).outcomes).unwrap();
-    let log = log.finish();
-    assert_eq!(log, LOG);
-    assert_eq!(outcomes, OUTCOMES);
-    assert_eq!(snapshot_of(&table), SNAPSHOT);
+    /*GEN*/
+    for (e, b) in ["log", "outcomes", "snapshot"].iter().zip(written(&history_4())) {
+        std::fs::write(format!("tests/fixtures/format-4.{e}"), b).unwrap();
+    } /*END*/
+    assert_eq!(written(&history()), [LOG, OUTCOMES, SNAPSHOT]);
+    assert_eq!(written(&history_4()), [LOG_4, OUTCOMES_4, SNAPSHOT_4]);
+}
+
+#[test]
+fn version_4_keeps_the_time_and_the_callers_and_deadlines_of_keys() {
+    for table in replayed_and_restored(LOG_4, SNAPSHOT_4) {
+        assert_eq!(snapshot_of(&table), SNAPSHOT_4);
+        let mut draft = table.draft(ClusterTime(900), KEY_BYTES_DEFAULT);
+        assert_eq!(draft.now_unix_ms(), 60_800);
+        assert_eq!(draft.named_deadline(&key("copy")), Some(51_000));
+        assert_eq!(table.usage("billing").key_bytes, table.key_usage().bytes);
+    }
 }
 
 #[test]
 fn a_log_and_a_snapshot_keep_their_keys() {
-    let (mut replayed, mut reader) = (empty(), SnapshotReader::default());
-    replayed.apply(&Batch::decode(LOG).unwrap());
-    reader.push(SNAPSHOT).unwrap();
-    for table in [replayed, reader.finish().unwrap()] {
+    for table in replayed_and_restored(LOG, SNAPSHOT) {
         assert_eq!(snapshot_of(&table), SNAPSHOT);
         let mut draft = table.draft(table.now(), KEY_BYTES_DEFAULT);
         assert_eq!(draft.get(&key("string")), Found::Value(Value::String("token".into())));
-        assert_eq!((draft.time_left(&key("string")), draft.count(0)), (TimeLeft::Ms(30_000), 6));
+        assert_eq!((draft.time_left(&key("string")), draft.count(0)), (TimeLeft::Ms(30_000), Ok(6)));
         assert_eq!(
             table.view(&LockName::new("string").unwrap(), table.now()).holders[0].owner.as_str(),
             "rita"
@@ -107,8 +161,10 @@ fn a_log_and_a_snapshot_keep_their_keys() {
 
 #[test]
 fn a_log_with_a_damaged_byte_never_panics_the_rules() {
-    for (at, flip) in (0..LOG.len()).flat_map(|at| [1, 2, 0x40, 0x80].map(|flip| (at, flip))) {
-        let mut log = LOG.to_vec();
+    let positions = [LOG, LOG_4].into_iter().flat_map(|log| (0..log.len()).map(move |at| (log, at)));
+    for (mut log, at, flip) in
+        positions.flat_map(|(log, at)| [1, 2, 0x40, 0x80].map(|flip| (log.to_vec(), at, flip)))
+    {
         log[at] ^= flip;
         if let Ok(batch) = Batch::decode(&log) {
             let mut table = empty();

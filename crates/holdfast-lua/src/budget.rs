@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use holdfast_os::thread_time;
+
 /// Most scripts end sooner, and so need no system call for the thread's clock.
 const UNMEASURED: Duration = Duration::from_micros(500);
 
@@ -37,12 +39,4 @@ impl Budget {
     pub(crate) fn is_spent(&mut self) -> bool {
         self.used() >= self.limit
     }
-}
-
-fn thread_time() -> Duration {
-    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: The pointer is valid for the call, which writes one `timespec` there.
-    let status = unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) };
-    assert_eq!(status, 0, "every thread has a clock of its processor time");
-    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }

@@ -6,6 +6,8 @@ use holdfast_redis::{
 };
 use mlua::{IntoLua, Lua, LuaString, MultiValue, Table, Value};
 
+use crate::fence::{NewFence, ONLY_RETURNED};
+
 /// A table may contain itself.
 const REPLY_DEPTH_MAX: usize = 64;
 
@@ -19,6 +21,7 @@ pub(crate) fn to_command(parts: &MultiValue) -> Result<Vec<Bytes>, Reply> {
             Value::Integer(number) => format_double(*number as f64).into(),
             // Adding zero turns -0 into 0.
             Value::Number(number) => format_double(number + 0.0).into(),
+            Value::UserData(_) => return Err(Reply::error(format!("ERR {ONLY_RETURNED}"))),
             _ => return Err(Reply::error("ERR Lua redis lib command arguments must be strings or integers")),
         };
         bytes += part.len();
@@ -48,6 +51,7 @@ pub(crate) fn to_value(lua: &Lua, reply: Reply, protocol: Protocol) -> mlua::Res
     match (reply, protocol) {
         (Reply::Status(line), _) => tagged("ok", text(&line)?),
         (Reply::Error(error), _) => tagged("err", text(&error.line)?),
+        (Reply::FenceOf(key), _) => NewFence(key).into_lua(lua),
         (Reply::Integer(number), _) => Ok(Value::Number(number as f64)),
         (Reply::Bulk(bytes) | Reply::BigNumber(bytes) | Reply::Verbatim(bytes), _) => text(&bytes),
         (Reply::Null | Reply::NullArray, Resp2) => Ok(Value::Boolean(false)),
@@ -98,6 +102,9 @@ impl ReplyBuilder {
             Value::Boolean(true) => Reply::Integer(1),
             Value::Table(_) if depth == REPLY_DEPTH_MAX => return None,
             Value::Table(table) => self.table(table, depth + 1)?,
+            Value::UserData(data) => {
+                data.borrow::<NewFence>().map_or(Reply::Null, |fence| Reply::FenceOf(fence.0.clone()))
+            }
             _ => Reply::Null,
         })
     }

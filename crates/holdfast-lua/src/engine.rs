@@ -9,17 +9,16 @@
 //! So a renewal never waits behind a script that is known to run away.
 
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures_channel::oneshot;
 use holdfast_core::keys::Draft;
+use holdfast_core::work;
 use holdfast_redis::{Environment, Eval, Reply, ScriptHost};
 
 use crate::sandbox::{End, MEMORY_BYTES_MAX, Run, Sandbox};
 use crate::script::{SCRIPT_BYTES_MAX, Script};
+use crate::worker::Worker;
 
 const SHORT_BUDGET: Duration = Duration::from_millis(5);
 const LONG_BUDGET: Duration = Duration::from_millis(500);
@@ -27,8 +26,6 @@ const LONG_BUDGET: Duration = Duration::from_millis(500);
 const SLOW_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Code without loops and calls cannot be interrupted, so only its size bounds its time.
 const TRIAL_BYTECODE_MAX: usize = 4 * 1_024;
-/// Deeply nested text overflows a small stack in the compiler.
-const STACK_BYTES: usize = 8 * 1_024 * 1_024;
 
 /// Compiles and runs scripts on threads of its own. They end with the last clone.
 #[derive(Clone, Debug)]
@@ -58,126 +55,101 @@ impl Engine {
     }
 
     /// Compiles `text`, or returns the error for the client.
-    pub async fn compile(&self, text: Bytes) -> Result<Script, Reply> {
+    pub async fn compile(&self, text: Bytes, caller: Option<&str>) -> Result<Script, Reply> {
         if text.len() > SCRIPT_BYTES_MAX {
             let len = text.len();
             return Err(Reply::error(format!(
                 "ERR the script has {len} bytes: the limit is {SCRIPT_BYTES_MAX}"
             )));
         }
-        self.trial.call(move |_| Script::compile(&text)).await
+        self.trial.call(caller.unwrap_or_default(), move |_| Script::compile(&text)).await
     }
 
     /// Runs `script` with the keys and arguments of `eval`.
     ///
-    /// A script that fails keeps its earlier writes, as in Redis. One that is stopped for time or memory
-    /// leaves `draft` as it was.
+    /// A script that fails keeps its earlier writes, as in Redis. One that meets any limit has no effect.
+    /// Callers take turns at the threads. Without an authenticated `caller`, scripts do.
     pub async fn eval(
         &self,
         script: &Script,
         eval: &Eval,
         draft: &mut Draft,
         environment: &Environment,
+        caller: Option<&str>,
     ) -> Outcome {
-        let call = ScriptJob { script, eval, draft, environment };
-        let Some(run) = self.schedule(&call).await else {
+        let before = draft.checkpoint();
+        let mut job = ScriptJob { script, eval, draft, environment, caller: caller.unwrap_or(script.sha()) };
+        let Some(run) = self.schedule(&mut job).await else {
             let reply = Reply::error("ERR the script was not run: too many slow scripts wait at this node");
             return Outcome { reply, must_close: false };
         };
         let reply = match run.end {
             End::Finished(reply, host) => {
                 *draft = host.into_draft();
-                reply
+                match draft.spend(work::of_bytes(reply.size())) {
+                    Ok(()) => reply,
+                    Err(limit) => {
+                        draft.roll_back(before);
+                        stopped(script, &limit.to_string())
+                    }
+                }
             }
-            End::OutOfTime => stopped(script, &format!("{} ms of processor time", LONG_BUDGET.as_millis())),
-            End::OutOfMemory => stopped(script, &format!("{MEMORY_BYTES_MAX} bytes of memory")),
+            End::OutOfTime => stopped(
+                script,
+                &format!("it needs more than {} ms of processor time", LONG_BUDGET.as_millis()),
+            ),
+            End::OutOfMemory => {
+                stopped(script, &format!("it needs more than {MEMORY_BYTES_MAX} bytes of memory"))
+            }
         };
         Outcome { reply, must_close: run.time > 2 * LONG_BUDGET }
     }
 
-    async fn schedule(&self, call: &ScriptJob<'_>) -> Option<Run> {
+    async fn schedule(&self, job: &mut ScriptJob<'_>) -> Option<Run> {
         let mut run = None;
-        if call.script.is_quick() {
+        if job.script.is_quick() {
             // A run that is ahead in the queue may show that the script is not quick after all.
-            run = call.run(&self.quick, SHORT_BUDGET, Script::is_quick).await;
+            run = job.run(&self.quick, SHORT_BUDGET, Script::is_quick).await;
         }
-        if run.is_none() && call.script.bytecode().len() <= TRIAL_BYTECODE_MAX {
-            run = call.run(&self.trial, SHORT_BUDGET, |_| true).await;
+        if run.is_none() && job.script.bytecode().len() <= TRIAL_BYTECODE_MAX {
+            run = job.run(&self.trial, SHORT_BUDGET, |_| true).await;
         }
         if run.as_ref().is_none_or(|run| matches!(run.end, End::OutOfTime) && run.time < LONG_BUDGET) {
             let queued = Instant::now();
-            run = call.run(&self.slow, LONG_BUDGET, move |_| queued.elapsed() < SLOW_WAIT_MAX).await;
+            run = job.run(&self.slow, LONG_BUDGET, move |_| queued.elapsed() < SLOW_WAIT_MAX).await;
         }
         run
     }
 }
 
-fn stopped(script: &Script, limit: &str) -> Reply {
-    Reply::error(format!(
-        "ERR script {} was stopped and changed nothing: it needs more than {limit}",
-        script.sha()
-    ))
+fn stopped(script: &Script, why: &str) -> Reply {
+    Reply::error(format!("ERR script {} was stopped and changed nothing: {why}", script.sha()))
 }
 
 struct ScriptJob<'a> {
     script: &'a Script,
     eval: &'a Eval,
-    draft: &'a Draft,
+    draft: &'a mut Draft,
+    caller: &'a str,
     environment: &'a Environment,
 }
 
 impl ScriptJob<'_> {
     /// Runs the script on a copy of the draft, unless `is_wanted` says no when its turn comes.
     async fn run(
-        &self,
+        &mut self,
         worker: &Worker,
         budget: Duration,
         is_wanted: impl FnOnce(&Script) -> bool + Send + 'static,
     ) -> Option<Run> {
         let script = self.script.clone();
         let eval = Eval { read_only: self.eval.read_only || script.is_read_only(), ..self.eval.clone() };
-        let host = ScriptHost::new(self.draft.clone(), self.environment.clone(), &eval);
+        let host = ScriptHost::new(self.draft.fork(), self.environment.clone(), &eval);
         let work = move |sandbox: &Sandbox| {
             let run = is_wanted(&script).then(|| sandbox.run(&script, &eval, host, budget))?;
             script.set_quick(matches!(run.end, End::Finished(..)) && run.time < SHORT_BUDGET);
             Some(run)
         };
-        worker.call(work).await
-    }
-}
-
-type Job = Box<dyn FnOnce(&Sandbox) + Send>;
-
-/// A thread with a sandbox. Its queue has one job for each caller that waits.
-#[derive(Clone, Debug)]
-struct Worker(mpsc::Sender<Job>);
-
-impl Worker {
-    fn start(name: &str) -> io::Result<Self> {
-        let (sender, jobs) = mpsc::channel::<Job>();
-        std::thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES).spawn(move || {
-            let new_sandbox = || Sandbox::new().expect("the sandbox is made of fixed text, without a limit");
-            let mut sandbox = new_sandbox();
-            for job in jobs {
-                // A bug that one script meets fails its caller alone.
-                if catch_unwind(AssertUnwindSafe(|| job(&sandbox))).is_err() {
-                    sandbox = new_sandbox();
-                }
-            }
-        })?;
-        Ok(Self(sender))
-    }
-
-    /// Runs `work` on the thread. If this future is dropped first, the work is skipped.
-    async fn call<T: Send + 'static>(&self, work: impl FnOnce(&Sandbox) -> T + Send + 'static) -> T {
-        let (sender, result) = oneshot::channel();
-        let job = move |sandbox: &Sandbox| {
-            if !sender.is_canceled() {
-                // The caller may have gone meanwhile.
-                let _ = sender.send(work(sandbox));
-            }
-        };
-        self.0.send(Box::new(job)).expect("the thread lives as long as its sender");
-        result.await.expect("the thread answers every caller that waits")
+        worker.call(self.caller, work).await
     }
 }

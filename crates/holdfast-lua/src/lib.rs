@@ -5,9 +5,12 @@
 mod budget;
 mod convert;
 mod engine;
+mod fence;
+mod json;
 mod library;
 mod sandbox;
 mod script;
+mod worker;
 
 pub use crate::engine::{Engine, Outcome};
 pub use crate::script::{SCRIPT_BYTES_MAX, Script, sha1_hex};

@@ -1,4 +1,4 @@
--- Builds the globals of every script: the harmless part of Lua 5.1's library, and the table `redis`.
+-- Builds the globals of every script: the harmless part of Lua 5.1's library, and the tables `redis` and `cjson`.
 -- It lists what stays, so a function that a later Luau adds is not there. Everything is frozen.
 
 local native = ...
@@ -128,11 +128,40 @@ function redis.replicate_commands()
   return true
 end
 
+local function result_or_error(result, message)
+  if message then
+    error(message, 3)
+  end
+  return result
+end
+
+local cjson = { null = native.json_null }
+
+function cjson.encode(value)
+  return result_or_error(native.json_encode(value))
+end
+
+function cjson.decode(text)
+  if type(text) ~= "string" and type(text) ~= "number" then
+    error("bad argument #1 to 'decode' (string expected, got " .. type(text) .. ")", 2)
+  end
+  return result_or_error(native.json_decode(text .. ""))
+end
+
 local globals = pick(_G, [[assert error getmetatable ipairs next pairs rawequal rawget rawset select setmetatable
-  tonumber tostring type xpcall]])
+  tostring type xpcall]])
 globals._G, globals._VERSION = globals, "Lua 5.1"
 globals.math, globals.redis = table.freeze(safe_math), table.freeze(redis)
 globals.string, globals.table = table.freeze(safe_string), table.freeze(safe_table)
+globals.cjson = table.freeze(cjson)
+
+-- The fence of a new take stands for a number, and must not turn into nil.
+function globals.tonumber(...)
+  if type((...)) == "userdata" and (...) ~= cjson.null then
+    return (...)
+  end
+  return tonumber(...)
+end
 
 -- As in Redis, `pcall` catches the error of a command as a text.
 local function with_error_as_text(ok, ...)

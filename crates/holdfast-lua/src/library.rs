@@ -5,10 +5,10 @@ use std::rc::Rc;
 
 use holdfast_redis::{COMMAND_PARTS_MAX, Protocol, REDIS_VERSION, ScriptHost};
 use mlua::chunk::Compiler;
-use mlua::{Lua, LuaString, MultiValue, Table};
+use mlua::{Lua, LuaString, MultiValue, Table, Value};
 
-use crate::convert;
 use crate::script::sha1_hex;
+use crate::{convert, json};
 
 /// The state of the run in progress.
 pub(crate) struct Context {
@@ -42,6 +42,9 @@ pub(crate) fn globals(lua: &Lua, context: &SharedContext) -> mlua::Result<Table>
     native.set("version", REDIS_VERSION)?;
     native.set("command_parts_max", COMMAND_PARTS_MAX)?;
     native.set("sha1_hex", lua.create_function(|_, text: LuaString| Ok(sha1_hex(&text.as_bytes())))?)?;
+    native.set("json_encode", lua.create_function(json::encode)?)?;
+    native.set("json_decode", lua.create_function(json::decode)?)?;
+    native.set("json_null", Value::NULL)?;
 
     let shared = context.clone();
     let command = move |lua: &Lua, parts: MultiValue| {

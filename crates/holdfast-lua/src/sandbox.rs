@@ -88,6 +88,8 @@ impl Sandbox {
 
         let is_spent = self.budget.borrow_mut().is_spent();
         let end = match returned {
+            // The draft tells which limit it was.
+            _ if host.has_exceeded_limit() => End::Finished(Reply::Null, Box::new(host)),
             _ if is_spent => End::OutOfTime,
             Ok(value) => End::Finished(convert::to_reply(&value, protocol), Box::new(host)),
             Err(error) if is_out_of_memory(&error) => End::OutOfMemory,
@@ -170,7 +172,9 @@ fn failure(error: &Value, script: &Script, line: Option<usize>) -> Reply {
             _ => b"ERR unknown error".to_vec(),
         },
         Value::String(text) => [b"ERR ", &text.as_bytes()[..]].concat(),
-        other => format!("ERR {}", other.to_string().unwrap_or_default()).into_bytes(),
+        // The error of one of our own functions goes on with a traceback.
+        other => format!("ERR {}", other.to_string().unwrap_or_default().lines().next().unwrap_or_default())
+            .into_bytes(),
     };
     if let Some(line) = line {
         message.extend(format!(" script: {}, on {CHUNK_NAME}:{line}.", script.sha()).into_bytes());

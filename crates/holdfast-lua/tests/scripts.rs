@@ -26,7 +26,7 @@ impl Client {
     }
 
     async fn compile(&self, text: &str) -> Result<Script, Reply> {
-        self.engine.compile(Bytes::copy_from_slice(text.as_bytes())).await
+        self.engine.compile(Bytes::copy_from_slice(text.as_bytes()), None).await
     }
 
     /// Runs a script with the key `lock` and one argument.
@@ -34,7 +34,7 @@ impl Client {
         let source = Source::Text(script.text().clone());
         let eval =
             Eval { source, keys: vec!["lock".into()], arguments: vec![argument.into()], read_only: false };
-        self.engine.eval(script, &eval, &mut self.draft, &self.environment).await.reply
+        self.engine.eval(script, &eval, &mut self.draft, &self.environment, None).await.reply
     }
 
     async fn eval(&mut self, text: &str) -> Reply {
@@ -139,7 +139,7 @@ async fn deep_nesting_is_an_error_and_no_crash() {
 async fn only_short_text_is_compiled() {
     let bytecode = mlua::chunk::Compiler::new().compile("return 1").unwrap();
     let mut client = Client::new();
-    assert!(client.engine.compile(bytecode.into()).await.is_err());
+    assert!(client.engine.compile(bytecode.into(), None).await.is_err());
     assert_eq!(client.eval(&format!("{:SCRIPT_BYTES_MAX$}", "return 1")).await, Reply::Integer(1));
     client.fails(&[(&" ".repeat(SCRIPT_BYTES_MAX + 1), "the limit is 16384")]).await;
 }

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 /// Says whether the caller may access a key or a channel of this name.
 pub type Rights = Arc<dyn Fn(Access, &[u8]) -> bool + Send + Sync>;
-/// Counts the subscribers that a message on this channel reaches.
-pub type Subscribers = Arc<dyn Fn(&[u8]) -> usize + Send + Sync>;
+/// Counts the subscribers that a message on this channel reaches, and subtracts its work from the second argument.
+pub type Subscribers = Arc<dyn Fn(&[u8], &mut u64) -> usize + Send + Sync>;
 
 /// The surroundings of a command. A script works on a copy.
 #[derive(Clone)]
 pub struct Environment {
     /// The selected database. `SELECT` changes it.
     pub db: u8,
-    /// The node's Unix time. Outside scripts it turns `EXAT` and its like into spans.
+    /// The node's Unix time. `EXAT` and its like count from it, unless `TIME` is earlier.
     pub wall_clock_ms: i64,
     /// Whether `FLUSHDB` and `FLUSHALL` work.
     pub may_flush: bool,
@@ -25,8 +25,13 @@ pub struct Environment {
 impl Environment {
     /// Database 0 with all rights, and without subscribers.
     pub fn unrestricted(wall_clock_ms: i64) -> Self {
-        let (rights, subscribers): (Rights, Subscribers) = (Arc::new(|_, _| true), Arc::new(|_| 0));
-        Self { db: 0, wall_clock_ms, may_flush: true, rights, subscribers }
+        Self {
+            db: 0,
+            wall_clock_ms,
+            may_flush: true,
+            rights: Arc::new(|_, _| true),
+            subscribers: Arc::new(|_, _| 0),
+        }
     }
 }
 
@@ -41,6 +46,8 @@ pub enum Access {
     Publish,
     /// `SCAN` would list the key. A refusal hides it, and is no error.
     List,
+    /// A listing need not check each key. The name is empty, and a refusal is no error.
+    ListAll,
     /// It deletes all keys. The name is empty.
     Flush,
 }

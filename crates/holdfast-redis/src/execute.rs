@@ -2,15 +2,16 @@
 
 use bytes::Bytes;
 use holdfast_core::keys::Draft;
+use holdfast_core::work;
 
-use crate::commands::context::{Answer, Clock, CommandContext, check_right};
+use crate::commands::context::{Answer, Clock, CommandContext, check_right, refused};
 use crate::environment::{Access, Environment};
 use crate::protocol::reply::{REPLY_BYTES_MAX, Reply};
 use crate::table::{Command, Handler, Kind, lookup};
 
 /// Runs a command of the kind [`Kind::Read`] or [`Kind::Write`]. If it fails, it has no effect.
 ///
-/// `BLPOP` does not wait: it answers [`Reply::NullArray`] if all its lists are empty.
+/// A blocking pop does not wait: it answers [`Reply::NullArray`] if all its lists are empty.
 pub fn execute(draft: &mut Draft, parts: &[Bytes], environment: &mut Environment) -> Reply {
     let answer = lookup(parts).and_then(|command| run(command, draft, parts, environment, Clock::Wall));
     answer.unwrap_or_else(|error| error)
@@ -39,13 +40,18 @@ pub(crate) fn run(
     };
     let access = if command.kind == Kind::Write { Access::Write } else { Access::Read };
     command.keys(parts).try_for_each(|key| check_right(environment, access, key))?;
+    draft
+        .spend(parts.iter().map(|part| work::VISIT + work::of_bytes(part.len()) / 8).sum())
+        .map_err(refused)?;
     let checkpoint = draft.checkpoint();
     let answer = handler(&mut CommandContext { name: command.name, parts, draft, environment, clock });
-    answer.and_then(within_limit).inspect_err(|_| draft.roll_back(checkpoint))
+    answer.and_then(|reply| within_limits(reply, draft)).inspect_err(|_| draft.roll_back(checkpoint))
 }
 
-fn within_limit(reply: Reply) -> Answer {
-    if reply.size() > REPLY_BYTES_MAX {
+fn within_limits(reply: Reply, draft: &mut Draft) -> Answer {
+    let size = reply.size();
+    draft.spend(work::of_bytes(size.min(REPLY_BYTES_MAX))).map_err(refused)?;
+    if size > REPLY_BYTES_MAX {
         return Err(Reply::error(format!(
             "ERR the reply has more than {REPLY_BYTES_MAX} bytes: ask for less"
         )));

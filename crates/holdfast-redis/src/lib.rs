@@ -9,12 +9,13 @@ mod protocol;
 mod scripts;
 mod table;
 
-pub use crate::commands::lists::blpop_timeout;
+pub use crate::commands::lists::{BlockingPop, blocking_timeout};
+pub use crate::commands::server::CHANNEL_LEN_MAX;
 pub use crate::environment::{Access, Environment, Rights, Subscribers};
 pub use crate::execute::{execute, execute_stateless};
 pub use crate::protocol::error_kind::{ErrorKind, ErrorReply};
 pub use crate::protocol::errors;
-pub use crate::protocol::glob::glob_matches;
+pub use crate::protocol::glob::{glob_matches, glob_matches_within};
 pub use crate::protocol::numbers::{format_double, parse_integer};
 pub use crate::protocol::parser::{COMMAND_BYTES_MAX, COMMAND_PARTS_MAX, ParseError, Parser};
 pub use crate::protocol::reply::{Protocol, REPLY_BYTES_MAX, Reply};

@@ -76,7 +76,7 @@ impl ScriptHost {
         let Some(name) = parts.first() else {
             return fixed("ERR Please specify at least one argument for this redis lib call");
         };
-        let Some(command) = find(name) else { return fixed("ERR Unknown Redis command called from script") };
+        let Some(command) = find(name) else { return errors::unknown_command_in_script(name) };
         match command.kind {
             _ if !command.takes(parts.len()) => {
                 fixed("ERR Wrong number of args calling Redis command from script")
@@ -90,6 +90,11 @@ impl ScriptHost {
                     .unwrap_or_else(|error| error)
             }
         }
+    }
+
+    /// Whether the script has met a limit of the draft. It will have no effect, so it need not go on.
+    pub fn has_exceeded_limit(&self) -> bool {
+        self.draft.exceeded().is_some()
     }
 
     /// The draft with what the script has read and written.

@@ -71,6 +71,10 @@ static COMMANDS: &[Command] = &[
     read("exists", -2, Keys::All, keys::exists),
     read("type", 2, Keys::First, keys::type_of),
     read("scan", -2, Keys::None, keys::scan),
+    read("keys", 2, Keys::None, keys::keys),
+    read("dbsize", 1, Keys::None, keys::dbsize),
+    write("rename", 3, Keys::All, keys::rename),
+    read("holdfast.fence", 2, Keys::First, keys::fence),
     // TTLs.
     end_or_extend("pexpire", -3, Keys::First, expiry::pexpire),
     end_or_extend("expire", -3, Keys::First, expiry::expire),
@@ -79,6 +83,8 @@ static COMMANDS: &[Command] = &[
     end_or_extend("persist", 2, Keys::First, expiry::persist),
     read("pttl", 2, Keys::First, expiry::pttl),
     read("ttl", 2, Keys::First, expiry::ttl),
+    read("pexpiretime", 2, Keys::First, expiry::pexpiretime),
+    read("expiretime", 2, Keys::First, expiry::expiretime),
     // Strings and counters.
     write("setnx", 3, Keys::First, strings::setnx),
     write("setex", 4, Keys::First, strings::setex),
@@ -95,6 +101,7 @@ static COMMANDS: &[Command] = &[
     write("decrby", 3, Keys::First, strings::decrby),
     // Hashes.
     write("hset", -4, Keys::First, hashes::hset),
+    write("hsetnx", 4, Keys::First, hashes::hsetnx),
     write("hincrby", 4, Keys::First, hashes::hincrby),
     end_or_extend("hdel", -3, Keys::First, hashes::hdel),
     read("hget", 3, Keys::First, hashes::hget),
@@ -119,6 +126,10 @@ static COMMANDS: &[Command] = &[
     write("rpush", -3, Keys::First, lists::rpush),
     write("lpop", -2, Keys::First, lists::lpop),
     write("blpop", -3, Keys::AllButLast, lists::blpop),
+    write("rpop", -2, Keys::First, lists::rpop),
+    write("brpop", -3, Keys::AllButLast, lists::brpop),
+    write("rpoplpush", 3, Keys::All, lists::rpoplpush),
+    write("brpoplpush", 4, Keys::AllButLast, lists::brpoplpush),
     write("lrem", 4, Keys::First, lists::lrem),
     write("ltrim", 4, Keys::First, lists::ltrim),
     read("lindex", 3, Keys::First, lists::lindex),
@@ -129,6 +140,7 @@ static COMMANDS: &[Command] = &[
     end_or_extend("srem", -3, Keys::First, sets::srem),
     read("sismember", 3, Keys::First, sets::sismember),
     read("scard", 2, Keys::First, sets::scard),
+    read("smembers", 2, Keys::First, sets::smembers),
     // Commands without a key.
     write("publish", 3, Keys::None, server::publish),
     write("flushdb", -1, Keys::None, server::flushdb),

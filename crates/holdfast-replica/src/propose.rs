@@ -1,5 +1,6 @@
 //! The way of a command into the log: batching, forwarding to the leader, retries and replies.
 
+pub(crate) mod admission;
 pub(crate) mod batch_policy;
 pub(crate) mod deferred;
 pub(crate) mod dispatcher;

@@ -6,6 +6,7 @@ pub(crate) mod config;
 pub(crate) mod consensus;
 pub(crate) mod founding;
 pub(crate) mod leadership;
+pub(crate) mod leading;
 pub(crate) mod listener;
 pub(crate) mod log_store;
 pub(crate) mod network;

@@ -6,6 +6,7 @@ mod connection;
 mod handshake;
 mod handshake_threads;
 mod limits;
+mod pacing;
 mod port;
 mod probe;
 mod registry;
@@ -26,6 +27,7 @@ use self::acceptor::Acceptor;
 pub(crate) use self::acceptor::KEEPALIVE_TIME;
 pub(crate) use self::connection::{Connection, Flag, InFlight, PortKind};
 use self::limits::ConnectionLimits;
+use self::pacing::Pacing;
 pub(crate) use self::port::{ClientStream, Ended, Port, Protocol, stop_requested};
 pub(crate) use self::probe::{AcceptLoopProbe, ProbeResponder};
 use self::registry::ConnectionRegistry;
@@ -59,6 +61,8 @@ impl<P: Protocol> Listener<P> {
         mut stop: watch::Receiver<bool>,
     ) {
         let mut tasks = JoinSet::new();
+        let http_pacing = Arc::<Pacing>::default();
+        let redis_pacing = Arc::<Pacing>::default();
         let mut acceptor = Acceptor::new(listeners);
         let registry = ConnectionRegistry::new(self.idle_timeout);
         let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
@@ -82,9 +86,13 @@ impl<P: Protocol> Listener<P> {
                 (stream, port) = acceptor.next(), if self.excess(&tasks) == 0 => {
                     let connection = Arc::new(Connection::of(&stream, port));
                     let (this, mut stop) = (self.clone(), stop.clone());
+                    let pacing = match port {
+                        PortKind::Http | PortKind::Health => http_pacing.clone(),
+                        PortKind::Redis | PortKind::Sentinel => redis_pacing.clone(),
+                    };
                     registry.register(connection.clone(), |registration| tasks.spawn(async move {
                         let _open = (registration, this.metrics.connected());
-                        if this.port.serve(stream, &connection, &mut stop).await == Ended::Malformed {
+                        if pacing.run(pin!(this.port.serve(stream, &connection, &mut stop))).await == Ended::Malformed {
                             this.metrics.count_closed(CloseReason::Malformed, 1);
                         }
                     }));

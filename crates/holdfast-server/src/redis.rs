@@ -6,6 +6,7 @@ mod client_command;
 mod clients;
 mod conversation;
 mod dispatch;
+mod figures;
 mod handshake;
 mod info;
 mod multi;

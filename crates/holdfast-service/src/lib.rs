@@ -1,4 +1,4 @@
-//! What a node does for its clients, under any protocol.
+//! What a node does for its clients, at the HTTP port and the Redis port.
 //!
 //! [`Service`] has one function for each [`Operation`]. It takes the [`RequestContext`], checks the caller's right and rate
 //! limit, hashes tokens, applies quotas, counts, and writes the audit line. A protocol parses a request, calls one of these

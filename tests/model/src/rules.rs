@@ -12,6 +12,7 @@ mod queue;
 mod release;
 mod sessions;
 mod transactions;
+mod unix_time;
 pub(crate) mod values;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ use crate::rules::keys::StoredKey;
 use crate::rules::options::{Delay, Done};
 use crate::rules::sessions::Session;
 use crate::rules::transactions::Transactions;
+use crate::rules::unix_time::UnixTime;
 
 pub(crate) const TOMBSTONE_TTL_MS: u64 = 75_000;
 const PRESENT_MS: u64 = 2_000;
@@ -107,6 +109,7 @@ pub struct Model {
     pub(crate) done: Vec<Done>,
     pub(crate) keys: BTreeMap<Key, StoredKey>,
     pub(crate) transactions: Transactions,
+    unix_time: UnixTime,
     events: Vec<Event>,
     /// All events so far, including those of the current entry.
     pub(crate) history: Vec<Event>,
@@ -168,7 +171,9 @@ impl Model {
             Op::ForceEndSession { id, last_ticket, by } => self.force_end_session(*id, *last_ticket, by),
             Op::Reopen { .. } | Op::CountRefusals(_) => Ok(Answer::Done),
             Op::RecordWallClock { unix_ms } => self.record_wall_clock(*unix_ms),
-            Op::Transact(transaction) => self.transact(transaction),
+            Op::Transact(transaction) => self.transact(transaction, None),
+            Op::TransactWithQuota { transaction, key_bytes } => self.transact(transaction, Some(*key_bytes)),
+            Op::SetEpoch { unix_ms } => self.set_epoch(*unix_ms),
             Op::Unreserve(call) => self.unreserve(*call),
             Op::RaiseVersion { to } => {
                 if *to > self.version {

@@ -34,6 +34,11 @@ proptest::proptest! {
     /// The same log gives the same digest on every replica, with or without a snapshot in between.
     #[test]
     fn a_replica_that_restored_a_snapshot_goes_on_as_the_others(script in script::strategies::scripts()) {
-        replay::run(&script)?;
+        replay::run(&script, u64::MAX)?;
+    }
+
+    #[test]
+    fn replicas_agree_while_deadlines_are_overdue(script in script::strategies::scripts(), expiries_max in 0..3_u64) {
+        replay::run(&script, expiries_max)?;
     }
 }

@@ -26,17 +26,11 @@ use super::plan::{Plan, Tuning};
 use super::run::FORMING;
 use super::runtime::SimRuntime;
 use super::triggers::Triggers;
+use super::wall_clocks;
 use super::watchers::WATCHERS;
 
-/// The wall clock at the start of a run, in milliseconds since 1970.
-const FIRST_DAY_MS: u64 = 1_700_000_000_000;
 /// Clients count from here.
 pub(super) const FIRST_CLIENT: u64 = 1_000;
-
-/// The wall clock of all machines, in milliseconds since 1970.
-pub(super) fn wall_clock() -> u64 {
-    FIRST_DAY_MS + executor::now() / MS
-}
 
 /// A node's data directory. Clones share its content.
 #[derive(Clone)]
@@ -93,6 +87,7 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(plan: &Plan) -> Self {
+        wall_clocks::correct_all();
         let triggers = Triggers::default();
         for node in (1..=plan.nodes).chain(FIRST_CLIENT..FIRST_CLIENT + plan.clients) {
             executor::set_rate(node, 975_000 + below(50_001));
@@ -220,16 +215,11 @@ impl World {
                     every: Duration::from_millis(tuning.housekeeping_ms),
                     snapshot_log_bytes_min: tuning.snapshot_log_bytes,
                     log_kept_bytes: tuning.log_kept_bytes,
-                    // Every other node expires leases one by one, and must reach the same state.
-                    ended_at_once: match node % 2 {
-                        0 => 1,
-                        _ => Housekeeping::default().ended_at_once,
-                    },
                 },
                 on_applied: Some(on_applied),
                 client_url: format!("http://node-{node}"),
                 version: "simulated".into(),
-                wall_clock,
+                wall_clock: wall_clocks::shown_ms,
             };
             match SimReplica::start(parts).await {
                 Ok(replica) => {
@@ -296,8 +286,8 @@ impl World {
         match self.upgrade.filter(|at| executor::now() < *at) {
             // The time of the upgrade also chooses the released program that runs until then.
             Some(at) => {
-                let newest =
-                    if (at / MS).is_multiple_of(2) { ClusterVersion::FIRST } else { ClusterVersion::SECOND };
+                let released = [ClusterVersion::FIRST, ClusterVersion::SECOND, ClusterVersion::THIRD];
+                let newest = released[(at / MS) as usize % released.len()];
                 VersionRange { newest, ..VersionRange::SUPPORTED }
             }
             None => VersionRange::SUPPORTED,

@@ -76,7 +76,10 @@ pub(crate) fn check_with_keys(journal: &Journal, calls: &KeyCalls, probes: &[Pro
     violations.extend(takes::check(journal, &calls.records));
     violations.extend(unix_time::check(&calls.records));
     if calls.unfinished > 0 {
-        violations.push(Violation::new(healing::NAME, "a read of a key got no answer after the faults"));
+        violations.push(Violation::new(
+            healing::NAME,
+            "a key was not read after the faults, or the time stayed wrong",
+        ));
     }
     violations.extend(check_state(journal, probes));
     violations

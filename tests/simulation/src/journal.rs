@@ -246,6 +246,8 @@ fn show_op(op: &Op) -> String {
         | Op::SetPrefixes { .. }
         | Op::AsCaller { .. }
         | Op::Transact(_)
+        | Op::TransactWithQuota { .. }
+        | Op::SetEpoch { .. }
         | Op::Unreserve(_)
         | Op::AcquireWithOptions(_)
         | Op::ReleaseDone { .. }

@@ -7,8 +7,8 @@ use super::executor::Nanos;
 /// What a client asked. A token is also the owner of its take.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeyAction {
-    /// `SET NX PX` on the name of a lock.
-    Take { lock: u64, token: String, ttl_ms: u64 },
+    /// `SET NX` on the name of a lock.
+    Take { lock: u64, token: String, ttl_ms: u64, deadline: Deadline },
     /// Adds to the TTL if the key has the token. It reads the clock.
     Extend { lock: u64, token: String, ttl_ms: u64 },
     /// Deletes the key if it has the token.
@@ -21,6 +21,19 @@ pub(crate) enum KeyAction {
     ReadIncrements,
     /// Reads the Unix time.
     ReadTime,
+    /// Tells whether the Unix time is right.
+    CheckTime,
+}
+
+/// How a take names the end of its TTL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Deadline {
+    /// As a span.
+    Relative,
+    /// As a Unix time that a script computes from the cluster's.
+    ByClusterTime,
+    /// As this Unix time, which the client has computed from its right clock.
+    ByOwnClock(u64),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -33,6 +33,7 @@ mod triggers;
 mod usage;
 #[cfg(test)]
 mod waiters_and_snapshots;
+mod wall_clocks;
 mod watchers;
 mod workload;
 

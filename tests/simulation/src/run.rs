@@ -14,6 +14,7 @@ use super::lock_kind::LockKind;
 use super::operator;
 use super::plan::{Plan, Profile};
 use super::situations;
+use super::wall_clocks;
 use super::watchers::{self, SharedWatching, Watching};
 
 /// The cluster forms undisturbed within this time.
@@ -112,6 +113,9 @@ fn run(plan: &Plan) -> Report {
     }
     world.advance(FORMING);
     let faults_end = FORMING + plan.faults_ms * MS;
+    if plan.profile == Profile::Keys {
+        executor::spawn_on(FIRST_CLIENT, wall_clocks::disturb(plan.nodes, faults_end));
+    }
     let keys = KeyHistory::default();
     for (id, workload) in (FIRST_CLIENT..FIRST_CLIENT + plan.clients).zip(&plan.workloads) {
         // Lock clients queue, and would leave the names to no key if there were many.

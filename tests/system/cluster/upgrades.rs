@@ -99,6 +99,44 @@ async fn a_rolling_upgrade_from_version_2_fails_no_call_under_load() {
     rolling_upgrade("holdfast-3edb4ab", 2).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_version_3_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-abe3b41", 3).await;
+}
+
+#[tokio::test]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn the_keys_of_version_3_work_at_every_step_of_an_upgrade() {
+    let (released, cluster) = (released_program("holdfast-abe3b41"), Setup::nodes(3).with_redis().make());
+    cluster.nodes().iter().for_each(|node| node.start_with(&released));
+    cluster.ready().await;
+    for id in cluster.ids() {
+        for node in cluster.nodes() {
+            let name = format!("{id}-{}", node.id());
+            let writes = [
+                format!("SET job:{name} t NX PXAT 5000000000000"),
+                format!("SET brief:{name} t NX PX 1"),
+                format!("ZADD sorted {id} {name}"),
+                "RPUSH list a b".into(),
+                "LREM list 1 a".into(),
+                "PUBLISH channel m".into(),
+                "PUBSUB NUMSUB channel".into(),
+                "TIME".into(),
+            ];
+            let replies = node.redis().await.pipeline(&writes).await;
+            assert!(!replies.to_string().contains('-'), "{name}: {replies}");
+        }
+        cluster.equal_digests(&cluster.ids()).await;
+        restart(cluster.node(id), &holdfast()).await;
+        cluster.ready().await;
+    }
+    all_are_at(&cluster, 4).await;
+    let reads = ["GET job:1-1", "ZRANK sorted 3-3", "RENAME list moved", "LLEN moved"];
+    assert_eq!(cluster.node(1).redis().await.pipeline(&reads).await, "[t, 8, OK, 9]");
+    cluster.equal_digests(&cluster.ids()).await;
+}
+
 #[tokio::test]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn the_redis_port_refuses_keys_until_the_last_node_is_upgraded() {
@@ -154,12 +192,15 @@ async fn rolling_upgrade(program: &str, from: u64) {
     })
     .await;
 
-    // The old program could read neither of these.
+    // The old program could not read these.
     let tokens = format!("enforce = false\n[ci]\n{}", test_issuer::tokens_line("issuer", "ci"));
-    for (path, body) in [
-        ("/v1/access", json!({"text": tokens, "replaces": 0})),
-        ("/v1/prefixes", json!({"own": ["*"], "replaces": 0})),
-    ] {
+    let quota = format!("{tokens}\nmost = {{ key_bytes = 1000 }}");
+    let changes = [
+        (3, "/v1/access", json!({"text": tokens, "replaces": 0})),
+        (3, "/v1/prefixes", json!({"own": ["*"], "replaces": 0})),
+        (4, "/v1/access", json!({"text": quota, "replaces": 0})),
+    ];
+    for (_, path, body) in changes.into_iter().filter(|(since, ..)| *since > from) {
         let (client, json) = (cluster.client(1), [("content-type", "application/json")]);
         let answer =
             client.send_with(hyper::Method::PUT, path, &json, body.to_string().into(), PATIENCE).await;

@@ -37,7 +37,7 @@ async fn the_first_commands_of_clients_get_the_answers_that_they_need() {
     {
         redis.ask(command).await.has("-ERR ");
     }
-    for command in ["SENTINEL MASTERS", "KEYS *", "FUNCTION FLUSH"] {
+    for command in ["SENTINEL MASTERS", "MONITOR", "FUNCTION FLUSH"] {
         redis.ask(command).await.has("-ERR unknown command");
     }
     let info = redis.ask("INFO").await;

@@ -88,3 +88,17 @@ async fn a_redlock_client_with_three_addresses_is_told_what_to_change() {
     cluster.node(loser).wait_for_log("change its list of Redis servers to one address").await;
     assert!(!cluster.node(loser).log().contains("0123456789abcdef"));
 }
+
+#[tokio::test]
+async fn a_crowd_on_one_key_shares_log_entries() {
+    let cluster = start(1).await;
+    let mut crowd = Vec::new();
+    for _ in 0..400 {
+        crowd.push(cluster.node(1).redis().await);
+    }
+    let before = log_length(&cluster).await;
+    let mut drawn = join_all(crowd.iter_mut().map(async |redis| redis.ask("INCR n").await.number())).await;
+    drawn.sort_unstable();
+    assert_eq!(drawn, Vec::from_iter(1..=400));
+    assert!(log_length(&cluster).await - before < 200);
+}

@@ -1,17 +1,12 @@
 //! Killed leaders, lost quorums, restarts and restores.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
-use holdfast_tests::{Cluster, PATIENCE, RedisReply, Setup, eventually};
+use holdfast_tests::{Attempt, PATIENCE, RedisReply, Setup, eventually, let_pass};
 
-use super::{ask_until_served, start};
+use super::{ask_until_served, lose_quorum, start};
 use crate::storage::backups::{back_up, json_output, restore_node};
-
-/// Kills all other nodes.
-async fn lose_quorum(cluster: &Cluster, last: u64) {
-    cluster.others(last).into_iter().for_each(|other| cluster.node(other).kill());
-    let is_alone = async || (!cluster.node(last).is_ready().await).then_some(());
-    eventually(PATIENCE, "the node has no leader", is_alone).await;
-}
 
 #[tokio::test]
 async fn a_killed_leader_loses_no_lock_and_no_command_counts_twice() {
@@ -122,4 +117,35 @@ async fn a_restored_cluster_has_the_keys_of_all_types_and_databases() {
     let reads = ["INCR n", "HGET h f", "SISMEMBER s m", "ZSCORE z m", "SELECT 3", "LRANGE l 0 -1"];
     assert_eq!(redis.pipeline(&reads).await, "[2, 1, 1, 2, OK, [a, b]]");
     assert!(new.retrying_client(0).lock("job").await.ok().held_fence().is_some());
+}
+
+#[tokio::test]
+async fn a_client_that_leaves_during_an_election_has_its_release_done_and_its_take_dropped() {
+    let cluster = start(2).await;
+    let mut redis = cluster.node(1).redis().await;
+    assert_eq!(redis.ask("SET a t NX").await, "OK");
+    cluster.node(2).pause();
+    let is_alone = async || (!cluster.node(1).is_ready().await).then_some(());
+    eventually(PATIENCE, "the node has no leader", is_alone).await;
+    redis.send(&["DEL a", "SET b t NX"]).await;
+    drop(redis);
+    cluster.node(2).resume();
+    eventually(PATIENCE, "neither key exists", async || {
+        (cluster.node(2).redis().await.ask("EXISTS a b").await == "0").then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn no_lease_ends_while_the_leader_is_the_only_node() {
+    let cluster = start(3).await;
+    let leader = cluster.node(cluster.leader().await);
+    let attempt = Attempt::at("native").ttl_ms(8_000);
+    leader.client().acquire(&attempt).await.unwrap().ok();
+    assert_eq!(leader.redis().await.ask("SET key t NX PX 8000").await, "OK");
+    lose_quorum(&cluster, leader.id()).await;
+    let_pass(Duration::from_secs(8)).await;
+    cluster.start_all();
+    cluster.retrying_client(0).renew(&attempt).await.ok();
+    assert_eq!(ask_until_served(&mut leader.redis().await, "GET key").await, "t");
 }

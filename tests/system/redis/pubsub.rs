@@ -29,13 +29,21 @@ async fn subscribers_at_all_nodes_get_each_message_once_and_in_order() {
 }
 
 #[tokio::test]
-async fn a_node_counts_its_own_subscribers_until_they_leave() {
-    let cluster = start(1).await;
-    let (mut redis, mut subscriber) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
+async fn the_subscribers_of_all_nodes_are_counted_until_they_leave() {
+    let cluster = start(3).await;
+    let [mut redis, mut subscriber, _] = connect_to_each(&cluster).await;
     subscriber.pipeline(&["SUBSCRIBE a", "PSUBSCRIBE a*"]).await;
     let counts = ["PUBLISH a x", "PUBSUB NUMSUB a b", "PUBSUB NUMPAT", "PUBSUB CHANNELS"];
     assert_eq!(redis.pipeline(&counts).await, "[2, [a, 1, b, 0], 1, [a]]");
     drop(subscriber);
-    metric_becomes(cluster.node(1), "holdfast_redis_connections", 1).await;
+    metric_becomes(cluster.node(2), "holdfast_redis_connections", 0).await;
     assert_eq!(redis.pipeline(&counts).await, "[0, [a, 0, b, 0], 0, []]");
+}
+
+#[tokio::test]
+async fn a_count_of_subscribers_is_an_error_while_a_member_cannot_be_asked() {
+    let cluster = start(3).await;
+    let leader = cluster.leader().await;
+    cluster.node(cluster.others(leader)[0]).pause();
+    cluster.node(leader).redis().await.ask("PUBSUB NUMSUB a").await.has("-LOADING ");
 }

@@ -144,6 +144,9 @@ async fn rights_hold_for_every_key_and_channel_also_inside_scripts() {
         "MGET jobs:1 payroll",
         "DEL jobs:1",
         "MSET invoices:1 x jobs:1 x",
+        "RENAME jobs:1 invoices:1",
+        "BRPOPLPUSH invoices:1 jobs:list 0",
+        "HOLDFAST.FENCE payroll",
         "WATCH payroll",
         "BLPOP jobs:list 0",
         "PUBLISH jobs:done x",
@@ -163,6 +166,7 @@ async fn rights_hold_for_every_key_and_channel_also_inside_scripts() {
     redis.pipeline(&["SELECT 1", "SET payroll x", "SELECT 0"]).await.has("[OK, -NOPERM");
     redis.pipeline(&["GET payroll", "GET jobs:1"]).await.has("policy., a]");
     assert_eq!(redis.ask("SCAN 0 COUNT 100").await, "[0, [jobs:1]]");
+    assert_eq!(redis.ask("KEYS *").await, "[jobs:1]");
     assert_eq!(redis.call(&[&b"SET"[..], b"invoices:\xff", b"t"]).await, "OK");
     assert_eq!(olga.ask("MGET jobs:1 payroll invoices:1").await, "[a, b, nil]");
     assert_eq!(redis.ask("PSUBSCRIBE jobs:*").await, "[psubscribe, jobs:*, 1]");
@@ -218,4 +222,41 @@ async fn the_rate_limit_spares_renewals_and_releases() {
     replies.parts()[1..3].iter().for_each(|reply| reply.has("-ERR rate_limited"));
     assert_eq!(replies.parts()[3..], ["1", "OK", "1"]);
     assert_eq!(with_certificate(&secured, "olga").await.ask("EXISTS b job").await, "0");
+}
+
+#[tokio::test]
+async fn a_throttled_watch_aborts_its_transaction_and_a_release_by_watch_is_not_throttled() {
+    let secured = secured(&section("billing", "hold = ['*']\nmost = { calls_per_s = 1 }")).await;
+    let (mut redis, mut successor) =
+        (with_certificate(&secured, "billing").await, with_certificate(&secured, "olga").await);
+    assert_eq!(redis.ask("SET own t NX").await, "OK");
+    assert_eq!(successor.ask("SET job t NX").await, "OK");
+    let replies = redis.pipeline(&["WATCH job", "WATCH job", "WATCH job", "MULTI", "DEL job", "EXEC"]).await;
+    replies.has("-ERR rate_limited");
+    assert_eq!(successor.ask("GET job").await, "t", "{replies}");
+    let release = ["WATCH own", "GET own", "MULTI", "DEL own", "EXEC"];
+    assert_eq!(redis.pipeline(&release).await, "[OK, t, OK, QUEUED, [1]]");
+}
+
+#[tokio::test]
+async fn a_caller_with_a_quota_of_holds_cannot_fill_the_key_space_with_plain_keys() {
+    let setup = Setup { args: vec!["--redis-max-memory=64KiB".into()], ..Setup::nodes(1) };
+    let secured = Secured::start(setup.with_redis(), &[]).await;
+    secured.apply(&section("billing", "hold = ['*']\nmost = { holds = 2 }")).await;
+    let sets: Vec<_> = (0..300).map(|at| format!("SET plain:{at} v")).collect();
+    with_certificate(&secured, "billing").await.pipeline(&sets).await.parts()[299].has("-ERR quota_full");
+    assert_eq!(with_certificate(&secured, "olga").await.ask("SET another-lock t NX").await, "OK");
+}
+
+#[tokio::test]
+async fn quotas_cover_the_bytes_of_keys_and_the_subscriptions_of_all_connections() {
+    let secured =
+        secured(&section("billing", "hold = ['*']\nmost = { key_bytes = 300, subscriptions = 1 }")).await;
+    let (mut first, mut second) =
+        (with_certificate(&secured, "billing").await, with_certificate(&secured, "billing").await);
+    first.pipeline(&["SET a v", "SET b v"]).await.has("[OK, -ERR quota_full");
+    assert_eq!(first.pipeline(&["DEL a", "SET b v", "SUBSCRIBE a"]).await, "[1, OK, [subscribe, a, 1]]");
+    second.ask("PSUBSCRIBE b*").await.has("-ERR quota_full");
+    first.ask("UNSUBSCRIBE").await;
+    assert_eq!(second.ask("PSUBSCRIBE b*").await, "[psubscribe, b*, 1]");
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::events::event::Intervention;
 use crate::time::hold_options::HoldOptions;
 use crate::time::units::{ClusterTime, Ttl, Wait};
+use crate::transactions::effect::Effect;
 use crate::transactions::transaction::{CallId, Transaction};
 use crate::values::access::AccessText;
 use crate::values::caller::Caller;
@@ -217,6 +218,18 @@ pub enum Op {
         /// All later fences are higher.
         fences_above: Fence,
     },
+    /// Like [`Op::Transact`], by a caller whose keys have a quota.
+    TransactWithQuota {
+        /// The transaction.
+        transaction: Box<Transaction>,
+        /// The most bytes of the caller's keys.
+        key_bytes: u64,
+    },
+    /// Correct the Unix time of the key space: at once if it is behind, and slowly if it is ahead.
+    SetEpoch {
+        /// The Unix time of cluster time 0, by the wall clocks of a quorum.
+        unix_ms: u64,
+    },
 }
 
 /// The refusals that a node has answered from its own state since its last report.
@@ -335,11 +348,14 @@ impl Op {
             | Self::Reopen { .. } => ClusterVersion::FIRST,
             Self::SetAccess { .. } => ClusterVersion::SECOND,
             Self::AsCaller { op, .. } => op.since().max(ClusterVersion::SECOND),
-            Self::Transact(_)
-            | Self::Unreserve(_)
+            Self::Transact(transaction) => {
+                transaction.proposal.effects().map(Effect::since).fold(ClusterVersion::THIRD, Ord::max)
+            }
+            Self::Unreserve(_)
             | Self::ForceEndSession { .. }
             | Self::CountRefusals(_)
             | Self::SetPrefixes { .. } => ClusterVersion::THIRD,
+            Self::TransactWithQuota { .. } | Self::SetEpoch { .. } => ClusterVersion::FOURTH,
         }
     }
 
@@ -351,6 +367,25 @@ impl Op {
         }
     }
 
+    /// The transaction, if the command is one.
+    pub fn transaction(&self) -> Option<&Transaction> {
+        match self.without_caller() {
+            Self::Transact(transaction) | Self::TransactWithQuota { transaction, .. } => Some(transaction),
+            _ => None,
+        }
+    }
+
+    /// The attempt, if the command acquires one lock.
+    pub(crate) fn acquire(&self) -> Option<&Acquire> {
+        match self.without_caller() {
+            Self::Acquire(acquire) | Self::AcquireShare(acquire, _) | Self::AcquireInSession(acquire, ..) => {
+                Some(acquire)
+            }
+            Self::AcquireWithOptions(attempt) => Some(&attempt.acquire),
+            _ => None,
+        }
+    }
+
     /// The owner of the attempt or the session that the command starts.
     pub(crate) fn owner_mut(&mut self) -> Option<&mut Owner> {
         match self {
@@ -359,7 +394,9 @@ impl Op {
             }
             Self::AcquireWithOptions(attempt) => Some(&mut attempt.acquire.owner),
             Self::AcquireMany(AcquireMany { owner, .. }) | Self::OpenSession { owner, .. } => Some(owner),
-            Self::Transact(transaction) => Some(&mut transaction.author.owner),
+            Self::Transact(transaction) | Self::TransactWithQuota { transaction, .. } => {
+                Some(&mut transaction.author.owner)
+            }
             _ => None,
         }
     }

@@ -6,7 +6,7 @@ use crate::commands::op::{Batch, Op};
 use crate::time::units::ClusterTime;
 
 /// The number of the last variant of [`Op`] in the encoding.
-const LAST_KIND: u32 = 32;
+const LAST_KIND: u32 = 34;
 
 /// An encoded command. The receiving node encodes it once, and the leader copies the bytes into the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -22,9 +22,10 @@ use crate::locks::tombstone::Tombstone;
 use crate::planted::{Bug, if_planted, planted};
 use crate::sessions::session::{EndedSession, ForcedHold, Session};
 use crate::table::LockTable;
+use crate::time::epoch::Slowdown;
 use crate::time::units::ClusterTime;
 use crate::time::wall_clock::WallClock;
-use crate::transactions::entry::Entry;
+use crate::transactions::entry::{Entry, EntryExtras};
 use crate::transactions::key::Key;
 use crate::values::access::AccessPolicy;
 use crate::values::caller::CallerName;
@@ -70,6 +71,10 @@ enum Record {
     Activity(Box<Activity>),
     /// From version 3 on, once an operator has set them.
     Prefixes(OwnedPrefixes),
+    /// From version 4 on, in place of `Key` if it has extras.
+    KeyWithExtras(Key, Arc<Entry>, EntryExtras),
+    /// From version 4 on, after `KeyState` if its epoch has one.
+    Slowdown(Slowdown),
 }
 
 impl Record {
@@ -79,6 +84,14 @@ impl Record {
         }
         let slots = lock.holders.iter().map(|hold| hold.extras.slots.clone()).collect();
         Self::LockWithSlots(name, lock, slots)
+    }
+
+    fn of_key(key: Key, entry: Arc<Entry>) -> Self {
+        if entry.extras == EntryExtras::default() {
+            return Self::Key(key, entry);
+        }
+        let extras = entry.extras.clone();
+        Self::KeyWithExtras(key, entry, extras)
     }
 
     fn of_event(event: &Event) -> Self {
@@ -227,11 +240,14 @@ impl SnapshotView {
                 .map_or(Position::HoldLimitsAfter(None), |last| Position::ForcedAfter(Some(last))),
             Position::HoldLimitsAfter(last) => write_after(piece, &body.hold_limits, last, Record::HoldLimit)
                 .map_or(Position::KeysAfter(None), |last| Position::HoldLimitsAfter(Some(last))),
-            Position::KeysAfter(last) => write_after(piece, &body.keys, last, Record::Key)
+            Position::KeysAfter(last) => write_after(piece, &body.keys, last, Record::of_key)
                 .map_or(Position::Trailer, |last| Position::KeysAfter(Some(last))),
             Position::Trailer => {
                 if body.key_state != KeyState::default() {
                     write_record(piece, &Record::KeyState(body.key_state.clone()));
+                }
+                if let Some(slowdown) = body.key_state.epoch.and_then(|epoch| epoch.slowdown) {
+                    write_record(piece, &Record::Slowdown(slowdown));
                 }
                 if let Some(activity) = &body.activity {
                     write_record(piece, &Record::Activity(activity.clone()));
@@ -339,7 +355,11 @@ impl SnapshotReader {
             Record::ReopensSince(unix_ms) => body.reopens_since = Some(unix_ms),
             Record::Forced(id, holds) => drop(body.forced.insert(id, holds)),
             Record::HoldLimit(caller, limit) => drop(body.hold_limits.insert(caller, limit)),
-            Record::Key(key, entry) => self.take_key(&key, entry)?,
+            Record::Key(key, entry) => self.take_key(&key, entry, EntryExtras::default())?,
+            Record::KeyWithExtras(key, entry, extras) => self.take_key(&key, entry, extras)?,
+            Record::Slowdown(slowdown) => {
+                self.keys.state.epoch.as_mut().ok_or(SnapshotError::Malformed)?.slowdown = Some(slowdown);
+            }
             Record::KeyState(state) => self.keys.state = state,
             Record::Activity(activity) => body.activity = Some(activity),
             Record::Access(access) => body.access = Some(access),
@@ -366,10 +386,16 @@ impl SnapshotReader {
         Ok(())
     }
 
-    fn take_key(&mut self, key: &Key, mut entry: Arc<Entry>) -> Result<(), SnapshotError> {
+    fn take_key(
+        &mut self,
+        key: &Key,
+        mut entry: Arc<Entry>,
+        extras: EntryExtras,
+    ) -> Result<(), SnapshotError> {
         if !entry.is_valid() {
             return Err(SnapshotError::Malformed);
         }
+        Arc::make_mut(&mut entry).extras = extras;
         if let Some(take) = &mut Arc::make_mut(&mut entry).take {
             self.owners.intern(&mut take.owner);
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use imbl::OrdMap;
 use triomphe::Arc;
 
+use crate::keys::budget::Budget;
 use crate::keys::overlay::{Base, Overlay};
 use crate::keys::space::Entries;
 use crate::locks::hold::Hold;
@@ -22,28 +23,33 @@ use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;
 use crate::values::prefixes::Prefixes;
 use crate::values::text::LockName;
+use crate::values::version::ClusterVersion;
+use crate::values::work;
 
 /// What a read or an effect counts towards [`TRANSACTION_BYTES_MAX`] beside its bytes.
 const ITEM_BYTES: usize = 24;
+/// About the memory of a condition beside its key's name.
+const READ_MEMORY_BYTES: usize = 96;
 /// The takes of a draft have fences that no real take has.
-const FIRST_FENCE: Fence = Fence(Fence::MAX.0 + 1);
+pub(super) const FIRST_FENCE: Fence = Fence(Fence::MAX.0 + 1);
 
 /// The key space at one revision, with uncommitted effects. It shares its memory with the table.
 #[derive(Clone, Debug)]
 pub struct Draft {
     pub(super) source: Source,
     pub(super) overlay: Overlay,
-    steps: Vec<Step>,
+    pub(super) steps: Vec<Step>,
     reads: BTreeMap<Key, Read>,
     /// The bytes of the reads, and of the steps.
-    read_bytes: usize,
+    pub(super) read_bytes: usize,
     step_bytes: usize,
     /// Counts the calls of [`Draft::begin_command`].
     command: u32,
     /// Whether it has read the time or a TTL.
     reads_clock: bool,
     reads_unix_time: bool,
-    has_overflowed: bool,
+    pub(super) budget: Budget,
+    is_abandoned: bool,
     /// Whether it has read something that no condition covers.
     pub(super) reads_all: bool,
     /// The earliest deadline of the entries that it has read.
@@ -53,6 +59,7 @@ pub struct Draft {
 /// The copy of the table that a draft starts from.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
+    pub(crate) version: ClusterVersion,
     pub(crate) entries: Entries,
     pub(crate) locks: OrdMap<LockName, Arc<Lock>>,
     pub(crate) sessions: OrdMap<SessionId, Session>,
@@ -95,13 +102,26 @@ pub enum TimeLeft {
     Ms(u64),
 }
 
+/// The fence of a take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TakeFence {
+    /// The take is committed.
+    Known(Fence),
+    /// The draft has made the take, and only the rules draw its fence.
+    AfterCommit,
+}
+
 /// Differs between two drafts if the key has changed, except from absent back to absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp(Option<u64>, bool);
 
 /// A position in a draft's effects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Checkpoint(usize);
+pub struct Checkpoint {
+    pub(super) steps: usize,
+    pub(super) bytes: u64,
+    pub(super) next_fence: Fence,
+}
 
 impl Source {
     pub(super) fn base(&self) -> Base<'_> {
@@ -121,7 +141,15 @@ impl Draft {
         let (bytes, version) = (source.bytes, source.revision + 1);
         Self {
             source,
-            overlay: Overlay { written: BTreeMap::new(), bytes, bytes_max, version, now, next_take },
+            overlay: Overlay {
+                written: BTreeMap::new(),
+                bytes,
+                bytes_max,
+                version,
+                now,
+                next_take,
+                caller: None,
+            },
             steps: Vec::new(),
             reads: BTreeMap::new(),
             read_bytes: 0,
@@ -129,7 +157,8 @@ impl Draft {
             command: 0,
             reads_clock: false,
             reads_unix_time: false,
-            has_overflowed: false,
+            budget: Budget::default(),
+            is_abandoned: false,
             reads_all: false,
             first_deadline: None,
         }
@@ -156,10 +185,31 @@ impl Draft {
         let until = match self.peek(key) {
             Found::Absent => return TimeLeft::Absent,
             Found::Value(_) => self.entry(key).and_then(Entry::deadline),
-            Found::Locked => self.base().lock_in_use(key).map(|lock| self.end_of(lock)),
+            Found::Locked => {
+                let lock = self.source.base().lock_in_use(key);
+                self.budget.count(work::VISIT * lock.map_or(0, |lock| lock.holders.len() as u64));
+                lock.map(|lock| self.end_of(lock))
+            }
         };
         self.reads_clock |= until.is_some();
         until.map_or(TimeLeft::Forever, |until| TimeLeft::Ms(until.since(self.overlay.now).max(1)))
+    }
+
+    /// The deadline of a key that has been read, if a client has named it as a Unix time.
+    pub fn named_deadline(&self, key: &Key) -> Option<u64> {
+        Some(self.entry(key)?.extras.expires_unix_ms?.get())
+    }
+
+    /// Reads the fence of a key's take. None if the key is no take.
+    pub fn fence(&mut self, key: &Key) -> Option<TakeFence> {
+        self.peek(key);
+        let fence = self.entry(key)?.fence()?;
+        Some(if fence < FIRST_FENCE { TakeFence::Known(fence) } else { TakeFence::AfterCommit })
+    }
+
+    /// The time from which an absolute deadline counts. Its client may have read either clock, so it is never early.
+    pub fn earlier_clock_ms(&mut self, wall_clock_ms: u64) -> u64 {
+        self.now_unix_ms().min(wall_clock_ms)
     }
 
     /// Cluster time in milliseconds since 1970, the same throughout the draft. Reading it costs a read round.
@@ -181,19 +231,22 @@ impl Draft {
         if self.steps.len() == EFFECTS_MAX
             || self.read_bytes + self.step_bytes + bytes > TRANSACTION_BYTES_MAX
         {
-            self.has_overflowed = true;
-            return Err(Refusal::TransactionTooLarge);
+            return Err(self.budget.overflow(Refusal::TransactionTooLarge));
         }
+        let work = self.work_of(&effect);
+        self.spend(work)?;
         let read = key.as_ref().and_then(|key| self.reads.get(key));
         let step = Step { effect, has_looked: read.is_some_and(|read| read.looked_in == Some(self.command)) };
         if let Err(refusal) = self.stage(&step) {
             self.reads_all |= matches!(refusal, Refusal::SpaceFull(_) | Refusal::WrongCluster);
+            self.budget.has_met_full_space |= matches!(refusal, Refusal::SpaceFull(_));
             key.inspect(|key| drop(self.peek(key)));
             return Err(refusal);
         }
         // Removing from an absent key needs no log entry.
         if !(was_absent && key.is_some_and(|key| self.entry(&key).is_none())) {
             self.step_bytes += bytes;
+            self.budget.of_effects += work;
             self.steps.push(step);
         }
         Ok(())
@@ -206,31 +259,57 @@ impl Draft {
 
     /// The position to which [`Draft::roll_back`] returns.
     pub fn checkpoint(&self) -> Checkpoint {
-        Checkpoint(self.steps.len())
+        Checkpoint {
+            steps: self.steps.len(),
+            bytes: self.overlay.bytes,
+            next_fence: self.overlay.next_take.fence,
+        }
     }
 
     /// Undoes the effects since the checkpoint. What was read remains a condition.
-    pub fn roll_back(&mut self, Checkpoint(len): Checkpoint) {
+    pub fn roll_back(&mut self, Checkpoint { steps: len, .. }: Checkpoint) {
         if len >= self.steps.len() {
             return;
         }
         let mut steps = std::mem::take(&mut self.steps);
         steps.truncate(len);
         self.overlay.written.clear();
-        (self.overlay.bytes, self.overlay.next_take.fence) = (self.source.bytes, FIRST_FENCE);
-        steps.iter().for_each(|step| self.stage(step).expect("it was applied before"));
+        self.overlay.bytes = self.source.bytes;
+        self.overlay.next_take.fence = FIRST_FENCE;
+        self.budget.of_effects = 0;
+        for step in &steps {
+            self.budget.of_effects += self.work_of(&step.effect);
+            self.stage(step).expect("it was applied before");
+        }
+        self.budget.count(self.budget.of_effects);
         self.step_bytes = steps.iter().map(|step| size_of_effect(&step.effect)).sum();
         self.steps = steps;
     }
 
-    /// The effects since the checkpoint, in order.
-    pub fn effects_since(&self, Checkpoint(len): Checkpoint) -> impl Iterator<Item = &Effect> {
-        self.steps.iter().skip(len).map(|step| &step.effect)
+    /// Gives the draft up. Nothing of it is committed or confirmed, so its result must not reach a client.
+    pub fn abandon(&mut self) {
+        self.is_abandoned = true;
     }
 
-    /// Whether an effect was ever refused with [`Refusal::TransactionTooLarge`].
-    pub fn has_overflowed(&self) -> bool {
-        self.has_overflowed
+    /// Whether [`Draft::abandon`] was called.
+    pub fn is_abandoned(&self) -> bool {
+        self.is_abandoned
+    }
+
+    /// A copy for a run that may have to be thrown away. The copying counts as work.
+    pub fn fork(&mut self) -> Self {
+        self.budget.count(work::VISIT * (self.reads.len() + self.steps.len()) as u64);
+        self.clone()
+    }
+
+    /// Whether it has read no key, so that no other write can outdate it.
+    pub fn is_blind(&self) -> bool {
+        self.reads.is_empty()
+    }
+
+    /// The version that the cluster is at.
+    pub fn version(&self) -> ClusterVersion {
+        self.source.version
     }
 
     /// The revision that the draft starts from. Changes with a higher one are later.
@@ -242,25 +321,6 @@ impl Draft {
     pub fn taker(&self, key: &Key) -> Option<(&Owner, u64, u64)> {
         let take = self.source.entries.get(key)?.take.as_ref()?;
         Some((&take.owner, take.connection, self.overlay.now.since(take.granted_at)))
-    }
-
-    /// The keys that the draft has taken and still holds.
-    pub fn taken(&self) -> impl Iterator<Item = &Key> {
-        let written = self.overlay.written.iter();
-        written.filter_map(|(key, entry)| (entry.as_ref()?.fence()? >= FIRST_FENCE).then_some(key))
-    }
-
-    /// Whether it has an effect.
-    pub fn has_effects(&self) -> bool {
-        !self.steps.is_empty()
-    }
-
-    /// Whether it takes a key, or needs more space. A release that deletes one key and writes another does not.
-    pub fn adds_state(&self) -> bool {
-        let deletes =
-            |(key, entry): (&Key, &Option<_>)| entry.is_none() && self.source.entries.contains_key(key);
-        let grows = self.overlay.bytes > self.source.bytes && !self.overlay.written.iter().any(deletes);
-        grows || self.overlay.next_take.fence > FIRST_FENCE
     }
 
     /// Whether it has called [`Draft::now_unix_ms`].
@@ -300,12 +360,21 @@ impl Draft {
         self.overlay.get(self.base(), key)
     }
 
+    fn work_of(&self, effect: &Effect) -> u64 {
+        let of_value = match effect {
+            Effect::Write(key, change) => self.entry(key).map_or(0, |entry| entry.work_of(change)),
+            Effect::Publish { .. } | Effect::Flush(_) => 0,
+        };
+        work::WRITE + work::of_bytes(size_of_effect(effect)) + of_value
+    }
+
     fn stage(&mut self, step: &Step) -> Result<(), Refusal> {
         self.overlay.apply(self.source.base(), step, |_, _| {})
     }
 
     /// Reads a key, and records the condition that it is as it is now.
     fn read(&mut self, key: &Key, looked_in: Option<u32>) -> Found {
+        self.budget.count(work::READ + work::of_bytes(key.name().len()) / 8);
         let committed = self.source.entries.get(key);
         let entry = self.overlay.written.get(key).map_or(committed, Option::as_ref);
         let found = self.found(key, entry.map(|entry| &**entry));
@@ -313,6 +382,7 @@ impl Draft {
         let read = self.reads.entry(key.clone()).or_insert_with(|| {
             let deadline = committed.and_then(|entry| entry.deadline());
             self.first_deadline = self.first_deadline.into_iter().chain(deadline).min();
+            self.budget.count(work::of_bytes(READ_MEMORY_BYTES + key.name().len()));
             self.read_bytes += ITEM_BYTES + key.name().len();
             let version = committed.map(|entry| entry.version);
             Read { condition: Condition { version, is_locked }, looked_in }
@@ -322,8 +392,14 @@ impl Draft {
         found
     }
 
-    pub(super) fn find(&self, key: &Key) -> Found {
+    /// Looks at a key that a scan has found. This adds no condition.
+    pub fn find(&self, key: &Key) -> Found {
         self.found(key, self.entry(key))
+    }
+
+    /// Whether a key that has been read is a list.
+    pub fn is_list(&self, key: &Key) -> bool {
+        self.entry(key).is_some_and(Entry::is_list)
     }
 
     fn found(&self, key: &Key, entry: Option<&Entry>) -> Found {
@@ -349,5 +425,6 @@ impl Draft {
 
 fn size_of_effect(effect: &Effect) -> usize {
     let name = effect.key().map_or(0, |key| key.name().len());
-    ITEM_BYTES + name + effect.blobs().map(|blob| blob.len()).sum::<usize>()
+    let source = if let Effect::Write(_, Change::CopyOf(source)) = effect { source.name().len() } else { 0 };
+    ITEM_BYTES + name + source + effect.blobs().map(|blob| blob.len()).sum::<usize>()
 }

@@ -15,7 +15,7 @@ use crate::transactions::entry::{Entry, Take};
 use crate::transactions::key::Key;
 use crate::transactions::limits::VALUE_LEN_MAX;
 use crate::transactions::transaction::Step;
-use crate::transactions::value::Value;
+use crate::values::caller::CallerName;
 use crate::values::prefixes::Prefixes;
 use crate::values::text::LockName;
 
@@ -63,6 +63,8 @@ pub(crate) struct Overlay {
     pub(crate) now: ClusterTime,
     /// The next take. Each raises its fence.
     pub(crate) next_take: Take,
+    /// The caller of the keys that grow.
+    pub(crate) caller: Option<CallerName>,
 }
 
 impl Overlay {
@@ -106,7 +108,10 @@ impl Overlay {
         if former.is_none() && base.lock_in_use(key).is_some() {
             return Err(Refusal::Locked);
         }
-        let mut entry = Entry::changed(former, change, self.now)?;
+        let mut entry = match change {
+            Change::CopyOf(source) => self.get(base, source).cloned(),
+            _ => Entry::changed(former, change, self.now)?,
+        };
         let cost = |entry: Option<&Entry>| entry.map_or(0, |entry| entry.cost(key));
         let bytes = self.bytes - cost(former) + cost(entry.as_ref());
         if bytes > self.bytes && bytes > self.bytes_max {
@@ -114,6 +119,9 @@ impl Overlay {
         }
         if let Some(entry) = &mut entry {
             entry.version = self.version;
+            if bytes > self.bytes {
+                entry.extras.caller.clone_from(&self.caller);
+            }
             if matches!(change, Change::SetCounter(_)) {
                 entry.take = None;
             } else if is_take(key, former, entry, change, has_looked) {
@@ -133,13 +141,14 @@ impl Overlay {
 /// A take creates a key that the client has looked for, or replaces the value of a key that was taken.
 fn is_take(key: &Key, former: Option<&Entry>, entry: &Entry, change: &Change, has_looked: bool) -> bool {
     match former {
+        _ if matches!(change, Change::CopyOf(_)) => entry.take.is_some(),
         Some(former) => {
             former.take.is_some() && matches!(change, Change::Set(..)) && former.value != entry.value
         }
         None => {
             let is_named =
                 |word: &&[u8]| key.name().windows(word.len()).any(|part| part[0] == word[0] && part == *word);
-            has_looked && !matches!(entry.value, Value::List(_)) && !NEVER_TAKEN.iter().any(is_named)
+            has_looked && !entry.is_list() && !NEVER_TAKEN.iter().any(is_named)
         }
     }
 }

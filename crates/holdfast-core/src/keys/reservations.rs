@@ -42,8 +42,7 @@ impl Reservations {
 
     /// Reserves the keys that the call reads or writes. A call that has a reservation keeps its place.
     pub(crate) fn reserve(&mut self, call: CallId, proposal: &Proposal, now: ClusterTime) {
-        let read = proposal.conditions.iter().map(|(key, _)| key);
-        let keys: BTreeSet<_> = read.chain(proposal.written()).cloned().collect();
+        let keys: BTreeSet<_> = proposal.keys().cloned().collect();
         let others = self.0.iter().filter(|reservation| reservation.call != call);
         if keys.len() + others.map(|reservation| reservation.keys.len()).sum::<usize>() > KEYS_MAX {
             return;

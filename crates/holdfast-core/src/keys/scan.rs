@@ -1,68 +1,121 @@
 //! Reads of a whole database.
 
-use std::collections::BTreeSet;
+use std::iter::from_fn;
 
-use crate::keys::draft::{Draft, Found};
-use crate::transactions::key::{Key, hash};
+use crate::keys::draft::Draft;
+use crate::transactions::effect::Refusal;
+use crate::transactions::key::Key;
 use crate::values::text::LockName;
+use crate::values::work;
 
 /// A scan considers only this many locks, the first by name: they have no index by cursor, so each page visits them all.
 pub const LOCKS_SCANNED_MAX: usize = 10_000;
 /// Cursors are below this number.
 const CURSOR_END: u64 = 1 << 48;
+/// A page that has passed this many unlisted keys ends at the next multiple of [`CELL`].
+const UNLISTED_MAX: usize = 1_000;
+const CELL: u64 = CURSOR_END >> 12;
 
 /// Some keys of a database.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScanPage {
-    /// The keys. None of them is [`Found::Absent`].
-    pub keys: Vec<(Key, Found)>,
+    /// The keys.
+    pub keys: Vec<Key>,
     /// The cursor of the next page; 0 after the last.
     pub next: u64,
 }
 
 impl Draft {
     /// About `count` keys from a cursor on, which is 0 at first and valid at every node. A whole scan returns each key
-    /// that exists throughout exactly once. Locks that are in use count as keys of database 0.
-    pub fn scan(&mut self, db: u8, cursor: u64, count: usize) -> ScanPage {
+    /// that exists throughout exactly once. Locks that are in use count as keys of database 0. Without a count, the
+    /// page has all keys.
+    ///
+    /// `is_listed` chooses the keys, and subtracts its own work from its second argument. A cursor is the hash of a listed
+    /// key or a round number, so it tells nothing about the name of another key.
+    pub fn scan(
+        &mut self,
+        db: u8,
+        cursor: u64,
+        count: Option<usize>,
+        mut is_listed: impl FnMut(&Key, &mut u64) -> bool,
+    ) -> Result<ScanPage, Refusal> {
         self.reads_all = true;
         if cursor >= CURSOR_END {
-            return ScanPage::default();
+            return Ok(ScanPage::default());
         }
-        let (from, count) = (Key::bound(db, cursor), count.max(1));
-        let stored = || self.base().entries.range(from.clone()..).map(|(key, _)| key);
-        let written = || self.overlay.written.range(from.clone()..).map(|(key, _)| key);
-        let locks: Vec<_> =
-            self.locks_in_use(db).map(|name| (hash(name.as_str().as_bytes()), name)).collect();
-        let in_db = |key: &&Key| key.db() == db;
-        let first = stored().take(count.saturating_add(1)).chain(written()).filter(in_db).map(Key::position);
-        let of_locks = locks.iter().map(|(position, _)| *position).filter(|position| *position >= cursor);
-        let positions: BTreeSet<_> = first.chain(of_locks).collect();
-        // Equal positions may leave fewer than were asked for, although more keys follow.
-        let beyond = stored().skip(count).take_while(in_db).map(Key::position).find(|at| *at > cursor);
-        let end = positions.into_iter().nth(count).into_iter().chain(beyond).min().unwrap_or(CURSOR_END);
-        let in_page = |key: &&Key| key.db() == db && key.position() < end;
-        let mut keys: BTreeSet<_> =
-            stored().take_while(in_page).chain(written().take_while(in_page)).cloned().collect();
-        let locks = locks.iter().filter(|(position, _)| (cursor..end).contains(position));
-        keys.extend(locks.map(|(_, name)| Key::of_lock(name)));
-        let deadlines = keys.iter().filter_map(|key| self.base().entries.get(key)?.deadline());
+        self.spend_on_unordered(db)?;
+        let unordered = self.unordered_keys(db, cursor);
+        let work_before = self.work_left() + 1;
+        let mut work_left = work_before;
+        let mut page = ScanPage::default();
+        let mut end = CURSOR_END;
+        let mut unlisted = 0;
+        for key in self.keys_from(db, cursor, &unordered) {
+            work_left = work_left.saturating_sub(work::ELEMENT / 2);
+            if key.position() >= end || work_left == 0 {
+                break;
+            }
+            if !is_listed(key, &mut work_left) {
+                // The cursor's own cell does not count, or moving the cursor in it would show where a key is.
+                unlisted += usize::from(key.position() / CELL > cursor / CELL);
+                if unlisted == UNLISTED_MAX && count.is_some() {
+                    end = (key.position() / CELL + 1) * CELL;
+                }
+                continue;
+            }
+            let is_full = count.is_some_and(|count| page.keys.len() >= count);
+            if is_full && page.keys.last().is_some_and(|last| last.position() < key.position()) {
+                end = key.position();
+                break;
+            }
+            work_left = work_left.saturating_sub(work::READ);
+            page.keys.push(key.clone());
+        }
+        self.spend(work_before - work_left)?;
+        let deadlines = page.keys.iter().filter_map(|key| self.base().entries.get(key)?.deadline());
         self.first_deadline = deadlines.chain(self.first_deadline).min();
-        let found = keys.into_iter().map(|key| (key.clone(), self.find(&key)));
-        ScanPage {
-            keys: found.filter(|(_, found)| *found != Found::Absent).collect(),
-            next: end % CURSOR_END,
-        }
+        page.next = end % CURSOR_END;
+        Ok(page)
+    }
+
+    /// Merges the committed keys that the draft has left alone with the others, in order.
+    fn keys_from<'a>(&'a self, db: u8, cursor: u64, others: &'a [Key]) -> impl Iterator<Item = &'a Key> {
+        let stored = self.source.entries.range(Key::bound(db, cursor)..).map(|(key, _)| key);
+        let in_db = stored.take_while(move |key| key.db() == db);
+        let mut unchanged = in_db.filter(|key| !self.overlay.written.contains_key(*key)).peekable();
+        let mut others = others.iter().peekable();
+        from_fn(move || {
+            let other = others.next_if(|other| unchanged.peek().is_none_or(|key| other < key));
+            other.or_else(|| unchanged.next())
+        })
+    }
+
+    /// The keys from the cursor on that the draft has written or that stand for locks, sorted.
+    fn unordered_keys(&self, db: u8, cursor: u64) -> Vec<Key> {
+        let written =
+            self.overlay.written.iter().filter(|(_, entry)| entry.is_some()).map(|(key, _)| key.clone());
+        let locks = self.locks_in_use(db).map(Key::of_lock).filter(|key| self.entry(key).is_none());
+        let mut keys: Vec<_> =
+            written.chain(locks).filter(|key| key.db() == db && key.position() >= cursor).collect();
+        keys.sort_unstable();
+        keys
+    }
+
+    fn spend_on_unordered(&mut self, db: u8) -> Result<(), Refusal> {
+        let locks = if db == 0 { self.source.locks.len().min(LOCKS_SCANNED_MAX) } else { 0 };
+        self.spend(work::READ * (locks + self.overlay.written.len()) as u64)
     }
 
     /// The number of keys in a database, as a scan would find them.
-    pub fn count(&mut self, db: u8) -> u64 {
+    pub fn count(&mut self, db: u8) -> Result<u64, Refusal> {
+        self.spend_on_unordered(db)?;
         self.reads_all = true;
         self.first_deadline = self.first_deadline.into_iter().chain(self.source.next_due).min();
         let stored = self.source.lens.get(usize::from(db)).map_or(0, |len| *len as usize);
         let written = || self.overlay.written.iter().filter(|(key, _)| key.db() == db);
         let replaced = written().filter(|(key, _)| self.base().entries.contains_key(*key)).count();
         let locks = self.locks_in_use(db).filter(|name| self.entry(&Key::of_lock(name)).is_none()).count();
-        (stored - replaced + written().filter(|(_, entry)| entry.is_some()).count() + locks) as u64
+        Ok((stored - replaced + written().filter(|(_, entry)| entry.is_some()).count() + locks) as u64)
     }
 
     fn locks_in_use(&self, db: u8) -> impl Iterator<Item = &LockName> {

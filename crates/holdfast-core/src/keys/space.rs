@@ -9,6 +9,7 @@ use triomphe::Arc;
 
 use crate::keys::decisions::Decisions;
 use crate::keys::reservations::Reservations;
+use crate::time::epoch::Epoch;
 use crate::time::units::{ClusterTime, Ttl};
 use crate::transactions::entry::Entry;
 use crate::transactions::key::{Blob, DATABASES, Key};
@@ -29,6 +30,8 @@ pub(crate) struct KeySpace {
     takes: OrdSet<Listed>,
     /// The number of keys in each database. Derived.
     pub(crate) lens: [u32; DATABASES as usize],
+    /// The number of those with a TTL. Derived.
+    pub(crate) expiring: [u32; DATABASES as usize],
     /// The cost of all keys. Derived.
     pub(crate) bytes: u64,
     /// The changes of the entry that is being applied.
@@ -40,8 +43,7 @@ pub(crate) struct KeySpace {
 pub(crate) struct KeyState {
     /// Counts transactions, whatever their verdict, and all other changes.
     pub(crate) revision: u64,
-    /// The Unix time of cluster time 0. The first transaction fixes it.
-    pub(crate) epoch_unix_ms: Option<u64>,
+    pub(crate) epoch: Option<Epoch>,
     pub(crate) decisions: Decisions,
     pub(crate) reservations: Reservations,
 }
@@ -51,6 +53,8 @@ pub(crate) struct KeyState {
 pub enum KeyChange {
     /// The key was written or deleted, or has expired.
     Key(Key),
+    /// A list has gone with elements that nobody has popped. A blocked client may have missed them.
+    ListDropped(Key),
     /// A message was published.
     Message {
         /// The channel.
@@ -84,14 +88,11 @@ impl KeySpace {
             }
             None => (key.clone(), self.entries.remove(key)),
         };
-        let len = &mut self.lens[usize::from(key.db())];
         if let Some(former) = &former {
-            (*len, self.bytes) = (*len - 1, self.bytes - former.cost(&key));
-            former.deadline().map(|at| self.deadlines.remove(&(at, key.clone())));
+            self.unindex(&key, former);
         }
         if let Some(entry) = &entry {
-            (*len, self.bytes) = (*len + 1, self.bytes + entry.cost(&key));
-            self.deadlines.extend(entry.deadline().map(|at| (at, key.clone())));
+            self.index(&key, entry);
         }
         let is_taken = |entry: &Option<Arc<Entry>>| entry.as_ref().is_some_and(|entry| entry.take.is_some());
         match (is_taken(&former), is_taken(&entry)) {
@@ -100,6 +101,26 @@ impl KeySpace {
             (false, false) | (true, true) => {}
         }
         former
+    }
+
+    fn index(&mut self, key: &Key, entry: &Entry) {
+        let db = usize::from(key.db());
+        self.lens[db] += 1;
+        self.bytes += entry.cost(key);
+        if let Some(at) = entry.deadline() {
+            self.expiring[db] += 1;
+            self.deadlines.insert((at, key.clone()));
+        }
+    }
+
+    fn unindex(&mut self, key: &Key, entry: &Entry) {
+        let db = usize::from(key.db());
+        self.lens[db] -= 1;
+        self.bytes -= entry.cost(key);
+        if let Some(at) = entry.deadline() {
+            self.expiring[db] -= 1;
+            self.deadlines.remove(&(at, key.clone()));
+        }
     }
 
     /// The entry that has the name of a lock.
@@ -114,9 +135,9 @@ impl KeySpace {
         self.deadlines.first().map(|(at, _)| *at)
     }
 
-    /// The keys whose deadline `now` has reached, in order.
-    pub(crate) fn due(&self, now: ClusterTime) -> impl Iterator<Item = &(ClusterTime, Key)> {
-        self.deadlines.iter().take_while(move |(at, _)| *at <= now)
+    /// The key with the earliest deadline.
+    pub(crate) fn first_due(&self) -> Option<&Key> {
+        self.deadlines.first().map(|(_, key)| key)
     }
 
     pub(crate) fn usage(&self) -> KeyUsage {

@@ -1,21 +1,15 @@
 //! Applies a log entry: first the deadlines that have passed, then its commands.
 
-use triomphe::Arc;
-
 use crate::activity::recent::Activity;
 use crate::commands::op::{Batch, Op, Run};
 use crate::commands::outcome::{Answer, Outcome, Rejection};
-use crate::events::cause::Cause;
 use crate::events::event::Event;
 use crate::keys::space::KeyChange;
-use crate::locks::hold::Hold;
+use crate::rules::expiry::EXPIRIES_PER_ENTRY;
 use crate::table::LockTable;
 use crate::time::lease::LeaseRequest;
-use crate::time::timers::Due;
-use crate::time::units::ClusterTime;
-use crate::values::ids::{NodeId, StorageId, Ticket};
+use crate::values::ids::{NodeId, StorageId};
 use crate::values::share::Share;
-use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
 
 /// The result of one log entry.
@@ -34,31 +28,34 @@ impl LockTable {
     ///
     /// Time first, then the operations: a lease that is over at `batch.now` cannot take part in them.
     pub fn apply(&mut self, batch: &Batch) -> Applied {
-        let before = self.begin(batch);
-        self.finish(batch, before)
+        let is_bounded = self.cluster.version >= ClusterVersion::FOURTH;
+        self.apply_with_bound(batch, if is_bounded { EXPIRIES_PER_ENTRY } else { u64::MAX })
     }
 
-    /// Advances the time and returns the previous one.
-    pub(crate) fn begin(&mut self, batch: &Batch) -> ClusterTime {
+    /// Like [`Self::apply`], with another bound than [`EXPIRIES_PER_ENTRY`]. Tests use it to leave deadlines overdue.
+    #[doc(hidden)]
+    pub fn apply_with_bound(&mut self, batch: &Batch, expiries_max: u64) -> Applied {
         if self.cluster.reopens_since.is_some() {
             self.reopen(batch);
         }
         self.entry.arrivals.clear();
         let before = self.now;
         self.now = self.now.max(batch.now);
-        before
-    }
-
-    /// Processes the remaining deadlines, then the commands.
-    pub(crate) fn finish(&mut self, batch: &Batch, before: ClusterTime) -> Applied {
-        self.end_due(usize::MAX);
+        self.end_due(expiries_max);
         if !self.indexes.head_blocked.is_empty() && self.cluster.nodes.has_one_lapsed(before, self.now) {
             self.grant_after_node_down();
         }
         self.tombstones.prune(self.now, |_, _| {});
         self.sessions.prune(self.now);
         self.entry.events.reserve(batch.ops.len());
-        let outcomes = batch.ops.iter().map(|op| self.run_and_count(op)).collect();
+        let has_overdue = self.has_overdue();
+        let mut outcomes = Vec::with_capacity(batch.ops.len());
+        for op in &batch.ops {
+            if has_overdue {
+                self.end_overdue_for(op);
+            }
+            outcomes.push(self.run_and_count(op));
+        }
         let events = std::mem::take(&mut self.entry.events);
         self.history.extend(&events);
         self.count_events(&events);
@@ -111,7 +108,9 @@ impl LockTable {
             }
             Op::SetAccess { replaces, text } => self.set_access(*replaces, text),
             Op::AsCaller { caller, op } => self.run_as(caller, op),
-            Op::Transact(transaction) => self.transact(transaction),
+            Op::Transact(transaction) => self.transact(transaction, None),
+            Op::TransactWithQuota { transaction, key_bytes } => self.transact(transaction, Some(*key_bytes)),
+            Op::SetEpoch { unix_ms } => self.set_epoch(*unix_ms),
             Op::Unreserve(call) => self.unreserve(*call),
             Op::ForceEndSession { id, last_ticket, by } => self.force_end_session(*id, *last_ticket, by),
             Op::CountRefusals(report) => self.count_report(report),
@@ -142,61 +141,5 @@ impl LockTable {
         if self.cluster.nodes.node_heartbeat(node, boot, self.now) {
             self.grant_after_node_up();
         }
-    }
-
-    /// Processes up to `at_most` deadlines, in order of (deadline, ticket). Returns whether more may be due.
-    pub(crate) fn end_due(&mut self, at_most: usize) -> bool {
-        for _ in 0..at_most {
-            if self.expire_first_key() {
-                continue;
-            }
-            let Some(due) = self.pop_due() else {
-                // The end of a delay may have removed the deadline that came before a key's.
-                if self.keys.due(self.now).next().is_some() {
-                    continue;
-                }
-                return false;
-            };
-            let (ticket, lock) = match due {
-                Due::Attempt(ticket, lock) => (ticket, lock),
-                Due::Session(session) => {
-                    self.close_session(session, Cause::SessionExpired);
-                    continue;
-                }
-            };
-            if let Some(hold) = self.take_sole_hold(&lock, ticket) {
-                let cause = hold.cause_at_deadline();
-                self.end_hold(&lock, hold, cause);
-                continue;
-            }
-            let Some(record) = self.lock_mut(&lock) else { continue };
-            if let Some(hold) = record.holders.remove(|hold| hold.ticket == ticket) {
-                let cause = hold.cause_at_deadline();
-                self.end_hold(&lock, hold, cause);
-                self.grant_next(&lock);
-            } else if let Some(waiter) = record.remove_waiter(ticket) {
-                self.end_wait(&lock, waiter, Cause::WaitTimeout);
-                self.grant_next(&lock);
-            }
-        }
-        true
-    }
-
-    /// The fast path of an expiry: removes a lock that has one plain hold and no waiters.
-    fn take_sole_hold(&mut self, name: &LockName, ticket: Ticket) -> Option<Hold> {
-        self.locks.get(name)?.sole_hold().filter(|hold| hold.ticket == ticket)?;
-        let lock = self.locks.remove(name)?;
-        Arc::unwrap_or_clone(lock).holders.remove(|_| true)
-    }
-
-    /// Pops the next deadline. A cooldown that ends at the same time goes first, so that it blocks no grant.
-    fn pop_due(&mut self) -> Option<Due> {
-        while let Some(at) = self.indexes.cooldown.next_due().filter(|at| *at <= self.now) {
-            if self.indexes.timers.next_due().is_some_and(|due| due < at) {
-                break;
-            }
-            self.end_first_cooldown();
-        }
-        self.indexes.timers.pop_due(self.now)
     }
 }

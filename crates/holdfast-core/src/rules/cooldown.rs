@@ -1,11 +1,14 @@
 //! The rules of the delay after a lost hold, and of runs that happen once per period.
 
+use triomphe::Arc;
+
 use crate::commands::outcome::Rejection;
 use crate::events::cause::Cause;
 use crate::locks::cooldown::{Cooldown, Done};
 use crate::locks::hold::Hold;
 use crate::table::LockTable;
 use crate::time::hold_options::HoldOptions;
+use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Fence};
 use crate::values::text::LockName;
 
@@ -76,15 +79,25 @@ impl LockTable {
 
     /// Ends the earliest cooldown.
     pub(crate) fn end_first_cooldown(&mut self) {
-        let Some((at, name)) = self.indexes.cooldown.pop() else { return };
-        let Some(lock) = self.lock_mut(&name) else { return };
+        if let Some((at, name)) = self.indexes.cooldown.pop() {
+            self.end_cooldown_of(&name, at);
+        }
+    }
+
+    /// Ends the delay and the period of a lock, as far as they are over at this time.
+    pub(crate) fn end_cooldown_of(&mut self, name: &LockName, at: ClusterTime) {
+        let Some(lock) = self.locks.get_mut(name).map(Arc::make_mut) else { return };
+        let timers = &mut self.indexes.cooldown;
         lock.extras.change(|extras| {
-            if let Some(cooldown) = &mut extras.cooldown {
-                cooldown.delayed_until = cooldown.delayed_until.filter(|until| *until > at);
-                cooldown.done = cooldown.done.take().filter(|done| done.until > at);
+            let Some(cooldown) = &mut extras.cooldown else { return };
+            if let Some(until) = cooldown.delayed_until.take_if(|until| *until <= at) {
+                timers.delays.remove(&(until, name.clone()));
+            }
+            if let Some(done) = cooldown.done.take_if(|done| done.until <= at) {
+                timers.periods.remove(&(done.until, name.clone()));
             }
             extras.cooldown.take_if(|cooldown| **cooldown == Cooldown::default());
         });
-        self.grant_next(&name);
+        self.grant_next(name);
     }
 }

@@ -58,12 +58,8 @@ fn oldest_fence(locks: &OrdMap<LockName, Arc<Lock>>, keys: &KeySpace, name: &Loc
 /// The busy lock and the owner of an acquire that others have kept out.
 fn refused<'a>(op: &'a Op, rejection: &'a Rejection) -> Option<(&'a LockName, &'a Owner)> {
     let (lock, owner) = match op.without_caller() {
-        Op::Acquire(acquire) | Op::AcquireShare(acquire, _) | Op::AcquireInSession(acquire, ..) => {
-            (&acquire.lock, &acquire.owner)
-        }
-        Op::AcquireWithOptions(attempt) => (&attempt.acquire.lock, &attempt.acquire.owner),
         Op::AcquireMany(attempt) => (&attempt.items.iter().next()?.place.lock, &attempt.owner),
-        _ => return None,
+        op => op.acquire().map(|acquire| (&acquire.lock, &acquire.owner))?,
     };
     let (lock, why) = match rejection {
         Rejection::Of { lock, why } => (lock, &**why),

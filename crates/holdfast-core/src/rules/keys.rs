@@ -7,24 +7,25 @@ use std::collections::BTreeMap;
 
 use triomphe::Arc;
 
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{Answer, Outcome};
 use crate::events::cause::Cause;
 use crate::events::event::EventKind;
 use crate::keys::overlay::{Base, Overlay, Written};
 use crate::keys::space::{KeyChange, KeyState, TakeView};
 use crate::planted::{Bug, planted};
 use crate::table::LockTable;
-use crate::time::units::ClusterTime;
-use crate::transactions::effect::{Change, Effect};
-use crate::transactions::entry::{Entry, KeyLease, Take};
+use crate::time::epoch::Epoch;
+use crate::transactions::effect::{Change, Effect, Expiry};
+use crate::transactions::entry::{Entry, Take};
 use crate::transactions::key::Key;
 use crate::transactions::transaction::{Author, CallId, Proposal, Step, Transaction, Verdict};
-use crate::values::caller::QuotaKind;
+use crate::values::caller::CallerName;
 use crate::values::ids::{AttemptKey, Fence};
 use crate::values::owner::Owner;
 use crate::values::share::Share;
 use crate::values::slots::Slots;
 use crate::values::text::LockName;
+use crate::values::version::ClusterVersion;
 
 /// The writes of a transaction that can be committed.
 struct Staged<'a> {
@@ -33,10 +34,10 @@ struct Staged<'a> {
 }
 
 impl LockTable {
-    pub(crate) fn transact(&mut self, transaction: &Transaction) -> Outcome {
+    pub(crate) fn transact(&mut self, transaction: &Transaction, key_bytes_max: Option<u64>) -> Outcome {
         let Transaction { id, reserves, author, proposal } = transaction;
         self.keys.state.revision += 1;
-        self.keys.state.epoch_unix_ms = self.key_epoch();
+        self.keys.state.epoch = self.key_epoch();
         self.keys.state.reservations.prune(self.now);
         if let Some(is_committed) = self.keys.state.decisions.get(id) {
             return Ok(self.verdict(id.call, is_committed));
@@ -50,7 +51,7 @@ impl LockTable {
             }
             return Ok(self.verdict(id.call, false));
         };
-        let admitted = self.admit(&author.owner, &staged);
+        let admitted = self.admit(&author.owner, &staged.overlay, key_bytes_max);
         self.keys.state.decisions.insert(id, admitted.is_ok());
         self.keys.state.reservations.remove(id.call);
         admitted?;
@@ -80,8 +81,15 @@ impl LockTable {
 
     /// A deposed leader's clock may have run ahead. A script that has read it could remove leases that still last.
     fn is_on_time(&self, proposal: &Proposal) -> bool {
-        let epoch = self.key_epoch().unwrap_or(0);
-        proposal.clock.is_none_or(|clock| clock.now <= self.now && clock.epoch_unix_ms == epoch)
+        let Some(clock) = proposal.clock else { return true };
+        let epoch_unix_ms = self.key_epoch().map_or(0, |epoch| epoch.at(clock.now));
+        clock.now <= self.now && clock.epoch_unix_ms == epoch_unix_ms
+    }
+
+    pub(crate) fn set_epoch(&mut self, unix_ms: u64) -> Outcome {
+        let epoch = self.keys.state.epoch.unwrap_or(Epoch::fixed(unix_ms));
+        self.keys.state.epoch = Some(epoch.corrected(self.now, unix_ms));
+        Ok(Answer::Done)
     }
 
     fn key_base(&self) -> Base<'_> {
@@ -107,12 +115,14 @@ impl LockTable {
         let mut owner = author.owner.clone();
         self.indexes.owners.intern(&mut owner);
         let (fence, connection) = (Fence(self.counters.fence + 1), author.connection);
+        let caller = author.owner.caller().filter(|_| self.cluster.version >= ClusterVersion::FOURTH);
         let mut overlay = Overlay {
             written: BTreeMap::new(),
             bytes: self.keys.bytes,
             bytes_max: proposal.bytes_max,
             version: self.keys.state.revision,
             now: self.now,
+            caller: caller.and_then(|name| CallerName::new(name).ok()),
             next_take: Take { fence, owner, granted_at: self.now, connection },
         };
         let mut writes = Vec::new();
@@ -123,26 +133,9 @@ impl LockTable {
         Some(Staged { writes, overlay })
     }
 
-    /// Checks that the owner may make the transaction's takes.
-    fn admit(&self, owner: &Owner, Staged { overlay, .. }: &Staged<'_>) -> Result<(), Rejection> {
-        if overlay.next_take.fence.0 - 1 > Fence::MAX.0 {
-            return Err(Rejection::FencesExhausted);
-        }
-        if owner.caller().is_none() {
-            return Ok(());
-        }
-        let is_counted = |entry: &&Arc<Entry>| {
-            entry.take.as_ref().is_some_and(|take| take.owner.caller() == owner.caller())
-        };
-        let before = overlay.written.keys().filter_map(|key| self.keys.entries.get(key)).filter(is_counted);
-        match overlay.written.values().flatten().filter(is_counted).count().saturating_sub(before.count()) {
-            0 => Ok(()),
-            more => self.callers.check(owner, QuotaKind::Holds, more),
-        }
-    }
-
     fn commit(&mut self, author: &Author, proposal: &Proposal, Staged { writes, overlay }: &Staged<'_>) {
         self.counters.fence = overlay.next_take.fence.0 - 1;
+        self.report_dropped_lists(writes, overlay);
         for (key, entry, step) in writes {
             let former = self.put_key(key, entry.clone());
             let take = former.as_ref().and_then(|former| former.take.as_ref());
@@ -167,14 +160,28 @@ impl LockTable {
         }
     }
 
-    /// Expires the first key, if its deadline has come and no other deadline is earlier.
-    pub(crate) fn expire_first_key(&mut self) -> bool {
-        let is_first = |at: &ClusterTime| self.indexes.timers.next_due().is_none_or(|other| *at <= other);
-        let Some((_, key)) = self.keys.due(self.now).next().filter(|(at, _)| is_first(at)) else {
-            return false;
-        };
-        self.remove_key(&key.clone(), Cause::Expired);
-        true
+    /// Reports each list that these writes remove in another way than by popping its last element.
+    fn report_dropped_lists(&mut self, writes: &[(Key, Written, &Step)], overlay: &Overlay) {
+        let is_list = |entry: Option<&Arc<Entry>>| entry.is_some_and(|entry| entry.is_list());
+        for (key, entry, step) in writes {
+            let is_removed =
+                !is_list(entry.as_ref()) && !matches!(step.effect, Effect::Write(_, Change::ListPop(..)));
+            if is_removed && is_list(self.keys.entries.get(key)) && !is_list(overlay.written[key].as_ref()) {
+                self.keys.changes.push((self.keys.state.revision, KeyChange::ListDropped(key.clone())));
+            }
+        }
+    }
+
+    pub(crate) fn expire_first_key(&mut self) {
+        if let Some(key) = self.keys.first_due().cloned() {
+            self.remove_key(&key, Cause::Expired);
+        }
+    }
+
+    pub(crate) fn expire_key_if_overdue(&mut self, key: &Key) {
+        if self.keys.entries.get(key).and_then(|entry| entry.deadline()).is_some_and(|at| at <= self.now) {
+            self.remove_key(key, Cause::Expired);
+        }
     }
 
     /// Deletes the key that has this name and fence, for an operator. Returns whether there was one.
@@ -185,11 +192,13 @@ impl LockTable {
 
     /// Restarts the TTLs for a new cluster, and replaces the fences above the last known one.
     pub(crate) fn restart_keys(&mut self, last_known: Fence) {
-        let KeyState { revision, epoch_unix_ms, .. } = self.keys.state;
-        self.keys.state = KeyState { revision, epoch_unix_ms, ..KeyState::default() };
+        let KeyState { revision, epoch, .. } = self.keys.state;
+        self.keys.state = KeyState { revision, epoch, ..KeyState::default() };
         for (key, entry) in self.keys.entries.clone() {
             let mut entry = Arc::unwrap_or_clone(entry);
-            entry.lease = entry.lease.map(|lease| KeyLease::begin(self.now, lease.ttl_ms.get()));
+            if let Some(lease) = entry.lease {
+                entry.set_expiry(Expiry::AfterMs(lease.ttl_ms.get()), self.now);
+            }
             if let Some(take) = entry.take.as_mut().filter(|take| take.fence > last_known) {
                 take.fence = self.next_fence().unwrap_or(take.fence);
             }
@@ -205,6 +214,9 @@ impl LockTable {
     fn remove_key(&mut self, key: &Key, cause: Cause) {
         self.keys.state.revision += 1;
         let former = self.put_key(key, None);
+        if former.as_ref().is_some_and(|former| former.is_list()) {
+            self.keys.changes.push((self.keys.state.revision, KeyChange::ListDropped(key.clone())));
+        }
         if let Some(take) = former.as_ref().and_then(|former| former.take.as_ref()) {
             self.end_take(key, take, cause);
         }
@@ -213,7 +225,12 @@ impl LockTable {
 
     fn put_key(&mut self, key: &Key, entry: Written) -> Written {
         self.keys.changes.push((self.keys.state.revision, KeyChange::Key(key.clone())));
-        self.keys.put(key, entry)
+        if let Some(entry) = &entry {
+            self.callers.count_by_name(entry.caller(), |usage| usage.key_bytes += entry.cost(key));
+        }
+        let former = self.keys.put(key, entry)?;
+        self.callers.count_by_name(former.caller(), |usage| usage.key_bytes -= former.cost(key));
+        Some(former)
     }
 
     /// Serves the waiters of the lock whose key has gone.
@@ -256,8 +273,7 @@ impl LockTable {
 
 /// A take counts as deleted if another connection has removed or replaced its value without a look at it.
 fn cause_of_end(take: &Take, author: &Author, step: &Step) -> Cause {
-    let is_whole =
-        matches!(step.effect, Effect::Write(_, Change::Set(..) | Change::Delete) | Effect::Flush(_));
+    let is_whole = !matches!(&step.effect, Effect::Write(_, change) if !change.is_whole());
     match is_whole && !step.has_looked && take.connection != author.connection {
         true => Cause::Deleted,
         false => Cause::Released,

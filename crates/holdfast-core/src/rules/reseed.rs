@@ -196,8 +196,12 @@ impl LockTable {
         }
     }
 
+    /// A counter that started again from 1 would do more harm than a lock that an operator has to end.
     fn end_takes(&mut self, by: &Intervention) {
         for take in self.takes().from("") {
+            if self.keys.entries.get(take.key).is_some_and(|entry| entry.may_be_counter()) {
+                continue;
+            }
             self.force_release(&take.lock(), take.fence, by).expect("it holds the lock");
             let events = std::mem::take(&mut self.entry.events);
             self.history.extend(&events);

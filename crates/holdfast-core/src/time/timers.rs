@@ -78,13 +78,6 @@ impl Timers {
         })
     }
 
-    /// Whether at least `count` deadlines are due. `count` is at least one.
-    pub(crate) fn are_due(&self, now: ClusterTime, count: usize) -> bool {
-        // This runs before every entry, so it stops at the first deadline that is not due.
-        let mut due = self.pages.values().flatten().take_while(|timer| timer.at.0 <= now);
-        due.nth(count - 1).is_some()
-    }
-
     pub(crate) fn len(&self) -> usize {
         self.len
     }

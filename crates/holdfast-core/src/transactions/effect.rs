@@ -7,6 +7,8 @@ use crate::transactions::limits::{
     COLLECTION_BYTES_MAX, EFFECTS_MAX, ELEMENTS_MAX, TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
 };
 use crate::transactions::value::Score;
+use crate::values::version::ClusterVersion;
+use crate::values::work;
 
 /// One step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +76,8 @@ pub enum Change {
         /// The index after the last.
         end: u32,
     },
+    /// Replace value and TTL by those of another key. The copy of a take is a new take. From version 4 on.
+    CopyOf(Key),
 }
 
 /// When a key expires.
@@ -85,6 +89,13 @@ pub enum Expiry {
     Keep,
     /// This many milliseconds after the commit, and at least one.
     AfterMs(u64),
+    /// Like [`Self::AfterMs`], for a deadline that a client has named. From version 4 on.
+    At {
+        /// The span until the deadline. Only this decides when the key expires.
+        after_ms: u64,
+        /// The deadline, which the client can read back.
+        unix_ms: u64,
+    },
 }
 
 /// An end of a list.
@@ -116,6 +127,12 @@ pub enum Refusal {
         "a transaction or script makes at most {EFFECTS_MAX} changes, and its keys and values have at most {TRANSACTION_BYTES_MAX} bytes"
     )]
     TransactionTooLarge,
+    /// The commands have used up their budget.
+    #[error(
+        "a command, transaction or script takes at most {} steps of work; split it, or use smaller keys",
+        work::MAX
+    )]
+    TooMuchWork,
     /// All keys together would exceed this many bytes.
     #[error("the keys would take more than the limit of {0} bytes; delete some, or let them expire")]
     SpaceFull(u64),
@@ -124,12 +141,30 @@ pub enum Refusal {
     WrongCluster,
 }
 
+impl Change {
+    /// Whether it deletes or replaces the whole value.
+    pub fn is_whole(&self) -> bool {
+        matches!(self, Self::Set(..) | Self::Delete | Self::CopyOf(_))
+    }
+}
+
 impl Effect {
     /// The key that it writes.
     pub fn key(&self) -> Option<&Key> {
         match self {
             Self::Write(key, _) => Some(key),
             Self::Publish { .. } | Self::Flush(_) => None,
+        }
+    }
+
+    /// The cluster version that introduced it.
+    pub(crate) fn since(&self) -> ClusterVersion {
+        match self {
+            Self::Write(
+                _,
+                Change::CopyOf(_) | Change::Set(_, Expiry::At { .. }) | Change::Expire(Expiry::At { .. }),
+            ) => ClusterVersion::FOURTH,
+            _ => ClusterVersion::THIRD,
         }
     }
 
@@ -153,6 +188,7 @@ impl Effect {
             Self::Write(
                 _,
                 Change::Delete
+                | Change::CopyOf(_)
                 | Change::Expire(_)
                 | Change::SortedSetRemoveRange { .. }
                 | Change::ListPop(..)

@@ -12,8 +12,10 @@ use crate::transactions::effect::{Change, End, Expiry, Refusal};
 use crate::transactions::key::{Blob, Key};
 use crate::transactions::limits::{COLLECTION_BYTES_MAX, ELEMENTS_MAX};
 use crate::transactions::value::{SortedSet, Value};
+use crate::values::caller::CallerName;
 use crate::values::ids::Fence;
 use crate::values::owner::Owner;
+use crate::values::work;
 
 /// What a key, a collection and an element count beside their bytes. These are rules, and roughly their memory.
 const KEY_COST: u64 = 256;
@@ -30,6 +32,18 @@ pub(crate) struct Entry {
     pub(crate) take: Option<Take>,
     /// The cost of the value.
     value_cost: u64,
+    /// Not part of this encoding: a snapshot has them beside it.
+    #[serde(skip)]
+    pub(crate) extras: EntryExtras,
+}
+
+/// What a key has from version 4 on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EntryExtras {
+    /// The caller who was the last to create or enlarge it. Its bytes count towards that caller's quota.
+    pub(crate) caller: Option<CallerName>,
+    /// The deadline as a client has named it.
+    pub(crate) expires_unix_ms: Option<NonZeroU64>,
 }
 
 /// A key's TTL.
@@ -96,7 +110,14 @@ impl Entry {
             Change::ListPush(..) => Value::List(Arc::default()),
             _ => return None,
         };
-        Some(Self { value, version: 0, lease: None, take: None, value_cost: COLLECTION_COST })
+        Some(Self {
+            value,
+            version: 0,
+            lease: None,
+            take: None,
+            value_cost: COLLECTION_COST,
+            extras: EntryExtras::default(),
+        })
     }
 
     fn set_string(&mut self, bytes: &Blob) {
@@ -104,12 +125,49 @@ impl Entry {
         self.value_cost = bytes.len() as u64;
     }
 
-    fn set_expiry(&mut self, expiry: Expiry, now: ClusterTime) {
-        match expiry {
-            Expiry::Never => self.lease = None,
-            Expiry::Keep => {}
-            Expiry::AfterMs(ttl_ms) => self.lease = Some(KeyLease::begin(now, ttl_ms)),
-        }
+    pub(crate) fn set_expiry(&mut self, expiry: Expiry, now: ClusterTime) {
+        let (ttl_ms, unix_ms) = match expiry {
+            Expiry::Keep => return,
+            Expiry::Never => (None, None),
+            Expiry::AfterMs(ttl_ms) => (Some(ttl_ms), None),
+            Expiry::At { after_ms, unix_ms } => (Some(after_ms), NonZeroU64::new(unix_ms)),
+        };
+        self.lease = ttl_ms.map(|ttl_ms| KeyLease::begin(now, ttl_ms));
+        self.extras.expires_unix_ms = unix_ms;
+    }
+
+    /// The work of a change that grows with the value, beside that of any write.
+    pub(crate) fn work_of(&self, change: &Change) -> u64 {
+        let len = self.value.elements() as u64;
+        let moved = match (&self.value, change) {
+            _ if change.is_whole() => return len,
+            (_, Change::ListPop(_, count)) => u64::from(*count),
+            (_, Change::ListTrim { start, end }) => len.saturating_sub(end.saturating_sub(*start).into()),
+            (Value::List(list), Change::ListRemove { from, count, element }) => {
+                distance_to_equal(list, *from, *count as usize, element) as u64 / 2
+            }
+            // A member is in two orders, and its removal searches both.
+            (_, Change::SortedSetRemoveRange { start, end }) => 4 * u64::from(end.saturating_sub(*start)),
+            _ => 0,
+        };
+        // A change copies the path to its element, because drafts and snapshots share the value.
+        let copied = 2 * u64::from(len.ilog2());
+        (moved + copied) * work::ELEMENT
+    }
+
+    pub(crate) fn caller(&self) -> Option<&str> {
+        self.extras.caller.as_ref().map(CallerName::as_str)
+    }
+
+    pub(crate) fn is_list(&self) -> bool {
+        matches!(self.value, Value::List(_))
+    }
+
+    /// Whether it is a number, and no lock with a TTL. A counter that a script keeps by `GET` and `SET` is also a take.
+    pub(crate) fn may_be_counter(&self) -> bool {
+        let Value::String(bytes) = &self.value else { return false };
+        let is_number = str::from_utf8(bytes).is_ok_and(|text| text.parse::<i64>().is_ok());
+        is_number && (self.take.is_none() || self.lease.is_none())
     }
 
     pub(crate) fn deadline(&self) -> Option<ClusterTime> {
@@ -158,10 +216,7 @@ fn change_collection(value: &mut Value, change: &Change) -> Result<(u64, u64), R
             (0, remove_ranks(Arc::make_mut(set), *start as usize..*end as usize))
         }
         (Value::List(list), Change::ListPush(end, element)) => {
-            match end {
-                End::Front => Arc::make_mut(list).push_front(element.clone()),
-                End::Back => Arc::make_mut(list).push_back(element.clone()),
-            }
+            push(Arc::make_mut(list), *end, element.clone());
             (cost(element), 0)
         }
         (Value::List(list), Change::ListPop(end, count)) => {
@@ -184,29 +239,45 @@ fn cost(element: &Blob) -> u64 {
 }
 
 fn remove_ranks(set: &mut SortedSet, ranks: Range<usize>) -> u64 {
-    let members: Vec<_> =
-        set.iter().take(ranks.end).skip(ranks.start).map(|(_, member)| member.clone()).collect();
+    let members: Vec<_> = set.range(ranks).map(|(_, member)| member.clone()).collect();
     members.iter().filter(|member| set.remove(member)).map(cost).sum()
 }
 
-fn pop(list: &mut Vector<Blob>, end: End, count: usize) -> u64 {
-    let popped = std::iter::from_fn(|| match end {
-        End::Front => list.pop_front(),
-        End::Back => list.pop_back(),
-    });
-    popped.take(count).map(|element| cost(&element)).sum()
+fn push(list: &mut Vector<Blob>, end: End, element: Blob) {
+    match end {
+        End::Front => list.push_front(element),
+        End::Back => list.push_back(element),
+    }
 }
 
-fn remove_equal(list: &mut Vector<Blob>, from: End, count: usize, element: &Blob) -> u64 {
-    let equal = list.iter().filter(|other| *other == element).count();
-    let count = count.min(equal);
-    let removed = match from {
-        End::Front => 0..count,
-        End::Back => equal - count..equal,
+fn drain(list: &mut Vector<Blob>, end: End) -> impl Iterator<Item = Blob> {
+    std::iter::from_fn(move || match end {
+        End::Front => list.pop_front(),
+        End::Back => list.pop_back(),
+    })
+}
+
+fn pop(list: &mut Vector<Blob>, end: End, count: usize) -> u64 {
+    drain(list, end).take(count).map(|element| cost(&element)).sum()
+}
+
+/// How many elements from one end reach up to the last of `count` equal ones.
+fn distance_to_equal(list: &Vector<Blob>, from: End, count: usize, element: &Blob) -> usize {
+    let if_equal = |(distance, other): (usize, &Blob)| (other == element).then_some(distance);
+    let last = match from {
+        End::Front => (1..).zip(list.iter()).filter_map(if_equal).take(count).last(),
+        End::Back => (1..).zip(list.iter().rev()).filter_map(if_equal).take(count).last(),
     };
-    let mut matches = 0..;
-    let is_kept =
-        |other: &&Blob| *other != element || matches.next().is_some_and(|at| !removed.contains(&at));
-    *list = list.iter().filter(is_kept).cloned().collect();
-    count as u64 * cost(element)
+    last.unwrap_or(0)
+}
+
+/// Leaves the part of the list behind the last removed element alone.
+fn remove_equal(list: &mut Vector<Blob>, from: End, count: usize, element: &Blob) -> u64 {
+    let distance = distance_to_equal(list, from, count, element);
+    let kept: Vec<_> = drain(list, from).take(distance).filter(|other| other != element).collect();
+    let removed = distance - kept.len();
+    for other in kept.into_iter().rev() {
+        push(list, from, other);
+    }
+    removed as u64 * cost(element)
 }

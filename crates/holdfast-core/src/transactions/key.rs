@@ -215,7 +215,7 @@ impl Key {
 }
 
 /// FNV-1a, folded. It orders the keys of a snapshot, so it never changes.
-pub(crate) fn hash(name: &[u8]) -> u64 {
+fn hash(name: &[u8]) -> u64 {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
     let hash = name.iter().fold(0xcbf2_9ce4_8422_2325, step);
     (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - HASH_BITS)

@@ -12,3 +12,5 @@ pub const EFFECTS_MAX: usize = 4_096;
 pub const TRANSACTION_BYTES_MAX: usize = 512 * 1024;
 /// The default limit of all keys together, in bytes.
 pub const KEY_BYTES_DEFAULT: u64 = 512 << 20;
+/// A release or a renewal may add this many bytes beyond a limit, such as a signal for the next waiter.
+pub(crate) const RELEASE_BYTES_MAX: u64 = 4_096;

@@ -76,6 +76,11 @@ impl Proposal {
         self.effects().filter_map(Effect::key)
     }
 
+    /// The keys that it reads or writes. A key may come several times.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.conditions.iter().map(|(key, _)| key).chain(self.written())
+    }
+
     /// A proposal without keys. Its commit shows that the log has reached the time which this one has read.
     pub fn only_clock(self) -> Self {
         Self { conditions: Vec::new(), steps: Vec::new(), ..self }

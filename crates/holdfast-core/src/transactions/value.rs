@@ -1,12 +1,14 @@
 //! The five types of values.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use imbl::{OrdMap, OrdSet, Vector};
 use serde::{Deserialize, Serialize};
 use triomphe::Arc;
 
 use crate::transactions::key::Blob;
+use crate::transactions::ranked::Ranked;
 
 /// The value of a key. A clone shares its memory. A collection is never empty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,11 +79,19 @@ impl PartialOrd for Score {
 }
 
 /// Members in the order of their scores, then of their bytes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct SortedSet {
     scores: OrdMap<Blob, Score>,
-    order: OrdSet<(Score, Blob)>,
+    order: Ranked<(Score, Blob)>,
 }
+
+impl PartialEq for SortedSet {
+    fn eq(&self, other: &Self) -> bool {
+        self.scores == other.scores
+    }
+}
+
+impl Eq for SortedSet {}
 
 impl SortedSet {
     /// The number of members.
@@ -101,12 +111,17 @@ impl SortedSet {
 
     /// All members, the lowest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (Score, &Blob)> {
-        self.order.iter().map(|(score, member)| (*score, member))
+        self.range(0..self.len())
     }
 
-    /// The members whose score is `min` or higher, the lowest first.
-    pub fn iter_from(&self, min: Score) -> impl Iterator<Item = (Score, &Blob)> {
-        self.order.range((min, Blob::new(&[]))..).map(|(score, member)| (*score, member))
+    /// The members of these ranks, the lowest first.
+    pub fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = (Score, &Blob)> {
+        self.order.range(ranks).map(|(score, member)| (*score, member))
+    }
+
+    /// The number of the lowest members for which `is_before` holds, in logarithmic time. It must hold for no higher one.
+    pub fn rank(&self, is_before: impl Fn(Score, &[u8]) -> bool) -> usize {
+        self.order.rank(|(score, member)| is_before(*score, member))
     }
 
     /// Returns whether the member is new.
@@ -119,8 +134,9 @@ impl SortedSet {
 
     /// Returns whether it was a member.
     pub(crate) fn remove(&mut self, member: &Blob) -> bool {
-        let score = self.scores.remove(member);
-        score.and_then(|score| self.order.remove(&(score, member.clone()))).is_some()
+        let Some(score) = self.scores.remove(member) else { return false };
+        self.order.remove(&(score, member.clone()));
+        true
     }
 }
 
@@ -142,7 +158,7 @@ impl From<Value> for ValueFormat {
                 Self::Hash(hash.iter().map(|(field, value)| (field.clone(), value.clone())).collect())
             }
             Value::Set(set) => Self::Set(set.iter().cloned().collect()),
-            Value::SortedSet(set) => Self::SortedSet(set.order.iter().cloned().collect()),
+            Value::SortedSet(set) => Self::SortedSet(set.order.range(0..set.len()).cloned().collect()),
             Value::List(list) => Self::List(list.iter().cloned().collect()),
         }
     }

@@ -75,6 +75,8 @@ pub struct Usage {
     pub waits: u64,
     /// Live sessions.
     pub sessions: u64,
+    /// The bytes of the keys that it was the last to create or enlarge, from version 4 on.
+    pub key_bytes: u64,
 }
 
 /// One limit of a [`Quota`]. The order of the variants is the encoding.
@@ -86,6 +88,8 @@ pub enum QuotaKind {
     Waits,
     /// [`Quota::sessions`].
     Sessions,
+    /// The limit in [`crate::Op::TransactWithQuota`].
+    KeyBytes,
 }
 
 impl QuotaKind {
@@ -95,6 +99,7 @@ impl QuotaKind {
             Self::Holds => "holds",
             Self::Waits => "waits",
             Self::Sessions => "sessions",
+            Self::KeyBytes => "key_bytes",
         }
     }
 }

@@ -21,6 +21,8 @@ impl ClusterVersion {
     pub const SECOND: Self = Self(2);
     /// Adds the slots of permits, the key space, the prefixes that a cluster owns, and tokens in the access policy.
     pub const THIRD: Self = Self(3);
+    /// Bounds the expiries of one entry. Adds corrections of the Unix time, the bytes of each caller's keys, and copies of keys.
+    pub const FOURTH: Self = Self(4);
 }
 
 impl Default for ClusterVersion {
@@ -46,7 +48,7 @@ pub struct VersionRange {
 
 impl VersionRange {
     /// The versions that this program supports.
-    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::THIRD };
+    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::FOURTH };
 
     /// Whether it has this version.
     pub fn contains(self, version: ClusterVersion) -> bool {

@@ -4,37 +4,55 @@ use crate::commands::outcome::HolderSummary;
 use crate::keys::draft::{Draft, Source};
 use crate::keys::space::{KeyUsage, TakeView, Takes, left_ms};
 use crate::table::LockTable;
+use crate::time::epoch::Epoch;
 use crate::time::units::ClusterTime;
+use crate::transactions::key::DATABASES;
 use crate::values::ids::Fence;
 use crate::values::owner::Owner;
 use crate::values::share::Share;
 use crate::values::slots::Slots;
 use crate::values::text::LockName;
+use crate::values::version::ClusterVersion;
 use crate::views::locks::HolderView;
 
 impl LockTable {
     /// Starts a draft in constant time. `now` is as for [`LockTable::view`], and `bytes_max` limits all keys together.
     pub fn draft(&self, now: ClusterTime, bytes_max: u64) -> Draft {
+        let now = now.max(self.now);
         let source = Source {
+            version: self.cluster.version,
             entries: self.keys.entries.clone(),
             locks: self.locks.clone(),
             sessions: self.sessions.live().clone(),
             nodes: self.cluster.nodes.clone(),
             prefixes: self.cluster.prefixes.prefixes.clone(),
             now: self.now,
-            epoch_unix_ms: self.key_epoch().unwrap_or(0),
+            epoch_unix_ms: self.key_epoch().map_or(0, |epoch| epoch.at(now)),
             revision: self.key_revision(),
             lens: self.keys.lens,
             next_due: self.keys.next_due(),
             bytes: self.keys.bytes,
         };
-        Draft::new(source, now.max(self.now), bytes_max)
+        Draft::new(source, now, bytes_max)
     }
 
-    /// The Unix time of cluster time 0, in milliseconds; none before a leader has reported its wall clock.
-    pub fn key_epoch(&self) -> Option<u64> {
-        let reported = || Some(self.wall_clock(self.now)?.saturating_sub(self.now.0));
-        self.keys.state.epoch_unix_ms.or_else(reported)
+    /// None until a command has set it. Below version 4, the wall clock that a leader has reported does that.
+    pub fn key_epoch(&self) -> Option<Epoch> {
+        if self.keys.state.epoch.is_some() || self.cluster.version >= ClusterVersion::FOURTH {
+            return self.keys.state.epoch;
+        }
+        Some(Epoch::fixed(self.wall_clock(self.now)?.saturating_sub(self.now.0)))
+    }
+
+    /// The number of keys in each database, and of those with a TTL.
+    pub fn keys_by_database(&self) -> [(u32, u32); DATABASES as usize] {
+        std::array::from_fn(|db| (self.keys.lens[db], self.keys.expiring[db]))
+    }
+
+    /// The names of the keys that look like counters. This visits every key.
+    pub fn counter_names(&self) -> impl Iterator<Item = LockName> {
+        let counters = self.keys.entries.iter().filter(|(_, entry)| entry.may_be_counter());
+        counters.map(|(key, _)| key.display_name())
     }
 
     /// Rises with every transaction, whatever its verdict, and with every other change of the key space.

@@ -79,7 +79,7 @@ fn a_repeat_needs_no_quota_and_keeps_the_first_caller() {
         story.grants(0, acquire(BOB, "own"));
         story.queues(0, acquire(BOB, "db").wait_ms(9_000));
         story.keeps(0, open_session(BOB, 9_000));
-        assert_eq!(story.table.usage("billing"), Usage { holds: 1, waits: 1, sessions: 1 });
+        assert_eq!(story.table.usage("billing"), Usage { holds: 1, waits: 1, sessions: 1, key_bytes: 0 });
     }
 }
 

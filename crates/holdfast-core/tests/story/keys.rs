@@ -114,7 +114,7 @@ fn a_transaction_that_has_read_a_time_ahead_of_its_commit_fails() {
 }
 
 #[test]
-fn the_time_does_not_follow_the_wall_clock_after_the_first_transaction() {
+fn at_version_3_the_time_does_not_follow_the_wall_clock_after_the_first_transaction() {
     let mut story = Story::at_version_3();
     story.leader_does(100, Op::RecordWallClock { unix_ms: 50_000 }).unwrap();
     story.writes(200, 1, "k", set("a"));
@@ -173,12 +173,12 @@ fn a_scan_returns_each_lasting_key_and_lock_of_its_database_once() {
         (0..50).for_each(|number| write(draft, &format!("lasting-{number}"), set("a")).unwrap());
         draft.apply(Effect::Write(Key::new(1, b"elsewhere").unwrap(), set("a"))).unwrap();
     });
-    assert_eq!((story.draft().count(0), story.draft().count(1)), (51, 1));
+    assert_eq!((story.draft().count(0), story.draft().count(1)), (Ok(51), Ok(1)));
     let (mut cursor, mut names) = (0, Vec::new());
     for round in 0.. {
-        let page = story.draft().scan(0, cursor, 4);
+        let page = story.draft().scan(0, cursor, Some(4), |_, _| true).unwrap();
         assert!(page.keys.len() <= 4);
-        names.extend(page.keys.iter().map(|(key, _)| key.display_name().to_string()));
+        names.extend(page.keys.iter().map(|key| key.display_name().to_string()));
         story.writes(0, 1, &format!("new-{round}"), set("a"));
         cursor = page.next;
         if cursor == 0 {
@@ -191,14 +191,19 @@ fn a_scan_returns_each_lasting_key_and_lock_of_its_database_once() {
 }
 
 #[test]
-fn many_expiries_are_applied_in_steps_with_the_same_result() {
-    let mut story = Story::at_version_3();
-    story.commits(0, 1, |draft| (0..100).for_each(|number| take(key(&number.to_string()), "a", 10)(draft)));
-    let batch = Batch { now: ClusterTime(10), ops: Vec::new() };
-    let mut steps = story.table.apply_in_steps(&batch, 10).unwrap();
-    assert_eq!(std::iter::from_fn(|| steps.step().then_some(())).count(), 10);
-    let (table, applied) = steps.finish(&batch);
-    let at_once = story.table.apply(&batch);
-    assert_eq!((applied.events, applied.key_changes), (at_once.events, at_once.key_changes));
-    assert_eq!((table.digest(), table.key_usage().keys), (story.table.digest(), 0));
+fn the_cursors_of_a_scan_do_not_depend_on_the_names_of_a_few_hidden_keys() {
+    let cursors_beside = |hidden: &str| {
+        let mut story = Story::at_version_3();
+        for number in 0..20 {
+            story.writes(0, 1, &format!("mine/{number}"), set("a"));
+            story.writes(0, 1, &format!("{hidden}/{number}"), set("a"));
+        }
+        let next = |cursor: &u64| {
+            let page = story.draft().scan(0, *cursor, Some(1), |key, _| key.name().starts_with(b"mine/"));
+            Some(page.unwrap().next).filter(|next| *next != 0)
+        };
+        std::iter::successors(Some(0), next).collect::<Vec<_>>()
+    };
+    assert_eq!(cursors_beside("merger").len(), 20);
+    assert_eq!(cursors_beside("merger"), cursors_beside("layoffs"));
 }

@@ -213,11 +213,16 @@ fn a_new_cluster_keeps_keys_and_restarts_or_ends_takes() {
     let reseeded = |holds| {
         let mut story = taken();
         story.writes(900, 1, "counter", Change::SetCounter("7".into()));
+        story.commits(900, 1, |draft| {
+            draft.get(&key("by-get-and-set"));
+            write(draft, "by-get-and-set", set("6")).unwrap();
+        });
         let reseed =
             Reseed { cluster: ClusterId(2), since_unix_ms: 0, last_known_fence: Some(Fence(0)), holds };
         story.table.reseed(&reseed).unwrap();
         story.table = restored(&story.table);
-        assert_eq!(story.found("counter"), string("7"));
+        assert_eq!((story.found("counter"), story.found("by-get-and-set")), (string("7"), string("6")));
+        assert_eq!(story.table.counter_names().count(), 2);
         story
     };
     let kept = reseeded(Holds::Kept);

@@ -53,6 +53,12 @@ impl Story {
         Self { table: LockTable::default().at_version(ClusterVersion::SECOND), ..Self::default() }
     }
 
+    pub(crate) fn at_version_4() -> Self {
+        let mut story = Self::at_version_3();
+        story.table = story.table.at_version(ClusterVersion::FOURTH);
+        story
+    }
+
     pub(crate) fn at_version_3() -> Self {
         Self { table: LockTable::default().at_version(ClusterVersion::THIRD), ..Self::default() }
     }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use holdfast_core::keys::{Blob, Change, Draft, Effect, Key, Refusal};
+use holdfast_core::{ClusterVersion, work};
 
 use crate::environment::{Access, Environment};
 use crate::protocol::error_kind::ErrorKind;
@@ -23,7 +24,7 @@ pub(crate) struct CommandContext<'a> {
     pub(crate) clock: Clock,
 }
 
-/// What an absolute time in a command is compared with.
+/// What an absolute time in a command is compared with below cluster version 4, where `TIME` can lag without bound.
 #[derive(Clone, Copy)]
 pub(crate) enum Clock {
     /// A client has computed the time from its own wall clock.
@@ -50,6 +51,27 @@ impl<'a> CommandContext<'a> {
         self.draft.apply(effect).map_err(refused)
     }
 
+    pub(crate) fn spend(&mut self, work: u64) -> Result<(), Reply> {
+        self.draft.spend(work).map_err(refused)
+    }
+
+    /// Counts the work of a reply with so many elements, before it is built.
+    pub(crate) fn spend_on_elements(&mut self, count: usize) -> Result<(), Reply> {
+        self.spend(work::ELEMENT * count as u64)
+    }
+
+    /// Runs a function that subtracts its work from its argument, and gives up when none is left.
+    pub(crate) fn within_budget<T>(&mut self, run: impl FnOnce(&mut u64) -> T) -> Result<T, Reply> {
+        let before = self.draft.work_left() + 1;
+        let mut work_left = before;
+        let result = run(&mut work_left);
+        self.spend(before - work_left).map(|()| result)
+    }
+
+    pub(crate) fn is_at_version_4(&self) -> bool {
+        self.draft.version() >= ClusterVersion::FOURTH
+    }
+
     /// The parts from `first` on, two by two.
     pub(crate) fn pairs(&self, first: usize) -> Result<&'a [[Bytes; 2]], Reply> {
         match self.parts[first..].as_chunks() {
@@ -65,9 +87,10 @@ pub(crate) fn refused(refusal: Refusal) -> Reply {
         Refusal::Locked => return Reply::failure(ErrorKind::Other, format_args!("LOCKED {refusal}")),
         Refusal::WrongCluster => ErrorKind::WrongCluster,
         Refusal::SpaceFull(_) => ErrorKind::OutOfMemory,
-        Refusal::ValueTooLong(_) | Refusal::CollectionFull | Refusal::TransactionTooLarge => {
-            ErrorKind::Generic
-        }
+        Refusal::ValueTooLong(_)
+        | Refusal::CollectionFull
+        | Refusal::TransactionTooLarge
+        | Refusal::TooMuchWork => ErrorKind::Generic,
     };
     Reply::failure(kind, refusal)
 }
@@ -78,7 +101,9 @@ pub(crate) fn check_right(environment: &Environment, access: Access, name: &[u8]
     }
     let name = name[..name.len().min(Key::LEN_MAX)].escape_ascii();
     let detail = match access {
-        Access::Read | Access::List => format!("No permissions to access a key: reading '{name}'"),
+        Access::Read | Access::List | Access::ListAll => {
+            format!("No permissions to access a key: reading '{name}'")
+        }
         Access::Write => format!("No permissions to access a key: writing '{name}'"),
         Access::Publish => format!("No permissions to access a channel: publishing on '{name}'"),
         Access::Flush => "No permissions to delete all keys".to_owned(),

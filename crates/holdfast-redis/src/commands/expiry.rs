@@ -1,7 +1,9 @@
 //! TTLs. Each one reaches the log as a span, which counts from the commit.
 
+use std::cmp::Ordering;
+
 use bytes::Bytes;
-use holdfast_core::keys::{Change, Expiry, Found, TimeLeft};
+use holdfast_core::keys::{Change, Draft, Expiry, Found, Key, TimeLeft};
 
 use super::context::{Answer, Clock, CommandContext, flag, integer, is};
 use crate::protocol::errors::fixed;
@@ -35,12 +37,11 @@ impl Unit {
     ) -> Result<Option<Expiry>, Reply> {
         match integer(amount)? {
             ..=0 => Err(invalid_time(call)),
-            amount => Ok(expiry_after(self.span_ms(call, amount)?)),
+            amount => Ok(self.deadline(call, amount)?.expiry()),
         }
     }
 
-    /// The time from now, which is negative for the past. Only an absolute time in a script reads cluster time.
-    fn span_ms(self, call: &mut CommandContext<'_>, amount: i64) -> Result<i64, Reply> {
+    fn deadline(self, call: &mut CommandContext<'_>, amount: i64) -> Result<Deadline, Reply> {
         let wall_clock_ms = call.environment.wall_clock_ms;
         let ms = match self {
             Self::Seconds | Self::UnixSeconds => {
@@ -48,18 +49,46 @@ impl Unit {
             }
             Self::Milliseconds | Self::UnixMilliseconds => amount,
         };
-        match (self, call.clock) {
-            (Self::Seconds | Self::Milliseconds, _) => {
-                ms.checked_add(wall_clock_ms).map(|_| ms).ok_or_else(|| invalid_time(call))
-            }
-            (_, Clock::Wall) => Ok(ms.saturating_sub(wall_clock_ms)),
-            (_, Clock::Cluster) => Ok(ms.saturating_sub_unsigned(call.draft.now_unix_ms())),
+        if matches!(self, Self::Seconds | Self::Milliseconds) {
+            ms.checked_add(wall_clock_ms).ok_or_else(|| invalid_time(call))?;
+            return Ok(Deadline { span_ms: ms, unix_ms: None });
         }
+        let now_ms = match call.clock {
+            _ if call.is_at_version_4() => {
+                call.draft.earlier_clock_ms(wall_clock_ms.cast_unsigned()).cast_signed()
+            }
+            Clock::Wall => wall_clock_ms,
+            Clock::Cluster => call.draft.now_unix_ms().cast_signed(),
+        };
+        let unix_ms = u64::try_from(ms).ok().filter(|_| call.is_at_version_4());
+        Ok(Deadline { span_ms: ms.saturating_sub(now_ms), unix_ms })
     }
 }
 
-fn expiry_after(span_ms: i64) -> Option<Expiry> {
-    (span_ms > 0).then(|| Expiry::AfterMs(span_ms.unsigned_abs()))
+/// When a client wants a key to expire.
+#[derive(Clone, Copy)]
+struct Deadline {
+    /// The time from now, which is negative for the past.
+    span_ms: i64,
+    /// The Unix time, if the client has named one.
+    unix_ms: Option<u64>,
+}
+
+impl Deadline {
+    /// None if it has passed.
+    fn expiry(self) -> Option<Expiry> {
+        let after_ms = u64::try_from(self.span_ms).ok().filter(|ms| *ms > 0)?;
+        Some(self.unix_ms.map_or(Expiry::AfterMs(after_ms), |unix_ms| Expiry::At { after_ms, unix_ms }))
+    }
+
+    /// Compares it with the deadline of a key. None if the key has none.
+    fn compare(self, draft: &mut Draft, key: &Key) -> Option<Ordering> {
+        let TimeLeft::Ms(left_ms) = draft.time_left(key) else { return None };
+        Some(match self.unix_ms.zip(draft.named_deadline(key)) {
+            Some((new, current)) => new.cmp(&current),
+            None => i128::from(self.span_ms).cmp(&left_ms.into()),
+        })
+    }
 }
 
 fn invalid_time(call: &CommandContext<'_>) -> Reply {
@@ -96,9 +125,8 @@ impl Conditions {
         Ok(conditions)
     }
 
-    fn allow(&self, left: TimeLeft, span_ms: i64) -> bool {
-        let TimeLeft::Ms(left_ms) = left else { return !self.with_ttl && !self.later };
-        let order = i128::from(span_ms).cmp(&left_ms.into());
+    fn allow(&self, order: Option<Ordering>) -> bool {
+        let Some(order) = order else { return !self.with_ttl && !self.later };
         !self.without_ttl && (!self.later || order.is_gt()) && (!self.sooner || order.is_lt())
     }
 }
@@ -121,12 +149,12 @@ pub(crate) fn pexpireat(call: &mut CommandContext<'_>) -> Answer {
 
 fn expire_in(call: &mut CommandContext<'_>, unit: Unit) -> Answer {
     let (key, conditions) = (call.key()?, Conditions::parse(&call.parts[3..])?);
-    let span_ms = unit.span_ms(call, integer(&call.parts[2])?)?;
+    let deadline = unit.deadline(call, integer(&call.parts[2])?)?;
     // Reading the time left costs a round to the leader, which a plain renewal does not need.
     let is_allowed = matches!(call.draft.peek(&key), Found::Value(_))
-        && (conditions == Conditions::default() || conditions.allow(call.draft.time_left(&key), span_ms));
+        && (conditions == Conditions::default() || conditions.allow(deadline.compare(call.draft, &key)));
     if is_allowed {
-        call.write(&key, expiry_after(span_ms).map_or(Change::Delete, Change::Expire))?;
+        call.write(&key, deadline.expiry().map_or(Change::Delete, Change::Expire))?;
     }
     Ok(flag(is_allowed))
 }
@@ -142,17 +170,38 @@ pub(crate) fn persist(call: &mut CommandContext<'_>) -> Answer {
 }
 
 pub(crate) fn ttl(call: &mut CommandContext<'_>) -> Answer {
-    time_left(call, |ms| ms.saturating_add(500) / 1_000)
+    Ok(time_reply(call.draft.time_left(&call.key()?), to_seconds))
 }
 
 pub(crate) fn pttl(call: &mut CommandContext<'_>) -> Answer {
-    time_left(call, |ms| ms)
+    Ok(time_reply(call.draft.time_left(&call.key()?), |ms| ms))
 }
 
-fn time_left(call: &mut CommandContext<'_>, from_ms: fn(u64) -> u64) -> Answer {
-    Ok(Reply::Integer(match call.draft.time_left(&call.key()?) {
+pub(crate) fn expiretime(call: &mut CommandContext<'_>) -> Answer {
+    expires_at(call, to_seconds)
+}
+
+pub(crate) fn pexpiretime(call: &mut CommandContext<'_>) -> Answer {
+    expires_at(call, |ms| ms)
+}
+
+fn expires_at(call: &mut CommandContext<'_>, in_unit: fn(u64) -> u64) -> Answer {
+    let key = call.key()?;
+    let left = call.draft.time_left(&key);
+    let named = call.draft.named_deadline(&key);
+    Ok(time_reply(left, |left_ms| {
+        in_unit(named.unwrap_or_else(|| call.draft.now_unix_ms().saturating_add(left_ms)))
+    }))
+}
+
+fn to_seconds(ms: u64) -> u64 {
+    ms.saturating_add(500) / 1_000
+}
+
+fn time_reply(left: TimeLeft, from_ms: impl FnOnce(u64) -> u64) -> Reply {
+    Reply::Integer(match left {
         TimeLeft::Absent => -2,
         TimeLeft::Forever => -1,
         TimeLeft::Ms(ms) => i64::try_from(from_ms(ms)).unwrap_or(i64::MAX),
-    }))
+    })
 }

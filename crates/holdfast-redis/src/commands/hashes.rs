@@ -34,6 +34,17 @@ pub(crate) fn hset(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::count(hash(call.draft.peek(&key))?.len() - former_len))
 }
 
+pub(crate) fn hsetnx(call: &mut CommandContext<'_>) -> Answer {
+    let key = call.key()?;
+    let field = Blob::new(&call.parts[2]);
+    let found = call.draft.get(&key);
+    let is_new = found != Found::Locked && !hash(found)?.contains_key(&field);
+    if is_new {
+        call.write(&key, Change::HashSet(field, Blob::new(&call.parts[3])))?;
+    }
+    Ok(flag(is_new))
+}
+
 pub(crate) fn hincrby(call: &mut CommandContext<'_>) -> Answer {
     let (key, field, increment) = (call.key()?, Blob::new(&call.parts[2]), integer(&call.parts[3])?);
     let former = hash(call.draft.peek(&key))?.get(&field).map_or(Some(0), |text| parse_integer(text));
@@ -66,9 +77,13 @@ pub(crate) fn hlen(call: &mut CommandContext<'_>) -> Answer {
 }
 
 pub(crate) fn hkeys(call: &mut CommandContext<'_>) -> Answer {
-    Ok(Reply::Array(look(call)?.keys().map(bulk).collect()))
+    let hash = look(call)?;
+    call.spend_on_elements(hash.len())?;
+    Ok(Reply::Array(hash.keys().map(bulk).collect()))
 }
 
 pub(crate) fn hgetall(call: &mut CommandContext<'_>) -> Answer {
-    Ok(Reply::Map(look(call)?.iter().map(|(field, value)| (bulk(field), bulk(value))).collect()))
+    let hash = look(call)?;
+    call.spend_on_elements(2 * hash.len())?;
+    Ok(Reply::Map(hash.iter().map(|(field, value)| (bulk(field), bulk(value))).collect()))
 }

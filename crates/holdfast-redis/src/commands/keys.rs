@@ -1,13 +1,14 @@
 //! Commands for keys of any type.
 
 use bytes::Bytes;
-use holdfast_core::keys::{Change, Found, Key, Value};
+use holdfast_core::keys::{Change, Found, Key, Refusal, ScanPage, TakeFence, Value};
+use holdfast_core::work;
 
-use super::context::{Answer, CommandContext, integer, is};
+use super::context::{Answer, CommandContext, integer, is, refused};
 use crate::environment::Access;
 use crate::protocol::errors::{self, fixed};
-use crate::protocol::glob::glob_matches;
-use crate::protocol::reply::Reply;
+use crate::protocol::glob::glob_matches_within;
+use crate::protocol::reply::{REPLY_BYTES_MAX, Reply};
 
 const SCAN_COUNT_DEFAULT: usize = 100;
 const SCAN_COUNT_MAX: usize = 1_000;
@@ -24,6 +25,34 @@ pub(crate) fn del(call: &mut CommandContext<'_>) -> Answer {
         }
     }
     Ok(Reply::Integer(deleted))
+}
+
+pub(crate) fn rename(call: &mut CommandContext<'_>) -> Answer {
+    let source = call.key()?;
+    let destination = call.key_named(&call.parts[2])?;
+    match call.draft.peek(&source) {
+        Found::Absent => return Err(fixed("ERR no such key")),
+        Found::Locked => return Err(refused(Refusal::Locked)),
+        Found::Value(_) if source == destination => return Ok(Reply::OK),
+        Found::Value(_) => {}
+    }
+    if !call.is_at_version_4() {
+        call.draft.require_read_index(); // This node may be behind.
+        return Err(fixed("ERR upgrade_pending: RENAME needs cluster version 4. Upgrade all nodes"));
+    }
+    call.write(&destination, Change::CopyOf(source.clone()))?;
+    call.write(&source, Change::Delete)?;
+    Ok(Reply::OK)
+}
+
+/// `HOLDFAST.FENCE key` answers with the fence of the key's take, or with null.
+pub(crate) fn fence(call: &mut CommandContext<'_>) -> Answer {
+    let key = call.key()?;
+    Ok(match call.draft.fence(&key) {
+        None => Reply::Null,
+        Some(TakeFence::Known(fence)) => Reply::Integer(fence.0.cast_signed()),
+        Some(TakeFence::AfterCommit) => Reply::FenceOf(key),
+    })
 }
 
 pub(crate) fn exists(call: &mut CommandContext<'_>) -> Answer {
@@ -65,13 +94,51 @@ pub(crate) fn scan(call: &mut CommandContext<'_>) -> Answer {
         }
     }
     let count = count.min(SCAN_COUNT_MAX).min(SCAN_MATCHING_MAX / pattern.len().max(1));
-    let page = call.draft.scan(call.environment.db, cursor, count.max(1));
-    let is_listed = |(key, found): &&(Key, Found)| {
-        wanted_type.is_none_or(|wanted| is(wanted, type_name(found)))
-            && glob_matches(pattern, key.name())
-            && (call.environment.rights)(Access::List, key.name())
+    let mut page = readable_keys(call, b"*", cursor, Some(count.max(1)))?;
+    page.keys.retain(|key| wanted_type.is_none_or(|wanted| is(wanted, type_name(&call.draft.find(key)))));
+    call.within_budget(|work_left| {
+        page.keys.retain(|key| glob_matches_within(pattern, key.name(), work_left))
+    })?;
+    Ok(Reply::Array(vec![Reply::bulk(page.next.to_string()), names(&page.keys)]))
+}
+
+pub(crate) fn keys(call: &mut CommandContext<'_>) -> Answer {
+    let pattern = &call.parts[1];
+    let page = readable_keys(call, pattern, 0, None)?;
+    let bytes: usize = page.keys.iter().map(|key| Reply::BYTES_PER_VALUE + key.name().len()).sum();
+    if bytes > REPLY_BYTES_MAX {
+        return Err(Reply::error(format!("ERR the reply has more than {REPLY_BYTES_MAX} bytes: use SCAN")));
+    }
+    Ok(names(&page.keys))
+}
+
+pub(crate) fn dbsize(call: &mut CommandContext<'_>) -> Answer {
+    if (call.environment.rights)(Access::ListAll, b"") {
+        return Ok(Reply::Integer(call.draft.count(call.environment.db).map_err(refused)?.cast_signed()));
+    }
+    Ok(Reply::count(readable_keys(call, b"*", 0, None)?.keys.len()))
+}
+
+/// The keys that match the pattern, and that the caller may read.
+fn readable_keys(
+    call: &mut CommandContext<'_>,
+    pattern: &[u8],
+    cursor: u64,
+    count: Option<usize>,
+) -> Result<ScanPage, Reply> {
+    let rights = &call.environment.rights;
+    let may_list_all = rights(Access::ListAll, b"");
+    let is_listed = |key: &Key, work_left: &mut u64| {
+        // The right comes first, or the work of a pattern would tell something about a hidden name.
+        if !may_list_all {
+            *work_left = work_left.saturating_sub(work::READ);
+        }
+        (may_list_all || rights(Access::List, key.name()))
+            && glob_matches_within(pattern, key.name(), work_left)
     };
-    let names =
-        page.keys.iter().filter(is_listed).map(|(key, _)| Reply::Bulk(Bytes::copy_from_slice(key.name())));
-    Ok(Reply::Array(vec![Reply::bulk(page.next.to_string()), Reply::Array(names.collect())]))
+    call.draft.scan(call.environment.db, cursor, count, is_listed).map_err(refused)
+}
+
+fn names(keys: &[Key]) -> Reply {
+    Reply::Array(keys.iter().map(|key| Reply::Bulk(Bytes::copy_from_slice(key.name()))).collect())
 }

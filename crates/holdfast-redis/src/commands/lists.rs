@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_core::keys::{Blob, Change, End, Found, Value};
+use holdfast_core::work;
 use imbl::Vector;
 use triomphe::Arc;
 
-use super::context::{Answer, CommandContext, bulk, bulk_or_null, index_range, integer};
+use super::context::{Answer, CommandContext, bulk, bulk_or_null, index_range, integer, is};
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::numbers::{parse_double, parse_integer};
 use crate::protocol::reply::Reply;
@@ -38,6 +39,14 @@ fn push(call: &mut CommandContext<'_>, end: End) -> Answer {
 }
 
 pub(crate) fn lpop(call: &mut CommandContext<'_>) -> Answer {
+    pop(call, End::Front)
+}
+
+pub(crate) fn rpop(call: &mut CommandContext<'_>) -> Answer {
+    pop(call, End::Back)
+}
+
+fn pop(call: &mut CommandContext<'_>, end: End) -> Answer {
     let count = match &call.parts[2..] {
         [] => None,
         [count] => {
@@ -50,29 +59,74 @@ pub(crate) fn lpop(call: &mut CommandContext<'_>) -> Answer {
     let list = list(call.draft.peek(&key))?;
     let popped = count.unwrap_or(1).min(list.len());
     if popped > 0 {
-        call.write(&key, Change::ListPop(End::Front, popped as u32))?;
+        call.write(&key, Change::ListPop(end, popped as u32))?;
     }
     Ok(match count {
-        None => bulk_or_null(list.front()),
+        None => bulk_or_null(starting_at(end, &list).next()),
         Some(_) if list.is_empty() => Reply::NullArray,
-        Some(_) => Reply::Array(list.iter().take(popped).map(bulk).collect()),
+        Some(_) => Reply::Array(starting_at(end, &list).take(popped).map(bulk).collect()),
     })
 }
 
+fn starting_at(end: End, list: &Vector<Blob>) -> impl Iterator<Item = &Blob> {
+    let mut elements = list.iter();
+    std::iter::from_fn(move || if end == End::Front { elements.next() } else { elements.next_back() })
+}
+
+pub(crate) fn rpoplpush(call: &mut CommandContext<'_>) -> Answer {
+    let source = call.key()?;
+    let destination = call.key_named(&call.parts[2])?;
+    let Some(element) = list(call.draft.peek(&source))?.back().cloned() else { return Ok(Reply::Null) };
+    // The push comes first, so that a list of one element keeps its TTL when it is its own destination.
+    call.write(&destination, Change::ListPush(End::Front, element.clone()))?;
+    call.write(&source, Change::ListPop(End::Back, 1))?;
+    Ok(bulk(&element))
+}
+
+pub(crate) fn brpoplpush(call: &mut CommandContext<'_>) -> Answer {
+    blocking_timeout(call.parts)?;
+    rpoplpush(call)
+}
+
 pub(crate) fn blpop(call: &mut CommandContext<'_>) -> Answer {
-    blpop_timeout(call.parts)?;
+    pop_from_first_filled(call, End::Front)
+}
+
+pub(crate) fn brpop(call: &mut CommandContext<'_>) -> Answer {
+    pop_from_first_filled(call, End::Back)
+}
+
+fn pop_from_first_filled(call: &mut CommandContext<'_>, end: End) -> Answer {
+    blocking_timeout(call.parts)?;
     for name in &call.parts[1..call.parts.len() - 1] {
         let key = call.key_named(name)?;
-        if let Some(first) = list(call.draft.peek(&key))?.front() {
-            call.write(&key, Change::ListPop(End::Front, 1))?;
-            return Ok(Reply::Array(vec![Reply::Bulk(name.clone()), bulk(first)]));
+        if let Some(element) = starting_at(end, &*list(call.draft.peek(&key))?).next() {
+            call.write(&key, Change::ListPop(end, 1))?;
+            return Ok(Reply::Array(vec![Reply::Bulk(name.clone()), bulk(element)]));
         }
     }
     Ok(Reply::NullArray)
 }
 
-/// How long a `BLPOP` waits; none for ever.
-pub fn blpop_timeout(parts: &[Bytes]) -> Result<Option<Duration>, Reply> {
+/// The parts of `BLPOP`, `BRPOP` or `BRPOPLPUSH`.
+#[derive(Clone, Copy, Debug)]
+pub struct BlockingPop<'a>(pub &'a [Bytes]);
+
+impl<'a> BlockingPop<'a> {
+    /// The names of the lists that it waits for.
+    pub fn sources(self) -> &'a [Bytes] {
+        let trailing = if is(&self.0[0], "brpoplpush") { 2 } else { 1 };
+        &self.0[1..self.0.len() - trailing]
+    }
+
+    /// The same command for only one of these lists.
+    pub fn only(self, source: &[u8]) -> Vec<Bytes> {
+        [&self.0[..1], &[Bytes::copy_from_slice(source)], &self.0[1 + self.sources().len()..]].concat()
+    }
+}
+
+/// How long a blocking pop waits; none for ever.
+pub fn blocking_timeout(parts: &[Bytes]) -> Result<Option<Duration>, Reply> {
     let seconds = parts.last().and_then(|seconds| parse_double(seconds));
     let ms = (seconds.ok_or(fixed("ERR timeout is not a float or out of range"))? * 1_000.0).ceil();
     if ms >= i64::MAX as f64 {
@@ -90,10 +144,16 @@ pub(crate) fn lrem(call: &mut CommandContext<'_>) -> Answer {
         let max = i64::MAX;
         return Err(Reply::error(format!("ERR value is out of range, value must between -{max} and {max}")));
     }
-    let equal = list(call.draft.peek(&key))?.iter().filter(|other| **other == element).count() as i64;
-    let count = if limit == 0 { equal } else { equal.min(limit.abs()) };
+    let from = if limit < 0 { End::Back } else { End::Front };
+    let mut count = 0;
+    for other in starting_at(from, &*list(call.draft.peek(&key))?) {
+        call.spend(work::VISIT + work::of_bytes(element.len().min(other.len())) / 32)?;
+        count += i64::from(*other == element);
+        if limit != 0 && count == limit.abs() {
+            break;
+        }
+    }
     if count > 0 {
-        let from = if limit < 0 { End::Back } else { End::Front };
         call.write(&key, Change::ListRemove { from, count: count as u32, element })?;
     }
     Ok(Reply::Integer(count))
@@ -126,5 +186,7 @@ pub(crate) fn llen(call: &mut CommandContext<'_>) -> Answer {
 pub(crate) fn lrange(call: &mut CommandContext<'_>) -> Answer {
     let (first, last) = (integer(&call.parts[2])?, integer(&call.parts[3])?);
     let list = list(call.draft.get(&call.key()?))?;
-    Ok(Reply::Array(index_range(first, last, list.len()).map(|index| bulk(&list[index])).collect()))
+    let indexes = index_range(first, last, list.len());
+    call.spend_on_elements(indexes.len())?;
+    Ok(Reply::Array(indexes.map(|index| bulk(&list[index])).collect()))
 }

@@ -8,6 +8,11 @@ use crate::environment::{Access, Environment};
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::reply::Reply;
 
+/// The longest channel of a message: the name of a key with any library's prefix. Every pattern is compared with it.
+pub const CHANNEL_LEN_MAX: usize = 1_024;
+/// The most work with which a message's subscribers are counted.
+const COUNTING_WORK_MAX: u64 = 32_000;
+
 pub(crate) fn ping(parts: &[Bytes], _: &mut Environment) -> Answer {
     match parts {
         [_] => Ok(Reply::status("PONG")),
@@ -35,8 +40,18 @@ pub(crate) fn time(call: &mut CommandContext<'_>) -> Answer {
 pub(crate) fn publish(call: &mut CommandContext<'_>) -> Answer {
     let (channel, message) = (&call.parts[1], &call.parts[2]);
     check_right(call.environment, Access::Publish, channel)?;
+    if channel.len() > CHANNEL_LEN_MAX {
+        let len = channel.len();
+        return Err(Reply::error(format!(
+            "ERR the channel is {len} bytes long; at most {CHANNEL_LEN_MAX} bytes are allowed"
+        )));
+    }
     call.apply(Effect::Publish { channel: Blob::new(channel), message: Blob::new(message) })?;
-    Ok(Reply::count((call.environment.subscribers)(channel)))
+    // Other callers choose the patterns. They must not make a release fail, so costly ones are left out of the count.
+    let mut work_left = COUNTING_WORK_MAX;
+    let count = (call.environment.subscribers)(channel, &mut work_left);
+    call.spend(COUNTING_WORK_MAX - work_left)?;
+    Ok(Reply::count(count))
 }
 
 pub(crate) fn flushdb(call: &mut CommandContext<'_>) -> Answer {

@@ -4,7 +4,7 @@ use holdfast_core::keys::{Blob, Change, Found, Value};
 use imbl::OrdSet;
 use triomphe::Arc;
 
-use super::context::{Answer, CommandContext, flag};
+use super::context::{Answer, CommandContext, bulk, flag};
 use crate::protocol::errors;
 use crate::protocol::reply::Reply;
 
@@ -48,4 +48,10 @@ pub(crate) fn scard(call: &mut CommandContext<'_>) -> Answer {
         Found::Locked => Ok(Reply::Integer(1)),
         found => Ok(Reply::count(set(found)?.len())),
     }
+}
+
+pub(crate) fn smembers(call: &mut CommandContext<'_>) -> Answer {
+    let set = set(call.draft.get(&call.key()?))?;
+    call.spend_on_elements(set.len())?;
+    Ok(Reply::Set(set.iter().map(bulk).collect()))
 }

@@ -1,7 +1,7 @@
 //! Sorted sets.
 
 use std::ops::Bound::{Excluded, Included};
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 
 use bytes::Bytes;
 use holdfast_core::keys::{Blob, Change, ELEMENTS_MAX, Found, Score, SortedSet, Value};
@@ -115,12 +115,11 @@ pub(crate) fn zrem(call: &mut CommandContext<'_>) -> Answer {
 pub(crate) fn zremrangebyscore(call: &mut CommandContext<'_>) -> Answer {
     let (key, range) = (call.key()?, ScoreRange::parse(&call.parts[2], &call.parts[3])?);
     let set = sorted_set(call.draft.peek(&key))?;
-    let count = range.members(&set).count();
-    if count > 0 {
-        let start = set.iter().take_while(|(score, _)| range.is_above(*score)).count();
-        call.write(&key, Change::SortedSetRemoveRange { start: start as u32, end: (start + count) as u32 })?;
+    let Range { start, end } = range.ranks(&set);
+    if start < end {
+        call.write(&key, Change::SortedSetRemoveRange { start: start as u32, end: end as u32 })?;
     }
-    Ok(Reply::count(count))
+    Ok(Reply::count(end - start))
 }
 
 pub(crate) fn zscore(call: &mut CommandContext<'_>) -> Answer {
@@ -138,7 +137,7 @@ pub(crate) fn zrank(call: &mut CommandContext<'_>) -> Answer {
     let Some(score) = set.score(member) else {
         return Ok(if with_score { Reply::NullArray } else { Reply::Null });
     };
-    let rank = Reply::count(set.iter().take_while(|(_, other)| other[..] != *member).count());
+    let rank = Reply::count(set.rank(|other_score, other| (other_score, other) < (score, member)));
     Ok(if with_score { Reply::Array(vec![rank, Reply::Double(score.get())]) } else { rank })
 }
 
@@ -152,7 +151,7 @@ pub(crate) fn zcard(call: &mut CommandContext<'_>) -> Answer {
 
 pub(crate) fn zcount(call: &mut CommandContext<'_>) -> Answer {
     let range = ScoreRange::parse(&call.parts[2], &call.parts[3])?;
-    Ok(Reply::count(range.members(&*look(call)?).count()))
+    Ok(Reply::count(range.ranks(&*look(call)?).len()))
 }
 
 /// Scores between two bounds, such as `(1` and `+inf`.
@@ -180,9 +179,10 @@ impl ScoreRange {
         score < self.min || (self.excludes_min && score == self.min)
     }
 
-    fn members(self, set: &SortedSet) -> impl Iterator<Item = (Score, &Blob)> {
-        let from_min = set.iter_from(self.min).skip_while(move |(score, _)| self.is_above(*score));
-        from_min.take_while(move |(score, _)| (Bound::Unbounded, self.max).contains(score))
+    fn ranks(self, set: &SortedSet) -> Range<usize> {
+        let start = set.rank(|score, _| self.is_above(score));
+        let end = set.rank(|score, _| (Bound::Unbounded, self.max).contains(&score));
+        start..end.max(start)
     }
 }
 
@@ -232,39 +232,47 @@ impl RangeOptions {
         Ok(self)
     }
 
-    fn reply<'a>(
+    /// Answers with `count` of the members at these ranks, after the first `skip` in its direction.
+    fn reply(
         &self,
-        members: impl Iterator<Item = (Score, &'a Blob)>,
+        call: &mut CommandContext<'_>,
+        set: &SortedSet,
+        ranks: Range<usize>,
         skip: usize,
         count: usize,
-    ) -> Reply {
-        let members = members.skip(skip).take(count);
-        match self.with_scores {
-            true => {
-                Reply::Pairs(members.map(|(score, name)| (bulk(name), Reply::Double(score.get()))).collect())
-            }
-            false => Reply::Array(members.map(|(_, name)| bulk(name)).collect()),
+    ) -> Answer {
+        let skip = skip.min(ranks.len());
+        let count = count.min(ranks.len() - skip);
+        call.spend_on_elements(count)?;
+        let members: Vec<_> = if self.is_reversed {
+            set.range(ranks.end - skip - count..ranks.end - skip).rev().collect()
+        } else {
+            set.range(ranks.start + skip..ranks.start + skip + count).collect()
+        };
+        if !self.with_scores {
+            return Ok(Reply::Array(members.into_iter().map(|(_, name)| bulk(name)).collect()));
         }
+        Ok(Reply::Pairs(
+            members.into_iter().map(|(score, name)| (bulk(name), Reply::Double(score.get()))).collect(),
+        ))
     }
 }
 
 fn range(call: &mut CommandContext<'_>, options: RangeOptions) -> Answer {
-    let (from, to, options) = (&call.parts[2], &call.parts[3], options.parse(&call.parts[4..])?);
+    let from = &call.parts[2];
+    let to = &call.parts[3];
+    let options = options.parse(&call.parts[4..])?;
     if !options.by_score {
-        let (first, last, set) = (integer(from)?, integer(to)?, look(call)?);
-        let ranks = index_range(first, last, set.len());
-        return Ok(match options.is_reversed {
-            true => options.reply(set.iter().rev(), ranks.start, ranks.len()),
-            false => options.reply(set.iter(), ranks.start, ranks.len()),
-        });
+        let first = integer(from)?;
+        let last = integer(to)?;
+        let set = look(call)?;
+        let indexes = index_range(first, last, set.len());
+        return options.reply(call, &set, 0..set.len(), indexes.start, indexes.len());
     }
     let range = if options.is_reversed { ScoreRange::parse(to, from) } else { ScoreRange::parse(from, to) }?;
     // A negative offset skips all members, and a negative count takes all.
     let all_if_negative = |number: i64| usize::try_from(number).unwrap_or(ELEMENTS_MAX);
     let (offset, count) = options.limit.unwrap_or((0, -1));
-    let (skip, count, set) = (all_if_negative(offset), all_if_negative(count), look(call)?);
-    Ok(match options.is_reversed {
-        true => options.reply(Vec::from_iter(range.members(&set)).into_iter().rev(), skip, count),
-        false => options.reply(range.members(&set), skip, count),
-    })
+    let set = look(call)?;
+    options.reply(call, &set, range.ranks(&set), all_if_negative(offset), all_if_negative(count))
 }

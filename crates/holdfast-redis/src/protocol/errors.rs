@@ -40,6 +40,13 @@ pub fn unknown_command(name: &[u8], arguments: &[Bytes]) -> Reply {
     Reply::error([b"ERR unknown command '", cut(name, QUOTED_BYTES_MAX), joint, &quoted].concat())
 }
 
+/// Redis' error, followed by the name that Redis leaves out.
+pub(crate) fn unknown_command_in_script(name: &[u8]) -> Reply {
+    Reply::error(
+        [b"ERR Unknown Redis command called from script: '", cut(name, QUOTED_BYTES_MAX), b"'"].concat(),
+    )
+}
+
 pub(crate) const fn fixed(line: &'static str) -> Reply {
     of_kind(ErrorKind::Generic, line)
 }

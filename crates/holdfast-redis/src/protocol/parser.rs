@@ -16,6 +16,7 @@ const SKIPPED_PARTS_MAX: usize = 64 * 1_024;
 const SKIPPED_BYTES_MAX: usize = 16 * 1_024 * 1_024;
 /// A marker, the longest integer, and the line's end.
 const HEADER_BYTES_MAX: usize = 1 + 20 + 2;
+const WATCH: &[u8] = b"watch";
 
 /// The parser of one connection.
 ///
@@ -29,6 +30,9 @@ pub struct Parser {
     bytes: usize,
     /// This command was refused, and its rest is thrown away.
     is_skipping: bool,
+    /// The name of the refused command is the next part.
+    skips_name: bool,
+    has_refused_watch: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -114,6 +118,11 @@ impl Parser {
         Ok(None)
     }
 
+    /// Whether a `WATCH` was past a limit since the last call. The next transaction must then not run.
+    pub fn take_refused_watch(&mut self) -> bool {
+        std::mem::take(&mut self.has_refused_watch)
+    }
+
     /// Whether the beginning of a command has been read, and its end has not.
     pub fn is_inside_command(&self) -> bool {
         !matches!(self.state, State::Start)
@@ -125,9 +134,15 @@ impl Parser {
         if count > SKIPPED_PARTS_MAX {
             return Err(ParseError::InvalidCount);
         }
-        *self = Self { state: State::PartHeader, parts_left: count, ..Self::default() };
+        *self = Self {
+            state: State::PartHeader,
+            parts_left: count,
+            has_refused_watch: self.has_refused_watch,
+            ..Self::default()
+        };
         if count > COMMAND_PARTS_MAX {
             self.is_skipping = true;
+            self.skips_name = true;
             return Err(ParseError::TooManyParts);
         }
         self.parts.reserve_exact(count.min(8));
@@ -142,6 +157,7 @@ impl Parser {
         self.state = State::Part { len };
         if self.bytes > COMMAND_BYTES_MAX && !self.is_skipping {
             self.is_skipping = true;
+            self.has_refused_watch |= self.parts.first().is_some_and(|name| name.eq_ignore_ascii_case(WATCH));
             self.parts.clear();
             return Err(ParseError::TooManyBytes);
         }
@@ -149,6 +165,11 @@ impl Parser {
     }
 
     fn read_part(&mut self, input: &mut BytesMut, mut len: usize) -> Result<bool, ParseError> {
+        if self.skips_name && len == WATCH.len() {
+            let Some(name) = input.get(..len) else { return Ok(false) };
+            self.has_refused_watch |= name.eq_ignore_ascii_case(WATCH);
+        }
+        self.skips_name = false;
         if self.is_skipping {
             let skipped = len.min(input.len());
             input.advance(skipped);

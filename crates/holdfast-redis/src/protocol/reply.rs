@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use bytes::{BufMut, Bytes};
+use holdfast_core::keys::Key;
 
 use super::error_kind::{ErrorKind, ErrorReply};
 use super::numbers::format_double;
@@ -53,6 +54,8 @@ pub enum Reply {
     BigNumber(Bytes),
     /// Plain text for people. A bulk string in RESP2.
     Verbatim(Bytes),
+    /// The fence of a take that is not committed yet. [`Reply::fill_in_fences`] replaces it.
+    FenceOf(Key),
 }
 
 impl Reply {
@@ -109,9 +112,43 @@ impl Reply {
             | Self::Verbatim(text) => text.len(),
             Self::Array(items) | Self::Set(items) | Self::Push(items) => items.iter().map(Self::size).sum(),
             Self::Map(pairs) | Self::Pairs(pairs) => pairs.iter().map(|(a, b)| a.size() + b.size()).sum(),
-            Self::Integer(_) | Self::Null | Self::NullArray | Self::Double(_) | Self::Boolean(_) => 0,
+            Self::Integer(_)
+            | Self::Null
+            | Self::NullArray
+            | Self::Double(_)
+            | Self::Boolean(_)
+            | Self::FenceOf(_) => 0,
         };
         Self::BYTES_PER_VALUE + content
+    }
+
+    /// Whether it has a [`Reply::FenceOf`], at any depth.
+    pub fn awaits_fence(&self) -> bool {
+        match self {
+            Self::FenceOf(_) => true,
+            Self::Array(items) | Self::Set(items) => items.iter().any(Self::awaits_fence),
+            Self::Map(pairs) => pairs.iter().any(|(name, value)| name.awaits_fence() || value.awaits_fence()),
+            _ => false,
+        }
+    }
+
+    /// Replaces each [`Reply::FenceOf`] by what `fence_of` gives for its key.
+    pub fn fill_in_fences(&mut self, fence_of: &mut impl FnMut(&Key) -> Self) {
+        match self {
+            Self::FenceOf(key) => *self = fence_of(key),
+            Self::Array(items) | Self::Set(items) => {
+                for item in items {
+                    item.fill_in_fences(fence_of);
+                }
+            }
+            Self::Map(pairs) => {
+                for (name, value) in pairs {
+                    name.fill_in_fences(fence_of);
+                    value.fill_in_fences(fence_of);
+                }
+            }
+            _ => {}
+        }
     }
 
     /// Appends the reply to `out`. Line breaks in a status or an error become spaces.
@@ -124,9 +161,9 @@ impl Reply {
             (Self::Bulk(bytes), _) | (Self::BigNumber(bytes) | Self::Verbatim(bytes), Resp2) => {
                 blob(b'$', bytes, out);
             }
-            (Self::Null, Resp2) => out.put_slice(b"$-1\r\n"),
+            (Self::Null | Self::FenceOf(_), Resp2) => out.put_slice(b"$-1\r\n"),
             (Self::NullArray, Resp2) => out.put_slice(b"*-1\r\n"),
-            (Self::Null | Self::NullArray, Resp3) => out.put_slice(b"_\r\n"),
+            (Self::Null | Self::NullArray | Self::FenceOf(_), Resp3) => out.put_slice(b"_\r\n"),
             (Self::Array(items), _) | (Self::Set(items) | Self::Push(items), Resp2) => {
                 sequence(b'*', items, protocol, out);
             }

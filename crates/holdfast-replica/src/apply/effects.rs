@@ -92,7 +92,7 @@ impl Effects {
         self.schedule.change(|schedule| {
             let needs_earlier_tick = schedule.has_only_period_timers && !table.has_only_period_timers();
             schedule.has_only_period_timers = table.has_only_period_timers();
-            schedule.note_due(table.next_due()) || needs_earlier_tick
+            schedule.note_due(table.next_due()) || needs_earlier_tick || table.has_overdue()
         });
         self.version.change(|version| std::mem::replace(version, table.version()) != table.version());
         self.last_event.change(|last| std::mem::replace(last, table.seq()) != table.seq());

@@ -17,6 +17,7 @@ pub(crate) async fn run<R: Runtime>(node: Arc<LocalNode>, consensus: Arc<Consens
     let mut metrics = consensus.raft.server_metrics();
     loop {
         let leads = metrics.borrow_watched().state.is_leader();
+        consensus.leadership.keep_clock_running();
         if leads && consensus.raft.trigger().heartbeat().await.is_err() {
             return;
         }

@@ -16,7 +16,7 @@ pub(super) fn lane_from_number(number: u8) -> Option<PeerLane> {
 }
 
 pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
-    const KINDS: [CallKind; 13] = [
+    const KINDS: [CallKind; 14] = [
         CallKind::Append,
         CallKind::Vote,
         CallKind::PreVote,
@@ -30,6 +30,7 @@ pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
         CallKind::Introduce,
         CallKind::FetchEntries,
         CallKind::Question,
+        CallKind::WallClock,
     ];
     KINDS.into_iter().find(|kind| *kind as u8 == number)
 }

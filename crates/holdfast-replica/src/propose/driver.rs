@@ -14,7 +14,8 @@ use crate::propose::dispatcher::Dispatcher;
 use crate::propose::queue::{
     Mode, NO_LEADER_TIMEOUT, NOT_IN_TIME, Pending, ProposalStats, Proposals, QUEUE_LEN_MAX, Request,
 };
-use crate::raft::leadership::{Leader, Leadership, Leading};
+use crate::raft::leadership::{Leader, Leadership};
+use crate::raft::leading::Leading;
 use crate::raft::state_machine::Raft;
 use crate::runtime::env::{PeerAddress, Runtime, Transport};
 use crate::runtime::metrics::Metrics;

@@ -3,7 +3,7 @@
 //! Commands are idempotent, so one without an outcome is retried until its deadline.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_core::planted::{Bug, planted};
@@ -23,12 +23,12 @@ pub(super) const NO_LEADER_TIMEOUT: Duration = Duration::from_millis(2_000);
 pub(super) const NOT_IN_TIME: &str = "no answer came in time";
 
 /// How a command gets into the log.
-#[derive(Clone, Copy)]
-pub(super) enum Mode {
+pub(crate) enum Mode {
     /// In the next batch.
     Immediate,
-    /// In the next batch, unless its caller has gone by then.
-    WhileAwaited,
+    /// In the next batch, unless its caller has gone by then. An acquire whose caller has gone is undone later, but a
+    /// transaction never is. The flag withdraws it too, as long as no try can have had an effect.
+    WhileAwaited(Option<Arc<AtomicBool>>),
     /// It may wait briefly for other commands.
     Linger,
     /// It came from a follower, and is never forwarded again.
@@ -70,7 +70,10 @@ impl<R: Runtime> Pending<R> {
     }
 
     pub(super) fn is_withdrawn(&self) -> bool {
-        matches!(self.mode, Mode::WhileAwaited) && self.reply.as_ref().is_some_and(oneshot::Sender::is_closed)
+        let Mode::WhileAwaited(flag) = &self.mode else { return false };
+        let is_flagged =
+            !self.may_have_effect && flag.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed));
+        is_flagged || self.reply.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
 
     pub(super) fn answer(mut self, outcome: Outcome) {
@@ -154,23 +157,16 @@ impl<R: Runtime> Clone for Proposals<R> {
 impl<R: Runtime> Proposals<R> {
     /// Proposes an operation and waits for its outcome, at most for `timeout`.
     pub(crate) async fn propose(&self, op: &Op, timeout: Duration) -> Result<Outcome, Unanswered> {
-        self.propose_for_reply(op, timeout).await?.outcome
-    }
-
-    /// Proposes with [`Mode::Linger`].
-    pub(crate) async fn propose_lingering(&self, op: &Op, timeout: Duration) -> Result<Reply<R>, Unanswered> {
-        self.propose_with(op, timeout, Mode::Linger).await
+        self.propose_with(op, timeout, Mode::Immediate).await?.outcome
     }
 
     /// Like [`Self::propose`], but also reports whether the command was retried.
-    pub(crate) async fn propose_for_reply(&self, op: &Op, timeout: Duration) -> Result<Reply<R>, Unanswered> {
-        // An acquire whose caller has gone is undone later. A transaction never is, so it must not leave.
-        let is_transaction = matches!(op.without_caller(), Op::Transact(_));
-        self.propose_with(op, timeout, if is_transaction { Mode::WhileAwaited } else { Mode::Immediate })
-            .await
-    }
-
-    async fn propose_with(&self, op: &Op, timeout: Duration, mode: Mode) -> Result<Reply<R>, Unanswered> {
+    pub(crate) async fn propose_with(
+        &self,
+        op: &Op,
+        timeout: Duration,
+        mode: Mode,
+    ) -> Result<Reply<R>, Unanswered> {
         self.stats.commands.fetch_add(1, Ordering::Relaxed);
         let _step = request_timing::step::<R>(StepKind::Propose);
         let reply = self.enqueue(EncodedOp::new(op), op.since(), timeout, mode)?.await;

@@ -13,7 +13,7 @@ use crate::propose::batch_policy::Slot;
 use crate::propose::dispatcher::Dispatcher;
 use crate::propose::queue::{Pending, set_sent_to, within_deadlines};
 use crate::raft::codec;
-use crate::raft::leadership::Leading;
+use crate::raft::leading::Leading;
 use crate::raft::types::{BatchBytes, Types};
 use crate::runtime::env::Runtime;
 

@@ -4,12 +4,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use holdfast_core::ClusterTime;
-use holdfast_core::planted::{if_planted, wall_clock_ms};
+use holdfast_core::planted::if_planted;
 use openraft::RaftMetrics;
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
 use crate::raft::founding::FOUNDER;
+use crate::raft::leading::Leading;
 use crate::raft::listener::Progress;
 use crate::raft::read_quorum::ReadQuorum;
 use crate::raft::state_machine::Raft;
@@ -18,39 +19,6 @@ use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::settings::Timing;
 use crate::runtime::watch::{Watch, Watched};
-
-/// A leader's clock: the cluster time at its election plus the monotonic time since.
-pub(crate) struct Leading<R: Runtime> {
-    pub(crate) term: u64,
-    time: ClusterTime,
-    at: R::Instant,
-    /// The Unix time for `Op::Reopen`, until a restored cluster has applied it.
-    pub(crate) reopens_at: Option<u64>,
-}
-
-impl<R: Runtime> Clone for Leading<R> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-impl<R: Runtime> Copy for Leading<R> {}
-
-impl<R: Runtime> Leading<R> {
-    pub(crate) fn now(&self) -> ClusterTime {
-        if_planted!(LeaseJudgedByWallClock, return ClusterTime(wall_clock_ms()));
-        self.time.after(millis(R::Instant::now() - self.at))
-    }
-
-    /// The time since the election.
-    pub(crate) fn span(&self) -> Duration {
-        R::Instant::now() - self.at
-    }
-}
-
-fn millis(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
-}
 
 /// Who leads, as this node knows it.
 pub(crate) enum Leader<R: Runtime> {
@@ -240,45 +208,54 @@ impl<R: Runtime> Leadership<R> {
     pub(crate) fn silence(&self) -> Option<Duration> {
         let heard = *self.heard.lock().expect("no holder panics");
         let led = *self.led.lock().expect("no holder panics");
-        let leads = self.leading().and_then(|_| {
-            let metrics = self.raft.metrics();
-            let metrics = metrics.borrow_watched();
-            let is_alone = metrics.membership_config.voter_ids().count() == 1;
-            let acked = metrics.last_quorum_acked.as_ref().map(|at| **at);
-            if is_alone { Some(R::Instant::now()) } else { acked }
-        });
+        let leads = self.leading().and_then(|_| self.last_quorum());
         let last = [heard, led, leads].into_iter().flatten().max()?;
         Some(R::Instant::now().saturating_duration_since(last))
     }
 
+    /// Lets a leader's clock run for as long as its last quorum counts.
+    pub(crate) fn keep_clock_running(&self) {
+        if let Some((leading, acknowledged)) = self.leading().zip(self.last_quorum()) {
+            leading.run_until(acknowledged + self.quorum_timeout());
+        }
+    }
+
+    /// Leader only: when a quorum has last acknowledged it.
+    fn last_quorum(&self) -> Option<R::Instant> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let is_alone = metrics.membership_config.voter_ids().count() == 1;
+        if is_alone { Some(R::Instant::now()) } else { metrics.last_quorum_acked.as_ref().map(|at| **at) }
+    }
+
+    fn quorum_timeout(&self) -> Duration {
+        self.lease() + Duration::from_millis(self.timing.heartbeat_ms)
+    }
+
     fn is_fresh(&self, at: Option<R::Instant>) -> bool {
-        let timeout = self.lease() + Duration::from_millis(self.timing.heartbeat_ms);
-        at.is_some_and(|at| R::Instant::now() < at + timeout)
+        at.is_some_and(|at| R::Instant::now() < at + self.quorum_timeout())
     }
 
     /// Starts the clock once an entry of this node's term is applied. Stops it when leadership ends.
     pub(crate) fn update(&self, led_term: Option<u64>, progress: &Progress) {
         self.leading.change(|leading| {
             let wanted = led_term.filter(|term| progress.position.term == *term);
-            if wanted == leading.map(|leading| leading.term) {
+            if wanted == leading.as_ref().map(|leading| leading.term) {
                 // `Reopen` has been applied.
                 if let Some(leading) = leading.as_mut().filter(|_| !progress.reopens) {
                     leading.reopens_at = None;
                 }
                 return false;
             }
-            if wanted.is_none() && led_term == leading.map(|leading| leading.term) {
+            if wanted.is_none() && led_term == leading.as_ref().map(|leading| leading.term) {
                 return false;
             }
             if leading.is_some() {
                 *self.led.lock().expect("no holder panics") = Some(R::Instant::now());
             }
             let reopens_at = progress.reopens.then(self.wall_clock);
-            *leading = wanted.map(|term| Leading {
-                term,
-                time: self.clock_start(progress),
-                at: R::Instant::now(),
-                reopens_at,
+            *leading = wanted.map(|term| {
+                Leading::begin(term, self.clock_start(progress), self.quorum_timeout(), reopens_at)
             });
             true
         });

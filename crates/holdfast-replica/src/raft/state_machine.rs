@@ -5,8 +5,9 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
+use std::time::Duration;
 
-use futures_util::{FutureExt, Stream, TryStreamExt};
+use futures_util::{Stream, TryStreamExt};
 use holdfast_core::planted::if_planted;
 use holdfast_core::{Applied, Batch, LockTable, VersionRange};
 use openraft::impls::BasicNode;
@@ -24,6 +25,9 @@ use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::metrics::SnapshotWork;
 use crate::runtime::watch::Watched;
 use crate::storage::snapshot_files::SnapshotFile;
+
+/// After so much time with entries, other tasks get their turn. A leader that blocks for too long would be replaced.
+const APPLY_SLICE: Duration = Duration::from_millis(5);
 
 pub(crate) type Raft<R> = openraft::Raft<Types<R>, StateMachine<R>>;
 
@@ -53,8 +57,6 @@ pub(crate) struct StateMachine<R: Runtime> {
     pub(super) listener: Arc<dyn ApplyListener>,
     on_applied: Option<OnApplied>,
     supported_versions: VersionRange,
-    /// Applying an entry yields after this many expired leases and waits.
-    ended_at_once: usize,
     /// Receives the reason if the node must stop.
     failure: Watched<Option<String>>,
     /// The entries that the operator has ordered to be skipped.
@@ -69,7 +71,6 @@ impl<R: Runtime> Clone for StateMachine<R> {
             listener: self.listener.clone(),
             on_applied: self.on_applied.clone(),
             supported_versions: self.supported_versions,
-            ended_at_once: self.ended_at_once,
             failure: self.failure.clone(),
             skip_entries: self.skip_entries.clone(),
         }
@@ -83,7 +84,6 @@ impl<R: Runtime> StateMachine<R> {
         listener: Arc<dyn ApplyListener>,
         on_applied: Option<OnApplied>,
         supported_versions: VersionRange,
-        ended_at_once: usize,
         failure: Watched<Option<String>>,
     ) -> io::Result<Self> {
         let state = match snapshots.current() {
@@ -105,7 +105,6 @@ impl<R: Runtime> StateMachine<R> {
             listener,
             on_applied,
             supported_versions,
-            ended_at_once,
             failure,
             skip_entries: Vec::new(),
         };
@@ -166,22 +165,8 @@ impl<R: Runtime> StateMachine<R> {
         io::Error::other(why)
     }
 
-    /// Applies an entry with many expiries to a copy, in steps. Returns `None` for an ordinary entry.
-    ///
-    /// A leader that blocks for an election timeout would be replaced.
-    async fn apply_in_steps(&self, batch: &Batch) -> Option<std::thread::Result<(LockTable, Applied)>> {
-        let mut steps = self.lock().table.apply_in_steps(batch, self.ended_at_once)?;
-        let run = async move {
-            while steps.step() {
-                tokio::task::yield_now().await; // Also polls the sockets.
-            }
-            steps.finish(batch)
-        };
-        Some(Box::pin(AssertUnwindSafe(run).catch_unwind()).await)
-    }
-
     /// Applies one entry and notifies the listener under the same lock.
-    async fn apply_entry(
+    fn apply_entry(
         &self,
         log_id: LogId<R>,
         payload: EntryPayload<BatchBytes, NodeId, BasicNode>,
@@ -195,17 +180,10 @@ impl<R: Runtime> StateMachine<R> {
             EntryPayload::Normal(bytes) => (Some(self.decode_batch(index, &bytes.0)?), &bytes.0[..]),
             EntryPayload::Blank | EntryPayload::Membership(_) => (None, &[][..]),
         };
-        let in_steps = match &batch {
-            Some(batch) => {
-                self.apply_in_steps(batch).await.transpose().map_err(|_| self.stop_at_poison(index, bytes))?
-            }
-            None => None,
-        };
         let mut state = self.lock();
-        let (former, Applied { outcomes, events, key_changes }) = match (in_steps, &batch) {
-            (Some((table, applied)), _) => (Some(std::mem::replace(&mut state.table, table)), applied),
-            (None, Some(batch)) => match catch_unwind(AssertUnwindSafe(|| state.table.apply(batch))) {
-                Ok(applied) => (None, applied),
+        let Applied { outcomes, events, key_changes } = match &batch {
+            Some(batch) => match catch_unwind(AssertUnwindSafe(|| state.table.apply(batch))) {
+                Ok(applied) => applied,
                 Err(panic) => {
                     let error = self.stop_at_poison(index, bytes);
                     // Poisons the mutex, so that the half-changed table is never read or written to a snapshot.
@@ -216,7 +194,7 @@ impl<R: Runtime> StateMachine<R> {
                     return Err(error);
                 }
             },
-            (None, None) => (None, Applied::default()),
+            None => Applied::default(),
         };
         if let EntryPayload::Membership(membership) = payload {
             state.membership = StoredMembership::<R>::new(Some(log_id), membership);
@@ -228,8 +206,6 @@ impl<R: Runtime> StateMachine<R> {
             on_applied(log_id.index, change, &state.table);
         }
         self.listener.applied(state.position(), &state.table, events, &key_changes);
-        drop(state);
-        drop(former); // Slow, so outside the lock.
         Ok(Outcomes(outcomes))
     }
 }
@@ -247,12 +223,17 @@ impl<R: Runtime> RaftStateMachine<Types<R>> for StateMachine<R> {
     where
         Strm: Stream<Item = Result<EntryResponder<Types<R>>, io::Error>> + Unpin + OptionalSend,
     {
+        let mut last_yield = R::Instant::now();
         while let Some((entry, responder)) = entries.try_next().await? {
             let begun = R::Instant::now();
-            let outcomes = self.apply_entry(entry.log_id, entry.payload).await?;
+            let outcomes = self.apply_entry(entry.log_id, entry.payload)?;
             self.snapshots.metrics.apply.count_span(R::Instant::now() - begun);
             if let Some(responder) = responder {
                 responder.send(outcomes);
+            }
+            if R::Instant::now() - last_yield >= APPLY_SLICE {
+                tokio::task::yield_now().await; // Also polls the sockets.
+                last_yield = R::Instant::now();
             }
         }
         // Lets the answered callers run before openraft's bookkeeping.
@@ -316,10 +297,7 @@ async fn yield_once() {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use holdfast_core::{
-        Acquire, AttemptKey, BatchEncoder, ClusterTime, ClusterVersion, EncodedOp, LockName, Metadata, Op,
-        Origin, Owner, Ttl, Wait,
-    };
+    use holdfast_core::{BatchEncoder, ClusterTime, ClusterVersion, EncodedOp, Op};
     use openraft_rt_tokio::TokioRuntime;
     use tokio::sync::mpsc;
 
@@ -337,7 +315,6 @@ mod tests {
 
     async fn machine(
         supported_versions: VersionRange,
-        ended_at_once: usize,
         failure: Watched<Option<String>>,
     ) -> StateMachine<TokioRuntime> {
         let (files, _) = SnapshotFiles::open(Arc::new(MemoryDisk::new())).await.unwrap();
@@ -347,63 +324,18 @@ mod tests {
         let listener =
             Effects::new(Waiters::new(node, 1, deferred), Claims::new(node, 1), counters, Arc::default());
         let snapshots = SnapshotStore::new(files, Arc::default());
-        StateMachine::open(snapshots, Arc::new(listener), None, supported_versions, ended_at_once, failure)
-            .await
-            .unwrap()
-    }
-
-    async fn apply(
-        machine: &StateMachine<TokioRuntime>,
-        index: u64,
-        batch: BatchEncoder,
-    ) -> io::Result<Outcomes> {
-        let payload = EntryPayload::Normal(BatchBytes(Bytes::from(batch.finish())));
-        machine.apply_entry(codec::new_log_id::<TokioRuntime>(1, index), payload).await
+        StateMachine::open(snapshots, Arc::new(listener), None, supported_versions, failure).await.unwrap()
     }
 
     /// The error of a version 1 program that applies `batch`.
     async fn stops_before(batch: Vec<u8>) -> String {
         let failure = Watched::new(None);
-        let machine = machine(FIRST_ONLY, 1, failure.clone()).await;
+        let machine = machine(FIRST_ONLY, failure.clone()).await;
         let payload = EntryPayload::Normal(BatchBytes(Bytes::from(batch)));
-        let error = machine.apply_entry(codec::new_log_id::<TokioRuntime>(1, 7), payload).await.unwrap_err();
+        let error = machine.apply_entry(codec::new_log_id::<TokioRuntime>(1, 7), payload).unwrap_err();
         assert_eq!(failure.get(), Some(error.to_string()), "the node is told to stop");
         assert_eq!(machine.read(|state| state.last_applied), None);
         error.to_string()
-    }
-
-    #[tokio::test]
-    async fn a_mass_expiry_yields_to_other_tasks() {
-        const LEASES: u64 = 1_000;
-        const AT_ONCE: u64 = 10;
-        let machine = machine(VersionRange::SUPPORTED, AT_ONCE as usize, Watched::new(None)).await;
-        let mut acquires = BatchEncoder::new(ClusterTime(1));
-        for number in 0..LEASES {
-            acquires.push(&EncodedOp::new(&acquire(number)));
-        }
-        apply(&machine, 1, acquires).await.unwrap();
-        let held = || machine.read(|state| (state.position().index, state.table.counts().0));
-        let end = apply(&machine, 2, BatchEncoder::new(ClusterTime(1).after(Ttl::default().ms())));
-        let mut end = std::pin::pin!(end);
-        let mut yields = 0;
-        while futures_util::poll!(end.as_mut()).is_pending() {
-            assert_eq!(held(), (1, LEASES), "until it is done everybody sees what was before");
-            yields += 1;
-        }
-        assert_eq!(yields, LEASES / AT_ONCE);
-        assert_eq!(held(), (2, 0));
-    }
-
-    fn acquire(number: u64) -> Op {
-        Op::Acquire(Acquire {
-            lock: LockName::new(&format!("lock-{number}")).unwrap(),
-            key: AttemptKey(u128::from(number).to_be_bytes()),
-            owner: Owner::default(),
-            ttl: Ttl::default(),
-            wait: Wait::default(),
-            metadata: Metadata::default(),
-            origin: Origin { node: 1, boot: 1, call: 1 },
-        })
     }
 
     #[tokio::test]

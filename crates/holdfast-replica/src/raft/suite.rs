@@ -23,7 +23,6 @@ use crate::raft::snapshots::SnapshotStore;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Entry, LogId, Types, VoteOf};
 use crate::runtime::env::Disk;
-use crate::runtime::settings::Housekeeping;
 use crate::runtime::watch::Watched;
 use crate::storage::disk::{FolderDisk, MemoryDisk};
 use crate::storage::log::Log;
@@ -111,11 +110,8 @@ async fn stores(disk: Arc<dyn Disk>) -> Stores {
         Arc::default(),
     ));
     let (snapshots, failure) = (SnapshotStore::new(files, Arc::default()), Watched::new(None));
-    let ended_at_once = Housekeeping::default().ended_at_once;
     let machine =
-        StateMachine::open(snapshots, effects, None, VersionRange::SUPPORTED, ended_at_once, failure)
-            .await
-            .unwrap();
+        StateMachine::open(snapshots, effects, None, VersionRange::SUPPORTED, failure).await.unwrap();
     (FromAnywhere { store: LogStore::new(log.clone(), Arc::default(), 1, Arc::default()), log }, machine)
 }
 

@@ -2,9 +2,11 @@
 
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_core::{Answer, ClusterTime, Op, Rejection};
+use openraft_rt::Instant as _;
 use tokio::sync::Semaphore;
 
 use crate::apply::effects::Effects;
@@ -18,11 +20,13 @@ use crate::membership::bootstrap::Bootstrap;
 use crate::membership::members::Members;
 use crate::membership::other_clusters::OtherClusters;
 use crate::network::PeerStats;
+use crate::propose::admission::{Admission, Purpose};
 use crate::propose::error::{CallFailure, Unanswered};
-use crate::propose::queue::Proposals;
+use crate::propose::queue::{Mode, Proposals, Reply};
 use crate::raft::consensus::Consensus;
 use crate::raft::leadership::Leader;
 use crate::requests::keys::numbers::KeyCalls;
+use crate::requests::keys::wall_clocks::WallClockCheck;
 use crate::requests::read_ahead::ReadAhead;
 use crate::requests::read_index::Reads;
 use crate::runtime::env::{Runtime, Transport};
@@ -32,6 +36,9 @@ use crate::runtime::request_timing::{self, StepKind};
 use crate::runtime::settings::CALL_TIMEOUT;
 use crate::runtime::tasks::Tasks;
 use crate::storage::stores::Storage;
+
+/// A command is not proposed with less time left, because its outcome would often be unknown.
+pub const COMMIT_TIME_MIN: Duration = Duration::from_millis(500);
 
 /// Answers a question of another member. It must not block.
 pub type PeerMessageHandler = Arc<dyn Fn(&[u8]) -> Bytes + Send + Sync>;
@@ -64,6 +71,8 @@ pub(crate) struct Components<R: Runtime> {
     /// Numbers the acquire calls. Wraps around.
     pub(crate) next_call: AtomicU32,
     pub(crate) key_calls: KeyCalls,
+    pub(crate) wall_clock_check: WallClockCheck,
+    pub(crate) admission: Admission,
 }
 
 impl<R: Runtime> Components<R> {
@@ -109,12 +118,21 @@ impl<R: Runtime> Components<R> {
     ) -> Result<Answer, CallFailure> {
         self.check_serving()?;
         self.check_disk_not_full()?;
-        let reply = self.proposals.propose_for_reply(op, CALL_TIMEOUT).await?;
+        let reply = self.admit_and_propose(op, Mode::Immediate).await?;
         let decided = reply.outcome?;
         match (decided?, if_duplicate) {
             (answer, Some(rejection)) if answer.is_duplicate() && !reply.is_repeated => Err(rejection.into()),
             (answer, _) => Ok(answer),
         }
+    }
+
+    /// Proposes a client's command on locks or sessions, when its [turn](Admission) has come.
+    pub(crate) async fn admit_and_propose(&self, op: &Op, mode: Mode) -> Result<Reply<R>, Unanswered> {
+        let deadline = R::Instant::now() + CALL_TIMEOUT;
+        let work = self.consensus.machine.read(|state| state.table.work_of(op));
+        let _under_way =
+            self.admission.admit::<R>(Purpose::of(op), work, CALL_TIMEOUT - COMMIT_TIME_MIN).await?;
+        self.proposals.propose_with(op, deadline.saturating_duration_since(R::Instant::now()), mode).await
     }
 
     /// Waits until this node has applied a read index. Returns the leader's cluster time.

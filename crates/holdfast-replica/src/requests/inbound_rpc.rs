@@ -245,6 +245,7 @@ impl<R: Runtime> PeerService for SharedService<R> {
                 CallKind::Question => {
                     service.inner.peer_message_handler.get().map_or(MALFORMED, |answer| answer(&body))
                 }
+                CallKind::WallClock => messages::encode(&(service.inner.node.wall_clock)()),
                 CallKind::Claim => service.claim(body).await,
                 CallKind::Status => service.inner.reports.own().encode(),
                 CallKind::Operate => service.operate(body).await,

@@ -1,6 +1,8 @@
 //! Calls to the key space. Start reading at `transact`.
 
+pub(crate) mod call;
 mod clock;
 pub(crate) mod numbers;
-pub(crate) mod transact;
+mod transact;
 mod turns;
+pub(crate) mod wall_clocks;

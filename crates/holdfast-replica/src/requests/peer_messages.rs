@@ -18,6 +18,11 @@ impl<R: Runtime> Replica<R> {
         self.0.peer_message_handler.get_or_init(|| peer_message_handler);
     }
 
+    /// The cluster version that this node has applied. All members understand its messages.
+    pub fn cluster_version(&self) -> ClusterVersion {
+        self.0.effects.version.get()
+    }
+
     /// Asks the other members but the `skipped` ones, and yields their answers as they come; none for a member that
     /// gives none within `timeout`. Below cluster version 3 it asks nobody.
     pub fn ask_peers(
@@ -26,7 +31,7 @@ impl<R: Runtime> Replica<R> {
         timeout: Duration,
         skipped: &BTreeSet<NodeId>,
     ) -> impl Stream<Item = (NodeId, Option<Bytes>)> + Unpin + Send + use<R> {
-        let is_understood = self.0.effects.version.get() >= ClusterVersion::THIRD;
+        let is_understood = self.cluster_version() >= ClusterVersion::THIRD;
         let members: Vec<_> = self.0.consensus.membership().peers().collect();
         let asked = members
             .iter()

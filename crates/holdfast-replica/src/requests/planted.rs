@@ -2,7 +2,7 @@
 
 use holdfast_core::{Answer, AttemptState, Op};
 
-use crate::raft::leadership::Leading;
+use crate::raft::leading::Leading;
 use crate::requests::components::Components;
 use crate::requests::read_index::ReadPoint;
 use crate::runtime::env::Runtime;

@@ -156,6 +156,8 @@ pub enum CallKind {
     FetchEntries = 22,
     /// A question between the Redis ports, since cluster version 3.
     Question = 23,
+    /// Asks for the wall clock, since cluster version 4.
+    WallClock = 24,
 }
 
 /// Why a call brought no answer.

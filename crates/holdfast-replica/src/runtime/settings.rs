@@ -31,18 +31,11 @@ pub struct Housekeeping {
     pub snapshot_log_bytes_min: u64,
     /// Log bytes that a purge keeps for lagging followers.
     pub log_kept_bytes: u64,
-    /// Applying an entry yields after this many expired leases and waits.
-    pub ended_at_once: usize,
 }
 
 impl Default for Housekeeping {
     fn default() -> Self {
         // The snapshot threshold exceeds one segment, so that each snapshot frees at least one.
-        Self {
-            every: Duration::from_millis(500),
-            snapshot_log_bytes_min: 20 << 20,
-            log_kept_bytes: 16 << 20,
-            ended_at_once: 500,
-        }
+        Self { every: Duration::from_millis(500), snapshot_log_bytes_min: 20 << 20, log_kept_bytes: 16 << 20 }
     }
 }

@@ -75,6 +75,8 @@ pub struct Restored {
     pub waiters: u64,
     /// Live sessions.
     pub sessions: u64,
+    /// The names of the Redis keys that look like counters.
+    pub counters: Vec<String>,
     /// The revision of the access policy that is in force again; 0 if the backup has none.
     pub access_revision: u64,
 }
@@ -164,6 +166,7 @@ pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> 
         locks_held,
         waiters,
         sessions: table.sessions_len(),
+        counters: table.counter_names().map(|name| name.to_string()).collect(),
         access_revision: table.access().revision,
     })
 }

@@ -37,6 +37,7 @@ use crate::raft::snapshots::SnapshotStore;
 use crate::raft::state_machine::{Raft, StateMachine};
 use crate::requests::backup::BACKUPS_AT_ONCE_MAX;
 use crate::requests::components::Components;
+use crate::requests::keys::wall_clocks;
 use crate::requests::read_ahead::ReadAhead;
 use crate::requests::read_index::Rounds;
 use crate::requests::replica::Replica;
@@ -139,7 +140,6 @@ async fn start_raft<R: Runtime>(
         effects.clone(),
         parts.on_applied.clone(),
         node.supported_versions,
-        parts.housekeeping.ended_at_once,
         node.failure.clone(),
     );
     let mut machine = machine.await.map_err(damaged)?;
@@ -293,6 +293,8 @@ async fn assemble<R: Runtime>(
         backups: Arc::new(Semaphore::new(BACKUPS_AT_ONCE_MAX)),
         next_call: 1.into(),
         key_calls: Default::default(),
+        wall_clock_check: Default::default(),
+        admission: Default::default(),
     }
 }
 
@@ -317,6 +319,7 @@ fn start_tasks<R: Runtime>(
     tasks.start("claims", task);
     let task = deferred::run(deferred, proposals.clone(), consensus.leadership.clone(), tasks.closing());
     tasks.start("deferred commands", task);
+    tasks.start("epoch", wall_clocks::follow(Arc::downgrade(components)));
     tasks.start("wall clock", clock.clone().publish_wall_clock());
     let task = history_store::record(consensus.machine.clone(), storage.clone(), node.wall_clock);
     tasks.start_finite("history", task);

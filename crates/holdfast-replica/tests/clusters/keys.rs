@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_core::Owner;
-use holdfast_core::keys::{Change, Draft, Effect, Expiry, Found, KEY_BYTES_DEFAULT, Key, KeyChange, Value};
+use holdfast_core::keys::{Change, Draft, Effect, Expiry, Found, Key, KeyChange, Value};
 use holdfast_replica::apply::KeyFeed;
 use holdfast_replica::requests::{KeyCall, TransactFailure};
 use tokio::time::Instant;
@@ -18,7 +18,7 @@ fn key() -> Key {
 }
 
 async fn try_call<T: Send>(node: &Node, run: impl Fn(&mut Draft) -> T + Sync) -> Result<T, TransactFailure> {
-    let call = KeyCall { owner: Owner::default(), connection: 1, caller: None, bytes_max: KEY_BYTES_DEFAULT };
+    let call = KeyCall::new(Owner::default(), 1);
     let run = |mut draft| {
         let result = run(&mut draft);
         ready((draft, result))

@@ -12,7 +12,9 @@ use tokio::sync::Notify;
 /// The connections of one node, by id.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
-    last_id: AtomicU64,
+    /// The high bits of all ids. Behind a load balancer, `CLIENT KILL ID` must not hit a client of another node.
+    id_base: u64,
+    received: AtomicU64,
     open: Mutex<BTreeMap<u64, Arc<ClientEntry>>>,
 }
 
@@ -44,8 +46,18 @@ pub(super) struct Details {
 pub(super) struct Listed<'a>(&'a Clients, Arc<ClientEntry>);
 
 impl Clients {
+    /// Its ids are below 2^53, so every client library represents them exactly.
+    pub(super) fn of_node(node: u64) -> Self {
+        Self { id_base: (node.wrapping_sub(1) % (1 << 13)) << 40, ..Self::default() }
+    }
+
+    /// The number of all connections so far.
+    pub(super) fn received(&self) -> u64 {
+        self.received.load(Ordering::Relaxed)
+    }
+
     pub(super) fn list(&self, address: Option<SocketAddr>) -> Listed<'_> {
-        let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let id = self.id_base + self.received.fetch_add(1, Ordering::Relaxed) + 1;
         let details = Mutex::new(Details { protocol: 2, ..Details::default() });
         let entry =
             Arc::new(ClientEntry { id, address, since: Instant::now(), details, kill: Notify::new() });

@@ -3,13 +3,15 @@
 //! Commands on keys that have arrived together run as one batch, so that a pipeline does not pay a commit for each.
 
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_redis::{ErrorKind, ParseError, Parser, Reply, lookup};
-use holdfast_service::redis::{BATCH_LEN_MAX, ClientLiveness, Request};
+use holdfast_service::redis::{Answered, BATCH_LEN_MAX, ClientLiveness, Request};
 use holdfast_tls::TlsMode;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::dispatch::Route;
 use super::state::ConnectionState;
@@ -19,6 +21,8 @@ use crate::listener::{ClientStream, Ended, stop_requested};
 /// `nc` closes its side right after its commands, and then reads. A client that has closed its side and is not
 /// answered within this time counts as gone.
 const HALF_CLOSE_GRACE: Duration = Duration::from_millis(250);
+/// A subscription that takes longer has waited for a leader.
+const SUBSCRIPTION_TIME_MAX: Duration = Duration::from_millis(400);
 /// How soon a node that shuts down notices a lock that has expired, or was released on another connection.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -27,18 +31,21 @@ pub(super) struct Conversation<'a, S> {
     wire: Wire<'a, S>,
     parser: Parser,
     batch: Vec<Request>,
-    liveness: ClientLiveness,
+    liveness: Arc<ClientLiveness>,
+    /// When the running command or batch began, or its last reply was sent.
+    step_begun: Instant,
     ended: Ended,
 }
 
 impl<'a, S: ClientStream> Conversation<'a, S> {
     pub(super) fn new(state: ConnectionState<'a>, stream: S) -> Self {
         Self {
-            wire: Wire::new(stream, &state.port.unread_bytes),
+            wire: Wire::new(stream, state.redis.unread()),
             state,
             parser: Parser::default(),
             batch: Vec::new(),
-            liveness: ClientLiveness::default(),
+            liveness: Arc::default(),
+            step_begun: Instant::now(),
             ended: Ended::Closed,
         }
     }
@@ -93,6 +100,9 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
     async fn answer_input(&mut self, stop: &mut watch::Receiver<bool>) {
         let _in_flight = (!self.state.is_established()).then(|| self.state.connection.begin());
         self.check_tls();
+        self.step_begun = Instant::now();
+        let caller = &mut self.state.caller;
+        caller.time_lost = caller.time_lost.min(self.step_begun - self.wire.arrived);
         while self.has_room().await {
             match self.parser.parse(&mut self.wire.input) {
                 Ok(Some(args)) => self.answer(args, stop).await,
@@ -141,6 +151,10 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
     }
 
     async fn answer(&mut self, args: Vec<Bytes>, stop: &mut watch::Receiver<bool>) {
+        if self.parser.take_refused_watch() {
+            self.state.fail_watch(&[]);
+        }
+        let watched = args[0].eq_ignore_ascii_case(b"watch").then(|| args[1..].to_vec());
         let routed = match lookup(&args) {
             Ok(command) => {
                 let request = Request { command, args };
@@ -148,6 +162,9 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             }
             Err(reply) => Err(reply),
         };
+        if let (Err(_), Some(names)) = (&routed, watched) {
+            self.state.fail_watch(&names);
+        }
         let ends_batch = !matches!(routed, Ok((Route::Batch, _))) || self.batch.len() == BATCH_LEN_MAX;
         if ends_batch && !self.batch.is_empty() {
             self.run_batch().await;
@@ -177,6 +194,10 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             Route::Blocking => self.pop(&request, stop).await,
             Route::Subscriptions => {
                 let replies = self.state.change_subscriptions(&request).await;
+                // Without a leader, a subscription waits for one and then succeeds.
+                if self.step_begun.elapsed() > SUBSCRIPTION_TIME_MAX {
+                    self.state.caller.time_lost += self.step_begun.elapsed();
+                }
                 self.state.show();
                 return replies.iter().for_each(|reply| self.send(reply));
             }
@@ -187,32 +208,43 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
 
     async fn run_batch(&mut self) {
         while !self.batch.is_empty() && self.has_room().await {
-            let ConnectionState { redis, caller, .. } = &self.state;
-            let answered = {
-                let run = pin!(redis.run_batch(caller, &self.batch, &self.liveness));
+            let ConnectionState { redis, caller, watches, .. } = &self.state;
+            let result = {
+                let run = pin!(redis.run_batch(caller, &self.batch, watches, &self.liveness));
                 await_while_connected(&mut self.wire, &self.liveness, run).await
             };
-            let Some(answered) = answered else {
-                return self.close_with(&abandoned());
+            let answered = match result.unwrap_or_else(|| Err(abandoned())) {
+                Ok(answered) => answered,
+                Err(reply) => Answered { replies: vec![reply; self.batch.len()], must_close: false },
             };
+            if !answered.replies[0].is_error() {
+                self.state.caller.time_lost = Duration::ZERO; // The cluster serves again.
+            }
             self.batch.drain(..answered.replies.len());
-            answered.replies.iter().for_each(|reply| self.send(reply));
+            for reply in &answered.replies {
+                self.send(reply);
+            }
             self.state.must_close |= answered.must_close;
         }
     }
 
-    /// Runs `BLPOP`. It ends when its client leaves, so that an abandoned call takes no element.
+    /// Runs a blocking pop. Its wait ends when its client leaves, so that an abandoned call takes no element.
     async fn pop(&mut self, request: &Request, stop: &mut watch::Receiver<bool>) -> Reply {
         self.state.show();
         self.state.entry.details().is_blocked = true;
-        let popped = self.state.redis.blocking_pop(&self.state.caller, request, stop_requested(stop));
-        let reply = tokio::select! {
+        self.liveness.begin_call();
+        let ConnectionState { redis, caller, .. } = &self.state;
+        let mut popped = pin!(redis.blocking_pop(caller, request, &self.liveness, stop_requested(stop)));
+        let result = tokio::select! {
             biased;
-            () = self.wire.input_closed() => Reply::NullArray,
-            reply = popped => reply,
+            () = self.wire.input_closed() => {
+                self.liveness.leave();
+                popped.await
+            }
+            result = &mut popped => result,
         };
         self.state.entry.details().is_blocked = false;
-        reply
+        result.unwrap_or_else(|error| error)
     }
 
     async fn deliver_messages(&mut self) {
@@ -235,7 +267,12 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
     }
 
     fn send(&mut self, reply: &Reply) {
+        let begun = std::mem::replace(&mut self.step_begun, Instant::now());
         if let Some(kind) = reply.error_kind() {
+            // The commands behind this one have waited too, and that counts towards their deadline.
+            if matches!(kind, ErrorKind::Loading | ErrorKind::UnknownOutcome) {
+                self.state.caller.time_lost += self.step_begun - begun;
+            }
             self.state.redis.metrics().count_error(kind);
             // The pool of an outdated connection then connects again, with its newest credentials.
             let is_outdated = kind == ErrorKind::NoAuth && self.state.caller.has_password();
@@ -243,11 +280,12 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             let is_cut_off = kind == ErrorKind::Loading && self.state.redis.is_cut_off();
             self.state.must_close |= is_outdated || is_cut_off || kind == ErrorKind::TooManyClients;
         }
+        self.wire.output.reserve(reply.size());
         reply.encode(self.state.protocol, &mut self.wire.output);
     }
 }
 
-/// Awaits `work`. None if it was given up, because it would take a lock for a client that has gone.
+/// Awaits `work`. None if it was given up, because it would only take locks for a client that has gone.
 async fn await_while_connected<S: ClientStream, T>(
     wire: &mut Wire<'_, S>,
     liveness: &ClientLiveness,
@@ -266,7 +304,7 @@ async fn await_while_connected<S: ClientStream, T>(
         result = &mut work => return Some(result),
     }
     liveness.leave();
-    if liveness.is_taking() { None } else { Some(work.await) }
+    if liveness.is_only_taking() { None } else { Some(work.await) }
 }
 
 fn abandoned() -> Reply {

@@ -38,7 +38,7 @@ impl ConnectionState<'_> {
             "multi" | "discard" | "watch" | "quit" | "reset" => Route::Connection,
             _ if self.multi.is_some() => Route::Queue,
             "subscribe" | "unsubscribe" | "psubscribe" | "punsubscribe" => Route::Subscriptions,
-            "blpop" => Route::Blocking,
+            "blpop" | "brpop" | "brpoplpush" => Route::Blocking,
             _ if request.needs_keys() => Route::Batch,
             _ => Route::Connection,
         };
@@ -95,7 +95,7 @@ impl ConnectionState<'_> {
             "watch" => self.watch(args).await,
             "unwatch" => Ok(self.unwatch()),
             "script" => self.script(args).await,
-            "pubsub" => self.pubsub(args),
+            "pubsub" => self.pubsub(args).await,
             "sentinel" if self.is_sentinel() => self.sentinel(args).await,
             name => self.describe_server(name, args).await,
         };

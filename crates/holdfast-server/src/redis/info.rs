@@ -6,6 +6,7 @@ use bytes::Bytes;
 use holdfast_redis::{REDIS_VERSION, Reply, errors, glob_matches, parse_integer};
 use holdfast_service::redis::MASTER_NAMES;
 
+use super::figures;
 use super::state::{ConnectionState, Use, text, word};
 
 /// The settings that clients ask for.
@@ -60,7 +61,10 @@ impl ConnectionState<'_> {
                         .iter()
                         .any(|pattern| glob_matches(&pattern.to_ascii_lowercase(), name.as_bytes()))
                 };
-                let asked = SETTINGS.into_iter().filter(|(name, _)| is_asked(name));
+                let max_memory = self.redis.key_bytes_max().to_string();
+                let max_clients = self.port.connections_max().to_string();
+                let limits = [("maxmemory", &max_memory[..]), ("maxclients", &max_clients[..])];
+                let asked = SETTINGS.into_iter().chain(limits).filter(|(name, _)| is_asked(name));
                 Ok(Reply::Map(asked.map(|(name, value)| (text(name), text(value))).collect()))
             }
             // Test suites set options that mean nothing here.
@@ -85,7 +89,8 @@ impl ConnectionState<'_> {
         for (title, lines) in self.sections().await {
             if wants_all || asked.contains(&title.to_ascii_lowercase()) {
                 let gap = if info.is_empty() { "" } else { "\r\n" };
-                let _ = write!(info, "{gap}# {title}\r\n{}\r\n", lines.replace(' ', "\r\n"));
+                let _ = write!(info, "{gap}# {title}\r\n");
+                info.extend(lines.split_whitespace().flat_map(|line| [line, "\r\n"]));
             }
         }
         Reply::Verbatim(info.into())
@@ -119,13 +124,24 @@ impl ConnectionState<'_> {
             self.stackexchange = self.stackexchange.and(Some(Use::Avoided));
             "slave master_link_status:down"
         };
+        let usage = self.redis.key_space_usage(&self.caller).await;
+        let memory = format!(
+            "used_memory:{0} used_memory_dataset:{0} maxmemory:{1} maxmemory_policy:noeviction",
+            usage.bytes,
+            self.redis.key_bytes_max()
+        );
+        let metrics = self.redis.metrics();
         vec![
             ("Server", format!("{server} {own}")),
             ("Clients", clients),
-            ("Memory", "maxmemory_policy:noeviction".into()),
+            ("Memory", memory),
             ("Persistence", "loading:0 async_loading:0 aof_enabled:0".into()),
+            ("Stats", figures::totals(metrics, self.port.clients.received())),
             ("Replication", format!("role:{role} connected_slaves:0")),
+            ("Commandstats", figures::commands(metrics)),
+            ("Errorstats", figures::errors(metrics)),
             ("Cluster", "cluster_enabled:0".into()),
+            ("Keyspace", figures::databases(&usage)),
         ]
     }
 }

@@ -1,5 +1,8 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
 
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
 use bytes::Bytes;
 use holdfast_redis::{ErrorKind, Kind, Reply};
 use holdfast_service::redis::{ClientLiveness, Request, Watches};
@@ -9,6 +12,9 @@ use super::state::{ConnectionState, Queue};
 /// The most commands of a transaction, and the most bytes of their arguments.
 const QUEUE_LEN_MAX: usize = 1_024;
 const QUEUE_BYTES_MAX: usize = 256 << 10;
+/// The limits of those commands of a transaction that concern only the connection, such as `INFO`.
+const OTHER_REPLY_BYTES_MAX: usize = 256 << 10;
+const OTHER_TIME_MAX: Duration = Duration::from_secs(2);
 /// What each argument counts beyond its length.
 const ARGUMENT_OVERHEAD_BYTES: usize = 32;
 
@@ -48,7 +54,13 @@ impl ConnectionState<'_> {
         if self.multi.is_some() {
             return Err(Reply::error("ERR WATCH inside MULTI is not allowed"));
         }
-        self.redis.watch(&self.caller, &mut self.watches, &args[1..]).await.map(|()| Reply::OK)
+        let watched = self.redis.watch(&self.caller, &mut self.watches, &args[1..]).await;
+        watched.map(|()| Reply::OK).inspect_err(|_| self.fail_watch(&args[1..]))
+    }
+
+    /// A `WATCH` that has failed guards nothing, so the next transaction must not run.
+    pub(super) fn fail_watch(&mut self, names: &[Bytes]) {
+        self.watches.fail(self.caller.db, names);
     }
 
     pub(super) fn unwatch(&mut self) -> Reply {
@@ -57,7 +69,7 @@ impl ConnectionState<'_> {
     }
 
     /// Runs the commands on keys as one transaction, and then those that concern only the connection.
-    pub(super) async fn exec(&mut self, liveness: &ClientLiveness) -> Reply {
+    pub(super) async fn exec(&mut self, liveness: &Arc<ClientLiveness>) -> Reply {
         let Some(queue) = self.multi.take() else { return Reply::error("ERR EXEC without MULTI") };
         let watches = std::mem::take(&mut self.watches);
         if queue.has_failed {
@@ -65,16 +77,24 @@ impl ConnectionState<'_> {
         }
         let is_atomic = |request: &Request| request.command.kind != Kind::Connection;
         let atomic: Vec<_> = queue.requests.iter().filter(|request| is_atomic(request)).cloned().collect();
-        let answered = match self.redis.run_transaction(&mut self.caller, &atomic, &watches, liveness).await {
+        let answered = match self.redis.run_transaction(&mut self.caller, &atomic, watches, liveness).await {
             Ok(answered) => answered,
             Err(reply) => return reply,
         };
+        let begun = Instant::now();
         self.must_close |= answered.must_close;
-        let (mut atomic_replies, mut replies) = (answered.replies.into_iter(), Vec::new());
+        let mut atomic_replies = answered.replies.into_iter();
+        let mut replies = Vec::new();
+        let mut other_bytes = 0;
         for request in &queue.requests {
-            match is_atomic(request) {
-                true => replies.extend(atomic_replies.next()),
-                false => replies.push(self.answer(request).await),
+            if is_atomic(request) {
+                replies.extend(atomic_replies.next());
+            } else if other_bytes > OTHER_REPLY_BYTES_MAX || begun.elapsed() > OTHER_TIME_MAX {
+                replies.push(Reply::error("ERR this command was not run: the transaction has used up its time, or its room for replies. Send it alone"));
+            } else {
+                let reply = self.answer(request).await;
+                other_bytes += reply.size();
+                replies.push(reply);
             }
         }
         Reply::Array(replies)

@@ -1,7 +1,6 @@
 //! What all connections of the Redis port and the Sentinel port share.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
 use holdfast_service::redis::RedisService;
@@ -24,8 +23,6 @@ pub(crate) struct RedisPort {
     pub(super) tls: Option<TlsMode>,
     pub(super) clients: Clients,
     pub(super) started: Instant,
-    /// The bytes of large replies that clients have not read yet.
-    pub(super) unread_bytes: AtomicUsize,
     /// Turns true when idle connections must close. Each connection of the Redis port has a receiver.
     pub(super) draining: watch::Sender<bool>,
     /// The node's connections that are never closed for being idle, of any protocol.
@@ -48,11 +45,10 @@ impl RedisPort {
         waiting: Arc<WaitingConnections>,
     ) -> Self {
         Self {
+            clients: Clients::of_node(redis.node_id()),
             redis,
             tls,
-            clients: Clients::default(),
             started: Instant::now(),
-            unread_bytes: AtomicUsize::new(0),
             draining: watch::Sender::new(false),
             waiting,
             established: Arc::default(),

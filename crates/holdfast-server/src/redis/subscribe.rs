@@ -70,12 +70,13 @@ impl ConnectionState<'_> {
         messages
     }
 
-    pub(super) fn pubsub(&self, args: &[Bytes]) -> Result<Reply, Reply> {
+    pub(super) async fn pubsub(&self, args: &[Bytes]) -> Result<Reply, Reply> {
         let (redis, caller) = (self.redis, &self.caller);
         match (word(&args[1]).as_str(), &args[2..]) {
-            ("channels", pattern @ ([] | [_])) => Ok(redis.list_channels(caller, pattern.first())),
-            ("numsub", channels) => redis.count_subscribers(caller, channels),
-            ("numpat", []) => Ok(redis.count_patterns()),
+            ("channels", []) => redis.list_channels(caller, b"*").await,
+            ("channels", [pattern]) => redis.list_channels(caller, pattern).await,
+            ("numsub", channels) => redis.count_subscribers(caller, channels).await,
+            ("numpat", []) => redis.count_patterns(caller).await,
             (name @ ("channels" | "numpat"), _) => Err(errors::wrong_arity(&format!("pubsub|{name}"))),
             _ => Err(errors::unknown_subcommand("PUBSUB", &args[1])),
         }

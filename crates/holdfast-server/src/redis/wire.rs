@@ -3,14 +3,13 @@
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
+use holdfast_service::redis::UnreadBytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use crate::listener::ClientStream;
 
@@ -19,9 +18,10 @@ const READ_BYTES: usize = 8 << 10;
 const READ_AHEAD_BYTES_MAX: usize = 64 << 10;
 /// So many bytes of unread replies are always allowed.
 const UNREAD_BYTES_FREE: usize = 16 << 10;
-/// Above these, no further command runs: for one connection, and for all together.
+/// Above this, no further command of the connection runs.
 pub(super) const UNREAD_BYTES_MAX: usize = 4 << 20;
-const UNREAD_BYTES_TOTAL_MAX: usize = 64 << 20;
+/// While the node has no room for unread replies, a client that reads nothing for so long is disconnected.
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a client may read nothing while its commands wait for that.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a refused client may go on sending. Closing earlier would reset the connection and hide the error.
@@ -37,14 +37,20 @@ pub(super) struct Wire<'a, S> {
     pub(super) is_input_closed: bool,
     /// The client reads no more either.
     pub(super) is_broken: bool,
+    /// When the oldest input arrived that the parser has not seen.
+    pub(super) arrived: Instant,
+    /// The last read has filled the buffer, so the next bytes have probably arrived with those before.
+    is_behind: bool,
+    /// Runs while the client reads nothing of a large reply.
+    stall: Option<Pin<Box<Sleep>>>,
     needs_flush: bool,
-    unread_total: &'a AtomicUsize,
+    unread_total: &'a UnreadBytes,
     /// This connection's part of `unread_total`.
     unread_counted: usize,
 }
 
 impl<'a, S: ClientStream> Wire<'a, S> {
-    pub(super) fn new(stream: S, unread_total: &'a AtomicUsize) -> Self {
+    pub(super) fn new(stream: S, unread_total: &'a UnreadBytes) -> Self {
         Self {
             stream,
             input: BytesMut::new(),
@@ -52,6 +58,9 @@ impl<'a, S: ClientStream> Wire<'a, S> {
             has_new_input: false,
             is_input_closed: false,
             is_broken: false,
+            arrived: Instant::now(),
+            is_behind: false,
+            stall: None,
             needs_flush: false,
             unread_total,
             unread_counted: 0,
@@ -88,9 +97,7 @@ impl<'a, S: ClientStream> Wire<'a, S> {
     /// Whether the client has read enough of its replies for one more command to run.
     pub(super) fn has_room(&mut self) -> bool {
         self.count_unread();
-        self.unread_counted == 0
-            || (self.unread_counted < UNREAD_BYTES_MAX
-                && self.unread_total.load(Relaxed) < UNREAD_BYTES_TOTAL_MAX)
+        self.unread_counted == 0 || (self.output.len() < UNREAD_BYTES_MAX && !self.unread_total.is_full())
     }
 
     /// Writes until there is room. False if the client stops reading before.
@@ -140,10 +147,17 @@ impl<'a, S: ClientStream> Wire<'a, S> {
         if self.input.capacity() - self.input.len() < READ_BYTES / 4 {
             self.input.reserve(READ_BYTES);
         }
+        let was_behind = std::mem::take(&mut self.is_behind);
         let read = ready!(pin!(self.stream.read_buf(&mut self.input)).poll(cx));
         match read {
             Ok(0) => self.is_input_closed = true,
-            Ok(_) => self.has_new_input = true,
+            Ok(_) => {
+                if !was_behind && !self.has_new_input {
+                    self.arrived = Instant::now();
+                }
+                self.is_behind = self.input.len() == self.input.capacity();
+                self.has_new_input = true;
+            }
             Err(_) => (self.is_input_closed, self.is_broken) = (true, true),
         }
         Poll::Ready(())
@@ -151,16 +165,25 @@ impl<'a, S: ClientStream> Wire<'a, S> {
 
     /// Ready when all is written, or can never be.
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        while !self.output.is_empty() {
+        while !self.output.is_empty() && !self.is_broken {
             self.count_unread();
-            match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.output)) {
-                Ok(written @ 1..) => self.output.advance(written),
-                Ok(0) | Err(_) => {
+            match Pin::new(&mut self.stream).poll_write(cx, &self.output) {
+                Poll::Ready(Ok(written @ 1..)) => self.output.advance(written),
+                Poll::Ready(Ok(0) | Err(_)) => self.is_broken = true,
+                Poll::Pending => {
+                    ready!(self.poll_stalled(cx));
                     self.is_broken = true;
-                    self.output.clear();
+                    self.is_input_closed = true;
+                    self.input.clear();
                 }
             }
+            self.stall = None;
             self.needs_flush = true;
+        }
+        if self.is_broken {
+            self.output = BytesMut::new();
+            self.count_unread();
+            return Poll::Ready(());
         }
         if self.needs_flush {
             self.is_broken |= ready!(Pin::new(&mut self.stream).poll_flush(cx)).is_err();
@@ -173,17 +196,32 @@ impl<'a, S: ClientStream> Wire<'a, S> {
         Poll::Ready(())
     }
 
+    /// Ready when the client has read nothing for too long, and other clients need the memory of its replies.
+    fn poll_stalled(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        while self.unread_counted > 0 {
+            ready!(self.stall.get_or_insert_with(|| Box::pin(sleep(STALL_TIMEOUT))).as_mut().poll(cx));
+            if self.unread_total.is_full() {
+                return Poll::Ready(());
+            }
+            self.stall = None;
+        }
+        Poll::Pending
+    }
+
+    /// The buffer keeps its memory until all of it is written, so the count falls only then.
     fn count_unread(&mut self) {
-        let unread = self.output.len().saturating_sub(UNREAD_BYTES_FREE);
+        let mut unread = self.output.len().saturating_sub(UNREAD_BYTES_FREE);
+        if !self.output.is_empty() {
+            unread = unread.max(self.unread_counted);
+        }
         if unread != self.unread_counted {
-            self.unread_total.fetch_add(unread, Relaxed);
-            self.unread_total.fetch_sub(std::mem::replace(&mut self.unread_counted, unread), Relaxed);
+            self.unread_total.replace(std::mem::replace(&mut self.unread_counted, unread), unread);
         }
     }
 }
 
 impl<S> Drop for Wire<'_, S> {
     fn drop(&mut self) {
-        self.unread_total.fetch_sub(self.unread_counted, Relaxed);
+        self.unread_total.replace(self.unread_counted, 0);
     }
 }

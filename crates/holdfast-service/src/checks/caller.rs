@@ -1,6 +1,6 @@
 //! Puts the proven caller into commands, and keeps what it may not read out of answers.
 
-use holdfast_access::{ANYBODY, Need, Right};
+use holdfast_access::{ANYBODY, Need, Quotas, Right};
 use holdfast_api::latest::ErrorCode;
 use holdfast_core::{Caller, CallerName, Intervention, Owner, Quota, Reason};
 
@@ -23,6 +23,15 @@ impl RequestContext {
             None => (principal.name()?, Quota::default()),
         };
         Some(Caller { name: CallerName::new(name).ok()?, quota })
+    }
+
+    /// The quotas that are enforced for the caller.
+    pub(crate) fn quotas(&self) -> Quotas {
+        let rules =
+            self.0.admitted_under.get().map(|revision| &revision.rules).filter(|rules| rules.enforces_text());
+        rules
+            .and_then(|rules| Some(rules.identify(self.credentials()).quota_section()?.quotas))
+            .unwrap_or_default()
     }
 
     /// Replaces `by` with the proven caller. What the client said about itself is appended to the reason.

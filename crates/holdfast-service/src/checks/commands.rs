@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use holdfast_access::{Need, Right};
 use holdfast_api::latest::{ErrorCode, Problem};
+use holdfast_core::CallerName;
 use holdfast_redis::Access;
 
 use super::authorize::{check, throttle};
@@ -32,6 +33,7 @@ impl CommandCheck {
         self.require_need(match access {
             Access::Read | Access::List => need_for(Right::Read, name),
             Access::Write | Access::Publish => need_for(Right::Hold, name),
+            Access::ListAll => Need::Prefix(Right::Read, ""),
             Access::Flush => Need::Prefix(Right::Operate, ""),
         })
     }
@@ -40,6 +42,7 @@ impl CommandCheck {
     pub(crate) fn allows(&self, access: Access, name: &[u8]) -> bool {
         match access {
             Access::List => self.may(need_for(Right::Read, name)),
+            Access::ListAll => self.may(Need::Prefix(Right::Read, "")),
             _ => self.require(access, name).is_ok(),
         }
     }
@@ -68,6 +71,12 @@ impl CommandCheck {
             self.refusal.get_or_init(|| problem.clone());
             ServiceError(problem)
         })
+    }
+
+    /// The caller's name and its quota of subscriptions, if it is known.
+    pub(crate) fn subscription_quota(&self) -> Option<(CallerName, usize)> {
+        let limit = self.context.quotas().subscriptions.map_or(usize::MAX, |limit| limit as usize);
+        Some((self.context.caller()?.name, limit))
     }
 
     /// The number of the access policy under which the command began.

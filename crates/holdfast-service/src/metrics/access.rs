@@ -101,13 +101,13 @@ impl Collector for AccessMetrics {
         out.gauges("holdfast_issuer_keys", help, by_issuer(|issuer| issuer.keys.unwrap_or(0) as u64))?;
         let help = "1 while this node cannot load the keys of an issuer.";
         out.gauges("holdfast_issuer_unreachable", help, by_issuer(|issuer| issuer.has_failed.into()))?;
-        let series = self.usage.iter().flat_map(|(caller, Usage { holds, waits, sessions })| {
-            [("holds", holds), ("waits", waits), ("sessions", sessions)]
+        let series = self.usage.iter().flat_map(|(caller, Usage { holds, waits, sessions, key_bytes })| {
+            [("holds", holds), ("waits", waits), ("sessions", sessions), ("key_bytes", key_bytes)]
                 .map(|(which, used)| ([("caller", caller.as_str()), ("which", which)], *used))
         });
         out.gauges(
             "holdfast_caller_usage",
-            "Holds, waits and sessions of each caller in the cluster.",
+            "Holds, waits, sessions and bytes of keys of each caller in the cluster.",
             series,
         )
     }

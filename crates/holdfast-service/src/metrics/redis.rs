@@ -24,7 +24,9 @@ const ERRORS: [&str; 10] =
 #[derive(Debug, Default)]
 pub struct RedisMetrics {
     connections: AtomicU64,
-    commands: Mutex<BTreeMap<&'static str, u64>>,
+    /// How often each was sent, and how long its runs on drafts have taken.
+    commands: Mutex<BTreeMap<&'static str, (u64, Duration)>>,
+    heavy: AtomicU64,
     errors: [AtomicU64; ERRORS.len()],
     batches: LatencyHistogram,
     blocked: AtomicU64,
@@ -48,7 +50,25 @@ impl RedisMetrics {
 
     /// Counts a known command, whatever its answer.
     pub fn count_command(&self, command: &Command) {
-        *lock(&self.commands).entry(command.name).or_default() += 1;
+        lock(&self.commands).entry(command.name).or_default().0 += 1;
+    }
+
+    /// How often each command was sent, and how long it has run. Its wait for the commit does not count.
+    pub fn commands(&self) -> BTreeMap<&'static str, (u64, Duration)> {
+        lock(&self.commands).clone()
+    }
+
+    /// The number of errors with each first word.
+    pub fn errors(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        ERRORS.into_iter().zip(self.errors.iter().map(|count| count.load(Relaxed)))
+    }
+
+    pub(crate) fn count_run(&self, command: &Command, took: Duration) {
+        lock(&self.commands).entry(command.name).or_default().1 += took;
+    }
+
+    pub(crate) fn count_heavy(&self) {
+        self.heavy.fetch_add(1, Relaxed);
     }
 
     /// Counts an error reply by its first word.
@@ -145,11 +165,12 @@ impl Collector for RedisScrape {
             ),
         ];
         gauges.into_iter().try_for_each(|(name, help, value)| out.gauge(name, help, value))?;
-        let commands = lock(&port.commands).clone();
-        let commands = commands.into_iter().map(|(name, count)| ([("command", name)], count));
+        let help =
+            "Commands, scripts and transactions that were so much work that they had to run one at a time.";
+        out.counter("holdfast_redis_heavy_commands", help, port.heavy.load(Relaxed))?;
+        let commands = port.commands().into_iter().map(|(name, (count, _))| ([("command", name)], count));
         out.counters("holdfast_redis_commands", "Commands that clients have sent.", commands)?;
-        let errors =
-            ERRORS.iter().zip(&port.errors).map(|(word, count)| ([("error", *word)], count.load(Relaxed)));
+        let errors = port.errors().map(|(word, count)| ([("error", word)], count));
         out.counters("holdfast_redis_errors", "Error replies, by their first word.", errors)?;
         let help = "Time to answer the commands on keys that have arrived together.";
         out.histogram("holdfast_redis_batch_duration_seconds", help, &port.batches.read())?;

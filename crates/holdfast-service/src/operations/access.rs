@@ -54,7 +54,13 @@ impl Service {
             context.audit_field("replaces", replaces);
             let policy = holdfast_access::parse(text)
                 .map_err(|error| InvalidArgument::new("text", format_args!("is wrong in {error}")))?;
-            let needs = if policy.has_tokens() { ClusterVersion::THIRD } else { ClusterVersion::FIRST };
+            let needs = if policy.has_redis_quotas() {
+                ClusterVersion::FOURTH
+            } else if policy.has_tokens() {
+                ClusterVersion::THIRD
+            } else {
+                ClusterVersion::FIRST
+            };
             if !self.access.has_certificates() {
                 refuse_lock_out(context, policy)?;
             }

@@ -7,10 +7,11 @@ use holdfast_api::latest::ErrorCode;
 use holdfast_core::ClusterVersion;
 use holdfast_core::keys::Key;
 use holdfast_redis::{Access, ErrorKind, Kind, Reply};
-use holdfast_replica::requests::KeyCall;
+use holdfast_replica::requests::{COMMIT_TIME_MIN, KeyCall};
+use tokio::time::Instant;
 
 use super::caller::{RedisCaller, Request};
-use super::errors::{NO_AUTH, reply_of};
+use super::errors::{NO_AUTH, reply_of, too_late, within};
 use super::state::{RedisService, is_warning_due};
 use crate::checks::CommandCheck;
 use crate::context::{Authorization, RequestContext};
@@ -113,25 +114,31 @@ impl RedisService {
         operation: Operation,
         command: &str,
     ) -> Result<KeyCall, Reply> {
-        let mut call = KeyCall {
-            owner: caller.owner.clone(),
-            connection: caller.connection,
-            caller: None,
-            bytes_max: self.options.key_bytes_max,
-        };
+        let deadline = caller.deadline();
+        let mut call = KeyCall::new(caller.owner.clone(), caller.connection);
+        call.bytes_max = self.options.key_bytes_max;
         let is_open = self.service.replica.has_recovered() && self.service.access.active().is_none();
         if !is_open || operation.requires().is_privileged() {
             let context = self.context(caller, command);
-            let admitted = Box::pin(self.service.admit(&context, operation, &Scope::Any)).await;
+            let admitted =
+                Box::pin(within(deadline, self.service.admit(&context, operation, &Scope::Any))).await?;
             context.finish(admitted).map_err(|error| match error.code() {
                 ErrorCode::Unauthenticated => unauthenticated(ErrorKind::NoAuth, NO_AUTH, caller, &error),
                 _ => reply_of(&error),
             })?;
             call.caller = context.caller();
+            // A caller whose holds are limited must not stop the others' takes with plain keys.
+            let quotas = context.quotas();
+            call.key_bytes_max = quotas.key_bytes.map(u64::from).or(quotas.holds.map(|_| call.bytes_max / 2));
         }
         if operation == Operation::RunCommands {
-            let upgraded = self.service.replica.require_version(ClusterVersion::THIRD).await;
+            let upgraded =
+                within(deadline, self.service.replica.require_version(ClusterVersion::THIRD)).await?;
             upgraded.map_err(|unanswered| reply_of(&unanswered.into()))?;
+            call.timeout = deadline.saturating_duration_since(Instant::now());
+            if call.timeout < COMMIT_TIME_MIN {
+                return Err(too_late());
+            }
         }
         Ok(call)
     }

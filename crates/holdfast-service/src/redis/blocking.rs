@@ -1,96 +1,141 @@
-//! `BLPOP`. Waiting writes nothing to the log: the nodes agree on who is first by asking each other.
+//! Blocking pops. Waiting writes nothing to the log: the nodes agree on who is first by asking each other.
 
+use std::collections::BTreeMap;
 use std::future::{pending, ready};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::keys::{Draft, Key};
-use holdfast_redis::{Access, ErrorKind, Reply, blpop_timeout, execute};
+use holdfast_core::keys::{Draft, Found, Key, Value};
+use holdfast_redis::{Access, BlockingPop, ErrorKind, Reply, blocking_timeout, execute};
 use holdfast_replica::requests::{Consistency, KeyCall};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use super::caller::{RedisCaller, Request};
-use super::errors::{error_of, reply_of};
-use super::key_listeners::Ticket;
+use super::errors::{error_of, reply_of, within};
+use super::key_listeners::{Listening, Ticket};
+use super::liveness::{ClientLiveness, Taking};
 use super::state::RedisService;
 use crate::checks::CommandCheck;
 use crate::operation::Operation;
 
 /// How soon a waiter looks again while an earlier one has not taken its element.
 const TURN_INTERVAL: Duration = Duration::from_millis(20);
+/// An earlier waiter at another node loses its place if it leaves an element for so long. Its node may be cut off.
+const TURN_PATIENCE: Duration = Duration::from_secs(1);
+/// While a list has elements, a call waits this long beyond its timeout for the earlier waiters to take theirs.
+const TURN_OVERTIME: Duration = Duration::from_secs(2);
+
+/// One call.
+struct Pop<'a> {
+    caller: &'a RedisCaller,
+    request: &'a Request,
+    call: KeyCall,
+    keys: Vec<Key>,
+    ticket: Ticket,
+    /// By when it must be answered. None if it waits for ever.
+    deadline: Option<Instant>,
+    has_blocked: bool,
+    /// For each list with elements, the earlier waiter at another node, and since when it is waited for.
+    behind: BTreeMap<Key, (Ticket, Instant)>,
+}
 
 /// What a look at the lists has found.
 enum Look {
-    Empty,
-    /// The first list that has an element.
-    Filled(Key),
+    /// The lists that have an element, in the order of the command.
+    Filled(Vec<Key>),
     Answered(Reply),
 }
 
 impl RedisService {
-    /// Waits for an element, in the order of arrival at any node. `stop` ends the wait, but not a pop in flight.
+    /// Waits for an element, in the order of arrival at any node.
+    ///
+    /// `stop` and a client that leaves end the wait, but not a pop in flight. So no answer of null has taken an element.
     pub async fn blocking_pop(
         &self,
         caller: &RedisCaller,
         request: &Request,
-        stop: impl Future<Output = ()>,
-    ) -> Reply {
-        self.pop_in_turn(caller, request, stop).await.unwrap_or_else(|error| error)
-    }
-
-    async fn pop_in_turn(
-        &self,
-        caller: &RedisCaller,
-        request: &Request,
+        liveness: &ClientLiveness,
         stop: impl Future<Output = ()>,
     ) -> Result<Reply, Reply> {
-        let deadline = blpop_timeout(&request.args)?.and_then(|timeout| Instant::now().checked_add(timeout));
-        let (call, ticket) = self.ticket(caller).await?;
+        let timeout = blocking_timeout(&request.args)?;
+        let wait_ends = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+        let mut pop = self.admit_pop(caller, request, timeout).await?;
+        pop.call.is_withdrawn = Some(liveness.is_withdrawn.clone());
         let wake = Arc::new(Notify::new());
-        let keys = request.command.keys(&request.args).filter_map(|name| Key::new(caller.db, name).ok());
-        let _places: Vec<_> = keys.map(|key| self.key_listeners.wait(&key, ticket, &wake)).collect();
-        let (mut stop, mut turn, mut blocked) = (pin!(stop), None, None);
+        let places: Vec<_> =
+            pop.keys.iter().map(|key| self.key_listeners.wait(key, pop.ticket, &wake)).collect();
+        let mut stop = pin!(stop);
+        let mut turn = None;
+        let mut _blocked = None;
         loop {
-            let next_look = match self.look(&call, caller, request, turn.take()).await? {
+            let filled = match self.look(&pop, turn.take()).await? {
                 Look::Answered(reply) => return Ok(reply),
-                Look::Empty if deadline.is_some_and(|deadline| deadline <= Instant::now()) => {
-                    return Ok(Reply::NullArray);
-                }
-                Look::Empty => deadline,
-                Look::Filled(key) if self.key_listeners.first_waiter(&key) != Some(ticket) => {
-                    deadline.map(|deadline| deadline.max(Instant::now() + TURN_INTERVAL))
-                }
-                Look::Filled(key) if self.peers.have_earlier_waiter(&key, ticket).await => {
-                    Some(Instant::now() + TURN_INTERVAL)
-                }
-                Look::Filled(key) => {
-                    turn = Some(key);
-                    continue;
-                }
+                Look::Filled(keys) => keys,
             };
-            if blocked.is_none() {
-                blocked = Some(self.begin_blocking(&call)?);
+            let overtime = if filled.is_empty() { Duration::ZERO } else { TURN_OVERTIME };
+            let gives_up = wait_ends.and_then(|at| at.checked_add(overtime));
+            turn = self.list_in_turn(&mut pop, &filled).await;
+            // A client that may have missed its signal must look at its lock again.
+            let has_missed = filled.is_empty() && places.iter().any(Listening::may_have_missed_element);
+            if has_missed || pop.has_blocked && liveness.is_gone() {
+                return Ok(Reply::NullArray);
             }
+            if turn.is_some() {
+                continue;
+            }
+            if gives_up.is_some_and(|at| at <= Instant::now()) {
+                return Ok(Reply::NullArray);
+            }
+            if !pop.has_blocked {
+                _blocked = Some(self.begin_blocking(&pop.call)?);
+                pop.has_blocked = true;
+                liveness.set_taking(Taking::AmongOther);
+            }
+            // Only the first waiter of a node is woken when a list becomes empty, so the others look at their timeout.
+            let soon = Instant::now() + TURN_INTERVAL;
+            let next_look = match wait_ends {
+                _ if !pop.behind.is_empty() => Some(soon),
+                Some(at) if !filled.is_empty() => Some(at.max(soon)),
+                at => at,
+            };
             tokio::select! {
                 () = wake.notified() => {}
                 () = until(next_look) => {}
-                () = &mut stop => return Err(Reply::failure(ErrorKind::Loading, "This node is shutting down. Nothing was done.")),
+                () = liveness.gone() => return Ok(Reply::NullArray),
+                () = &mut stop => return Err(shutting_down()),
             }
         }
     }
 
-    async fn ticket(&self, caller: &RedisCaller) -> Result<(KeyCall, Ticket), Reply> {
-        let call = self.admit_as(caller, Operation::RunCommands, "blpop").await?;
-        if let Some(check) = self.command_check(caller, "blpop") {
+    async fn admit_pop<'a>(
+        &self,
+        caller: &'a RedisCaller,
+        request: &'a Request,
+        timeout: Option<Duration>,
+    ) -> Result<Pop<'a>, Reply> {
+        let deadline = caller.deadline();
+        let call = self.admit_as(caller, Operation::RunCommands, request.command.name).await?;
+        if let Some(check) = self.command_check(caller, request.command.name) {
             let counted = check.count_call();
             check.finish(None);
             counted.map_err(|error| reply_of(&error))?;
         }
-        let now = self.service.replica.read(Consistency::Linearizable, |_, now| now);
-        let now = now.await.map_err(|unanswered| reply_of(&unanswered.into()))?;
-        Ok((call, Ticket { at_ms: now.0, node: self.node_id(), connection: caller.connection }))
+        let now =
+            within(deadline, self.service.replica.read(Consistency::Linearizable, |_, now| now)).await?;
+        let now = now.map_err(|unanswered| reply_of(&unanswered.into()))?;
+        let sources = BlockingPop(&request.args).sources().iter();
+        Ok(Pop {
+            caller,
+            request,
+            call,
+            keys: sources.filter_map(|name| Key::new(caller.db, name).ok()).collect(),
+            ticket: Ticket { at_ms: now.0, node: self.node_id(), connection: caller.connection },
+            deadline: timeout.and_then(|timeout| deadline.checked_add(timeout)),
+            has_blocked: false,
+            behind: BTreeMap::new(),
+        })
     }
 
     /// Counts the client as blocked. Its caller's quota of waits holds at each node.
@@ -103,20 +148,38 @@ impl RedisService {
         })
     }
 
+    /// The first of the filled lists for which nobody has waited longer.
+    async fn list_in_turn(&self, pop: &mut Pop<'_>, filled: &[Key]) -> Option<Key> {
+        let before = std::mem::take(&mut pop.behind);
+        for key in filled {
+            if self.key_listeners.first_waiter(key) != Some(pop.ticket) {
+                continue;
+            }
+            let Some(earlier) = self.peers.first_waiter(key).await.filter(|first| *first < pop.ticket) else {
+                return Some(key.clone());
+            };
+            let known = before.get(key).filter(|(ticket, _)| *ticket == earlier);
+            let since = known.map_or_else(Instant::now, |(_, since)| *since);
+            if since.elapsed() >= TURN_PATIENCE {
+                return Some(key.clone());
+            }
+            pop.behind.insert(key.clone(), (earlier, since));
+        }
+        None
+    }
+
     /// Pops only from the list `turn`. Each look checks the caller's rights anew.
-    async fn look(
-        &self,
-        call: &KeyCall,
-        caller: &RedisCaller,
-        request: &Request,
-        turn: Option<Key>,
-    ) -> Result<Look, Reply> {
-        let check = self.command_check(caller, "blpop");
+    async fn look(&self, pop: &Pop<'_>, turn: Option<Key>) -> Result<Look, Reply> {
+        let check = self.command_check(pop.caller, pop.request.command.name);
         let run = |mut draft: Draft| {
-            let look = self.try_pop(&mut draft, caller.db, request, check.clone(), turn.as_ref());
+            let look = self.try_pop(&mut draft, pop, check.as_deref(), turn.as_ref());
             ready((draft, look))
         };
-        let look = self.service.replica.transact(call, run).await.map_err(error_of);
+        let mut call = pop.call.clone();
+        if let Some(deadline) = pop.deadline {
+            call.timeout = call.timeout.min(deadline.saturating_duration_since(Instant::now()));
+        }
+        let look = self.service.replica.transact(&call, run).await.map_err(error_of);
         check.as_ref().inspect(|check| check.finish(None));
         match check.and_then(|check| check.refusal()) {
             Some(refusal) => Err(reply_of(&refusal)),
@@ -127,29 +190,37 @@ impl RedisService {
     fn try_pop(
         &self,
         draft: &mut Draft,
-        db: u8,
-        request: &Request,
-        check: Option<Arc<CommandCheck>>,
+        pop: &Pop<'_>,
+        check: Option<&CommandCheck>,
         turn: Option<&Key>,
     ) -> Look {
-        let (mut environment, before) = (self.environment(db), draft.checkpoint());
-        if let Some(check) = check {
-            let mut names = request.command.keys(&request.args);
-            if let Err(error) = names.try_for_each(|name| check.require(Access::Write, name)) {
-                return Look::Answered(reply_of(&error));
-            }
+        let Request { command, args } = pop.request;
+        if let Some(check) = check
+            && let Err(error) = command.keys(args).try_for_each(|name| check.require(Access::Write, name))
+        {
+            return Look::Answered(reply_of(&error));
         }
-        let reply = execute(draft, &request.args, &mut environment);
-        let popped = draft.effects_since(before).find_map(|effect| effect.key().cloned());
-        match popped {
-            Some(key) if Some(&key) != turn => {
-                draft.roll_back(before);
-                Look::Filled(key)
+        let mut environment = self.environment(pop.caller.db);
+        let start = draft.checkpoint();
+        let whole = execute(draft, args, &mut environment);
+        draft.roll_back(start);
+        let mut filled = pop.keys.clone();
+        filled.retain(|key| matches!(draft.peek(key), Found::Value(Value::List(_))));
+        // As in Redis, a key of another type does not wake a blocked client.
+        if whole.is_error() && !(pop.has_blocked && filled.is_empty()) {
+            return Look::Answered(whole);
+        }
+        match turn.filter(|key| filled.contains(key)) {
+            Some(key) => {
+                Look::Answered(execute(draft, &BlockingPop(args).only(key.name()), &mut environment))
             }
-            None if !reply.is_error() => Look::Empty,
-            _ => Look::Answered(reply),
+            None => Look::Filled(filled),
         }
     }
+}
+
+fn shutting_down() -> Reply {
+    Reply::failure(ErrorKind::Loading, "This node is shutting down. Nothing was done.")
 }
 
 async fn until(at: Option<Instant>) {

@@ -1,27 +1,29 @@
-//! The subscribers of one node, and the messages that wait for each.
+//! The subscribers of one node.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Bound;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use holdfast_core::keys::Key;
-use holdfast_redis::{Reply, glob_matches};
-use tokio::sync::Notify;
+use holdfast_core::{CallerName, work};
+use holdfast_redis::{REPLY_BYTES_MAX, Reply, glob_matches_within};
+use serde::{Deserialize, Serialize};
+
+use super::mailbox::Mailbox;
 
 /// The most channels and patterns of one connection, and of a node.
 const SUBSCRIPTIONS_MAX: usize = 10_000;
 const NODE_SUBSCRIPTIONS_MAX: usize = 250_000;
 /// The most different patterns of a node. Each message is compared with all of them.
 const PATTERNS_MAX: usize = 1_000;
-/// The most bytes of messages that wait for one subscriber.
-const BACKLOG_BYTES_MAX: usize = 4 << 20;
 /// What each message counts beyond its length.
 const MESSAGE_OVERHEAD_BYTES: usize = 256;
 
 /// What is subscribed to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Topic {
     /// The channel of this name.
     Channel,
@@ -37,37 +39,49 @@ pub(super) struct Message {
     pub(super) payload: Bytes,
 }
 
+impl Message {
+    pub(super) fn bytes(&self) -> usize {
+        MESSAGE_OVERHEAD_BYTES + self.channel.len() + self.payload.len()
+    }
+
+    /// Returns its work.
+    fn send(&self, pattern: Option<&Bytes>, subscriptions: &Subscriptions) -> u64 {
+        let kind = Bytes::from_static(if pattern.is_some() { b"pmessage" } else { b"message" });
+        let parts = [Some(&kind), pattern, Some(&self.channel), Some(&self.payload)];
+        let push = Reply::Push(parts.into_iter().flatten().cloned().map(Reply::Bulk).collect());
+        let bytes = self.bytes() + pattern.map_or(0, Bytes::len);
+        for subscription in subscriptions.values().filter(|own| self.revision > own.after_revision) {
+            subscription.mailbox.push(&push, bytes);
+        }
+        work::READ * subscriptions.len() as u64
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Channels {
-    /// By topic, name and subscriber.
-    topics: Mutex<[HashMap<Bytes, BTreeMap<u64, Subscription>>; 2]>,
+    /// By topic and name.
+    topics: Mutex<[BTreeMap<Bytes, Subscriptions>; 2]>,
     subscriptions: AtomicUsize,
+    /// The subscriptions of each caller that has any.
+    by_caller: Mutex<HashMap<CallerName, usize>>,
     last_subscriber: AtomicU64,
+    waiting_bytes: Arc<AtomicUsize>,
 }
+
+/// By subscriber.
+type Subscriptions = BTreeMap<u64, Subscription>;
 
 struct Subscription {
     mailbox: Arc<Mailbox>,
     after_revision: u64,
 }
 
-#[derive(Default)]
-struct Mailbox {
-    backlog: Mutex<Backlog>,
-    filled: Notify,
-}
-
-#[derive(Default)]
-struct Backlog {
-    messages: Vec<Reply>,
-    bytes: usize,
-    /// The last message is an error, after which the connection ends.
-    is_closed: bool,
-}
-
 /// The subscriptions of one connection. They end when this is dropped.
 pub struct Subscriber {
     channels: Arc<Channels>,
     id: u64,
+    /// Whose subscriptions these are, and how many that caller may have at this node.
+    quota: Option<(CallerName, usize)>,
     mailbox: Arc<Mailbox>,
     names: [BTreeSet<Bytes>; 2],
     /// The access policy under which its subscriptions were last checked.
@@ -79,7 +93,8 @@ impl Channels {
         Subscriber {
             channels: self.clone(),
             id: self.last_subscriber.fetch_add(1, Relaxed),
-            mailbox: Arc::default(),
+            quota: None,
+            mailbox: Arc::new(Mailbox::new(self.waiting_bytes.clone())),
             names: Default::default(),
             checked_revision: AtomicU64::new(u64::MAX),
         }
@@ -89,85 +104,97 @@ impl Channels {
         self.subscriptions.load(Relaxed)
     }
 
+    /// Delivers a message at once, whatever that costs.
     pub(super) fn deliver(&self, message: &Message) {
-        let [channels, patterns] = &*self.topics();
-        let exact = channels.get(&message.channel).map(|subscriptions| (None, subscriptions));
-        let matching = patterns.iter().filter(|(pattern, _)| glob_matches(pattern, &message.channel));
-        for (pattern, subscriptions) in exact.into_iter().chain(matching.map(|(name, all)| (Some(name), all)))
-        {
-            let kind = Bytes::from_static(if pattern.is_some() { b"pmessage" } else { b"message" });
-            let parts = [Some(&kind), pattern, Some(&message.channel), Some(&message.payload)];
-            let bytes = MESSAGE_OVERHEAD_BYTES + parts.iter().flatten().map(|part| part.len()).sum::<usize>();
-            let push = Reply::Push(parts.into_iter().flatten().cloned().map(Reply::Bulk).collect());
-            let later = subscriptions.values().filter(|own| message.revision > own.after_revision);
-            later.for_each(|subscription| subscription.mailbox.push(push.clone(), bytes));
+        self.deliver_to_channel(message);
+        self.deliver_to_patterns(message, &mut None, u64::MAX);
+    }
+
+    /// Returns its work.
+    pub(super) fn deliver_to_channel(&self, message: &Message) -> u64 {
+        let [channels, _] = &*self.topics();
+        work::READ
+            + channels.get(&message.channel).map_or(0, |subscriptions| message.send(None, subscriptions))
+    }
+
+    /// Goes through the patterns behind `last` until it has done `work_max`, and returns its work. `last` is then the
+    /// pattern at which it has stopped, or none if it is through.
+    pub(super) fn deliver_to_patterns(
+        &self,
+        message: &Message,
+        last: &mut Option<Bytes>,
+        work_max: u64,
+    ) -> u64 {
+        let [_, patterns] = &*self.topics();
+        let from = last.take().map_or(Bound::Unbounded, Bound::Excluded);
+        let mut work_left = u64::MAX;
+        for (pattern, subscriptions) in patterns.range((from, Bound::Unbounded)) {
+            if glob_matches_within(pattern, &message.channel, &mut work_left) {
+                work_left -= message.send(Some(pattern), subscriptions);
+            }
+            if u64::MAX - work_left >= work_max {
+                *last = Some(pattern.clone());
+                break;
+            }
         }
+        u64::MAX - work_left
     }
 
-    /// How many subscriptions of this node get a message on this channel.
-    pub(super) fn receivers(&self, channel: &[u8]) -> usize {
+    /// How many subscriptions of this node get a message on this channel. Patterns count as long as work is left.
+    pub(super) fn receivers(&self, channel: &[u8], work_left: &mut u64) -> usize {
         let [channels, patterns] = &*self.topics();
-        let matching = patterns.iter().filter(|(pattern, _)| glob_matches(pattern, channel));
-        channels.get(channel).into_iter().chain(matching.map(|(_, all)| all)).map(BTreeMap::len).sum()
+        let mut count = channels.get(channel).map_or(0, BTreeMap::len);
+        for (pattern, subscriptions) in patterns {
+            let is_match = glob_matches_within(pattern, channel, work_left);
+            if *work_left == 0 {
+                break;
+            }
+            count += if is_match { subscriptions.len() } else { 0 };
+        }
+        count
     }
 
-    pub(super) fn subscribers_of(&self, channel: &[u8]) -> usize {
-        self.topics()[Topic::Channel as usize].get(channel).map_or(0, BTreeMap::len)
+    pub(super) fn subscribers_of(&self, names: &[Vec<u8>]) -> Vec<usize> {
+        let [channels, _] = &*self.topics();
+        names.iter().map(|name| channels.get(&name[..]).map_or(0, BTreeMap::len)).collect()
     }
 
-    pub(super) fn names(&self, topic: Topic) -> Vec<Bytes> {
-        self.topics()[topic as usize].keys().cloned().collect()
+    /// The channels or patterns that match `pattern`. None if they are too many for a reply, or too much work.
+    pub(super) fn names(&self, topic: Topic, pattern: &[u8]) -> Option<Vec<Vec<u8>>> {
+        let mut work_left = work::MAX;
+        let mut bytes_left = REPLY_BYTES_MAX;
+        let mut names = Vec::new();
+        for name in self.topics()[topic as usize].keys() {
+            if glob_matches_within(pattern, name, &mut work_left) {
+                bytes_left = bytes_left.checked_sub(Reply::BYTES_PER_VALUE + name.len())?;
+                names.push(name.to_vec());
+            }
+            work_left = work_left.checked_sub(work::VISIT)?;
+        }
+        Some(names)
     }
 
     /// Ends every subscriber's connection with this error. Clients then connect and subscribe again.
     pub(super) fn close_all(&self, error: &Reply) {
-        self.each_mailbox(|mailbox| mailbox.close(error.clone()));
+        self.close(Topic::Channel, error);
+        self.close(Topic::Pattern, error);
+    }
+
+    pub(super) fn close(&self, topic: Topic, error: &Reply) {
+        for subscription in self.topics()[topic as usize].values().flat_map(BTreeMap::values) {
+            subscription.mailbox.close(error.clone());
+        }
     }
 
     /// Makes every subscriber look into its mailbox.
     pub(super) fn wake_all(&self) {
-        self.each_mailbox(|mailbox| mailbox.filled.notify_one());
+        for subscription in self.topics().iter().flat_map(BTreeMap::values).flat_map(BTreeMap::values) {
+            subscription.mailbox.filled.notify_one();
+        }
     }
 
-    fn each_mailbox(&self, visit: impl Fn(&Mailbox)) {
-        let topics = self.topics();
-        let all = topics.iter().flat_map(HashMap::values).flat_map(BTreeMap::values);
-        all.for_each(|subscription| visit(&subscription.mailbox));
-    }
-
-    fn topics(&self) -> MutexGuard<'_, [HashMap<Bytes, BTreeMap<u64, Subscription>>; 2]> {
+    fn topics(&self) -> MutexGuard<'_, [BTreeMap<Bytes, Subscriptions>; 2]> {
         self.topics.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Mailbox {
-    fn push(&self, message: Reply, bytes: usize) {
-        let mut backlog = self.backlog();
-        if backlog.is_closed {
-            return;
-        }
-        backlog.bytes += bytes;
-        backlog.is_closed = backlog.bytes > BACKLOG_BYTES_MAX;
-        let message = match backlog.is_closed {
-            false => message,
-            true => Reply::error(format!(
-                "ERR this subscriber is more than {BACKLOG_BYTES_MAX} bytes behind, and is disconnected"
-            )),
-        };
-        backlog.messages.push(message);
-        self.filled.notify_one();
-    }
-
-    fn close(&self, error: Reply) {
-        let mut backlog = self.backlog();
-        if !std::mem::replace(&mut backlog.is_closed, true) {
-            backlog.messages.push(error);
-        }
-        self.filled.notify_one();
-    }
-
-    fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -198,6 +225,7 @@ impl Subscriber {
             return;
         }
         self.channels.subscriptions.fetch_sub(1, Relaxed);
+        self.count_for_caller(-1);
         let names = &mut self.channels.topics()[topic as usize];
         let is_unused = names.get_mut(name).is_some_and(|subscriptions| {
             subscriptions.remove(&self.id);
@@ -223,6 +251,7 @@ impl Subscriber {
             let name = Bytes::copy_from_slice(name);
             if self.names[topic as usize].insert(name.clone()) {
                 channels.subscriptions.fetch_add(1, Relaxed);
+                self.count_for_caller(1);
                 let subscription = Subscription { mailbox: self.mailbox.clone(), after_revision };
                 known.entry(name).or_default().insert(self.id, subscription);
             }
@@ -231,11 +260,21 @@ impl Subscriber {
         Ok(names.iter().map(subscribe).collect())
     }
 
-    fn check_limits<T>(&self, topic: Topic, names: &[Bytes], known: &HashMap<Bytes, T>) -> Result<(), Reply> {
+    fn check_limits<T>(
+        &self,
+        topic: Topic,
+        names: &[Bytes],
+        known: &BTreeMap<Bytes, T>,
+    ) -> Result<(), Reply> {
         let added = names.iter().filter(|name| !self.names[topic as usize].contains(*name)).count();
         let unknown = names.iter().filter(|name| !known.contains_key(*name)).count();
         let limit = if names.iter().any(|name| name.len() > Key::LEN_MAX) {
             format!("a channel or a pattern has at most {} bytes", Key::LEN_MAX)
+        } else if let Some((_, limit)) = self.quota
+            && added > 0
+            && self.count_for_caller(0) + added > limit
+        {
+            format!("quota_full: This caller may have {limit} subscriptions at this node. Nothing was done.")
         } else if self.count() + added > SUBSCRIPTIONS_MAX {
             format!("a connection has at most {SUBSCRIPTIONS_MAX} subscriptions")
         } else if self.channels.subscriptions() + added > NODE_SUBSCRIPTIONS_MAX {
@@ -248,10 +287,25 @@ impl Subscriber {
         Err(Reply::error(format!("ERR {limit}")))
     }
 
+    /// Makes its subscriptions count for this caller, with this limit.
+    pub(super) fn set_quota(&mut self, quota: Option<(CallerName, usize)>) {
+        let own = self.count().cast_signed();
+        self.count_for_caller(-own);
+        self.quota = quota;
+        self.count_for_caller(own);
+    }
+
+    /// Changes the number of its caller's subscriptions, and returns it.
+    fn count_for_caller(&self, change: isize) -> usize {
+        let Some((caller, _)) = &self.quota else { return 0 };
+        let mut counts = self.channels.by_caller.lock().unwrap_or_else(PoisonError::into_inner);
+        let count = counts.remove(caller).unwrap_or(0).saturating_add_signed(change);
+        counts.extend((count > 0).then(|| (caller.clone(), count)));
+        count
+    }
+
     pub(super) fn take_messages(&self) -> Vec<Reply> {
-        let mut backlog = self.mailbox.backlog();
-        backlog.bytes = 0;
-        std::mem::take(&mut backlog.messages)
+        self.mailbox.take()
     }
 
     pub(super) fn is_of(&self, channels: &Arc<Channels>) -> bool {
@@ -269,6 +323,7 @@ impl Drop for Subscriber {
 
 #[cfg(test)]
 mod tests {
+    use super::super::mailbox::BACKLOG_BYTES_MAX;
     use super::*;
 
     fn message(revision: u64, payload: &[u8]) -> Message {
@@ -284,7 +339,7 @@ mod tests {
         let expected = Reply::Push(["message", "jobs", "new"].map(Reply::bulk).into());
         assert_eq!(subscriber.take_messages(), [expected]);
         drop(subscriber);
-        assert_eq!((channels.subscriptions(), channels.names(Topic::Channel)), (0, Vec::new()));
+        assert_eq!((channels.subscriptions(), channels.names(Topic::Channel, b"*")), (0, Some(Vec::new())));
     }
 
     #[test]

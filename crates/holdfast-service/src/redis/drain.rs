@@ -2,7 +2,8 @@
 
 use holdfast_replica::requests::Consistency;
 
-use super::caller::{ClientLiveness, RedisCaller};
+use super::caller::RedisCaller;
+use super::liveness::ClientLiveness;
 use super::state::RedisService;
 
 impl RedisService {

@@ -3,6 +3,7 @@
 use holdfast_api::latest::ErrorCode;
 use holdfast_redis::{ErrorKind, Reply};
 use holdfast_replica::requests::TransactFailure;
+use tokio::time::{Instant, timeout_at};
 
 use crate::error::ServiceError;
 
@@ -34,6 +35,14 @@ pub(super) fn error_of(failure: TransactFailure) -> ServiceError {
     }
 }
 
-pub(super) fn integer(count: usize) -> Reply {
-    Reply::Integer(count.try_into().unwrap_or(i64::MAX))
+/// Awaits a step that has no effect.
+pub(super) async fn within<T>(deadline: Instant, step: impl Future<Output = T>) -> Result<T, Reply> {
+    timeout_at(deadline, step).await.map_err(|_| too_late())
+}
+
+pub(super) fn too_late() -> Reply {
+    Reply::failure(
+        ErrorKind::Loading,
+        "The cluster did not get to this command in time. Nothing was done; it is safe to repeat.",
+    )
 }

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use holdfast_core::keys::{Draft, Found, Key, Stamp};
+use bytes::Bytes;
+use holdfast_core::keys::{Draft, Found, Key, KeyChange, Stamp};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
@@ -26,6 +27,8 @@ struct Listeners {
     count: usize,
     /// The revision of the last change since somebody listens.
     changed: u64,
+    /// Counts the times that it was a list and went with elements that nobody had popped.
+    drops: u64,
     waiters: BTreeMap<Ticket, Arc<Notify>>,
 }
 
@@ -44,14 +47,23 @@ pub(super) struct Listening {
     listeners: Arc<KeyListeners>,
     key: Key,
     snapshots: u64,
+    drops: u64,
     ticket: Option<Ticket>,
 }
 
 impl KeyListeners {
     pub(super) fn listen(self: &Arc<Self>, key: &Key) -> Listening {
         let mut table = self.table();
-        table.keys.entry(key.clone()).or_default().count += 1;
-        Listening { listeners: self.clone(), key: key.clone(), snapshots: table.snapshots, ticket: None }
+        let listeners = table.keys.entry(key.clone()).or_default();
+        listeners.count += 1;
+        let drops = listeners.drops;
+        Listening {
+            listeners: self.clone(),
+            key: key.clone(),
+            snapshots: table.snapshots,
+            drops,
+            ticket: None,
+        }
     }
 
     /// Joins the queue of a list. The first in the queue is woken when the list changes, or when it becomes the first.
@@ -66,14 +78,16 @@ impl KeyListeners {
         self.table().keys.get(key)?.waiters.keys().next().copied()
     }
 
-    pub(super) fn changed<'a>(&self, changes: impl Iterator<Item = (u64, &'a Key)>) {
+    pub(super) fn changed(&self, changes: &[(u64, KeyChange)]) {
         let mut table = self.table();
         if table.keys.is_empty() {
             return;
         }
-        for (revision, key) in changes {
+        for (revision, change) in changes {
+            let (KeyChange::Key(key) | KeyChange::ListDropped(key)) = change else { continue };
             if let Some(listeners) = table.keys.get_mut(key) {
-                listeners.changed = revision;
+                listeners.changed = *revision;
+                listeners.drops += u64::from(matches!(change, KeyChange::ListDropped(_)));
                 listeners.wake_first();
             }
         }
@@ -101,6 +115,12 @@ impl Listeners {
 }
 
 impl Listening {
+    /// Whether an element may have come and gone since it began to listen.
+    pub(super) fn may_have_missed_element(&self) -> bool {
+        let table = self.listeners.table();
+        table.snapshots != self.snapshots || table.keys[&self.key].drops != self.drops
+    }
+
     fn has_changed_after(&self, revision: u64) -> bool {
         let table = self.listeners.table();
         table.snapshots != self.snapshots || table.keys[&self.key].changed > revision
@@ -129,8 +149,10 @@ impl Drop for Listening {
 #[derive(Debug, Default)]
 pub struct Watches {
     watched: BTreeMap<Key, Watch>,
-    /// Keys whose `WATCH` found no leader. They count as changed, because some clients do not read that reply.
+    /// Keys whose `WATCH` has failed. They count as changed, because some clients do not read that reply.
     missed: BTreeSet<Key>,
+    /// A `WATCH` has failed in a way that no repetition mends.
+    is_spoiled: bool,
 }
 
 #[derive(Debug)]
@@ -154,15 +176,25 @@ impl Watches {
         self.watched.insert(listening.key.clone(), Watch { listening, stamp, revision });
     }
 
-    /// One missed key spoils the transaction, so those past the limit need not be kept.
-    pub(super) fn miss(&mut self, keys: impl Iterator<Item = Key>) {
-        let unwatched = keys.filter(|key| !self.watched.contains_key(key));
-        self.missed.extend(unwatched.take(WATCHES_MAX + 1 - self.missed.len()));
+    /// Notes a failed `WATCH` of these names. The next transaction is aborted, unless they are watched again before it.
+    pub fn fail(&mut self, db: u8, names: &[Bytes]) {
+        self.is_spoiled |= names.is_empty();
+        for name in names {
+            match Key::new(db, name) {
+                Ok(key) if self.watched.contains_key(&key) => {}
+                Ok(key) if self.missed.len() < WATCHES_MAX => drop(self.missed.insert(key)),
+                Ok(_) | Err(_) => self.is_spoiled = true,
+            }
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.watched.is_empty()
     }
 
     /// It makes each key a condition of the draft.
     pub(super) fn are_unchanged(&self, draft: &mut Draft) -> bool {
-        if !self.missed.is_empty() {
+        if self.is_spoiled || !self.missed.is_empty() {
             return false;
         }
         self.watched.iter().all(|(key, watch)| {

@@ -48,7 +48,16 @@ impl RedisService {
         service.redis_metrics.set_key_bytes_max(options.key_bytes_max);
         let replica = service.replica.clone();
         Ok(Arc::new(Self {
-            peers: Peers::new(replica, options.addresses.clone(), scripts.clone(), key_listeners.clone()),
+            peers: Peers::new(
+                replica,
+                options.addresses.clone(),
+                scripts.clone(),
+                key_listeners.clone(),
+                channels.clone(),
+            ),
+            crowds: Default::default(),
+            next_heavy_start: Instant::now().into(),
+            unread: Default::default(),
             engine: Engine::start()?,
             messages: messages.into(),
             is_cut_off: AtomicBool::new(false),
@@ -67,10 +76,11 @@ impl RedisService {
         }))
     }
 
-    /// Delivers messages, and follows the peers and the access policy. Poll it while the node serves.
+    /// Delivers messages, serves crowds, and follows the peers and the access policy. Poll it while the node serves.
     pub async fn maintain(&self) -> Infallible {
         tokio::select! {
             never = self.deliver_messages() => never,
+            never = self.serve_crowds() => never,
             never = self.follow_peers() => never,
             never = self.follow_policy() => never,
             never = self.follow_master() => never,
@@ -80,20 +90,6 @@ impl RedisService {
     /// Whether this node has been without a leader for so long that its clients should try another.
     pub fn is_cut_off(&self) -> bool {
         self.is_cut_off.load(Ordering::Relaxed)
-    }
-
-    async fn deliver_messages(&self) -> Infallible {
-        let mut messages = self.messages.lock().await;
-        while let Some(entry) = messages.recv().await {
-            if self.has_missed_messages.swap(false, Ordering::Relaxed) {
-                self.channels.close_all(&Reply::error("ERR this node has missed messages. Subscribe again"));
-            }
-            for message in &entry {
-                self.channels.deliver(message);
-                tokio::task::consume_budget().await;
-            }
-        }
-        std::future::pending().await
     }
 
     async fn follow_peers(&self) -> Infallible {
@@ -142,15 +138,12 @@ impl Feed {
             self.has_missed_messages.store(true, Ordering::Relaxed);
             return self.send(Vec::new());
         };
-        self.key_listeners.changed(changes.iter().filter_map(|(revision, change)| match change {
-            KeyChange::Key(key) => Some((*revision, key)),
-            KeyChange::Message { .. } => None,
-        }));
+        self.key_listeners.changed(changes);
         if self.channels.subscriptions() == 0 {
             return;
         }
         let messages = changes.iter().filter_map(|(revision, change)| match change {
-            KeyChange::Key(_) => None,
+            KeyChange::Key(_) | KeyChange::ListDropped(_) => None,
             KeyChange::Message { channel, message } => Some(Message {
                 revision: *revision,
                 channel: Bytes::copy_from_slice(channel),

@@ -1,4 +1,4 @@
-//! What the Redis ports of a cluster ask each other outside the log: scripts, addresses, and who waits first.
+//! What the Redis ports of a cluster ask each other outside the log: scripts, addresses, subscribers, and who waits first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
@@ -7,16 +7,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
+use holdfast_core::ClusterVersion;
 use holdfast_core::keys::Key;
+use holdfast_redis::CHANNEL_LEN_MAX;
 use holdfast_replica::start::NodeReplica;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::channels::{Channels, Topic};
 use super::key_listeners::{KeyListeners, Ticket};
 use super::script_cache::ScriptCache;
 
 const TIMEOUT: Duration = Duration::from_millis(500);
+/// The most work with which the patterns are compared for one question.
+const COUNTING_WORK_MAX: u64 = 128_000;
 /// A member counts as down, and is forgotten, when it has not told its addresses for so long.
 const DOWN_AFTER: Duration = Duration::from_secs(3);
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
@@ -54,6 +59,12 @@ enum Question {
     FlushScripts,
     /// The ticket of the member's first waiter for this list, if any.
     FirstWaiter(Key),
+    /// The number of subscribers of each channel. Programs before cluster version 4 do not know this and the next ones.
+    Subscribers(Vec<Vec<u8>>),
+    /// The number of subscriptions that a message on each channel reaches.
+    Receivers(Vec<Vec<u8>>),
+    /// The channels or patterns that match a pattern; none if they are too many.
+    Names(Topic, Vec<u8>),
 }
 
 pub(super) struct Peers {
@@ -75,6 +86,7 @@ impl Peers {
         own: RedisAddresses,
         scripts: Arc<ScriptCache>,
         listeners: Arc<KeyListeners>,
+        channels: Arc<Channels>,
     ) -> Self {
         replica.answer_peers(Arc::new(move |question| match postcard::from_bytes(question) {
             Ok(Question::Addresses) => encode(&own),
@@ -91,6 +103,12 @@ impl Peers {
                 Bytes::new()
             }
             Ok(Question::FirstWaiter(key)) => encode(&listeners.first_waiter(&key)),
+            Ok(Question::Subscribers(names)) => encode(&channels.subscribers_of(&names)),
+            Ok(Question::Receivers(names)) => {
+                let mut work_left = COUNTING_WORK_MAX;
+                encode(&names.iter().map(|name| channels.receivers(name, &mut work_left)).collect::<Vec<_>>())
+            }
+            Ok(Question::Names(topic, pattern)) => encode(&channels.names(topic, &pattern)),
             Err(_) => Bytes::new(),
         }));
         Self { replica, directory: Mutex::default() }
@@ -120,9 +138,33 @@ impl Peers {
         }
     }
 
-    pub(super) async fn have_earlier_waiter(&self, key: &Key, ticket: Ticket) -> bool {
-        let firsts = self.ask::<Option<Ticket>>(&Question::FirstWaiter(key.clone()));
-        firsts.any(|first| ready(first.is_some_and(|first| first < ticket))).await
+    /// The earliest waiter for this list at the members that answer.
+    pub(super) async fn first_waiter(&self, key: &Key) -> Option<Ticket> {
+        let firsts: Vec<_> = self.ask::<Option<Ticket>>(&Question::FirstWaiter(key.clone())).collect().await;
+        firsts.into_iter().flatten().min()
+    }
+
+    /// The receivers of each channel at the members that answer.
+    pub(super) async fn count_receivers(&self, mut channels: Vec<Vec<u8>>) -> Vec<usize> {
+        for channel in &mut channels {
+            channel.truncate(CHANNEL_LEN_MAX); // A message on a longer one is refused anyway.
+        }
+        let none = vec![0; channels.len()];
+        add_up(none, self.ask::<Vec<usize>>(&Question::Receivers(channels)).collect().await)
+    }
+
+    /// Adds the subscribers of each channel at all other members. The error is a member that gave no answer.
+    pub(super) async fn add_subscribers(
+        &self,
+        channels: Vec<Vec<u8>>,
+        own: Vec<usize>,
+    ) -> Result<Vec<usize>, u64> {
+        Ok(add_up(own, self.ask_all(&Question::Subscribers(channels)).await?))
+    }
+
+    /// See [`Channels::names`]. The error is a member that gave no answer.
+    pub(super) async fn names(&self, topic: Topic, pattern: &[u8]) -> Result<Vec<Option<Vec<Vec<u8>>>>, u64> {
+        self.ask_all(&Question::Names(topic, pattern.into())).await
     }
 
     /// Asks all members for their addresses.
@@ -172,6 +214,23 @@ impl Peers {
         answers.filter_map(|(_, answer)| ready(answer.and_then(|answer| postcard::from_bytes(&answer).ok())))
     }
 
+    /// The answers of all members that have a Redis port. The error is a member that gave none.
+    async fn ask_all<T: DeserializeOwned>(&self, question: &Question) -> Result<Vec<T>, u64> {
+        let all_understand = self.replica.cluster_version() >= ClusterVersion::FOURTH;
+        let mut answers = self.replica.ask_peers(encode(question), 2 * TIMEOUT, &BTreeSet::new());
+        let mut all = Vec::new();
+        while let Some((node, answer)) = answers.next().await {
+            match postcard::from_bytes(&answer.ok_or(node)?) {
+                Ok(answer) => all.push(answer),
+                // An older program answers like a member without a Redis port.
+                Err(_)
+                    if all_understand || self.addresses_of(node).is_some_and(|its| its.redis.is_none()) => {}
+                Err(_) => return Err(node),
+            }
+        }
+        Ok(all)
+    }
+
     fn directory(&self) -> MutexGuard<'_, Directory> {
         self.directory.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -179,4 +238,13 @@ impl Peers {
 
 fn encode(message: &impl Serialize) -> Bytes {
     postcard::to_allocvec(message).expect("these types have an encoding").into()
+}
+
+fn add_up(mut sums: Vec<usize>, answers: Vec<Vec<usize>>) -> Vec<usize> {
+    for answer in answers {
+        for (sum, count) in sums.iter_mut().zip(answer) {
+            *sum += count;
+        }
+    }
+    sums
 }

@@ -7,14 +7,15 @@ use holdfast_redis::{Eval, Reply, Source, errors};
 use super::caller::RedisCaller;
 use super::script_cache::{CachedScript, Known};
 use super::state::RedisService;
+use crate::operation::Operation;
 
 const SHA_LEN: usize = 40;
 
 impl RedisService {
     /// Compiles a script, and gives it to all members that answer.
     pub async fn load_script(&self, caller: &RedisCaller, text: &Bytes) -> Result<Reply, Reply> {
-        self.admit(caller, "script load").await?;
-        let cached = self.compiled(text).await?;
+        let call = self.admit_as(caller, Operation::Connect, "script load").await?;
+        let cached = self.compiled(text, call.caller_name()).await?;
         self.peers.share_script(text).await;
         Ok(Reply::bulk(cached.script.sha().to_owned()))
     }
@@ -38,28 +39,32 @@ impl RedisService {
         Ok(Reply::OK)
     }
 
-    pub(super) async fn script_of(&self, args: &[Bytes]) -> Result<(CachedScript, Eval), Reply> {
+    pub(super) async fn script_of(
+        &self,
+        args: &[Bytes],
+        caller: Option<&str>,
+    ) -> Result<(CachedScript, Eval), Reply> {
         let eval = Eval::parse(args)?;
         let cached = match &eval.source {
-            Source::Text(text) => self.compiled(text).await?,
+            Source::Text(text) => self.compiled(text, caller).await?,
             Source::Sha(sha) => match self.scripts.get(sha) {
                 Some(Known::Compiled(cached)) => cached,
-                Some(Known::Text(text)) => self.compiled(&text).await?,
+                Some(Known::Text(text)) => self.compiled(&text, caller).await?,
                 None if sha.len() != SHA_LEN => return Err(errors::NO_SCRIPT),
                 None => {
                     let text = Box::pin(self.peers.fetch_script(sha)).await;
-                    self.compiled(&text.ok_or(errors::NO_SCRIPT)?).await?
+                    self.compiled(&text.ok_or(errors::NO_SCRIPT)?, caller).await?
                 }
             },
         };
         Ok((cached, eval))
     }
 
-    async fn compiled(&self, text: &Bytes) -> Result<CachedScript, Reply> {
+    async fn compiled(&self, text: &Bytes, caller: Option<&str>) -> Result<CachedScript, Reply> {
         match self.scripts.get(sha1_hex(text).as_bytes()) {
             Some(Known::Compiled(cached)) => Ok(cached),
             Some(Known::Text(_)) | None => {
-                Ok(self.scripts.add(Box::pin(self.engine.compile(text.clone())).await?))
+                Ok(self.scripts.add(Box::pin(self.engine.compile(text.clone(), caller)).await?))
             }
         }
     }

@@ -10,9 +10,11 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::channels::{Channels, Message};
+use super::crowd::Crowds;
 use super::key_listeners::KeyListeners;
 use super::peers::{Peers, RedisAddresses};
 use super::script_cache::ScriptCache;
+use super::unread::UnreadBytes;
 use crate::metrics::RedisMetrics;
 use crate::service::Service;
 
@@ -40,6 +42,10 @@ pub struct RedisService {
     pub(super) service: Arc<Service>,
     pub(super) options: RedisOptions,
     pub(super) engine: Engine,
+    pub(super) crowds: Crowds,
+    /// The heavy job that runs holds this lock.
+    pub(super) next_heavy_start: tokio::sync::Mutex<Instant>,
+    pub(super) unread: UnreadBytes,
     pub(super) scripts: Arc<ScriptCache>,
     pub(super) key_listeners: Arc<KeyListeners>,
     pub(super) channels: Arc<Channels>,
@@ -74,6 +80,16 @@ impl RedisService {
     /// Whether this is a node of a development cluster.
     pub fn allows_flush(&self) -> bool {
         self.options.allows_flush
+    }
+
+    /// The large replies that clients have not read yet.
+    pub fn unread(&self) -> &UnreadBytes {
+        &self.unread
+    }
+
+    /// The limit of all keys together, in bytes.
+    pub fn key_bytes_max(&self) -> u64 {
+        self.options.key_bytes_max
     }
 
     /// The counters of the port.

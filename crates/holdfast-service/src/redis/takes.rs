@@ -5,7 +5,7 @@ use holdfast_api::latest::ErrorCode;
 use holdfast_core::keys::{Checkpoint, Draft, Found, Key, Value};
 use holdfast_redis::Reply;
 
-use super::caller::{ClientLiveness, RedisCaller};
+use super::caller::RedisCaller;
 use super::state::{RedisService, is_warning_due};
 use super::step::Step;
 
@@ -16,16 +16,16 @@ const REDLOCK_WINDOW_MS: u64 = 1_000;
 /// The takes of one run of a batch or a transaction.
 #[derive(Default)]
 pub(super) struct TakeCounts {
-    granted: Vec<Key>,
+    pub(super) granted: Vec<Key>,
     refused: Vec<Key>,
     /// A key that was refused although it has just been taken with the same value, and the taker's connection.
     repeated: Option<(Key, u64)>,
 }
 
 impl TakeCounts {
-    pub(super) fn note_granted(&mut self, draft: &Draft, liveness: &ClientLiveness) {
-        self.granted.extend(draft.taken().cloned());
-        liveness.note_takes(&self.granted);
+    pub(super) fn add_refused(&mut self, later: Self) {
+        self.refused.extend(later.refused);
+        self.repeated = later.repeated.or(self.repeated.take());
     }
 
     /// Notes a command that has tried to take a lock and found it held.
@@ -33,7 +33,7 @@ impl TakeCounts {
         &mut self,
         draft: &mut Draft,
         db: u8,
-        step: &Step<'_>,
+        step: &Step,
         reply: &Reply,
         before: Checkpoint,
     ) {
@@ -59,7 +59,7 @@ impl TakeCounts {
 }
 
 /// The key and the possible values of a command without effects, if it is a take.
-fn refused_take<'a>(step: &'a Step<'_>, reply: &Reply) -> Option<(&'a Bytes, &'a [Bytes])> {
+fn refused_take<'a>(step: &'a Step, reply: &Reply) -> Option<(&'a Bytes, &'a [Bytes])> {
     let args = &step.request.args;
     match (&step.script, step.request.command.name) {
         (Some(Ok((cached, eval))), _) if cached.may_take => Some((eval.keys.first()?, &eval.arguments)),

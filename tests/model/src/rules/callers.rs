@@ -5,7 +5,7 @@ use holdfast_core::{
     Usage,
 };
 
-use crate::rules::keys::takes_of;
+use crate::rules::keys::{bytes_of, takes_of};
 use crate::rules::{Model, State};
 
 impl Model {
@@ -27,7 +27,9 @@ impl Model {
             Op::AcquireWithOptions(new) => &mut new.acquire.owner,
             Op::AcquireMany(new) => &mut new.owner,
             Op::OpenSession { owner, .. } => owner,
-            Op::Transact(transaction) => &mut transaction.author.owner,
+            Op::Transact(transaction) | Op::TransactWithQuota { transaction, .. } => {
+                &mut transaction.author.owner
+            }
             _ => return self.run(&op),
         };
         *owner = owner.with_caller(&caller.name);
@@ -42,6 +44,7 @@ impl Model {
                 as u64,
             waits: attempts.filter(|attempt| matches!(attempt.state, State::Waits { .. })).count() as u64,
             sessions: sessions.filter(|session| session.lives()).count() as u64,
+            key_bytes: bytes_of(&self.keys, Some(caller)),
         }
     }
 

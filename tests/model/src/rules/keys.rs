@@ -22,6 +22,8 @@ pub(crate) struct StoredKey {
     /// The TTL, and when it was set.
     lease: Option<(u64, u64)>,
     pub(crate) take: Option<Take>,
+    /// The caller who was the last to create or enlarge it.
+    caller: Option<String>,
 }
 
 #[derive(Clone)]
@@ -34,9 +36,9 @@ pub(crate) struct Take {
 /// The state after some steps of a transaction.
 pub(super) struct Staged {
     pub(super) keys: BTreeMap<Key, StoredKey>,
-    last_fence: u64,
+    pub(super) last_fence: u64,
     /// Each write, with the cause with which it ends a take.
-    writes: Vec<(Key, Option<StoredKey>, Cause)>,
+    pub(super) writes: Vec<(Key, Option<StoredKey>, Cause)>,
 }
 
 impl StoredKey {
@@ -71,6 +73,16 @@ impl StoredKey {
 pub(super) fn takes_of(keys: &BTreeMap<Key, StoredKey>, caller: &str) -> usize {
     let takes = keys.values().filter_map(|stored| stored.take.as_ref());
     takes.filter(|take| take.author.owner.caller() == Some(caller)).count()
+}
+
+/// The bytes of one caller's keys, or of all.
+pub(super) fn bytes_of(keys: &BTreeMap<Key, StoredKey>, caller: Option<&str>) -> u64 {
+    let counted = keys.iter().filter(|(_, stored)| caller.is_none() || stored.caller.as_deref() == caller);
+    counted.map(|(key, stored)| (256 + key.name().len() + stored.value.bytes()) as u64).sum()
+}
+
+fn expiry_of(change: &Change) -> Expiry {
+    if let Change::Set(_, expiry) | Change::Expire(expiry) = change { *expiry } else { Expiry::Keep }
 }
 
 impl Model {
@@ -113,20 +125,25 @@ impl Model {
         change: &Change,
         step: &Step,
     ) -> Option<()> {
+        let source = if let Change::CopyOf(source) = change { source } else { key };
+        let source = staged.keys.get(source).cloned();
         let former = staged.keys.remove(key);
         if former.is_none() && self.is_locked(key) {
             return None;
         }
-        let value = Plain::changed(former.as_ref().map(|former| &former.value), change)?;
-        let mut take = former.as_ref().and_then(|former| former.take.clone());
-        let is_blind = matches!(change, Change::Set(..) | Change::Delete) && !step.has_looked;
-        let is_foreign = take.as_ref().is_some_and(|take| take.author.connection != author.connection);
+        let value = Plain::changed(source.as_ref().map(|source| &source.value), change)?;
+        let mut take = source.as_ref().and_then(|source| source.take.clone());
+        let is_blind =
+            matches!(change, Change::Set(..) | Change::Delete | Change::CopyOf(_)) && !step.has_looked;
+        let former_take = former.as_ref().and_then(|former| former.take.as_ref());
+        let is_foreign = former_take.is_some_and(|take| take.author.connection != author.connection);
         let cause = if is_blind && is_foreign { Cause::Deleted } else { Cause::Released };
         if value.items.is_empty() {
             staged.writes.push((key.clone(), None, cause));
             return Some(());
         }
         let is_take = match &former {
+            _ if matches!(change, Change::CopyOf(_)) => take.is_some(),
             Some(former) => take.is_some() && matches!(change, Change::Set(..)) && former.value != value,
             None => step.has_looked && value.kind != Kind::List,
         };
@@ -140,14 +157,17 @@ impl Model {
             take =
                 Some(Take { fence: Fence(staged.last_fence), author: author.clone(), granted_at: self.now });
         }
-        let lease = match change {
-            Change::Set(_, Expiry::Never) | Change::Expire(Expiry::Never) => None,
-            Change::Set(_, Expiry::AfterMs(ms)) | Change::Expire(Expiry::AfterMs(ms)) => {
-                Some(((*ms).max(1), self.now))
-            }
-            _ => former.and_then(|former| former.lease),
+        let lease = match expiry_of(change) {
+            Expiry::Never => None,
+            Expiry::AfterMs(after_ms) | Expiry::At { after_ms, .. } => Some((after_ms.max(1), self.now)),
+            Expiry::Keep => source.as_ref().and_then(|source| source.lease),
         };
-        let stored = StoredKey { value, version: self.transactions.revision, lease, take };
+        let caller = if former.is_none_or(|former| former.value.bytes() < value.bytes()) {
+            author.owner.caller().filter(|_| self.version.0 >= 4).map(str::to_owned)
+        } else {
+            source.and_then(|source| source.caller)
+        };
+        let stored = StoredKey { value, version: self.transactions.revision, lease, take, caller };
         staged.keys.insert(key.clone(), stored.clone());
         staged.writes.push((key.clone(), Some(stored), cause));
         Some(())

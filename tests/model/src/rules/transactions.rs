@@ -4,11 +4,11 @@ use holdfast_core::keys::{CallId, Key, Proposal, Transaction, TransactionId, Ver
 use holdfast_core::{Answer, Outcome, Owner, QuotaKind, Rejection};
 
 use crate::rules::Model;
-use crate::rules::keys::{Staged, takes_of};
+use crate::rules::keys::{Staged, bytes_of, takes_of};
 
 const RESERVATION_MS: u64 = 1_000;
-/// A wall clock that differs by no more than this from the last one is not recorded.
-const DRIFT_MS: u64 = 1_000;
+/// The most that a release may add beyond a quota.
+const RELEASE_BYTES_MAX: u64 = 4_096;
 
 #[derive(Default)]
 pub(crate) struct Transactions {
@@ -17,10 +17,6 @@ pub(crate) struct Transactions {
     decided: Vec<(TransactionId, bool)>,
     /// The oldest first.
     reservations: Vec<Reservation>,
-    /// The cluster time and the Unix time of the last recorded wall clock.
-    wall_clock: Option<(u64, u64)>,
-    /// The Unix time of cluster time 0, once a transaction has fixed it.
-    epoch: Option<u64>,
 }
 
 struct Reservation {
@@ -30,10 +26,6 @@ struct Reservation {
 }
 
 impl Transactions {
-    pub(crate) fn epoch(&self) -> Option<u64> {
-        self.epoch.or(self.wall_clock.map(|(at, unix_ms)| unix_ms.saturating_sub(at)))
-    }
-
     /// Whether it was committed. None if it is new, and its node may still wait for it.
     fn decision(&self, id: &TransactionId) -> Option<bool> {
         let mut of_node = self.decided.iter().filter(|(other, _)| other.call.node == id.call.node);
@@ -72,10 +64,10 @@ impl Transactions {
 }
 
 impl Model {
-    pub(super) fn transact(&mut self, transaction: &Transaction) -> Outcome {
+    pub(super) fn transact(&mut self, transaction: &Transaction, key_bytes_max: Option<u64>) -> Outcome {
         let Transaction { id, reserves, author, proposal } = transaction;
         self.transactions.revision += 1;
-        self.transactions.epoch = self.transactions.epoch();
+        self.fix_epoch();
         self.transactions.reservations.retain(|reservation| reservation.until > self.now);
         match self.transactions.decision(id) {
             Some(true) => return self.transactions.committed(),
@@ -91,7 +83,11 @@ impl Model {
             }
             return self.transactions.conflict(id.call);
         };
-        let admitted = self.check_takes(&author.owner, &staged);
+        let admitted = self.check_takes(&author.owner, &staged).and(self.check_bytes(
+            &author.owner,
+            &staged,
+            key_bytes_max,
+        ));
         self.transactions.decided.push((*id, admitted.is_ok()));
         self.transactions.reservations.retain(|reservation| reservation.call != id.call);
         admitted?;
@@ -105,14 +101,6 @@ impl Model {
         Ok(Answer::Done)
     }
 
-    pub(super) fn record_wall_clock(&mut self, unix_ms: u64) -> Outcome {
-        let expected = self.transactions.wall_clock.map(|(at, then)| then + self.now - at);
-        if expected.is_none_or(|expected| expected.abs_diff(unix_ms) > DRIFT_MS) {
-            self.transactions.wall_clock = Some((self.now, unix_ms));
-        }
-        Ok(Answer::Done)
-    }
-
     fn reads_hold(&self, proposal: &Proposal) -> bool {
         proposal.conditions.iter().all(|(key, condition)| {
             let version = self.keys.get(key).map(|stored| stored.version);
@@ -122,7 +110,22 @@ impl Model {
 
     fn is_on_time(&self, proposal: &Proposal) -> bool {
         let Some(clock) = proposal.clock else { return true };
-        clock.now.0 <= self.now && clock.epoch_unix_ms == self.transactions.epoch.unwrap_or(0)
+        clock.now.0 <= self.now && clock.epoch_unix_ms == self.epoch_at(clock.now.0).unwrap_or(0)
+    }
+
+    fn check_bytes(&self, owner: &Owner, staged: &Staged, limit: Option<u64>) -> Result<(), Rejection> {
+        let Some((caller, limit)) = owner.caller().zip(limit) else { return Ok(()) };
+        let used = bytes_of(&self.keys, Some(caller));
+        let wanted = bytes_of(&staged.keys, Some(caller));
+        let is_small = bytes_of(&staged.keys, None) <= bytes_of(&self.keys, None) + RELEASE_BYTES_MAX;
+        let was_taken = |key: &&Key| self.keys.get(*key).is_some_and(|stored| stored.take.is_some());
+        let mut changed_takes = staged.writes.iter().map(|(key, ..)| key).filter(was_taken);
+        let is_near_limit = wanted <= limit + limit / 4 + RELEASE_BYTES_MAX;
+        let is_release = changed_takes.any(|key| is_near_limit || !staged.keys.contains_key(key));
+        if wanted <= used.max(limit) || is_release && is_small && staged.last_fence == self.fence {
+            return Ok(());
+        }
+        Err(Rejection::QuotaFull { which: QuotaKind::KeyBytes, limit, used })
     }
 
     fn check_takes(&self, owner: &Owner, staged: &Staged) -> Result<(), Rejection> {

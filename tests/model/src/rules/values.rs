@@ -40,7 +40,7 @@ impl Plain {
             Change::Set(bytes, _) | Change::SetCounter(bytes) => {
                 return Some(Self { kind: Kind::String, items: vec![Item::named(bytes)] });
             }
-            Change::Expire(_) => former.map_or(Kind::String, |former| former.kind),
+            Change::Expire(_) | Change::CopyOf(_) => former.map_or(Kind::String, |former| former.kind),
             Change::HashSet(..) | Change::HashDelete(_) => Kind::Hash,
             Change::SetAdd(_) | Change::SetRemove(_) => Kind::Set,
             Change::SortedSetAdd(..) | Change::SortedSetRemove(_) | Change::SortedSetRemoveRange { .. } => {
@@ -57,6 +57,15 @@ impl Plain {
         }
         value.change_items(change);
         Some(value)
+    }
+
+    /// What it counts towards a quota.
+    pub(crate) fn bytes(&self) -> usize {
+        if self.kind == Kind::String {
+            return self.items[0].name.len();
+        }
+        let blobs = self.items.iter().flat_map(|item| item.value.iter().chain([&item.name]));
+        768 + blobs.map(|blob| 96 + blob.len()).sum::<usize>()
     }
 
     fn change_items(&mut self, change: &Change) {
@@ -87,7 +96,11 @@ impl Plain {
                 equal.truncate(*count as usize);
                 self.keep(|at| !equal.contains(&at));
             }
-            Change::Set(..) | Change::SetCounter(_) | Change::Delete | Change::Expire(_) => {}
+            Change::Set(..)
+            | Change::SetCounter(_)
+            | Change::Delete
+            | Change::Expire(_)
+            | Change::CopyOf(_) => {}
         }
     }
 

@@ -1,8 +1,7 @@
-//! Replicas: one from the start, one that replays the bytes of the log and ends leases in steps of one, one that comes in
-//! with a snapshot.
+//! Replicas: one from the start, one that replays the bytes of the log, and one that comes in with a snapshot.
 
 use holdfast_core::{
-    Applied, Batch, BatchEncoder, ClusterVersion, EncodedOp, LockTable, SnapshotReader, VersionRange,
+    Answer, Batch, BatchEncoder, ClusterVersion, EncodedOp, LockTable, Outcome, SnapshotReader, VersionRange,
 };
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;
@@ -10,25 +9,32 @@ use proptest::test_runner::TestCaseError;
 use crate::rules::Model;
 use crate::tests::script::Script;
 
-pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
+/// A small `expiries_max` leaves deadlines overdue, as a mass expiry does.
+pub(crate) fn run(script: &Script, expiries_max: u64) -> Result<(), TestCaseError> {
     let (mut first, mut replayed, mut model) = (LockTable::default(), LockTable::default(), Model::default());
     let mut restored = None;
     for (number, step) in script.steps.iter().enumerate() {
         let batch = step.batch(&model);
         model.apply(&batch);
-        let applied = first.apply(&batch);
+        let applied = first.apply_with_bound(&batch, expiries_max);
+        prop_assert!(
+            !applied.outcomes.iter().any(is_overdue_grant),
+            "step {}: {:?}",
+            number,
+            applied.outcomes
+        );
 
-        let again = apply_in_steps(&mut replayed, &through_bytes(&batch)?);
+        let again = replayed.apply_with_bound(&through_bytes(&batch)?, expiries_max);
         prop_assert_eq!(&again.outcomes, &applied.outcomes);
         prop_assert_eq!(&again.events, &applied.events);
         prop_assert_eq!(replayed.digest(), first.digest());
 
         if let Some(restored) = &mut restored {
-            let again = LockTable::apply(restored, &batch);
+            let again = LockTable::apply_with_bound(restored, &batch, expiries_max);
             prop_assert_eq!(&again.outcomes, &applied.outcomes, "restored, step {}", number);
             prop_assert_eq!(&again.events, &applied.events, "restored, step {}", number);
             prop_assert_eq!(restored.digest(), first.digest(), "restored, step {}", number);
-            if !model.has_waiter_behind_key() {
+            if first.key_usage().keys == 0 {
                 prop_assert_eq!(restored.next_due(), first.next_due(), "restored, step {}", number);
             }
             prop_assert!(restored.usages().eq(first.usages()), "restored, step {}", number);
@@ -41,12 +47,8 @@ pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-fn apply_in_steps(table: &mut LockTable, batch: &Batch) -> Applied {
-    let Some(mut steps) = table.apply_in_steps(batch, 1) else { return table.apply(batch) };
-    while steps.step() {}
-    let (after, applied) = steps.finish(batch);
-    *table = after;
-    applied
+fn is_overdue_grant(outcome: &Outcome) -> bool {
+    matches!(outcome, Ok(Answer::Granted(grant)) if grant.expires_in_ms == 0)
 }
 
 /// What a follower reads from the log.

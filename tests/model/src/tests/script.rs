@@ -143,6 +143,9 @@ pub(crate) enum Action {
     RecordWallClock {
         unix_ms: u64,
     },
+    SetEpoch {
+        unix_ms: u64,
+    },
     RaiseVersion {
         to: u16,
     },
@@ -406,6 +409,8 @@ impl Action {
             Self::AsCaller(caller, action) => {
                 Op::AsCaller { caller: caller.clone(), op: Box::new(action.op(model)) }
             }
+            Self::SetEpoch { .. } if model.version.0 < 4 => Op::RaiseVersion { to: ClusterVersion::FOURTH },
+            Self::SetEpoch { unix_ms } => Op::SetEpoch { unix_ms: *unix_ms },
             Self::RecordWallClock { unix_ms } => Op::RecordWallClock { unix_ms: *unix_ms },
             Self::RaiseVersion { to } => Op::RaiseVersion { to: ClusterVersion(*to) },
             Self::NodeHeartbeat { node, boot } => Op::NodeHeartbeat { node: *node, boot: *boot },

@@ -42,6 +42,7 @@ fn same_state(at: &str, table: &LockTable, model: &Model) -> Result<(), TestCase
         same(at, "values", &value.as_ref(), &model.keys.get(&key).map(|stored| &stored.value))?;
     }
     same(at, "(held, waiting)", &table.counts(), &model.counts())?;
+    same(at, "epoch", &table.key_epoch().map(|epoch| epoch.at(table.now())), &model.epoch_at(model.now))?;
     same(at, "access policy", table.access(), &model.access)?;
     same(at, "prefixes", table.prefixes(), &model.prefixes)?;
     for caller in CALLERS {

@@ -3,19 +3,21 @@
 use std::future::ready;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use holdfast_core::Owner;
-use holdfast_core::keys::{
-    Change, Draft, Effect, End, Expiry, Found, KEY_BYTES_DEFAULT, Key, TimeLeft, Value,
-};
-use holdfast_replica::requests::{CallFailure, KeyCall, TRANSACT_TIMEOUT, TransactFailure, Unanswered};
+use holdfast_core::keys::{Change, Draft, Effect, End, Expiry, Found, Key, TimeLeft, Value};
+use holdfast_core::{ClusterVersion, Owner};
+use holdfast_replica::requests::{CallFailure, KeyCall, TransactFailure, Unanswered};
 
 use super::{CALL_TIMEOUT, Client, NoReply, caller_of, pause_ms, pick};
 use crate::executor::{self, Nanos, below, now, one_in};
 use crate::history::{label, name};
-use crate::key_history::{KeyAction, KeyHistory, KeyRecord, KeyResult};
+use crate::key_history::{Deadline, KeyAction, KeyHistory, KeyRecord, KeyResult};
+use crate::wall_clocks;
+
+/// A Unix time counts as right within this many milliseconds. A leader's clock runs up to 2.5 % fast here.
+const TIME_ERROR_MAX_MS: u64 = 750;
 
 impl Client {
-    /// Uses keys until this time, then reads the increments once more.
+    /// Uses keys until this time, then reads the increments once more, and waits until the time is right.
     pub(crate) async fn use_keys(mut self, history: KeyHistory, locks: u64, until: Nanos) {
         while now() < until {
             let (lock, token) = (below(locks), label(&self.new_attempt()));
@@ -38,13 +40,24 @@ impl Client {
         while !matches!(self.call_keys(&history, KeyAction::ReadIncrements).await, KeyResult::Increments(_)) {
             pause_ms(100).await;
         }
+        while self.call_keys(&history, KeyAction::CheckTime).await != KeyResult::Done(true) {
+            pause_ms(1_000).await;
+        }
         history.lock().expect("one thread").unfinished -= 1;
     }
 
     /// Takes a key and holds it for a while. One holder in six lets it expire.
     async fn hold_key(&self, history: &KeyHistory, lock: u64, token: String) {
         let ttl_ms = pick(&[1, 150, 600, 1_500]);
-        let taken = self.call_keys(history, KeyAction::Take { lock, token: token.clone(), ttl_ms }).await;
+        let deadline = match below(8) {
+            0 => Deadline::ByClusterTime,
+            1 if !wall_clocks::are_all_ahead() => {
+                Deadline::ByOwnClock(wall_clocks::right_ms() + ttl_ms + TIME_ERROR_MAX_MS)
+            }
+            _ => Deadline::Relative,
+        };
+        let taken =
+            self.call_keys(history, KeyAction::Take { lock, token: token.clone(), ttl_ms, deadline }).await;
         if matches!(taken, KeyResult::Done(false) | KeyResult::NotDone) {
             return;
         }
@@ -59,13 +72,12 @@ impl Client {
     }
 
     async fn call_keys(&self, history: &KeyHistory, action: KeyAction) -> KeyResult {
-        let (invoked, call) = (now(), self.unrecorded_call(TRANSACT_TIMEOUT));
+        let (invoked, call) = (now(), self.unrecorded_call(CALL_TIMEOUT));
         let owner = match &action {
             KeyAction::Take { token, .. } => Owner::new(token).expect("a short label"),
             _ => Owner::default(),
         };
-        let client =
-            KeyCall { owner, connection: self.id, caller: caller_of(self.id), bytes_max: KEY_BYTES_DEFAULT };
+        let client = KeyCall { caller: caller_of(self.id), ..KeyCall::new(owner, self.id) };
         let at = {
             let records = &mut history.lock().expect("one thread").records;
             records.push(KeyRecord {
@@ -110,8 +122,8 @@ fn run(draft: &mut Draft, action: &KeyAction) -> KeyResult {
     let (counter, list) =
         (Key::new(0, b"counter").expect("short"), Key::new(1, b"increments").expect("short"));
     match action {
-        KeyAction::Take { lock, token, ttl_ms } => {
-            let set = Change::Set(token.as_str().into(), Expiry::AfterMs(*ttl_ms));
+        KeyAction::Take { lock, token, ttl_ms, deadline } => {
+            let set = Change::Set(token.as_str().into(), expiry(draft, *ttl_ms, *deadline));
             KeyResult::Done(draft.get(&key_of(lock)) == Found::Absent && write(draft, key_of(lock), set))
         }
         KeyAction::Extend { lock, token, ttl_ms } => {
@@ -135,6 +147,10 @@ fn run(draft: &mut Draft, action: &KeyAction) -> KeyResult {
             KeyResult::Count(count)
         }
         KeyAction::ReadTime => KeyResult::UnixMs(draft.now_unix_ms()),
+        KeyAction::CheckTime if draft.version() < ClusterVersion::FOURTH => KeyResult::Done(true),
+        KeyAction::CheckTime => {
+            KeyResult::Done(draft.now_unix_ms().abs_diff(wall_clocks::right_ms()) <= TIME_ERROR_MAX_MS)
+        }
         KeyAction::ReadIncrements => KeyResult::Increments(match draft.get(&list) {
             Found::Value(Value::List(list)) => {
                 list.iter().map(|token| String::from_utf8_lossy(token).into()).collect()
@@ -142,6 +158,16 @@ fn run(draft: &mut Draft, action: &KeyAction) -> KeyResult {
             _ => Vec::new(),
         }),
     }
+}
+
+fn expiry(draft: &mut Draft, ttl_ms: u64, deadline: Deadline) -> Expiry {
+    let has_deadlines = draft.version() >= ClusterVersion::FOURTH;
+    let unix_ms = match deadline {
+        Deadline::ByClusterTime if has_deadlines => draft.now_unix_ms() + ttl_ms,
+        Deadline::ByOwnClock(unix_ms) if has_deadlines => unix_ms,
+        _ => return Expiry::AfterMs(ttl_ms),
+    };
+    Expiry::At { after_ms: unix_ms.saturating_sub(draft.earlier_clock_ms(wall_clocks::shown_ms())), unix_ms }
 }
 
 fn text(draft: &mut Draft, key: &Key) -> Option<String> {

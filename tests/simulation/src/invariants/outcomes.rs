@@ -171,7 +171,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::CountRefusals(_)
         | Op::SetPrefixes { .. }
         | Op::AsCaller { .. }
-        | Op::Transact(_)
+        | Op::Transact(_) | Op::TransactWithQuota { .. } | Op::SetEpoch { .. }
         | Op::Unreserve(_)
         | Op::RaiseVersion { .. } => Vec::new(),
     }

@@ -102,6 +102,7 @@ fn finds_token(record: &KeyRecord, of_lock: u64, taken: &str) -> Option<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::key_history::Deadline;
 
     fn findings(get_at_ms: u64, found: Option<&str>) -> usize {
         let record = |action, at_ms, result| KeyRecord {
@@ -111,7 +112,11 @@ mod tests {
             result,
         };
         let records = [
-            record(KeyAction::Take { lock: 0, token: "a".into(), ttl_ms: 100 }, 0, KeyResult::Done(true)),
+            record(
+                KeyAction::Take { lock: 0, token: "a".into(), ttl_ms: 100, deadline: Deadline::Relative },
+                0,
+                KeyResult::Done(true),
+            ),
             record(KeyAction::Release { lock: 0, token: "a".into() }, 50, KeyResult::Done(true)),
             record(KeyAction::Get { lock: 0 }, get_at_ms, KeyResult::Token(found.map(Into::into))),
         ];

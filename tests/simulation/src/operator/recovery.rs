@@ -10,7 +10,7 @@ use holdfast_replica::runtime::env::NodeId;
 use holdfast_replica::storage::node_store::NodeStore as _;
 
 use super::holders::Holders;
-use crate::cluster::{Folder, World, wall_clock};
+use crate::cluster::{Folder, World};
 use crate::coverage;
 use crate::executor::{self, WORLD, below, one_in};
 use crate::faults::{Fault, Place, Target};
@@ -18,6 +18,7 @@ use crate::invariants::Violation;
 use crate::plan::Plan;
 use crate::run::Report;
 use crate::runtime::SimRuntime;
+use crate::wall_clocks;
 
 /// How many acts a run has.
 const ACTS: u64 = 8;
@@ -245,7 +246,7 @@ impl Operator {
             let mut survivor =
                 Survivor::read(old.memory, Path::new("data"), node, old.store.high_water_mark()).await?;
             survivor.probe_with(|other| network.reach(node, other));
-            survivor.recover::<SimRuntime>(wall_clock(), || Ok(disk)).await
+            survivor.recover::<SimRuntime>(wall_clocks::right_ms(), || Ok(disk)).await
         };
         self.world
             .complete(WORLD, recover)

@@ -1,9 +1,12 @@
 //! Sends the same commands to both sides, and compares replies and keys.
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
+use holdfast_tests::PATIENCE;
 use rand::RngExt;
 
+use super::blocking::WAITS;
 use super::commands::{Generator, KEYS};
 use super::scripts::{PROBES, random_eval};
 use super::wire::{Connection, Frame};
@@ -13,8 +16,8 @@ const STEPS_PER_SEED: usize = 100;
 const TTL_TOLERANCE_S: u64 = 60;
 
 pub(super) struct Comparison {
-    ours: [Connection; 2],
-    theirs: [Connection; 2],
+    ours: [Connection; 3],
+    theirs: [Connection; 3],
     /// What was sent since the keys were empty, for the message of a failure.
     history: String,
 }
@@ -24,7 +27,7 @@ fn words(text: &str) -> Vec<String> {
 }
 
 impl Comparison {
-    pub(super) fn new(mut ours: [Connection; 2], mut theirs: [Connection; 2], protocol: &str) -> Self {
+    pub(super) fn new(mut ours: [Connection; 3], mut theirs: [Connection; 3], protocol: &str) -> Self {
         for connection in ours.iter_mut().chain(&mut theirs) {
             connection.pipeline(&[words(&format!("HELLO {protocol}"))]);
         }
@@ -34,6 +37,20 @@ impl Comparison {
     pub(super) fn run_probes(&mut self) {
         for probe in PROBES {
             self.compare(0, &[["EVAL", probe, "1", "s1", "token", "30000"].map(str::to_owned).into()]);
+        }
+    }
+
+    pub(super) fn run_waits(&mut self) {
+        for (wait, meanwhile) in WAITS {
+            self.history = format!("2: {wait}\n");
+            block(&mut self.ours, wait);
+            block(&mut self.theirs, wait);
+            for command in *meanwhile {
+                self.compare(1, &[words(command)]);
+            }
+            assert_eq!(self.ours[2].read(), self.theirs[2].read(), "{}", self.history);
+            self.compare_keys();
+            self.compare(0, &[words("DEL l1 l2 s1")]);
         }
     }
 
@@ -74,7 +91,7 @@ impl Comparison {
 
     fn compare_keys(&mut self) {
         let reads =
-            ["TYPE", "PTTL", "GET", "SCARD", "LRANGE 0 -1", "ZRANGE 0 -1 WITHSCORES", "HKEYS", "HGETALL"];
+            ["TYPE", "PTTL", "GET", "SMEMBERS", "LRANGE 0 -1", "ZRANGE 0 -1 WITHSCORES", "HKEYS", "HGETALL"];
         let read_of = |key: &str, read| {
             let mut command = words(read);
             command.insert(1, key.to_owned());
@@ -83,6 +100,7 @@ impl Comparison {
         for key in KEYS {
             self.compare(0, &reads.map(|read| read_of(key, read)));
         }
+        self.compare(0, &["KEYS *", "KEYS [hl]?", "KEYS s1", "DBSIZE"].map(words));
         for options in ["COUNT 2", "MATCH [hz]?", "TYPE string MATCH s*"] {
             let (ours, theirs) = (scan(&mut self.ours[0], options), scan(&mut self.theirs[0], options));
             assert_eq!(ours, theirs, "{}SCAN {options}", self.history);
@@ -92,7 +110,9 @@ impl Comparison {
     fn compare(&mut self, client: usize, commands: &[Vec<String>]) {
         let (ours, theirs) = (self.ours[client].pipeline(commands), self.theirs[client].pipeline(commands));
         let has = |name: &str| commands.iter().flatten().any(|part| part.eq_ignore_ascii_case(name));
-        let tolerance = TTL_TOLERANCE_S * if has("PTTL") { 1_000 } else { has("TTL").into() };
+        let has_seconds = has("TTL") || has("EXPIRETIME");
+        let tolerance =
+            TTL_TOLERANCE_S * if has("PTTL") || has("PEXPIRETIME") { 1_000 } else { has_seconds.into() };
         for ((command, mut ours), mut theirs) in commands.iter().zip(ours).zip(theirs) {
             self.history += &format!("{client}: {command:?}\n");
             sort_fields(&command[0], &mut ours);
@@ -103,6 +123,15 @@ impl Comparison {
                 self.history
             );
         }
+    }
+}
+
+/// Sends a command on the third connection, and returns once it waits.
+fn block([observer, _, waiter]: &mut [Connection; 3], command: &str) {
+    waiter.send(&[words(command)]);
+    let begun = Instant::now();
+    while !format!("{:?}", observer.pipeline(&[words("INFO clients")])).contains("blocked_clients:1") {
+        assert!(begun.elapsed() < PATIENCE, "{command} does not block");
     }
 }
 
@@ -128,10 +157,10 @@ fn scan(connection: &mut Connection, options: &str) -> BTreeSet<Frame> {
     }
 }
 
-/// Redis promises no order of a hash's fields.
+/// Redis promises no order of fields, members and keys.
 fn sort_fields(command: &str, reply: &mut Frame) {
     match (command, reply) {
-        ("HKEYS", Frame::Nested(_, fields)) => fields.sort(),
+        ("HKEYS" | "SMEMBERS" | "KEYS", Frame::Nested(_, fields)) => fields.sort(),
         ("HGETALL", Frame::Nested(_, items)) => items.as_chunks_mut::<2>().0.sort(),
         _ => {}
     }
@@ -148,6 +177,13 @@ fn are_equal(ours: &Frame, theirs: &Frame, tolerance: u64) -> bool {
             (our_marker, ours.len()) == (their_marker, theirs.len())
                 && ours.iter().zip(theirs).all(|(ours, theirs)| are_equal(ours, theirs, tolerance))
         }
+        (Frame::Text(marker, text), _) => Frame::Text(*marker, without_unknown_command(text)) == *theirs,
         _ => ours == theirs,
     }
+}
+
+/// Only Holdfast names the unknown command that a script has called.
+fn without_unknown_command(text: &str) -> String {
+    let Some((before, rest)) = text.split_once("from script: ") else { return text.to_owned() };
+    format!("{before}from script{}", rest.splitn(3, '\'').last().unwrap())
 }

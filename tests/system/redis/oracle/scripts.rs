@@ -88,6 +88,12 @@ pub(super) const PROBES: &[&str] = &[
     "error({})",
     "error()",
     "assert(ARGV[1] == 'other', 'not mine')",
+    "return {cjson.encode({1, 'a/\\\"\\n\\1é', true, {}, {a = cjson.null}}), cjson.encode(nil), cjson.encode({[3] = 1})}",
+    "return cjson.encode({0.1, 1 / 3, 1e14, 1e15, 2^53, -1e-7, 1798331503123})",
+    "local lock = cjson.decode(' {\"Pull\": {\"Num\": 7}, \"a\": [1.5, null, false, \"\\\\u00e9\"]} ')\n\
+     return {lock.Pull.Num, #lock.a, lock.a[1] * 2, lock.a[2] == cjson.null, lock.a[4], cjson.encode(lock.a)}",
+    "return {(pcall(cjson.decode, '{')), (pcall(cjson.decode, '')), (pcall(cjson.decode)), cjson.decode('7')}",
+    "local t = {} t[1] = t return {(pcall(cjson.encode, t)), (pcall(cjson.encode, type)), (pcall(cjson.encode, 0 / 0))}",
     "return missing",
     "#!lua\nreturn ARGV[1]",
     "#!lua flags=no-writes,allow-stale\nreturn redis.call('del', KEYS[1])",

@@ -67,16 +67,20 @@ impl Connection {
 
     /// Sends the commands in one write, and returns their replies.
     pub(super) fn pipeline(&mut self, commands: &[Vec<String>]) -> Vec<Frame> {
+        self.send(commands);
+        commands.iter().map(|_| self.read()).collect()
+    }
+
+    pub(super) fn send(&mut self, commands: &[Vec<String>]) {
         let mut request = String::new();
         for parts in commands {
             request += &format!("*{}\r\n", parts.len());
             request.extend(parts.iter().map(|part| format!("${}\r\n{part}\r\n", part.len())));
         }
         self.writer.write_all(request.as_bytes()).unwrap();
-        commands.iter().map(|_| self.read()).collect()
     }
 
-    fn read(&mut self) -> Frame {
+    pub(super) fn read(&mut self) -> Frame {
         let mut line = String::new();
         self.reader.read_line(&mut line).unwrap();
         let line = line.strip_suffix("\r\n").expect("the connection stays open");

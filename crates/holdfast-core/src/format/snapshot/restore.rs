@@ -66,6 +66,9 @@ impl LockTable {
             self.callers.count(&session.owner, |usage| usage.sessions += 1);
             self.indexes.timers.set_session(session.span.deadline, *id);
         }
+        for (key, entry) in &self.keys.entries {
+            self.callers.count_by_name(entry.caller(), |usage| usage.key_bytes += entry.cost(key));
+        }
         for take in self.keys.takes_from("") {
             self.callers.count(take.owner, |usage| usage.holds += 1);
         }

@@ -11,11 +11,10 @@ use super::target::{OneLock, Target};
 use super::wait::wait_in_queue;
 use crate::apply::waiters::Notices;
 use crate::propose::error::CallFailure;
-use crate::propose::queue::Reply;
+use crate::propose::queue::{Mode, Reply};
 use crate::requests::calls::{Attempt, ManyAttempt, WaitOutcome};
 use crate::requests::components::Components;
 use crate::runtime::env::Runtime;
-use crate::runtime::settings::CALL_TIMEOUT;
 
 /// How an acquire stands once its command is committed.
 pub enum Started<G = Grant> {
@@ -116,10 +115,8 @@ async fn start<R: Runtime, T: Target>(
 
 /// Returns the answer, and whether the command was proposed more than once.
 async fn propose<R: Runtime>(call: &AcquireCall<R>, op: &Op) -> Result<(Answer, bool), CallFailure> {
-    let Reply { outcome, is_repeated, .. } = match call.may_wait && call.has_waiters() {
-        true => call.inner.proposals.propose_lingering(op, CALL_TIMEOUT).await,
-        false => call.inner.proposals.propose_for_reply(op, CALL_TIMEOUT).await,
-    }?;
+    let mode = if call.may_wait && call.has_waiters() { Mode::Linger } else { Mode::Immediate };
+    let Reply { outcome, is_repeated, .. } = call.inner.admit_and_propose(op, mode).await?;
     let decided = outcome?;
     let answer = decided?;
     if is_repeated && matches!(answer, Answer::Queued { .. }) {

@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
+use holdfast_core::keys::TIME_LEAD_MAX_MS;
 use holdfast_core::{ClusterTime, ClusterVersion, LockTable};
-
-/// No answered Unix time is further ahead of the log. A new leader's clock starts at the log's time, so readers of the
-/// time wait until it has run for this long. It exceeds the tick interval, so that ticks usually suffice.
-const TIME_LEAD_MAX_MS: u64 = 600;
 
 /// The time of a draft, and what a reader of the Unix time must do before it counts.
 #[derive(Clone, Copy)]
 pub(super) struct DraftClock {
     pub(super) now: ClusterTime,
-    /// No earlier leader's clock has given a reader a later time.
+    /// No earlier leader's clock has given a reader a later time. A new leader's clock starts at the log's time, so readers
+    /// wait until it has run this far.
     floor: ClusterTime,
     has_epoch: bool,
     /// Whether a reader needs an entry: to bring the log's time close to `now`, or to fix the epoch.
@@ -22,12 +20,12 @@ pub(super) struct DraftClock {
 impl DraftClock {
     pub(super) fn of(table: &LockTable, now: ClusterTime, term_begun: ClusterTime) -> Self {
         let is_ahead_of_log = now.since(table.now()) > TIME_LEAD_MAX_MS;
+        let fixes_epoch = table.version() == ClusterVersion::THIRD && table.key_revision() == 0;
         Self {
             now,
             floor: term_begun.after(TIME_LEAD_MAX_MS),
             has_epoch: table.key_epoch().is_some(),
-            needs_entry: table.version() >= ClusterVersion::THIRD
-                && (is_ahead_of_log || table.key_revision() == 0),
+            needs_entry: table.version() >= ClusterVersion::THIRD && (is_ahead_of_log || fixes_epoch),
         }
     }
 

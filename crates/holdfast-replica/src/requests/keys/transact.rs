@@ -3,65 +3,37 @@
 //! A draft with effects is proposed on the condition that its reads still hold. One without is confirmed by a read
 //! index. Either way the commands run again if the draft was outdated.
 
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_core::keys::{
-    Author, CallId, Draft, Proposal, RESERVATION_MS, Refusal, Transaction, TransactionId, Verdict,
+    Author, CallId, Draft, Proposal, RESERVATION_MS, Transaction, TransactionId, Verdict,
 };
 use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{Answer, Caller, ClusterTime, LockTable, Op, Owner};
+use holdfast_core::{Answer, ClusterTime, ClusterVersion, LockTable, Op};
 use openraft_rt::Instant as _;
 
+use super::call::{KeyCall, TransactFailure, cluster_connection};
 use super::clock::DraftClock;
 use crate::apply::key_feed::KeyListener;
+use crate::propose::admission::Purpose;
 use crate::propose::error::{CallFailure, Unanswered};
-use crate::requests::components::Components;
+use crate::propose::queue::Mode;
+use crate::requests::components::{COMMIT_TIME_MIN, Components};
 use crate::requests::keys::turns::Turn;
 use crate::requests::replica::Replica;
-use crate::runtime::env::{NodeId, Runtime};
+use crate::runtime::env::Runtime;
 use crate::runtime::settings::CALL_TIMEOUT;
 
-/// The longest time that a call waits behind others that make progress. No step waits longer than [`CALL_TIMEOUT`].
-pub const TRANSACT_TIMEOUT: Duration = Duration::from_secs(60);
+/// A proposal knows best whether it can have had an effect, so it times out this much before its call.
+const VERDICT_MARGIN: Duration = Duration::from_millis(50);
 /// How long a first run waits for this node to apply the transactions that it has answered.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
 /// The pause before another read index, while an expiry or the wall clock is not in the log yet.
 const POLL_EVERY: Duration = Duration::from_millis(2);
 /// A take that loses is usually refused next, and a reservation would only delay the winner's release.
 const CONFLICTS_OF_A_TAKE_BEFORE_RESERVING: u32 = 3;
-/// The position of the node's id in [`Author::connection`]. The boot count takes the 8 bits below.
-const NODE_SHIFT: u32 = 44;
-
-/// Who makes a call to the key space.
-#[derive(Clone, Debug)]
-pub struct KeyCall {
-    /// The public label of its takes.
-    pub owner: Owner,
-    /// The number of the client's connection at this node.
-    pub connection: u64,
-    /// The authenticated caller, if there is one.
-    pub caller: Option<Caller>,
-    /// The limit of all keys together, in bytes.
-    pub bytes_max: u64,
-}
-
-/// Why a call to the key space has no result.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TransactFailure {
-    /// The draft as a whole is beyond a limit. Nothing was done.
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-    /// The rules rejected the whole draft, or it got no outcome.
-    #[error(transparent)]
-    Failed(#[from] CallFailure),
-}
-
-impl From<Unanswered> for TransactFailure {
-    fn from(unanswered: Unanswered) -> Self {
-        Self::Failed(unanswered.into())
-    }
-}
 
 impl<R: Runtime> Replica<R> {
     /// Runs `run` on drafts until one is confirmed or committed, and returns its result.
@@ -71,39 +43,18 @@ impl<R: Runtime> Replica<R> {
     pub async fn transact<T: Send, F: Future<Output = (Draft, T)> + Send>(
         &self,
         client: &KeyCall,
-        mut run: impl FnMut(Draft) -> F + Send,
+        run: impl FnMut(Draft) -> F + Send,
     ) -> Result<T, TransactFailure> {
         self.0.check_serving()?;
         let mut transactor = Transactor::new(&self.0, client);
-        loop {
-            let (draft, basis) = transactor.draft().await?;
-            let (draft, result) = run(draft).await;
-            match transactor.settle(draft, basis).await? {
-                Settled::Committed | Settled::ReadConfirmed => return Ok(result),
-                Settled::RunAgain(reason) => tracing::trace!(?reason, "the draft was outdated"),
-            }
-        }
+        let finished = R::timeout_at(transactor.deadline, pin!(transactor.run_until_settled(run))).await;
+        finished.unwrap_or_else(|_| Err(transactor.timed_out().into()))
     }
 
     /// Sets the listener for changes of the key space. A replica keeps the first one.
     pub fn on_key_changes(&self, listener: KeyListener) {
         let _ = self.0.effects.keys.listener.set(listener);
     }
-
-    /// The number by which [`Draft::taker`] names a connection of this node.
-    pub fn taker_connection(&self, connection: u64) -> u64 {
-        cluster_connection(self.0.node.id, self.0.node.boot, connection)
-    }
-
-    /// Whether a connection that [`Draft::taker`] has named is one of this node. Only the low bits of ids are compared.
-    pub fn is_local_connection(&self, connection: u64) -> bool {
-        connection >> NODE_SHIFT == cluster_connection(self.0.node.id, 0, 0) >> NODE_SHIFT
-    }
-}
-
-fn cluster_connection(node: NodeId, boot: u32, connection: u64) -> u64 {
-    const BOOT_SHIFT: u32 = NODE_SHIFT - 8;
-    node << NODE_SHIFT | u64::from(boot & 0xff) << BOOT_SHIFT | connection & ((1 << BOOT_SHIFT) - 1)
 }
 
 /// What is known of the state that a draft starts from.
@@ -112,6 +63,8 @@ struct Basis {
     /// It has every write that was answered before the call, and its time is from after the call's start.
     is_fresh: bool,
     clock: DraftClock,
+    /// Whether the Unix time has to be compared with the wall clocks before anybody is told it.
+    doubts_epoch: bool,
 }
 
 /// What has become of a draft.
@@ -119,6 +72,8 @@ enum Settled {
     Committed,
     /// It has no effects, and its reads were true at some moment of the call.
     ReadConfirmed,
+    /// See [`Draft::abandon`].
+    Abandoned,
     RunAgain(Outdated),
 }
 
@@ -142,9 +97,7 @@ struct Transactor<'a, R: Runtime> {
     inner: &'a Components<R>,
     client: &'a KeyCall,
     id: CallId,
-    begun: R::Instant,
-    /// When it last had a turn or a verdict.
-    progressed: R::Instant,
+    deadline: R::Instant,
     /// The log's time at the call's first read ahead. A copy that is read ahead does not show when its term began.
     first_read_ahead: Option<ClusterTime>,
     /// The applied term before a read index that this node has applied, and the leader's time at that index.
@@ -154,30 +107,54 @@ struct Transactor<'a, R: Runtime> {
     conflicts: u32,
     turn: Option<Turn<'a>>,
     may_be_reserved: bool,
+    awaits_verdict: bool,
+    has_checked_epoch: bool,
 }
 
 impl<'a, R: Runtime> Transactor<'a, R> {
     fn new(inner: &'a Components<R>, client: &'a KeyCall) -> Self {
-        let (calls, begun) = (&inner.key_calls, R::Instant::now());
         Self {
             inner,
             client,
-            id: CallId { node: inner.node.id, boot: inner.node.boot, number: calls.next_number() },
-            begun,
-            progressed: begun,
+            id: CallId { node: inner.node.id, boot: inner.node.boot, number: inner.key_calls.next_number() },
+            deadline: R::Instant::now() + client.timeout,
             first_read_ahead: None,
             confirmed: None,
             conflict: None,
             conflicts: 0,
             turn: None,
             may_be_reserved: false,
+            awaits_verdict: false,
+            has_checked_epoch: false,
         }
     }
 
-    async fn draft(&mut self) -> Result<(Draft, Basis), Unanswered> {
-        if self.begun + TRANSACT_TIMEOUT <= R::Instant::now() {
-            return Err(Unanswered::NoLeader("too many calls change the same keys".into()));
+    async fn run_until_settled<T, F: Future<Output = (Draft, T)>>(
+        &mut self,
+        mut run: impl FnMut(Draft) -> F,
+    ) -> Result<T, TransactFailure> {
+        loop {
+            let (draft, basis) = self.draft().await?;
+            let (draft, result) = run(draft).await;
+            match self.settle(draft, basis).await? {
+                Settled::Committed | Settled::ReadConfirmed | Settled::Abandoned => return Ok(result),
+                Settled::RunAgain(reason) => tracing::trace!(?reason, "the draft was outdated"),
+            }
         }
+    }
+
+    fn timed_out(&self) -> Unanswered {
+        if self.awaits_verdict {
+            return Unanswered::UnknownOutcome("no answer came in time".into());
+        }
+        Unanswered::NoLeader("the command did not get its turn in time".into())
+    }
+
+    fn time_left(&self) -> Duration {
+        self.deadline.saturating_duration_since(R::Instant::now())
+    }
+
+    async fn draft(&mut self) -> Result<(Draft, Basis), Unanswered> {
         if self.inner.read_ahead.is_needed() {
             let (table, now) = Box::pin(self.inner.read_ahead.table()).await?;
             let first = *self.first_read_ahead.get_or_insert(table.now());
@@ -200,18 +177,28 @@ impl<'a, R: Runtime> Transactor<'a, R> {
     ) -> (Draft, Basis) {
         let now = confirmed.unwrap_or_default().max(table.now());
         let is_fresh = confirmed.is_some() || self.conflict.is_some_and(|at| table.key_revision() >= at);
-        let basis = Basis { is_fresh, clock: DraftClock::of(table, now, term_begun) };
+        let doubts_epoch = is_fresh && !self.has_checked_epoch && self.inner.doubts_epoch(table, now);
+        let basis = Basis { is_fresh, doubts_epoch, clock: DraftClock::of(table, now, term_begun) };
         (table.draft(now, self.client.bytes_max), basis)
     }
 
     /// Commits the draft, or confirms its reads, or prepares the next run.
     async fn settle(&mut self, draft: Draft, basis: Basis) -> Result<Settled, TransactFailure> {
+        if draft.is_abandoned() {
+            return Ok(Settled::Abandoned);
+        }
         if !draft.has_effects() {
             self.step_back();
         }
         if draft.needs_read_index() && !basis.is_fresh {
             self.confirm().await?;
             return Ok(Settled::RunAgain(Outdated::NeededReadIndex));
+        }
+        if draft.reads_unix_time() && basis.doubts_epoch && !self.inner.read_ahead.is_needed() {
+            self.has_checked_epoch = true;
+            Box::pin(self.inner.correct_epoch()).await?;
+            self.confirm().await?;
+            return Ok(Settled::RunAgain(Outdated::WaitedForClock));
         }
         if draft.reads_unix_time()
             && let Some(pause) = basis.clock.too_early_by()
@@ -239,7 +226,8 @@ impl<'a, R: Runtime> Transactor<'a, R> {
             return Ok(Settled::RunAgain(Outdated::ExpiryPending));
         }
         if commits_time {
-            return self.commit(proposal.only_clock(), false).await;
+            let (verdict, op) = self.propose(proposal.only_clock(), false).await?;
+            return Ok(self.follow_verdict(verdict, &op).await);
         }
         Ok(Settled::ReadConfirmed)
     }
@@ -250,77 +238,82 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         }
         let reserves =
             self.conflicts >= CONFLICTS_OF_A_TAKE_BEFORE_RESERVING || draft.taken().next().is_none();
+        let purpose = if draft.changes_a_take() { Purpose::RenewOrRelease } else { Purpose::Other };
+        let work = draft.work_of_commit();
         let proposal = draft.into_proposal()?;
         if self.turn.is_none() && !proposal.is_blind() {
             let (turn, ready) = self.inner.key_calls.turns.join(proposal.written().cloned().collect());
             self.turn = Some(turn);
             if let Some(ready) = ready {
-                self.wait_for_turn(ready).await?;
+                let _ = ready.await; // The sender lives as long as the turn.
                 return Ok(Settled::RunAgain(Outdated::WaitedForTurn));
             }
             if !self.is_current(&proposal) {
                 return Ok(Settled::RunAgain(Outdated::Conflict));
             }
         }
-        self.commit(proposal, reserves).await
+        let under_way = self.inner.admission.admit::<R>(purpose, work, self.time_left()).await?;
+        let (verdict, op) = self.propose(proposal, reserves).await?;
+        drop(under_way);
+        Ok(self.follow_verdict(verdict, &op).await)
     }
 
-    async fn commit(&mut self, proposal: Proposal, reserves: bool) -> Result<Settled, TransactFailure> {
-        let (verdict, op) = self.propose(proposal, reserves).await?;
+    /// After a conflict, this waits until the next run has a chance.
+    async fn follow_verdict(&mut self, verdict: Verdict, op: &Op) -> Settled {
         let (Verdict::Committed { revision } | Verdict::Conflict { revision, .. }) = verdict;
         self.inner.key_calls.last_revision.fetch_max(revision, Ordering::Relaxed);
         self.may_be_reserved = matches!(verdict, Verdict::Conflict { is_reserved: true, .. });
         if matches!(verdict, Verdict::Committed { .. }) {
-            return Ok(Settled::Committed);
+            return Settled::Committed;
         }
         // The conflicting entry is younger than this call, so it serves as its read index.
         self.confirmed = None;
         self.conflict = Some(revision);
         self.conflicts += 1;
-        if !self.inner.read_ahead.is_needed() && !self.catch_up(revision, CALL_TIMEOUT).await {
-            return Err(Unanswered::NoLeader("this node has fallen behind the leader".into()).into());
+        if !self.inner.read_ahead.is_needed() {
+            self.catch_up(revision, CALL_TIMEOUT).await;
         }
         if self.may_be_reserved
-            && let Op::Transact(transaction) = op.without_caller()
+            && let Some(transaction) = op.transaction()
         {
             self.wait_for_older_calls(&transaction.proposal).await;
         }
-        self.progressed = R::Instant::now();
-        Ok(Settled::RunAgain(Outdated::Conflict))
-    }
-
-    async fn wait_for_turn(
-        &mut self,
-        mut ready: tokio::sync::oneshot::Receiver<()>,
-    ) -> Result<(), Unanswered> {
-        loop {
-            let revision = self.inner.effects.keys.revision.get();
-            if R::timeout(CALL_TIMEOUT, &mut ready).await.is_ok() {
-                self.progressed = R::Instant::now();
-                return Ok(());
-            }
-            let is_stuck = revision == self.inner.effects.keys.revision.get();
-            if is_stuck || self.begun + TRANSACT_TIMEOUT <= R::Instant::now() {
-                return Err(Unanswered::NoLeader("earlier writes of the same key got no answer".into()));
-            }
-        }
+        Settled::RunAgain(Outdated::Conflict)
     }
 
     async fn propose(&mut self, proposal: Proposal, reserves: bool) -> Result<(Verdict, Op), CallFailure> {
+        self.inner.check_serving()?;
+        self.inner.check_disk_not_full()?;
+        let time_left = self.time_left();
+        if time_left < COMMIT_TIME_MIN {
+            return Err(self.timed_out().into());
+        }
         let (awaited, oldest_awaited) = self.inner.key_calls.await_next();
         let id = TransactionId { call: self.id, number: awaited.number, oldest_awaited };
         let connection = cluster_connection(self.id.node, self.id.boot, self.client.connection);
         let author = Author { owner: self.client.owner.clone(), connection };
-        let op = Op::Transact(Box::new(Transaction { id, reserves, author, proposal }));
-        let op = self.inner.as_caller(self.client.caller.clone(), op);
+        let op = self.op_of(Box::new(Transaction { id, reserves, author, proposal }));
+        let mode = Mode::WhileAwaited(self.client.is_withdrawn.clone());
         // A call that is dropped meanwhile does not learn whether it has got a reservation.
         let was_reserved = std::mem::replace(&mut self.may_be_reserved, true);
-        let answer = self.inner.commit(&op, None).await;
+        self.awaits_verdict = true;
+        let reply = self.inner.proposals.propose_with(&op, time_left - VERDICT_MARGIN, mode).await;
+        self.awaits_verdict = false;
         self.may_be_reserved = was_reserved;
-        match answer? {
+        match reply?.outcome?? {
             Answer::Transacted(verdict) => Ok((verdict, op)),
             other => unreachable!("the rules answer a transaction with a verdict, not with {other:?}"),
         }
+    }
+
+    fn op_of(&self, transaction: Box<Transaction>) -> Op {
+        let op = match self.client.key_bytes_max {
+            Some(key_bytes) if self.inner.effects.version.get() >= ClusterVersion::FOURTH => {
+                Op::TransactWithQuota { transaction, key_bytes }
+            }
+            Some(_) | None => Op::Transact(transaction),
+        };
+        self.inner.as_caller(self.client.caller.clone(), op)
     }
 
     /// Waits until no older reservation is in the way, or until the call's own needs another try to last.
@@ -335,10 +328,12 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         let _ = R::timeout(Duration::from_millis(RESERVATION_MS / 2), unblocked).await;
     }
 
-    /// Returns whether this node has applied the revision in time.
-    async fn catch_up(&self, revision: u64, timeout: Duration) -> bool {
+    /// Waits for at most `timeout` until this node has applied the revision.
+    async fn catch_up(&self, revision: u64, timeout: Duration) {
         let applied = &self.inner.effects.keys.revision;
-        applied.get() >= revision || R::timeout(timeout, applied.wait_for(|at| *at >= revision)).await.is_ok()
+        if applied.get() < revision {
+            let _ = R::timeout(timeout, applied.wait_for(|at| *at >= revision)).await;
+        }
     }
 
     fn is_current(&self, proposal: &Proposal) -> bool {
@@ -352,9 +347,6 @@ impl<'a, R: Runtime> Transactor<'a, R> {
     }
 
     async fn confirm_after(&mut self, pause: Duration) -> Result<(), Unanswered> {
-        if self.progressed + CALL_TIMEOUT <= R::Instant::now() {
-            return Err(Unanswered::NoLeader("the leader does not advance the time".into()));
-        }
         R::sleep(pause).await;
         if !self.inner.read_ahead.is_needed() {
             self.confirm().await?;

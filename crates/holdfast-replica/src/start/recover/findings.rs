@@ -36,6 +36,8 @@ pub struct Findings {
     pub waiters: u64,
     /// Live sessions.
     pub sessions: u64,
+    /// The names of the Redis keys that look like counters.
+    pub counters: Vec<String>,
     /// Entries that the node's log has lost. The node does not start with such a log.
     pub loss: Option<HighWaterMarkError>,
     /// The other voters that may be alive.

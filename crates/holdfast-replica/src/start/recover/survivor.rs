@@ -63,6 +63,7 @@ impl Survivor {
             locks_held,
             waiters,
             sessions: table.sessions_len(),
+            counters: table.counter_names().map(|name| name.to_string()).collect(),
             loss: check_high_water_mark(&log, mark.as_ref()).err(),
             answering: Vec::new(),
         };

@@ -7,6 +7,7 @@ use clap::builder::FalseyValueParser;
 use holdfast_server::backup::{Findings, Recovered, Recovery, SignOfLife};
 use serde_json::json;
 
+use super::restore::warn_of_counters;
 use crate::api::OutputArgs;
 use crate::output::exit::{Failure, USAGE, note};
 use crate::output::{self, duration, print};
@@ -36,6 +37,9 @@ pub(crate) fn recover(args: &RecoverArgs) -> Result<(), Failure> {
     let mut recovered = None;
     if args.yes && !findings.is_whole() {
         recovered = Some(runtime.block_on(recovery.carry_out()).map_err(failed)?);
+    }
+    if !findings.is_whole() {
+        warn_of_counters(&findings.counters);
     }
     if args.output.json {
         output::line(&findings_json(&findings, recovered.as_ref()).to_string())?;

@@ -55,6 +55,7 @@ pub(crate) fn restore(args: RestoreArgs) -> Result<(), Failure> {
              backup works again: apply the current policy with `holdfast access apply` before clients connect",
         );
     }
+    warn_of_counters(&restored.counters);
     if args.output.json {
         return output::line(&restored_json(&args.data_dir, &restored).to_string());
     }
@@ -63,6 +64,23 @@ pub(crate) fn restore(args: RestoreArgs) -> Result<(), Failure> {
         note("do the same on each of the first members, with the same file and list; then start them");
     }
     Ok(())
+}
+
+/// Only the cluster's own fences jump. A counter is an ordinary key.
+pub(super) fn warn_of_counters(names: &[String]) {
+    const NAMED_MAX: usize = 5;
+    if names.is_empty() {
+        return;
+    }
+    let mut named = names[..names.len().min(NAMED_MAX)].join(", ");
+    if names.len() > NAMED_MAX {
+        named = format!("{named} and {} more", names.len() - NAMED_MAX);
+    }
+    note(&format!(
+        "warning: these Redis keys look like counters, and may have gone back to an older value: {named}. If a program draws \
+         fences from one, SET it above the highest fence that your store has seen, before clients connect. They are all kept: \
+         DEL one that is a lock. The fences of HOLDFAST.FENCE need no such step"
+    ));
 }
 
 fn not_restored(error: RestoreError) -> Failure {

@@ -20,6 +20,8 @@ pub(crate) struct Planned {
     clock_lead_ms: Option<u64>,
     /// 0 may repeat the number of the last transaction.
     number_lead: u64,
+    /// The quota of the caller, from version 4 on.
+    key_bytes: Option<u64>,
 }
 
 pub(super) fn call_of(person: usize) -> CallId {
@@ -35,10 +37,10 @@ impl Planned {
         let read = self.steps.iter().filter(|step| step.has_looked).filter_map(|step| step.effect.key());
         let clock = self.clock_lead_ms.map(|lead_ms| ClockReading {
             now: ClusterTime(model.now + lead_ms),
-            epoch_unix_ms: model.transactions.epoch().unwrap_or(0),
+            epoch_unix_ms: model.epoch_at(model.now + lead_ms).unwrap_or(0),
         });
         let number = model.transactions.revision + self.number_lead;
-        Op::Transact(Box::new(Transaction {
+        let transaction = Box::new(Transaction {
             id: TransactionId {
                 call: call_of(self.person),
                 number,
@@ -55,26 +57,44 @@ impl Planned {
                 steps: self.steps.clone(),
                 bytes_max: KEY_BYTES_DEFAULT,
             },
-        }))
+        });
+        match self.key_bytes {
+            Some(key_bytes) if model.version.0 >= 4 => Op::TransactWithQuota { transaction, key_bytes },
+            Some(_) | None => Op::Transact(transaction),
+        }
     }
 }
 
 pub(super) fn transactions() -> impl Strategy<Value = Planned> {
     let take =
         (0..2_u8, 1..900_u64).prop_map(|(value, ms)| Change::Set(Blob::new(&[value]), Expiry::AfterMs(ms)));
-    let write = (0..LOCKS.len(), prop_oneof![take, Just(Change::Delete), change()])
+    let copy = (0..LOCKS.len()).prop_map(|lock| Change::CopyOf(Key::of_lock(&lock_name(lock))));
+    let named_deadline =
+        (1..900_u64).prop_map(|after_ms| Change::Expire(Expiry::At { after_ms, unix_ms: 7 }));
+    let changes =
+        prop_oneof![5 => take, 4 => Just(Change::Delete), 5 => change(), 2 => copy, 1 => named_deadline];
+    let write = (0..LOCKS.len(), changes)
         .prop_map(|(lock, change)| Effect::Write(Key::of_lock(&lock_name(lock)), change));
     let effect = prop_oneof![20 => write, 1 => Just(Effect::Flush(None))];
     let step =
         (effect, prop::bool::weighted(0.8)).prop_map(|(effect, has_looked)| Step { effect, has_looked });
     let steps = prop::collection::vec(step, 1..4);
-    (0..PEOPLE.len(), steps, prop::bool::weighted(0.2), prop::option::weighted(0.2, 0..50_u64), 0..4_u64)
-        .prop_map(|(person, steps, reserves, clock_lead_ms, number_lead)| Planned {
+    let clock_lead_ms = prop::option::weighted(0.2, 0..50_u64);
+    (
+        0..PEOPLE.len(),
+        steps,
+        prop::bool::weighted(0.2),
+        clock_lead_ms,
+        0..4_u64,
+        prop::option::of(0..1_500_u64),
+    )
+        .prop_map(|(person, steps, reserves, clock_lead_ms, number_lead, key_bytes)| Planned {
             person,
             steps,
             reserves,
             clock_lead_ms,
             number_lead,
+            key_bytes,
         })
 }
 

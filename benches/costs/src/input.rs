@@ -1,0 +1,53 @@
+//! What one caller sends.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use holdfast_tests::{Client, RedisConnection, new_token};
+use serde_json::{Value, json};
+
+/// Both ports of one node.
+#[derive(Clone)]
+pub(crate) struct Ports {
+    pub(crate) http: Client,
+    pub(crate) redis: SocketAddr,
+}
+
+pub(crate) struct Input {
+    pub(crate) name: String,
+    pub(crate) request: Request,
+}
+
+pub(crate) enum Request {
+    /// Commands whose parts are separated by blanks, in one write.
+    Redis(Vec<String>),
+    Get(String),
+    /// An acquire with this body at a path below this one, and its release.
+    AcquireAndRelease(String, Value),
+}
+
+impl Request {
+    pub(crate) fn transaction(commands: impl IntoIterator<Item = String>) -> Self {
+        Self::Redis(["MULTI".to_owned()].into_iter().chain(commands).chain(["EXEC".to_owned()]).collect())
+    }
+
+    /// Returns after the last answer. A refusal is an answer too.
+    pub(crate) async fn send(&self, to: &Ports) {
+        match self {
+            Self::Redis(commands) => drop(RedisConnection::open(to.redis).await.pipeline(commands).await),
+            Self::Get(path) => drop(to.http.get(path).await),
+            Self::AcquireAndRelease(path, body) => {
+                let mut body = body.clone();
+                body["token"] = new_token().into();
+                for (action, body) in [("acquire", &body), ("release", &json!({"token": body["token"]}))] {
+                    drop(to.http.post(&format!("{path}/{action}"), body, Duration::ZERO).await);
+                }
+            }
+        }
+    }
+}
+
+/// An `EVAL` without keys. Tabs take the place of the script's blanks, so that it stays one part.
+pub(crate) fn eval(script: &str) -> String {
+    format!("EVAL {} 0", script.replace(' ', "\t"))
+}

@@ -1,0 +1,85 @@
+//! A draft counts its [work](crate::work), and refuses to go beyond a budget.
+//!
+//! The rules repeat only a draft's effects, on the same values. So the budget also bounds the work of every replica.
+
+use crate::keys::draft::Draft;
+use crate::transactions::effect::Refusal;
+use crate::values::work;
+
+/// Releases may fill the key space beyond its limit by a quarter, plus this many bytes.
+const RESERVE_BYTES: u64 = 1 << 20;
+
+#[derive(Clone, Debug)]
+pub(super) struct Budget {
+    spent: u64,
+    limit: u64,
+    /// The part of the work that the rules repeat.
+    pub(super) of_effects: u64,
+    /// The first limit that was met.
+    exceeded: Option<Refusal>,
+    pub(super) has_met_full_space: bool,
+}
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self { spent: 0, limit: work::MAX, of_effects: 0, exceeded: None, has_met_full_space: false }
+    }
+}
+
+impl Budget {
+    pub(super) fn count(&mut self, work: u64) {
+        self.spent = self.spent.saturating_add(work);
+        if self.spent > self.limit {
+            self.overflow(Refusal::TooMuchWork);
+        }
+    }
+
+    pub(super) fn overflow(&mut self, refusal: Refusal) -> Refusal {
+        *self.exceeded.get_or_insert(refusal)
+    }
+}
+
+impl Draft {
+    /// Allows this much work from now on, and forgets the limits that were met. A new draft allows [`work::MAX`].
+    pub fn set_budget(&mut self, work: u64) {
+        self.budget.limit = self.budget.spent + work;
+        self.budget.exceeded = None;
+    }
+
+    /// Counts work. It fails from the moment that the draft has met a limit.
+    pub fn spend(&mut self, work: u64) -> Result<(), Refusal> {
+        self.budget.count(work);
+        self.budget.exceeded.map_or(Ok(()), Err)
+    }
+
+    /// All its work so far.
+    pub fn work(&self) -> u64 {
+        self.budget.spent
+    }
+
+    /// The work that every replica has with it: checking its reads, and repeating its effects.
+    pub fn work_of_commit(&self) -> u64 {
+        work::of_bytes(self.read_bytes) + self.budget.of_effects
+    }
+
+    /// The work that it may still do.
+    pub fn work_left(&self) -> u64 {
+        self.budget.limit.saturating_sub(self.budget.spent)
+    }
+
+    /// The limit of work or size that it has met. The command, script or transaction that met it must be rolled back.
+    pub fn exceeded(&self) -> Option<Refusal> {
+        self.budget.exceeded
+    }
+
+    /// Whether an effect was refused for a full key space since the last call.
+    pub fn take_full_space(&mut self) -> bool {
+        std::mem::take(&mut self.budget.has_met_full_space)
+    }
+
+    /// Raises the limit of all keys, for a release. See [`Draft::is_small_release_since`].
+    pub fn open_reserve(&mut self) {
+        self.overlay.bytes_max =
+            self.overlay.bytes_max.saturating_add(self.overlay.bytes_max / 4 + RESERVE_BYTES);
+    }
+}

@@ -1,0 +1,91 @@
+//! What the effects of a draft amount to: a take, a release, or only a write.
+
+use crate::keys::draft::{Checkpoint, Draft, FIRST_FENCE};
+use crate::transactions::effect::{Change, Effect, Expiry};
+use crate::transactions::key::Key;
+use crate::transactions::limits::RELEASE_BYTES_MAX;
+
+impl Draft {
+    /// Whether it has an effect.
+    pub fn has_effects(&self) -> bool {
+        !self.steps.is_empty()
+    }
+
+    /// The effects since the checkpoint, in order.
+    pub fn effects_since(&self, Checkpoint { steps: len, .. }: Checkpoint) -> impl Iterator<Item = &Effect> {
+        self.steps.iter().skip(len).map(|step| &step.effect)
+    }
+
+    /// The keys that the draft has taken and still holds.
+    pub fn taken(&self) -> impl Iterator<Item = &Key> {
+        let written = self.overlay.written.iter();
+        written.filter_map(|(key, entry)| (entry.as_ref()?.fence()? >= FIRST_FENCE).then_some(key))
+    }
+
+    /// Whether it takes a key, or needs more space. A release that deletes one key and writes another does not.
+    pub fn adds_state(&self) -> bool {
+        let deletes =
+            |(key, entry): (&Key, &Option<_>)| entry.is_none() && self.source.entries.contains_key(key);
+        let grows = self.overlay.bytes > self.source.bytes && !self.overlay.written.iter().any(deletes);
+        grows || self.overlay.next_take.fence > FIRST_FENCE
+    }
+
+    /// Whether it has made a take since the checkpoint, and still holds it.
+    pub fn has_taken_since(&self, checkpoint: Checkpoint) -> bool {
+        let mut entries = self.overlay.written.values().flatten();
+        self.overlay.next_take.fence > checkpoint.next_fence
+            && entries.any(|entry| entry.fence() >= Some(checkpoint.next_fence))
+    }
+
+    /// Whether the effects since the checkpoint begin or end a take in a way that names their author.
+    pub fn needs_author_since(&self, checkpoint: Checkpoint) -> bool {
+        let ends_take = |effect: &Effect| match effect {
+            Effect::Write(key, change) => change.is_whole() && self.taker(key).is_some(),
+            Effect::Flush(_) => true,
+            Effect::Publish { .. } => false,
+        };
+        self.overlay.next_take.fence > checkpoint.next_fence || self.effects_since(checkpoint).any(ends_take)
+    }
+
+    /// Whether the effects since the checkpoint may be a release or a renewal: they end or extend, and take nothing.
+    pub fn ends_or_extends_since(&self, checkpoint: Checkpoint) -> bool {
+        !self.has_taken_since(checkpoint)
+            && self.effects_since(checkpoint).any(|effect| self.ends_or_extends(effect))
+    }
+
+    /// Whether one of its effects changes a committed take.
+    pub fn changes_a_take(&self) -> bool {
+        self.overlay.written.keys().any(|key| self.taker(key).is_some())
+    }
+
+    /// Whether the effects since the checkpoint may use the reserve: they change a take, make none, and add few bytes.
+    pub fn is_small_release_since(&self, checkpoint: Checkpoint) -> bool {
+        let mut written = self.effects_since(checkpoint).filter_map(Effect::key);
+        let is_small = self.overlay.bytes <= checkpoint.bytes + RELEASE_BYTES_MAX;
+        is_small && !self.has_taken_since(checkpoint) && written.any(|key| self.taker(key).is_some())
+    }
+
+    fn ends_or_extends(&self, effect: &Effect) -> bool {
+        let Effect::Write(key, change) = effect else { return false };
+        match change {
+            Change::Set(_, Expiry::AfterMs(_) | Expiry::At { .. }) | Change::SortedSetAdd(..) => {
+                self.taker(key).is_some()
+            }
+            Change::Set(..)
+            | Change::SetCounter(_)
+            | Change::HashSet(..)
+            | Change::SetAdd(_)
+            | Change::ListPush(..)
+            | Change::CopyOf(_) => false,
+            Change::Delete
+            | Change::Expire(_)
+            | Change::HashDelete(_)
+            | Change::SetRemove(_)
+            | Change::SortedSetRemove(_)
+            | Change::SortedSetRemoveRange { .. }
+            | Change::ListPop(..)
+            | Change::ListRemove { .. }
+            | Change::ListTrim { .. } => true,
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Whether a caller's quotas allow a transaction.
+
+use crate::commands::outcome::Rejection;
+use crate::keys::overlay::Overlay;
+use crate::table::LockTable;
+use crate::transactions::entry::Entry;
+use crate::transactions::key::Key;
+use crate::transactions::limits::RELEASE_BYTES_MAX;
+use crate::values::caller::QuotaKind;
+use crate::values::ids::Fence;
+use crate::values::owner::Owner;
+
+impl LockTable {
+    /// Checks that the owner may make the takes of these writes, and store their bytes.
+    pub(crate) fn admit(
+        &self,
+        owner: &Owner,
+        writes: &Overlay,
+        key_bytes_max: Option<u64>,
+    ) -> Result<(), Rejection> {
+        if writes.next_take.fence.0 - 1 > Fence::MAX.0 {
+            return Err(Rejection::FencesExhausted);
+        }
+        let Some(caller) = owner.caller() else { return Ok(()) };
+        let is_own_take =
+            |entry: &Entry| entry.take.as_ref().is_some_and(|take| take.owner.caller() == Some(caller));
+        let more_takes = self.growth(writes, |_, entry| is_own_take(entry).into());
+        if more_takes > 0 {
+            self.callers.check(owner, QuotaKind::Holds, more_takes as usize)?;
+        }
+        key_bytes_max.map_or(Ok(()), |limit| self.check_key_bytes(caller, writes, limit))
+    }
+
+    fn check_key_bytes(&self, caller: &str, writes: &Overlay, limit: u64) -> Result<(), Rejection> {
+        let more = self
+            .growth(writes, |key, entry| if entry.caller() == Some(caller) { entry.cost(key) } else { 0 });
+        let used = self.usage(caller).key_bytes;
+        if more == 0 || used + more <= limit.saturating_add(self.allowance(writes, limit)) {
+            return Ok(());
+        }
+        Err(Rejection::QuotaFull { which: QuotaKind::KeyBytes, limit, used })
+    }
+
+    /// How far a small release or renewal may go beyond the quota.
+    ///
+    /// A take ends only once, so its release needs no bound. Any other change of a take can be repeated.
+    fn allowance(&self, writes: &Overlay, limit: u64) -> u64 {
+        let takes_nothing = writes.next_take.fence.0 == self.counters.fence + 1;
+        if !takes_nothing || writes.bytes > self.keys.bytes + RELEASE_BYTES_MAX {
+            return 0;
+        }
+        let is_taken = |key: &Key| self.keys.entries.get(key).is_some_and(|entry| entry.take.is_some());
+        let of_takes = writes.written.iter().filter(|(key, _)| is_taken(key));
+        let allowances =
+            of_takes.map(|(_, entry)| if entry.is_none() { u64::MAX } else { limit / 4 + RELEASE_BYTES_MAX });
+        allowances.max().unwrap_or(0)
+    }
+
+    /// By how much the writes raise the sum of `measure` over all keys; 0 if they lower it.
+    fn growth(&self, writes: &Overlay, measure: impl Fn(&Key, &Entry) -> u64) -> u64 {
+        let before = writes.written.keys().filter_map(|key| Some(measure(key, self.keys.entries.get(key)?)));
+        let after = writes.written.iter().filter_map(|(key, entry)| Some(measure(key, entry.as_ref()?)));
+        after.sum::<u64>().saturating_sub(before.sum())
+    }
+}

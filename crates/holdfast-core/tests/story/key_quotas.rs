@@ -1,0 +1,41 @@
+//! A caller's quota of bytes of keys.
+
+use holdfast_core::keys::{Change, Draft, End};
+use holdfast_core::{Caller, CallerName, Op, Outcome, Quota, QuotaKind, Rejection};
+
+use crate::key_client::{key, restored, set, take, write};
+use crate::story::Story;
+
+/// Room for one small key.
+const LIMIT: u64 = 300;
+
+fn run_as(story: &mut Story, name: &str, run: impl FnOnce(&mut Draft)) -> Outcome {
+    story.caller = Some(Caller { name: CallerName::new(name).unwrap(), quota: Quota::default() });
+    let transaction = Box::new(story.drafts(1, run));
+    story.leader_does(0, Op::TransactWithQuota { transaction, key_bytes: LIMIT })
+}
+
+#[test]
+fn a_full_quota_refuses_only_its_own_caller_until_a_key_has_gone() {
+    let mut story = Story::at_version_4();
+    run_as(&mut story, "billing", take(key("a"), "1", 100)).unwrap();
+    story.table = restored(&story.table);
+    let used = story.table.key_usage().bytes;
+    let refused = run_as(&mut story, "billing", |draft| write(draft, "b", set("1")).unwrap());
+    assert_eq!(refused, Err(Rejection::QuotaFull { which: QuotaKind::KeyBytes, limit: LIMIT, used }));
+    run_as(&mut story, "reports", take(key("b"), "1", 900)).unwrap();
+    story.tick(100);
+    assert_eq!(story.table.usage("billing").key_bytes, 0);
+}
+
+#[test]
+fn a_release_that_signals_the_next_waiter_may_exceed_the_quota() {
+    let mut story = Story::at_version_4();
+    run_as(&mut story, "billing", take(key("lock"), "1", 100)).unwrap();
+    let release = |draft: &mut Draft| {
+        write(draft, "signal", Change::ListPush(End::Front, "1".into())).unwrap();
+        write(draft, "lock", Change::Delete).unwrap();
+    };
+    run_as(&mut story, "billing", release).unwrap();
+    assert!(story.table.usage("billing").key_bytes > LIMIT);
+}

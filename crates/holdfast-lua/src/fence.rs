@@ -1,0 +1,23 @@
+//! The fence of a take that the running script has made.
+//!
+//! The rules draw it at the commit, when the script has ended. So a script can return it, and any other use is an error.
+
+use holdfast_core::keys::Key;
+use mlua::{MetaMethod, MultiValue, UserData, UserDataMethods};
+
+pub(crate) const ONLY_RETURNED: &str =
+    "the fence of a new take is drawn when the script has ended, so the script can only return it";
+
+pub(crate) struct NewFence(pub(crate) Key);
+
+impl UserData for NewFence {
+    fn add_methods<M: UserDataMethods<Self>>(methods: &mut M) {
+        for method in
+            [MetaMethod::ToString, MetaMethod::Concat, MetaMethod::Add, MetaMethod::Sub, MetaMethod::Mul]
+        {
+            methods.add_meta_function(method, |_, _: MultiValue| {
+                Err::<(), _>(mlua::Error::runtime(ONLY_RETURNED))
+            });
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Keeps the Unix time of the key space close to the wall clocks of a quorum.
+//!
+//! Cluster time stands still without a leader, and wall clocks are set and drift. A node notices both on its own wall
+//! clock. That clock may be the wrong one, so the node then asks the voters.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use holdfast_core::keys::Epoch;
+use holdfast_core::{ClusterTime, ClusterVersion, LockTable, Op};
+
+use crate::network::messages;
+use crate::propose::error::Unanswered;
+use crate::requests::components::Components;
+use crate::runtime::env::{CallKind, PeerAddress, PeerLane, Runtime};
+use crate::runtime::settings::CALL_TIMEOUT;
+
+/// A smaller change of the difference from the wall clock causes no check, in milliseconds.
+const TOLERANCE_MS: i64 = 100;
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(700);
+const FOLLOW_EVERY: Duration = Duration::from_secs(2);
+
+/// The state of this node's checks.
+#[derive(Default)]
+pub(crate) struct WallClockCheck {
+    /// How far this node's wall clock was ahead of the corrected time after its last check.
+    ahead_ms: Mutex<Option<i64>>,
+    /// Counts the completed checks.
+    count: AtomicU64,
+    running: tokio::sync::Mutex<()>,
+}
+
+/// How far a wall clock is ahead of this node's, in milliseconds. Its answer takes time, so this is a range.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Offset {
+    at_least: i64,
+    at_most: i64,
+}
+
+impl Offset {
+    /// A quorum of clocks has reached `at_least`, and a quorum has not passed `at_most`. None without a quorum.
+    fn of_quorum(offsets: &mut [Self], quorum: usize) -> Option<Self> {
+        offsets.sort_unstable_by_key(|offset| -offset.at_least);
+        let at_least = offsets.get(quorum - 1)?.at_least;
+        offsets.sort_unstable_by_key(|offset| offset.at_most);
+        Some(Self { at_least, at_most: offsets[quorum - 1].at_most })
+    }
+}
+
+/// Lets the leader correct a time that has ever been read, also while nobody reads it.
+pub(crate) async fn follow<R: Runtime>(components: Weak<Components<R>>) {
+    loop {
+        R::sleep(FOLLOW_EVERY).await;
+        let Some(inner) = components.upgrade() else { continue };
+        let Some(now) = inner.consensus.leadership.leading().map(|leading| leading.now()) else { continue };
+        let is_due = |table: &LockTable| table.key_epoch().is_some() && inner.doubts_epoch(table, now);
+        if inner.consensus.machine.read(|state| is_due(&state.table)) {
+            let _ = inner.correct_epoch().await; // The next pass retries.
+        }
+    }
+}
+
+impl<R: Runtime> Components<R> {
+    /// Whether the Unix time and this node's wall clock have moved apart since its last check.
+    pub(super) fn doubts_epoch(&self, table: &LockTable, now: ClusterTime) -> bool {
+        if table.version() < ClusterVersion::FOURTH {
+            return false;
+        }
+        let checked_ms = *self.wall_clock_check.ahead_ms.lock().expect("no holder panics");
+        let Some((epoch, checked_ms)) = table.key_epoch().zip(checked_ms) else { return true };
+        let ahead_ms = self.wall_clock_ms() - (epoch.target() + now.0).cast_signed();
+        (ahead_ms - checked_ms).abs() > TOLERANCE_MS
+    }
+
+    /// Compares the Unix time with the wall clocks of a quorum, and commits a correction if it differs.
+    pub(super) async fn correct_epoch(&self) -> Result<(), Unanswered> {
+        let check = &self.wall_clock_check;
+        let count_before = check.count.load(Ordering::Relaxed);
+        let _running = check.running.lock().await;
+        if check.count.load(Ordering::Relaxed) >= count_before + 2 {
+            return Ok(()); // A whole check has begun after this call.
+        }
+        let offset = self.offset_of_quorum().await?;
+        let asked_ms = self.wall_clock_ms();
+        let now_ms = self.read_now().await?.0.cast_signed();
+        let lowest = asked_ms + offset.at_least - now_ms;
+        let highest = self.wall_clock_ms() + offset.at_most - now_ms;
+        let current = self.consensus.machine.read(|state| state.table.key_epoch()).map(Epoch::target);
+        let wanted = match current.map(u64::cast_signed) {
+            Some(current) if current > highest + TOLERANCE_MS / 2 => highest,
+            Some(current) if current >= lowest - TOLERANCE_MS / 2 => current,
+            Some(_) | None => lowest,
+        };
+        let unix_ms = wanted.max(0).cast_unsigned();
+        if current != Some(unix_ms) {
+            let committed = self.proposals.propose(&Op::SetEpoch { unix_ms }, CALL_TIMEOUT).await;
+            // An unknown outcome of the correction is none of the client's command.
+            committed
+                .map(drop)
+                .map_err(|_| Unanswered::NoLeader("the time could not be corrected".into()))?;
+        }
+        *check.ahead_ms.lock().expect("no holder panics") = Some(asked_ms - now_ms - unix_ms.cast_signed());
+        check.count.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Asks the voters until a quorum agrees, or all have answered.
+    async fn offset_of_quorum(&self) -> Result<Offset, Unanswered> {
+        let members = self.consensus.membership();
+        let voters = members.voters();
+        let asked = members.peers().filter(|peer| voters.contains(&peer.node));
+        let mut answers: FuturesUnordered<_> = asked.map(|peer| self.offset_of(peer)).collect();
+        let mut offsets = Vec::new();
+        let mut agreed = None;
+        while let Some(offset) = answers.next().await {
+            offsets.extend(offset);
+            agreed = Offset::of_quorum(&mut offsets, voters.len() / 2 + 1);
+            if agreed.is_some_and(|offset| offset.at_most - offset.at_least <= TOLERANCE_MS) {
+                break;
+            }
+        }
+        agreed.ok_or_else(|| Unanswered::NoLeader("no quorum has told its wall clocks".into()))
+    }
+
+    async fn offset_of(&self, peer: PeerAddress) -> Option<Offset> {
+        if peer.node == self.node.id {
+            return Some(Offset::default());
+        }
+        let asked_ms = self.wall_clock_ms();
+        let answer =
+            self.transport.call(&peer, PeerLane::Forward, CallKind::WallClock, Bytes::new(), ANSWER_TIMEOUT);
+        let theirs_ms = messages::decode::<u64>(&answer.await.ok()?)?.cast_signed();
+        Some(Offset { at_least: theirs_ms - self.wall_clock_ms(), at_most: theirs_ms - asked_ms })
+    }
+
+    fn wall_clock_ms(&self) -> i64 {
+        (self.node.wall_clock)().cast_signed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_wrong_clock_of_three_moves_the_time_in_neither_direction() {
+        let agreed = |offsets: &[i64]| {
+            let mut offsets: Vec<_> =
+                offsets.iter().map(|ms| Offset { at_least: *ms, at_most: *ms }).collect();
+            Offset::of_quorum(&mut offsets, 2).map(|offset| offset.at_least..=offset.at_most)
+        };
+        assert_eq!(agreed(&[0, 60_000, 3]), Some(3..=3));
+        assert_eq!(agreed(&[0, -60_000, 3]), Some(0..=0));
+        assert_eq!(agreed(&[0, 60_000]), Some(0..=60_000));
+        assert_eq!(agreed(&[60_000]), None);
+    }
+}

@@ -1,0 +1,201 @@
+//! Many connections that change one key, such as a counter, share their commits.
+//!
+//! Each of them depends on the one before, so alone they would get one commit each. Here the first goes alone. Those that
+//! arrive meanwhile run one after the other on one draft. A transaction has one author, so takes never join a crowd.
+
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use holdfast_core::CallerName;
+use holdfast_core::keys::{Checkpoint, Draft, Effect, Key};
+use holdfast_replica::requests::{COMMIT_TIME_MIN, KeyCall, TransactFailure, Unanswered};
+use tokio::sync::{Notify, oneshot};
+use tokio::time::{Instant, timeout_at};
+
+use super::job::{Done, Extent, Grouping, Job, LIGHT_WORK};
+use super::state::RedisService;
+
+/// One commit has at most so many jobs. It takes no further one after this much work or time.
+const MEMBERS_MAX: usize = 512;
+const WORK_MAX: u64 = 2 * LIGHT_WORK;
+const TIME_MAX: Duration = Duration::from_millis(25);
+/// A member waits this long beyond its deadline for the crowd's own verdict.
+const VERDICT_MARGIN: Duration = Duration::from_millis(100);
+
+/// None if the job has had no effect, and has to run alone.
+type Outcome = Option<Result<Done, TransactFailure>>;
+
+/// The members of a crowd have one caller, whose quotas apply, and write the same key first.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct CrowdId(Option<CallerName>, Key);
+
+impl CrowdId {
+    /// The crowd of a job that has run on this draft. None if it gains nothing there, or cannot share a commit.
+    pub(super) fn of(job: &Job, draft: &Draft, start: Checkpoint) -> Option<Self> {
+        let key = draft.effects_since(start).find_map(Effect::key)?;
+        let is_watching = matches!(&job.grouping, Grouping::Transaction(watches) if !watches.is_empty());
+        if is_watching || draft.is_blind() || draft.needs_author_since(start) {
+            return None;
+        }
+        Some(Self(job.call.caller.as_ref().map(|caller| caller.name.clone()), key.clone()))
+    }
+}
+
+/// The crowds of one node.
+#[derive(Default)]
+pub(super) struct Crowds {
+    table: Mutex<Table>,
+    has_ready: Notify,
+}
+
+#[derive(Default)]
+struct Table {
+    /// A crowd has a queue while a commit of it is under way.
+    queues: HashMap<CrowdId, VecDeque<Member>>,
+    /// The crowds whose first job has ended.
+    ready: Vec<CrowdId>,
+}
+
+struct Member {
+    job: Arc<Job>,
+    outcome: oneshot::Sender<Outcome>,
+}
+
+pub(super) enum Entered<'a> {
+    First(First<'a>),
+    Queued(Place),
+}
+
+/// The job that goes alone. When this is dropped, the others are served.
+pub(super) struct First<'a>(&'a Crowds, CrowdId);
+
+/// A place in the queue of a crowd.
+pub(super) struct Place(oneshot::Receiver<Outcome>);
+
+impl Place {
+    pub(super) async fn outcome(self, deadline: Instant) -> Outcome {
+        match timeout_at(deadline + VERDICT_MARGIN, self.0).await {
+            Ok(Ok(outcome)) => outcome,
+            Ok(Err(_)) | Err(_) => {
+                Some(Err(Unanswered::UnknownOutcome("no answer came in time".into()).into()))
+            }
+        }
+    }
+}
+
+impl Crowds {
+    pub(super) fn enter(&self, id: CrowdId, job: &Arc<Job>) -> Entered<'_> {
+        match self.table().queues.entry(id.clone()) {
+            Entry::Vacant(vacant) => {
+                vacant.insert(VecDeque::new());
+                Entered::First(First(self, id))
+            }
+            Entry::Occupied(mut queue) => {
+                let (outcome, receiver) = oneshot::channel();
+                queue.get_mut().push_back(Member { job: job.clone(), outcome });
+                Entered::Queued(Place(receiver))
+            }
+        }
+    }
+
+    /// Adds waiting jobs to `members`. If there are none at all, the crowd ends.
+    fn fill(&self, id: &CrowdId, members: &mut Vec<Member>) {
+        let mut table = self.table();
+        let queue = table.queues.get_mut(id).expect("only its server ends a crowd");
+        members.extend(queue.drain(..queue.len().min(MEMBERS_MAX - members.len())));
+        if members.is_empty() {
+            table.queues.remove(id);
+        }
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for First<'_> {
+    fn drop(&mut self) {
+        let Self(crowds, id) = self;
+        let mut table = crowds.table();
+        if table.queues[id].is_empty() {
+            table.queues.remove(id);
+        } else {
+            table.ready.push(id.clone());
+            crowds.has_ready.notify_one();
+        }
+    }
+}
+
+impl RedisService {
+    pub(super) async fn serve_crowds(&self) -> Infallible {
+        let mut running = FuturesUnordered::new();
+        loop {
+            let ready = std::mem::take(&mut self.crowds.table().ready);
+            for id in ready {
+                running.push(self.serve_crowd(id));
+            }
+            tokio::select! {
+                () = self.crowds.has_ready.notified() => {}
+                Some(()) = running.next() => {}
+            }
+        }
+    }
+
+    async fn serve_crowd(&self, id: CrowdId) {
+        let mut members = Vec::new();
+        loop {
+            self.crowds.fill(&id, &mut members);
+            if members.is_empty() {
+                return;
+            }
+            // A late member would leave the others too little time.
+            let too_late = Instant::now() + 2 * COMMIT_TIME_MIN;
+            for late in members.extract_if(.., |member| member.job.deadline < too_late) {
+                let _ = late.outcome.send(None);
+            }
+            let outcomes = self.commit_together(&members).await;
+            for (member, outcome) in members.drain(..outcomes.len()).zip(outcomes) {
+                let _ = member.outcome.send(outcome); // Its connection may have been killed.
+            }
+        }
+    }
+
+    /// Commits the first members, at least one, and returns their outcomes.
+    async fn commit_together(&self, members: &[Member]) -> Vec<Outcome> {
+        let Some(earliest) = members.iter().min_by_key(|member| member.job.deadline) else {
+            return Vec::new();
+        };
+        let call = KeyCall { is_withdrawn: None, ..earliest.job.call_now() };
+        match self.service.replica.transact(&call, |draft| self.run_members(draft, members)).await {
+            Ok(outcomes) => outcomes,
+            Err(failure) => {
+                members.iter().map(|_| (!failure.is_refusal()).then(|| Err(failure.clone()))).collect()
+            }
+        }
+    }
+
+    async fn run_members(&self, mut draft: Draft, members: &[Member]) -> (Draft, Vec<Outcome>) {
+        let begun = Instant::now();
+        let mut outcomes = Vec::new();
+        for member in members {
+            let start = draft.checkpoint();
+            let mut done = self.run_job(&mut draft, &member.job, Extent::Light).await;
+            let is_closed = done.as_ref().is_some_and(|done| done.closes_draft);
+            if draft.needs_author_since(start) {
+                draft.roll_back(start);
+                member.job.liveness.begin_call();
+                done = None;
+            }
+            outcomes.push(done.map(Ok));
+            if is_closed || draft.work() > WORK_MAX || begun.elapsed() > TIME_MAX {
+                break;
+            }
+        }
+        (draft, outcomes)
+    }
+}

@@ -1,0 +1,64 @@
+//! A command that would cost too much is refused without effect. `benches/costs` searches for more of them.
+
+use holdfast_tests::{RedisConnection, RedisReply, Setup};
+
+use super::start;
+
+/// The reply to `EXEC`.
+async fn repeat_in_transaction(redis: &mut RedisConnection, command: &str, times: usize) -> RedisReply {
+    redis.ask("MULTI").await;
+    redis.pipeline(&vec![command; times]).await;
+    redis.ask("EXEC").await
+}
+
+#[tokio::test]
+async fn removing_from_a_long_list_costs_only_the_way_to_the_element() {
+    let cluster = start(1).await;
+    let mut redis = cluster.node(1).redis().await;
+    redis.pipeline(&vec![format!("RPUSH list{}", " a".repeat(512)); 128]).await;
+    assert_eq!(repeat_in_transaction(&mut redis, "LREM list 1 a", 1_000).await.parts(), ["1"; 1_000]);
+    repeat_in_transaction(&mut redis, "LREM list 1 absent", 1_000).await.has("steps of work");
+    assert_eq!(redis.ask("LLEN list").await, "64536");
+}
+
+#[tokio::test]
+async fn the_scripts_of_a_transaction_share_one_budget() {
+    let cluster = start(1).await;
+    let mut redis = cluster.node(1).redis().await;
+    let script =
+        "local n = redis.call('incr', 'n') for i = 1, 1000 do redis.call('exists', n .. ':' .. i) end";
+    let sha = redis.call(&["SCRIPT", "LOAD", script]).await;
+    repeat_in_transaction(&mut redis, &format!("EVALSHA {sha} 0"), 900).await.has("-EXECABORT");
+    assert_eq!(redis.ask("GET n").await, "nil");
+}
+
+#[tokio::test]
+async fn a_script_that_meets_the_limit_of_writes_has_no_effect() {
+    let cluster = start(1).await;
+    let mut redis = cluster.node(1).redis().await;
+    for call in ["call", "pcall"] {
+        let script = format!("for i = 1, 600 do redis.{call}('rpush', 'l', 1, 2, 3, 4, 5, 6, 7, 8) end");
+        redis.call(&["EVAL", &script, "0"]).await.has("4096 changes");
+        assert_eq!(redis.ask("DBSIZE").await, "0");
+    }
+}
+
+#[tokio::test]
+async fn a_very_long_channel_is_refused_before_any_pattern_sees_it() {
+    let cluster = start(1).await;
+    cluster.node(1).redis().await.call(&["PUBLISH", &"a".repeat(60_000), "m"]).await.has("1024 bytes");
+}
+
+#[tokio::test]
+async fn a_release_that_writes_a_signal_works_in_a_full_key_space() {
+    let setup = Setup { args: vec!["--redis-max-memory=64KiB".into()], ..Setup::nodes(1) };
+    let cluster = setup.with_redis().start().await;
+    let mut redis = cluster.node(1).redis().await;
+    let takes: Vec<_> = (0..300).map(|at| format!("SET lock:{at} t NX")).collect();
+    redis.pipeline(&takes).await.parts()[299].has("-OOM");
+    let signal = "redis.call('lpush', 'signal', 1) redis.call('pexpire', 'signal', 60000)";
+    redis.call(&["EVAL", signal, "0"]).await.has("OOM");
+    let release = format!("{signal} return redis.call('del', 'lock:0')");
+    assert_eq!(redis.call(&["EVAL", &release, "0"]).await, "1");
+    assert_eq!(redis.ask("BLPOP signal 0").await, "[signal, 1]");
+}
