@@ -53,5 +53,4 @@ class Library:
     renewal: Literal["by call", "automatic", "none"] = "by call"
     # Otherwise a late release or renewal hits the next holder, as it does in Redis.
     checks_token: bool = True
-    # What ends a hold that is not released.
-    ends_with: Literal["ttl", "connection", "nothing"] = "ttl"
+    has_ttl: bool = True

@@ -26,8 +26,8 @@ def scene(fault, route):
 
 
 def libraries_of(fault, route):
-    # A lost answer costs a semaphore without a TTL its permit.
-    libraries = [it for it in REAL + REPLAYED if route in it.routes and it.ends_with != "nothing"]
+    # A lost answer costs a semaphore without a TTL its permit. portalocker needs all nodes to count its subscribers.
+    libraries = [it for it in REAL + REPLAYED if route in it.routes and it.has_ttl]
     return [library for library in libraries if library.name not in STAYING.get((fault, route), ())]
 
 
@@ -63,6 +63,6 @@ def test_a_lock_has_one_holder_at_a_time_and_flows_again(machines, request, name
 
     reachable = [client for client in clients() if client.settings.addresses != [leader]]
     stalls = stalled(reachable, since=time.monotonic())
-    safe = [it for it in contests if it.library.checks_token and it.library.ends_with == "ttl"]
+    safe = [it for it in contests if it.library.checks_token]
     assert [overlap for contest in safe for overlap in contest.overlaps()] == []
     assert not stalls, "\n".join(stalls)

@@ -8,6 +8,7 @@ import redis_lock
 
 from libraries import drivers
 from libraries.drivers import Java, php
+from libraries.python import Tooz
 from locks import Settings
 from replays import DOTNET_RESP2, distributed_lock
 from servers import PATIENCE_S, eventually
@@ -101,6 +102,16 @@ def test_only_a_reader_of_distributedlock_extends_its_share(client):
     reader, other = (client(dotnet(distributed_lock.Reader), node) for node in range(2))
     assert reader.take()
     assert [reader.extend(), other.extend()] == [True, False]
+
+
+def test_tooz_lists_a_group_and_its_members(client, name):
+    first, second = (client(Tooz, node).coordinator for node in range(2))
+    group = name.encode()
+    first.create_group(group).get()
+    first.join_group(group).get()
+    second.join_group(group).get()
+    assert group in second.get_groups().get()
+    assert len(second.get_members(group).get()) == 2
 
 
 def test_symfonys_readers_share_a_lock_that_a_writer_holds_alone(client):

@@ -117,7 +117,7 @@ DRIVEN = [
     driven(Java, "redisson/write", renewal="automatic"),
     driven(Java, "redisson/fenced", renewal="automatic"),
     driven(Java, "redisson/expirable", key=None),
-    driven(Java, "redisson/semaphore", key=None, renewal="none", checks_token=False, ends_with="nothing"),
+    driven(Java, "redisson/semaphore", key=None, renewal="none", checks_token=False, has_ttl=False),
     driven(Java, "jedis", routes=ROUTES, can_wait=False),
     driven(Java, "lettuce/master-replica", routes=("sentinels",), can_wait=False),
     driven(Java, "lettuce/plain", routes=ROUTES, can_wait=False),

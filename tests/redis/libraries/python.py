@@ -7,6 +7,7 @@ from functools import partial
 
 import aioredlock
 import django.conf
+import portalocker
 import pottery
 import redis
 import redis.asyncio
@@ -186,6 +187,29 @@ class Tooz(Lock):
         self.lock.release()
 
 
+class Portalocker(Lock):
+    """Its holder is the subscriber of a channel."""
+
+    def __init__(self, settings):
+        super().__init__()
+        client = connect(settings, decode_responses=True)
+        self.lock = portalocker.RedisLock(
+            settings.name, client, unavailable_timeout=settings.timeout_s, interrupt_on_lost=False
+        )
+        self.callback(self.release)
+
+    def take(self):
+        with suppress(portalocker.AlreadyLocked):
+            return bool(self.lock.acquire(timeout=0))
+        return False
+
+    def wait(self):
+        return bool(self.lock.acquire(timeout=PATIENCE_S))
+
+    def release(self):
+        self.lock.release()
+
+
 PYTHON = [
     Library("redis-py/resp2", partial(RedisPy, protocol=2), routes=WITH_SENTINELS),
     Library("redis-py/resp3", partial(RedisPy, protocol=3, client_name="job"), routes=WITH_SENTINELS),
@@ -197,4 +221,5 @@ PYTHON = [
     Library("aioredlock", Aioredlock),
     Library("celery-once", CeleryOnce, renewal="none", checks_token=False),
     Library("tooz", Tooz, "_tooz_{}_lock", WITH_SENTINELS),
+    Library("portalocker", Portalocker, key=None, renewal="none", has_ttl=False),
 ]
