@@ -25,8 +25,8 @@ async fn removing_from_a_long_list_costs_only_the_way_to_the_element() {
 async fn the_scripts_of_a_transaction_share_one_budget() {
     let cluster = start(1).await;
     let mut redis = cluster.node(1).redis().await;
-    let script =
-        "local n = redis.call('incr', 'n') for i = 1, 1000 do redis.call('exists', n .. ':' .. i) end";
+    redis.call(&["SET", "large", &"x".repeat(60_000)]).await;
+    let script = "redis.call('incr', 'n') for i = 1, 5 do redis.call('get', 'large') end";
     let sha = redis.call(&["SCRIPT", "LOAD", script]).await;
     repeat_in_transaction(&mut redis, &format!("EVALSHA {sha} 0"), 900).await.has("-EXECABORT");
     assert_eq!(redis.ask("GET n").await, "nil");

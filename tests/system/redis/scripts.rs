@@ -1,6 +1,7 @@
 //! Scripts across nodes, and scripts that run away.
 
 use futures_util::future::join_all;
+use holdfast_tests::RedisReply;
 
 use super::{RELEASE, ask_until_served, connect_to_each, start};
 
@@ -52,7 +53,7 @@ async fn runaway_scripts_cost_their_callers_an_error_and_nobody_else_a_renewal()
         }
     };
     tokio::select! {
-        replies = run_away => replies.iter().for_each(|reply| reply.has("-ERR")),
+        replies = run_away => assert!(replies.iter().all(|reply| matches!(reply, RedisReply::Error(_)))),
         () = renewing => panic!("a renewal has failed"),
     }
     assert!(renewals > runaways.len(), "only {renewals} renewals got through");

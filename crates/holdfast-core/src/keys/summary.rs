@@ -39,12 +39,24 @@ impl Draft {
 
     /// Whether the effects since the checkpoint begin or end a take in a way that names their author.
     pub fn needs_author_since(&self, checkpoint: Checkpoint) -> bool {
+        if self
+            .effects_since(checkpoint)
+            .all(|effect| effect.key().is_some_and(|key| self.stays_counter(key)))
+        {
+            return false;
+        }
         let ends_take = |effect: &Effect| match effect {
             Effect::Write(key, change) => change.is_whole() && self.taker(key).is_some(),
             Effect::Flush(_) => true,
             Effect::Publish { .. } => false,
         };
         self.overlay.next_take.fence > checkpoint.next_fence || self.effects_since(checkpoint).any(ends_take)
+    }
+
+    /// A counter that a script keeps by `GET` and `SET` is a take to the rules, but nobody holds it.
+    fn stays_counter(&self, key: &Key) -> bool {
+        let was_counter = self.source.entries.get(key).is_some_and(|entry| entry.may_be_counter());
+        was_counter && self.entry(key).is_some_and(|entry| entry.may_be_counter())
     }
 
     /// Whether the effects since the checkpoint may be a release or a renewal: they end or extend, and take nothing.

@@ -13,6 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use holdfast_core::CallerName;
 use holdfast_core::keys::{Checkpoint, Draft, Effect, Key};
+use holdfast_redis::Reply;
 use holdfast_replica::requests::{COMMIT_TIME_MIN, KeyCall, TransactFailure, Unanswered};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
@@ -186,7 +187,8 @@ impl RedisService {
             let start = draft.checkpoint();
             let mut done = self.run_job(&mut draft, &member.job, Extent::Light).await;
             let is_closed = done.as_ref().is_some_and(|done| done.closes_draft);
-            if draft.needs_author_since(start) {
+            let mut replies = done.iter().flat_map(|done| &done.answered.replies);
+            if draft.needs_author_since(start) || replies.any(Reply::awaits_fence) {
                 draft.roll_back(start);
                 member.job.liveness.begin_call();
                 done = None;

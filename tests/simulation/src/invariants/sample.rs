@@ -1,9 +1,9 @@
 //! Hand-made entries for the invariants' own tests.
 
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, Cause, ClusterTime, Event, EventKind,
-    Fence, Grant, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, Op, Origin, Outcome,
-    Owner, Place, Rejection, SessionGrant, SessionId, SessionKey, SessionRef, Share, Slots, Ttl, Wait,
+    Acquire, AcquireWithOptions, Answer, AttemptKey, Cause, ClusterTime, Event, EventKind, Fence, Grant,
+    HoldOptions, Intervention, Limit, LockName, Metadata, Op, Origin, Outcome, Owner, Share, Slots, Ttl,
+    Wait,
 };
 
 use crate::executor::MS;
@@ -119,13 +119,6 @@ pub(super) fn ended(number: u8, fence: u64, cause: Cause) -> Event {
 /// An operation with what came of it.
 pub(super) type Asked = (Op, Outcome);
 
-const SESSION: SessionRef = SessionRef { id: SessionId(7), key: SessionKey([7; 16]) };
-
-fn session(ttl_ms: u64) -> Outcome {
-    let (id, owner, ttl) = (SESSION.id, Owner::default(), Ttl::from_ms(ttl_ms).unwrap());
-    Ok(Answer::Session(SessionGrant { id, owner, ttl, expires_in_ms: ttl_ms }))
-}
-
 /// A lock of its own for each number.
 pub(super) fn lock_of(number: u8) -> LockName {
     LockName::new(&format!("db-{number}")).unwrap()
@@ -134,10 +127,6 @@ pub(super) fn lock_of(number: u8) -> LockName {
 /// Takes an event to the lock of this number.
 pub(super) fn at_lock(number: u8, event: Event) -> Event {
     Event { lock: lock_of(number), ..event }
-}
-
-fn owner(text: &str) -> Owner {
-    Owner::new(text).unwrap()
 }
 
 /// A proclamation of the first attempt, with the value in its answer.

@@ -14,7 +14,7 @@ const STATEMENTS: &[&str] = &[
     "if not redis.pcall(@) then return end",
     "if redis.pcall(@) == 1 then table.insert(out, 'one') end",
     "for i = 1, 2 do out[#out + 1] = redis.pcall(@) end",
-    "do local r = redis.pcall(@); table.insert(out, type(r) == 'table' and (r.ok or r.err or #r)) end",
+    "do local r = redis.pcall(@); table.insert(out, type(r) == 'table' and (r.ok or r.err or table.maxn(r))) end",
 ];
 
 /// An `EVAL` of a few commands, whose arguments come from `ARGV` or are numbers in the text.
