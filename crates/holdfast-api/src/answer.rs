@@ -5,6 +5,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::token::Token;
+use crate::upstream::RedisStore;
 
 /// The answer to a successful acquire or renewal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -342,6 +343,9 @@ pub struct Cluster {
     /// Who came in without TLS within the last day, at members with `tls = "both"`. Left out if nobody did.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub plain_callers: Vec<PlainCaller>,
+    /// Who answers at the Redis port. Left out if the cluster has never forwarded to an old Redis.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redis_store: Option<RedisStore>,
 }
 
 /// A client or peer that `tls = "only"` would refuse.

@@ -40,5 +40,8 @@ pub use crate::survey::{
     TimelineStep,
 };
 pub use crate::token::{Token, TokenError};
+pub use crate::upstream::{
+    HandBackRequest, RedisNode, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest,
+};
 pub use crate::validate::Validate;
 pub use crate::watching::{DoneRun, EventReset, LockEvent, PastHold, PastHolds, Why};

@@ -22,6 +22,7 @@ mod request;
 mod session;
 mod survey;
 mod token;
+mod upstream;
 mod v0_1;
 mod validate;
 mod watching;

@@ -4,6 +4,7 @@
 //! that what was read is unchanged. Nothing here knows Redis' syntax.
 
 mod budget;
+mod copying;
 pub(crate) mod decisions;
 pub(crate) mod draft;
 pub(crate) mod overlay;

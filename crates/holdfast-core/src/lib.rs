@@ -50,6 +50,7 @@ pub use sessions::registry::FORCED_REPORTED_MAX;
 pub use table::{Arrival, LockTable};
 pub use time::hold_options::{HoldOptions, HoldOptionsError};
 pub use time::units::{ClusterTime, RangeError, Ttl, Wait};
+pub use transactions::upstream;
 pub use values::access::{AccessPolicy, AccessText};
 pub use values::caller::{Caller, CallerName, Quota, QuotaKind, Usage};
 pub use values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};

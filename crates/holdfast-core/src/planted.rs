@@ -57,6 +57,7 @@ bugs! {
     KeyLeavesWaiters,
     KeyReadNotConfirmed,
     KeyTtlLostInSnapshot,
+    ForwardedAnswerNotConfirmed,
 }
 
 /// Runs a statement if this bug is planted, so that the bug takes one line in the product's code.

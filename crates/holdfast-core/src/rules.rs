@@ -23,3 +23,4 @@ pub(crate) mod reseed;
 pub(crate) mod sessions;
 pub(crate) mod slots;
 pub(crate) mod transitions;
+mod upstream;

@@ -6,4 +6,5 @@ pub(crate) mod key;
 pub(crate) mod limits;
 mod ranked;
 pub(crate) mod transaction;
+pub mod upstream;
 pub(crate) mod value;

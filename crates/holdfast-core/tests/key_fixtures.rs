@@ -3,9 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use holdfast_core::keys::{
-    Author, CallId, Change, Draft, Effect, End, Expiry, Found, KEY_BYTES_DEFAULT, Key, Score, TimeLeft,
+    Author, CallId, Change, Draft, Effect, End, Expiry, Found, KEY_BYTES_DEFAULT, Key, Score, Step, TimeLeft,
     Transaction, TransactionId, Value,
 };
+use holdfast_core::upstream::{Phase, Server, Traffic, Transition, UpstreamChange};
 use holdfast_core::{
     Batch, BatchEncoder, Caller, CallerName, ClusterTime, ClusterVersion, EncodedOp, LockName, LockTable, Op,
     Owner, Quota, SnapshotReader,
@@ -80,7 +81,32 @@ fn history() -> Batch {
     Batch { now: ClusterTime(100), ops }
 }
 
-/// A time that slows down, and a caller's key with a named deadline and a copy: beyond a quota, then within one.
+fn every_transition() -> impl Iterator<Item = Op> {
+    let server = Server { id: "run".into(), addresses: ["old:6379".into()].into() };
+    let steps = vec![Step { effect: every_effect().remove(0), has_looked: true }];
+    let transitions = [
+        Transition::Decline,
+        Transition::HandBack(server.clone()),
+        Transition::Forward(server),
+        Transition::Drain(vec!["*".into()]),
+        Transition::Seal,
+        Transition::Import { steps, bytes_max: 1_000 },
+        Transition::Prolong,
+        Transition::Abort,
+        Transition::DropKeys,
+        Transition::Forget,
+        Transition::Drain(vec!["lock:*".into()]),
+        Transition::Seal,
+        Transition::TakeOver,
+    ];
+    let change =
+        |(replaces, transition)| Op::ChangeUpstream(Box::new(UpstreamChange { replaces, id: 9, transition }));
+    let traffic =
+        Traffic { generation: 1, names: ["lock:a".into()].into(), unsupported: ["XADD".into()].into() };
+    (0..).zip(transitions).map(change).chain([Op::NoteTraffic(Box::new(traffic))])
+}
+
+/// A move from Redis, a time that slows down, and a caller's key with a named deadline and a copy: beyond a quota, then within one.
 fn history_4() -> Batch {
     let transact = |node, key_bytes| {
         let effects = vec![
@@ -94,13 +120,14 @@ fn history_4() -> Batch {
         let caller = Caller { name: CallerName::new("billing").unwrap(), quota: Quota::default() };
         Op::AsCaller { caller, op: Box::new(Op::TransactWithQuota { transaction, key_bytes }) }
     };
-    let ops = vec![
-        Op::RaiseVersion { to: ClusterVersion::FOURTH },
+    let mut ops = vec![Op::RaiseVersion { to: ClusterVersion::FOURTH }];
+    ops.extend(every_transition());
+    ops.extend([
         Op::SetEpoch { unix_ms: 60_000 },
         Op::SetEpoch { unix_ms: 50_000 },
         transact(1, 10),
         transact(2, 1_000),
-    ];
+    ]);
     Batch { now: ClusterTime(100), ops }
 }
 
@@ -135,9 +162,11 @@ fn the_key_space_is_written_as_it_always_was() {
 }
 
 #[test]
-fn version_4_keeps_the_time_and_the_callers_and_deadlines_of_keys() {
+fn version_4_keeps_the_move_the_time_and_the_callers_and_deadlines_of_keys() {
     for table in replayed_and_restored(LOG_4, SNAPSHOT_4) {
         assert_eq!(snapshot_of(&table), SNAPSHOT_4);
+        assert_eq!(table.upstream().phase, Phase::TakenOver);
+        assert_eq!(table.upstream().traffic.names, ["lock:a".into()].into());
         let mut draft = table.draft(ClusterTime(900), KEY_BYTES_DEFAULT);
         assert_eq!(draft.now_unix_ms(), 60_800);
         assert_eq!(draft.named_deadline(&key("copy")), Some(51_000));

@@ -112,7 +112,7 @@ impl ReplyBuilder {
     fn table(&mut self, table: &Table, depth: usize) -> Option<Reply> {
         let field = |name: &str| table.raw_get(name).unwrap_or(Value::Nil);
         if let Value::String(line) = field("err") {
-            return self.text(&line).map(ErrorReply::of_script).map(Reply::Error);
+            return self.text(&line).map(ErrorReply::of_line).map(Reply::Error);
         }
         if let Value::String(line) = field("ok") {
             return self.text(&line).map(Reply::Status);

@@ -179,5 +179,5 @@ fn failure(error: &Value, script: &Script, line: Option<usize>) -> Reply {
     if let Some(line) = line {
         message.extend(format!(" script: {}, on {CHUNK_NAME}:{line}.", script.sha()).into_bytes());
     }
-    Reply::Error(ErrorReply::of_script(message.into()))
+    Reply::Error(ErrorReply::of_line(message.into()))
 }

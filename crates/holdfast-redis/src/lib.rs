@@ -19,8 +19,9 @@ pub use crate::protocol::glob::{glob_matches, glob_matches_within};
 pub use crate::protocol::numbers::{format_double, parse_integer};
 pub use crate::protocol::parser::{COMMAND_BYTES_MAX, COMMAND_PARTS_MAX, ParseError, Parser};
 pub use crate::protocol::reply::{Protocol, REPLY_BYTES_MAX, Reply};
+pub use crate::protocol::reply_parser::{ReplyError, ReplyParser};
 pub use crate::scripts::{Eval, ScriptHost, Source};
-pub use crate::table::{Command, Kind, lookup};
+pub use crate::table::{Command, Kind, UNKNOWN_COMMAND, find, lookup};
 
 /// The version of Redis that clients are told. From this one on they use `DELEX` and `IFEQ`.
 pub const REDIS_VERSION: &str = "8.4.0";

@@ -7,3 +7,4 @@ mod inline;
 pub(crate) mod numbers;
 pub(crate) mod parser;
 pub(crate) mod reply;
+pub(crate) mod reply_parser;

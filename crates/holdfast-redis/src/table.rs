@@ -181,6 +181,9 @@ static COMMANDS: &[Command] = &[
     connection("waitaof", 4),
 ];
 
+/// Stands for a command that the port lacks, on its way to an upstream that may have it.
+pub static UNKNOWN_COMMAND: Command = Command { kind: Kind::Write, ..connection("unknown", -1) };
+
 /// Finds a command by its name in any case, and checks the number of its parts.
 pub fn lookup(parts: &[Bytes]) -> Result<&'static Command, Reply> {
     let Some((name, arguments)) = parts.split_first() else { return Err(errors::unknown_command(b"", &[])) };
@@ -188,7 +191,8 @@ pub fn lookup(parts: &[Bytes]) -> Result<&'static Command, Reply> {
     if command.takes(parts.len()) { Ok(command) } else { Err(errors::wrong_arity(command.name)) }
 }
 
-pub(crate) fn find(name: &[u8]) -> Option<&'static Command> {
+/// Finds a command by its name in any case.
+pub fn find(name: &[u8]) -> Option<&'static Command> {
     COMMANDS.iter().find(|command| name.eq_ignore_ascii_case(command.name.as_bytes()))
 }
 

@@ -28,6 +28,7 @@ pub use cluster_status::{ClusterHealth, ClusterStatus, HealthStatus, Member, Rol
 pub use components::{COMMIT_TIME_MIN, PeerMessageHandler};
 pub use history::LockHistory;
 pub use keys::call::{KeyCall, TransactFailure};
+pub use keys::upstream::PAUSE_TIMEOUT;
 pub use readiness::{Check, CheckKind, Warning};
 pub use replica::Replica;
 pub use status::NodeStatus;

@@ -13,6 +13,7 @@ mod release;
 mod sessions;
 mod transactions;
 mod unix_time;
+mod upstream;
 pub(crate) mod values;
 
 use std::collections::BTreeMap;
@@ -30,6 +31,7 @@ use crate::rules::options::{Delay, Done};
 use crate::rules::sessions::Session;
 use crate::rules::transactions::Transactions;
 use crate::rules::unix_time::UnixTime;
+use crate::rules::upstream::Upstream;
 
 pub(crate) const TOMBSTONE_TTL_MS: u64 = 75_000;
 const PRESENT_MS: u64 = 2_000;
@@ -110,6 +112,7 @@ pub struct Model {
     pub(crate) keys: BTreeMap<Key, StoredKey>,
     pub(crate) transactions: Transactions,
     unix_time: UnixTime,
+    pub(crate) upstream: Upstream,
     events: Vec<Event>,
     /// All events so far, including those of the current entry.
     pub(crate) history: Vec<Event>,
@@ -169,7 +172,8 @@ impl Model {
             }
             Op::ForceRelease { .. } | Op::ForceLeave { .. } => self.intervene(op),
             Op::ForceEndSession { id, last_ticket, by } => self.force_end_session(*id, *last_ticket, by),
-            Op::Reopen { .. } | Op::CountRefusals(_) => Ok(Answer::Done),
+            Op::Reopen { .. } | Op::CountRefusals(_) | Op::NoteTraffic(_) => Ok(Answer::Done),
+            Op::ChangeUpstream(change) => self.change_upstream(change),
             Op::RecordWallClock { unix_ms } => self.record_wall_clock(*unix_ms),
             Op::Transact(transaction) => self.transact(transaction, None),
             Op::TransactWithQuota { transaction, key_bytes } => self.transact(transaction, Some(*key_bytes)),

@@ -11,6 +11,7 @@ mod many;
 mod nested;
 mod sessions;
 mod single_lock;
+mod upstream;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

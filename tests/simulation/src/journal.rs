@@ -248,6 +248,8 @@ fn show_op(op: &Op) -> String {
         | Op::Transact(_)
         | Op::TransactWithQuota { .. }
         | Op::SetEpoch { .. }
+        | Op::ChangeUpstream(_)
+        | Op::NoteTraffic(_)
         | Op::Unreserve(_)
         | Op::AcquireWithOptions(_)
         | Op::ReleaseDone { .. }

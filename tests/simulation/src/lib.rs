@@ -30,6 +30,7 @@ mod scenario;
 mod shrink;
 mod situations;
 mod triggers;
+mod upstream;
 mod usage;
 #[cfg(test)]
 mod waiters_and_snapshots;

@@ -26,14 +26,24 @@ pub enum Profile {
     Recovery,
     /// All faults, with clients of the key space beside those of the locks.
     Keys,
+    /// All faults, while operators move a key from an old Redis and back. See `upstream.rs`.
+    Upstream,
 }
 
 impl Profile {
     /// By its name.
     pub fn named(name: &str) -> Option<Self> {
-        [Self::Mixed, Self::Storage, Self::Network, Self::Operator, Self::Recovery, Self::Keys]
-            .into_iter()
-            .find(|profile| profile.to_string() == name)
+        [
+            Self::Mixed,
+            Self::Storage,
+            Self::Network,
+            Self::Operator,
+            Self::Recovery,
+            Self::Keys,
+            Self::Upstream,
+        ]
+        .into_iter()
+        .find(|profile| profile.to_string() == name)
     }
 }
 
@@ -46,6 +56,7 @@ impl fmt::Display for Profile {
             Self::Operator => "operator",
             Self::Recovery => "recovery",
             Self::Keys => "keys",
+            Self::Upstream => "upstream",
         })
     }
 }
@@ -278,7 +289,7 @@ impl Draw {
     fn fault(&mut self, profile: Profile, is_long: bool) -> Fault {
         // Percentages of: partitions, link quality, crashes, pauses, clocks, disks, hand-overs. The rest are triggers.
         let weights = match profile {
-            Profile::Mixed | Profile::Operator | Profile::Recovery | Profile::Keys => {
+            Profile::Mixed | Profile::Operator | Profile::Recovery | Profile::Keys | Profile::Upstream => {
                 [22, 10, 14, 8, 5, 9, 6]
             }
             Profile::Storage => [8, 3, 26, 3, 2, 16, 4],

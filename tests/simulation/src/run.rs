@@ -14,6 +14,7 @@ use super::lock_kind::LockKind;
 use super::operator;
 use super::plan::{Plan, Profile};
 use super::situations;
+use super::upstream::OldRedis;
 use super::wall_clocks;
 use super::watchers::{self, SharedWatching, Watching};
 
@@ -117,11 +118,18 @@ fn run(plan: &Plan) -> Report {
         executor::spawn_on(FIRST_CLIENT, wall_clocks::disturb(plan.nodes, faults_end));
     }
     let keys = KeyHistory::default();
+    let old = OldRedis::default();
     for (id, workload) in (FIRST_CLIENT..FIRST_CLIENT + plan.clients).zip(&plan.workloads) {
         // Lock clients queue, and would leave the names to no key if there were many.
         if plan.profile == Profile::Keys && !(id - FIRST_CLIENT).is_multiple_of(5) {
             keys.lock().expect("one thread").unfinished += 1;
             executor::spawn_on(id, world.client(id).use_keys(keys.clone(), plan.locks, faults_end));
+        } else if plan.profile == Profile::Upstream {
+            keys.lock().expect("one thread").unfinished += 1;
+            executor::spawn_on(
+                id,
+                world.client(id).count_while_moving(keys.clone(), old.clone(), faults_end),
+            );
         } else {
             executor::spawn_on(id, world.client(id).run(*workload, plan.lock_kinds(), faults_end));
         }
@@ -220,7 +228,7 @@ fn judge(
     let mut report = Report::default();
     report.violations.extend(world.failures.lock().expect("one thread").iter().cloned());
     let doubled = world.network.with(|links| links.doubled.clone());
-    if plan.profile == Profile::Keys {
+    if matches!(plan.profile, Profile::Keys | Profile::Upstream) {
         report.violations.extend(invariants::check_with_keys(&journal, keys, probes));
     } else {
         report.violations.extend(invariants::check(&journal, &lines, probes, &doubled, (watchers, last)));

@@ -64,6 +64,7 @@ found! {
     a_key_whose_end_serves_no_waiter: KeyLeavesWaiters in Keys;
     a_read_of_a_key_without_a_read_index: KeyReadNotConfirmed in Keys;
     a_ttl_that_a_snapshot_forgets: KeyTtlLostInSnapshot in Keys;
+    a_late_answer_of_the_upstream_that_is_passed_on: ForwardedAnswerNotConfirmed in Upstream;
 }
 
 fn find(bug: Bug, profile: Profile) {

@@ -36,6 +36,15 @@ fn seeds_of_the_keys_profile_show_no_violation() {
     no_violation_in(Profile::Keys);
 }
 
+#[test]
+fn the_upstream_profile_moves_the_keys_both_ways() {
+    let mut reports = (1..=20).map(|seed| simulate(&Plan::of(seed, Profile::Upstream)));
+    let switches = ["a take-over", "a hand-back"];
+    let report =
+        reports.find(|report| switches.iter().all(|what| report.coverage.contains_key(what))).unwrap();
+    assert_eq!(report.violations, []);
+}
+
 fn no_violation_in(profile: Profile) {
     let (from, count) = (number("HOLDFAST_SEED", 1), number("HOLDFAST_SEEDS", 4));
     for seed in from..from + count {

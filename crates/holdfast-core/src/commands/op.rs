@@ -7,6 +7,7 @@ use crate::time::hold_options::HoldOptions;
 use crate::time::units::{ClusterTime, Ttl, Wait};
 use crate::transactions::effect::Effect;
 use crate::transactions::transaction::{CallId, Transaction};
+use crate::transactions::upstream::{Traffic, UpstreamChange};
 use crate::values::access::AccessText;
 use crate::values::caller::Caller;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};
@@ -230,6 +231,10 @@ pub enum Op {
         /// The Unix time of cluster time 0, by the wall clocks of a quorum.
         unix_ms: u64,
     },
+    /// Make a step of the move from Redis. Its verdict has the revision of that state.
+    ChangeUpstream(Box<UpstreamChange>),
+    /// Add to what has passed through to the upstream.
+    NoteTraffic(Box<Traffic>),
 }
 
 /// The refusals that a node has answered from its own state since its last report.
@@ -355,7 +360,10 @@ impl Op {
             | Self::ForceEndSession { .. }
             | Self::CountRefusals(_)
             | Self::SetPrefixes { .. } => ClusterVersion::THIRD,
-            Self::TransactWithQuota { .. } | Self::SetEpoch { .. } => ClusterVersion::FOURTH,
+            Self::TransactWithQuota { .. }
+            | Self::SetEpoch { .. }
+            | Self::ChangeUpstream(_)
+            | Self::NoteTraffic(_) => ClusterVersion::FOURTH,
         }
     }
 

@@ -8,6 +8,7 @@ use crate::commands::op::{Op, RefusalReport, Run, SessionRef};
 use crate::commands::outcome::{Answer, Grant, ManyGrant, Rejection, SessionGrant};
 use crate::events::event::Intervention;
 use crate::time::units::Ttl;
+use crate::transactions::upstream::Traffic;
 use crate::values::caller::Caller;
 use crate::values::ids::{AttemptKey, Fence, SessionId, SessionKey};
 use crate::values::lock_list::{LockList, Place};
@@ -205,5 +206,12 @@ command! {
     /// Counts refusals that were answered without the log.
     CountRefusals { report: RefusalReport } -> ();
     op: Op::CountRefusals(report);
+    reply: Answer::Done => ();
+}
+
+command! {
+    /// Adds to what has passed through to the upstream.
+    NoteTraffic { traffic: Traffic } -> ();
+    op: Op::NoteTraffic(Box::new(traffic));
     reply: Answer::Done => ();
 }

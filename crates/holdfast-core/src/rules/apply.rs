@@ -111,6 +111,8 @@ impl LockTable {
             Op::Transact(transaction) => self.transact(transaction, None),
             Op::TransactWithQuota { transaction, key_bytes } => self.transact(transaction, Some(*key_bytes)),
             Op::SetEpoch { unix_ms } => self.set_epoch(*unix_ms),
+            Op::ChangeUpstream(change) => self.change_upstream(change),
+            Op::NoteTraffic(traffic) => self.note_traffic(traffic),
             Op::Unreserve(call) => self.unreserve(*call),
             Op::ForceEndSession { id, last_ticket, by } => self.force_end_session(*id, *last_ticket, by),
             Op::CountRefusals(report) => self.count_report(report),

@@ -28,9 +28,9 @@ use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
 
 /// The writes of a transaction that can be committed.
-struct Staged<'a> {
+pub(super) struct Staged<'a> {
     writes: Vec<(Key, Written, &'a Step)>,
-    overlay: Overlay,
+    pub(super) overlay: Overlay,
 }
 
 impl LockTable {
@@ -65,8 +65,11 @@ impl LockTable {
         Ok(Answer::Done)
     }
 
-    /// Whether all keys that the proposal has read are unchanged.
+    /// Whether all keys that the proposal has read are unchanged, and are still served.
     pub fn is_current(&self, proposal: &Proposal) -> bool {
+        if !self.serves_keys() {
+            return false;
+        }
         proposal.conditions.iter().all(|(key, condition)| {
             let version = self.keys.entries.get(key).map(|entry| entry.version);
             let is_as_locked = |was_locked| was_locked == self.key_base().lock_in_use(key).is_some();
@@ -111,7 +114,7 @@ impl LockTable {
     }
 
     /// Computes the writes. None if an effect is refused: the node then runs its commands again, and sees why.
-    fn stage<'a>(&mut self, author: &Author, proposal: &'a Proposal) -> Option<Staged<'a>> {
+    pub(super) fn stage<'a>(&mut self, author: &Author, proposal: &'a Proposal) -> Option<Staged<'a>> {
         let mut owner = author.owner.clone();
         self.indexes.owners.intern(&mut owner);
         let (fence, connection) = (Fence(self.counters.fence + 1), author.connection);
@@ -133,7 +136,12 @@ impl LockTable {
         Some(Staged { writes, overlay })
     }
 
-    fn commit(&mut self, author: &Author, proposal: &Proposal, Staged { writes, overlay }: &Staged<'_>) {
+    pub(super) fn commit(
+        &mut self,
+        author: &Author,
+        proposal: &Proposal,
+        Staged { writes, overlay }: &Staged<'_>,
+    ) {
         self.counters.fence = overlay.next_take.fence.0 - 1;
         self.report_dropped_lists(writes, overlay);
         for (key, entry, step) in writes {
@@ -211,7 +219,7 @@ impl LockTable {
         self.keys.of_lock(name).is_some()
     }
 
-    fn remove_key(&mut self, key: &Key, cause: Cause) {
+    pub(super) fn remove_key(&mut self, key: &Key, cause: Cause) {
         self.keys.state.revision += 1;
         let former = self.put_key(key, None);
         if former.as_ref().is_some_and(|former| former.is_list()) {

@@ -37,5 +37,6 @@ mod story;
 mod token_search;
 mod tokens;
 mod unix_time;
+mod upstream;
 mod versions;
 mod watched;

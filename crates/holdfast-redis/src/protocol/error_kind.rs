@@ -62,8 +62,8 @@ impl ErrorKind {
 }
 
 impl ErrorReply {
-    /// An error that a script has returned or thrown. Lua knows it only as text, so its first word gives the kind.
-    pub fn of_script(line: Bytes) -> Self {
+    /// An error of a script or of another server. It comes as text, so its first word gives the kind.
+    pub fn of_line(line: Bytes) -> Self {
         const WITH_OWN_CODE: [ErrorKind; 10] = [
             ErrorKind::Generic,
             ErrorKind::ExecAbort,

@@ -102,6 +102,22 @@ impl Reply {
         matches!(self, Self::Error(_))
     }
 
+    /// The bytes of a string. None for other types.
+    pub fn as_bytes(&self) -> Option<&Bytes> {
+        match self {
+            Self::Status(bytes) | Self::Bulk(bytes) | Self::Verbatim(bytes) => Some(bytes),
+            _ => None,
+        }
+    }
+
+    /// The items of an array, a set or a push. Other types have none.
+    pub fn items(&self) -> &[Self] {
+        match self {
+            Self::Array(items) | Self::Set(items) | Self::Push(items) => items,
+            _ => &[],
+        }
+    }
+
     /// About how many bytes it takes, in memory or encoded.
     pub fn size(&self) -> usize {
         let content = match self {

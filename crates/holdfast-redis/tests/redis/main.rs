@@ -4,3 +4,4 @@
 mod commands;
 mod formats;
 mod parser;
+mod reply_parser;

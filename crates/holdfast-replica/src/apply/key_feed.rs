@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use holdfast_core::keys::KeyChange;
+use holdfast_core::upstream::Stage;
 use holdfast_core::{ClusterTime, LockTable};
 
 use crate::runtime::watch::Watched;
@@ -25,6 +26,7 @@ pub(crate) struct KeyProgress {
     pub(crate) revision: Watched<u64>,
     /// The term of the last applied entry, and the table's time when this node first saw that term.
     pub(crate) term: Watched<(u64, ClusterTime)>,
+    pub(crate) upstream: Watched<Stage>,
     pub(crate) listener: OnceLock<KeyListener>,
 }
 
@@ -37,6 +39,8 @@ impl KeyProgress {
             }
             is_new
         });
+        let stage = table.upstream_stage();
+        self.upstream.change(|last| std::mem::replace(last, stage) != stage);
         if let Some(listener) = self.listener.get().filter(|_| !matches!(feed, KeyFeed::Changes([]))) {
             listener(feed);
         }

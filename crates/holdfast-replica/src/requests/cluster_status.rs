@@ -1,6 +1,7 @@
 //! The members and the health of the cluster, as this node sees them.
 
 use futures_util::future::join_all;
+use holdfast_core::upstream::Phase;
 use holdfast_core::{ClusterVersion, VersionRange};
 use openraft::rt::WatchReceiver;
 
@@ -28,6 +29,8 @@ pub struct ClusterStatus {
     pub version: ClusterVersion,
     /// The version that it will be raised to, if a member supports a newer one.
     pub upgrade: Option<Upgrade>,
+    /// Who answers at the Redis port.
+    pub upstream: Phase,
     /// All members, by id.
     pub members: Vec<Member>,
     /// The cluster's health, with reasons.
@@ -143,6 +146,7 @@ impl<R: Runtime> Replica<R> {
             term,
             version: inner.effects.version.get(),
             upgrade: versions::upgrade(inner.effects.version.get(), &ranges),
+            upstream: self.upstream_stage().phase,
             members,
             health,
         }

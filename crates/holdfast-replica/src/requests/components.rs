@@ -1,7 +1,7 @@
 //! The components that requests use, and the checks that all requests share.
 
 use std::sync::atomic::AtomicU32;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -40,7 +40,7 @@ use crate::storage::stores::Storage;
 /// A command is not proposed with less time left, because its outcome would often be unknown.
 pub const COMMIT_TIME_MIN: Duration = Duration::from_millis(500);
 
-/// Answers a question of another member. It must not block.
+/// Answers a question of another member, with no bytes if it does not know the question. It must not block.
 pub type PeerMessageHandler = Arc<dyn Fn(&[u8]) -> Bytes + Send + Sync>;
 
 /// Handles to the lower layers. Only `requests` and `start` see all of them.
@@ -48,7 +48,7 @@ pub(crate) struct Components<R: Runtime> {
     pub(crate) node: Arc<LocalNode>,
     pub(crate) storage: Arc<Storage>,
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) peer_message_handler: OnceLock<PeerMessageHandler>,
+    pub(crate) peer_message_handlers: RwLock<Vec<PeerMessageHandler>>,
     pub(crate) consensus: Arc<Consensus<R>>,
     pub(crate) effects: Arc<Effects>,
     pub(crate) proposals: Proposals<R>,

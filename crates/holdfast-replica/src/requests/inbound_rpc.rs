@@ -243,7 +243,12 @@ impl<R: Runtime> PeerService for SharedService<R> {
                         .unwrap_or(MALFORMED)
                 }
                 CallKind::Question => {
-                    service.inner.peer_message_handler.get().map_or(MALFORMED, |answer| answer(&body))
+                    let handlers = service.inner.peer_message_handlers.read().expect("no holder panics");
+                    handlers
+                        .iter()
+                        .map(|handler| handler(&body))
+                        .find(|answer| !answer.is_empty())
+                        .unwrap_or(MALFORMED)
                 }
                 CallKind::WallClock => messages::encode(&(service.inner.node.wall_clock)()),
                 CallKind::Claim => service.claim(body).await,

@@ -5,4 +5,5 @@ mod clock;
 pub(crate) mod numbers;
 mod transact;
 mod turns;
+pub(crate) mod upstream;
 pub(crate) mod wall_clocks;

@@ -13,9 +13,9 @@ use crate::requests::replica::Replica;
 use crate::runtime::env::{CallKind, NodeId, PeerLane, Runtime};
 
 impl<R: Runtime> Replica<R> {
-    /// Sets who answers the other members, once. Until then their questions get an empty answer.
-    pub fn answer_peers(&self, peer_message_handler: PeerMessageHandler) {
-        self.0.peer_message_handler.get_or_init(|| peer_message_handler);
+    /// Adds a handler for the other members' questions. A question that no handler knows gets an empty answer.
+    pub fn answer_peers(&self, handler: PeerMessageHandler) {
+        self.0.peer_message_handlers.write().expect("no holder panics").push(handler);
     }
 
     /// The cluster version that this node has applied. All members understand its messages.

@@ -37,7 +37,7 @@ use crate::raft::snapshots::SnapshotStore;
 use crate::raft::state_machine::{Raft, StateMachine};
 use crate::requests::backup::BACKUPS_AT_ONCE_MAX;
 use crate::requests::components::Components;
-use crate::requests::keys::wall_clocks;
+use crate::requests::keys::{upstream, wall_clocks};
 use crate::requests::read_ahead::ReadAhead;
 use crate::requests::read_index::Rounds;
 use crate::requests::replica::Replica;
@@ -272,7 +272,7 @@ async fn assemble<R: Runtime>(
         node,
         storage,
         transport,
-        peer_message_handler: Default::default(),
+        peer_message_handlers: Default::default(),
         consensus,
         effects,
         proposals,
@@ -319,6 +319,7 @@ fn start_tasks<R: Runtime>(
     tasks.start("claims", task);
     let task = deferred::run(deferred, proposals.clone(), consensus.leadership.clone(), tasks.closing());
     tasks.start("deferred commands", task);
+    tasks.start("upstream", upstream::clean_up(Arc::downgrade(components)));
     tasks.start("epoch", wall_clocks::follow(Arc::downgrade(components)));
     tasks.start("wall clock", clock.clone().publish_wall_clock());
     let task = history_store::record(consensus.machine.clone(), storage.clone(), node.wall_clock);

@@ -3,6 +3,7 @@
 use holdfast_api::latest::{
     Cluster, ClusterHealth, Member, NodeReport, PlainCaller, ReadyWarning, Upgrade, VersionRange,
 };
+use holdfast_core::upstream::Phase;
 use holdfast_replica::requests::{ClusterStatus, HealthStatus, Role};
 
 pub(crate) fn cluster_status(status: ClusterStatus) -> Cluster {
@@ -25,6 +26,7 @@ pub(crate) fn cluster_status(status: ClusterStatus) -> Cluster {
             last_seen_ms: member.last_seen_ms,
         })
         .collect();
+    let has_forwarded = !matches!(status.upstream, Phase::Unused | Phase::Declined);
     Cluster {
         cluster_id: status.cluster_id,
         node_id: status.node_id,
@@ -34,6 +36,7 @@ pub(crate) fn cluster_status(status: ClusterStatus) -> Cluster {
         upgrade: status.upgrade.map(|upgrade| Upgrade { to: upgrade.to.0, waits_for: upgrade.waits_for }),
         members,
         plain_callers,
+        redis_store: has_forwarded.then(|| status.upstream.into()),
         health: ClusterHealth { status: health(status.health.status).into(), reasons: status.health.reasons },
     }
 }

@@ -218,7 +218,7 @@ impl Model {
         true
     }
 
-    fn remove_key(&mut self, key: &Key, cause: Cause) {
+    pub(super) fn remove_key(&mut self, key: &Key, cause: Cause) {
         self.transactions.revision += 1;
         let former = self.keys.remove(key);
         self.end_take(key, former, cause);

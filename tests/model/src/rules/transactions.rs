@@ -75,7 +75,8 @@ impl Model {
             None => {}
         }
         let is_blocked = self.transactions.is_blocked(id.call, proposal);
-        let may_commit = !is_blocked && self.reads_hold(proposal) && self.is_on_time(proposal);
+        let is_current = self.reads_hold(proposal) && self.is_on_time(proposal);
+        let may_commit = !is_blocked && is_current && self.upstream.lets_cluster_answer();
         let Some(staged) = may_commit.then(|| self.stage(author, &proposal.steps)).flatten() else {
             self.transactions.decided.push((*id, false));
             if is_blocked || *reserves {

@@ -143,6 +143,11 @@ pub(crate) enum Action {
     RecordWallClock {
         unix_ms: u64,
     },
+    /// An import has the steps of this transaction.
+    Move {
+        choice: usize,
+        import: transactions::Planned,
+    },
     SetEpoch {
         unix_ms: u64,
     },
@@ -409,7 +414,10 @@ impl Action {
             Self::AsCaller(caller, action) => {
                 Op::AsCaller { caller: caller.clone(), op: Box::new(action.op(model)) }
             }
-            Self::SetEpoch { .. } if model.version.0 < 4 => Op::RaiseVersion { to: ClusterVersion::FOURTH },
+            Self::SetEpoch { .. } | Self::Move { .. } if model.version.0 < 4 => {
+                Op::RaiseVersion { to: ClusterVersion::FOURTH }
+            }
+            Self::Move { choice, import } => import.transition(model, *choice),
             Self::SetEpoch { unix_ms } => Op::SetEpoch { unix_ms: *unix_ms },
             Self::RecordWallClock { unix_ms } => Op::RecordWallClock { unix_ms: *unix_ms },
             Self::RaiseVersion { to } => Op::RaiseVersion { to: ClusterVersion(*to) },

@@ -172,6 +172,8 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::SetPrefixes { .. }
         | Op::AsCaller { .. }
         | Op::Transact(_) | Op::TransactWithQuota { .. } | Op::SetEpoch { .. }
+        | Op::ChangeUpstream(_)
+        | Op::NoteTraffic(_)
         | Op::Unreserve(_)
         | Op::RaiseVersion { .. } => Vec::new(),
     }

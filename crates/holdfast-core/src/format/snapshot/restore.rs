@@ -37,6 +37,7 @@ pub(super) fn restore(header: Header, body: Body, keys: KeySpace) -> Option<Lock
             nodes: header.nodes,
             access: body.access.unwrap_or_default(),
             prefixes: body.prefixes,
+            upstream: body.upstream,
             wall_clock: header.wall_clock,
             reopens_since: body.reopens_since,
         },

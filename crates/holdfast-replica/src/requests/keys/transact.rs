@@ -158,15 +158,15 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         if self.inner.read_ahead.is_needed() {
             let (table, now) = Box::pin(self.inner.read_ahead.table()).await?;
             let first = *self.first_read_ahead.get_or_insert(table.now());
-            return Ok(self.draft_of(&table, Some(now), first));
+            return self.draft_of(&table, Some(now), first);
         }
         self.catch_up(self.inner.key_calls.last_revision.load(Ordering::Relaxed), CATCH_UP_TIMEOUT).await;
-        Ok(self.inner.consensus.machine.read(|state| {
+        self.inner.consensus.machine.read(|state| {
             let (term, term_begun) = self.inner.effects.keys.term.get();
             // An earlier leader's clock may be ahead of this one's.
             let confirmed = self.confirmed.filter(|(of, _)| *of == term).map(|(_, now)| now);
             self.draft_of(&state.table, confirmed, term_begun)
-        }))
+        })
     }
 
     fn draft_of(
@@ -174,12 +174,15 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         table: &LockTable,
         confirmed: Option<ClusterTime>,
         term_begun: ClusterTime,
-    ) -> (Draft, Basis) {
+    ) -> Result<(Draft, Basis), Unanswered> {
+        if !table.serves_keys() {
+            return Err(Unanswered::NoLeader("the cluster does not serve its own keys now".into()));
+        }
         let now = confirmed.unwrap_or_default().max(table.now());
         let is_fresh = confirmed.is_some() || self.conflict.is_some_and(|at| table.key_revision() >= at);
         let doubts_epoch = is_fresh && !self.has_checked_epoch && self.inner.doubts_epoch(table, now);
         let basis = Basis { is_fresh, doubts_epoch, clock: DraftClock::of(table, now, term_begun) };
-        (table.draft(now, self.client.bytes_max), basis)
+        Ok((table.draft(now, self.client.bytes_max), basis))
     }
 
     /// Commits the draft, or confirms its reads, or prepares the next run.

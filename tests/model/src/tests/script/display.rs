@@ -118,6 +118,7 @@ impl fmt::Display for Action {
                 write!(f, "{self:?}")
             }
             Self::AsCaller(caller, action) => write!(f, "{action} as {caller:?}"),
+            Self::Move { choice, import } => write!(f, "make transition {choice} of a move, with {import:?}"),
             Self::SetEpoch { unix_ms } => write!(f, "correct the epoch to {unix_ms}"),
             Self::RecordWallClock { unix_ms } => write!(f, "the wall clock shows {unix_ms}"),
             Self::RaiseVersion { to } => write!(f, "raise the cluster to version {to}"),

@@ -73,6 +73,7 @@ fn actions() -> impl Strategy<Value = Action> {
         2 => (0..3_u64, 0..2_usize).prop_map(|(replaces, text)| Action::SetAccess { replaces, text }),
         1 => (0..=LOCKS.len() + 1, prop_oneof![Just(0), 0..3_u64], 0..9_u64)
             .prop_map(|(foreign, age, fences_above)| Action::SetPrefixes { foreign, age, fences_above }),
+        6 => (0..1_000_usize, transactions()).prop_map(|(choice, import)| Action::Move { choice, import }),
         3 => (0..4_000_u64).prop_map(|unix_ms| Action::SetEpoch { unix_ms }),
         2 => prop_oneof![Just(3), 0..6_u16].prop_map(|to| Action::RaiseVersion { to }),
     ]

@@ -4,6 +4,7 @@ use holdfast_core::keys::{
     Author, Blob, CallId, Change, ClockReading, Condition, Effect, End, Expiry, KEY_BYTES_DEFAULT, Key,
     Proposal, Score, Step, Transaction, TransactionId,
 };
+use holdfast_core::upstream::{Server, Transition, UpstreamChange};
 use holdfast_core::{ClusterTime, Op, Owner};
 use proptest::prelude::*;
 
@@ -29,6 +30,31 @@ pub(super) fn call_of(person: usize) -> CallId {
 }
 
 impl Planned {
+    /// A transition of a move from Redis. Most are possible now.
+    pub(super) fn transition(&self, model: &Model, choice: usize) -> Op {
+        let mut all = vec![
+            Transition::Decline,
+            Transition::Forward(Server::default()),
+            Transition::Drain(vec!["*".into()]),
+            Transition::Seal,
+            Transition::Import { steps: self.steps.clone(), bytes_max: KEY_BYTES_DEFAULT },
+            Transition::TakeOver,
+            Transition::HandBack(Server::default()),
+            Transition::Abort,
+            Transition::DropKeys,
+        ];
+        if choice < 200 {
+            all.extend([Transition::Prolong, Transition::Forget]);
+        } else {
+            all.retain(|transition| model.allows(transition));
+        }
+        Op::ChangeUpstream(Box::new(UpstreamChange {
+            replaces: model.upstream.changes.len() as u64,
+            id: self.person as u64,
+            transition: all.remove(choice % all.len()),
+        }))
+    }
+
     pub(super) fn op(&self, model: &Model) -> Op {
         let condition = |key: &Key| {
             let version = model.keys.get(key).map(|stored| stored.version);

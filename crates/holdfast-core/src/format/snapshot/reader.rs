@@ -1,0 +1,173 @@
+//! Reads the records of a snapshot.
+
+use triomphe::Arc;
+
+use super::restore::restore;
+use super::{Body, Header, RECORD_LEN_MAX, Record, SnapshotError};
+use crate::events::event::Event;
+use crate::keys::space::KeySpace;
+use crate::locks::lock::Lock;
+use crate::planted::if_planted;
+use crate::table::LockTable;
+use crate::transactions::entry::{Entry, EntryExtras};
+use crate::transactions::key::Key;
+use crate::values::owner_pool::OwnerPool;
+use crate::values::slots::Slots;
+use crate::values::text::LockName;
+use crate::values::version::{ClusterVersion, VersionRange};
+
+/// Builds a table from a stream of pieces, cut in any way.
+#[derive(Debug, Default)]
+pub struct SnapshotReader {
+    supported_versions: VersionRange,
+    buffer: Vec<u8>,
+    header: Option<Header>,
+    body: Body,
+    keys: KeySpace,
+    owners: OwnerPool,
+}
+
+impl SnapshotReader {
+    /// A reader that accepts these cluster versions. The default accepts those of this program.
+    pub fn supporting(supported_versions: VersionRange) -> Self {
+        Self { supported_versions, ..Self::default() }
+    }
+
+    /// Reads the cluster version from the first bytes of a snapshot; none if they are not a header.
+    pub fn version_of(begin: &[u8]) -> Option<ClusterVersion> {
+        version_of_header(begin.get(4..)?)
+    }
+
+    /// Takes the next piece.
+    pub fn push(&mut self, piece: &[u8]) -> Result<(), SnapshotError> {
+        let mut buffer = std::mem::take(&mut self.buffer);
+        buffer.extend_from_slice(piece);
+        let mut rest = buffer.as_slice();
+        while let Some((len, body)) = rest.split_first_chunk::<4>() {
+            let len = u32::from_le_bytes(*len) as usize;
+            if len > RECORD_LEN_MAX {
+                return Err(SnapshotError::Malformed);
+            }
+            let Some((record, tail)) = body.split_at_checked(len) else { break };
+            self.take(record)?;
+            rest = tail;
+        }
+        let taken = buffer.len() - rest.len();
+        buffer.drain(..taken);
+        self.buffer = buffer;
+        Ok(())
+    }
+
+    fn take(&mut self, record: &[u8]) -> Result<(), SnapshotError> {
+        if self.header.is_none() {
+            self.header = Some(read_header(record, self.supported_versions)?);
+            return Ok(());
+        }
+        let body = &mut self.body;
+        match decode(record)? {
+            Record::Header(_) => return Err(SnapshotError::Malformed),
+            Record::Lock(name, lock) => self.take_lock(name, lock, Vec::new())?,
+            Record::LockWithSlots(name, lock, slots) => self.take_lock(name, lock, slots)?,
+            Record::Tombstone(key, tombstone) => drop(body.tombstones.insert(key, tombstone)),
+            Record::Many(key, many) => drop(body.many.insert(key, many)),
+            Record::Session(id, session) => drop(body.sessions.insert(id, session)),
+            Record::EndedSession(id, ended) => drop(body.ended_sessions.insert(id, ended)),
+            Record::Event(event) => body.events.push_back(event),
+            Record::EventWithSlots(event, slots) => body.events.push_back(Event { slots, ..event }),
+            Record::ReopensSince(unix_ms) => body.reopens_since = Some(unix_ms),
+            Record::Forced(id, holds) => drop(body.forced.insert(id, holds)),
+            Record::HoldLimit(caller, limit) => drop(body.hold_limits.insert(caller, limit)),
+            Record::Key(key, entry) => self.take_key(&key, entry, EntryExtras::default())?,
+            Record::KeyWithExtras(key, entry, extras) => self.take_key(&key, entry, extras)?,
+            Record::Slowdown(slowdown) => {
+                self.keys.state.epoch.as_mut().ok_or(SnapshotError::Malformed)?.slowdown = Some(slowdown);
+            }
+            Record::KeyState(state) => self.keys.state = state,
+            Record::Activity(activity) => body.activity = Some(activity),
+            Record::Access(access) => body.access = Some(access),
+            Record::Prefixes(prefixes) => body.prefixes = prefixes,
+            Record::Upstream(upstream) => body.upstream = upstream,
+        }
+        Ok(())
+    }
+
+    fn take_lock(
+        &mut self,
+        name: LockName,
+        mut lock: Arc<Lock>,
+        slots: Vec<Slots>,
+    ) -> Result<(), SnapshotError> {
+        if !lock.is_in_order() {
+            return Err(SnapshotError::Malformed);
+        }
+        let mut slots = slots.into_iter();
+        for hold in Arc::make_mut(&mut lock).holders.iter_mut() {
+            self.owners.intern(&mut hold.owner);
+            hold.set_slots(slots.next().unwrap_or_default());
+        }
+        self.body.locks.insert(name, lock);
+        Ok(())
+    }
+
+    fn take_key(
+        &mut self,
+        key: &Key,
+        mut entry: Arc<Entry>,
+        extras: EntryExtras,
+    ) -> Result<(), SnapshotError> {
+        if !entry.is_valid() {
+            return Err(SnapshotError::Malformed);
+        }
+        Arc::make_mut(&mut entry).extras = extras;
+        if let Some(take) = &mut Arc::make_mut(&mut entry).take {
+            self.owners.intern(&mut take.owner);
+        }
+        if_planted!(KeyTtlLostInSnapshot, Arc::make_mut(&mut entry).lease = None);
+        self.keys.put(key, Some(entry));
+        Ok(())
+    }
+
+    /// The table, once every piece was taken.
+    pub fn finish(self) -> Result<LockTable, SnapshotError> {
+        let header = self.header.ok_or(SnapshotError::Incomplete)?;
+        let body = self.body;
+        let complete = self.buffer.is_empty()
+            && body.locks.len() as u64 == header.locks
+            && body.tombstones.len() as u64 == header.tombstones
+            && body.many.len() as u64 == header.many
+            && body.sessions.len() as u64 == header.sessions
+            && body.ended_sessions.len() as u64 == header.ended_sessions
+            && body.events.len() as u64 == header.events
+            && (body.access.is_some() || header.version < ClusterVersion::SECOND);
+        if !complete {
+            return Err(SnapshotError::Incomplete);
+        }
+        restore(header, body, self.keys).ok_or(SnapshotError::Malformed)
+    }
+}
+
+/// Checks the version first, because the rest of the header depends on it.
+fn read_header(record: &[u8], supported_versions: VersionRange) -> Result<Header, SnapshotError> {
+    if let Some(found) = version_of_header(record).filter(|found| !supported_versions.contains(*found)) {
+        return Err(SnapshotError::Version { found, supported_versions });
+    }
+    match decode(record)? {
+        Record::Header(header) => Ok(header),
+        _ => Err(SnapshotError::Malformed),
+    }
+}
+
+/// The version has the same position in every format.
+fn version_of_header(record: &[u8]) -> Option<ClusterVersion> {
+    match postcard::take_from_bytes::<(u32, ClusterVersion)>(record) {
+        Ok(((0, version), _)) => Some(version),
+        _ => None,
+    }
+}
+
+fn decode(record: &[u8]) -> Result<Record, SnapshotError> {
+    match postcard::take_from_bytes(record) {
+        Ok((record, [])) => Ok(record),
+        _ => Err(SnapshotError::Malformed),
+    }
+}

@@ -1,0 +1,30 @@
+//! What a node needs to copy the whole key space from another store, or to it. None of this is a read of the draft.
+
+use crate::keys::draft::Draft;
+use crate::transactions::effect::Refusal;
+use crate::transactions::key::Key;
+use crate::transactions::transaction::Step;
+use crate::transactions::value::Value;
+use crate::values::text::LockName;
+
+impl Draft {
+    /// Applies a step without the limits of one transaction, to see whether it fits. The draft is abandoned.
+    pub fn rehearse(&mut self, step: &Step) -> Result<(), Refusal> {
+        self.abandon();
+        self.overlay.apply(self.source.base(), step, |_, _| {})
+    }
+
+    /// All committed keys, each with its value and the rest of its TTL in milliseconds.
+    pub fn stored(&self) -> impl Iterator<Item = (&Key, &Value, Option<u64>)> {
+        self.source.entries.iter().map(|(key, entry)| {
+            let left_ms = entry.deadline().map(|deadline| deadline.since(self.overlay.now).max(1));
+            (key, &entry.value, left_ms)
+        })
+    }
+
+    /// All locks that are held or waited for over HTTP.
+    pub fn all_locks_in_use(&self) -> impl Iterator<Item = &LockName> {
+        let base = self.base();
+        base.locks.iter().filter(move |(_, lock)| base.is_in_use(lock)).map(|(name, _)| name)
+    }
+}
