@@ -52,7 +52,7 @@ func New(options ...ClientOption) (*Client, error) {
 		now: s.clock, timeout: s.timeout, longPoll: s.longPoll, logger: s.logger,
 		limits:     newLimits(descriptorLimit()),
 		label:      s.label(),
-		goroutines: goroutines{holds: map[goroutineKey][]*lease{}},
+		goroutines: goroutines{holds: map[goroutineKey][]*lease{}, workDepth: map[string]int{}},
 		closed:     make(chan struct{}),
 		enclosing:  enclosingHolds(s.getenv("HOLDFAST_HOLDS")),
 		leases:     map[*lease]struct{}{},

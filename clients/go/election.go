@@ -40,13 +40,16 @@ func (c *Client) Campaign(ctx context.Context, name string, value any, options .
 // It returns the result of a work that has not lost its lead. Otherwise it returns an error when ctx ends, the client
 // is closed, or the cluster refuses the campaign. The leader's value is null until [Leadership.Proclaim].
 func (c *Client) Lead(ctx context.Context, name string, work func(context.Context, *Leadership) error, options ...Option) error {
-	defer c.work.begin()()
+	defer c.beginWork()()
 	for {
 		lead, err := c.Campaign(ctx, name, nil, options...)
 		switch {
 		case err == nil:
 			err = lead.run(ctx, func(ctx context.Context, _ *Held) error { return work(ctx, lead) })
-			if !errors.Is(lead.Err(), ErrLost) {
+			wasStoppedInVain := lead.lease.isHandOverRefused.Load() && (err == nil || errors.Is(err, context.Canceled))
+			if wasStoppedInVain {
+				_ = c.now.sleep(ctx, c.now()+pauseMax)
+			} else if !errors.Is(lead.Err(), ErrLost) {
 				return err
 			}
 		case ctx.Err() != nil:
@@ -75,56 +78,6 @@ func (l *Leadership) Proclaim(ctx context.Context, value any) error {
 		return err
 	}
 	return l.send(ctx, "/proclaim", "value", text)
-}
-
-// HandOver passes the lead to the candidate with this [Owner]. It first ends the leadership's context, because the
-// next leader may begin before the answer arrives.
-//
-// After a [*RefusedError] such as "no_such_candidate" you still lead, and [Held.Context] returns a new context.
-// Without an answer, the lead is released.
-func (l *Leadership) HandOver(ctx context.Context, owner string) error {
-	if err := checkText("the next leader", owner, ownerBytesMax); err != nil {
-		return err
-	}
-	if err := l.Err(); err != nil {
-		return err
-	}
-	ctx, stop := outlastingRelease(ctx)
-	defer stop()
-	lease := l.lease
-	lease.mu.Lock()
-	lease.handingOver = true
-	lease.work.cancel(ErrReleased)
-	lease.mu.Unlock()
-
-	err := l.send(ctx, "/hand-over", "to", owner)
-	switch {
-	case err == nil:
-		_ = lease.endWithoutRelease()
-	case refusalCode(err) != "":
-		lease.mu.Lock()
-		defer lease.mu.Unlock()
-		if lease.handingOver = false; lease.ending == nil {
-			lease.work = lease.newContext()
-		}
-	default:
-		awaitBriefly(lease.startRelease(unfinished))
-	}
-	return err
-}
-
-// outlastingRelease returns a context that ends with ctx, unless a release ends ctx. A hand-over may be called with the
-// context of the leadership that it ends.
-func outlastingRelease(ctx context.Context) (outlasting context.Context, stop func() bool) {
-	outlasting, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	if ctx.Err() != nil {
-		outlasting = ctx
-	}
-	return outlasting, context.AfterFunc(ctx, func() {
-		if cause := context.Cause(ctx); !errors.Is(cause, ErrReleased) {
-			cancel(cause)
-		}
-	})
 }
 
 func (l *Leadership) send(ctx context.Context, action, field string, value any) error {

@@ -10,10 +10,11 @@ import (
 )
 
 // goroutines remembers which goroutine took which hold, for callers that do not pass a hold's context on. It is a
-// guess, and only serves to find deadlocks.
+// guess, and only serves to find callers that would wait for themselves.
 type goroutines struct {
-	mu    sync.Mutex // Also guards lease.taker.
-	holds map[goroutineKey][]*lease
+	mu        sync.Mutex // Also guards lease.taker.
+	holds     map[goroutineKey][]*lease
+	workDepth map[string]int // How many calls of Do, Once and Lead each goroutine is in.
 }
 
 // The key with the name "" has the holds that lend their owner.
@@ -82,6 +83,26 @@ func (g *goroutines) newest(name string) *lease {
 
 // lender returns this goroutine's last hold with a default owner, or nil.
 func (g *goroutines) lender() *lease { return g.newest("") }
+
+func (g *goroutines) enterWork() (leave func()) {
+	goroutine := goroutineID()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.workDepth[goroutine]++
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.workDepth[goroutine]--; g.workDepth[goroutine] == 0 {
+			delete(g.workDepth, goroutine)
+		}
+	}
+}
+
+func (g *goroutines) isInsideWork() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.workDepth[goroutineID()] > 0
+}
 
 func keysOf(l *lease) (keys []goroutineKey) {
 	for _, name := range l.spec.names {

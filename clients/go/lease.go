@@ -36,8 +36,10 @@ type lease struct {
 	handingOver bool
 	members     map[*lease]struct{} // The holds of a session.
 
-	isOwnerLent atomic.Bool // Whether an inner attempt or hold uses its owner.
-	taker       taker
+	isOwnerLent       atomic.Bool // Whether an inner attempt or hold uses its owner.
+	hasWork           atomic.Bool // Whether a function of Do, Once or Lead runs under it.
+	isHandOverRefused atomic.Bool // Whether the last hand-over ended the work's context, and was then refused.
+	taker             taker
 }
 
 func newLease(values context.Context, c *Client, s *spec, token string) *lease {

@@ -34,7 +34,7 @@ func (c *Client) LockMany(ctx context.Context, names []string, options ...Option
 //
 // The error joins that of work and a loss. A release without an answer is only logged, because the work is done.
 func (c *Client) Do(ctx context.Context, name string, work func(context.Context, *Held) error, options ...Option) error {
-	defer c.work.begin()()
+	defer c.beginWork()()
 	held, err := c.Lock(ctx, name, options...)
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func (c *Client) Do(ctx context.Context, name string, work func(context.Context,
 func (c *Client) Once(
 	ctx context.Context, name string, interval time.Duration, work func(context.Context, *Held) error, options ...Option,
 ) (ran bool, err error) {
-	defer c.work.begin()()
+	defer c.beginWork()()
 	held, err := c.Lock(ctx, name, slices.Concat([]Option{Wait(0), Every(interval)}, options)...)
 	if errors.Is(err, ErrAlreadyDone) || errors.Is(err, ErrBusy) && ctx.Err() == nil {
 		return false, nil
@@ -148,7 +148,9 @@ func (h *Held) run(ctx context.Context, work func(context.Context, *Held) error)
 	// A hand-over ends the context before the hold has an error.
 	stop := context.AfterFunc(h.Context(), func() { cancel(cmp.Or(h.Err(), ErrReleased)) })
 	mode := unfinished
+	h.lease.hasWork.Store(true)
 	defer func() {
+		h.lease.hasWork.Store(false)
 		stop()
 		cancel(ErrReleased)
 		if lost := h.lease.release(ctx, mode); errors.Is(lost, ErrLost) && !errors.Is(err, lost) {

@@ -22,7 +22,11 @@ const (
 func (l *lease) release(ctx context.Context, mode releaseMode) error {
 	released := l.startRelease(mode)
 	if err := l.err(); errors.Is(err, ErrLost) {
-		awaitBriefly(released)
+		if l.completesRun(mode) {
+			<-released // The shutdown must not end the lock's session first.
+		} else {
+			awaitBriefly(released)
+		}
 		return err
 	}
 	select {
@@ -40,7 +44,7 @@ func (l *lease) startRelease(mode releaseMode) <-chan struct{} {
 	l.releaseOnce.Do(func() {
 		_ = l.err() // A deadline that is over comes before the release.
 		lost := errors.Is(l.end(ErrReleased), ErrLost)
-		if session := l.spec.session; session != nil && session.err() != nil {
+		if session := l.spec.session; session != nil && session.err() != nil && !l.completesRun(mode) {
 			close(l.released) // The end of the session frees the lock.
 			return
 		}
@@ -51,12 +55,21 @@ func (l *lease) startRelease(mode releaseMode) <-chan struct{} {
 		req := l.spec.action(forRelease, l.token, sessionID)
 		if lost || mode == abandoned {
 			delete(req.body, "names") // With names, the cluster releases nothing if one of them is not held.
-		} else if mode == completed && l.spec.fields["once"] != nil {
+		}
+		if l.completesRun(mode) {
 			req.body["done"] = true
 		}
 		l.client.spawn(func() { l.free(req, mode) })
 	})
 	return l.released
+}
+
+// completesRun reports whether the release marks a run as done. A closing client keeps its leases, so its runs count.
+func (l *lease) completesRun(mode releaseMode) bool {
+	if lost := (*LostError)(nil); errors.As(l.err(), &lost) && lost.Reason != LostClosed {
+		return false
+	}
+	return mode == completed && l.spec.fields["once"] != nil
 }
 
 // endWithoutRelease ends a lease that somebody else continues. A later release does nothing.

@@ -3,6 +3,7 @@ package holdfast
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -30,15 +31,75 @@ func (c *Client) Close() error {
 //
 // If ctx ends while work still runs, the remaining leases run out instead, and the error wraps that of ctx. The client
 // does not know the work under a plain [Client.Lock], so stop that first. Further calls only wait for the first.
+//
+// Inside one of those functions, or with its context, Shutdown returns at once and continues in the background. The
+// work then has until the deadline of ctx, or 5 s if there is none.
 func (c *Client) Shutdown(ctx context.Context) error {
-	if c.closing.Swap(true) {
+	isFirst, isInside := !c.closing.Swap(true), c.isInsideWork(ctx)
+	switch {
+	case isFirst && isInside:
+		c.finishShutdownInBackground(ctx, c.stopWork())
+		return nil
+	case isFirst:
+		return c.finishShutdown(ctx, c.stopWork())
+	case isInside:
+		return nil
+	default:
 		return await(ctx, c.closed)
 	}
-	defer close(c.closed)
-	defer c.disconnect()
+}
+
+// beginWork counts a call of Do, Once or Lead. The last one of a closing client waits for the releases, because the
+// program may exit next.
+func (c *Client) beginWork() (end func()) {
+	endWork, leaveGoroutine := c.work.begin(), c.goroutines.enterWork()
+	return func() {
+		leaveGoroutine()
+		endWork()
+		if c.closing.Load() && isClosed(c.work.idle()) {
+			<-c.closed
+		}
+	}
+}
+
+// isInsideWork reports whether a caller that waited for the work would wait for itself.
+func (c *Client) isInsideWork(ctx context.Context) bool {
+	hasWork := func(l *lease) bool { return l.hasWork.Load() }
+	return slices.ContainsFunc(c.holdsAround(ctx), hasWork) || c.goroutines.isInsideWork()
+}
+
+// stopWork ends all calls and the contexts of all holds. It returns the leases that were in force.
+func (c *Client) stopWork() []*lease {
 	c.stopCalls(ErrClosed)
 	leases := c.leasesInForce()
-	if err := c.stopWork(ctx, leases); err != nil {
+	for _, l := range leases {
+		for _, member := range l.currentMembers() {
+			_ = member.lose(LostClosed, nil) // Otherwise its reason would be the end of the session.
+		}
+		_ = l.lose(LostClosed, nil)
+	}
+	return leases
+}
+
+// finishShutdownInBackground takes only the deadline from ctx, which the shutdown itself may have ended.
+func (c *Client) finishShutdownInBackground(ctx context.Context, leases []*lease) {
+	deadline, hasDeadline := ctx.Deadline()
+	if !hasDeadline {
+		deadline = time.Now().Add(workWait)
+	}
+	go func() {
+		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+		defer cancel()
+		if err := c.finishShutdown(ctx, leases); err != nil {
+			c.warn(withoutPrefix(err))
+		}
+	}()
+}
+
+func (c *Client) finishShutdown(ctx context.Context, leases []*lease) error {
+	defer close(c.closed)
+	defer c.disconnect()
+	if err := c.awaitWork(ctx, leases); err != nil {
 		return fmt.Errorf("holdfast: work still runs, so its locks stay taken until their leases end: %w", err)
 	}
 	for _, l := range leases {
@@ -47,11 +108,10 @@ func (c *Client) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-func (c *Client) stopWork(ctx context.Context, leases []*lease) error {
+func (c *Client) awaitWork(ctx context.Context, leases []*lease) error {
 	renewing, stopRenewing := context.WithCancel(ctx)
 	defer stopRenewing()
 	for _, l := range leases {
-		_ = l.lose(LostClosed, nil)
 		if l.spec.session == nil {
 			c.spawn(func() { l.renewUntilReleased(renewing) })
 		}

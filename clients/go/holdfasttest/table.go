@@ -218,3 +218,10 @@ func (t *table) info(name string) holdfast.LockInfo {
 	}
 	return info
 }
+
+func (t *table) queue(name string) (waiters []object) {
+	for _, a := range t.matching(func(a *attempt) bool { return !a.granted && a.claimOf(name) != nil }) {
+		waiters = append(waiters, object{"owner": a.Owner})
+	}
+	return waiters
+}

@@ -208,7 +208,10 @@ func (t *table) read(action, name, prefix string) object {
 		}
 		return object{"locks": locks, "seq": info.Seq}
 	default:
-		return object{"name": name, "holders": info.Holders, "queue_length": info.QueueLength, "limit": info.Limit, "seq": info.Seq}
+		return object{
+			"name": name, "holders": info.Holders, "limit": info.Limit, "seq": info.Seq,
+			"queue": t.queue(name), "queue_length": info.QueueLength,
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,7 +17,7 @@ func TestShutdownEndsASessionOnlyAfterTheWorkInIt(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *scene) {
 		var shutdown func() (any, error)
 		err := s.locks.Do(s.ctx, s.name, func(ctx context.Context, _ *holdfast.Held) error {
-			shutdown = later(func() (any, error) { return nil, s.locks.Shutdown(s.ctx) })
+			shutdown = s.startShutdown(s.ctx)
 			<-ctx.Done()
 			is(t, errorOf(s.others.Lock(s.ctx, s.name, holdfast.Wait(300*time.Millisecond))), holdfast.ErrBusy)
 			return nil
@@ -29,12 +30,50 @@ func TestShutdownEndsASessionOnlyAfterTheWorkInIt(t *testing.T) {
 
 func TestShutdownReportsWorkThatOutlastsIt(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *scene) {
-		_ = s.locks.Do(s.ctx, s.name, func(ctx context.Context, _ *holdfast.Held) error {
-			is(t, s.locks.Shutdown(ctx), context.Canceled)
+		ended, cancel := context.WithCancel(s.ctx)
+		cancel()
+		_ = s.locks.Do(s.ctx, s.name, func(context.Context, *holdfast.Held) error {
+			is(t, errorOf(s.startShutdown(ended)()), context.Canceled)
 			ok(t, s.locks.Close())
 			is(t, errorOf(s.others.TryLock(s.ctx, s.name)), holdfast.ErrBusy)
 			return nil
 		}, hour)
+	})
+}
+
+func (s *scene) startShutdown(ctx context.Context) (result func() (any, error)) {
+	return later(func() (any, error) { return nil, s.locks.Shutdown(ctx) })
+}
+
+func TestClosingInsideTheWorkReleasesEverythingAfterIt(t *testing.T) {
+	for name, closeClient := range map[string]func(context.Context, *scene) error{
+		"goroutine": func(_ context.Context, s *scene) error { return s.locks.Close() },
+		"context":   func(ctx context.Context, s *scene) error { return errorOf(s.startShutdown(ctx)()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, s *scene) {
+				plain := must(s.locks.Lock(s.ctx, s.name+"/plain", hour))
+				is(t, s.locks.Do(s.ctx, s.name, func(ctx context.Context, _ *holdfast.Held) error {
+					ok(t, closeClient(ctx, s))
+					is(t, ctx.Err(), context.Canceled)
+					same(t, len(s.state().Holders), 1)
+					return nil
+				}, hour), holdfast.ErrLost)
+				ok(t, errorOf(s.others.LockMany(s.ctx, []string{s.name, plain.Name()}, holdfast.Wait(0))))
+			})
+		})
+	}
+}
+
+func TestAJobThatSucceedsDuringAShutdownIsCompletedBeforeItsSessionEnds(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *scene) {
+		_, err := s.locks.Once(s.ctx, s.name, time.Hour, func(ctx context.Context, _ *holdfast.Held) error {
+			s.startShutdown(s.ctx)
+			<-ctx.Done()
+			return nil
+		}, holdfast.InSession(must(s.locks.OpenSession(s.ctx, hour))))
+		is(t, err, holdfast.ErrLost)
+		is(t, errorOf(s.others.Lock(s.ctx, s.name, holdfast.Every(time.Hour))), holdfast.ErrAlreadyDone)
 	})
 }
 
@@ -64,13 +103,55 @@ func TestLeadReturnsWhenItsContextEndsWithTheLossOfAnotherLock(t *testing.T) {
 	is(t, connect(t).Lead(ctx, t.Name(), nil), context.Canceled, holdfast.ErrLost)
 }
 
-func TestAHandOverWithTheContextOfItsLeadReachesTheCluster(t *testing.T) {
+func TestTheWorkOfLeadOutlastsAHandOverToNobodyAndEndsWithOneToACandidate(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *scene) {
-		err := s.locks.Lead(s.ctx, s.name, func(ctx context.Context, lead *holdfast.Leadership) error {
-			return lead.HandOver(ctx, "nobody")
-		}, hour)
-		var refused *holdfast.RefusedError
-		same(t, errors.As(err, &refused), true)
+		ok(t, s.locks.Lead(s.ctx, s.name, func(ctx context.Context, lead *holdfast.Leadership) error {
+			same(t, as[*holdfast.RefusedError](t, lead.HandOver(ctx, "b")).Code, "no_such_candidate")
+			next := s.waiter(holdfast.Owner("b"))
+			ok(t, ctx.Err())
+			ok(t, lead.HandOver(ctx, "b"))
+			<-ctx.Done()
+			return errorOf(next())
+		}, hour))
+	})
+}
+
+func TestLeadCampaignsAgainIfTheCandidateLeavesDuringAHandOver(t *testing.T) {
+	t.Parallel()
+	cluster := holdfasttest.NewCluster()
+	defer cluster.Close()
+	others := cluster.Client()
+	s := newScene(t, cluster.Client(beforeHandOver(func() { _ = others.Close() })), others)
+	terms := 0
+	ok(t, s.locks.Lead(s.ctx, s.name, func(ctx context.Context, lead *holdfast.Leadership) error {
+		if terms++; terms == 1 {
+			later(func() (*holdfast.Held, error) { return others.Lock(s.ctx, s.name, holdfast.Owner("b")) })
+			s.awaitQueue(1)
+			same(t, as[*holdfast.RefusedError](t, lead.HandOver(ctx, "b")).Code, "no_such_candidate")
+			<-ctx.Done()
+		}
+		return ctx.Err()
+	}))
+	same(t, terms, 2)
+}
+
+func TestAHandOverKeepsTheDeadlineOfAContextFromItsLead(t *testing.T) {
+	t.Parallel()
+	cluster := holdfasttest.NewCluster()
+	defer cluster.Close()
+	locks := cluster.Client(beforeHandOver(func() { cluster.SetReachable(false) }))
+	lead := must(locks.Campaign(t.Context(), "manager", nil))
+	ctx, cancel := context.WithTimeout(lead.Context(), 50*time.Millisecond)
+	defer cancel()
+	is(t, lead.HandOver(ctx, "b"), context.DeadlineExceeded)
+	cluster.SetReachable(true)
+}
+
+func beforeHandOver(visit func()) holdfast.ClientOption {
+	return beforeEachRequest(func(request *http.Request) {
+		if strings.HasSuffix(request.URL.Path, "/hand-over") {
+			visit()
+		}
 	})
 }
 
@@ -78,10 +159,10 @@ type roundTripper func(*http.Request) (*http.Response, error)
 
 func (f roundTripper) RoundTrip(request *http.Request) (*http.Response, error) { return f(request) }
 
-func beforeEachRequest(visit func()) holdfast.ClientOption {
+func beforeEachRequest(visit func(*http.Request)) holdfast.ClientOption {
 	return holdfast.WithTransportWrapper(func(next http.RoundTripper) http.RoundTripper {
 		return roundTripper(func(request *http.Request) (*http.Response, error) {
-			visit()
+			visit(request)
 			return next.RoundTrip(request)
 		})
 	})
@@ -93,7 +174,7 @@ func TestLeadOutlastsAnOutageThatEndsACampaign(t *testing.T) {
 	defer cluster.Close()
 	var outageEnd atomic.Int64
 	outageEnd.Store(time.Now().Add(time.Hour).UnixMilli())
-	locks := cluster.Client(holdfast.WithTimeout(20*time.Millisecond), beforeEachRequest(func() {
+	locks := cluster.Client(holdfast.WithTimeout(20*time.Millisecond), beforeEachRequest(func(*http.Request) {
 		cluster.SetReachable(time.Now().UnixMilli() > outageEnd.Load())
 	}))
 	is(t, errorOf(locks.Campaign(t.Context(), "manager", nil)), holdfast.ErrUnreachable)
@@ -103,7 +184,7 @@ func TestLeadOutlastsAnOutageThatEndsACampaign(t *testing.T) {
 
 func TestWrappedTransportKeepsTheCertificates(t *testing.T) {
 	var requests atomic.Int64
-	locks := startSecured(t).connect("olga", beforeEachRequest(func() { requests.Add(1) }))
+	locks := startSecured(t).connect("olga", beforeEachRequest(func(*http.Request) { requests.Add(1) }))
 	ok(t, must(locks.TryLock(t.Context(), "traced")).Release(t.Context()))
 	same(t, requests.Load() >= 2, true)
 }
