@@ -196,6 +196,8 @@ export class Client implements AsyncDisposable {
   /**
    * Cancels all calls, and aborts the signals of all holds. It renews them until their work has ended, and then releases
    * them. If work outlasts `timeoutMs`, the remaining leases run out instead. A program can also end without this.
+   *
+   * Inside such work it returns at once, and the releases follow when the work has ended.
    */
   close(): Promise<void>;
   close(options: CloseOptions): Promise<void>;

@@ -36,8 +36,8 @@ const commands = {
     }
     emit("crowded");
   },
-  work: ({ name, ttl_ms }) =>
-    locks.withLock(name, { ttlMs: ttl_ms }, (granted) => {
+  work: ({ name, ttl_ms, once_ms }) =>
+    locks.withLock(name, { ttlMs: ttl_ms, everyMs: once_ms }, (granted) => {
       store(granted);
       return new Promise((resolve) => {
         finish = resolve;

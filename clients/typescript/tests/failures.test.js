@@ -105,12 +105,22 @@ test("a holder's process", { concurrency: true }, async (t) => {
         const source = `await locks.withLock("${name}", { ttlMs: 7000 }, async (held) => {
           for (const ms of [3500, 3500, 3500, 3500]) {
             Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-            await new Promise((resolve) => ${pause}(resolve));
+            await new Promise((resolve) => ${pause}(resolve, 100));
           }
         });`;
         assert.equal(await startScript(endpoints, source).status, 0);
       }),
     ),
+
+    it("that blocks for two thirds of the TTL, just before a third is over, keeps its lock", async (name) => {
+      let blockedMs = 0;
+      const blocking = connect(t, { endpoints, clock: () => blockedMs });
+      const held = await blocking.lock(name, { ttlMs: HOUR });
+      blockedMs += HOUR / 3 - 1000;
+      await eventually(() => held.timeLeftMs > (HOUR * 2) / 3);
+      blockedMs += (HOUR * 2) / 3;
+      await held.release();
+    }),
 
     ...[1, 150].map((count) =>
       it(`with 128 descriptors serves 150 waiters for ${count} locks`, async (name) => {

@@ -106,6 +106,7 @@ export class Handle implements Renewing {
     const { cluster, requests, session } = lease;
     lease.isHeld();
     lease.stop();
+    if (done && lease.loss?.reason === "closed" && (await this.#completeWhileClosing())) throw lease.loss;
     lease.finish();
     if (!lease.loss) {
       try {
@@ -125,6 +126,19 @@ export class Handle implements Renewing {
     // The service may not know of the loss, or only of that of one lock among several.
     await this.#cleanUp(requests, session);
     throw lease.loss;
+  }
+
+  /** A closing client keeps its leases and sessions until the work has finished, so the run still counts. */
+  async #completeWhileClosing(): Promise<boolean> {
+    const lease = this.#lease;
+    try {
+      await lease.cluster.call(lease.requests.release(true));
+    } catch (error) {
+      lease.cluster.settings.warn(`the run of ${lease.label} was not completed, and may be repeated: ${error}`);
+      return false;
+    }
+    lease.finish();
+    return true;
   }
 }
 

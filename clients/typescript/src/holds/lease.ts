@@ -5,7 +5,7 @@ import type { Granted, Requests } from "../calls/requests.js";
 import { labelOf } from "../calls/target.js";
 import { lossOf } from "../http/wire.js";
 import { LockLostError, type LossReason } from "../model/errors.js";
-import { localDeadline } from "../time/clock.js";
+import { localDeadline, renewalDue } from "../time/clock.js";
 import { afterIo } from "../time/timers.js";
 import { childController, wait } from "../time/wait.js";
 
@@ -17,8 +17,8 @@ export class Lease {
   granted: Granted;
   /** Called when it begins and ceases to be in force. */
   onChange: (isInForce: boolean) => void = () => {};
-  /** What runs under it, as far as the client knows: a callback as of `withLock`, or a block of `await using`. */
-  scope: "callback" | "block" | undefined;
+  /** Whether known work runs under it: a callback as of `withLock`, or a block of `await using`. */
+  hasScope = false;
   /** Whether the holder has let go of it, by a release or by passing it on. A loss alone does not stop the work. */
   isFinished = false;
   readonly finished: Promise<void>;
@@ -115,9 +115,9 @@ export class Lease {
   async renewUntilFinished(signal: AbortSignal): Promise<void> {
     const { clock } = this.cluster;
     const { ttlMs } = this.granted;
-    let until = this.#renewedAt + ttlMs / 3;
+    let until = renewalDue(this.#renewedAt, ttlMs);
     while (!(await wait(clock, { until, or: this.finished, signal }))) {
-      until = clock() + ttlMs / 3;
+      until = renewalDue(clock(), ttlMs);
       await this.#renew(clock() + ttlMs, signal);
     }
   }
@@ -161,7 +161,7 @@ export class Lease {
 
   async #keepRenewing(signal: AbortSignal): Promise<void> {
     const { clock } = this.cluster;
-    let until = this.#renewedAt + this.granted.ttlMs / 3;
+    let until = renewalDue(this.#renewedAt, this.granted.ttlMs);
     for (;;) {
       // A timer would let blocking work run first.
       if (clock() < until) await wait(clock, { until, signal, background: true });
@@ -170,7 +170,7 @@ export class Lease {
       const isRenewed = await this.#renew(this.deadline(), signal);
       // Refusals are repeated rarely, because the node audits each.
       const pauseMs = Math.min(this.granted.ttlMs / 10, Math.max((this.deadline() - clock()) / 4, 20));
-      until = isRenewed ? this.#renewedAt + this.granted.ttlMs / 3 : clock() + pauseMs;
+      until = isRenewed ? renewalDue(this.#renewedAt, this.granted.ttlMs) : clock() + pauseMs;
     }
   }
 

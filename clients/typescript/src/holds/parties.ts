@@ -20,20 +20,33 @@ const lent = new WeakSet<Lease>();
 let ownerCount = 0;
 
 export function runInScope<T>(lease: Lease, work: () => T): T {
-  lease.scope = "callback";
+  lease.hasScope = true;
   return scopes.run(extended(lease), work);
 }
 
 export function enterScope(lease: Lease): void {
-  lease.scope ??= "block";
+  lease.hasScope = true;
   scopes.enterWith(extended(lease));
+}
+
+export function runOutsideScopes(task: () => void): void {
+  scopes.run([], task);
+}
+
+export function hasScopes(): boolean {
+  return Boolean(scopes.getStore()?.length);
+}
+
+/** Whether the caller is part of work that a closing client waits for. */
+export function isInsideWork(cluster: Cluster): boolean {
+  return (scopes.getStore() ?? []).some((it) => it.cluster === cluster && !it.isFinished);
 }
 
 function extended(lease: Lease): Lease[] {
   return [...new Set([...(scopes.getStore() ?? []), lease])].filter((it) => it.isHeld());
 }
 
-export function enclosing(cluster: Cluster): Lease[] {
+function enclosing(cluster: Cluster): Lease[] {
   const { endpoints } = cluster.transport;
   const isSameCluster = (it: Lease) => it.cluster.transport.endpoints.some((url) => endpoints.includes(url));
   return (scopes.getStore() ?? []).filter((it) => isSameCluster(it) && it.isHeld() && it.granted.grants.length > 0);
@@ -63,7 +76,7 @@ export function refuseWaitForItself(cluster: Cluster, target: Target, owner: str
 
 /** The lock that blocks the target and was taken without a scope, so that its holder may be the waiter itself. */
 export function blockedByUnscoped(target: Target, all: Iterable<Lease>): string | undefined {
-  const unscoped = [...all].filter((it) => !it.scope);
+  const unscoped = [...all].filter((it) => !it.hasScope);
   return blockedBy(target, unscoped);
 }
 

@@ -10,7 +10,8 @@ import type { HoldOptions } from "../model/options.js";
 import { childController, wait } from "../time/wait.js";
 import { type CleanUp, leaseOf, SessionHandle } from "./handles.js";
 import { Lease } from "./lease.js";
-import { blockedByUnscoped, defaultOwner, enclosing, refuseWaitForCommand, refuseWaitForItself } from "./parties.js";
+import { blockedByUnscoped, defaultOwner, isInsideWork, refuseWaitForCommand, refuseWaitForItself } from "./parties.js";
+import { hasLossListener, unwatchProcess, watchProcess } from "./process.js";
 
 /** How long a caller waits for a release whose outcome changes nothing for it, and how long that release is tried. */
 const CLEAN_UP_WAIT_MS = 500;
@@ -92,18 +93,18 @@ export class Registry {
     await wait(clock, { until: clock() + CLEAN_UP_WAIT_MS, or: releasing });
   };
 
-  close(timeoutMs: number): Promise<void> {
-    // The listener of a signal may call this again, before the first call has returned.
+  async close(timeoutMs: number): Promise<void> {
+    // The caller's own work cannot end while it waits, so for such a caller the rest follows in the background.
+    const isInside = isInsideWork(this.cluster);
     if (!this.closed.aborted) this.#closed = this.#close(timeoutMs);
-    return Promise.resolve().then(() => this.#closed);
+    // The listener of a signal may call this again, before the first call has set the promise.
+    if (!isInside) await Promise.resolve().then(() => this.#closed);
   }
 
   async #close(timeoutMs: number): Promise<void> {
-    // The caller's own blocks cannot end while it waits.
-    const own = enclosing(this.cluster).filter((it) => it.scope === "block");
     this.#closing.abort(new HoldfastError("the client is closed"));
     const leases = this.#loseAll();
-    const working = leases.filter((it) => it.scope && !own.includes(it));
+    const working = leases.filter((it) => it.hasScope);
     if (working.length === 0 || (await this.#awaitWork(working, leases, timeoutMs))) this.#release(leases);
     else
       this.cluster.settings.warn(
@@ -148,19 +149,21 @@ export class Registry {
   }
 
   #add(lease: Lease): void {
-    if (holding.size === 0) process.on("beforeExit", beforeExit);
-    holding.add(this.#beforeExit);
+    watchProcess(this.#beforeExit);
     this.leases.add(lease);
   }
 
   #remove(lease: Lease): void {
     this.leases.delete(lease);
-    if (this.leases.size === 0) holding.delete(this.#beforeExit);
-    if (holding.size === 0) process.off("beforeExit", beforeExit);
+    if (this.leases.size === 0) unwatchProcess(this.#beforeExit);
   }
 
-  /** The program has nothing left to do, so nobody would ever release its locks. */
-  readonly #beforeExit = () => this.#release(this.#loseAll());
+  /** The program has nothing left to do. Unless it listens for a loss, nobody would ever release its locks. */
+  readonly #beforeExit = () => {
+    const watched = [...this.leases].find((it) => hasLossListener(it.signal));
+    if (watched) void watched.lost();
+    else this.#release(this.#loseAll());
+  };
 
   #loseAll(): Lease[] {
     const leases = [...this.leases].reverse();
@@ -214,11 +217,4 @@ export class Registry {
     work.then(forget, forget);
     return work;
   }
-}
-
-/** All clients that hold something share one listener. */
-const holding = new Set<() => void>();
-
-function beforeExit(): void {
-  for (const handle of [...holding]) handle();
 }

@@ -37,6 +37,12 @@ export function localDeadline(sent: number, ttlMs: number): number {
   return sent + ttlMs * 0.999 - Math.min(Math.max(ttlMs / 20, 20), 1000);
 }
 
+/** A little before a third of the TTL, so that work may block for two thirds at any moment and still renew in time. */
+export function renewalDue(sent: number, ttlMs: number): number {
+  const reserveMs = Math.min(ttlMs / 50, 1000);
+  return localDeadline(sent, ttlMs) - (ttlMs * 2) / 3 - reserveMs;
+}
+
 /** The period to ask for, so that a tick which is less late than the previous one still gets its run. */
 export function schedulePeriod(intervalMs: number): number {
   return Math.ceil(intervalMs - Math.max(intervalMs / 10, Math.min(intervalMs / 4, 60_000)));

@@ -1,0 +1,48 @@
+/** The events of the process that matter while a client holds something: its end, and new signal handlers. */
+
+import { type EventEmitter, getEventListeners } from "node:events";
+import { constants } from "node:os";
+import { hasScopes, runOutsideScopes } from "./parties.js";
+
+const events: EventEmitter = process;
+/** All clients share one listener for each event. */
+const exitHandlers = new Set<() => void>();
+
+export function watchProcess(onExit: () => void): void {
+  if (exitHandlers.size === 0) {
+    events.on("beforeExit", beforeExit);
+    events.prependListener("newListener", keepSignalOutsideScopes);
+  }
+  exitHandlers.add(onExit);
+}
+
+export function unwatchProcess(onExit: () => void): void {
+  exitHandlers.delete(onExit);
+  if (exitHandlers.size === 0) {
+    events.off("beforeExit", beforeExit);
+    events.off("newListener", keepSignalOutsideScopes);
+  }
+}
+
+/**
+ * Programs from before `held.lost()` rely on a listener to stay alive. The listener that `fetch` leaves behind does not
+ * count. Its only mark is that it reaches its request through a `WeakRef`.
+ */
+export function hasLossListener(signal: AbortSignal): boolean {
+  return getEventListeners(signal, "abort").some((listener) => !String(listener).includes(".deref()"));
+}
+
+function beforeExit(): void {
+  for (const onExit of [...exitHandlers]) onExit();
+}
+
+/**
+ * Node runs all handlers of a signal in the async context that registered the first. A handler of SIGTERM would then
+ * count as part of the work that its `close()` must wait for. So a placeholder registers first, outside of all scopes.
+ */
+function keepSignalOutsideScopes(event: string | symbol): void {
+  if (!Object.hasOwn(constants.signals, event) || !hasScopes()) return;
+  const placeholder = () => {};
+  runOutsideScopes(() => events.on(event, placeholder));
+  queueMicrotask(() => events.off(event, placeholder));
+}
