@@ -177,10 +177,9 @@ class AsyncDriver(Driver):
             with suppress(holdfast.LockLost):
                 async with lock as held:
                     self.report(held)
-                    try:
+                    with suppress(asyncio.CancelledError):
                         await asyncio.Future()
-                    finally:
-                        await asyncio.to_thread(self.finish.wait)
+                    await asyncio.to_thread(self.finish.wait)
 
         self.work = asyncio.create_task(work())
         return "started"

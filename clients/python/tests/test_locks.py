@@ -274,6 +274,21 @@ def test_closing_a_client_ends_its_holds_and_waits(endpoints, real_locks, name, 
         client.get(name)
 
 
+@pytest.mark.parametrize("has_session", [False, True])
+@pytest.mark.parametrize("status", [0, 1])
+def test_a_job_that_closes_its_client_counts_if_it_succeeds(endpoints, real_locks, name, has_session, status):
+    client = holdfast.Client(endpoints)
+
+    @client.once(name, every=HOUR, session=client.session().acquire() if has_session else None)
+    def job():
+        client.close(timeout=HOUR)
+        raise SystemExit(status)
+
+    with pytest.raises(SystemExit):
+        job()
+    assert real_locks.once(name, every=HOUR, wait=PATIENCE)(lambda: "again")() == ("again" if status else None)
+
+
 def test_the_thread_of_a_collected_client_ends_after_its_last_guard(endpoints, name):
     before = set(threading.enumerate())
     with holdfast.Client(endpoints).lock(name):

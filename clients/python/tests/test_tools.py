@@ -1,6 +1,8 @@
 """Clients and fakes with pickle, copy, process pools and a fake clock."""
 
+import asyncio
 import copy
+import inspect
 import multiprocessing
 import pickle
 from concurrent.futures import ProcessPoolExecutor
@@ -28,6 +30,42 @@ def test_a_copy_of_a_client_or_lock_object_sees_the_same_locks(contract_locks, n
 def test_a_decorated_job_survives_cloudpickle(contract_locks, name):
     job = contract_locks.once(name, every="1h")(lambda: "ran")
     assert [pickle.loads(cloudpickle.dumps(job))(), job()] == ["ran", None]
+
+
+def report(day):
+    return day, holdfast.current().name
+
+
+async def async_report(day):
+    return report(day)
+
+
+def test_a_job_that_wraps_a_named_function_runs_once_in_a_process_pool(real_locks, name):
+    job = real_locks.once(name, every="1h")(report)
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        assert list(pool.map(job, [1, 2])) == [(1, name), None]
+
+
+@pytest.mark.parametrize("dumps", [pickle.dumps, cloudpickle.dumps])
+def test_a_wrapped_function_keeps_its_kind_and_signature_in_a_pickle(contract_locks, name, dumps):
+    job = pickle.loads(dumps(contract_locks.locked(name)(async_report)))
+    assert inspect.isfunction(job)
+    assert inspect.iscoroutinefunction(job)
+    assert (job.__name__, inspect.signature(job)) == ("async_report", inspect.signature(async_report))
+    assert asyncio.run(job(1)) == (1, name)
+
+
+def test_a_wrapped_function_can_be_a_method(contract_locks, name):
+    class Day:
+        run = contract_locks.locked(name)(report)
+
+    day = Day()
+    assert day.run() == (day, name)
+
+
+def test_a_job_that_replaces_its_function_is_pickled_by_name(contract_locks, name, monkeypatch):
+    monkeypatch.setitem(globals(), "report", contract_locks.locked(name)(report))
+    assert pickle.loads(pickle.dumps(report)) is report
 
 
 def test_a_spawned_worker_takes_a_client_and_a_fake_but_no_guard(locks, name):

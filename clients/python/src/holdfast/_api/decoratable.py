@@ -37,7 +37,7 @@ def check_name(name: object) -> None:
     """Without parentheses, the decorator gets the job in the place of a function that makes the name."""
     if not callable(name):
         return
-    if _is_task(name) or is_async(name) or _is_being_decorated(inspect.unwrap(name)):
+    if _is_task(name) or is_async(name) or is_being_decorated(inspect.unwrap(name)):
         raise TypeError(_NO_PARENTHESES)
 
 
@@ -93,7 +93,7 @@ def _is_task(candidate: object) -> bool:
     return kind.__module__.startswith("celery.") or any(hasattr(kind, method) for method in _TASK_METHODS)
 
 
-def _is_being_decorated(function: object) -> bool:
+def is_being_decorated(function: object) -> bool:
     """Whether the caller stands in the lines of this function's `def` statement."""
     code, caller = getattr(function, "__code__", None), next(caller_frames(), None)
     if not isinstance(code, CodeType) or not caller or code.co_name == "<lambda>" or code is caller.f_code:
@@ -115,7 +115,7 @@ def _inner_codes(code: CodeType) -> list[CodeType]:
 def _is_registered(function: Callable[..., Any]) -> bool:
     """Whether a decorator below this one, such as a route, a signal or a schedule, has kept the unlocked function."""
     original = inspect.unwrap(function)
-    if not inspect.isfunction(function) or not _is_being_decorated(original):
+    if not inspect.isfunction(function) or not is_being_decorated(original):
         return False
     code = original.__code__
     lines = linecache.getlines(code.co_filename)[code.co_firstlineno - 1 :]

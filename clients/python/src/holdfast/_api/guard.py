@@ -91,9 +91,12 @@ class Guard:
         if body := self._claim.body:
             body.needs_lock = False
         is_last = self._claim.close()
-        if (reason := self.loss_reason) and (reason == "closed" or not is_last):
+        reason = self.loss_reason
+        # A closing client keeps its leases until the work has ended, so the run still counts.
+        hold.is_done = done and is_last and reason in (None, "closed")
+        if reason and (reason == "closed" or not is_last):
             if is_last:
-                self._engine.post(hold.work_ended.fire)
+                self._engine.post(hold.end_work)
             raise hold.error(reason)
         if not is_last:
             return None

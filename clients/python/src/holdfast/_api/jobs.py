@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import inspect
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -18,6 +19,7 @@ from . import decoratable
 from .async_guards import AsyncHeld, AsyncLock
 from .guard import SessionGuard
 from .options import names_its_options, options_in
+from .picklable import PicklableJob
 from .sync_guards import Held, Lock
 
 P = ParamSpec("P")
@@ -132,7 +134,7 @@ class _Job:
     ) -> None:
         decoratable.check_name(name)
         self._source = source
-        self._name: Callable[..., str] = name if callable(name) else lambda *_, **__: name
+        self._name = name
         self._options = options
         self._skip_on = skip_on
         # A mistake in the options shows at import, not at night.
@@ -141,10 +143,12 @@ class _Job:
     def __call__(self, *arguments: Any, **keywords: object) -> Callable[..., Any]:
         function = decoratable.function_in(arguments, keywords)
         wrap = self._wrap_async if decoratable.is_async(function) else self._wrap_sync
-        return functools.wraps(function)(wrap(function))
+        job = functools.wraps(function)(wrap(function))
+        return job if decoratable.is_being_decorated(inspect.unwrap(function)) else PicklableJob(job, self, function)
 
     def _target(self, /, *args: object, **kwargs: object) -> Target:
-        return Target.of("lock", [self._name(*args, **kwargs)], self._options)
+        name = self._name(*args, **kwargs) if callable(self._name) else self._name
+        return Target.of("lock", [name], self._options)
 
     def _wrap_sync(self, function: Callable[..., Any]) -> Callable[..., Any]:
         def job(*args: object, **kwargs: object) -> object:

@@ -40,6 +40,7 @@ class Hold:
         self.lease: Lease = Lease(session.lease if session else None)
         self.is_granted = False
         self.is_releasing = False
+        self.is_done = False
         self.has_block = False
         self.work_ended = Signal()
         self.on_loss: Callable[[], object] = lambda: None
@@ -47,6 +48,7 @@ class Hold:
         self._core = core
         self.session = session
         self._members: set[Hold] = set()
+        self._member_completions: list[Signal] = []
         self._attempt = Attempt(core, target)
         self._acquiring: Task[None] | None = None
         self._renewing: Task[None] | None = None
@@ -125,7 +127,13 @@ class Hold:
         self._core.cancel(self._acquiring, self._renewing)
         self.lease.end(reason)
         if self._attempt.in_doubt and not self.is_detached and (self.is_granted or self.target.kind != "session"):
-            yield Wait(self._clean_up(), until=self._core.now + CLEANUP_WAIT)
+            yield Wait(self._clean_up(done=self.is_done), until=self._core.now + CLEANUP_WAIT)
+
+    def end_work(self) -> None:
+        """Lets a closing client release. A run is completed first, because the end of its session would void it."""
+        if self.is_done and self.session:
+            self.session._member_completions.append(self._clean_up(done=True))
+        self.work_ended.fire()
 
     def release_after_work(self) -> Operation[None]:
         """Keeps others out while the work of a closed client stops."""
@@ -288,7 +296,7 @@ class Hold:
             if reason := LOSS_BY_CODE.get(error.code):
                 self.lease.end(reason)
 
-    def _clean_up(self, *, done: bool = False) -> Signal:
+    def _clean_up(self, *, done: bool) -> Signal:
         if not self._cleanup_answered:
             self._cleanup_answered = Signal()
             self._core.spawn(self._release_in_background(self._cleanup_answered, done=done))
@@ -297,6 +305,8 @@ class Hold:
     def _release_in_background(self, answered: Signal, *, done: bool) -> Operation[None]:
         """Tries for one timeout. A lock in a session never expires, so there it tries as long as the session lives."""
         core = self._core
+        for completion in self._member_completions:
+            yield Wait(completion)
         request = self.target.release(
             self.token, self.grant.session_id if self.is_granted else "", done=done, partial=True
         )

@@ -55,7 +55,7 @@ class Holders:
         """Tells all holders to stop, waits for their blocks, and then frees the locks."""
         core, holds = self._core, self.holds()
         self._is_closing = True
-        for hold in holds:
+        for hold in reversed(holds):  # A lock ends before its session, so that its reason is "closed" too.
             hold.lease.end("closed")
         tasks = [core.spawn(it.release_after_work() if it.is_granted else it.abandon()) for it in holds]
         for hold in filter(_is_working, holds):
