@@ -29,6 +29,10 @@ final class CurrentHolds {
         };
     }
 
+    static boolean contains(Lease lease) {
+        return innermostFirst().anyMatch(it -> it.lease() == lease);
+    }
+
     static Stream<Hold> innermostFirst() {
         Deque<Hold> holds = HOLDS.get();
         return holds == null ? Stream.empty() : holds.stream().filter(it -> !it.isClosed());

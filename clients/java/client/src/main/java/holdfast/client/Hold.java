@@ -2,10 +2,9 @@ package holdfast.client;
 
 import holdfast.client.internal.concurrent.Futures;
 import java.time.Duration;
-import java.util.HashSet;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -19,7 +18,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  */
 public class Hold implements AutoCloseable {
     private final Lease lease;
-    private final Set<Thread> threadsToInterrupt = new HashSet<>();
+    private final Map<Object, Thread> threadsToInterrupt = new HashMap<>();
     private final AtomicBoolean closed = new AtomicBoolean();
 
     Hold(Lease lease) {
@@ -123,22 +122,16 @@ public class Hold implements AutoCloseable {
         return lease.whenLost();
     }
 
-    /** Interrupts the calling thread at a loss, until the returned scope or this hold is closed. */
+    /** Interrupts the calling thread at a loss, until the returned scope or this hold is closed. Scopes may nest. */
     public Scope interruptOnLoss() {
-        Thread thread = Thread.currentThread();
+        var scope = new Object();
         synchronized (threadsToInterrupt) {
-            threadsToInterrupt.add(thread);
+            threadsToInterrupt.put(scope, Thread.currentThread());
         }
-        Futures.always(lease.stopSignal(), () -> {
-            synchronized (threadsToInterrupt) {
-                if (threadsToInterrupt.remove(thread) && !isClosed()) {
-                    thread.interrupt();
-                }
-            }
-        });
+        Futures.always(lease.stopSignal(), this::interruptThreads);
         return () -> {
             synchronized (threadsToInterrupt) {
-                threadsToInterrupt.remove(thread);
+                threadsToInterrupt.remove(scope);
             }
         };
     }
@@ -234,6 +227,15 @@ public class Hold implements AutoCloseable {
     boolean markClosed() {
         synchronized (threadsToInterrupt) {
             return !closed.getAndSet(true);
+        }
+    }
+
+    private void interruptThreads() {
+        synchronized (threadsToInterrupt) {
+            if (!isClosed()) {
+                threadsToInterrupt.values().stream().distinct().forEach(Thread::interrupt);
+            }
+            threadsToInterrupt.clear();
         }
     }
 

@@ -221,7 +221,7 @@ public final class Holdfast implements AutoCloseable {
     }
 
     /**
-     * Waits for the work that runs now, without telling it to stop. Work is a lock's hold that was
+     * Waits for the work that other threads run now, without telling it to stop. Work is a lock's hold that was
      * {@linkplain Hold#makeCurrent made current}.
      *
      * @return whether all of it ended in time
@@ -239,6 +239,8 @@ public final class Holdfast implements AutoCloseable {
     /**
      * Ends all waits and watches, tells each hold to stop with {@link LossReason#CLOSED}, and renews it until it is
      * closed. A hold that outlasts the timeout is not released, because its work may still run: its lease expires.
+     *
+     * <p>Under a {@linkplain Hold#current current hold} it returns at once, and continues in the background.
      */
     public void close(Duration timeout) {
         leases.close(Limits.span("timeout", timeout));

@@ -94,17 +94,34 @@ final class Leases {
     }
 
     boolean awaitWork(long timeoutMs) {
-        return awaitAll(holds().filter(Lease::isWork).map(Lease::ended), timeoutMs);
+        return awaitAll(
+                holds().filter(it -> it.isWork() && !CurrentHolds.contains(it)).map(Lease::ended), timeoutMs);
     }
 
     void close(long timeoutMs) {
+        // The caller's own work cannot end while it waits.
+        boolean isInsideWork = holds().anyMatch(CurrentHolds::contains);
         if (closing.getAndSet(true)) {
-            awaitAll(Stream.of(closed), timeoutMs);
+            if (!isInsideWork) {
+                awaitAll(Stream.of(closed), timeoutMs);
+            }
             return;
         }
         cancellations.keySet().forEach(it -> it.complete(true));
         holds().forEach(it -> it.stopSignal().complete(new Lease.Loss(LossReason.CLOSED, "")));
+        if (isInsideWork) {
+            new Thread(() -> finishClosing(timeoutMs), "holdfast-close").start();
+        } else {
+            finishClosing(timeoutMs);
+        }
+    }
+
+    private void finishClosing(long timeoutMs) {
         awaitAll(holds().map(Lease::ended), timeoutMs);
+        if (open.stream().anyMatch(it -> it.target().isSession())) {
+            // The end of a session would void a run whose completion is still on its way.
+            awaitAll(unfinished.stream(), cluster.timeoutMs());
+        }
 
         var late = new Lease.Loss(LossReason.CLOSED, "a hold was still open, so the lease is left to expire");
         open.stream().filter(it -> it.target().isSession() && !it.hasMembers()).forEach(Lease::releaseInBackground);

@@ -14,6 +14,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Executors;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.TimeUnit;
@@ -202,6 +203,35 @@ abstract class Contract {
         held.close();
         closing.get();
         assertThat(isHeld()).isFalse();
+    }
+
+    @Test
+    void aJobThatClosesItsClientDoesNotWaitForItselfAndCounts() throws Exception {
+        LockOptions hourly = PLAIN.oncePer(ofHours(1));
+        locks.runOnce(name, hourly.session(locks.openSession(ofHours(1))), held -> {
+            assertThat(locks.awaitWork(ofSeconds(5))).isTrue();
+            locks.close(ofMinutes(1));
+            locks.close(ofMinutes(1));
+            assertThat(held.isHeld()).isFalse();
+            assertThat(isHeld()).isTrue();
+        });
+        assertThatThrownBy(() -> others.lock(name, hourly)).isInstanceOf(AlreadyDoneException.class);
+    }
+
+    @Test
+    void aLossInterruptsTheOuterScopeAfterANestedOneHasEnded() throws Exception {
+        Hold held = locks.lock(name);
+        var nestedEnded = new CountDownLatch(1);
+        var worker = inThread(() -> {
+            try (var outer = held.interruptOnLoss()) {
+                held.interruptOnLoss().close();
+                nestedEnded.countDown();
+                return new SynchronousQueue<>().poll(30, TimeUnit.SECONDS);
+            }
+        });
+        nestedEnded.await();
+        held.limitTo(ofMillis(1));
+        assertThatThrownBy(worker::get).hasCauseInstanceOf(InterruptedException.class);
     }
 
     @Test

@@ -13,6 +13,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.LockSupport;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
@@ -33,7 +34,11 @@ class CrowdTest {
                     Sandbox.CLASS_PATH,
                     Crowd.class.getName(),
                     nodes.endpoints());
-            assertThat(output).contains("served 100, interrupted 9900").doesNotContain("<== monitors");
+            assertThat(output).contains("served 100, interrupted 9900");
+            assertThat(output.lines().filter(it -> it.contains("<== monitors")))
+                    .singleElement()
+                    .asString()
+                    .contains("pinOnPurpose");
         }
     }
 
@@ -41,6 +46,7 @@ class CrowdTest {
         public static void main(String[] args) throws Exception {
             var threads = (ExecutorService)
                     Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
+            threads.submit(Crowd::pinOnPurpose).get();
             try (var locks =
                     Holdfast.builder().endpoints(args[0]).timeout(ofMinutes(1)).build()) {
                 List<Hold> holds = IntStream.range(0, 6)
@@ -72,6 +78,11 @@ class CrowdTest {
                 eventually(() -> locks.list("").isEmpty());
                 System.out.println("served " + served + ", interrupted " + interrupted);
             }
+        }
+
+        /** Shows that this JVM pins and reports it. From Java 24 on, it does neither. */
+        private static synchronized void pinOnPurpose() {
+            LockSupport.parkNanos(1_000_000);
         }
     }
 }
