@@ -98,10 +98,10 @@ impl Record {
     }
 
     fn of_event(event: &Event) -> Self {
-        match event.slots.is_empty() {
-            true => Self::Event(event.clone()),
-            false => Self::EventWithSlots(event.clone(), event.slots.clone()),
+        if event.slots.is_empty() {
+            return Self::Event(event.clone());
         }
+        Self::EventWithSlots(event.clone(), event.slots.clone())
     }
 }
 

@@ -138,7 +138,8 @@ impl Source {
 impl Draft {
     pub(crate) fn new(source: Source, now: ClusterTime, bytes_max: u64) -> Self {
         let next_take = Take { fence: FIRST_FENCE, owner: Owner::PLAIN_KEY, granted_at: now, connection: 0 };
-        let (bytes, version) = (source.bytes, source.revision + 1);
+        let bytes = source.bytes;
+        let version = source.revision + 1;
         Self {
             source,
             overlay: Overlay {
@@ -214,7 +215,8 @@ impl Draft {
 
     /// Cluster time in milliseconds since 1970, the same throughout the draft. Reading it costs a read round.
     pub fn now_unix_ms(&mut self) -> u64 {
-        (self.reads_clock, self.reads_unix_time) = (true, true);
+        self.reads_clock = true;
+        self.reads_unix_time = true;
         self.source.epoch_unix_ms.saturating_add(self.overlay.now.0)
     }
 
@@ -225,7 +227,8 @@ impl Draft {
 
     /// Applies an effect to the draft. Only [`Change::Set`] does not read its key.
     pub fn apply(&mut self, effect: Effect) -> Result<(), Refusal> {
-        let (key, bytes) = (effect.key().cloned(), size_of_effect(&effect));
+        let key = effect.key().cloned();
+        let bytes = size_of_effect(&effect);
         let is_blind = matches!(effect, Effect::Write(_, Change::Set(..)));
         let was_absent = key.as_ref().is_some_and(|key| !is_blind && self.peek(key) == Found::Absent);
         if self.steps.len() == EFFECTS_MAX
@@ -240,11 +243,15 @@ impl Draft {
         if let Err(refusal) = self.stage(&step) {
             self.reads_all |= matches!(refusal, Refusal::SpaceFull(_) | Refusal::WrongCluster);
             self.budget.has_met_full_space |= matches!(refusal, Refusal::SpaceFull(_));
-            key.inspect(|key| drop(self.peek(key)));
+            // The refusal may depend on the key, so the key becomes a condition.
+            if let Some(key) = &key {
+                self.peek(key);
+            }
             return Err(refusal);
         }
         // Removing from an absent key needs no log entry.
-        if !(was_absent && key.is_some_and(|key| self.entry(&key).is_none())) {
+        let stays_absent = was_absent && key.is_some_and(|key| self.entry(&key).is_none());
+        if !stays_absent {
             self.step_bytes += bytes;
             self.budget.of_effects += work;
             self.steps.push(step);

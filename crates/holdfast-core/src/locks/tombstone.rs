@@ -129,7 +129,8 @@ impl<K: Copy + Ord, V: Clone + Timestamped> TombstoneMap<K, V> {
     /// All tombstones of one millisecond go together, because a replica restored from a snapshot orders them
     /// differently.
     pub(crate) fn prune(&mut self, now: ClusterTime, mut on_pruned: impl FnMut(K, V)) {
-        let (mut forgotten, mut last) = (0, None);
+        let mut forgotten = 0;
+        let mut last = None;
         while let Some((at, key)) = self.order.front().copied() {
             let enough = forgotten >= PRUNED_PER_ENTRY && last != Some(at);
             if enough || at.after(TOMBSTONE_TTL_MS) > now {
@@ -138,7 +139,8 @@ impl<K: Copy + Ord, V: Clone + Timestamped> TombstoneMap<K, V> {
             self.order.pop_front();
             // The key may have a newer tombstone by now.
             if self.by_key.get(&key).is_some_and(|ended| ended.at() == at) {
-                self.by_key.remove(&key).into_iter().for_each(|ended| on_pruned(key, ended));
+                let ended = self.by_key.remove(&key).expect("it was there a moment ago");
+                on_pruned(key, ended);
                 forgotten += 1;
                 last = Some(at);
             }

@@ -21,6 +21,7 @@ use crate::values::text::{LockName, Metadata};
 use crate::values::version::ClusterVersion;
 
 impl LockTable {
+    /// Answers an attempt that holds, waits or has ended from its record. A new one is granted, queued or rejected.
     pub(crate) fn acquire(
         &mut self,
         attempt: &Acquire,
@@ -56,14 +57,16 @@ impl LockTable {
         if let Some(tombstone) = tombstone.filter(|tombstone| !self.allows_restart(tombstone)) {
             return Err(tombstone.rejection());
         }
-        let (is_restart, last_ticket) = (tombstone.is_some(), self.counters.ticket);
+        let is_restart = tombstone.is_some();
+        let last_ticket = self.counters.ticket;
         self.check_owned(&attempt.lock)?;
         self.check_not_done(&attempt.lock, options.as_ref())?;
         self.check_room_in(requested)?;
         let has_room = lock.map_or(Ok(true), |lock| self.can_grant_now(lock, share))?;
-        let outcome = match has_room && !self.is_blocked_by_key(&attempt.lock) {
-            true => self.acquire_free(attempt, share, requested, options),
-            false => self.acquire_busy(attempt, share, requested, options),
+        let outcome = if has_room && !self.is_blocked_by_key(&attempt.lock) {
+            self.acquire_free(attempt, share, requested, options)
+        } else {
+            self.acquire_busy(attempt, share, requested, options)
         };
         // The attempt has started again if it got a ticket.
         if is_restart && self.counters.ticket > last_ticket {
@@ -205,12 +208,11 @@ impl LockTable {
         self.end_wait(name, waiter, Cause::WaitTimeout);
         self.grant_next(name);
         let is_held = self.locks.get(name).is_some_and(|lock| !lock.holders.is_empty() || lock.is_delayed());
-        Err(match is_held || self.is_blocked_by_key(name) {
-            true => self.held(name),
-            // The lock is free but was not granted: the call is from an earlier boot of its node, or the fences are
-            // exhausted.
-            false => Rejection::NotHolder,
-        })
+        if is_held || self.is_blocked_by_key(name) {
+            return Err(self.held(name));
+        }
+        // The lock is free but was not granted: the call is from an earlier boot of its node, or the fences are exhausted.
+        Err(Rejection::NotHolder)
     }
 
     pub(crate) fn renew(&mut self, lock: &LockName, key: &AttemptKey, ttl: Option<Ttl>) -> Outcome {
@@ -241,7 +243,8 @@ impl LockTable {
         let renewed = former.renewed(now, ttl);
         let span = hold.within_max(renewed);
         hold.lease = span.into();
-        let (ticket, grant) = (hold.ticket, hold.grant(span, now));
+        let ticket = hold.ticket;
+        let grant = hold.grant(span, now);
         self.indexes.timers.clear(former.deadline, ticket);
         self.indexes.timers.set(span.deadline, ticket, lock);
         self.claim_with(key);

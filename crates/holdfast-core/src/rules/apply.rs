@@ -8,6 +8,7 @@ use crate::keys::space::KeyChange;
 use crate::rules::expiry::EXPIRIES_PER_ENTRY;
 use crate::table::LockTable;
 use crate::time::lease::LeaseRequest;
+use crate::time::units::ClusterTime;
 use crate::values::ids::{NodeId, StorageId};
 use crate::values::share::Share;
 use crate::values::version::ClusterVersion;
@@ -39,14 +40,7 @@ impl LockTable {
             self.reopen(batch);
         }
         self.entry.arrivals.clear();
-        let before = self.now;
-        self.now = self.now.max(batch.now);
-        self.end_due(expiries_max);
-        if !self.indexes.head_blocked.is_empty() && self.cluster.nodes.has_one_lapsed(before, self.now) {
-            self.grant_after_node_down();
-        }
-        self.tombstones.prune(self.now, |_, _| {});
-        self.sessions.prune(self.now);
+        self.advance_to(batch.now, expiries_max);
         self.entry.events.reserve(batch.ops.len());
         let has_overdue = self.has_overdue();
         let mut outcomes = Vec::with_capacity(batch.ops.len());
@@ -60,6 +54,18 @@ impl LockTable {
         self.history.extend(&events);
         self.count_events(&events);
         Applied { outcomes, events, key_changes: std::mem::take(&mut self.keys.changes) }
+    }
+
+    /// Moves cluster time forward, never back, and ends what is due by then.
+    fn advance_to(&mut self, now: ClusterTime, expiries_max: u64) {
+        let before = self.now;
+        self.now = self.now.max(now);
+        self.end_due(expiries_max);
+        if !self.indexes.head_blocked.is_empty() && self.cluster.nodes.has_one_lapsed(before, self.now) {
+            self.grant_after_node_down();
+        }
+        self.tombstones.prune(self.now, |_, _| {});
+        self.sessions.prune(self.now);
     }
 
     pub(crate) fn run(&mut self, op: &Op) -> Outcome {

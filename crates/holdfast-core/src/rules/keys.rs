@@ -12,7 +12,7 @@ use crate::events::cause::Cause;
 use crate::events::event::EventKind;
 use crate::keys::overlay::{Base, Overlay, Written};
 use crate::keys::space::{KeyChange, KeyState, TakeView};
-use crate::planted::{Bug, planted};
+use crate::planted::if_planted;
 use crate::table::LockTable;
 use crate::time::epoch::Epoch;
 use crate::transactions::effect::{Change, Effect, Expiry};
@@ -44,7 +44,8 @@ impl LockTable {
         }
         let is_blocked = self.is_blocked(id.call, proposal);
         let may_commit = !is_blocked && self.is_current(proposal) && self.is_on_time(proposal);
-        let Some(staged) = may_commit.then(|| self.stage(author, proposal)).flatten() else {
+        let staged = if may_commit { self.stage(author, proposal) } else { None };
+        let Some(staged) = staged else {
             self.keys.state.decisions.insert(id, false);
             if is_blocked || *reserves {
                 self.keys.state.reservations.reserve(id.call, proposal, self.now);
@@ -107,17 +108,17 @@ impl LockTable {
 
     fn verdict(&self, call: CallId, is_committed: bool) -> Answer {
         let KeyState { revision, ref reservations, .. } = self.keys.state;
-        Answer::Transacted(match is_committed {
-            true => Verdict::Committed { revision },
-            false => Verdict::Conflict { revision, is_reserved: reservations.has(call) },
-        })
+        if is_committed {
+            return Answer::Transacted(Verdict::Committed { revision });
+        }
+        Answer::Transacted(Verdict::Conflict { revision, is_reserved: reservations.has(call) })
     }
 
     /// Computes the writes. None if an effect is refused: the node then runs its commands again, and sees why.
     pub(super) fn stage<'a>(&mut self, author: &Author, proposal: &'a Proposal) -> Option<Staged<'a>> {
         let mut owner = author.owner.clone();
         self.indexes.owners.intern(&mut owner);
-        let (fence, connection) = (Fence(self.counters.fence + 1), author.connection);
+        let fence = Fence(self.counters.fence + 1);
         let caller = author.owner.caller().filter(|_| self.cluster.version >= ClusterVersion::FOURTH);
         let mut overlay = Overlay {
             written: BTreeMap::new(),
@@ -126,7 +127,7 @@ impl LockTable {
             version: self.keys.state.revision,
             now: self.now,
             caller: caller.and_then(|name| CallerName::new(name).ok()),
-            next_take: Take { fence, owner, granted_at: self.now, connection },
+            next_take: Take { fence, owner, granted_at: self.now, connection: author.connection },
         };
         let mut writes = Vec::new();
         for step in &proposal.steps {
@@ -195,7 +196,9 @@ impl LockTable {
     /// Deletes the key that has this name and fence, for an operator. Returns whether there was one.
     pub(crate) fn force_take(&mut self, name: &LockName, fence: Fence) -> bool {
         let key = self.keys.takes_named(name).find(|take| take.fence == fence).map(|take| take.key.clone());
-        key.inspect(|key| self.remove_key(key, Cause::Forced)).is_some()
+        let Some(key) = key else { return false };
+        self.remove_key(&key, Cause::Forced);
+        true
     }
 
     /// Restarts the TTLs for a new cluster, and replaces the fences above the last known one.
@@ -243,8 +246,9 @@ impl LockTable {
 
     /// Serves the waiters of the lock whose key has gone.
     fn grant_lock_of(&mut self, key: &Key) {
+        if_planted!(KeyLeavesWaiters, return);
         let lock = key.lock_name().and_then(|name| self.locks.get_key_value(name));
-        if let Some(name) = lock.map(|(name, _)| name.clone()).filter(|_| !planted(Bug::KeyLeavesWaiters)) {
+        if let Some(name) = lock.map(|(name, _)| name.clone()) {
             self.grant_next(&name);
         }
     }
@@ -282,8 +286,6 @@ impl LockTable {
 /// A take counts as deleted if another connection has removed or replaced its value without a look at it.
 fn cause_of_end(take: &Take, author: &Author, step: &Step) -> Cause {
     let is_whole = !matches!(&step.effect, Effect::Write(_, change) if !change.is_whole());
-    match is_whole && !step.has_looked && take.connection != author.connection {
-        true => Cause::Deleted,
-        false => Cause::Released,
-    }
+    let is_deleted = is_whole && !step.has_looked && take.connection != author.connection;
+    if is_deleted { Cause::Deleted } else { Cause::Released }
 }

@@ -37,8 +37,10 @@ impl LockTable {
 
     fn grant_waiters(&mut self, name: &LockName) {
         while let Some(waiter) = self.next_in_turn(name) {
-            let (next, many) = (waiter.ticket, self.many.of(&waiter.key).cloned());
-            if !self.callers.may_hold(&waiter.owner, many.as_ref().map_or(1, |many| many.places.len())) {
+            let next = waiter.ticket;
+            let many = self.many.of(&waiter.key).cloned();
+            let holds = many.as_ref().map_or(1, |many| many.places.len());
+            if !self.callers.may_hold(&waiter.owner, holds) {
                 let waiter = self.take_waiter(name, next);
                 self.end_wait(name, waiter, Cause::QuotaFull);
                 continue;
@@ -60,8 +62,9 @@ impl LockTable {
     /// The first present waiter, if its share fits here and at its other locks.
     fn next_in_turn(&self, name: &LockName) -> Option<&Waiter> {
         let lock = self.locks.get(name).filter(|lock| !lock.is_full())?;
-        let next = self.present_waiters(lock).next().filter(|next| lock.has_room_for(next.share))?;
-        (!self.is_blocked_by_key(name) && self.is_in_turn_elsewhere(&next.key)).then_some(next)
+        let next = self.present_waiters(lock).next()?;
+        let fits_here = lock.has_room_for(next.share) && !self.is_blocked_by_key(name);
+        (fits_here && self.is_in_turn_elsewhere(&next.key)).then_some(next)
     }
 
     /// False if there are no fences left: the waiter stays where it was.

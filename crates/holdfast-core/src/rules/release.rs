@@ -85,14 +85,13 @@ impl LockTable {
         let fence = if let Some(hold) = record.holders.remove(|hold| hold.key == *key) {
             let fence = hold.fence;
             self.end_hold(lock, hold, cause);
-            self.grant_next(lock);
             Some(fence)
         } else {
             let waiter = record.remove_waiter(ticket?)?;
             self.end_wait(lock, waiter, cause);
-            self.grant_next(lock);
             None
         };
+        self.grant_next(lock);
         Some(fence)
     }
 

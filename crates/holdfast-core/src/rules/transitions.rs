@@ -142,14 +142,17 @@ impl LockTable {
             usage.waits = usage.waits.saturating_add_signed(change.waiters);
         });
         self.counters.seq += 1;
-        let (seq, at, lock) = (self.counters.seq, self.now, lock.clone());
+        let seq = self.counters.seq;
+        let at = self.now;
+        let lock = lock.clone();
         self.entry.events.push(Event { seq, at, lock, owner, key, origin, share, what, by: None, slots });
     }
 
     /// Updates the indexes after a change of a lock.
     pub(crate) fn reindex(&mut self, name: &LockName) {
         let Some(lock) = self.locks.get(name) else { return };
-        let (is_unused, is_free) = (lock.is_unused(), lock.holders.is_empty());
+        let is_unused = lock.is_unused();
+        let is_free = lock.holders.is_empty();
         // A free lock has a present waiter only if that waiter needs other locks too.
         let is_waited_for = || !self.many.is_empty() && self.has_present_waiter(lock);
         let is_head_blocked = lock.extras.queue.is_some() && !lock.is_full() && (!is_free || is_waited_for());

@@ -98,7 +98,9 @@ impl Claims {
         let (fence, first) = holds.next()?;
         let taken_back = (first.lock.clone(), *fence);
         first.is_revoked = true;
-        holds.for_each(|(_, hold)| hold.is_revoked = true);
+        for (_, hold) in holds {
+            hold.is_revoked = true;
+        }
         Some(taken_back)
     }
 

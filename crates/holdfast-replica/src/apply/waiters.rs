@@ -97,7 +97,9 @@ impl Waiters {
             }
             self.notify(at, event, table);
         }
-        arrivals.for_each(|arrival| self.note_arrival(arrival));
+        for arrival in arrivals {
+            self.note_arrival(arrival);
+        }
     }
 
     /// Marks a call's acquire as applied.
@@ -107,7 +109,9 @@ impl Waiters {
         }
         let mut calls = self.lock();
         let of_key = calls.get_mut(&arrival.key).into_iter().flatten();
-        of_key.filter(|call| call.number == arrival.origin.call).for_each(|call| call.has_arrived = true);
+        for call in of_key.filter(|call| call.number == arrival.origin.call) {
+            call.has_arrived = true;
+        }
     }
 
     pub(crate) fn deregister(&self, key: &AttemptKey, number: u32) {
@@ -333,7 +337,9 @@ mod tests {
     fn answered_calls_are_remembered_when_call_numbers_wrap() {
         let mut answered = AnsweredCalls::default();
         let last = u32::try_from(ANSWERED_MAX).unwrap();
-        (0..last).for_each(|ago| answered.insert(u32::MAX - last + 1 + ago));
+        for ago in 0..last {
+            answered.insert(u32::MAX - last + 1 + ago);
+        }
         answered.insert(0);
         answered.insert(1);
         assert!(

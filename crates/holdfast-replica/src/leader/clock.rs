@@ -65,10 +65,11 @@ impl<R: Runtime> LeaderClock<R> {
 
     /// Proposes a tick at the next deadline, and periodically while one is pending.
     pub(crate) async fn tick(self: Arc<Self>) {
-        let (mut leadership, mut schedule) =
-            (self.consensus.leadership.watch_leading(), self.effects.schedule.watch());
+        let mut leadership = self.consensus.leadership.watch_leading();
+        let mut schedule = self.effects.schedule.watch();
         loop {
-            let (leading, seen) = (leadership.take(), schedule.take());
+            let leading = leadership.take();
+            let seen = schedule.take();
             let Some(leading) = leading else {
                 leadership.changed().await;
                 continue;
@@ -96,11 +97,13 @@ impl<R: Runtime> LeaderClock<R> {
     /// The leader writes its wall clock to the log when the replicated one differs. Followers update `wall_clock_term`.
     pub(crate) async fn publish_wall_clock(self: Arc<Self>) {
         let mut leadership = self.consensus.leadership.watch_leading();
-        let mut followed = (0, R::Instant::now());
+        let mut followed_term = 0;
+        let mut followed_since = R::Instant::now();
         loop {
             match leadership.take() {
                 Some(leading) => {
-                    let (now, local_ms) = (leading.now(), (self.node.wall_clock)());
+                    let now = leading.now();
+                    let local_ms = (self.node.wall_clock)();
                     let expected = self.consensus.machine.read(|state| state.table.wall_clock(now));
                     if expected.is_none_or(|expected| expected.abs_diff(local_ms) > WALL_CLOCK_DRIFT_MS) {
                         let op = Op::RecordWallClock { unix_ms: local_ms };
@@ -108,10 +111,12 @@ impl<R: Runtime> LeaderClock<R> {
                     }
                 }
                 None => {
-                    let (term, now) = (self.effects.progress.get().position.term, R::Instant::now());
-                    if followed.0 != term {
-                        followed = (term, now);
-                    } else if followed.1 + WALL_CLOCK_EVERY <= now {
+                    let term = self.effects.progress.get().position.term;
+                    let now = R::Instant::now();
+                    if followed_term != term {
+                        followed_term = term;
+                        followed_since = now;
+                    } else if followed_since + WALL_CLOCK_EVERY <= now {
                         self.wall_clock_term.store(term, Ordering::Relaxed);
                     }
                 }

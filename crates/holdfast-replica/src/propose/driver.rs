@@ -162,9 +162,10 @@ impl<R: Runtime> Driver<R> {
             return;
         }
         for pending in std::mem::take(&mut self.backlog) {
-            match must_fail(&pending) {
-                true => pending.fail(why),
-                false => self.backlog.push_back(pending),
+            if must_fail(&pending) {
+                pending.fail(why);
+            } else {
+                self.backlog.push_back(pending);
             }
         }
     }

@@ -9,7 +9,7 @@ use crate::network::messages::{self, Forwarded, ProposeCall, ProposeReply};
 use crate::propose::batch_policy::Slot;
 use crate::propose::dispatcher::Dispatcher;
 use crate::propose::error::Unanswered;
-use crate::propose::queue::{NOT_IN_TIME, Pending, Proposals, set_sent_to, within_deadlines};
+use crate::propose::queue::{NOT_IN_TIME, Pending, Proposals, Reply, set_sent_to, within_deadlines};
 use crate::raft::leadership::Leader;
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Runtime};
 use crate::runtime::metrics::ForwardOutcome;
@@ -70,8 +70,10 @@ impl<R: Runtime> Dispatcher<R> {
             self.metrics.count_forwarded(ForwardOutcome::NoAnswer, batch.len());
             return self.retry(batch, true);
         };
-        let (all, now) = (batch.len(), R::Instant::now());
-        let (mut untouched, mut unknown) = (Vec::new(), Vec::new());
+        let all = batch.len();
+        let now = R::Instant::now();
+        let mut untouched = Vec::new();
+        let mut unknown = Vec::new();
         for (pending, answer) in batch.into_iter().zip(answers) {
             let done = |pending: Pending<R>, outcome| {
                 self.metrics.forwarded.count_span(now - pending.since);
@@ -101,7 +103,7 @@ impl<R: Runtime> Dispatcher<R> {
 pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCall) -> ProposeReply {
     let timeout = Duration::from_millis(call.timeout_ms);
     // Enqueue all before awaiting any, so that they share a batch.
-    let reply: Vec<_> = call
+    let replies: Vec<_> = call
         .ops
         .into_iter()
         .map(|op: EncodedOp| match op.decode() {
@@ -109,23 +111,25 @@ pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCal
             Err(error) => Err(Unanswered::NoLeader(error.to_string())),
         })
         .collect();
-    let mut answers = Vec::with_capacity(reply.len());
+    let mut answers = Vec::with_capacity(replies.len());
     let mut left = LONG_ANSWERS_BYTES_MAX;
-    for reply in reply {
-        answers.push(match reply {
-            Ok(reply) => match reply.await.map(|reply| (reply.outcome, reply.is_repeated)) {
-                // The follower must know that an earlier try may have had the effect, so it retries.
-                Ok((Ok(outcome), true)) if outcome.as_ref().is_ok_and(depends_on_repetition) => {
-                    Forwarded::Unknown
-                }
-                Ok((Ok(outcome), _)) => reply_within(&mut left, outcome),
-                Ok((Err(Unanswered::UnknownOutcome(_)), _)) | Err(_) => Forwarded::Unknown,
-                Ok((Err(_), _)) => Forwarded::NoEffect,
-            },
+    for enqueued in replies {
+        answers.push(match enqueued {
+            Ok(reply) => reply.await.map_or(Forwarded::Unknown, |reply| answer_of(reply, &mut left)),
             Err(_) => Forwarded::NoEffect,
         });
     }
     ProposeReply(answers)
+}
+
+fn answer_of<R: Runtime>(reply: Reply<R>, left: &mut usize) -> Forwarded {
+    match reply.outcome {
+        // The follower must know that an earlier try may have had the effect, so it retries.
+        Ok(Ok(answer)) if reply.is_repeated && depends_on_repetition(&answer) => Forwarded::Unknown,
+        Ok(outcome) => reply_within(left, outcome),
+        Err(Unanswered::UnknownOutcome(_)) => Forwarded::Unknown,
+        Err(_) => Forwarded::NoEffect,
+    }
 }
 
 /// Reports an outcome that does not fit as unknown. The follower then repeats the command.
@@ -165,9 +169,15 @@ mod tests {
     #[test]
     fn only_a_forwarded_grant_with_slots_has_the_version_3_encoding() {
         let encoded = |slots| {
-            let (owner, ttl, metadata) = (Owner::default(), Ttl::default(), Metadata::NONE);
-            let grant =
-                Grant { fence: Fence(7), owner, ttl, expires_in_ms: 1, metadata, max_left_ms: None, slots };
+            let grant = Grant {
+                fence: Fence(7),
+                owner: Owner::default(),
+                ttl: Ttl::default(),
+                expires_in_ms: 1,
+                metadata: Metadata::NONE,
+                max_left_ms: None,
+                slots,
+            };
             messages::encode(&reply_within(&mut { LONG_ANSWERS_BYTES_MAX }, Ok(Answer::Granted(grant))))
         };
         let plain = encoded(Slots::NONE);

@@ -82,9 +82,10 @@ impl<R: Runtime> Pending<R> {
 
     /// Fails the command. The outcome is unknown if a try may have had an effect.
     pub(super) fn fail(mut self, why: &str) {
-        let unanswered = match self.may_have_effect {
-            true => Unanswered::UnknownOutcome(why.to_owned()),
-            false => Unanswered::NoLeader(why.to_owned()),
+        let unanswered = if self.may_have_effect {
+            Unanswered::UnknownOutcome(why.to_owned())
+        } else {
+            Unanswered::NoLeader(why.to_owned())
         };
         self.send_reply(Err(unanswered));
     }

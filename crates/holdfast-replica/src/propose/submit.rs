@@ -47,15 +47,18 @@ impl<R: Runtime> Dispatcher<R> {
             self.metrics.batch_len.count(batch.len() as u64); // Ticks are not counted.
         }
         if write.await.is_err() {
-            batch.into_iter().for_each(|pending| pending.fail("this node is shutting down"));
+            for pending in batch {
+                pending.fail("this node is shutting down");
+            }
             return;
         }
         let begun = R::Instant::now();
         drop(R::spawn(async move {
             let reply = async { write_result::<R, _>(reply.await) };
-            let result = match batch.is_empty() {
-                true => Some(reply.await), // A tick has no deadline, but holds its slot.
-                false => within_deadlines(&mut batch, reply).await,
+            let result = if batch.is_empty() {
+                Some(reply.await) // A tick has no deadline, but holds its slot.
+            } else {
+                within_deadlines(&mut batch, reply).await
             };
             self.slow_disk.record(self.metrics.fsyncs.latest(), R::Instant::now() - begun);
             drop(slot);

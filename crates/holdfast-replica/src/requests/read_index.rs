@@ -115,10 +115,10 @@ impl<R: Runtime> Rounds<R> {
         match point {
             Some(point) => {
                 let now = R::Instant::now();
-                waiting.drain(..).for_each(|reader| {
+                for reader in waiting.drain(..) {
                     self.metrics.read_index.count_span(now - reader.since);
                     let _ = reader.reply.send(Ok(point));
-                });
+                }
             }
             None => self.retry_later(waiting, why).await,
         }
@@ -127,7 +127,8 @@ impl<R: Runtime> Rounds<R> {
     async fn local_round(&self) -> Option<ReadPoint> {
         if_planted!(OldLeaderReadsStale, return Some(self.leadership.leading()?.unconfirmed_point()));
         let confirmed = async {
-            let (term, quorum) = (self.leadership.leading()?.term, &self.leadership.read_quorum);
+            let term = self.leadership.leading()?.term;
+            let quorum = &self.leadership.read_quorum;
             let round = quorum.begin_round();
             let (read_log_id, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
             // The heartbeats that openraft has just exchanged normally complete this at once.
@@ -190,11 +191,10 @@ pub(crate) async fn point_for_follower<R: Runtime>(
 
 fn fail_where<R: Runtime>(waiting: &mut Vec<Reader<R>>, must_fail: impl Fn(&Reader<R>) -> bool, why: &str) {
     for reader in std::mem::take(waiting) {
-        match must_fail(&reader) {
-            true => {
-                let _ = reader.reply.send(Err(Unanswered::NoLeader(why.to_owned())));
-            }
-            false => waiting.push(reader),
+        if must_fail(&reader) {
+            let _ = reader.reply.send(Err(Unanswered::NoLeader(why.to_owned())));
+        } else {
+            waiting.push(reader);
         }
     }
 }

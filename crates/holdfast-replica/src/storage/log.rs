@@ -165,7 +165,7 @@ impl Log {
     /// durable. `done` gets `InvalidInput` if a later entry is already purged.
     pub fn purge(&self, index: u64, id: Bytes, done: DiskDone) {
         let point = LogPoint { index, id };
-        let job = {
+        let refused = {
             let mut core = self.core();
             match core.check_purge(&point) {
                 Ok(()) => {
@@ -177,7 +177,7 @@ impl Log {
                 Err(error) => Some((done, error)),
             }
         };
-        self.finish(job);
+        self.finish(refused);
     }
 
     /// Remembers how far the log is committed. Not durable by itself: it goes to disk with the next write.
@@ -355,7 +355,8 @@ impl Log {
 
     /// Removes segments once the purge that made them superfluous is durable, and then passes the result on.
     fn removing(&self, files: Vec<String>, done: DiskDone) -> DiskDone {
-        let (disk, removal) = (self.0.disk.clone(), self.0.removal.clone());
+        let disk = self.0.disk.clone();
+        let removal = self.0.removal.clone();
         Box::new(move |result| {
             if result.is_ok() {
                 removal.remove(&*disk, files);

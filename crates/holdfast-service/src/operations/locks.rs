@@ -137,7 +137,9 @@ fn attempt_of(
     let Acquisition { wait, token, session, owner, ttl, metadata, share, options } = request;
     let token = token_or_new(token)?;
     let session = session.map(|(id, token)| session_ref(&id, &token)).transpose()?;
-    let (key, lock, caller) = (key_of(lock, &token), lock.clone(), context.caller());
+    let key = key_of(lock, &token);
+    let lock = lock.clone();
+    let caller = context.caller();
     Ok((Attempt { key, lock, owner, ttl, session, wait, metadata, share, options, caller }, token))
 }
 
@@ -146,11 +148,17 @@ fn counted<T>(
     result: ServiceResult<T>,
 ) -> ServiceResult<T> {
     let code = result.as_ref().err().map(ServiceError::code);
-    counters.into_iter().for_each(|counter| counter.answered(code));
+    for counter in counters {
+        counter.answered(code);
+    }
     result
 }
 
 /// The error of a wait that has timed out, with the fields of what blocks it.
 pub(super) fn wait_timeout(detail: &str, blocker: Option<Rejection>) -> ServiceError {
-    blocker.iter().fold(ServiceError::new(ErrorCode::WaitTimeout, detail), ServiceError::with_fields_of)
+    let error = ServiceError::new(ErrorCode::WaitTimeout, detail);
+    match &blocker {
+        Some(blocker) => error.with_fields_of(blocker),
+        None => error,
+    }
 }

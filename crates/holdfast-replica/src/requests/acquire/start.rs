@@ -59,7 +59,7 @@ fn command_of<R: Runtime>(attempt: Attempt, call: &AcquireCall<R>) -> Op {
         metadata: attempt.metadata,
         origin: call.origin,
     };
-    let (share, session, options) = (attempt.share, attempt.session, attempt.options);
+    let Attempt { share, session, options, .. } = attempt;
     let op = match (session, share) {
         _ if !options.is_plain() => {
             Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, options }))

@@ -56,12 +56,15 @@ impl Target for LockList<Item> {
 
 /// Builds a multi-lock grant from the notice for its first lock. Fails if one of the holds has ended.
 fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> WaitOutcome<ManyGrant> {
-    let (mut fences, mut slots) = (Vec::new(), Vec::new());
+    let mut fences = Vec::new();
+    let mut slots = Vec::new();
     for Item { place, .. } in items.iter() {
         match table.attempt_state(&place.lock, &place.key) {
             AttemptState::Held(grant) => {
                 fences.push((place.lock.clone(), grant.fence));
-                slots.extend((!grant.slots.is_empty()).then_some((grant.fence, grant.slots)));
+                if !grant.slots.is_empty() {
+                    slots.push((grant.fence, grant.slots));
+                }
             }
             AttemptState::Ended(Cause::Expired) => return WaitOutcome::Ended(Rejection::LeaseExpired),
             AttemptState::Ended(Cause::Forced) => return WaitOutcome::Ended(Rejection::LeaseForced),

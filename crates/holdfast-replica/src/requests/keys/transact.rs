@@ -346,7 +346,9 @@ impl<'a, R: Runtime> Transactor<'a, R> {
     /// Waits for a read index, after which drafts are fresh.
     async fn confirm(&mut self) -> Result<ClusterTime, Unanswered> {
         let (term, _) = self.inner.effects.keys.term.get();
-        Ok(self.confirmed.insert((term, self.inner.read_now().await?)).1)
+        let now = self.inner.read_now().await?;
+        self.confirmed = Some((term, now));
+        Ok(now)
     }
 
     async fn confirm_after(&mut self, pause: Duration) -> Result<(), Unanswered> {
