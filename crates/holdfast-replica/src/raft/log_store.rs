@@ -151,8 +151,10 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
         let records: Vec<_> = entries.into_iter().map(|entry| codec::encode_entry::<R>(&entry)).collect();
         if_planted!(LogAcknowledgedBeforeSync, return self.append_unsynced(records, callback));
         let last = records.last().map(|record| record.index);
-        let (metrics, begun) = (self.metrics.clone(), R::Instant::now());
-        let (node, pacing) = (self.node, self.pacing.clone());
+        let metrics = self.metrics.clone();
+        let begun = R::Instant::now();
+        let node = self.node;
+        let pacing = self.pacing.clone();
         let done = move |result: io::Result<()>| {
             metrics.appended(R::Instant::now() - begun);
             if let (Ok(()), Some(last)) = (&result, last) {

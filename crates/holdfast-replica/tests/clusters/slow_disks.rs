@@ -42,6 +42,15 @@ async fn fail_over(nodes: &[Node]) -> Duration {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_grant_waits_for_the_fsyncs_of_a_quorum() {
+    // The leader's disk alone is no quorum.
+    let nodes = cluster(3, [1, 2]).await;
+    let begin = Instant::now();
+    hold(&nodes[0].replica, "db").await;
+    assert!(begin.elapsed() >= SLOW, "granted after {:?}, before any follower's fsync", begin.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_election_replaces_the_leader_when_every_fsync_is_slow() {
     // Without writes, the nodes learn of their slow disks only in the election.
     for (count, writes) in [(3, 0), (3, 6), (5, 0), (5, 6)] {

@@ -45,12 +45,12 @@ impl Scan<'_> {
     /// records follow, it is damage, with one exception: the sectors of a group commit reach the disk in any order.
     /// Then the gap has a zeroed sector, and no later record reports this one as durable.
     pub(super) fn is_torn_here(&self) -> bool {
-        let mut followers = LaterRecords { scan: self, at: self.at };
-        let Some((first, frame)) = followers.next() else { return self.is_incomplete_here() };
+        let mut later = LaterRecords { scan: self, at: self.at };
+        let Some((first, frame)) = later.next() else { return self.is_incomplete_here() };
         let is_known_durable = |frame: &Frame| frame.durable_seq >= self.next_seq;
         has_unwritten_sector(self.data, self.at, first)
             && !is_known_durable(&frame)
-            && !followers.any(|(_, frame)| is_known_durable(&frame))
+            && !later.any(|(_, frame)| is_known_durable(&frame))
     }
 }
 
