@@ -173,15 +173,23 @@ fn public_methods(folder: &str) -> Vec<(String, String)> {
 
 #[test]
 fn every_public_operation_runs_through_the_checks() {
-    const CHECKS: [&str; 5] = [
+    const CHECKS: [&str; 7] = [
+        // The router passes a command on to the service, or to its own checked relay.
+        "self.upstream.pass(",
+        "self.forward(",
         "self.run(context, Operation::",
         "self.run_acquire(context, Operation::",
         "self.admit",
         "self.service.admit(",
         "self.command_check(",
     ];
-    let is_command =
-        |text: &str| text.starts_with("async fn") && text.split('{').next().unwrap().contains("Reply");
+    let is_command = |text: &str| {
+        text.starts_with("async fn")
+            && text
+                .split('{')
+                .next()
+                .is_some_and(|head| head.contains("RedisCaller") && head.contains("Reply"))
+    };
     let commands = public_methods("redis").into_iter().filter(|(_, text)| is_command(text));
     let all = public_methods("operations").into_iter().chain(commands);
     let unchecked = all.filter(|(_, text)| !CHECKS.iter().any(|check| text.contains(check)));

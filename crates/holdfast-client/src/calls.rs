@@ -15,3 +15,4 @@ mod prefixes;
 pub(crate) mod probe;
 pub(crate) mod sessions;
 pub(crate) mod target;
+mod upstream;

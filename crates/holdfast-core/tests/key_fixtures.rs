@@ -153,10 +153,6 @@ fn snapshot_of(table: &LockTable) -> Vec<u8> {
 
 #[test]
 fn the_key_space_is_written_as_it_always_was() {
-    /*GEN*/
-    for (e, b) in ["log", "outcomes", "snapshot"].iter().zip(written(&history_4())) {
-        std::fs::write(format!("tests/fixtures/format-4.{e}"), b).unwrap();
-    } /*END*/
     assert_eq!(written(&history()), [LOG, OUTCOMES, SNAPSHOT]);
     assert_eq!(written(&history_4()), [LOG_4, OUTCOMES_4, SNAPSHOT_4]);
 }

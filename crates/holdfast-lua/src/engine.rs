@@ -42,6 +42,25 @@ pub struct Outcome {
     pub reply: Reply,
     /// The script could not be interrupted in time. Its connection should end after the reply.
     pub must_close: bool,
+    /// Why the run may have ended differently than it would at Redis.
+    pub shortfall: Option<Shortfall>,
+}
+
+/// What a script has needed, and did not get.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Shortfall {
+    /// The command of this name.
+    Command(Bytes),
+    /// More time, memory or work.
+    Limit,
+    /// A turn at a thread.
+    Busy,
+}
+
+impl From<Reply> for Outcome {
+    fn from(reply: Reply) -> Self {
+        Self { reply, must_close: false, shortfall: None }
+    }
 }
 
 impl Engine {
@@ -81,13 +100,14 @@ impl Engine {
         let mut job = ScriptJob { script, eval, draft, environment, caller: caller.unwrap_or(script.sha()) };
         let Some(run) = self.schedule(&mut job).await else {
             let reply = Reply::error("ERR the script was not run: too many slow scripts wait at this node");
-            return Outcome { reply, must_close: false };
+            return Outcome { shortfall: Some(Shortfall::Busy), ..reply.into() };
         };
-        let reply = match run.end {
+        let outcome = match run.end {
             End::Finished(reply, host) => {
+                let shortfall = host.unknown_command().cloned().map(Shortfall::Command);
                 *draft = host.into_draft();
                 match draft.spend(work::of_bytes(reply.size())) {
-                    Ok(()) => reply,
+                    Ok(()) => Outcome { shortfall, ..reply.into() },
                     Err(limit) => {
                         draft.roll_back(before);
                         stopped(script, &limit.to_string())
@@ -102,7 +122,7 @@ impl Engine {
                 stopped(script, &format!("it needs more than {MEMORY_BYTES_MAX} bytes of memory"))
             }
         };
-        Outcome { reply, must_close: run.time > 2 * LONG_BUDGET }
+        Outcome { must_close: run.time > 2 * LONG_BUDGET, ..outcome }
     }
 
     async fn schedule(&self, job: &mut ScriptJob<'_>) -> Option<Run> {
@@ -122,8 +142,9 @@ impl Engine {
     }
 }
 
-fn stopped(script: &Script, why: &str) -> Reply {
-    Reply::error(format!("ERR script {} was stopped and changed nothing: {why}", script.sha()))
+fn stopped(script: &Script, why: &str) -> Outcome {
+    let reply = Reply::error(format!("ERR script {} was stopped and changed nothing: {why}", script.sha()));
+    Outcome { shortfall: Some(Shortfall::Limit), ..reply.into() }
 }
 
 struct ScriptJob<'a> {

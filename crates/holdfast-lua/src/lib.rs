@@ -12,5 +12,5 @@ mod sandbox;
 mod script;
 mod worker;
 
-pub use crate::engine::{Engine, Outcome};
+pub use crate::engine::{Engine, Outcome, Shortfall};
 pub use crate::script::{SCRIPT_BYTES_MAX, Script, sha1_hex};

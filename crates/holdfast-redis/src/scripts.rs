@@ -63,12 +63,13 @@ pub struct ScriptHost {
     draft: Draft,
     environment: Environment,
     read_only: bool,
+    unknown_command: Option<Bytes>,
 }
 
 impl ScriptHost {
     /// A host for one run of `eval`.
     pub fn new(draft: Draft, environment: Environment, eval: &Eval) -> Self {
-        Self { draft, environment, read_only: eval.read_only }
+        Self { draft, environment, read_only: eval.read_only, unknown_command: None }
     }
 
     /// Answers a `redis.call`.
@@ -76,7 +77,10 @@ impl ScriptHost {
         let Some(name) = parts.first() else {
             return fixed("ERR Please specify at least one argument for this redis lib call");
         };
-        let Some(command) = find(name) else { return errors::unknown_command_in_script(name) };
+        let Some(command) = find(name) else {
+            self.unknown_command = Some(name.clone());
+            return errors::unknown_command_in_script(name);
+        };
         match command.kind {
             _ if !command.takes(parts.len()) => {
                 fixed("ERR Wrong number of args calling Redis command from script")
@@ -95,6 +99,11 @@ impl ScriptHost {
     /// Whether the script has met a limit of the draft. It will have no effect, so it need not go on.
     pub fn has_exceeded_limit(&self) -> bool {
         self.draft.exceeded().is_some()
+    }
+
+    /// The last command that the script has called, and that the port lacks.
+    pub fn unknown_command(&self) -> Option<&Bytes> {
+        self.unknown_command.as_ref()
     }
 
     /// The draft with what the script has read and written.

@@ -9,6 +9,7 @@ mod otel;
 mod redis;
 mod tls;
 mod traces;
+mod upstream;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,6 +17,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use holdfast_service::node::{MetricPrefixes, PoisonEntry, Promotion, Timing};
+use holdfast_service::redis::upstream::UpstreamConfig;
 pub use holdfast_service::{AuditConfig, AuditLevel, BackupPlan};
 use holdfast_tls::NodeTls;
 
@@ -121,6 +123,8 @@ pub struct ServeConfig {
     pub health_listen: Option<String>,
     /// The Redis port and the Sentinel port.
     pub redis: RedisConfig,
+    /// The old Redis that the Redis port forwards to during a move.
+    pub redis_upstream: Option<UpstreamConfig>,
     /// Whether `FLUSHDB` and `FLUSHALL` work. No option sets it: only a development cluster has it.
     pub allows_flush: bool,
 }

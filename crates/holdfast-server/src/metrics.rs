@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use holdfast_service::ServiceMetrics;
 use holdfast_service::node::NodeStatus;
+use holdfast_service::redis::upstream::UpstreamMetrics;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
 
@@ -27,6 +28,7 @@ pub(crate) const CONTENT_TYPE: &str = prometheus_text::CONTENT_TYPE;
 pub(crate) struct Scrape<'a> {
     pub(crate) status: NodeStatus,
     pub(crate) service: ServiceMetrics,
+    pub(crate) upstream: UpstreamMetrics,
     pub(crate) version: &'a str,
     pub(crate) http: &'a Arc<HttpMetrics>,
     pub(crate) tls: &'a Arc<TlsMetrics>,
@@ -38,10 +40,11 @@ pub(crate) struct Scrape<'a> {
 
 /// Encodes all metrics of a node in the Prometheus text format.
 pub(crate) fn encode(numbers: Scrape<'_>) -> String {
-    let Scrape { status, service, version, http, tls, stalls, warnings } = numbers;
+    let Scrape { status, service, upstream, version, http, tls, stalls, warnings } = numbers;
     let mut registry = Registry::default();
     registry.register_collector(Box::new(NodeMetrics { status, version: version.into(), stalls, warnings }));
     service.register(&mut registry);
+    registry.register_collector(Box::new(upstream));
     registry.register_collector(Box::new(http.clone()));
     registry.register_collector(Box::new(tls.clone()));
     registry.register_collector(Box::new(ProcessMetrics(Process::sample())));

@@ -14,6 +14,7 @@ use futures_util::future::BoxFuture;
 use holdfast_api::latest::JoinRequest;
 use holdfast_core::VersionRange;
 use holdfast_service::node::{NodeOptions, StartMode};
+use holdfast_service::redis::upstream::Upstream;
 use holdfast_service::redis::{RedisAddresses, RedisOptions, RedisService};
 use holdfast_service::{AuditLog, Service};
 use holdfast_tls::Certificates;
@@ -144,7 +145,9 @@ impl Node {
             metric_prefixes: config.metric_prefixes,
             tls: config.tls,
         };
-        let service = Service::open(options, audit).await?;
+        let service = Arc::new(Service::open(options, audit).await?);
+        let key_bytes_max = addresses.redis.as_ref().map(|_| config.redis.key_bytes_max);
+        let upstream = Upstream::start(service.clone(), config.redis_upstream, key_bytes_max);
         startup_server.shutdown().await;
         let client_listeners = Arc::into_inner(client_listeners).expect("the task that shared it has ended");
         let client_listeners = redis_sockets.add_to(client_listeners)?;
@@ -152,7 +155,16 @@ impl Node {
         let certified = transport.certificates().map(Certificates::dns_names).unwrap_or_default();
         let page_hosts = PageHosts::of_node(&client_url, &[config.page_hosts, certified].concat()).await;
         let page_hosts = page_hosts.with_page_urls(config.page_urls);
-        let app = Arc::new(App::new(service, version, transport.clone(), page_hosts, log, traces));
+        let app = Arc::new(App::new(
+            service,
+            upstream.clone(),
+            version,
+            transport.clone(),
+            page_hosts,
+            log,
+            traces,
+        ));
+        tasks.spawn(async move { upstream.maintain().await });
         let service = app.service.clone();
         tasks.spawn(async move { match service.follow_issuers(issuer_keys).await {} });
         let health_port = http_port(routes::health_router(&app), &transport);
@@ -239,7 +251,9 @@ impl Node {
         let redis_address = redis.as_ref().and_then(|redis| redis.addresses().redis.clone());
         let protocol = ClientPorts {
             http: Http::new(routes::router(&app)),
-            redis: redis.map(|redis| RedisPort::new(redis, app.transport.mode(), app.waiting.clone())),
+            redis: redis.map(|redis| {
+                RedisPort::new(redis, app.upstream.clone(), app.transport.mode(), app.waiting.clone())
+            }),
         };
         let listener = Arc::new(Listener {
             port: Port { protocol, transport: app.transport.clone() },

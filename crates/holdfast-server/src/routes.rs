@@ -19,6 +19,7 @@ mod schema_rules;
 mod sessions;
 mod survey_params;
 mod terraform;
+mod upstream;
 
 use std::sync::{Arc, LazyLock};
 
@@ -107,6 +108,11 @@ fn table() -> Vec<Entry> {
 
         Entry::new(Operation::GetPrefixes, routes!(prefixes::get_prefixes), &[READ]),
         Entry::new(Operation::SetPrefixes, routes!(prefixes::set_prefixes), &[WRITE, &[RevisionConflict]]),
+
+        Entry::new(Operation::GetRedisMove, routes!(upstream::get_redis_status), &[READ]),
+        Entry::new(Operation::MoveRedis, routes!(upstream::take_over_redis), &[WRITE, &[Unsafe, ChangeInProgress]]),
+        Entry::new(Operation::MoveRedis, routes!(upstream::hand_back_redis), &[WRITE, &[Unsafe, ChangeInProgress]]),
+        Entry::new(Operation::MoveRedis, routes!(upstream::forget_redis_traffic), &[WRITE, &[ChangeInProgress]]),
 
         Entry::new(None, routes!(health::livez), &[]),
         // HAProxy's default health check uses OPTIONS.

@@ -22,6 +22,7 @@ pub enum Operation {
     GetCluster, Join, RemoveMember, Transfer, BackUp,
     WhoAmI, GetAccess, ApplyAccess,
     GetPrefixes, SetPrefixes,
+    GetRedisMove, MoveRedis,
     Readiness, Metrics, Digest,
     // Those of the Redis port.
     Connect, RunCommands, ManageClients,
@@ -59,8 +60,8 @@ impl Operation {
                 (Requires::Operate, Writes)
             }
             RemoveMember | Transfer | ApplyAccess => (Requires::Admin, Writes),
-            BackUp | GetAccess => (Requires::Admin, Reads),
-            SetPrefixes => (Requires::Admin, Writes),
+            BackUp | GetAccess | GetRedisMove => (Requires::Admin, Reads),
+            SetPrefixes | MoveRedis => (Requires::Admin, Writes),
             GetPrefixes => (Requires::Known, Reads),
             Join => (Requires::Join, Writes),
             GetCluster | Digest => (Requires::Known, Reads),

@@ -27,6 +27,7 @@ mod step;
 mod takes;
 mod transaction;
 mod unread;
+pub mod upstream;
 mod usage;
 
 pub use holdfast_core::keys::KEY_BYTES_DEFAULT;

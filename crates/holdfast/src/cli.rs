@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use clap::{ArgMatches, CommandFactory, Parser, Subcommand};
 
 pub(crate) use self::parse::parse;
-use crate::commands::admin::{access, certs, cluster, prefixes, whoami};
+use crate::commands::admin::{access, certs, cluster, prefixes, redis, whoami};
 use crate::commands::locks::{election, force, hold, inspect, list, many, owners, session, watch};
 use crate::commands::node::{dev, healthcheck, recover, restore, serve};
 use crate::commands::tools::{bench, chaos, check, config_reference, generated};
@@ -107,6 +107,9 @@ pub(crate) enum Command {
     /// Show or change which lock names this cluster owns, if several clusters divide them
     #[command(subcommand, after_help = STATUSES_HELP)]
     Prefixes(prefixes::PrefixesCommand),
+    /// Move a running system from an old Redis, or back to it
+    #[command(subcommand, after_help = STATUSES_HELP)]
+    Redis(redis::RedisCommand),
     /// Make, renew and revoke certificates
     #[command(subcommand)]
     Certs(certs::CertsCommand),
@@ -177,6 +180,7 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::List(args) => list::run(&args).map(done),
         Command::Session(command) => session::run(command).map(done),
         Command::Access(command) => access::run(command).map(done),
+        Command::Redis(command) => redis::run(command).map(done),
         Command::Prefixes(command) => prefixes::run(command).map(done),
         Command::Whoami(args) => whoami::run(&args).map(done),
         Command::Cluster(command) => cluster::run(command).map(done),

@@ -68,6 +68,9 @@ pub const ALL: [&str; 58] = [
 /// The situations that only the storage profile reaches.
 pub const STORAGE_ONLY: [&str; 1] = ["an fsync failed"];
 
+/// Those that only the upstream profile reaches.
+const UPSTREAM_ONLY: [&str; 3] = ["a take-over", "a hand-back", "an answer of the upstream was withheld"];
+
 /// How often each was seen.
 pub type Coverage = BTreeMap<&'static str, u64>;
 
@@ -77,7 +80,10 @@ thread_local! {
 
 /// Counts a situation.
 pub(crate) fn saw(what: &'static str) {
-    assert!(ALL.contains(&what) || STORAGE_ONLY.contains(&what), "{what} is in the list");
+    assert!(
+        ALL.contains(&what) || STORAGE_ONLY.contains(&what) || UPSTREAM_ONLY.contains(&what),
+        "{what} is in the list"
+    );
     SEEN.with(|seen| *seen.borrow_mut().entry(what).or_default() += 1);
 }
 

@@ -80,6 +80,9 @@ pub enum ParseError {
     /// The bytes are an HTTP request. Its body could have commands from any web page.
     #[error("Protocol error: this port speaks Redis' protocol, not HTTP")]
     Http,
+    /// The bytes are a header of the PROXY protocol. An ordinary error would shift all replies by one.
+    #[error("Protocol error: a PROXY header came from an address that --redis-trusted-proxies does not name")]
+    ProxyHeader,
 }
 
 impl ParseError {
@@ -204,6 +207,9 @@ impl Parser {
         let words = inline::split(&window[..end]).ok_or(ParseError::UnbalancedQuotes)?;
         if is_http(&words) {
             return Err(ParseError::Http);
+        }
+        if words.first().is_some_and(|word| word[..] == *b"PROXY") {
+            return Err(ParseError::ProxyHeader);
         }
         if words.len() > COMMAND_PARTS_MAX {
             return Err(ParseError::InlineTooBig);

@@ -13,7 +13,7 @@ use super::issuers;
 use super::tls::{self, list_or_text, upgrade_url};
 use super::{
     BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat, OtelVariables,
-    PEER_LISTEN_DEFAULT, PortConfig, RedisConfig, ServeConfig, TraceConfig, given,
+    PEER_LISTEN_DEFAULT, PortConfig, RedisConfig, ServeConfig, TraceConfig, given, upstream,
 };
 
 /// The default threshold for logging slow requests.
@@ -108,6 +108,12 @@ pub struct ServeOptions {
     pub health_listen: Option<String>,
     /// `HOST:PORT` for Redis clients.
     pub redis_listen: Option<String>,
+    /// The URL of the old Redis.
+    pub redis_upstream: Option<String>,
+    /// The file with its password.
+    pub redis_upstream_password_file: Option<PathBuf>,
+    /// The file with the CAs of its certificate.
+    pub redis_upstream_ca_file: Option<PathBuf>,
     /// `HOST:PORT` that clients reach the Redis port by.
     pub redis_advertise: Option<String>,
     /// `HOST:PORT` for clients of Redis Sentinel.
@@ -164,6 +170,11 @@ impl ServeOptions {
             peer_names: given(self.peer_names).or(fallback.peer_names),
             operator_names: given(self.operator_names).or(fallback.operator_names),
             health_listen: given(self.health_listen).or(fallback.health_listen),
+            redis_upstream: given(self.redis_upstream).or(fallback.redis_upstream),
+            redis_upstream_password_file: self
+                .redis_upstream_password_file
+                .or(fallback.redis_upstream_password_file),
+            redis_upstream_ca_file: self.redis_upstream_ca_file.or(fallback.redis_upstream_ca_file),
             redis_listen: given(self.redis_listen).or(fallback.redis_listen),
             redis_advertise: given(self.redis_advertise).or(fallback.redis_advertise),
             sentinel_listen: given(self.sentinel_listen).or(fallback.sentinel_listen),
@@ -228,6 +239,12 @@ impl ServeOptions {
             page_urls: page_urls(self.page_urls)?,
             tls,
             health_listen: host_port("health_listen", self.health_listen)?,
+            redis_upstream: upstream::resolve(
+                self.redis_upstream,
+                self.redis_upstream_password_file,
+                self.redis_upstream_ca_file,
+                given(self.redis_listen.clone()).is_some(),
+            )?,
             redis: RedisConfig::new(
                 PortConfig {
                     listen: host_port("redis_listen", self.redis_listen)?,

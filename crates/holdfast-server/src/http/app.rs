@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::request::Parts;
 use holdfast_api::latest::ErrorCode;
+use holdfast_service::redis::upstream::Upstream;
 use holdfast_service::{Service, ServiceError, ServiceResult};
 use holdfast_tls::TlsMode;
 
@@ -26,6 +27,7 @@ pub(crate) type AppState = State<Arc<App>>;
 #[derive(Debug)]
 pub(crate) struct App {
     pub(crate) service: Arc<Service>,
+    pub(crate) upstream: Arc<Upstream>,
     pub(crate) version: &'static str,
     pub(crate) health: HealthMonitor,
     pub(crate) transport: Arc<Transport>,
@@ -40,7 +42,8 @@ pub(crate) struct App {
 
 impl App {
     pub(crate) fn new(
-        service: Service,
+        service: Arc<Service>,
+        upstream: Arc<Upstream>,
         version: &'static str,
         transport: Arc<Transport>,
         page_hosts: PageHosts,
@@ -48,7 +51,8 @@ impl App {
         traces: Option<Traces>,
     ) -> Self {
         Self {
-            service: Arc::new(service),
+            service,
+            upstream,
             transport,
             version,
             health: HealthMonitor::default(),

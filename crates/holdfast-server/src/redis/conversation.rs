@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_redis::{ErrorKind, ParseError, Parser, Reply, lookup};
+use holdfast_redis::{ErrorKind, ParseError, Parser, Reply};
+use holdfast_service::redis::upstream::Mirror;
 use holdfast_service::redis::{Answered, BATCH_LEN_MAX, ClientLiveness, Request};
 use holdfast_tls::TlsMode;
 use tokio::sync::watch;
@@ -28,6 +29,7 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Conversation<'a, S> {
     state: ConnectionState<'a>,
+    mirror: Mirror<'a>,
     wire: Wire<'a, S>,
     parser: Parser,
     batch: Vec<Request>,
@@ -40,6 +42,7 @@ pub(super) struct Conversation<'a, S> {
 impl<'a, S: ClientStream> Conversation<'a, S> {
     pub(super) fn new(state: ConnectionState<'a>, stream: S) -> Self {
         Self {
+            mirror: Mirror::new(&state.port.upstream),
             wire: Wire::new(stream, state.redis.unread()),
             state,
             parser: Parser::default(),
@@ -78,6 +81,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
                 () = async { tokio::time::sleep(IDLE_CHECK_INTERVAL).await }, if is_draining => {}
                 () = self.state.stackexchange_outdated() => break,
                 () = self.state.next_message() => self.deliver_messages().await,
+                () = self.mirror.next_event() => Box::pin(self.deliver_upstream_messages()).await,
                 () = self.wire.next_input() => match self.wire.has_new_input {
                     true => self.answer_input(&mut stop_of_waits).await,
                     false => break,
@@ -146,6 +150,9 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             self.ended = Ended::Malformed;
             self.close_with(&error.reply());
         } else {
+            if self.state.redis.is_known(&self.state.caller) {
+                self.state.port.upstream.note_unsupported(&format!("a size beyond a limit ({error})"));
+            }
             self.refuse(&error.reply());
         }
     }
@@ -155,11 +162,8 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             self.state.fail_watch(&[]);
         }
         let watched = args[0].eq_ignore_ascii_case(b"watch").then(|| args[1..].to_vec());
-        let routed = match lookup(&args) {
-            Ok(command) => {
-                let request = Request { command, args };
-                self.state.route(&request).await.map(|route| (route, request))
-            }
+        let routed = match self.state.request(args) {
+            Ok(request) => self.state.route(&request).await.map(|route| (route, request)),
             Err(reply) => Err(reply),
         };
         if let (Err(_), Some(names)) = (&routed, watched) {
@@ -181,6 +185,9 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
     }
 
     async fn answer_alone(&mut self, route: Route, request: Request, stop: &mut watch::Receiver<bool>) {
+        if request.command.name == "reset" {
+            self.mirror = Mirror::new(&self.state.port.upstream);
+        }
         let reply = match route {
             Route::Batch => return self.batch.push(request),
             Route::Queue => match self.state.queue(request).await {
@@ -192,25 +199,37 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
                 await_while_connected(&mut self.wire, &self.liveness, exec).await.unwrap_or_else(abandoned)
             }
             Route::Blocking => self.pop(&request, stop).await,
-            Route::Subscriptions => {
-                let replies = self.state.change_subscriptions(&request).await;
-                // Without a leader, a subscription waits for one and then succeeds.
-                if self.step_begun.elapsed() > SUBSCRIPTION_TIME_MAX {
-                    self.state.caller.time_lost += self.step_begun.elapsed();
-                }
-                self.state.show();
-                return replies.iter().for_each(|reply| self.send(reply));
-            }
+            Route::Subscriptions => return self.change_subscriptions(&request).await,
             Route::Connection => self.state.answer(&request).await,
         };
         self.send(&reply);
     }
 
+    async fn change_subscriptions(&mut self, request: &Request) {
+        let mut replies = self.state.change_subscriptions(request).await;
+        if !self.state.is_sentinel() {
+            match self.mirror.follow(self.state.subscriber.as_ref()).await {
+                // No message may come before its subscription, or after its end.
+                Ok(messages) if request.command.name.ends_with("unsubscribe") => {
+                    replies = [messages, replies].concat()
+                }
+                Ok(messages) => replies.extend(messages),
+                Err(reply) => return self.close_with(&reply),
+            }
+        }
+        // Without a leader, a subscription waits for one and then succeeds.
+        if self.step_begun.elapsed() > SUBSCRIPTION_TIME_MAX {
+            self.state.caller.time_lost += self.step_begun.elapsed();
+        }
+        self.state.show();
+        self.send_all(&replies);
+    }
+
     async fn run_batch(&mut self) {
         while !self.batch.is_empty() && self.has_room().await {
-            let ConnectionState { redis, caller, watches, .. } = &self.state;
+            let ConnectionState { router, caller, watches, .. } = &mut self.state;
             let result = {
-                let run = pin!(redis.run_batch(caller, &self.batch, watches, &self.liveness));
+                let run = pin!(router.run_batch(caller, &self.batch, watches, &self.liveness));
                 await_while_connected(&mut self.wire, &self.liveness, run).await
             };
             let answered = match result.unwrap_or_else(|| Err(abandoned())) {
@@ -221,9 +240,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
                 self.state.caller.time_lost = Duration::ZERO; // The cluster serves again.
             }
             self.batch.drain(..answered.replies.len());
-            for reply in &answered.replies {
-                self.send(reply);
-            }
+            self.send_all(&answered.replies);
             self.state.must_close |= answered.must_close;
         }
     }
@@ -233,8 +250,8 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
         self.state.show();
         self.state.entry.details().is_blocked = true;
         self.liveness.begin_call();
-        let ConnectionState { redis, caller, .. } = &self.state;
-        let mut popped = pin!(redis.blocking_pop(caller, request, &self.liveness, stop_requested(stop)));
+        let ConnectionState { router, caller, entry, .. } = &mut self.state;
+        let mut popped = pin!(router.blocking_pop(caller, request, &self.liveness, stop_requested(stop)));
         let result = tokio::select! {
             biased;
             () = self.wire.input_closed() => {
@@ -243,13 +260,31 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             }
             result = &mut popped => result,
         };
-        self.state.entry.details().is_blocked = false;
+        entry.details().is_blocked = false;
         result.unwrap_or_else(|error| error)
     }
 
     async fn deliver_messages(&mut self) {
         if self.has_room().await {
-            self.state.take_messages().iter().for_each(|message| self.send(message));
+            let messages = self.state.take_messages();
+            self.send_all(&messages);
+        }
+    }
+
+    async fn deliver_upstream_messages(&mut self) {
+        self.deliver_messages().await; // This also checks the subscriber's rights.
+        if self.state.must_close {
+            return;
+        }
+        match self.mirror.take_messages(self.state.subscriber.as_ref()).await {
+            Ok(messages) => self.send_all(&messages),
+            Err(reply) => self.close_with(&reply),
+        }
+    }
+
+    fn send_all(&mut self, replies: &[Reply]) {
+        for reply in replies {
+            self.send(reply);
         }
     }
 
@@ -281,7 +316,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             self.state.must_close |= is_outdated || is_cut_off || kind == ErrorKind::TooManyClients;
         }
         self.wire.output.reserve(reply.size());
-        reply.encode(self.state.protocol, &mut self.wire.output);
+        reply.encode(self.state.router.protocol, &mut self.wire.output);
     }
 }
 

@@ -1,8 +1,9 @@
 //! Decides how a command is run, and answers those that concern only the connection.
 
 use bytes::Bytes;
-use holdfast_redis::{ErrorKind, Kind, Reply, errors};
+use holdfast_redis::{ErrorKind, Kind, Reply, UNKNOWN_COMMAND, errors, find, lookup};
 use holdfast_service::redis::Request;
+use holdfast_service::redis::upstream::Router;
 
 use super::sentinel;
 use super::state::{ConnectionState, NO_COMMAND, text, word};
@@ -21,6 +22,17 @@ pub(super) enum Route {
 }
 
 impl ConnectionState<'_> {
+    /// Finds the command. While the port forwards, the old Redis may have one that the port lacks.
+    pub(super) fn request(&self, args: Vec<Bytes>) -> Result<Request, Reply> {
+        match lookup(&args) {
+            Ok(command) => Ok(Request { command, args }),
+            Err(_) if find(&args[0]).is_none() && self.port.upstream.may_forward() => {
+                Ok(Request { command: &UNKNOWN_COMMAND, args })
+            }
+            Err(reply) => Err(reply),
+        }
+    }
+
     /// Fails if the command may not run in the state of this connection.
     pub(super) async fn route(&mut self, request: &Request) -> Result<Route, Reply> {
         let name = request.command.name;
@@ -39,6 +51,7 @@ impl ConnectionState<'_> {
             _ if self.multi.is_some() => Route::Queue,
             "subscribe" | "unsubscribe" | "psubscribe" | "punsubscribe" => Route::Subscriptions,
             "blpop" | "brpop" | "brpoplpush" => Route::Blocking,
+            _ if Router::blocks_at_upstream(request) => Route::Blocking,
             _ if request.needs_keys() => Route::Batch,
             _ => Route::Connection,
         };
@@ -92,20 +105,30 @@ impl ConnectionState<'_> {
             "client" => self.client(args).await,
             "multi" => self.begin_multi(),
             "discard" => self.discard(),
-            "watch" => self.watch(args).await,
+            "watch" => self.watch(request).await,
             "unwatch" => Ok(self.unwatch()),
-            "script" => self.script(args).await,
-            "pubsub" => self.pubsub(args).await,
+            "script" => self.script(request).await,
+            "pubsub" | "wait" | "waitaof" if !self.is_sentinel() => self.ask_store(request).await,
             "sentinel" if self.is_sentinel() => self.sentinel(args).await,
             name => self.describe_server(name, args).await,
         };
         result.unwrap_or_else(|error| error)
     }
 
-    async fn script(&self, args: &[Bytes]) -> Result<Reply, Reply> {
-        let (redis, caller) = (self.redis, &self.caller);
+    /// Answers a question about subscribers or replicas, which are those of the old Redis while the port forwards.
+    async fn ask_store(&mut self, request: &Request) -> Result<Reply, Reply> {
+        match self.router.forward(&mut self.caller, request).await? {
+            Some(reply) => Ok(reply),
+            None if request.command.name == "pubsub" => self.pubsub(&request.args).await,
+            None => self.describe_server(request.command.name, &request.args).await,
+        }
+    }
+
+    async fn script(&mut self, request: &Request) -> Result<Reply, Reply> {
+        let Self { redis, caller, router, .. } = self;
+        let args = &request.args;
         match (word(&args[1]).as_str(), &args[2..]) {
-            ("load", [script]) => redis.load_script(caller, script).await,
+            ("load", [script]) => router.load_script(caller, request, script).await,
             ("exists", hashes @ [_, ..]) => redis.scripts_exist(caller, hashes).await,
             ("flush", []) => redis.flush_scripts(caller).await,
             ("flush", [mode]) if matches!(word(mode).as_str(), "sync" | "async") => {

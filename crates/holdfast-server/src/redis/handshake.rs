@@ -1,14 +1,14 @@
 //! `HELLO` and `AUTH`.
 
 use bytes::Bytes;
-use holdfast_redis::{ErrorKind, Protocol, REDIS_VERSION, Reply, errors, parse_integer};
+use holdfast_redis::{ErrorKind, Protocol, Reply, errors, parse_integer};
 
 use super::state::{ConnectionState, text, word};
 
 impl ConnectionState<'_> {
     pub(super) async fn hello(&mut self, args: &[Bytes]) -> Result<Reply, Reply> {
         let protocol = match args.get(1).map(|number| parse_integer(number)) {
-            None => self.protocol,
+            None => self.router.protocol,
             Some(Some(2)) => Protocol::Resp2,
             Some(Some(3)) => Protocol::Resp3,
             Some(Some(_)) => {
@@ -32,7 +32,7 @@ impl ConnectionState<'_> {
         if let Some(name) = name {
             self.set_name(name)?;
         }
-        self.protocol = protocol;
+        self.router.protocol = protocol;
         Ok(self.greeting())
     }
 
@@ -40,7 +40,7 @@ impl ConnectionState<'_> {
         let role = (!self.is_sentinel()).then(|| ("role", text("master")));
         let fields = [
             ("server", text("redis")),
-            ("version", text(REDIS_VERSION)),
+            ("version", text(self.port.upstream.redis_version())),
             ("proto", Reply::Integer(self.protocol_number())),
             ("id", Reply::Integer(self.entry.id.cast_signed())),
             ("mode", text(self.mode())),

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
-use holdfast_redis::{REDIS_VERSION, Reply, errors, glob_matches, parse_integer};
+use holdfast_redis::{Reply, errors, glob_matches, parse_integer};
 use holdfast_service::redis::MASTER_NAMES;
 
 use super::figures;
@@ -75,7 +75,7 @@ impl ConnectionState<'_> {
 
     /// A node that does not serve answers like a replica that has lost its master.
     async fn role(&self) -> Reply {
-        Reply::Array(match self.redis.is_serving().await {
+        Reply::Array(match self.port.is_serving().await {
             true => vec![text("master"), Reply::Integer(0), Reply::Array(Vec::new())],
             false => vec![text("slave"), text("?"), Reply::Integer(0), text("connect"), Reply::Integer(-1)],
         })
@@ -98,8 +98,8 @@ impl ConnectionState<'_> {
 
     /// Each section's title, and its lines separated by blanks.
     async fn sections(&mut self) -> Vec<(&'static str, String)> {
-        let server =
-            format!("redis_version:{REDIS_VERSION} redis_mode:{} arch_bits:{}", self.mode(), usize::BITS);
+        let version = self.port.upstream.redis_version();
+        let server = format!("redis_version:{version} redis_mode:{} arch_bits:{}", self.mode(), usize::BITS);
         if self.is_sentinel() {
             return vec![
                 ("Server", server),
@@ -118,7 +118,7 @@ impl ConnectionState<'_> {
             self.port.connections_max(),
             self.redis.metrics().blocked_clients(),
         );
-        let role = if self.redis.is_serving().await {
+        let role = if self.port.is_serving().await {
             "master"
         } else {
             self.stackexchange = self.stackexchange.and(Some(Use::Avoided));

@@ -35,9 +35,11 @@ impl ConnectionState<'_> {
         let queue = self.multi.get_or_insert_default();
         queue.bytes += request.args.iter().map(|arg| arg.len() + ARGUMENT_OVERHEAD_BYTES).sum::<usize>();
         if queue.requests.len() == QUEUE_LEN_MAX || queue.bytes > QUEUE_BYTES_MAX {
-            return Err(Reply::error(format!(
-                "ERR the transaction is too large (limits: {QUEUE_LEN_MAX} commands, {QUEUE_BYTES_MAX} bytes)"
-            )));
+            let why = format!(
+                "the transaction is too large (limits: {QUEUE_LEN_MAX} commands, {QUEUE_BYTES_MAX} bytes)"
+            );
+            self.port.upstream.note_unsupported(&why);
+            return Err(Reply::failure(ErrorKind::Generic, why));
         }
         // Copies, because an argument would keep the whole read buffer alive.
         let args = request.args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
@@ -50,12 +52,12 @@ impl ConnectionState<'_> {
         Ok(self.unwatch())
     }
 
-    pub(super) async fn watch(&mut self, args: &[Bytes]) -> Result<Reply, Reply> {
+    pub(super) async fn watch(&mut self, request: &Request) -> Result<Reply, Reply> {
         if self.multi.is_some() {
             return Err(Reply::error("ERR WATCH inside MULTI is not allowed"));
         }
-        let watched = self.redis.watch(&self.caller, &mut self.watches, &args[1..]).await;
-        watched.map(|()| Reply::OK).inspect_err(|_| self.fail_watch(&args[1..]))
+        let watched = self.router.watch(&mut self.caller, &mut self.watches, request).await;
+        watched.map(|()| Reply::OK).inspect_err(|_| self.fail_watch(&request.args[1..]))
     }
 
     /// A `WATCH` that has failed guards nothing, so the next transaction must not run.
@@ -65,19 +67,23 @@ impl ConnectionState<'_> {
 
     pub(super) fn unwatch(&mut self) -> Reply {
         self.watches = Watches::default();
+        self.router.unwatch();
         Reply::OK
     }
 
     /// Runs the commands on keys as one transaction, and then those that concern only the connection.
     pub(super) async fn exec(&mut self, liveness: &Arc<ClientLiveness>) -> Reply {
         let Some(queue) = self.multi.take() else { return Reply::error("ERR EXEC without MULTI") };
-        let watches = std::mem::take(&mut self.watches);
         if queue.has_failed {
+            self.unwatch();
             return Reply::failure(ErrorKind::ExecAbort, "Transaction discarded because of previous errors.");
         }
         let is_atomic = |request: &Request| request.command.kind != Kind::Connection;
         let atomic: Vec<_> = queue.requests.iter().filter(|request| is_atomic(request)).cloned().collect();
-        let answered = match self.redis.run_transaction(&mut self.caller, &atomic, watches, liveness).await {
+        let watches = std::mem::take(&mut self.watches);
+        let result = self.router.run_transaction(&mut self.caller, &atomic, watches, liveness).await;
+        self.router.unwatch();
+        let answered = match result {
             Ok(answered) => answered,
             Err(reply) => return reply,
         };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use holdfast_service::redis::RedisService;
+use holdfast_service::redis::upstream::Upstream;
 use holdfast_tls::TlsMode;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -19,6 +20,7 @@ const NOTICE: Duration = Duration::from_secs(1);
 /// The protocol of both ports.
 #[derive(Debug)]
 pub(crate) struct RedisPort {
+    pub(super) upstream: Arc<Upstream>,
     pub(super) redis: Arc<RedisService>,
     pub(super) tls: Option<TlsMode>,
     pub(super) clients: Clients,
@@ -41,12 +43,14 @@ pub(super) struct Established {
 impl RedisPort {
     pub(crate) fn new(
         redis: Arc<RedisService>,
+        upstream: Arc<Upstream>,
         tls: Option<TlsMode>,
         waiting: Arc<WaitingConnections>,
     ) -> Self {
         Self {
             clients: Clients::of_node(redis.node_id()),
             redis,
+            upstream,
             tls,
             started: Instant::now(),
             draining: watch::Sender::new(false),
@@ -72,9 +76,16 @@ impl RedisPort {
         self.draining.send_replace(true);
     }
 
+    /// Whether clients should come to this node.
+    pub(super) async fn is_serving(&self) -> bool {
+        self.redis.is_serving().await && !self.upstream.serves_nothing()
+    }
+
     /// Redis clients leave a quarter of the waiting connections to those who wait over HTTP.
     pub(super) fn connections_max(&self) -> usize {
-        self.waiting.max() - self.waiting.max() / 4
+        let descriptors = self.waiting.max() - self.waiting.max() / 4;
+        // A client's link to the old Redis needs one more.
+        if self.upstream.is_configured() { descriptors / 2 } else { descriptors }
     }
 
     /// None if the node has no room for one more.

@@ -30,7 +30,7 @@ impl ConnectionState<'_> {
             None | Some(Use::Active) => pending().await,
             Some(Use::Standby { failures }) => self.redis.failure_after(failures).await,
             Some(Use::Avoided) => {
-                while !Box::pin(self.redis.is_serving()).await {
+                while !Box::pin(self.port.is_serving()).await {
                     tokio::time::sleep(ROLE_CHECK_INTERVAL).await;
                 }
             }

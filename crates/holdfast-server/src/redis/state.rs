@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use holdfast_redis::{ErrorKind, Protocol, Reply};
+use holdfast_service::redis::upstream::Router;
 use holdfast_service::redis::{RedisCaller, RedisService, Request, Subscriber, Watches};
 use holdfast_service::{Authorization, Client};
 
@@ -23,7 +24,7 @@ pub(super) struct ConnectionState<'a> {
     pub(super) connection: &'a Arc<Connection>,
     pub(super) entry: &'a ClientEntry,
     pub(super) caller: RedisCaller,
-    pub(super) protocol: Protocol,
+    pub(super) router: Router<'a>,
     /// Some between `MULTI` and `EXEC`.
     pub(super) multi: Option<Queue>,
     pub(super) watches: Watches,
@@ -66,7 +67,7 @@ impl<'a> ConnectionState<'a> {
             connection,
             entry,
             caller: new_caller(connection, entry),
-            protocol: Protocol::Resp2,
+            router: Router::new(&port.redis, &port.upstream),
             multi: None,
             watches: Watches::default(),
             subscriber: None,
@@ -80,7 +81,9 @@ impl<'a> ConnectionState<'a> {
     /// Returns to the state of a new connection.
     pub(super) fn reset(&mut self) {
         self.caller = new_caller(self.connection, self.entry);
-        (self.protocol, self.multi, self.subscriber) = (Protocol::Resp2, None, None);
+        self.router = Router::new(self.redis, &self.port.upstream);
+        self.multi = None;
+        self.subscriber = None;
         self.watches = Watches::default();
         self.entry.details().name.clear();
     }
@@ -111,11 +114,11 @@ impl<'a> ConnectionState<'a> {
 
     /// A RESP2 client cannot tell a message from a reply, so it may only change its subscriptions.
     pub(super) fn is_in_subscribe_mode(&self) -> bool {
-        self.protocol == Protocol::Resp2 && self.subscriptions() > 0
+        self.router.protocol == Protocol::Resp2 && self.subscriptions() > 0
     }
 
     pub(super) fn protocol_number(&self) -> i64 {
-        match self.protocol {
+        match self.router.protocol {
             Protocol::Resp2 => 2,
             Protocol::Resp3 => 3,
         }

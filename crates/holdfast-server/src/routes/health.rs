@@ -11,6 +11,7 @@ use axum::response::{IntoResponse, Response};
 use holdfast_api::latest::{Digest, Health, ReadyCheck, ReadyWarning};
 use holdfast_service::ServiceMetrics;
 use holdfast_service::node::{Check, CheckKind, NodeStatus, Warning};
+use holdfast_service::redis::upstream::UPSTREAM_WARNINGS;
 use tokio::task::spawn_blocking;
 
 use super::params::{Format, Verbosity};
@@ -71,6 +72,7 @@ fn scrape(app: &App, service: ServiceMetrics) -> String {
     metrics::encode(metrics::Scrape {
         status,
         service,
+        upstream: app.upstream.metrics(),
         warnings: warnings_about().map(|about| (about, active.contains(&about))).collect(),
         stalls: app.health.stalls(),
         version: app.version,
@@ -88,13 +90,20 @@ pub(super) async fn digest(State(app): AppState, call: Call) -> ApiResult<Json<D
 
 /// The subjects of all possible warnings.
 fn warnings_about() -> impl Iterator<Item = &'static str> {
-    Warning::ABOUT.into_iter().chain(health::ABOUT).chain(tls::ABOUT)
+    Warning::ABOUT.into_iter().chain(health::ABOUT).chain(tls::ABOUT).chain(UPSTREAM_WARNINGS)
 }
 
 /// The warnings of the replica and of the process. It reads files, so call it on a blocking thread.
 fn warnings(app: &App, status: &NodeStatus) -> Vec<Warning> {
     let of_process = app.health.warnings(&app.metrics.connections, &status.peer_stats, Instant::now());
-    status.warnings.iter().cloned().chain(of_process).chain(app.transport.warnings()).collect()
+    status
+        .warnings
+        .iter()
+        .cloned()
+        .chain(of_process)
+        .chain(app.transport.warnings())
+        .chain(app.upstream.warnings())
+        .collect()
 }
 
 /// The node's failed checks and warnings. It also passes them on to the other members.

@@ -139,7 +139,7 @@ impl RedisService {
     }
 
     /// Counts the client as blocked. Its caller's quota of waits holds at each node.
-    fn begin_blocking(&self, call: &KeyCall) -> Result<impl Drop + use<'_>, Reply> {
+    pub(super) fn begin_blocking(&self, call: &KeyCall) -> Result<impl Drop + use<'_>, Reply> {
         let limited = call.caller.as_ref().and_then(|caller| Some((&caller.name, caller.quota.waits?)));
         self.metrics().block(limited).map_err(|limit| {
             Reply::error(format!(

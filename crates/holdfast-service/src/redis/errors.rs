@@ -46,3 +46,7 @@ pub(super) fn too_late() -> Reply {
         "The cluster did not get to this command in time. Nothing was done; it is safe to repeat.",
     )
 }
+
+pub(super) fn client_gone() -> Reply {
+    Reply::error("ERR the client has closed the connection, so no lock was taken for it")
+}

@@ -9,7 +9,7 @@ use holdfast_redis::{ErrorKind, Kind, Reply};
 use holdfast_replica::requests::KeyCall;
 use tokio::time::Instant;
 
-use super::errors::reply_of;
+use super::errors::{client_gone, reply_of};
 use super::key_listeners::Watches;
 use super::liveness::{ClientLiveness, Taking};
 use super::state::RedisService;
@@ -228,7 +228,7 @@ fn obstacle(draft: &Draft, reply_bytes: usize) -> Option<String> {
 /// Refuses a take for a client that has gone, and a call above the rate limit.
 fn check_effects(draft: &Draft, job: &Job, first: &Step, start: Checkpoint) -> Result<(), Reply> {
     if draft.has_taken_since(start) && job.liveness.is_gone() {
-        return Err(Reply::error("ERR the client has closed the connection, so no lock was taken for it"));
+        return Err(client_gone());
     }
     match &first.check {
         Some(check) if job.is_rate_limited(draft, first, start) => {

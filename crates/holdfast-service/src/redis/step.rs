@@ -91,8 +91,8 @@ impl RedisService {
         }
         let begun = Instant::now();
         let mut outcome = match &step.script {
-            None => Outcome { reply: execute(draft, &step.request.args, environment), must_close: false },
-            Some(Err(reply)) => Outcome { reply: reply.clone(), must_close: false },
+            None => Outcome::from(execute(draft, &step.request.args, environment)),
+            Some(Err(reply)) => Outcome::from(reply.clone()),
             Some(Ok((cached, eval))) => {
                 self.engine.eval(&cached.script, eval, draft, environment, caller).await
             }

@@ -14,7 +14,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Inspect locks", &["list", "get", "why", "history", "watch", "top", "attempt", "check-fence"]),
     ("Intervene", &["force-release", "force-release-all", "force-leave", "limit"]),
     ("Run nodes", &["dev", "serve", "healthcheck", "restore", "recover"]),
-    ("Manage a cluster", &["cluster", "access", "whoami", "prefixes", "certs"]),
+    ("Manage a cluster", &["cluster", "access", "whoami", "prefixes", "redis", "certs"]),
     ("Tools", &["bench", "chaos", "check", "completions", "man", "version"]),
 ];
 
@@ -51,6 +51,7 @@ const EXAMPLES: &[&str] = &[
     "cluster status --check",
     "cluster backup holdfast.backup",
     "access diff access.conf",
+    "redis take-over --match 'lock:*' --dry-run",
     "prefixes set billing/ jobs/",
     "prefixes remove jobs/ --wait 10m",
 ];

@@ -6,4 +6,5 @@ mod backup;
 pub(crate) mod certs;
 pub(crate) mod cluster;
 pub(crate) mod prefixes;
+pub(crate) mod redis;
 pub(crate) mod whoami;

@@ -2,8 +2,8 @@
 
 use holdfast_api::latest::{
     Cluster, Election, Grant, GrantMany, GrantedLock, HandedOver, HeldBy, Holder, Leader, Leadership,
-    LimitSet, Lock, LockList, LockState, Member, MemberRemoved, Mode, Released, ReleasedLock, ReleasedMany,
-    Session, SessionEnded, SessionInfo, SessionList, Transferred, Waiter, Why,
+    LimitSet, Lock, LockList, LockState, Member, MemberRemoved, Mode, RedisStore, Released, ReleasedLock,
+    ReleasedMany, Session, SessionEnded, SessionInfo, SessionList, Transferred, Waiter, Why,
 };
 use serde_json::{Map, Value};
 
@@ -331,6 +331,7 @@ pub(crate) fn cluster(cluster: &Cluster) -> String {
         ("leader", cluster.leader_id.map_or_else(none, |id| id.to_string())),
         ("term", cluster.term.to_string()),
         ("version", cluster_version(cluster)),
+        ("Redis port", cluster.redis_store.map(redis_store).unwrap_or_default().into()),
         ("answered by", cluster.node_id.to_string()),
         (
             "health",
@@ -394,6 +395,15 @@ fn member_row(member: &Member) -> Vec<String> {
         member.lag.map_or_else(unknown, |lag| lag.to_string()),
         member.last_seen_ms.map_or_else(unknown, |ms| format!("{} ago", text(ms))),
     ]
+}
+
+pub(crate) fn redis_store(store: RedisStore) -> &'static str {
+    match store {
+        RedisStore::Upstream => "forwarding to the old Redis",
+        RedisStore::TakingOver => "paused for the take-over",
+        RedisStore::Cluster => "answering by itself",
+        RedisStore::HandingBack => "paused for the hand-back",
+    }
 }
 
 pub(crate) fn member_removed(removed: &MemberRemoved) -> String {

@@ -139,6 +139,17 @@ pub(crate) struct ServeArgs {
     /// The address of the Redis port that Sentinel clients are told [default: from --redis-listen and --advertise]
     #[arg(long, env = "HOLDFAST_REDIS_ADVERTISE", value_name = "HOST:PORT")]
     pub(crate) redis_advertise: Option<String>,
+    /// The old Redis to move from, as `redis://HOST:PORT` or `rediss://USER@HOST:PORT`
+    ///
+    /// The Redis port forwards to it until `holdfast redis take-over`. Give all nodes the same.
+    #[arg(long, env = "HOLDFAST_REDIS_UPSTREAM", value_name = "URL", hide_env_values = true)]
+    pub(crate) redis_upstream: Vec<String>,
+    /// File with the password of the old Redis, read for each connection
+    #[arg(long, env = "HOLDFAST_REDIS_UPSTREAM_PASSWORD_FILE", value_name = "FILE")]
+    pub(crate) redis_upstream_password_file: Option<PathBuf>,
+    /// File with the CA of the old Redis, if the operating system does not trust it
+    #[arg(long, env = "HOLDFAST_REDIS_UPSTREAM_CA_FILE", value_name = "FILE")]
+    pub(crate) redis_upstream_ca_file: Option<PathBuf>,
     /// The limit of all Redis keys together, in KiB, MiB or GiB [default: 512MiB]
     ///
     /// Above it, commands that add data are refused. Nothing is evicted. Give all nodes the same.

@@ -1,0 +1,53 @@
+//! The move from an old Redis. Each call needs the right `admin`.
+
+use std::time::Duration;
+
+use holdfast_api::{HandBackRequest, RedisStatus, RedisSwitched, TakeOverRequest};
+use reqwest::Method;
+
+use crate::client::Client;
+use crate::http::request::Request;
+use crate::http::retry::RetryPolicy;
+use crate::model::answer::Answer;
+use crate::model::error::CallError;
+
+/// A switch scans the whole old Redis first.
+const SWITCH_TIMEOUT: Duration = Duration::from_secs(1_800);
+
+impl Client {
+    /// Reads who answers at the Redis port, and what stands in the way of a take-over.
+    pub async fn redis_status(&self) -> Result<Answer<RedisStatus>, CallError> {
+        self.call(Request::get("/v1/redis/status")).await
+    }
+
+    /// Moves keys from the old Redis to the cluster. It tries for 30 minutes; [`Client::redis_status`] shows its progress.
+    pub async fn take_over_redis(
+        &self,
+        request: &TakeOverRequest,
+    ) -> Result<Answer<RedisSwitched>, CallError> {
+        self.switch_redis(Request::post("/v1/redis/take-over", request)).await
+    }
+
+    /// Like [`Client::take_over_redis`], the other way.
+    pub async fn hand_back_redis(
+        &self,
+        request: &HandBackRequest,
+    ) -> Result<Answer<RedisSwitched>, CallError> {
+        self.switch_redis(Request::post("/v1/redis/hand-back", request)).await
+    }
+
+    /// Forgets which keys and commands have passed through to the old Redis.
+    pub async fn forget_redis_traffic(&self) -> Result<Answer<RedisStatus>, CallError> {
+        self.call(Request { method: Method::DELETE, is_read: false, ..Request::get("/v1/redis/traffic") })
+            .await
+    }
+
+    async fn switch_redis(&self, request: Request) -> Result<Answer<RedisSwitched>, CallError> {
+        let until = RetryPolicy::until(self.now().after(SWITCH_TIMEOUT));
+        self.call_with(
+            request,
+            RetryPolicy { first_timeout: SWITCH_TIMEOUT, timeout_max: SWITCH_TIMEOUT, ..until },
+        )
+        .await
+    }
+}

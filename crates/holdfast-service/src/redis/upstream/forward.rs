@@ -1,0 +1,14 @@
+//! Sends a connection's commands to the store that answers. Start reading at `router`.
+//!
+//! The connection's own state stays at the node, so a switch closes no connection.
+
+mod blocking;
+mod gate;
+mod mirror;
+mod relay;
+mod router;
+mod script_text;
+mod trial;
+
+pub use self::mirror::Mirror;
+pub use self::router::Router;

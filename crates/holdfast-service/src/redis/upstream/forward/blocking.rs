@@ -1,0 +1,166 @@
+//! A blocking pop waits at the store that answers, and goes on at the other one after a switch.
+
+use std::pin::{Pin, pin};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use holdfast_redis::{Access, REPLY_BYTES_MAX, Reply, UNKNOWN_COMMAND, blocking_timeout, lookup};
+use holdfast_replica::runtime::CALL_TIMEOUT;
+use tokio::time::{Instant, sleep};
+
+use super::gate::{Pass, not_done, unknown_outcome};
+use super::router::Router;
+use super::trial::Tried;
+use crate::operation::Operation;
+use crate::redis::caller::{RedisCaller, Request};
+use crate::redis::errors::{reply_of, within};
+use crate::redis::liveness::ClientLiveness;
+use crate::redis::upstream::node::Counted;
+
+/// The commands that can block at the upstream, and that the port lacks.
+const OTHER_BLOCKING: [&str; 7] =
+    ["blmove", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread", "xreadgroup"];
+/// How often a waiter's node and rights are checked.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A timeout of 0 would mean for ever, and Redis 6 rounds a millisecond down to that.
+const TIMEOUT_MIN: Duration = Duration::from_millis(10);
+
+impl Router<'_> {
+    /// Whether a command that the port lacks must go to [`Self::blocking_pop`].
+    pub fn blocks_at_upstream(request: &Request) -> bool {
+        request.command.name == UNKNOWN_COMMAND.name
+            && OTHER_BLOCKING.iter().any(|name| request.args[0].eq_ignore_ascii_case(name.as_bytes()))
+    }
+
+    /// See [`RedisService::blocking_pop`](crate::redis::RedisService::blocking_pop).
+    pub async fn blocking_pop(
+        &mut self,
+        caller: &mut RedisCaller,
+        request: &Request,
+        liveness: &ClientLiveness,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Reply, Reply> {
+        let timeout = if Self::blocks_at_upstream(request) { None } else { blocking_timeout(&request.args)? };
+        let ends = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+        let mut request = request.clone();
+        let mut stop = pin!(stop.fuse());
+        loop {
+            let reply = match self.upstream.pass(caller).await? {
+                Some(pass) => {
+                    Box::pin(self.pop_at_upstream(caller, &request, ends, liveness, stop.as_mut(), pass))
+                        .await?
+                }
+                None => self.pop_at_cluster(caller, &request, liveness, stop.as_mut()).await?,
+            };
+            if let Some(reply) = reply {
+                return Ok(reply);
+            }
+            caller.time_lost = Duration::ZERO;
+            if let (Some(ends), Some(seconds)) = (ends, request.args.last_mut()) {
+                let left = ends.saturating_duration_since(Instant::now()).max(TIMEOUT_MIN);
+                *seconds = format!("{:.3}", left.as_secs_f64()).into();
+            }
+        }
+    }
+
+    /// None if a switch has ended the wait.
+    async fn pop_at_cluster(
+        &mut self,
+        caller: &RedisCaller,
+        request: &Request,
+        liveness: &ClientLiveness,
+        stop: Pin<&mut impl Future<Output = ()>>,
+    ) -> Result<Option<Reply>, Reply> {
+        lookup(&request.args)?;
+        let tried = self.begin_local();
+        let ended = async {
+            tokio::select! {
+                () = stop => {}
+                _ = self.upstream.replica().wait_for_stage(|stage| !stage.phase.is_local()) => {}
+            }
+        };
+        match self.redis.blocking_pop(caller, request, liveness, ended).await {
+            Err(reply) if self.has_met_switch(&tried, &reply) && !self.redis.service.is_closing() => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// None if a switch has ended the wait.
+    async fn pop_at_upstream(
+        &mut self,
+        caller: &RedisCaller,
+        request: &Request,
+        ends: Option<Instant>,
+        liveness: &ClientLiveness,
+        stop: Pin<&mut impl Future<Output = ()>>,
+        pass: Pass<'_>,
+    ) -> Result<Option<Reply>, Reply> {
+        let Self { redis, upstream, .. } = *self;
+        let unknown = |fault| unknown_outcome(&upstream.describe(&fault));
+        let call = redis.admit_as(caller, Operation::RunCommands, request.command.name).await?;
+        let mut open = self.take_link(caller, &pass).await?;
+        let check = redis.command_check(caller, request.command.name);
+        let tried =
+            within(pass.deadline, self.try_out(&mut open.link, &call, request, check.clone())).await??;
+        let tried = tried.and_then(|tried| tried.admit(true, liveness).map(|()| tried));
+        check.inspect(|check| check.finish(None));
+        let tried = tried?;
+        let _blocked = redis.begin_blocking(&call)?;
+        self.note_forwarded(&[&tried]);
+        within(pass.deadline, open.link.send(vec![tried.command.clone()])).await?.map_err(unknown)?;
+        let tenure = pass.tenure;
+        drop(pass); // A take-over does not wait for a blocked client.
+        let answered = tokio::select! {
+            biased;
+            reply = open.link.receive(REPLY_BYTES_MAX) => Ok(reply.map_err(unknown)?),
+            _ = upstream.replica().wait_for_stage(|stage| stage.tenure > tenure) => Err(None),
+            () = liveness.gone() => Err(Some(Reply::NullArray)),
+            () = stop => Err(Some(not_done("this node is shutting down"))),
+            reply = self.must_give_up(caller, &tried, ends) => Err(Some(reply)),
+        };
+        let _under_way = Counted::new(&upstream.under_way);
+        let reply = match answered {
+            Ok(reply) => {
+                self.link = Some(open);
+                reply
+            }
+            Err(otherwise) => match open.link.withdraw(REPLY_BYTES_MAX).await.map_err(unknown)? {
+                Some(reply) => reply,
+                None => return Ok(otherwise),
+            },
+        };
+        if !matches!(reply, Reply::Null | Reply::NullArray) {
+            self.note_popped(&tried);
+            upstream.confirm(tenure, Instant::now() + CALL_TIMEOUT).await?;
+        }
+        Ok(Some(tried.finish(upstream, reply)))
+    }
+
+    /// Resolves to the reply when the upstream is late, the caller has lost its right, or the node its leader.
+    async fn must_give_up(&self, caller: &RedisCaller, tried: &Tried<'_>, ends: Option<Instant>) -> Reply {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            if ends.is_some_and(|ends| ends.elapsed() > CHECK_INTERVAL) {
+                return Reply::NullArray;
+            }
+            if let Some(check) = self.redis.command_check(caller, tried.request.command.name)
+                && let Err(error) =
+                    tried.written.iter().try_for_each(|name| check.require(Access::Write, name))
+            {
+                check.finish(None);
+                return reply_of(&error);
+            }
+            // Such a node would miss a take-over, and could not pass an element on.
+            if self.redis.master.borrow().known_at.elapsed() > CALL_TIMEOUT {
+                return not_done("this node has no leader");
+            }
+        }
+    }
+
+    fn note_popped(&self, tried: &Tried<'_>) {
+        let Some(observation) = &mut self.upstream.local().observation else { return };
+        for name in &tried.written {
+            observation.add_unverified(name);
+        }
+    }
+}

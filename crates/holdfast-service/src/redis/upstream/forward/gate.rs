@@ -1,0 +1,83 @@
+//! Decides which store gets a command, and whether the upstream's answer counts.
+
+use std::time::Duration;
+
+use holdfast_core::upstream::{Phase, Server};
+use holdfast_redis::{ErrorKind, Reply};
+use holdfast_replica::requests::{COMMIT_TIME_MIN, Consistency};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::redis::caller::RedisCaller;
+use crate::redis::errors::{reply_of, within};
+use crate::redis::upstream::node::{Counted, Upstream};
+
+/// How long a command waits for a new cluster to agree on its upstream.
+const DECISION_PATIENCE: Duration = Duration::from_secs(2);
+
+/// The permission to forward one batch.
+pub(super) struct Pass<'a> {
+    pub(super) tenure: u64,
+    pub(super) server: Server,
+    pub(super) deadline: Instant,
+    _under_way: Counted<'a>,
+}
+
+impl Upstream {
+    /// Waits for the end of a pause. None if the cluster answers by itself.
+    pub(super) async fn pass(&self, caller: &mut RedisCaller) -> Result<Option<Pass<'_>>, Reply> {
+        if self.serves_own_keys(&self.stage()) {
+            return Ok(None);
+        }
+        let begun = Instant::now();
+        let deadline = caller.deadline();
+        let pass = Box::pin(within(deadline - COMMIT_TIME_MIN, self.wait_for_pass(deadline))).await??;
+        caller.time_lost += begun.elapsed();
+        Ok(pass)
+    }
+
+    async fn wait_for_pass(&self, deadline: Instant) -> Result<Option<Pass<'_>>, Reply> {
+        self.wait_until_decided().await?;
+        while !self.replica().wait_for_stage(|stage| !stage.phase.is_paused()).await.phase.is_local() {
+            // It counts before the read, so a take-over either waits for it or is seen by it.
+            let under_way = Counted::new(&self.under_way);
+            // A node that is cut off must take no lock that it cannot confirm.
+            let read = self.replica().read(Consistency::Linearizable, |table, _| {
+                self.local().notes.follow(&table.upstream().traffic);
+                (table.upstream_stage(), table.upstream().server.clone())
+            });
+            let (stage, server) = read.await.map_err(|unanswered| reply_of(&unanswered.into()))?;
+            if stage.phase == Phase::Forwarding {
+                return Ok(Some(Pass { tenure: stage.tenure, server, deadline, _under_way: under_way }));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) async fn wait_until_decided(&self) -> Result<(), Reply> {
+        let _ = timeout(DECISION_PATIENCE, self.replica().wait_for_stage(|stage| !self.is_undecided(stage)))
+            .await;
+        if !self.is_undecided(&self.stage()) {
+            return Ok(());
+        }
+        let problem = self.local().problem.clone();
+        Err(not_done(problem.as_deref().unwrap_or("the nodes have not agreed on the old Redis yet")))
+    }
+
+    /// Succeeds if an answer that has come from the upstream may go to the client.
+    pub(super) async fn confirm(&self, tenure: u64, deadline: Instant) -> Result<(), Reply> {
+        match timeout_at(deadline, self.replica().confirm_forwarded(tenure)).await {
+            Ok(Ok(true)) => Ok(()),
+            Ok(Ok(false)) => Err(unknown_outcome("the keys have moved meanwhile")),
+            Ok(Err(_)) | Err(_) => Err(unknown_outcome("the cluster did not answer in time")),
+        }
+    }
+}
+
+pub(super) fn not_done(why: &str) -> Reply {
+    Reply::failure(ErrorKind::Loading, format_args!("Nothing was done: {why}"))
+}
+
+pub(super) fn unknown_outcome(why: &str) -> Reply {
+    let detail = format_args!("the outcome is unknown: {why}. The command may or may not have run");
+    Reply::failure(ErrorKind::UnknownOutcome, detail)
+}

@@ -1,0 +1,228 @@
+//! Forwards a batch or a transaction over the connection's own link.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use holdfast_redis::{ErrorKind, Kind, REPLY_BYTES_MAX, Reply, ReplyError};
+use tokio::time::{Instant, timeout_at};
+
+use super::gate::{Pass, not_done, unknown_outcome};
+use super::router::Router;
+use super::trial::Tried;
+use crate::operation::Operation;
+use crate::redis::caller::{RedisCaller, Request};
+use crate::redis::errors::within;
+use crate::redis::liveness::ClientLiveness;
+use crate::redis::upstream::server::{Command, Fault, Link, command, digests_command, parse_digests};
+
+/// Beyond so many bytes, a batch reads its replies in its turn, like a heavy job.
+const LIGHT_BYTES: usize = 128 << 10;
+/// The most bytes of all replies to a batch.
+const BATCH_BYTES_MAX: usize = 16 << 20;
+
+/// A link that waits for no reply.
+pub(super) struct OpenLink {
+    pub(super) link: Link,
+    /// It watches keys, and no `WATCH` of its client went elsewhere.
+    pub(super) has_all_watches: bool,
+}
+
+impl Router<'_> {
+    pub(super) async fn relay_batch(
+        &mut self,
+        caller: &RedisCaller,
+        requests: &[Request],
+        liveness: &ClientLiveness,
+        pass: &Pass<'_>,
+    ) -> Result<Vec<Reply>, Reply> {
+        let call = self.redis.admit_as(caller, Operation::RunCommands, requests[0].command.name).await?;
+        let mut open = self.take_link(caller, pass).await?;
+        let mut trials = Vec::new();
+        for request in requests {
+            let check = self.redis.command_check(caller, request.command.name);
+            let tried =
+                within(pass.deadline, self.try_out(&mut open.link, &call, request, check.clone())).await??;
+            trials.push(tried.and_then(|tried| {
+                tried.admit(tried.is_rate_limited(self.has_watched), liveness).map(|()| tried)
+            }));
+            check.inspect(|check| check.finish(None));
+        }
+        let admitted: Vec<_> = trials.iter().flatten().collect();
+        let commands = admitted.iter().map(|tried| tried.command.clone()).collect();
+        let mut replies = self.exchange(open, commands, &admitted, pass).await?.into_iter();
+        let reply_to = |trial: Result<Tried<'_>, Reply>| match trial {
+            Ok(tried) => tried.finish(self.upstream, replies.next().expect("each command has a reply")),
+            Err(refusal) => refusal,
+        };
+        Ok(trials.into_iter().map(reply_to).collect())
+    }
+
+    /// The error is the whole reply.
+    pub(super) async fn relay_transaction(
+        &mut self,
+        caller: &mut RedisCaller,
+        requests: &[Request],
+        liveness: &ClientLiveness,
+        pass: &Pass<'_>,
+    ) -> Result<Vec<Reply>, Reply> {
+        let call = self.redis.admit_as(caller, Operation::RunCommands, "exec").await?;
+        let mut open = self.take_link(caller, pass).await?;
+        if self.has_watched && !std::mem::take(&mut open.has_all_watches) {
+            return Err(Reply::NullArray);
+        }
+        let check = self.redis.command_check(caller, "exec");
+        let mut trials = Vec::new();
+        for request in requests {
+            let tried =
+                within(pass.deadline, self.try_out(&mut open.link, &call, request, check.clone())).await??;
+            trials.push(tried.and_then(|tried| tried.admit(tried.takes, liveness).map(|()| tried)));
+        }
+        check.inspect(|check| check.finish(None));
+        let trials: Vec<_> = trials.into_iter().collect::<Result<_, _>>()?;
+        let queued = trials.iter().map(|tried| tried.command.clone());
+        let commands = [command(&["MULTI"])].into_iter().chain(queued).chain([command(&["EXEC"])]).collect();
+        let replies = match self.exchange(open, commands, &Vec::from_iter(&trials), pass).await?.pop() {
+            Some(Reply::Array(replies)) => replies,
+            refusal => return Err(refusal.unwrap_or(Reply::NullArray)),
+        };
+        for (request, reply) in requests.iter().zip(&replies) {
+            if request.command.name == "select" && !reply.is_error() {
+                self.redis.run_stateless(caller, &request.args);
+                self.link = None; // It is in another database than it knows.
+            }
+        }
+        Ok(trials.iter().zip(replies).map(|(tried, reply)| tried.finish(self.upstream, reply)).collect())
+    }
+
+    /// The connection's link, ready for its next command. It is closed unless it is put back.
+    pub(super) async fn take_link(
+        &mut self,
+        caller: &RedisCaller,
+        pass: &Pass<'_>,
+    ) -> Result<Box<OpenLink>, Reply> {
+        let is_usable = |link: &mut Link| {
+            link.identity.id == pass.server.id && link.protocol == self.protocol && link.is_open()
+        };
+        let kept = self.link.take().take_if(|open| is_usable(&mut open.link));
+        let prepare = async {
+            let mut open = match kept {
+                Some(open) => open,
+                None => Box::new(OpenLink {
+                    link: self.upstream.connect(&pass.server, self.protocol).await?,
+                    has_all_watches: false,
+                }),
+            };
+            if !self.has_watched && std::mem::take(&mut open.has_all_watches) {
+                open.link
+                    .call(command(&["UNWATCH"]))
+                    .await
+                    .map_err(|fault| self.upstream.describe(&fault))?;
+            }
+            open.link.select(caller.db.into()).await.map_err(|fault| self.upstream.describe(&fault))?;
+            Ok(open)
+        };
+        within(pass.deadline, prepare).await?.map_err(|why: String| not_done(&why))
+    }
+
+    /// Sends the commands, and returns their replies once they are confirmed.
+    async fn exchange(
+        &mut self,
+        mut open: Box<OpenLink>,
+        mut commands: Vec<Command>,
+        trials: &[&Tried<'_>],
+        pass: &Pass<'_>,
+    ) -> Result<Vec<Reply>, Reply> {
+        let observed = self.note_forwarded(trials);
+        if !observed.is_empty() {
+            commands.insert(0, digests_command(observed.clone()));
+            commands.push(digests_command(observed.clone()));
+        }
+        let round_trip =
+            timeout_at(pass.deadline, self.round_trip(&mut open.link, commands, pass.deadline)).await;
+        let mut replies =
+            round_trip.unwrap_or(Err(Fault::Timeout)).map_err(|fault| self.failure(&fault, trials))?;
+        // The upstream may have changed its password.
+        if replies.iter().all(|reply| reply.error_kind() != Some(ErrorKind::NoAuth)) {
+            self.link = Some(open);
+        }
+        if !observed.is_empty() {
+            let after = replies.remove(replies.len() - 1);
+            self.note_changes(&observed, &replies.remove(0), &after);
+        }
+        self.upstream.confirm(pass.tenure, pass.deadline).await?;
+        Ok(replies)
+    }
+
+    async fn round_trip(
+        &self,
+        link: &mut Link,
+        commands: Vec<Command>,
+        deadline: Instant,
+    ) -> Result<Vec<Reply>, Fault> {
+        let count = commands.len();
+        link.send(commands).await?;
+        let mut replies = Vec::with_capacity(count);
+        let mut room = LIGHT_BYTES;
+        let mut turn = None;
+        while replies.len() < count {
+            match link.receive(room).await {
+                Ok(reply) => {
+                    room = room.saturating_sub(reply.size());
+                    replies.push(reply);
+                }
+                Err(Fault::Reply(ReplyError::TooLarge(_))) if turn.is_none() => {
+                    turn = Some(
+                        self.redis
+                            .heavy_turn(deadline)
+                            .await
+                            .map_err(|busy| Fault::Unusable(busy.to_string()))?,
+                    );
+                    room = BATCH_BYTES_MAX;
+                }
+                Err(fault) => return Err(fault),
+            }
+        }
+        Ok(replies)
+    }
+
+    fn failure(&self, fault: &Fault, trials: &[&Tried<'_>]) -> Reply {
+        let why = self.upstream.describe(fault);
+        if matches!(fault, Fault::Reply(ReplyError::TooLarge(_))) {
+            self.upstream.note_unsupported(&format!("a reply of more than {REPLY_BYTES_MAX} bytes"));
+        } else if trials.iter().all(|tried| tried.request.command.kind == Kind::Read) {
+            return not_done(&why);
+        }
+        unknown_outcome(&why)
+    }
+
+    /// Counts the commands and notes their keys. Returns those that an observation wants read around them.
+    pub(super) fn note_forwarded(&self, trials: &[&Tried<'_>]) -> Vec<Bytes> {
+        let mut local = self.upstream.local();
+        local.forwarded += trials.len() as u64;
+        let mut writes: BTreeMap<&Bytes, usize> = BTreeMap::new();
+        for name in trials.iter().flat_map(|tried| &tried.written) {
+            local.notes.add_name(name);
+            *writes.entry(name).or_default() += 1;
+        }
+        let Some(observation) = &mut local.observation else { return Vec::new() };
+        for tried in trials.iter().filter(|tried| tried.builds_names) {
+            observation.add_stems(&tried.written);
+        }
+        // Nobody reads a key between two commands of a batch.
+        for (name, _) in writes.iter().filter(|(_, count)| **count > 1) {
+            observation.add_unverified(name);
+        }
+        writes.into_keys().cloned().collect()
+    }
+
+    fn note_changes(&self, names: &[Bytes], before: &Reply, after: &Reply) {
+        let Some(observation) = &mut self.upstream.local().observation else { return };
+        let mut changes = parse_digests(before).into_iter().zip(parse_digests(after));
+        for name in names {
+            match changes.next() {
+                Some((before, after)) => observation.add_change(name, before, after),
+                None => observation.add_unverified(name),
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! What the text of a script shows about the branches that its trial has not taken.
+
+use holdfast_redis::{Reply, find};
+
+/// What scripts have at Redis, and not here.
+const LIBRARIES: [&str; 7] =
+    ["cmsgpack.", "struct.", "bit.", "math.randomseed", "collectgarbage", "loadstring", "getfenv"];
+const DESTRUCTIVE: [&str; 3] = ["flushall", "flushdb", "swapdb"];
+
+/// Describes what the script uses and the port lacks. The error refuses a script that would empty the upstream.
+pub(super) fn unsupported(text: &[u8]) -> Result<Vec<String>, Reply> {
+    let text = String::from_utf8_lossy(text);
+    let code =
+        text.lines().filter(|line| !line.trim_start().starts_with("--")).collect::<Vec<_>>().join("\n");
+    let mut found = Vec::new();
+    for name in called_commands(&code) {
+        if DESTRUCTIVE.iter().any(|other| name.eq_ignore_ascii_case(other)) {
+            return Err(Reply::error(format!(
+                "ERR {name} would end other programs' locks, and is not forwarded"
+            )));
+        }
+        if find(name.as_bytes()).is_none() {
+            found.push(lacks_command(name.as_bytes()));
+        }
+    }
+    let words = code.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_.'\"".contains(letter));
+    for word in
+        words.filter(|word| !word.ends_with('.') && LIBRARIES.iter().any(|library| word.starts_with(library)))
+    {
+        found.push(format!("{word} in a script"));
+    }
+    Ok(found)
+}
+
+pub(super) fn lacks_command(name: &[u8]) -> String {
+    format!("the command {} in a script", name.to_ascii_uppercase().escape_ascii())
+}
+
+pub(super) fn builds_names(text: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(text);
+    text.contains("..") || text.contains("format")
+}
+
+/// The literal first arguments of `redis.call` and `redis.pcall`.
+fn called_commands(code: &str) -> impl Iterator<Item = &str> {
+    let calls = code.split(".call").skip(1).chain(code.split(".pcall").skip(1));
+    calls.filter_map(|rest| {
+        let literal = rest.trim_start().strip_prefix('(')?.trim_start().strip_prefix(['\'', '"'])?;
+        let (name, after) = literal.split_once(['\'', '"'])?;
+        after.trim_start().starts_with([',', ')']).then_some(name)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_and_libraries_are_found_in_every_branch_but_not_in_comments() {
+        let script = "-- redis.call('lset')\nif redis.call('GET', orbit.x) then redis.pcall( \"xadd\", cmsgpack.pack(1)) end";
+        assert_eq!(
+            unsupported(script.as_bytes()).unwrap(),
+            ["the command XADD in a script", "cmsgpack.pack in a script"]
+        );
+    }
+}

@@ -1,0 +1,298 @@
+//! Tries a command on an empty key space before it is forwarded.
+//!
+//! That shows which keys it uses, whether the caller has the rights for them, and whether the port could run it. A script
+//! takes only the branches of a free lock there, so its text is searched too.
+
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+
+use bytes::Bytes;
+use holdfast_core::keys::{Draft, KEY_BYTES_DEFAULT, Key};
+use holdfast_core::{ClusterTime, ClusterVersion, LockTable};
+use holdfast_lua::{Shortfall, sha1_hex};
+use holdfast_redis::{
+    Access, Environment, ErrorKind, Eval, Kind, REPLY_BYTES_MAX, Reply, Source, UNKNOWN_COMMAND, errors,
+    execute,
+};
+use holdfast_replica::requests::KeyCall;
+
+use super::gate::not_done;
+use super::router::Router;
+use super::script_text;
+use crate::checks::CommandCheck;
+use crate::redis::caller::Request;
+use crate::redis::errors::{client_gone, reply_of};
+use crate::redis::liveness::ClientLiveness;
+use crate::redis::upstream::node::Upstream;
+use crate::redis::upstream::server::{Command, Link, command};
+
+/// Of the commands that the port lacks, these have keys and are still not forwarded: they reach further than those.
+const NEVER_FORWARDED: [&str; 6] = ["migrate", "sort", "sort_ro", "ssubscribe", "sunsubscribe", "pfdebug"];
+/// StackExchange.Redis reads this key in its handshake.
+const TIE_BREAKER: &[u8] = b"__Booksleeve_TieBreak";
+
+/// A command that the caller may run.
+pub(super) struct Tried<'a> {
+    pub(super) request: &'a Request,
+    /// What the upstream gets.
+    pub(super) command: Command,
+    /// The keys that it may write, each once.
+    pub(super) written: Vec<Bytes>,
+    /// Whether it is a script that may make further names from its keys.
+    pub(super) builds_names: bool,
+    /// Whether it would take a free lock.
+    pub(super) takes: bool,
+    read: Vec<Bytes>,
+    has_effects: bool,
+    /// What the port lacks, if the upstream runs the command.
+    unsupported: Vec<String>,
+    check: Option<Arc<CommandCheck>>,
+}
+
+/// The accesses of one trial.
+type Accesses = Arc<Mutex<Vec<(Access, Bytes)>>>;
+
+pub(super) fn empty_draft() -> Draft {
+    static EMPTY: LazyLock<Draft> = LazyLock::new(|| {
+        LockTable::default().at_version(ClusterVersion::FOURTH).draft(ClusterTime(0), KEY_BYTES_DEFAULT)
+    });
+    EMPTY.clone()
+}
+
+impl Router<'_> {
+    /// The inner error refuses this command. After the outer one, the link is broken.
+    pub(super) async fn try_out<'r>(
+        &self,
+        link: &mut Link,
+        call: &KeyCall,
+        request: &'r Request,
+        check: Option<Arc<CommandCheck>>,
+    ) -> Result<Result<Tried<'r>, Reply>, Reply> {
+        let accesses = Accesses::default();
+        let mut environment = self.recording(accesses.clone(), check.clone());
+        let mut draft = empty_draft();
+        let mut tried = Tried::new(request, check);
+        let ran = match request.command.kind {
+            _ if request.command.name == UNKNOWN_COMMAND.name => {
+                let keys =
+                    link.try_call([command(&["COMMAND", "GETKEYS"]), request.args.clone()].concat()).await;
+                tried.try_unknown(
+                    keys.map_err(|fault| not_done(&self.upstream.describe(&fault)))?,
+                    &environment,
+                )
+            }
+            Kind::Script => self.try_script(&mut tried, &mut draft, &environment, call.caller_name()).await,
+            Kind::Read | Kind::Write => tried.try_command(&mut draft, &mut environment),
+            Kind::Connection => tried.try_other(&environment),
+        };
+        if let Some(refusal) = tried.check.as_ref().and_then(|check| check.refusal()) {
+            return Ok(Err(reply_of(&refusal)));
+        }
+        tried.learn(&draft, &accesses);
+        Ok(ran.map(|()| tried))
+    }
+
+    fn recording(&self, accesses: Accesses, check: Option<Arc<CommandCheck>>) -> Environment {
+        let rights = move |access, name: &[u8]| {
+            accesses
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push((access, Bytes::copy_from_slice(name)));
+            check.as_ref().is_none_or(|check| check.allows(access, name))
+        };
+        Environment { rights: Arc::new(rights), may_flush: false, ..self.redis.environment(0) }
+    }
+
+    async fn try_script(
+        &self,
+        tried: &mut Tried<'_>,
+        draft: &mut Draft,
+        environment: &Environment,
+        caller: Option<&str>,
+    ) -> Result<(), Reply> {
+        let eval = Eval::parse(&tried.request.args)?;
+        let Some(text) = self.text_of(&eval.source).await else {
+            // The upstream answers NOSCRIPT to this, also in a transaction. The client then sends the text.
+            tried.command = command(&["EVALSHA", &"0".repeat(40), "0"]);
+            return Ok(());
+        };
+        tried.command[0] = if eval.read_only { "EVAL_RO" } else { "EVAL" }.into();
+        tried.command[1] = text.clone();
+        tried.builds_names = script_text::builds_names(&text);
+        tried.unsupported = script_text::unsupported(&text)?;
+        for key in &eval.keys {
+            (environment.rights)(if eval.read_only { Access::Read } else { Access::Write }, key);
+        }
+        let cached = match self.redis.script_of(&tried.command, caller).await {
+            Ok((cached, _)) => cached,
+            Err(error) => {
+                tried.unsupported.push(format!("the script {:.8}: {}", sha1_hex(&text), line_of(&error)));
+                self.redis.scripts.add_text(Bytes::copy_from_slice(&text));
+                return Ok(());
+            }
+        };
+        let outcome = self.redis.engine.eval(&cached.script, &eval, draft, environment, caller).await;
+        match outcome.shortfall {
+            Some(Shortfall::Command(name)) => tried.unsupported.push(script_text::lacks_command(&name)),
+            // It might block the upstream for ever.
+            Some(Shortfall::Limit) => {
+                self.upstream
+                    .note_unsupported(&format!("a script beyond a limit: {}", line_of(&outcome.reply)));
+                return Err(outcome.reply);
+            }
+            Some(Shortfall::Busy) => return Err(outcome.reply),
+            None => {}
+        }
+        Ok(())
+    }
+
+    async fn text_of(&self, source: &Source) -> Option<Bytes> {
+        match source {
+            Source::Text(text) => Some(text.clone()),
+            Source::Sha(sha) => match self.redis.scripts.get(sha) {
+                Some(known) => Some(known.text().clone()),
+                None => self.redis.peers.fetch_script(sha).await,
+            },
+        }
+    }
+}
+
+impl<'a> Tried<'a> {
+    fn new(request: &'a Request, check: Option<Arc<CommandCheck>>) -> Self {
+        Self {
+            request,
+            command: request.args.clone(),
+            written: Vec::new(),
+            builds_names: false,
+            takes: false,
+            read: Vec::new(),
+            has_effects: false,
+            unsupported: Vec::new(),
+            check,
+        }
+    }
+
+    fn try_command(&mut self, draft: &mut Draft, environment: &mut Environment) -> Result<(), Reply> {
+        let reply = execute(draft, &self.request.args, environment);
+        match self.request.command.name {
+            "flushdb" | "flushall" | "select" if reply.is_error() => return Err(reply),
+            "dbsize" if !(environment.rights)(Access::ListAll, b"") => {
+                return Err(Reply::failure(
+                    ErrorKind::NoPerm,
+                    "DBSIZE of the old Redis needs the right to read all keys",
+                ));
+            }
+            "rename" => {} // It fails because the trial has no keys.
+            name if reply.is_error() => {
+                self.unsupported.push(format!("a form of {}: {}", name.to_uppercase(), line_of(&reply)))
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A command without keys is refused, because it might configure, empty or stop the upstream.
+    fn try_unknown(&mut self, keys: Option<Reply>, environment: &Environment) -> Result<(), Reply> {
+        let (name, arguments) = self.request.args.split_first().expect("a command has a name");
+        let keys: Vec<_> = keys.iter().flat_map(Reply::items).filter_map(Reply::as_bytes).collect();
+        if keys.is_empty() || NEVER_FORWARDED.iter().any(|other| name.eq_ignore_ascii_case(other.as_bytes()))
+        {
+            return Err(errors::unknown_command(name, arguments));
+        }
+        for key in keys {
+            (environment.rights)(Access::Write, key);
+        }
+        self.has_effects = true;
+        self.unsupported.push(format!("the command {}", name.to_ascii_uppercase().escape_ascii()));
+        Ok(())
+    }
+
+    /// Checks `WATCH`, `WAIT`, `PUBSUB` and `SCRIPT LOAD`.
+    fn try_other(&self, environment: &Environment) -> Result<(), Reply> {
+        let Request { command, args } = self.request;
+        for key in command.keys(args) {
+            (environment.rights)(Access::Read, key);
+        }
+        if let Some(check) = self.check.as_ref().filter(|_| self.is_pubsub("numsub")) {
+            args[2..]
+                .iter()
+                .try_for_each(|channel| check.require(Access::Read, channel))
+                .map_err(|error| reply_of(&error))?;
+        }
+        Ok(())
+    }
+
+    fn learn(&mut self, draft: &Draft, accesses: &Accesses) {
+        self.takes = draft.taken().next().is_some();
+        self.has_effects |= draft.has_effects();
+        for (access, name) in accesses.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+            match access {
+                // In another branch, a script may write what it has read.
+                Access::Read if self.request.command.kind != Kind::Script => self.read.push(name),
+                Access::Read | Access::Write => self.written.push(name),
+                Access::Publish | Access::List | Access::ListAll | Access::Flush => {}
+            }
+        }
+        self.written.sort_unstable();
+        self.written.dedup();
+        if self.written.iter().any(|name| name.len() > Key::LEN_MAX) {
+            self.unsupported = vec![format!("a key's name of more than {} bytes", Key::LEN_MAX)];
+        }
+    }
+
+    /// A release or a renewal does nothing to a free lock, and is never throttled.
+    pub(super) fn is_rate_limited(&self, is_watching: bool) -> bool {
+        match self.request.command.kind {
+            Kind::Read => !is_watching,
+            Kind::Write => self.has_effects,
+            Kind::Script => self.takes,
+            Kind::Connection => false,
+        }
+    }
+
+    /// Refuses a take for a client that has gone, and a call above the rate limit.
+    pub(super) fn admit(&self, is_rate_limited: bool, liveness: &ClientLiveness) -> Result<(), Reply> {
+        if self.takes && liveness.is_gone() {
+            return Err(client_gone());
+        }
+        let check = self.check.as_ref().filter(|_| is_rate_limited);
+        check.map_or(Ok(()), |check| check.count_call()).map_err(|error| reply_of(&error))
+    }
+
+    /// Notes what the upstream's reply shows, and removes the names from it that the caller may not see.
+    pub(super) fn finish(&self, upstream: &Upstream, mut reply: Reply) -> Reply {
+        let name = self.request.command.name;
+        if !reply.is_error() {
+            let notes = &mut upstream.local().notes;
+            for what in &self.unsupported {
+                notes.add_unsupported(what);
+            }
+            if reply.size() > REPLY_BYTES_MAX {
+                notes.add_unsupported(&format!("a reply of more than {REPLY_BYTES_MAX} bytes"));
+            }
+            // Some clients check their connection with `EXISTS` of a random name.
+            let is_probe = name == "exists" && reply == Reply::Integer(0);
+            for key in self.read.iter().filter(|key| !is_probe && **key != TIE_BREAKER) {
+                notes.add_name(key);
+            }
+        }
+        let listing = match &mut reply {
+            Reply::Array(page) if name == "scan" => page.last_mut(),
+            names if name == "keys" || self.is_pubsub("channels") => Some(names),
+            _ => None,
+        };
+        if let (Some(Reply::Array(names)), Some(check)) = (listing, &self.check) {
+            names.retain(|name| name.as_bytes().is_some_and(|name| check.allows(Access::List, name)));
+        }
+        reply
+    }
+
+    fn is_pubsub(&self, subcommand: &str) -> bool {
+        self.request.command.name == "pubsub"
+            && self.request.args[1].eq_ignore_ascii_case(subcommand.as_bytes())
+    }
+}
+
+fn line_of(reply: &Reply) -> String {
+    let Reply::Error(error) = reply else { return String::new() };
+    String::from_utf8_lossy(&error.line).replace(char::is_control, " ")
+}

@@ -1,0 +1,15 @@
+//! What one node knows about the move, what it asks the other members, and its background work.
+
+mod health;
+mod maintenance;
+mod members;
+mod observation;
+mod state;
+mod strays;
+mod traffic;
+
+pub use self::health::{UPSTREAM_WARNINGS, UpstreamMetrics};
+pub(super) use self::members::{Question, Reports};
+pub(super) use self::state::Counted;
+pub use self::state::Upstream;
+pub(super) use self::traffic::kind_of;

@@ -1,0 +1,130 @@
+//! Probes the upstream, makes the cluster agree on it, and commits what the node has noted.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use holdfast_core::ClusterVersion;
+use holdfast_core::command::NoteTraffic;
+use holdfast_core::upstream::{Phase, Server, Stage, Transition};
+use holdfast_redis::Protocol;
+use holdfast_replica::requests::Consistency;
+use tokio::time::sleep;
+
+use super::state::Upstream;
+use crate::redis::upstream::server::{Identity, UpstreamConfig};
+
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// While the node serves nothing.
+const HURRIED_INTERVAL: Duration = Duration::from_millis(100);
+const NOTES_INTERVAL: Duration = Duration::from_millis(200);
+/// The cluster remembers so many addresses of its upstream.
+const ADDRESSES_MAX: usize = 32;
+
+impl Upstream {
+    /// Poll it while the node serves. Without an upstream it does nothing.
+    pub async fn maintain(&self) -> Infallible {
+        let Some(config) = &self.config else { return std::future::pending().await };
+        tokio::select! {
+            never = self.follow_server(config) => never,
+            never = self.commit_notes() => never,
+            never = self.watch_for_strays(config) => never,
+        }
+    }
+
+    async fn follow_server(&self, config: &UpstreamConfig) -> Infallible {
+        loop {
+            self.decline_if_in_use().await;
+            let problem = match self.probe(config).await {
+                Ok(identity) => self.agree_on(&identity).await.err(),
+                Err(problem) => Some(problem),
+            };
+            let has_problem = problem.is_some();
+            self.local().problem = problem;
+            let is_hurried = self.is_undecided(&self.stage()) || has_problem && self.may_forward();
+            sleep(if is_hurried { HURRIED_INTERVAL } else { PROBE_INTERVAL }).await;
+        }
+    }
+
+    /// Each probe connects anew, because the address may lead to another server by now.
+    pub(crate) async fn probe(&self, config: &UpstreamConfig) -> Result<Identity, String> {
+        let reached = config.connect(Protocol::Resp2).await.map(|link| link.identity);
+        let mut local = self.local();
+        local.reached = reached.as_ref().ok().cloned();
+        if let Ok(identity) = &reached {
+            local.version = Some(identity.version.clone());
+        }
+        reached.map_err(|fault| self.describe(&fault))
+    }
+
+    async fn decline_if_in_use(&self) {
+        if self.stage().phase != Phase::Unused {
+            return;
+        }
+        let read = self
+            .replica()
+            .read(Consistency::Linearizable, |table, _| (table.upstream_stage(), table.key_usage()));
+        let Ok((stage @ Stage { phase: Phase::Unused, .. }, usage)) = read.await else { return };
+        self.local().has_seen_keys |= usage.keys > 0;
+        if !self.is_undecided(&stage) && self.replica().cluster_version() >= ClusterVersion::FOURTH {
+            let _ = self.replica().change_upstream(stage.revision, Transition::Decline).await; // The next pass tries again.
+        }
+    }
+
+    /// Begins to forward, or follows a restart of the upstream. The error says why this node cannot forward.
+    async fn agree_on(&self, reached: &Identity) -> Result<(), String> {
+        // A missing leader has a warning of its own.
+        let Ok((stage, mut server)) = self.read_server().await else { return Ok(()) };
+        if self.is_undecided(&stage) {
+            server = self.first_server().await?;
+        } else if stage.phase != Phase::Forwarding {
+            return Ok(());
+        } else if reached.id != server.id {
+            server.id = self.successor_of(&server).await.ok_or_else(|| self.reaches_another(&server))?;
+        } else if server.addresses.len() >= ADDRESSES_MAX || !server.addresses.insert(self.address().into()) {
+            return Ok(());
+        }
+        if let Ok(Some(_)) =
+            self.replica().change_upstream(stage.revision, Transition::Forward(server.clone())).await
+        {
+            tracing::info!(addresses = ?server.addresses, run_id = server.id, "the Redis port forwards to the old Redis");
+        }
+        if reached.id == server.id { Ok(()) } else { Err(self.reaches_another(&server)) }
+    }
+
+    async fn first_server(&self) -> Result<Server, String> {
+        if self.replica().cluster_version() < ClusterVersion::FOURTH {
+            return Err("--redis-upstream needs cluster version 4. Upgrade all members".into());
+        }
+        self.reports(&BTreeSet::new()).await.agreed_server(|_| true).ok_or_else(|| {
+            "most nodes do not reach the same Redis, so none forwards yet. Give all the same --redis-upstream: several \
+             Redlock masters are not supported"
+                .into()
+        })
+    }
+
+    /// The id of the server that has replaced this one at its own addresses. Other flags never change the store.
+    async fn successor_of(&self, server: &Server) -> Option<String> {
+        let reports = self.reports(&BTreeSet::new()).await;
+        let successor = reports.agreed_server(|address| server.addresses.contains(address))?;
+        (!reports.has_one_reached(server)).then_some(successor.id)
+    }
+
+    async fn commit_notes(&self) -> Infallible {
+        loop {
+            self.local().observation.take_if(|observation| observation.has_ended());
+            let _ = self
+                .replica()
+                .read(Consistency::Stale, |table, _| self.local().notes.follow(&table.upstream().traffic))
+                .await;
+            let next = self.local().notes.next_commit();
+            if let Some(traffic) = next
+                && self.replica().cluster_version() >= ClusterVersion::FOURTH
+                && self.replica().propose(NoteTraffic { traffic: traffic.clone() }).await.is_ok()
+            {
+                self.local().notes.mark_committed(&traffic);
+            }
+            sleep(NOTES_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! What the members ask each other about the move, outside the log.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use holdfast_core::upstream::{Phase, Server, Traffic};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::observation::Observation;
+use super::state::Upstream;
+use crate::redis::upstream::server::{Identity, Write};
+
+/// The first byte of these questions, which tells them from those of the other handlers.
+const TAG: u8 = 0x7e;
+const TIMEOUT: Duration = Duration::from_millis(750);
+
+/// The order of the variants is the encoding: append, never insert or reorder.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Question {
+    /// Answered with a [`Report`].
+    Report,
+    /// Whether the member has applied the pause of this revision, and is ready for the copy.
+    IsReady(u64),
+    /// Record for this long what the forwarded commands do.
+    Observe(Duration),
+    /// Whether the member's commands may have made each of these writes.
+    Explain(Vec<Write>),
+}
+
+/// What a member says about itself.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(crate) has_port: bool,
+    pub(crate) address: Option<String>,
+    pub(crate) reached: Option<Identity>,
+    pub(crate) warnings: Vec<String>,
+    pub(crate) forwarded: u64,
+    /// What it has noted, and not committed yet.
+    pub(crate) pending: Traffic,
+    /// Names that were written at the upstream since the take-over.
+    pub(crate) strays: BTreeSet<Vec<u8>>,
+    pub(crate) progress: Option<String>,
+}
+
+/// The reports of the members that have a Redis port.
+pub(crate) struct Reports {
+    pub(crate) by_node: BTreeMap<u64, Report>,
+    /// The members that have not answered.
+    pub(crate) silent: BTreeSet<u64>,
+}
+
+impl Reports {
+    /// The server that most members reach, counting only those whose address is accepted.
+    pub(crate) fn agreed_server(&self, is_accepted: impl Fn(&String) -> bool) -> Option<Server> {
+        let mut addresses_by_id: BTreeMap<&String, Vec<String>> = BTreeMap::new();
+        for report in self.by_node.values() {
+            if let (Some(identity), Some(address)) =
+                (&report.reached, report.address.clone().filter(&is_accepted))
+            {
+                addresses_by_id.entry(&identity.id).or_default().push(address);
+            }
+        }
+        let members = self.by_node.len() + self.silent.len();
+        let (id, addresses) =
+            addresses_by_id.into_iter().find(|(_, addresses)| 2 * addresses.len() > members)?;
+        Some(Server { id: id.clone(), addresses: addresses.into_iter().collect() })
+    }
+
+    pub(crate) fn has_one_reached(&self, server: &Server) -> bool {
+        self.by_node
+            .values()
+            .filter_map(|report| report.reached.as_ref())
+            .any(|identity| identity.id == server.id)
+    }
+
+    /// Adds what the members have not committed yet.
+    pub(crate) fn complete(&self, mut traffic: Traffic) -> Traffic {
+        for report in self.by_node.values().filter(|report| report.pending.generation == traffic.generation) {
+            traffic.names.extend(report.pending.names.iter().cloned());
+            traffic.unsupported.extend(report.pending.unsupported.iter().cloned());
+        }
+        traffic
+    }
+}
+
+impl Upstream {
+    /// The `skipped` members count as silent.
+    pub(crate) async fn reports(&self, skipped: &BTreeSet<u64>) -> Reports {
+        let mut silent = skipped.clone();
+        let mut by_node = self.ask::<Report>(&Question::Report, &mut silent).await;
+        by_node.retain(|_, report| report.has_port);
+        Reports { by_node, silent }
+    }
+
+    /// Asks this node, and all members that are not `silent`. Those that give no answer are added there.
+    pub(crate) async fn ask<T: DeserializeOwned>(
+        &self,
+        question: &Question,
+        silent: &mut BTreeSet<u64>,
+    ) -> BTreeMap<u64, T> {
+        let question = encode(&(TAG, question));
+        let mut encoded: Vec<_> = self.replica().ask_peers(question.clone(), TIMEOUT, silent).collect().await;
+        encoded.push((self.service.node_id(), Some(self.answer(&question))));
+        let mut answers = BTreeMap::new();
+        for (node, answer) in encoded {
+            if let Some(answer) = answer.and_then(|answer| postcard::from_bytes(&answer).ok()) {
+                answers.insert(node, answer);
+            } else {
+                silent.insert(node);
+            }
+        }
+        answers
+    }
+
+    pub(super) fn answer(&self, question: &[u8]) -> Bytes {
+        let [TAG, question @ ..] = question else { return Bytes::new() };
+        match postcard::from_bytes(question) {
+            Ok(Question::Report) => encode(&self.report()),
+            Ok(Question::IsReady(revision)) => encode(&self.is_ready(revision)),
+            Ok(Question::Observe(span)) => {
+                self.local().observation.get_or_insert_with(Observation::new).last_for(span);
+                encode(&true)
+            }
+            Ok(Question::Explain(writes)) => {
+                let local = self.local();
+                let is_own =
+                    |write| local.observation.as_ref().is_some_and(|observation| observation.explains(write));
+                encode(&writes.iter().map(is_own).collect::<Vec<_>>())
+            }
+            Err(_) => Bytes::new(),
+        }
+    }
+
+    fn report(&self) -> Report {
+        let warnings = self.warnings().into_iter().map(|warning| warning.detail).collect();
+        let local = self.local();
+        Report {
+            has_port: self.has_port,
+            address: self.config.as_ref().map(|config| config.address.clone()),
+            reached: local.reached.clone(),
+            warnings,
+            forwarded: local.forwarded,
+            pending: local.notes.pending.clone(),
+            strays: local.strays.names.clone(),
+            progress: local.progress.clone(),
+        }
+    }
+
+    fn is_ready(&self, revision: u64) -> bool {
+        let stage = self.stage();
+        let awaited = if stage.phase == Phase::HandingBack { &self.unmirrored } else { &self.under_way };
+        stage.revision >= revision && awaited.load(SeqCst) == 0
+    }
+}
+
+fn encode(message: &impl Serialize) -> Bytes {
+    postcard::to_allocvec(message).expect("these types have an encoding").into()
+}

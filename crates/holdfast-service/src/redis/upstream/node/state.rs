@@ -1,0 +1,203 @@
+//! The parts that a node's connections, switches and background work share.
+
+use std::fmt;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use holdfast_core::upstream::{Phase, Server, Stage, UpstreamState};
+use holdfast_redis::{Protocol, REDIS_VERSION};
+use holdfast_replica::requests::{Consistency, Unanswered};
+use holdfast_replica::start::NodeReplica;
+
+use super::observation::Observation;
+use super::strays::Strays;
+use super::traffic::Notes;
+use crate::redis::upstream::server::{Fault, Identity, Link, UpstreamConfig};
+use crate::service::Service;
+
+/// The oldest Redis that can be an upstream.
+const OLDEST_VERSION: &str = "6.0.0";
+/// No key takes fewer bytes of the key space.
+const KEY_BYTES_MIN: u64 = 256;
+
+/// One node's part in the move from Redis. Every node has one, whatever its flags.
+pub struct Upstream {
+    pub(crate) service: Arc<Service>,
+    pub(crate) config: Option<UpstreamConfig>,
+    pub(crate) key_bytes_max: u64,
+    pub(super) has_port: bool,
+    /// The forwarded commands that are not answered yet. A take-over waits for them.
+    pub(crate) under_way: AtomicUsize,
+    /// The subscribers that do not listen at the upstream. A hand-back waits for them.
+    pub(crate) unmirrored: AtomicUsize,
+    local: Mutex<Local>,
+}
+
+/// What is not replicated.
+#[derive(Default)]
+pub(crate) struct Local {
+    /// The server that the last probe has reached.
+    pub(super) reached: Option<Identity>,
+    /// The version of the last server that any probe has reached.
+    pub(super) version: Option<String>,
+    /// Why the node does not forward although it should.
+    pub(crate) problem: Option<String>,
+    /// The cluster had keys while it was undecided.
+    pub(super) has_seen_keys: bool,
+    pub(crate) forwarded: u64,
+    pub(crate) notes: Notes,
+    pub(crate) observation: Option<Observation>,
+    pub(super) strays: Strays,
+    /// What this node's take-over or hand-back does now.
+    pub(crate) progress: Option<String>,
+}
+
+/// Counts something until it is dropped.
+pub(crate) struct Counted<'a>(&'a AtomicUsize);
+
+impl<'a> Counted<'a> {
+    pub(crate) fn new(counter: &'a AtomicUsize) -> Self {
+        counter.fetch_add(1, SeqCst);
+        Self(counter)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, SeqCst);
+    }
+}
+
+impl Upstream {
+    /// Begins to answer the other members. `key_bytes_max` is none if the node has no Redis port.
+    pub fn start(
+        service: Arc<Service>,
+        config: Option<UpstreamConfig>,
+        key_bytes_max: Option<u64>,
+    ) -> Arc<Self> {
+        let upstream = Arc::new(Self {
+            service,
+            config,
+            key_bytes_max: key_bytes_max.unwrap_or_default(),
+            has_port: key_bytes_max.is_some(),
+            under_way: AtomicUsize::new(0),
+            unmirrored: AtomicUsize::new(0),
+            local: Mutex::default(),
+        });
+        let weak = Arc::downgrade(&upstream);
+        upstream.replica().answer_peers(Arc::new(move |question| {
+            weak.upgrade().map(|upstream| upstream.answer(question)).unwrap_or_default()
+        }));
+        upstream
+    }
+
+    /// Whether the node was given an upstream.
+    pub fn is_configured(&self) -> bool {
+        self.config.is_some()
+    }
+
+    /// The version that clients are told. They must use no command that one of the two stores lacks.
+    pub fn redis_version(&self) -> String {
+        if !self.is_configured() {
+            return REDIS_VERSION.into();
+        }
+        let numbers =
+            |version: &&str| version.split('.').map(|part| part.parse().unwrap_or(0)).collect::<Vec<u32>>();
+        let local = self.local();
+        let of_upstream =
+            std::cmp::max_by_key(OLDEST_VERSION, local.version.as_deref().unwrap_or_default(), numbers);
+        std::cmp::min_by_key(REDIS_VERSION, of_upstream, numbers).into()
+    }
+
+    /// Whether the node's commands may go to the upstream, as far as it knows.
+    pub fn may_forward(&self) -> bool {
+        self.is_configured() && !self.serves_own_keys(&self.stage())
+    }
+
+    /// Notes that a client has used a command or a size that the port lacks.
+    pub fn note_unsupported(&self, what: &str) {
+        if self.may_forward() {
+            self.local().notes.add_unsupported(what);
+        }
+    }
+
+    pub(crate) fn replica(&self) -> &NodeReplica {
+        &self.service.replica
+    }
+
+    pub(crate) fn stage(&self) -> Stage {
+        self.replica().upstream_stage()
+    }
+
+    pub(crate) async fn read_state(&self) -> Result<UpstreamState, Unanswered> {
+        self.replica().read(Consistency::Linearizable, |table, _| table.upstream().clone()).await
+    }
+
+    /// The stage and the server at some moment of this call.
+    pub(crate) async fn read_server(&self) -> Result<(Stage, Server), Unanswered> {
+        let read = self.replica().read(Consistency::Linearizable, |table, _| {
+            (table.upstream_stage(), table.upstream().server.clone())
+        });
+        read.await
+    }
+
+    pub(crate) fn serves_own_keys(&self, stage: &Stage) -> bool {
+        stage.phase.is_local() && !self.is_undecided(stage)
+    }
+
+    /// A node that should forward grants nothing by itself until the cluster has decided.
+    pub(crate) fn is_undecided(&self, stage: &Stage) -> bool {
+        self.is_configured() && stage.phase == Phase::Unused && !self.local().has_seen_keys
+    }
+
+    /// Opens a link to this server, or says why the node cannot.
+    pub(crate) async fn connect(&self, server: &Server, protocol: Protocol) -> Result<Link, String> {
+        let Some(config) = &self.config else { return Err(self.lacks_flag()) };
+        let link = Box::pin(config.connect(protocol)).await.map_err(|fault| self.describe(&fault))?;
+        if link.identity.id != server.id {
+            return Err(self.reaches_another(server));
+        }
+        Ok(link)
+    }
+
+    pub(crate) fn describe(&self, fault: &Fault) -> String {
+        format!("node {} cannot use the old Redis at {}: {fault}", self.service.node_id(), self.address())
+    }
+
+    pub(super) fn lacks_flag(&self) -> String {
+        format!(
+            "the cluster forwards to an old Redis, but node {} has no --redis-upstream, and serves no keys. Start it with that flag",
+            self.service.node_id()
+        )
+    }
+
+    pub(super) fn reaches_another(&self, server: &Server) -> String {
+        format!(
+            "node {} reaches a different Redis at {} than the cluster's at {}, and serves no keys. Give all nodes the same \
+             --redis-upstream. After a restart of Redis, this ends by itself",
+            self.service.node_id(),
+            self.address(),
+            server.addresses.first().map_or("", String::as_str),
+        )
+    }
+
+    pub(super) fn address(&self) -> &str {
+        self.config.as_ref().map_or("", |config| &config.address)
+    }
+
+    /// More keys than these never fit.
+    pub(crate) fn keys_max(&self) -> usize {
+        (self.key_bytes_max / KEY_BYTES_MIN) as usize
+    }
+
+    pub(crate) fn local(&self) -> MutexGuard<'_, Local> {
+        self.local.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Upstream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Upstream").field("config", &self.config).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,92 @@
+//! After the take-over, the leader watches the upstream for the writes of a forgotten instance.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use holdfast_core::upstream::{Phase, Stage};
+use holdfast_redis::Protocol;
+use tokio::time::{Instant, sleep};
+
+use super::state::Upstream;
+use crate::redis::upstream::server::{Fault, Patterns, UpstreamConfig, Watcher, Write, name_some};
+
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+/// Scans take at most this share of the upstream's time.
+const PAUSE_PER_SCAN: u32 = 10;
+const NAMES_MAX: usize = 1_000;
+
+/// What this node has seen while it led.
+#[derive(Default)]
+pub(super) struct Strays {
+    pub(super) count: u64,
+    pub(super) names: BTreeSet<Vec<u8>>,
+    /// The last writes, as a message names them.
+    pub(super) latest: Option<(Instant, String)>,
+    /// Why the watch has failed.
+    pub(super) fault: Option<String>,
+}
+
+impl Strays {
+    fn add(&mut self, writes: Vec<Write>) {
+        let names: BTreeSet<_> = writes.into_iter().map(|write| write.name).collect();
+        let Some(named) = name_some(&names) else { return };
+        self.count += names.len() as u64;
+        self.latest = Some((Instant::now(), named));
+        self.names.extend(names.into_iter().take(NAMES_MAX - self.names.len()));
+    }
+}
+
+impl Upstream {
+    pub(super) async fn watch_for_strays(&self, config: &UpstreamConfig) -> Infallible {
+        // The watch begins within the pause, so that it misses no write after it.
+        let is_due = |stage: &Stage| matches!(stage.phase, Phase::TakingOver | Phase::TakenOver);
+        let mut tenure = 0;
+        loop {
+            let stage = self.replica().wait_for_stage(is_due).await;
+            let taken_over_in = stage.tenure + u64::from(stage.phase == Phase::TakingOver);
+            if std::mem::replace(&mut tenure, taken_over_in) != taken_over_in {
+                let strays = &mut self.local().strays;
+                *strays = Strays { count: strays.count, ..Strays::default() };
+            }
+            let watch = async {
+                let fault = self.watch_while_leading(config).await.err();
+                self.local().strays.fault = fault.map(|fault| self.describe(&fault));
+                sleep(LOOK_INTERVAL).await;
+            };
+            tokio::select! {
+                biased;
+                _ = self.replica().wait_for_stage(|stage| !is_due(stage)) => {}
+                () = watch => {}
+            }
+        }
+    }
+
+    async fn watch_while_leading(&self, config: &UpstreamConfig) -> Result<(), Fault> {
+        if !self.leads() {
+            return Ok(());
+        }
+        let Ok(state) = self.read_state().await else { return Ok(()) };
+        let link = config.connect(Protocol::Resp3).await?;
+        let mut watcher = Watcher::start(link, Patterns(state.patterns), self.keys_max()).await?;
+        let watched = self.replica().wait_for_stage(|stage| stage.phase == Phase::TakenOver).await;
+        let mut writes = watcher.first_look().await?;
+        self.local().strays.fault = None;
+        let mut pause = LOOK_INTERVAL;
+        // A deposed leader would take a hand-back for a forgotten instance.
+        while self.leads() && (writes.is_empty() || self.replica().read_stage().await == Ok(watched)) {
+            self.local().strays.add(writes);
+            sleep(pause).await;
+            let begun = Instant::now();
+            writes = watcher.look().await?;
+            if !watcher.is_tracking {
+                pause = LOOK_INTERVAL.max(PAUSE_PER_SCAN * begun.elapsed());
+            }
+        }
+        Ok(())
+    }
+
+    fn leads(&self) -> bool {
+        self.service.status().leader_id == Some(self.service.node_id())
+    }
+}

@@ -1,0 +1,132 @@
+//! Notes which keys pass through, in little memory: of many similar names, such as `order:17`, it keeps a few examples.
+
+use std::collections::{BTreeSet, HashMap};
+
+use holdfast_core::keys::{Blob, Key};
+use holdfast_core::upstream::{TRAFFIC_NAMES_MAX, Traffic, UNSUPPORTED_MAX};
+
+/// After one prefix, so many different words are told apart, and as many numbers.
+const BRANCHES_MAX: usize = 32;
+/// How many segments of a name count, for each eighth of the room that is used up.
+const DEPTHS: [usize; 8] = [8, 8, 4, 3, 2, 2, 1, 1];
+const NAMES_PER_COMMIT: usize = 512;
+
+#[derive(Default)]
+pub(crate) struct Notes {
+    /// What is not committed yet.
+    pub(super) pending: Traffic,
+    /// The prefixes of the known names. Each has the count of the words and of the numbers that have followed it.
+    tree: HashMap<Vec<u8>, [usize; 2]>,
+    unsupported: BTreeSet<String>,
+    committed_names: usize,
+}
+
+impl Notes {
+    pub(crate) fn add_name(&mut self, name: &[u8]) {
+        let name = &name[..name.len().min(Key::LEN_MAX)];
+        // The other members may have as much pending.
+        let used = self.committed_names + 4 * self.pending.names.len();
+        let depth = DEPTHS.get(used * DEPTHS.len() / TRAFFIC_NAMES_MAX).unwrap_or(&1);
+        if self.insert(name, *depth) {
+            self.pending.names.insert(Blob::new(name));
+        }
+    }
+
+    pub(crate) fn add_unsupported(&mut self, what: &str) {
+        let what = format!("{what:.200}");
+        if self.unsupported.len() < UNSUPPORTED_MAX && self.unsupported.insert(what.clone()) {
+            self.pending.unsupported.insert(what);
+        }
+    }
+
+    /// Learns what the cluster knows already, and starts again when an operator has emptied that.
+    pub(crate) fn follow(&mut self, committed: &Traffic) {
+        if committed.generation > self.pending.generation {
+            *self = Self::default();
+            self.pending.generation = committed.generation;
+        }
+        if committed.generation == self.pending.generation && committed.names.len() > self.committed_names {
+            self.committed_names = committed.names.len();
+            for name in &committed.names {
+                self.insert(name, DEPTHS[0]);
+            }
+        }
+    }
+
+    pub(super) fn next_commit(&self) -> Option<Traffic> {
+        let Traffic { generation, names, unsupported } = &self.pending;
+        (!names.is_empty() || !unsupported.is_empty()).then(|| Traffic {
+            generation: *generation,
+            names: names.iter().take(NAMES_PER_COMMIT).cloned().collect(),
+            unsupported: unsupported.clone(),
+        })
+    }
+
+    pub(super) fn mark_committed(&mut self, traffic: &Traffic) {
+        if traffic.generation == self.pending.generation {
+            self.pending.names.retain(|name| !traffic.names.contains(name));
+            self.pending.unsupported.retain(|what| !traffic.unsupported.contains(what));
+        }
+    }
+
+    /// Returns whether the name differs from the known ones in its first segments.
+    fn insert(&mut self, name: &[u8], depth: usize) -> bool {
+        let known = self.tree.len();
+        let mut prefix = Vec::new();
+        for segment in name.split_inclusive(u8::is_ascii_punctuation).take(depth) {
+            let mut longer = [&prefix, segment].concat();
+            if !self.tree.contains_key(&longer) {
+                let is_number = segment.iter().any(u8::is_ascii_digit);
+                let branches = &mut self.tree.entry(prefix.clone()).or_default()[usize::from(is_number)];
+                *branches += 1;
+                if *branches > BRANCHES_MAX {
+                    longer = [&prefix[..], if is_number { b"#" } else { b"*" }].concat();
+                }
+                self.tree.entry(longer.clone()).or_default();
+            }
+            prefix = longer;
+        }
+        self.tree.len() > known
+    }
+}
+
+/// A pattern for this name and those like it, such as `lock:*`.
+pub(crate) fn kind_of(name: &[u8]) -> String {
+    let mut pattern = String::new();
+    for letter in String::from_utf8_lossy(name).chars() {
+        match letter {
+            ':' | '/' => return format!("{pattern}{letter}*"),
+            '0'..='9' | '*' | '?' | '[' | '\\' | '\'' | char::REPLACEMENT_CHARACTER => return pattern + "*",
+            _ if letter.is_control() => return pattern + "*",
+            _ => pattern.push(letter),
+        }
+    }
+    pattern
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_odd_name_is_kept_among_many_similar_ones() {
+        let mut notes = Notes::default();
+        for order in 0..20_000 {
+            notes.add_name(format!("app:order:{order}:lock").as_bytes());
+        }
+        for odd in ["app:cache:1", "app:order:all", "app:order:19999:fence"] {
+            notes.add_name(odd.as_bytes());
+            assert!(notes.pending.names.contains(odd.as_bytes()), "{odd}");
+        }
+        assert!(notes.pending.names.len() < 50);
+    }
+
+    #[test]
+    fn a_kind_is_a_pattern_that_matches_its_name() {
+        for (name, kind) in
+            [(&b"lock:a:b"[..], "lock:*"), (b"job-17", "job-*"), (b"fence", "fence"), (b"a\xff", "a*")]
+        {
+            assert_eq!(kind_of(name), kind);
+        }
+    }
+}

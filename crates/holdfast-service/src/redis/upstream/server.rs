@@ -1,0 +1,15 @@
+//! Talks to the old Redis, with commands that a managed one allows.
+
+mod connect;
+mod link;
+mod patterns;
+mod reading;
+mod watcher;
+mod writing;
+
+pub use self::connect::UpstreamConfig;
+pub(super) use self::link::{Command, Fault, Identity, Link, command};
+pub(super) use self::patterns::{Patterns, name_some};
+pub(super) use self::reading::{Content, Digest, RemoteKey, digests_command, parse_digests};
+pub(super) use self::watcher::{Watcher, Write};
+pub(super) use self::writing::Writer;

@@ -1,0 +1,170 @@
+//! Opens a link, and finds out which server it leads to.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
+
+use bytes::Bytes;
+use holdfast_api::latest::BYTE_ORDER_MARK;
+use holdfast_redis::{Protocol, Reply};
+use holdfast_tls::rustls::ClientConfig;
+use holdfast_tls::rustls::pki_types::ServerName;
+use holdfast_tls::{ca_file_client_config, service_client_config};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use super::link::{Fault, Identity, Link, Stream, TIMEOUT, command};
+use super::patterns::OWN_PREFIX;
+use crate::redis::sentinel::host_and_port;
+
+/// How a node reaches the old Redis. The files are read for each connection.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UpstreamConfig {
+    /// `HOST:PORT`.
+    pub address: String,
+    /// Whether it speaks TLS.
+    pub is_tls: bool,
+    /// None for Redis' default user.
+    pub user: Option<String>,
+    /// The file with the user's password.
+    pub password_file: Option<PathBuf>,
+    /// The CAs to trust in place of the operating system's.
+    pub ca_file: Option<PathBuf>,
+}
+
+impl UpstreamConfig {
+    pub(crate) async fn connect(&self, protocol: Protocol) -> Result<Link, Fault> {
+        let stream = timeout(TIMEOUT, self.open_stream()).await.unwrap_or(Err(Fault::Timeout))?;
+        let mut link = Link::new(stream, protocol);
+        self.authenticate(&mut link).await?;
+        greet(&mut link).await?;
+        link.identity = identify(&mut link).await?;
+        Ok(link)
+    }
+
+    async fn open_stream(&self) -> Result<Box<dyn Stream>, Fault> {
+        let stream = TcpStream::connect(&self.address).await?;
+        stream.set_nodelay(true)?;
+        if !self.is_tls {
+            return Ok(Box::new(stream));
+        }
+        let host = host_and_port(&self.address).0.to_owned();
+        let name = ServerName::try_from(host).map_err(|error| Fault::Unusable(error.to_string()))?;
+        match TlsConnector::from(self.tls_config().await?).connect(name, stream).await {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => Err(Fault::Unusable(format!(
+                "TLS has failed ({error}). If its CA is a private one, give --redis-upstream-ca-file"
+            ))),
+        }
+    }
+
+    async fn tls_config(&self) -> Result<Arc<ClientConfig>, Fault> {
+        static OF_SYSTEM: LazyLock<Arc<ClientConfig>> =
+            LazyLock::new(|| Arc::new(service_client_config(None)));
+        let Some(path) = &self.ca_file else { return Ok(OF_SYSTEM.clone()) };
+        let config = ca_file_client_config(&read(path).await?);
+        config.map(Arc::new).map_err(|what| Fault::Unusable(format!("{} {what}", path.display())))
+    }
+
+    async fn authenticate(&self, link: &mut Link) -> Result<(), Fault> {
+        let Some(path) = &self.password_file else { return Ok(()) };
+        let file = read(path).await?;
+        let password =
+            password_in(&file).map_err(|what| Fault::Unusable(format!("{} {what}", path.display())))?;
+        let mut auth = command(&["AUTH"]);
+        auth.extend(self.user.clone().map(Bytes::from));
+        auth.push(Bytes::copy_from_slice(password));
+        // The server's own error may repeat the arguments.
+        let refused =
+            || Fault::Unusable(format!("it has refused the user, or the password in {}", path.display()));
+        link.try_call(auth).await?.map(drop).ok_or_else(refused)
+    }
+}
+
+async fn read(path: &Path) -> Result<Vec<u8>, Fault> {
+    tokio::fs::read(path)
+        .await
+        .map_err(|error| Fault::Unusable(format!("{} cannot be read: {error}", path.display())))
+}
+
+fn password_in(file: &[u8]) -> Result<&[u8], &'static str> {
+    match file.strip_prefix(BYTE_ORDER_MARK).unwrap_or(file).trim_ascii() {
+        [] => Err("is empty"),
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err("is in UTF-16: save it as UTF-8"),
+        password => Ok(password),
+    }
+}
+
+/// Sets the protocol, and refuses anything but a single master.
+async fn greet(link: &mut Link) -> Result<(), Fault> {
+    let number = if link.protocol == Protocol::Resp3 { "3" } else { "2" };
+    let fields = match link.call(command(&["HELLO", number])).await {
+        Ok(Reply::Map(fields)) => fields,
+        Ok(flat) => flat.items().chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect(),
+        Err(Fault::Refused { line, .. }) => {
+            return Err(Fault::Unusable(format!(
+                "it needs --redis-upstream-password-file, or is older than Redis 6. It says: {line:.60}"
+            )));
+        }
+        Err(fault) => return Err(fault),
+    };
+    let refused = [
+        (
+            "mode",
+            "cluster",
+            "it is a node of Redis Cluster, which is not supported. Only a single master can be moved",
+        ),
+        ("mode", "sentinel", "it is a Sentinel. Give the address of the master"),
+        ("role", "replica", "it is a replica. Give the address of the master"),
+    ];
+    for (name, value, why) in refused {
+        if fields.contains(&(Reply::bulk(name), Reply::bulk(value))) {
+            return Err(Fault::Unusable(why.into()));
+        }
+    }
+    Ok(())
+}
+
+async fn identify(link: &mut Link) -> Result<Identity, Fault> {
+    let info = link.try_call(command(&["INFO", "server"])).await?.as_ref().map(text_of).unwrap_or_default();
+    let field = |name: &str| {
+        info.lines().find_map(|line| line.strip_prefix(name)).map(|value| format!("{value:.64}"))
+    };
+    if field("holdfast_version:").is_some() {
+        return Err(Fault::Unusable("it is a node of Holdfast. Give the address of the old Redis".into()));
+    }
+    let id = match field("run_id:") {
+        Some(id) => id,
+        None => mark(link).await?,
+    };
+    Ok(Identity { id, version: field("redis_version:").unwrap_or_default() })
+}
+
+/// Identifies a server that hides its `run_id` by a key of our own.
+async fn mark(link: &mut Link) -> Result<String, Fault> {
+    let key = format!("{OWN_PREFIX}id");
+    link.call(command(&["SET", &key, &random_token()?, "NX"])).await?;
+    Ok(format!("{:.64}", text_of(&link.call(command(&["GET", &key])).await?)))
+}
+
+pub(super) fn random_token() -> Result<String, Fault> {
+    let number =
+        getrandom::u64().map_err(|error| Fault::Unusable(format!("the node has no randomness: {error}")))?;
+    Ok(format!("{number:016x}"))
+}
+
+pub(super) fn text_of(reply: &Reply) -> String {
+    reply.as_bytes().map(|bytes| String::from_utf8_lossy(bytes).into()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_file_works_as_editors_save_it_or_names_its_fault() {
+        assert_eq!(password_in(b"\xef\xbb\xbfopen sesame\r\n"), Ok(&b"open sesame"[..]));
+        assert_eq!(password_in(b"\n"), Err("is empty"));
+        assert!(password_in(b"\xff\xfea\0").unwrap_err().contains("UTF-16"));
+    }
+}

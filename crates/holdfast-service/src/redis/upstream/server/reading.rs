@@ -1,0 +1,165 @@
+//! Finds and reads the keys of the upstream.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_core::keys::{DATABASES, ELEMENTS_MAX, VALUE_LEN_MAX};
+use holdfast_redis::{Reply, ReplyError};
+
+use super::connect::text_of;
+use super::link::{Command, Fault, Link, command};
+use super::patterns::Patterns;
+
+/// One command looks at so many keys, and returns about so many bytes. The upstream serves nobody else meanwhile.
+const KEYS_PER_COMMAND: usize = 1_000;
+const BYTES_PER_COMMAND: usize = 1 << 20;
+/// What `PTTL` answers for a key that does not exist.
+const ABSENT: i64 = -2;
+
+/// A key of the upstream. It may be beyond the cluster's limits.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RemoteKey {
+    pub(crate) db: u32,
+    pub(crate) name: Bytes,
+}
+
+/// What a key holds.
+pub(crate) struct Content {
+    /// As `TYPE` names it.
+    pub(crate) kind: Bytes,
+    pub(crate) ttl_ms: Option<u64>,
+    /// The string, the elements, or pairs. Empty if the cluster lacks the type or the size.
+    pub(crate) items: Vec<Bytes>,
+}
+
+/// Enough of a key to see that it has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Digest {
+    pub(crate) hash: i64,
+    pub(crate) ttl: Option<Duration>,
+    pub(crate) is_list: bool,
+}
+
+impl Link {
+    /// The databases that may have keys.
+    pub(crate) async fn databases(&mut self) -> Result<Vec<u32>, Fault> {
+        if let Some(info) = self.try_call(command(&["INFO", "keyspace"])).await? {
+            let number = |line: &str| line.strip_prefix("db")?.split_once(':')?.0.parse().ok();
+            return Ok(text_of(&info).lines().filter_map(number).collect());
+        }
+        let mut databases = Vec::new();
+        for db in 0..DATABASES.into() {
+            match self.select(db).await {
+                Ok(()) => databases.push(db),
+                Err(Fault::Refused { .. }) => break,
+                Err(fault) => return Err(fault),
+            }
+        }
+        Ok(databases)
+    }
+
+    /// All matching keys, if there are at most `count_max`.
+    pub(crate) async fn scan(
+        &mut self,
+        patterns: &Patterns,
+        count_max: usize,
+    ) -> Result<BTreeSet<RemoteKey>, Fault> {
+        let mut keys = BTreeSet::new();
+        for db in self.databases().await? {
+            self.select(db).await?;
+            for pattern in &patterns.0 {
+                self.scan_database(pattern, &mut keys, count_max).await?;
+            }
+        }
+        keys.retain(|key| patterns.matches(&key.name));
+        Ok(keys)
+    }
+
+    async fn scan_database(
+        &mut self,
+        pattern: &str,
+        keys: &mut BTreeSet<RemoteKey>,
+        count_max: usize,
+    ) -> Result<(), Fault> {
+        let mut cursor = "0".to_owned();
+        loop {
+            let page = self.call(command(&["SCAN", &cursor, "MATCH", pattern, "COUNT", "5000"])).await?;
+            let [next, names] = page.items() else { return Err(ReplyError::Malformed.into()) };
+            keys.extend(strings(names).into_iter().map(|name| RemoteKey { db: self.db, name }));
+            if keys.len() > count_max {
+                return Err(Fault::Unusable(format!(
+                    "more than {count_max} keys match, and they do not fit. Use narrower patterns, or raise --redis-max-memory"
+                )));
+            }
+            cursor = text_of(next);
+            if cursor == "0" {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Reads some keys from the front of `keys`, and removes them there. Those that have gone are left out.
+    pub(crate) async fn read_next(
+        &mut self,
+        keys: &mut &[RemoteKey],
+    ) -> Result<Vec<(RemoteKey, Content)>, Fault> {
+        let Some(first) = keys.first() else { return Ok(Vec::new()) };
+        let asked = keys.iter().take(KEYS_PER_COMMAND).take_while(|key| key.db == first.db);
+        let mut read = script(include_str!("read.lua"), asked.map(|key| key.name.clone()).collect());
+        read.extend([VALUE_LEN_MAX, ELEMENTS_MAX, BYTES_PER_COMMAND].map(|limit| limit.to_string().into()));
+        self.select(first.db).await?;
+        let reply = self.call(read).await?;
+        let answered = keys.split_off(..reply.items().len()).filter(|answered| !answered.is_empty());
+        let mut found = Vec::new();
+        for (key, fields) in answered.ok_or(ReplyError::Malformed)?.iter().zip(reply.items()) {
+            let [Reply::Bulk(kind), Reply::Integer(ttl_ms), items] = fields.items() else {
+                return Err(ReplyError::Malformed.into());
+            };
+            if *ttl_ms != ABSENT {
+                let content = Content {
+                    kind: kind.clone(),
+                    ttl_ms: u64::try_from(*ttl_ms).ok(),
+                    items: strings(items),
+                };
+                found.push((key.clone(), content));
+            }
+        }
+        Ok(found)
+    }
+
+    /// The digest of each key of one of the [`batches`]; none for a key that does not exist.
+    pub(super) async fn digests(&mut self, batch: &[RemoteKey]) -> Result<Vec<Option<Digest>>, Fault> {
+        self.select(batch[0].db).await?;
+        let names = batch.iter().map(|key| key.name.clone()).collect();
+        Ok(parse_digests(&self.call(digests_command(names)).await?))
+    }
+}
+
+/// Divides sorted keys into those that one command can look at.
+pub(super) fn batches(keys: &[RemoteKey]) -> Vec<&[RemoteKey]> {
+    keys.chunk_by(|a, b| a.db == b.db).flat_map(|of_db| of_db.chunks(KEYS_PER_COMMAND)).collect()
+}
+
+pub(crate) fn digests_command(names: Vec<Bytes>) -> Command {
+    script(include_str!("digest.lua"), names)
+}
+
+pub(crate) fn parse_digests(reply: &Reply) -> Vec<Option<Digest>> {
+    let digest = |fields: &Reply| match fields.items() {
+        [Reply::Integer(hash), Reply::Integer(ttl_ms), Reply::Bulk(kind)] if *ttl_ms != ABSENT => {
+            let ttl = u64::try_from(*ttl_ms).ok().map(Duration::from_millis);
+            Some(Digest { hash: *hash, ttl, is_list: kind == "list" })
+        }
+        _ => None,
+    };
+    reply.items().iter().map(digest).collect()
+}
+
+pub(super) fn script(text: &str, keys: Vec<Bytes>) -> Command {
+    [command(&["EVAL", text, &keys.len().to_string()]), keys].concat()
+}
+
+pub(super) fn strings(reply: &Reply) -> Vec<Bytes> {
+    reply.items().iter().filter_map(Reply::as_bytes).cloned().collect()
+}

@@ -1,0 +1,105 @@
+//! What can stand in the way of a take-over. Each obstacle names its cause and what to do.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use holdfast_core::keys::Draft;
+use holdfast_core::upstream::Traffic;
+use tokio::time::{Instant, sleep};
+
+use crate::redis::upstream::node::{Question, Upstream, kind_of};
+use crate::redis::upstream::server::{Fault, Patterns, Watcher, Write, name_some};
+
+const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+/// The commands that were forwarded before the members began to record end within this time.
+const SETTLING: Duration = Duration::from_millis(200);
+/// The members record for so long beyond the observation.
+const RECORDING_MARGIN: Duration = Duration::from_secs(10);
+/// A member records a write when its reply has come, so it is asked again.
+const EXPLANATION_ROUNDS: usize = 5;
+const WRITES_PER_QUESTION: usize = 500;
+const KINDS_NAMED_MAX: usize = 10;
+
+pub(super) fn unsupported(traffic: &Traffic) -> Option<String> {
+    let used = Vec::from_iter(traffic.unsupported.iter().cloned()).join("; ");
+    (!used.is_empty()).then(|| {
+        format!("programs have used what the port lacks: {used}. Change them, and then run `holdfast redis forget`")
+    })
+}
+
+pub(super) fn unmatched(traffic: &Traffic, patterns: &Patterns) -> Option<String> {
+    let names = traffic.names.iter().filter(|name| !patterns.matches(name));
+    let by_kind: BTreeMap<_, _> = names.map(|name| (kind_of(name), name)).collect();
+    let flags: String =
+        by_kind.keys().take(KINDS_NAMED_MAX).map(|kind| format!(" --match '{kind}'")).collect();
+    Some(format!(
+        "keys have passed through that match no pattern: {}. Add{flags}, or let the programs use them at Redis directly \
+         and run `holdfast redis forget`",
+        name_some(by_kind.values())?
+    ))
+}
+
+/// A lock over HTTP excludes a key of the cluster, but not one of the upstream. A lone `*` means keys, not every lock.
+pub(super) fn held_over_http(
+    draft: &Draft,
+    patterns: &Patterns,
+    is_key: impl Fn(&[u8]) -> bool,
+) -> Option<String> {
+    let narrow = Patterns(patterns.0.iter().filter(|pattern| *pattern != "*").cloned().collect());
+    let names = draft.all_locks_in_use().map(|name| name.as_str().as_bytes());
+    let held = name_some(names.filter(|name| narrow.matches(name) || is_key(name)))?;
+    Some(format!(
+        "these names are held or waited for over HTTP: {held}. Repeat the command when they are free"
+    ))
+}
+
+pub(super) fn written_directly(writes: impl IntoIterator<Item = Write>) -> Option<String> {
+    let names: BTreeSet<_> = writes.into_iter().map(|write| write.name).collect();
+    Some(format!(
+        "keys still change at the old Redis directly, without passing through a node: {}. A program still has the old \
+         address. CLIENT LIST at Redis shows where it runs",
+        name_some(names)?
+    ))
+}
+
+impl Upstream {
+    /// Watches for this long, and returns the writes that no member has forwarded.
+    pub(super) async fn foreign_writes(
+        &self,
+        watcher: &mut Watcher,
+        span: Duration,
+        silent: &mut BTreeSet<u64>,
+    ) -> Result<Vec<Write>, Fault> {
+        self.ask::<bool>(&Question::Observe(span + RECORDING_MARGIN), silent).await;
+        sleep(SETTLING).await;
+        watcher.look().await?;
+        let begun = Instant::now();
+        let mut seen = BTreeSet::new();
+        while begun.elapsed() < span {
+            sleep(LOOK_INTERVAL).await;
+            seen.extend(watcher.look().await?);
+        }
+        let mut unexplained = Vec::from_iter(seen);
+        for _ in 0..EXPLANATION_ROUNDS {
+            unexplained = self.not_forwarded(&unexplained, silent).await;
+            if unexplained.is_empty() {
+                break;
+            }
+            sleep(SETTLING).await;
+        }
+        Ok(unexplained)
+    }
+
+    async fn not_forwarded(&self, writes: &[Write], silent: &mut BTreeSet<u64>) -> Vec<Write> {
+        let mut rest = Vec::new();
+        for writes in writes.chunks(WRITES_PER_QUESTION) {
+            let answers = self.ask::<Vec<bool>>(&Question::Explain(writes.to_vec()), silent).await;
+            for (at, write) in writes.iter().enumerate() {
+                if answers.values().all(|is_own| is_own.get(at) != Some(&true)) {
+                    rest.push(write.clone());
+                }
+            }
+        }
+        rest
+    }
+}

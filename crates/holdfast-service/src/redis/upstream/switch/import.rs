@@ -1,0 +1,103 @@
+//! Turns keys of the upstream into the writes that create them in the cluster.
+
+use bytes::Bytes;
+use holdfast_core::keys::{
+    Blob, Change, DATABASES, EFFECTS_MAX, ELEMENTS_MAX, Effect, End, Expiry, Key, Score, Step,
+    TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
+};
+use holdfast_redis::parse_integer;
+
+use crate::redis::upstream::server::{Content, RemoteKey, name_some};
+
+/// The writes of a take-over, in parts that fit into one entry of the log.
+#[derive(Default)]
+pub(super) struct Import {
+    pub(super) parts: Vec<Vec<Step>>,
+    pub(super) keys: u64,
+    last_part_bytes: usize,
+}
+
+impl Import {
+    /// The error is an obstacle.
+    pub(super) fn add(&mut self, remote: &RemoteKey, content: &Content) -> Result<(), String> {
+        let db = u8::try_from(remote.db).ok().filter(|db| *db < DATABASES);
+        let db = db.ok_or_else(|| {
+            cannot_move(
+                &remote.name,
+                &format!("it is in database {}, and the port has {DATABASES}", remote.db),
+            )
+        })?;
+        let key =
+            Key::new(db, &remote.name).map_err(|error| cannot_move(&remote.name, &error.to_string()))?;
+        let changes = changes_of(content).map_err(|why| cannot_move(&remote.name, &why))?;
+        // The upstream does not know which keys are locks. Those that expire, and tokens, are shown as such.
+        let has_looked = content.ttl_ms.is_some()
+            || content.kind == "string" && parse_integer(&content.items[0]).is_none();
+        for change in changes {
+            self.make_room(key.name().len() + bytes_of(&change))
+                .push(Step { effect: Effect::Write(key.clone(), change), has_looked });
+        }
+        self.keys += 1;
+        Ok(())
+    }
+
+    fn make_room(&mut self, bytes: usize) -> &mut Vec<Step> {
+        self.last_part_bytes += bytes;
+        if self.parts.last().is_none_or(|part| part.len() == EFFECTS_MAX)
+            || self.last_part_bytes > TRANSACTION_BYTES_MAX / 2
+        {
+            self.parts.push(Vec::new());
+            self.last_part_bytes = bytes;
+        }
+        self.parts.last_mut().expect("there is one now")
+    }
+}
+
+fn changes_of(Content { kind, ttl_ms, items }: &Content) -> Result<Vec<Change>, String> {
+    let blob = |bytes: &Bytes| Blob::new(bytes);
+    let pairs = items.chunks_exact(2);
+    // Redis keeps a key throughout the millisecond of its deadline.
+    let expiry = ttl_ms.map_or(Expiry::Never, |ttl_ms| Expiry::AfterMs(ttl_ms + 1));
+    let mut changes: Vec<_> = match &kind[..] {
+        b"string" => {
+            let value =
+                items.first().ok_or_else(|| format!("its value is larger than {VALUE_LEN_MAX} bytes"))?;
+            return Ok(vec![Change::Set(blob(value), expiry)]);
+        }
+        b"hash" => pairs.map(|pair| Change::HashSet(blob(&pair[0]), blob(&pair[1]))).collect(),
+        b"set" => items.iter().map(|member| Change::SetAdd(blob(member))).collect(),
+        b"list" => items.iter().map(|element| Change::ListPush(End::Back, blob(element))).collect(),
+        b"zset" => {
+            let add = |pair: &[Bytes]| Some(Change::SortedSetAdd(blob(&pair[0]), score_of(&pair[1])?));
+            pairs.map(add).collect::<Option<_>>().ok_or("one of its scores is no number")?
+        }
+        other => return Err(format!("the port lacks its type, {}", other.escape_ascii())),
+    };
+    if changes.is_empty() {
+        return Err(format!("it has more than {ELEMENTS_MAX} elements"));
+    }
+    changes.extend(ttl_ms.map(|_| Change::Expire(expiry)));
+    Ok(changes)
+}
+
+fn score_of(text: &[u8]) -> Option<Score> {
+    Score::new(str::from_utf8(text).ok()?.parse().ok()?)
+}
+
+fn bytes_of(change: &Change) -> usize {
+    match change {
+        Change::HashSet(field, value) => field.len() + value.len(),
+        Change::Set(blob, _)
+        | Change::SetAdd(blob)
+        | Change::ListPush(_, blob)
+        | Change::SortedSetAdd(blob, _) => blob.len(),
+        _ => 0,
+    }
+}
+
+pub(super) fn cannot_move(name: &[u8], why: &str) -> String {
+    format!(
+        "the key {} cannot move: {why}. Delete it, or use patterns that leave it out",
+        name_some([name]).unwrap_or_default()
+    )
+}

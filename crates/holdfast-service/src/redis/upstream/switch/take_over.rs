@@ -1,0 +1,214 @@
+//! The take-over: check, pause, copy, and answer from the copy.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_api::latest::{RedisStore, RedisSwitched, TakeOverRequest};
+use holdfast_core::keys::{Draft, Key, Refusal};
+use holdfast_core::upstream::{Phase, Transition, UpstreamState};
+use holdfast_replica::requests::Consistency;
+use tokio::time::Instant;
+
+use super::checks::{held_over_http, unmatched, unsupported, written_directly};
+use super::import::{Import, cannot_move};
+use super::pause::{Pause, Progress, already, detached, interrupted, refusal, refuse_any};
+use crate::error::ServiceResult;
+use crate::redis::upstream::node::Upstream;
+use crate::redis::upstream::server::{Patterns, RemoteKey, Watcher};
+
+const OBSERVE_DEFAULT: Duration = Duration::from_secs(2);
+/// For the estimate: applying keys takes so many times as long as rehearsing them, and a commit so long beside its round trips.
+const APPLY_PER_REHEARSAL: u32 = 8;
+const COMMIT_TIME: Duration = Duration::from_millis(10);
+
+struct TakeOver {
+    upstream: Arc<Upstream>,
+    progress: Progress,
+    watcher: Watcher,
+    /// The members that are not waited for.
+    silent: BTreeSet<u64>,
+    tenure: u64,
+}
+
+impl Upstream {
+    pub(super) async fn check_and_take_over(
+        self: &Arc<Self>,
+        request: TakeOverRequest,
+    ) -> ServiceResult<RedisSwitched> {
+        let progress = Progress(self.clone());
+        progress.show("looking for the matching keys");
+        let state = self.settled_state().await?;
+        let reports = self.reports(&BTreeSet::new()).await;
+        if state.phase == Phase::TakenOver {
+            return repeated(&state, &request.patterns);
+        }
+        if state.phase != Phase::Forwarding {
+            refuse_any(BTreeSet::from_iter(
+                reports.by_node.into_values().flat_map(|report| report.warnings),
+            ))?;
+            return Err(refusal([
+                "the cluster does not forward. Start its nodes with --redis-upstream first".into(),
+            ]));
+        }
+        let link = self.link_for_switch(&state.server, &reports).await?;
+        let mut watcher = Watcher::start(link, Patterns(request.patterns), self.keys_max())
+            .await
+            .map_err(|fault| self.failed(&fault))?;
+        watcher.first_look().await.map_err(|fault| self.failed(&fault))?;
+        let mut take_over = TakeOver {
+            upstream: self.clone(),
+            progress,
+            watcher,
+            silent: reports.silent,
+            tenure: state.tenure,
+        };
+        take_over.check_traffic().await?;
+        let (keys, pause) = take_over.rehearse().await?;
+        take_over.observe(request.observe_ms.map_or(OBSERVE_DEFAULT, Duration::from_millis)).await?;
+        if request.dry_run {
+            take_over.check_traffic().await?;
+            return Ok(RedisSwitched {
+                store: RedisStore::Upstream,
+                was_done: false,
+                keys,
+                pause_ms: pause.as_millis() as u64,
+            });
+        }
+        detached(RedisStore::Cluster, take_over.switch()).await
+    }
+}
+
+fn repeated(state: &UpstreamState, patterns: &[String]) -> ServiceResult<RedisSwitched> {
+    if patterns.iter().all(|pattern| state.patterns.contains(pattern)) {
+        return Ok(already(RedisStore::Cluster));
+    }
+    Err(refusal([format!(
+        "the cluster has already taken over {:?}. To move other keys, run `holdfast redis hand-back` first",
+        state.patterns
+    )]))
+}
+
+impl TakeOver {
+    async fn check_traffic(&self) -> ServiceResult<()> {
+        // In this order, a note that is committed meanwhile is in one of the two.
+        let reports = self.upstream.reports(&self.silent).await;
+        let traffic = reports.complete(self.upstream.read_state().await?.traffic);
+        refuse_any(unsupported(&traffic).into_iter().chain(unmatched(&traffic, &self.watcher.patterns)))
+    }
+
+    /// Copies the keys to a draft. Returns their number, and how long the pause would be.
+    async fn rehearse(&mut self) -> ServiceResult<(u64, Duration)> {
+        let Self { upstream, watcher, progress, .. } = self;
+        let begun = Instant::now();
+        let bytes_max = upstream.key_bytes_max;
+        let mut draft = upstream
+            .replica()
+            .read(Consistency::Linearizable, |table, now| table.draft(now, bytes_max))
+            .await?;
+        let round_trip = begun.elapsed();
+        let keys = watcher.current_keys().await.map_err(|fault| upstream.failed(&fault))?;
+        progress.show(format!("checking {} keys", keys.len()));
+        let is_key =
+            |name: &[u8]| keys.binary_search_by(|key| (key.db, &key.name[..]).cmp(&(0, name))).is_ok();
+        refuse_any(held_over_http(&draft, &watcher.patterns, is_key))?;
+        let mut rest = &keys[..];
+        let mut commits = 3;
+        let mut rehearsing = Duration::ZERO;
+        while !rest.is_empty() {
+            let mut import = Import::default();
+            self.read_next(&mut rest, &mut import).await?;
+            let read = Instant::now();
+            refuse_any(misfit(&mut draft, &import))?;
+            rehearsing += read.elapsed();
+            commits += import.parts.len() as u32;
+        }
+        let pause =
+            begun.elapsed() + APPLY_PER_REHEARSAL * rehearsing + commits * (COMMIT_TIME + 2 * round_trip);
+        Ok((keys.len() as u64, pause))
+    }
+
+    /// Refuses if keys change without passing through.
+    async fn observe(&mut self, span: Duration) -> ServiceResult<()> {
+        if span.is_zero() {
+            return Ok(());
+        }
+        let Self { upstream, watcher, progress, silent, .. } = self;
+        progress.show(format!(
+            "watching for {} whether programs still use the old address",
+            humantime::format_duration(span)
+        ));
+        let mut has_repeated = false;
+        loop {
+            let silent_before = std::mem::take(silent);
+            let writes = upstream
+                .foreign_writes(watcher, span, silent)
+                .await
+                .map_err(|fault| upstream.failed(&fault))?;
+            // A member that has failed meanwhile cannot say what it has forwarded.
+            if writes.is_empty() || silent.is_subset(&silent_before) || has_repeated {
+                return refuse_any(written_directly(writes));
+            }
+            has_repeated = true;
+        }
+    }
+
+    async fn switch(mut self) -> ServiceResult<(u64, Duration)> {
+        let upstream = self.upstream.clone();
+        let stage = upstream.replica().read_stage().await?;
+        if stage.tenure != self.tenure {
+            return Err(interrupted());
+        }
+        self.progress.show("pausing commands");
+        let begun = Instant::now();
+        let pause =
+            Pause::begin(&upstream, stage.revision, Transition::Drain(self.watcher.patterns.0.clone()))
+                .await?;
+        let keys = pause.keep_during(self.copy(&pause)).await?;
+        Ok((keys, begun.elapsed()))
+    }
+
+    async fn copy(&mut self, pause: &Pause<'_>) -> ServiceResult<u64> {
+        pause.wait_for_members(&mut self.silent).await;
+        pause.step(Transition::Seal).await?;
+        self.check_traffic().await?;
+        let keys = self.watcher.current_keys().await.map_err(|fault| self.upstream.failed(&fault))?;
+        let mut rest = &keys[..];
+        let mut import = Import::default();
+        while !rest.is_empty() {
+            self.read_next(&mut rest, &mut import).await?;
+        }
+        let parts = import.parts.len();
+        for (number, steps) in (1..).zip(import.parts) {
+            self.progress.show(format!("copying {} keys, part {number} of {parts}", import.keys));
+            pause.step(Transition::Import { steps, bytes_max: self.upstream.key_bytes_max }).await?;
+        }
+        // Without tracking, this last look would take as long as the copy.
+        if self.watcher.is_tracking {
+            refuse_any(written_directly(
+                self.watcher.look().await.map_err(|fault| self.upstream.failed(&fault))?,
+            ))?;
+        }
+        pause.step(Transition::TakeOver).await?;
+        Ok(import.keys)
+    }
+
+    async fn read_next(&mut self, rest: &mut &[RemoteKey], import: &mut Import) -> ServiceResult<()> {
+        for (key, content) in
+            self.watcher.link.read_next(rest).await.map_err(|fault| self.upstream.failed(&fault))?
+        {
+            refuse_any(import.add(&key, &content).err())?;
+        }
+        Ok(())
+    }
+}
+
+/// The obstacle, if the rules would refuse one of the writes.
+fn misfit(draft: &mut Draft, import: &Import) -> Option<String> {
+    import.parts.iter().flatten().find_map(|step| match draft.rehearse(step).err()? {
+        Refusal::SpaceFull(bytes) => Some(format!(
+            "the keys do not fit into {bytes} bytes. Use narrower patterns, or raise --redis-max-memory"
+        )),
+        other => Some(cannot_move(step.effect.key().map(Key::name).unwrap_or_default(), &other.to_string())),
+    })
+}

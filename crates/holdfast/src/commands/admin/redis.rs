@@ -1,0 +1,163 @@
+//! `holdfast redis`: moves a running system from an old Redis, and back.
+
+use std::time::{Duration, Instant};
+
+use clap::builder::FalseyValueParser;
+use clap::{Args, Subcommand};
+use holdfast_api::latest::{
+    HandBackRequest, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest, Validate,
+};
+use holdfast_client::{Answer, CallError, Client};
+
+use crate::api::{ClientArgs, OutputArgs, answer, client};
+use crate::output::exit::{Failure, UNREACHABLE, note};
+use crate::output::{duration, print};
+use crate::process::runtime;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RedisCommand {
+    /// Show who answers, what passes through, and whether anything stands in the way
+    Status(CommonArgs),
+    /// Move holds and counters from the old Redis, and let the cluster answer by itself
+    TakeOver(TakeOverArgs),
+    /// Move all keys to the old Redis, and forward to it again
+    HandBack(HandBackArgs),
+    /// Forget which keys and commands have passed through, after the programs were changed
+    Forget(CommonArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CommonArgs {
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TakeOverArgs {
+    /// The keys that move, in any database, such as 'lock:*'; can be repeated
+    #[arg(long = "match", env = "HOLDFAST_MATCH", value_name = "PATTERN", required = true)]
+    patterns: Vec<String>,
+    /// Only check, and say how long the pause will be
+    #[arg(long, env = "HOLDFAST_DRY_RUN", value_parser = FalseyValueParser::new())]
+    dry_run: bool,
+    /// How long to watch for programs that still use the old address, 0s to 1m
+    #[arg(long, env = "HOLDFAST_OBSERVE", value_name = "DURATION", default_value = "2s", value_parser = duration::parse)]
+    observe: Duration,
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct HandBackArgs {
+    /// Accept a Redis at a new address; if the cluster forwards, the locks in the former one are lost
+    #[arg(long, env = "HOLDFAST_NEW_REDIS", value_parser = FalseyValueParser::new())]
+    new_redis: bool,
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
+pub(crate) fn run(command: RedisCommand) -> Result<(), Failure> {
+    match command {
+        RedisCommand::Status(args) => answer(client(&args.client)?.redis_status(), &args.output, status),
+        RedisCommand::Forget(args) => {
+            answer(client(&args.client)?.forget_redis_traffic(), &args.output, status)
+        }
+        RedisCommand::TakeOver(TakeOverArgs { patterns, dry_run, observe, common }) => {
+            let request = TakeOverRequest { patterns, dry_run, observe_ms: Some(observe.as_millis() as u64) };
+            let request = request.validate().map_err(|error| {
+                let flag = if error.field == "patterns" { "--match" } else { "--observe" };
+                Failure::usage(format!("{flag} {}", error.what))
+            })?;
+            let text = if dry_run { checked } else { switched };
+            switch(&common, async |client| client.take_over_redis(&request).await, text)
+        }
+        RedisCommand::HandBack(HandBackArgs { new_redis, common }) => switch(
+            &common,
+            async |client| client.hand_back_redis(&HandBackRequest { new_redis }).await,
+            switched,
+        ),
+    }
+}
+
+fn switch(
+    args: &CommonArgs,
+    call: impl AsyncFnOnce(&Client) -> Result<Answer<RedisSwitched>, CallError>,
+    text: fn(&RedisSwitched) -> String,
+) -> Result<(), Failure> {
+    let client = client(&args.client)?;
+    let result = runtime::for_client()?.block_on(async {
+        // The switch has a long timeout, so a short call finds a node that answers.
+        client.redis_status().await.map_err(|error| Failure::of_call(&error))?;
+        tokio::select! {
+            result = call(&client) => Ok(result),
+            failure = show_progress(&client, args.client.timeout) => Err(failure),
+        }
+    })?;
+    answer(std::future::ready(result), &args.output, text)
+}
+
+/// Resolves when no node has worked on the switch for `timeout`.
+async fn show_progress(client: &Client, timeout: Duration) -> Failure {
+    let mut shown = String::new();
+    let mut last_seen = Instant::now();
+    while last_seen.elapsed() < timeout {
+        tokio::time::sleep(PROGRESS_INTERVAL).await;
+        let Some(progress) = client.redis_status().await.ok().and_then(|status| status.progress.clone())
+        else {
+            continue;
+        };
+        last_seen = Instant::now();
+        if progress != shown {
+            note(&progress);
+            shown = progress;
+        }
+    }
+    let message = "the node that worked on this has stopped answering. A pause ends by itself, and `holdfast redis status` \
+                   shows who answers. Repeat the command";
+    Failure::new(UNREACHABLE, message.to_owned())
+}
+
+fn checked(result: &RedisSwitched) -> String {
+    if result.was_done {
+        return switched(result);
+    }
+    let RedisSwitched { keys, pause_ms, .. } = result;
+    format!("nothing stands in the way: {} would move, with a pause of about {pause_ms} ms", count(*keys))
+}
+
+fn switched(result: &RedisSwitched) -> String {
+    let store = print::redis_store(result.store);
+    if result.was_done {
+        return format!("nothing to do: already {store}");
+    }
+    format!("moved {} with a pause of {} ms; now {store}", count(result.keys), result.pause_ms)
+}
+
+fn count(keys: u64) -> String {
+    if keys == 1 { "1 key".into() } else { format!("{keys} keys") }
+}
+
+fn status(status: &RedisStatus) -> String {
+    let mut pairs = vec![("state", print::redis_store(status.store).into())];
+    pairs.extend(status.progress.clone().map(|progress| ("progress", progress)));
+    if status.store == RedisStore::Cluster {
+        pairs.push(("taken over", status.patterns.join(" ")));
+    } else {
+        pairs.push(("keys seen", status.keys.join(" ")));
+    }
+    pairs.extend(status.problems.iter().map(|problem| ("problem", problem.clone())));
+    if status.problems.is_empty() {
+        pairs.push(("problems", "none".into()));
+    }
+    let mut rows = vec![print::row(["NODE", "OLD REDIS", "VERSION", "COMMANDS PASSED ON"])];
+    for node in &status.nodes {
+        let upstream = node.upstream.as_deref().unwrap_or("-");
+        let version = node.upstream_version.as_deref().unwrap_or("-");
+        rows.push(print::row([&node.id.to_string(), upstream, version, &node.forwarded.to_string()]));
+    }
+    format!("{}\n\n{}", print::pairs(&pairs), print::table(&rows))
+}
